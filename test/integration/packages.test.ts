@@ -1,27 +1,38 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { execFile, spawnSync } from 'node:child_process';
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  cpSync,
+  existsSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { delimiter, join } from 'node:path';
 import { promisify } from 'node:util';
+import { DevCluster } from '@raftmq/testkit/internal';
+import {
+  examplesOf,
+  firstExamples,
+  obstacleOf,
+  WHAT_A_PAGE_NEEDS,
+  type Example,
+} from '../house/first-examples.js';
 
 /* The packages as users get them: installed in an empty folder, with nothing of the checkout near. */
 
 const root = join(__dirname, '..', '..');
+const packed = join(root, '.build', 'packages');
+const EXAMPLE_MS_MAX = 240_000;
 const run = promisify(execFile);
 let folder: string;
-
-/** The code blocks of a page that follow the name of their file, by that name. */
-function examples(page: string): ReadonlyMap<string, string> {
-  const text = readFileSync(join(root, 'docs', page), 'utf8');
-  const blocks = text.matchAll(/`([\w.-]+\.m?js)`[^`]*:\n\n```js\n(.*?)```/gs);
-  return new Map([...blocks].map(([, name, code]) => [name!, code!]));
-}
+let cluster: DevCluster | undefined;
 
 beforeAll(async () => {
   folder = mkdtempSync(join(tmpdir(), 'raftmq-installed-'));
   await run(process.execPath, [join(root, 'scripts', 'pack.mjs'), '--as-built']);
-  const packed = join(root, '.build', 'packages');
   const packages = readdirSync(packed).map((name) => join(packed, name));
   expect(packages).toHaveLength(readdirSync(join(root, 'packages')).length);
   writeFileSync(join(folder, 'package.json'), '{"private": true}');
@@ -32,8 +43,12 @@ beforeAll(async () => {
   const wanted = [...packages, ...others.map((name) => `${name}@${devDependencies[name]!}`)];
   const options = ['--prefer-offline', '--no-audit', '--no-fund', '--loglevel=error'];
   await run('npm', ['install', ...options, ...wanted], { cwd: folder });
+  cluster = await DevCluster.start({ launcher: join(folder, 'node_modules', '.bin', 'raftmq') });
 });
-afterAll(() => rmSync(folder, { recursive: true, force: true }));
+afterAll(async () => {
+  await cluster?.stop();
+  rmSync(folder, { recursive: true, force: true });
+});
 
 test('`npx raftmq` runs a cluster, sends and receives', () => {
   const { stdout, stderr, status } = spawnSync(
@@ -55,11 +70,64 @@ test('the client has types', async () => {
   await run('npx', ['tsc', ...options, 'typed.ts'], { cwd: folder });
 });
 
-test('the examples of the page about tests work', async () => {
-  const found = examples('testing.md');
-  expect([...found.keys()]).toEqual(['reminder.test.mjs', 'retries.test.js']);
-  for (const [name, code] of found) writeFileSync(join(folder, name), code);
-  await run(process.execPath, ['--test', 'reminder.test.mjs'], { cwd: folder });
+test('the example for Jest works', async () => {
+  const { file, code } = examplesOf('testing.md')[1]!;
+  writeFileSync(join(folder, file!), code);
   const jest = join(root, 'node_modules', 'jest', 'bin', 'jest.js');
-  await run(process.execPath, [jest, '--rootDir', folder, 'retries.test.js'], { cwd: folder });
+  await run(process.execPath, [jest, '--rootDir', folder, file!], { cwd: folder });
 });
+
+test('the program of the README works', async () => {
+  const hello = examplesOf('../README.md').find(({ file }) => file === 'hello.mjs')!;
+  expect(await runExample(hello)).toContain('hello');
+});
+
+test.each(firstExamples().filter(({ triedBy }) => triedBy === undefined))(
+  'the first example of $page works',
+  async (example) => {
+    try {
+      await runExample(example);
+    } catch (error) {
+      const { message, stdout = '' } = error as Error & { stdout?: string };
+      throw new Error(`${example.code}\n${message}\n${stdout}\n${WHAT_A_PAGE_NEEDS}`);
+    }
+  },
+);
+
+/** As written, but that the cluster has free ports in the place of the usual ones. @returns what it printed */
+async function runExample(example: Example): Promise<string> {
+  const { language, file = 'example.mjs', packages } = example;
+  expect(obstacleOf(example)).toBeNull();
+  expect(packages.filter((name) => !existsSync(join(folder, 'node_modules', name)))).toEqual([]);
+  const namesrv = cluster!.ready().namesrv[0]!;
+  const code = (language === 'sql' ? receiverWith(example.code) : example.code)
+    .replace(/127\.0\.0\.1:808([123])\b/g, (_, n) => cluster!.endpointOf(Number(n) - 1))
+    .replaceAll('127.0.0.1:9876', namesrv);
+  const cwd = mkdtempSync(join(folder, 'page-'));
+  for (const name of readdirSync(packed))
+    if (code.includes(name)) cpSync(join(packed, name), join(cwd, name));
+  if (language !== 'sh') writeFileSync(join(cwd, file), code);
+  const prefix = join(cwd, '.global');
+  const env = {
+    ...process.env,
+    PATH: [join(prefix, 'bin'), join(folder, 'node_modules', '.bin'), process.env['PATH']].join(
+      delimiter,
+    ),
+    RAFTMQ_ENDPOINTS: cluster!.endpoints,
+    RAFTMQ_NAMESRV: namesrv,
+    npm_config_prefix: prefix,
+    npm_config_prefer_offline: 'true',
+  };
+  const script = language === 'sh' ? code : `exec node ${file}`;
+  return (await run('sh', ['-ec', script], { cwd, env, timeout: EXAMPLE_MS_MAX })).stdout;
+}
+
+/** A program that fails when the broker refuses the filter. */
+function receiverWith(sql: string): string {
+  return `import { SimpleConsumer } from '@raftmq/client';
+    const subscriptions = { filtered: { sql: ${JSON.stringify(sql)} } };
+    const consumer = new SimpleConsumer({ endpoints: '127.0.0.1:8081', group: 'sql', subscriptions, awaitMs: 100 });
+    await consumer.start();
+    await consumer.receive(1, 30_000);
+    await consumer.close();`;
+}
