@@ -39,4 +39,5 @@ export { ObservabilityServer } from './observability/observability-server.js';
 export { measureProcess, type ProcessUse } from './observability/process-use.js';
 export { createPrng, type Prng } from './prng.js';
 export { RingQueue } from './ring-queue.js';
+export { atOnce, inTurns, type Steps } from './steps.js';
 export { stopSignal } from './stop-signal.js';

@@ -3,6 +3,7 @@ import {
   createMetricsRegistry,
   errorText,
   exposeMetrics,
+  inTurns,
   Lifecycle,
   nodeDisk,
   ObservabilityServer,
@@ -37,7 +38,6 @@ import { findWaiting } from './operations/waiting-messages.js';
 import { MessageQueries } from '../leader/query/message-queries.js';
 import { MessageTraces } from '../leader/query/message-trace.js';
 import { RegistrationClient } from '../cluster/nameservers/registration-client.js';
-import { inTurns } from '../state/common/steps.js';
 import { type MetadataSync } from '../cluster/metadata/metadata-sync.js';
 import { openMetadataSync } from './open-metadata-sync.js';
 import { openReplica, type Replica } from './replica.js';

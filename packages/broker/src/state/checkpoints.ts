@@ -1,4 +1,4 @@
-import { type CancelTimer, type Clock, type Logger } from '@raftmq/base';
+import { inTurns, type CancelTimer, type Clock, type Logger } from '@raftmq/base';
 import {
   type CommitLogReader,
   type MessageIndex,
@@ -6,7 +6,6 @@ import {
   type RowChanges,
   type StateStore,
 } from '@raftmq/broker-store';
-import { inTurns } from './common/steps.js';
 import { type StateSettings } from './settings.js';
 import { type BrokerStateMachine } from './state-machine.js';
 

@@ -1,5 +1,5 @@
 import { hash } from 'node:crypto';
-import { type Steps } from './common/steps.js';
+import { type Steps } from '@raftmq/base';
 import { encodeNow } from './deliveries/group-deliveries.js';
 import { type Tables } from './tables/tables.js';
 

@@ -1,4 +1,4 @@
-import { assert, MqError } from '@raftmq/base';
+import { assert, atOnce, MqError, type Steps } from '@raftmq/base';
 import { type QueueIndex } from '@raftmq/broker-store';
 import { isStoredMessage, StoredView } from '@raftmq/protocol';
 import {
@@ -15,7 +15,6 @@ import {
   isCommandMagic,
   type ApplyContext,
 } from './commands/index.js';
-import { atOnce, type Steps } from './common/steps.js';
 import { digestSteps, type StateDigest } from './digest.js';
 import { createStateProbe, type StateProbe } from './probe.js';
 import { type QueueFill } from './queue-fill.js';

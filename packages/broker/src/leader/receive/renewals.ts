@@ -1,7 +1,6 @@
-import { type CancelTimer, type Clock, type Logger } from '@raftmq/base';
+import { inTurns, type CancelTimer, type Clock, type Logger, type Steps } from '@raftmq/base';
 import { consumeLimits, defaultRetryPolicy, retryWaitMs } from '@raftmq/protocol';
 import { type RenewableLease } from '../../state/deliveries/delivery.js';
-import { inTurns, type Steps } from '../../state/common/steps.js';
 import { type DeliveryRow, type Tables } from '../../state/tables/tables.js';
 import { type MessagingProbe } from '../common/probe.js';
 import { type ProposedRecord, type RecordsProposer } from '../common/proposals.js';

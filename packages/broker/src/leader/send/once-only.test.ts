@@ -1,8 +1,7 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
-import { isMqError, silentLogger } from '@raftmq/base';
+import { atOnce, isMqError, silentLogger } from '@raftmq/base';
 import { prepareStoredMessage, storedBody, storedMessageId } from '@raftmq/protocol';
 import { ENTRY_HEADER_SIZE_BYTES, entryType, sealEntry, type Proposal } from '@raftmq/raft';
-import { atOnce } from '../../state/common/steps.js';
 import { type PublishMessage, type SendResult, type TopicConfig } from '../../messaging.js';
 import { RecentSends } from '../../state/recent-sends.js';
 import { openBrokerState } from '../../state/recovery.js';

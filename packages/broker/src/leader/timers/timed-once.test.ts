@@ -1,7 +1,6 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
-import { isMqError, silentLogger } from '@raftmq/base';
+import { atOnce, isMqError, silentLogger } from '@raftmq/base';
 import { storedBody } from '@raftmq/protocol';
-import { atOnce } from '../../state/common/steps.js';
 import { type SentMessage, type TopicConfig } from '../../messaging.js';
 import { MessagingService } from '../messaging-service.js';
 import { messagingServiceSettings, type MessagingServiceSettings } from '../settings.js';

@@ -1,8 +1,7 @@
 import { expect, test } from '@jest/globals';
-import { createPrng, isMqError, silentLogger, type Prng } from '@raftmq/base';
+import { atOnce, createPrng, isMqError, silentLogger, type Prng } from '@raftmq/base';
 import { type ColdRow } from '@raftmq/broker-store';
 import { decodeStoredMessage, propertyName } from '@raftmq/protocol';
-import { atOnce } from '../../state/common/steps.js';
 import { type SentMessage, type TopicConfig } from '../../messaging.js';
 import { MessagingService } from '../messaging-service.js';
 import { messagingServiceSettings, type MessagingServiceSettings } from '../settings.js';

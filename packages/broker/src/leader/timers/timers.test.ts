@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
-import { isMqError, silentLogger } from '@raftmq/base';
+import { atOnce, isMqError, silentLogger } from '@raftmq/base';
 import {
   decodeStoredMessage,
   propertyName,
@@ -7,7 +7,6 @@ import {
   storedStoreTimestampMs,
   type StoredMessage,
 } from '@raftmq/protocol';
-import { atOnce } from '../../state/common/steps.js';
 import { type SentMessage, type TopicConfig } from '../../messaging.js';
 import { MessagingService } from '../messaging-service.js';
 import { messagingServiceSettings, type MessagingServiceSettings } from '../settings.js';

@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import { createPrng, isMqError, loadConfig, silentLogger, type Prng } from '@raftmq/base';
+import { atOnce, createPrng, isMqError, loadConfig, silentLogger, type Prng } from '@raftmq/base';
 import {
   decodeRecoverOrphanedTransaction,
   isStoredMessage,
@@ -9,7 +9,6 @@ import {
   storedTopic,
 } from '@raftmq/protocol';
 import { ENTRY_HEADER_SIZE_BYTES } from '@raftmq/raft';
-import { atOnce } from '../../state/common/steps.js';
 import { type SentMessage, type TopicConfig } from '../../messaging.js';
 import { brokerSettings } from '../../cluster/settings.js';
 import { decodeCommand } from '../../state/commands/index.js';

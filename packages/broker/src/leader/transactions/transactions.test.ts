@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
-import { isMqError, loadConfig, silentLogger } from '@raftmq/base';
+import { atOnce, isMqError, loadConfig, silentLogger } from '@raftmq/base';
 import {
   decodeRecoverOrphanedTransaction,
   decodeStoredMessage,
@@ -8,7 +8,6 @@ import {
   sysFlag,
   type StoredMessage,
 } from '@raftmq/protocol';
-import { atOnce } from '../../state/common/steps.js';
 import { type SentMessage, type TopicConfig, type TransactionState } from '../../messaging.js';
 import { brokerSettings, type BrokerSettings } from '../../cluster/settings.js';
 import { openBrokerState } from '../../state/recovery.js';

@@ -1,7 +1,6 @@
 import { beforeEach, expect, test } from '@jest/globals';
-import { createPrng } from '@raftmq/base';
+import { atOnce, createPrng } from '@raftmq/base';
 import { javaStringHashCode, tagFilter } from '@raftmq/protocol';
-import { atOnce } from '../../state/common/steps.js';
 import { MemoryQueueIndex } from '../../testing/single-node.js';
 import { FilteredBacklog, Looks, type Matches, type QueueRun } from './filtered-backlog.js';
 

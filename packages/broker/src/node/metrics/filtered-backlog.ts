@@ -1,6 +1,6 @@
+import { type Steps } from '@raftmq/base';
 import { type CommitLogReader, type QueueIndex } from '@raftmq/broker-store';
 import { passesFilter, type MessageFilter } from '@raftmq/protocol';
-import { type Steps } from '../../state/common/steps.js';
 
 export interface FilteredBacklogSource {
   readonly queueIndex: Pick<QueueIndex, 'read' | 'countTags'>;

@@ -1,4 +1,5 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import { atOnce } from '@raftmq/base';
 import {
   ALL_MESSAGES,
   liteAction,
@@ -7,7 +8,6 @@ import {
   type MessageFilter,
 } from '@raftmq/protocol';
 import { type GroupProgress } from '../../doors/admin/admin-source.js';
-import { atOnce } from '../../state/common/steps.js';
 import { ServiceFixture, testMessage } from '../../testing/service-fixture.js';
 import { FilteredBacklog } from './filtered-backlog.js';
 import { consumerLag, groupProgress, type ProgressSource } from './replica-stats.js';

@@ -1,10 +1,10 @@
 import { setImmediate } from 'node:timers/promises';
+import { inTurns, type Steps } from '@raftmq/base';
 import { type CommitLogReader, type QueueIndex } from '@raftmq/broker-store';
 import { ALL_MESSAGES, filterOfKey, tagFilter, type MessageFilter } from '@raftmq/protocol';
 import { type GroupProgress, type QueueStats } from '../../doors/admin/admin-source.js';
 import { isLiteQueueId } from '../../state/lite/lite-queue-ids.js';
 import { type Delivery } from '../../state/deliveries/rows.js';
-import { inTurns, type Steps } from '../../state/common/steps.js';
 import { type Tables, type TopicRow } from '../../state/tables/tables.js';
 import { type SubscriptionWatch } from '../../cluster/clients/subscription-watch.js';
 import { FilteredBacklog, Looks, tagHashesOf, type QueueRun } from './filtered-backlog.js';

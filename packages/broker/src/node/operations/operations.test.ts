@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, it, jest } from '@jest/globals';
-import { silentLogger, systemClock, type DiskUsage } from '@raftmq/base';
+import { silentLogger, systemClock, type DiskUsage, type Steps } from '@raftmq/base';
 import { type CommitLog } from '@raftmq/broker-store';
 import { type RecoveryKind, type RoleStatus } from '@raftmq/raft';
 import { FakeClock } from '../../testing/edge-fixture.js';
@@ -7,7 +7,6 @@ import { DiskWatermark } from './disk-watermark.js';
 import { EdgeProbe } from '../../doors/edge-probe.js';
 import { Readiness } from './readiness.js';
 import { RetentionLoop } from './retention-loop.js';
-import { type Steps } from '../../state/common/steps.js';
 
 const leader: RoleStatus = { role: 'leader', term: 1, leaderId: 0, writable: true };
 const follower: RoleStatus = { role: 'follower', term: 1, leaderId: 1, writable: false };

@@ -1,7 +1,6 @@
-import { type CancelTimer, type Clock, type Logger } from '@raftmq/base';
+import { inTurns, type CancelTimer, type Clock, type Logger, type Steps } from '@raftmq/base';
 import { type CommitLog } from '@raftmq/broker-store';
 import { type NodeId, type PeerStatus, type RaftStatus } from '@raftmq/raft';
-import { inTurns, type Steps } from '../../state/common/steps.js';
 import { type WaitingMessage } from './waiting-messages.js';
 
 export interface RetentionLoopOptions {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from '@jest/globals';
-import { atOnce } from '../../state/common/steps.js';
+import { atOnce } from '@raftmq/base';
 import { ConcurrentDelivery } from '../../state/deliveries/concurrent-delivery.js';
 import { type DeliveryState } from '../../state/deliveries/delivery.js';
 import { OrderedDelivery } from '../../state/deliveries/ordered-delivery.js';

@@ -1,5 +1,5 @@
+import { type Steps } from '@raftmq/base';
 import { type QueueIndex } from '@raftmq/broker-store';
-import { type Steps } from '../../state/common/steps.js';
 import { type Tables } from '../../state/tables/tables.js';
 
 /** A message that a consumer group had, and may need once more. */

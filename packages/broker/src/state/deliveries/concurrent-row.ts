@@ -1,5 +1,5 @@
+import { type Steps } from '@raftmq/base';
 import { type BinaryWriter } from '../common/binary.js';
-import { type Steps } from '../common/steps.js';
 
 /** How long a lease lasts, and who prolongs it. Replaced, never changed: a row that is being written keeps the old one. */
 export interface Tenure {

@@ -1,8 +1,7 @@
 import { describe, expect, test } from '@jest/globals';
-import { createPrng, type Prng } from '@raftmq/base';
+import { atOnce, createPrng, type Prng, type Steps } from '@raftmq/base';
 import { ConcurrentDelivery } from './concurrent-delivery.js';
 import { deliveryRowSteps, readDeliveryRow, writeDeliveryRow } from './rows.js';
-import { atOnce, type Steps } from '../common/steps.js';
 
 /** One message as a person would describe it: the dumb twin of the state under test. */
 interface Message {

@@ -1,6 +1,6 @@
+import { type Steps } from '@raftmq/base';
 import { isLiteQueueId } from '../lite/lite-queue-ids.js';
 import { deliveryRowSteps, newDelivery, writeDeliveryRow, type Delivery } from './rows.js';
-import { type Steps } from '../common/steps.js';
 
 /** Where a group stands in one queue. */
 export class DeliveryRow {

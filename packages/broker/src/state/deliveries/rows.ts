@@ -1,9 +1,8 @@
-import { MqError } from '@raftmq/base';
+import { atOnce, MqError, type Steps } from '@raftmq/base';
 import { BinaryReader, BinaryWriter } from '../common/binary.js';
 import { ConcurrentDelivery } from './concurrent-delivery.js';
 import { writeFrozen } from './concurrent-row.js';
 import { OrderedDelivery } from './ordered-delivery.js';
-import { atOnce, type Steps } from '../common/steps.js';
 
 /** Either way of delivery. */
 export type Delivery = ConcurrentDelivery | OrderedDelivery;

@@ -1,6 +1,6 @@
+import { type Steps } from '@raftmq/base';
 import { type RowChanges } from '@raftmq/broker-store';
 import { readDeliveryRow } from '../deliveries/rows.js';
-import { type Steps } from '../common/steps.js';
 import { LiteTable } from '../lite/lite-table.js';
 import { readGroup, readTopic } from './config-codec.js';
 import { DeliveryRow, type SavedRow } from '../deliveries/group-deliveries.js';
