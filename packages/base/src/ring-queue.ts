@@ -35,6 +35,15 @@ export class RingQueue<T> {
     return item;
   }
 
+  /** Removes and returns the newest element, or undefined when empty. */
+  pop(): T | undefined {
+    if (this.#size === 0) return undefined;
+    const at = (this.#head + --this.#size) & (this.#slots.length - 1);
+    const item = this.#slots[at];
+    this.#slots[at] = undefined;
+    return item;
+  }
+
   /** The element `i` places behind the oldest; undefined outside. */
   at(i: number): T | undefined {
     return i < 0 || i >= this.#size

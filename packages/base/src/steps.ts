@@ -1,3 +1,5 @@
+import { type Clock } from './clock.js';
+
 /** Long work in short steps of a tenth of a millisecond or so: between two of them the event loop may turn. */
 export type Steps<T> = Generator<undefined, T>;
 
@@ -19,4 +21,9 @@ export async function inTurns<T>(steps: Steps<T>, pause: () => Promise<void>): P
     if (step.done === true) return step.value;
     if (taken % STEPS_PER_TURN === 0) await pause();
   }
+}
+
+/** A pause for {@link inTurns} that a simulated clock can give, too. It does not keep a process alive. */
+export function pauseOn(clock: Pick<Clock, 'setTimer'>): () => Promise<void> {
+  return () => new Promise((resolve) => clock.setTimer(0, resolve));
 }

@@ -1,4 +1,4 @@
-import { MqError } from '@raftmq/base';
+import { MqError, type CancelSignal } from '@raftmq/base';
 import {
   type LiteStart,
   type MessageFilter,
@@ -99,7 +99,7 @@ export interface PullRequest extends GroupQueue {
   readonly pollingMs: number;
   readonly filter: MessageFilter;
   /** Aborted when the caller is gone. */
-  readonly signal: AbortSignal;
+  readonly signal: CancelSignal;
 }
 
 export interface PullResult {
@@ -193,7 +193,7 @@ export interface ReceiveRequest {
    */
   readonly ageMs?: number;
   /** Aborted when the caller is gone: what it would have got stays visible. */
-  readonly signal: AbortSignal;
+  readonly signal: CancelSignal;
 }
 
 export interface DeliveredMessage {

@@ -1,3 +1,5 @@
+import { type CancelSignal } from '@raftmq/base';
+
 /**
  * What became of an answer that its caller may not have. `cut off`: the call ended before the answer, or the caller took it
  * back when the answer was on its way. The others: all was written, and before another sign of life the connection broke
@@ -21,7 +23,7 @@ export interface CallContext {
   /** `host:port` of the caller. */
   readonly peer: string;
   /** Aborted when the caller cancels, its deadline passes or its connection breaks. Made at first use. */
-  readonly signal: AbortSignal;
+  readonly signal: CancelSignal;
   /**
    * Watches over the answer until its caller has given a sign of life after it, which may be long after the call. One watch
    * per call; at once when the answer is lost already.

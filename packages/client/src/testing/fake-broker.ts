@@ -1,4 +1,4 @@
-import { silentLogger } from '@raftmq/base';
+import { silentLogger, type CancelSignal } from '@raftmq/base';
 import {
   type AckEntry,
   type ChangeInvisibleRequest,
@@ -259,7 +259,7 @@ export class FakeBroker {
     for (const part of parts) writer.write(receivePart(part));
   }
 
-  #poll(pollMs: number, signal: AbortSignal): Promise<void> {
+  #poll(pollMs: number, signal: CancelSignal): Promise<void> {
     return new Promise((resolve) => {
       const wake = (): void => {
         clearTimeout(timer);
@@ -268,7 +268,7 @@ export class FakeBroker {
       };
       const timer = setTimeout(wake, pollMs);
       this.#polls.add(wake);
-      signal.addEventListener('abort', wake, { once: true });
+      signal.addEventListener('abort', wake);
     });
   }
 

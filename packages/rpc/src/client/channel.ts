@@ -1,6 +1,6 @@
 import { connect as connectPlain, isIP, type OnReadOpts, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
-import { errorText, MqError } from '@raftmq/base';
+import { errorText, MqError, type CancelSignal } from '@raftmq/base';
 import { AnswerStream } from './answer-stream.js';
 import { type RpcStream, type StreamListener } from '../call.js';
 import { channelHost } from './channel-host.js';
@@ -33,7 +33,7 @@ export interface CallSettings {
   /** Text headers, lower-case names. */
   readonly headers?: Readonly<Record<string, string>>;
   /** Cancels the call. */
-  readonly signal?: AbortSignal;
+  readonly signal?: CancelSignal;
 }
 
 const NEVER_BEGUN = { neverBegun: true };

@@ -1,3 +1,4 @@
+import { type CancelSignal } from '@raftmq/base';
 import { type StreamListener } from '../call.js';
 import { isImpossible, RpcError, rpcStatus, rpcStatusName, type RpcStatus } from '../status.js';
 import { answerHead, readAnswerHead, statusOfHttp } from './answer-head.js';
@@ -40,7 +41,7 @@ export class ClientCall extends GrpcStream {
   #settled = false;
   #failure: Error | null = null;
   #told = false;
-  #signal: AbortSignal | null = null;
+  #signal: CancelSignal | null = null;
   readonly #abort = (): void => this.fail(new RpcError('CANCELLED', 'the call was given up'));
 
   /** @param listener null = it comes later by `listen`, and messages wait for it */
@@ -60,10 +61,10 @@ export class ClientCall extends GrpcStream {
   }
 
   /** Gives the call up when the signal says so. */
-  follow(signal: AbortSignal): void {
+  follow(signal: CancelSignal): void {
     if (this.#settled) return;
     this.#signal = signal;
-    signal.addEventListener('abort', this.#abort, { once: true });
+    signal.addEventListener('abort', this.#abort);
     if (signal.aborted) this.#abort();
   }
 

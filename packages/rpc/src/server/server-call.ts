@@ -1,3 +1,4 @@
+import { Cancellation, type CancelSignal } from '@raftmq/base';
 import { type AnswerWatch, type CallContext, type RawMethod, type RawMethodOf } from '../call.js';
 import { isImpossible, RpcError, rpcStatus, type RpcStatus } from '../status.js';
 import { ANSWER_OK, ANSWER_START, CLOGGED, failedAnswer, failedTrailers } from './answer-blocks.js';
@@ -54,7 +55,7 @@ export class ServerCall extends GrpcStream implements CallContext {
   readonly #method: RawMethod;
   readonly #fields: readonly HeaderField[];
   readonly #deadlineMs: number | null;
-  #abort: AbortController | null = null;
+  #abort: Cancellation | null = null;
   #watch: AnswerWatch | null = null;
   #request: Buffer | null = null;
   /** The caller, its deadline or its connection ended the call. */
@@ -122,12 +123,12 @@ export class ServerCall extends GrpcStream implements CallContext {
     return headers ?? NO_HEADERS;
   }
 
-  get signal(): AbortSignal {
+  get signal(): CancelSignal {
     if (this.#abort === null) {
-      this.#abort = new AbortController();
+      this.#abort = new Cancellation();
       if (this.#cancelled) this.#abort.abort();
     }
-    return this.#abort.signal;
+    return this.#abort;
   }
 
   watchAnswer(watch: AnswerWatch): void {
@@ -171,7 +172,10 @@ export class ServerCall extends GrpcStream implements CallContext {
     } else if (method.kind === 'unary') {
       this.connection.handlers.runUnary(method, request, this);
     } else {
-      this.connection.handlers.runServerStream(method, request, this);
+      // The call may wait for long: a request from Node's pool would keep the 8 KiB around it alive meanwhile.
+      const own = Buffer.allocUnsafeSlow(request.length);
+      own.set(request);
+      this.connection.handlers.runServerStream(method, own, this);
     }
   }
 

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { connect as tlsConnect } from 'node:tls';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
-import { MqError, silentLogger, type Logger } from '@raftmq/base';
+import { MqError, silentLogger, type CancelSignal, type Logger } from '@raftmq/base';
 import { type RpcStream } from '../call.js';
 import { type RpcChannel } from '../client/channel.js';
 import { RpcServer, type RpcServerLimits } from './server.js';
@@ -324,7 +324,7 @@ describe('calls', () => {
   });
 
   test('are aborted when the caller cancels', async () => {
-    let signal: AbortSignal | null = null;
+    let signal: CancelSignal | null = null;
     const { channel } = await start((server) =>
       server.register({
         kind: 'unary',

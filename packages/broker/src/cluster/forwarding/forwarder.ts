@@ -1,4 +1,11 @@
-import { isMqError, MqError, errorTable, type CancelTimer, type Clock } from '@raftmq/base';
+import {
+  Cancellation,
+  errorTable,
+  isMqError,
+  MqError,
+  type CancelTimer,
+  type Clock,
+} from '@raftmq/base';
 import { peekStatusCode } from '@raftmq/protocol';
 import { type RoleStatus } from '@raftmq/raft';
 import { isRpcError, rpcErrorToMqError, type RpcChannel, type StreamWriter } from '@raftmq/rpc';
@@ -31,7 +38,7 @@ export interface ForwarderOptions {
 interface InFlight {
   readonly group: string;
   readonly address: string;
-  readonly controller: AbortController;
+  readonly cancellation: Cancellation;
   /** Set when another leader is known: the old one has until then to answer. */
   abortAtMs: number | null;
 }
@@ -195,7 +202,7 @@ export class Forwarder {
       const answer = await this.#options.channel(address).unary(call.context.path, request, {
         deadlineMs: call.deadlineMs - DEADLINE_MARGIN_MS,
         headers: forwardedHeaders(call, group, this.#options.clock.monotonicMs()),
-        signal: entry.controller.signal,
+        signal: entry.cancellation,
       });
       return this.#isRefusal(answer, group) || this.#isTooLate(call, answer) ? null : answer;
     } catch (error) {
@@ -214,12 +221,16 @@ export class Forwarder {
     writer: StreamWriter<Buffer>,
   ): Promise<boolean> {
     const entry = this.#started(group, address);
+    const { signal } = call.context;
+    const giveUp = (): void => entry.cancellation.abort();
+    if (signal.aborted) giveUp();
+    signal.addEventListener('abort', giveUp);
     let wrote = false;
     try {
       const parts = this.#options.channel(address).serverStream(call.context.path, request, {
         deadlineMs: call.deadlineMs - DEADLINE_MARGIN_MS,
         headers: forwardedHeaders(call, group, this.#options.clock.monotonicMs()),
-        signal: AbortSignal.any([entry.controller.signal, call.context.signal]),
+        signal: entry.cancellation,
       });
       for await (const part of parts) {
         if (!wrote && this.#isRefusal(part, group)) return false;
@@ -231,10 +242,11 @@ export class Forwarder {
       this.#options.suspect(group);
       return false;
     } catch (error) {
-      if (call.context.signal.aborted) return true;
+      if (signal.aborted) return true;
       if (wrote) throw isRpcError(error) ? rpcErrorToMqError(error) : error;
       return this.#failed(error, group, entry) !== null;
     } finally {
+      signal.removeEventListener('abort', giveUp);
       this.#inFlight.delete(entry);
     }
   }
@@ -256,7 +268,7 @@ export class Forwarder {
     const gone =
       error.status === 'UNAVAILABLE' ||
       error.status === 'CANCELLED' ||
-      (error.status === 'INTERNAL' && entry.controller.signal.aborted);
+      (error.status === 'INTERNAL' && entry.cancellation.aborted);
     if (!gone) throw rpcErrorToMqError(error);
     this.#options.suspect(group);
     return null;
@@ -266,7 +278,7 @@ export class Forwarder {
     const entry: InFlight = {
       group,
       address,
-      controller: new AbortController(),
+      cancellation: new Cancellation(),
       abortAtMs: null,
     };
     this.#inFlight.add(entry);
@@ -285,7 +297,7 @@ export class Forwarder {
       } else if (entry.abortAtMs === null) {
         entry.abortAtMs = nowMs + OLD_LEADER_GRACE_MS;
       } else if (nowMs >= entry.abortAtMs) {
-        entry.controller.abort();
+        entry.cancellation.abort();
       }
     }
     if (this.#inFlight.size > 0) {
@@ -303,7 +315,7 @@ export class Forwarder {
     this.#draining = true;
     this.#cancelScan?.();
     this.#cancelScan = null;
-    for (const entry of this.#inFlight) entry.controller.abort();
+    for (const entry of this.#inFlight) entry.cancellation.abort();
   }
 
   #noLeader(group: string): MqError {

@@ -94,7 +94,7 @@ export class AnswerReturns {
       });
     } else {
       // Its messages come back after a time that the client chose: not worth a longer watch.
-      context.signal.addEventListener('abort', cutOff, { once: true });
+      context.signal.addEventListener('abort', cutOff);
     }
   }
 

@@ -1,4 +1,11 @@
-import { inTurns, type CancelTimer, type Clock, type Logger, type Steps } from '@raftmq/base';
+import {
+  inTurns,
+  pauseOn,
+  type CancelTimer,
+  type Clock,
+  type Logger,
+  type Steps,
+} from '@raftmq/base';
 import { consumeLimits, defaultRetryPolicy, retryWaitMs } from '@raftmq/protocol';
 import { type RenewableLease } from '../../state/deliveries/delivery.js';
 import { type DeliveryRow, type Tables } from '../../state/tables/tables.js';
@@ -110,10 +117,7 @@ export class Renewals {
     const { clock } = this.#options;
     const term = this.#term;
     this.#busy = true;
-    const batch = await inTurns(
-      this.#look(),
-      () => new Promise<void>((resolve) => clock.setTimer(0, resolve)),
-    );
+    const batch = await inTurns(this.#look(), pauseOn(clock));
     if (term !== this.#term) return;
     await this.#propose(batch);
     if (term !== this.#term) return;

@@ -1,4 +1,4 @@
-import { MqError } from '@raftmq/base';
+import { MqError, type CancelSignal } from '@raftmq/base';
 import { type Poll, type PollPlace, type PollRegistry } from './poll-registry.js';
 import { type DeliveredMessage, type ReceiveRequest } from '../../messaging.js';
 
@@ -10,7 +10,7 @@ export interface WaitingRequest {
   readonly topic: string;
   readonly group: string;
   /** Aborted when the caller goes away. */
-  readonly signal: AbortSignal;
+  readonly signal: CancelSignal;
 }
 
 /** Who made the call, and hears of its end once. */
@@ -31,7 +31,7 @@ export abstract class WaitingCall<T> implements Poll {
   place: PollPlace | null = null;
   /** The answer was given. */
   settled = false;
-  readonly #signal: AbortSignal;
+  readonly #signal: CancelSignal;
   readonly #polls: PollRegistry;
   readonly #caller: WaitingCaller<T>;
 
@@ -47,7 +47,7 @@ export abstract class WaitingCall<T> implements Poll {
     this.#signal = signal;
     this.#polls = polls;
     this.#caller = caller;
-    signal.addEventListener('abort', this, { once: true });
+    signal.addEventListener('abort', this);
   }
 
   abstract attempt(): number | null;

@@ -1,0 +1,40 @@
+/** Hears of a cancellation, once. */
+type CancelListener = (() => void) | { handleEvent(): void };
+
+/** Tells that nobody waits for an outcome any more: the part of an `AbortSignal` that is needed for it. */
+export interface CancelSignal {
+  readonly aborted: boolean;
+  /** Who comes after the cancellation hears nothing: look at `aborted` first. */
+  addEventListener(type: 'abort', listener: CancelListener): void;
+  removeEventListener(type: 'abort', listener: CancelListener): void;
+}
+
+const NOBODY: readonly CancelListener[] = [];
+
+/**
+ * A signal and its controller for what there is one of with every call. In Node.js 20 each `AbortSignal` comes with two
+ * maps and hidden classes of its own: about a kilobyte, much of which only a full collection takes away.
+ */
+export class Cancellation implements CancelSignal {
+  aborted = false;
+  #listeners = NOBODY;
+
+  addEventListener(_type: 'abort', listener: CancelListener): void {
+    if (!this.aborted) this.#listeners = this.#listeners.concat(listener);
+  }
+
+  removeEventListener(_type: 'abort', listener: CancelListener): void {
+    this.#listeners = this.#listeners.filter((other) => other !== listener);
+  }
+
+  /** Tells those who listen now, in the order in which they came; later calls do nothing. */
+  abort(): void {
+    const listeners = this.#listeners;
+    this.aborted = true;
+    this.#listeners = NOBODY;
+    for (const listener of listeners) {
+      if (typeof listener === 'function') listener();
+      else listener.handleEvent();
+    }
+  }
+}
