@@ -240,7 +240,9 @@ export class CommitLog implements CommitLogReader, LogByPosition {
 
   cachedRecord(position: number, sizeBytes: number): Buffer | null {
     if (position < this.firstPosition) return null;
-    const entry = this.#hot.holding(position) ?? this.#cold.holding(position);
+    const recent = this.#hot.record(position, sizeBytes);
+    if (recent !== undefined) return recent;
+    const entry = this.#cold.holding(position);
     return entry === undefined ? null : recordOf(entry, position, sizeBytes);
   }
 

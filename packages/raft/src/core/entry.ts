@@ -75,7 +75,13 @@ export function sealEntry(frame: Buffer, meta: EntryMeta): Entry {
   writeInt64(frame, meta.storeTimestampMs, 40);
   frame.writeUInt32BE(meta.recordCount, 48);
   frame.writeUInt32BE(crc32(frame.subarray(0, 52)), 52);
-  return { ...meta, frame };
+  return entryOf(meta, frame);
+}
+
+/** Field by field, so that all entries have one hidden class. */
+function entryOf(meta: EntryMeta, frame: Buffer): Entry {
+  const { index, term, position, type, storeTimestampMs, recordCount } = meta;
+  return { index, term, position, type, storeTimestampMs, recordCount, frame };
 }
 
 /** A frame's header as read back: size and payload sum beside the meta data. */
@@ -124,6 +130,5 @@ export function readEntry(frame: Buffer): Entry | null {
   if (header === null || frame.length < header.sizeBytes) return null;
   const whole = frame.length === header.sizeBytes ? frame : frame.subarray(0, header.sizeBytes);
   if (crc32(whole.subarray(ENTRY_HEADER_SIZE_BYTES)) !== header.payloadCrc) return null;
-  const { index, term, position, type, storeTimestampMs, recordCount } = header;
-  return { index, term, position, type, storeTimestampMs, recordCount, frame: whole };
+  return entryOf(header, whole);
 }

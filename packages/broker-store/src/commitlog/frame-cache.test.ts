@@ -1,0 +1,44 @@
+import { expect, test } from '@jest/globals';
+import { createPrng } from '@raftmq/base';
+import { ENTRY_HEADER_SIZE_BYTES, entryEnd, entryType, sealEntry, type Entry } from '@raftmq/raft';
+import { FrameCache } from './frame-cache.js';
+
+const LIMIT_BYTES = 512 * 1024;
+
+test.each([1, 2, 3])('seed %i: it agrees with a list, and what it gave out stays', (seed) => {
+  const prng = createPrng(seed);
+  const cache = new FrameCache(LIMIT_BYTES, 1);
+  const log: Entry[] = [];
+  const given: [Buffer, Buffer][] = [];
+  let copies = 0;
+  for (let term = 1; term <= 2_000; term++) {
+    if (prng.next() < 0.005) {
+      log.length = Math.max(0, log.length - prng.integer(0, 200));
+      cache.truncateAfter(log.length);
+    }
+    const sizeBytes = prng.integer(1, prng.next() < 0.02 ? 200_000 : 4_000);
+    const entry = sealEntry(Buffer.alloc(ENTRY_HEADER_SIZE_BYTES + sizeBytes, `${term},`), {
+      index: log.length + 1,
+      term,
+      position: log.length === 0 ? 2 ** 40 : entryEnd(log.at(-1)!),
+      type: entryType.records,
+      storeTimestampMs: term,
+      recordCount: 1,
+    });
+    log.push(entry);
+    cache.push(entry);
+    cache.evict(entry.index - 1);
+    const first = log[cache.firstIndex - 1]!;
+    expect(entryEnd(entry) - first.position).toBeLessThanOrEqual(LIMIT_BYTES);
+    expect(cache.holding(first.position - 1) ?? cache.holding(entryEnd(entry))).toBeUndefined();
+    const { index, position, frame } = prng.pick(log.slice(first.index - 1));
+    const payload = frame.subarray(ENTRY_HEADER_SIZE_BYTES);
+    const at = position + ENTRY_HEADER_SIZE_BYTES;
+    const found = cache.get(index)!.frame;
+    given.push([found, frame], [cache.record(at, payload.length)!, payload]);
+    if (found !== frame) copies++;
+    if (term % 100 === 0) expect(() => cache.record(at, payload.length + 1)).toThrow('no record');
+  }
+  expect(given.findIndex(([got, wanted]) => !got.equals(wanted))).toBe(-1);
+  expect(copies).toBeGreaterThan(500);
+});

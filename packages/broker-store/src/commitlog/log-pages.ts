@@ -1,0 +1,46 @@
+const PAGE_SIZE_BYTES = 64 * 1024;
+const SPARE_PAGES_MAX = 32;
+
+/** A stretch of the log that moves on, in memory that is used again and again. Readers get copies. */
+export class LogPages {
+  /** By position / size of a page. */
+  readonly #pages = new Map<number, Buffer>();
+  readonly #spare: Buffer[] = [];
+
+  /** Puts bytes behind those that are held, or in the place of the last ones. */
+  write(position: number, bytes: Buffer): void {
+    for (let done = 0; done < bytes.length;) {
+      const number = pageNumber(position + done);
+      let page = this.#pages.get(number);
+      if (page === undefined) {
+        page = this.#spare.pop() ?? Buffer.allocUnsafeSlow(PAGE_SIZE_BYTES);
+        this.#pages.set(number, page);
+      }
+      done += bytes.copy(page, (position + done) % PAGE_SIZE_BYTES, done);
+    }
+  }
+
+  /** The bytes must have been written, and not dropped. */
+  read(position: number, sizeBytes: number): Buffer {
+    const bytes = Buffer.allocUnsafe(sizeBytes);
+    for (let done = 0; done < sizeBytes;) {
+      const page = this.#pages.get(pageNumber(position + done))!;
+      done += page.copy(bytes, done, (position + done) % PAGE_SIZE_BYTES);
+    }
+    return bytes;
+  }
+
+  /** Nothing below `position` is read any more; Infinity = nothing at all. */
+  dropBelow(position: number): void {
+    const first = pageNumber(position);
+    for (const [number, page] of this.#pages) {
+      if (number >= first) return;
+      this.#pages.delete(number);
+      if (this.#spare.length < SPARE_PAGES_MAX) this.#spare.push(page);
+    }
+  }
+}
+
+function pageNumber(position: number): number {
+  return Math.floor(position / PAGE_SIZE_BYTES);
+}
