@@ -1,10 +1,11 @@
-import { assert } from '@raftmq/base';
+import { assert, type Steps } from '@raftmq/base';
 
 const CAPACITY_MIN = 4_096;
 const RADIX_BITS = 11;
 const RADIX = 1 << RADIX_BITS;
 /** Larger groups of equal upper lanes are not sorted one by one. */
 const GROUP_MAX = 64;
+const PAIRS_PER_STEP = 4_096;
 
 /**
  * (hash, position) pairs in typed arrays, 12 bytes each. Positions are kept relative to `from`, so a buffer spans less
@@ -72,67 +73,35 @@ export class PairBuffer {
   }
 
   /**
-   * Sorts by hash; equal hashes stay in the order in which they were added. Radix sort by the upper lane, about 25 ns a
-   * pair; the lower lane decides within the few groups of equal upper lanes, and by radix as well when they are not few.
+   * The numbers of the pairs in the order of their hashes; equal hashes stay in the order in which they were added. Radix
+   * sort by the upper lane; the lower lane decides within the few groups of equal upper lanes, and by radix as well when
+   * they are not few. Nothing may be added meanwhile.
    */
-  sort(): void {
-    this.#radixSort(this.#high);
-    if (this.#sortGroups()) return;
-    this.#radixSort(this.#low);
-    this.#radixSort(this.#high);
-  }
-
-  /** Stable; three passes of 11 bits over one of the lanes, which moves the other arrays once. */
-  #radixSort(lane: Uint32Array): void {
-    const { count } = this;
-    let digits = lane.subarray(0, count);
-    let order: Uint32Array = new Uint32Array(count);
-    let otherDigits: Uint32Array = new Uint32Array(count);
-    let otherOrder: Uint32Array = new Uint32Array(count);
-    for (let i = 0; i < count; i++) order[i] = i;
-    const slots = new Uint32Array(RADIX);
-    for (let shift = 0; shift < 3 * RADIX_BITS; shift += RADIX_BITS) {
-      countDigits(digits, shift, slots);
-      for (let i = 0; i < count; i++) {
-        const digit = digits[i]!;
-        const to = slots[(digit >>> shift) & (RADIX - 1)]!++;
-        otherDigits[to] = digit;
-        otherOrder[to] = order[i]!;
-      }
-      [digits, otherDigits] = [otherDigits, digits];
-      [order, otherOrder] = [otherOrder, order];
-    }
-    const other = lane === this.#high ? this.#low : this.#high;
-    const moved = inOrder(other, order, otherOrder);
-    if (lane === this.#high) {
-      this.#high = digits;
-      this.#low = moved;
-    } else {
-      this.#low = digits;
-      this.#high = moved;
-    }
-    this.#relative = inOrder(this.#relative, order, new Uint32Array(count));
+  *order(): Steps<Uint32Array> {
+    const asAdded = new Uint32Array(this.count);
+    yield* inStretches(this.count, (from, end) => {
+      for (let i = from; i < end; i++) asAdded[i] = i;
+    });
+    const order = yield* radixSorted(asAdded, this.#high);
+    let isSorted = true;
+    yield* inStretches(this.count, (from, end) => {
+      isSorted &&= this.#sortGroups(order, from, end);
+    });
+    return isSorted ? order : yield* radixSorted(yield* radixSorted(order, this.#low), this.#high);
   }
 
   /** Sorts groups of equal upper lanes by the lower one; false when that would take long. */
-  #sortGroups(): boolean {
+  #sortGroups(order: Uint32Array, from: number, end: number): boolean {
     const high = this.#high;
     const low = this.#low;
-    const relative = this.#relative;
-    let groupFrom = 0;
-    for (let i = 1; i < this.count; i++) {
-      if (high[i] !== high[i - 1]) groupFrom = i;
-      else if (low[i]! < low[i - 1]!) {
-        if (i - groupFrom > GROUP_MAX) return false;
-        const movedLow = low[i]!;
-        const movedRelative = relative[i]!;
-        let at = i;
-        for (; at > groupFrom && low[at - 1]! > movedLow; at--) {
-          low[at] = low[at - 1]!;
-          relative[at] = relative[at - 1]!;
-        }
-        low[at] = movedLow;
-        relative[at] = movedRelative;
+    for (let i = from; i < end; i++) {
+      const pair = order[i]!;
+      for (let at = i; at > 0; at--) {
+        const before = order[at - 1]!;
+        if (high[before] !== high[pair] || low[before]! <= low[pair]!) break;
+        if (i - at > GROUP_MAX) return false;
+        order[at] = before;
+        order[at - 1] = pair;
       }
     }
     return true;
@@ -147,22 +116,40 @@ export class PairBuffer {
   }
 }
 
-/** Fills `target` with the values in a new order. */
-function inOrder(values: Uint32Array, order: Uint32Array, target: Uint32Array): Uint32Array {
-  for (let i = 0; i < order.length; i++) target[i] = values[order[i]!]!;
-  return target;
+function* inStretches(count: number, work: (from: number, end: number) => void): Steps<void> {
+  for (let from = 0; from < count; from += PAIRS_PER_STEP) {
+    work(from, Math.min(count, from + PAIRS_PER_STEP));
+    yield;
+  }
 }
 
-/** Turns `slots` into the first place of every digit of `lane`. */
-function countDigits(lane: Uint32Array, shift: number, slots: Uint32Array): void {
-  slots.fill(0);
-  for (let i = 0; i < lane.length; i++) slots[(lane[i]! >>> shift) & (RADIX - 1)]!++;
-  let at = 0;
-  for (let digit = 0; digit < RADIX; digit++) {
-    const digits = slots[digit]!;
-    slots[digit] = at;
-    at += digits;
+/** Stable; three passes of 11 bits. Writes over `order`. */
+function* radixSorted(order: Uint32Array, lane: Uint32Array): Steps<Uint32Array> {
+  let other: Uint32Array = new Uint32Array(order.length);
+  for (let shift = 0; shift < 3 * RADIX_BITS; shift += RADIX_BITS) {
+    yield* sortByDigit(order, other, lane, shift);
+    [order, other] = [other, order];
   }
+  return order;
+}
+
+function* sortByDigit(
+  source: Uint32Array,
+  target: Uint32Array,
+  lane: Uint32Array,
+  shift: number,
+): Steps<void> {
+  const places = new Uint32Array(RADIX + 1);
+  yield* inStretches(source.length, (from, end) => {
+    for (let i = from; i < end; i++) places[((lane[i]! >>> shift) & (RADIX - 1)) + 1]!++;
+  });
+  for (let digit = 1; digit < RADIX; digit++) places[digit]! += places[digit - 1]!;
+  yield* inStretches(source.length, (from, end) => {
+    for (let i = from; i < end; i++) {
+      const pair = source[i]!;
+      target[places[(lane[pair]! >>> shift) & (RADIX - 1)]!++] = pair;
+    }
+  });
 }
 
 function enlarged(values: Uint32Array, capacity: number): Uint32Array {

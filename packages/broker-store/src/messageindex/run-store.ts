@@ -1,4 +1,5 @@
-import { assert, errorText, type Clock, type Disk, type Logger } from '@raftmq/base';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { assert, errorText, inTurns, type Clock, type Disk, type Logger } from '@raftmq/base';
 import { type Entry, type LogStorage } from '@raftmq/raft';
 import { type LogByPosition, type TermSink } from '../ports.js';
 import { Gaps } from './gaps.js';
@@ -49,7 +50,6 @@ export interface MessageIndexCounters {
 interface WaitingRun {
   readonly buffer: PairBuffer;
   readonly end: number;
-  sorted: boolean;
 }
 
 const REINDEX_READ_BYTES = 512 * 1024;
@@ -99,7 +99,7 @@ export class RunStore {
   push(buffer: PairBuffer, end: number): void {
     this.counters.pairs += buffer.count;
     if (this.#waiting.length >= this.#limits.waitingRunsMax) this.gaps.add(buffer.from, end);
-    else this.#waiting.push({ buffer, end, sorted: false });
+    else this.#waiting.push({ buffer, end });
     this.kick();
   }
 
@@ -194,7 +194,7 @@ export class RunStore {
 
   async #run(): Promise<void> {
     // Not in the turn of the entry that is being applied.
-    await new Promise((resolve) => setImmediate(resolve));
+    await nextTurn();
     while (!this.#closing) {
       try {
         if (!(await this.#step())) return;
@@ -238,10 +238,6 @@ export class RunStore {
 
   async #writeWaiting(): Promise<void> {
     for (let next = this.#waiting[0]; next !== undefined; next = this.#waiting[0]) {
-      if (!next.sorted) {
-        next.buffer.sort();
-        next.sorted = true;
-      }
       let run: RunFile;
       try {
         run = await this.#write(next.buffer, next.end);
@@ -256,13 +252,14 @@ export class RunStore {
     }
   }
 
-  /** @param buffer sorted */
   async #write(buffer: PairBuffer, end: number): Promise<RunFile> {
     const { disk, directory } = this.#options;
+    const order = await inTurns(buffer.order(), nextTurn);
     await disk.makeDirectory(directory);
     const writer = await RunWriter.open(disk, directory, buffer.from, end, buffer.count);
     try {
-      for (let i = 0; i < buffer.count; i++) {
+      for (let at = 0; at < order.length; at++) {
+        const i = order[at]!;
         if (writer.add(buffer.highAt(i), buffer.lowAt(i), buffer.relativeAt(i)))
           await writer.flush();
       }
@@ -317,7 +314,6 @@ export class RunStore {
       const tookMs = clock.monotonicMs() - startedMs;
       await this.#pause(Math.max(1, tookMs * (REINDEX_SHARE - 1)));
     }
-    collector.buffer.sort();
     const run = await this.#write(collector.buffer, at);
     this.counters.reindexedBytes += at - from;
     this.counters.pairs += collector.buffer.count;

@@ -10,7 +10,7 @@ import {
 } from './run-layout.js';
 
 /** Pairs are written in chunks of so many blocks: 384 KiB. */
-const CHUNK_BLOCKS = 64;
+const CHUNK_BLOCKS = 16;
 
 /** Writes one run, pair by pair in their order, under a temporary name until it is whole. */
 export class RunWriter {
