@@ -55,3 +55,36 @@ test('a save that dies half-way leaves the old index and rows, and can be done a
   expect(left.map((row) => row.key)).toEqual([...rows(10, 2_000).keys()]);
   expect((await store.load()).appliedIndex).toBe(2);
 });
+
+test('many rows are saved in small batches, and all or none wherever the process dies', async () => {
+  const change = { puts: rows(300, 1_500), deletes: new Set(rows(0, 300).keys()) };
+  const outcomes = new Set<number>();
+  for (let diesAt = 1, isDone = false; !isDone; diesAt++) {
+    const kv = new WatchedEngine();
+    await new KvStateStore(kv).save(1, { ...none, puts: rows(0, 400) }, none);
+    kv.diesAt = diesAt;
+    const [saved] = await Promise.allSettled([new KvStateStore(kv).save(2, change, none)]);
+    isDone = saved.status === 'fulfilled';
+    kv.diesAt = Infinity;
+    const store = new KvStateStore(kv);
+    const found = await store.load();
+    if (!isDone) outcomes.add(found.appliedIndex);
+    expect([...found.rows]).toEqual([...(found.appliedIndex === 1 ? rows(0, 400) : change.puts)]);
+    // What was noted in vain does not come with the next one.
+    await store.save(3, { ...none, puts: rows(5_000, 5_512) }, none);
+    expect((await store.load()).rows.size).toBe(found.rows.size + 512);
+    for (const { puts, deletes } of kv.batches)
+      expect(puts.length + deletes.length).toBeLessThanOrEqual(512);
+  }
+  expect([...outcomes]).toEqual([1, 2]);
+});
+
+test('a snapshot that is asked for while many rows are written has all of them', async () => {
+  const kv = new WatchedEngine();
+  const store = new KvStateStore(kv);
+  const saving = store.save(1, { ...none, puts: rows(0, 1_000) }, none);
+  while ((await store.savedIndex()) === 0);
+  const snapshot = await store.snapshot();
+  expect(await snapshot!.next(Infinity)).toHaveLength(1_000);
+  await saving;
+});

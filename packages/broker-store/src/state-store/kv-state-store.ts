@@ -11,22 +11,27 @@ import {
   type StateSnapshot,
   type StateStore,
 } from '../ports.js';
+import { Journal } from './journal.js';
 import { keyBehind, KvStateSnapshot } from './kv-state-snapshot.js';
 
 const FORMAT_VERSION = 1;
+/** While the rows of its applied index lie in the journal. */
+const IN_JOURNAL_VERSION = 2;
 const META_KEY = Buffer.from('meta');
 const META_SIZE_BYTES = 9;
 const ROW_PREFIX = 'r/';
 const COLD_PREFIX = 'c/';
-const COLD_BATCH_ROWS = 512;
+/** The binding takes some microseconds a row before it lets the event loop go on, and the engine much memory. */
+const BATCH_ROWS = 512;
 const FIRST_KEY: Buffer = Buffer.alloc(0);
 const BEHIND_ALL_KEYS = Buffer.from([0xff]);
 
 /**
- * The state machine's rows in a key-value engine. `meta` holds a format version and the applied index and is part of
- * every batch of rows, so rows and index never disagree (R19). Cold rows may be ahead of the index, never behind it.
+ * The state machine's rows in a key-value engine. `meta` holds a format version and the applied index and is written
+ * with the rows, in one batch or by way of a journal, so rows and index never disagree (R19).
+ * Cold rows may be ahead of the index, never behind it.
  *
- *   meta:  0  1 format version (1)
+ *   meta:  0  1 format version (1; 2 = the journal has to be carried out first)
  *          1  8 applied index
  *          9  8 term of the entry at that index
  *         17  8 its store timestamp; these two only until the first save behind an installation (R14)
@@ -35,9 +40,13 @@ const BEHIND_ALL_KEYS = Buffer.from([0xff]);
  */
 export class KvStateStore implements StateStore, PortableState {
   readonly #kv: KvEngine;
+  readonly #journal: Journal;
+  /** Until it settles the rows are partly old and partly new. */
+  #carryingOut: Promise<void> | null = null;
 
   constructor(kv: KvEngine) {
     this.#kv = kv;
+    this.#journal = new Journal(kv);
   }
 
   async load(): Promise<Checkpoint> {
@@ -45,6 +54,7 @@ export class KvStateStore implements StateStore, PortableState {
     const appliedIndex = appliedIndexOf(meta);
     const rows = new Map<string, Buffer>();
     if (meta === null) return { appliedIndex, rows };
+    if (meta[0] === IN_JOURNAL_VERSION) await this.#carryOutJournal(appliedIndex);
     for await (const { key, value } of this.#kv.scan(Buffer.from(ROW_PREFIX))) {
       rows.set(key.toString('utf8', ROW_PREFIX.length), value);
     }
@@ -58,15 +68,30 @@ export class KvStateStore implements StateStore, PortableState {
   }
 
   async save(appliedIndex: number, rows: RowChanges, cold: RowChanges): Promise<void> {
-    for (const batch of coldBatches(cold)) await this.#kv.write(batch);
-    const puts: KvPair[] = [{ key: META_KEY, value: metaOf(appliedIndex) }];
-    const deletes: Buffer[] = [];
-    for (const [key, value] of rows.puts) puts.push({ key: Buffer.from(ROW_PREFIX + key), value });
-    for (const key of rows.deletes) deletes.push(Buffer.from(ROW_PREFIX + key));
-    await this.#kv.write({ puts, deletes });
+    // A crash behind these leaves rows that are ahead of the applied index; applying the log from there puts and deletes
+    // the very same ones again.
+    for (const batch of batchesOf(cold, COLD_PREFIX)) await this.#kv.write(batch);
+    if (rows.puts.size + rows.deletes.size < BATCH_ROWS) {
+      const [{ puts, deletes } = { puts: [], deletes: [] }] = batchesOf(rows, ROW_PREFIX);
+      const meta = { key: META_KEY, value: metaOf(appliedIndex) };
+      return this.#kv.write({ puts: [meta, ...puts], deletes });
+    }
+    await this.#journal.note(batchesOf(rows, ROW_PREFIX));
+    await this.#carryOutJournal(appliedIndex);
   }
 
+  async #carryOutJournal(appliedIndex: number): Promise<void> {
+    const value = metaOf(appliedIndex, IN_JOURNAL_VERSION);
+    this.#carryingOut = this.#kv
+      .write({ puts: [{ key: META_KEY, value }], deletes: [] })
+      .then(() => this.#journal.carryOut({ key: META_KEY, value: metaOf(appliedIndex) }));
+    await this.#carryingOut;
+    this.#carryingOut = null;
+  }
+
+  /** Behind {@link load}, which finishes what a crash interrupted. */
   async snapshot(): Promise<StateSnapshot | null> {
+    while (this.#carryingOut !== null) await this.#carryingOut;
     const pairs = this.#kv.snapshot();
     const appliedIndex = appliedIndexOf(await pairs.get(META_KEY));
     if (appliedIndex > 0)
@@ -83,7 +108,7 @@ export class KvStateStore implements StateStore, PortableState {
     // Without it nothing here counts as a state.
     await this.#kv.write({ puts: [], deletes: [META_KEY] });
     for (let from = FIRST_KEY; ;) {
-      const old = await this.#kv.range(from, BEHIND_ALL_KEYS, COLD_BATCH_ROWS);
+      const old = await this.#kv.range(from, BEHIND_ALL_KEYS, BATCH_ROWS);
       if (old.length === 0) break;
       await this.#kv.write({ puts: [], deletes: old.map(({ key }) => key) });
       from = keyBehind(old[old.length - 1]!.key);
@@ -124,9 +149,9 @@ export class KvStateStore implements StateStore, PortableState {
   }
 }
 
-function metaOf(appliedIndex: number): Buffer {
+function metaOf(appliedIndex: number, version = FORMAT_VERSION): Buffer {
   const meta = Buffer.alloc(META_SIZE_BYTES);
-  meta[0] = FORMAT_VERSION;
+  meta[0] = version;
   writeInt64(meta, appliedIndex, 1);
   return meta;
 }
@@ -134,34 +159,29 @@ function metaOf(appliedIndex: number): Buffer {
 /** @throws MqError VERSION_UNSUPPORTED */
 function appliedIndexOf(meta: Buffer | null): number {
   if (meta === null) return 0;
-  if (meta[0] === FORMAT_VERSION) return readInt64(meta, 1);
+  if (meta[0] === FORMAT_VERSION || meta[0] === IN_JOURNAL_VERSION) return readInt64(meta, 1);
   throw new MqError(
     'VERSION_UNSUPPORTED',
     `state format ${meta[0]}: written by another version of RaftMQ; remove the state directory to make it anew`,
   );
 }
 
-/**
- * Cold rows go first, in batches of their own: tens of thousands in one would cost hundreds of megabytes inside the
- * engine, and a stall. A crash in between leaves rows that are ahead of the applied index; applying the log from there
- * puts and deletes the very same ones again.
- */
-function* coldBatches(cold: RowChanges): Iterable<KvBatch> {
+function* batchesOf(rows: RowChanges, prefix: string): Iterable<KvBatch> {
   let batch: { puts: KvPair[]; deletes: Buffer[] } = { puts: [], deletes: [] };
-  let left = COLD_BATCH_ROWS;
-  for (const [key, value] of cold.puts) {
-    batch.puts.push({ key: Buffer.from(COLD_PREFIX + key), value });
+  let left = BATCH_ROWS;
+  for (const [key, value] of rows.puts) {
+    batch.puts.push({ key: Buffer.from(prefix + key), value });
     if (--left > 0) continue;
     yield batch;
     batch = { puts: [], deletes: [] };
-    left = COLD_BATCH_ROWS;
+    left = BATCH_ROWS;
   }
-  for (const key of cold.deletes) {
-    batch.deletes.push(Buffer.from(COLD_PREFIX + key));
+  for (const key of rows.deletes) {
+    batch.deletes.push(Buffer.from(prefix + key));
     if (--left > 0) continue;
     yield batch;
     batch = { puts: [], deletes: [] };
-    left = COLD_BATCH_ROWS;
+    left = BATCH_ROWS;
   }
-  if (left < COLD_BATCH_ROWS) yield batch;
+  if (left < BATCH_ROWS) yield batch;
 }

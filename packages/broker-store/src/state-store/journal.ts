@@ -1,0 +1,73 @@
+import { type KvBatch, type KvEngine, type KvPair } from '../ports.js';
+
+const PREFIX = 'j/';
+const ROW_HEADER_SIZE_BYTES = 8;
+/** In the place of the size of a value. */
+const DELETED = -1;
+
+/**
+ * Batches that count all or none, and are too many to be written as one: each is noted first, as one value. Whoever finds
+ * the notes complete can carry them out, also a second time. Drawn in `docs/formats/state.md`.
+ */
+export class Journal {
+  readonly #kv: KvEngine;
+
+  constructor(kv: KvEngine) {
+    this.#kv = kv;
+  }
+
+  /** Notes batches, in the place of what was noted before. */
+  async note(batches: Iterable<KvBatch>): Promise<void> {
+    const deletes: Buffer[] = [];
+    for await (const { key } of this.#notes()) deletes.push(key);
+    if (deletes.length > 0) await this.#kv.write({ puts: [], deletes });
+    let number = 0;
+    for (const batch of batches) {
+      const key = Buffer.from(PREFIX + String(number++).padStart(8, '0'));
+      await this.#kv.write({ puts: [{ key, value: pack(batch) }], deletes: [] });
+    }
+  }
+
+  /** Writes what was noted; the notes go with the batch that puts `done`. */
+  async carryOut(done: KvPair): Promise<void> {
+    const deletes: Buffer[] = [];
+    for await (const { key, value } of this.#notes()) {
+      await this.#kv.write(unpack(value));
+      deletes.push(key);
+    }
+    await this.#kv.write({ puts: [done], deletes });
+  }
+
+  #notes(): AsyncIterable<KvPair> {
+    return this.#kv.scan(Buffer.from(PREFIX));
+  }
+}
+
+function pack({ puts, deletes }: KvBatch): Buffer {
+  const rows = [...puts, ...deletes.map((key) => ({ key, value: null }))];
+  let sizeBytes = rows.length * ROW_HEADER_SIZE_BYTES;
+  for (const { key, value } of rows) sizeBytes += key.length + (value?.length ?? 0);
+  const note = Buffer.allocUnsafe(sizeBytes);
+  let at = 0;
+  for (const { key, value } of rows) {
+    at = note.writeInt32BE(value?.length ?? DELETED, note.writeInt32BE(key.length, at));
+    at += key.copy(note, at);
+    at += value?.copy(note, at) ?? 0;
+  }
+  return note;
+}
+
+function unpack(note: Buffer): KvBatch {
+  const puts: KvPair[] = [];
+  const deletes: Buffer[] = [];
+  for (let at = 0; at < note.length;) {
+    const valueBytes = note.readInt32BE(at + 4);
+    const keyAt = at + ROW_HEADER_SIZE_BYTES;
+    const valueAt = keyAt + note.readInt32BE(at);
+    const key = note.subarray(keyAt, valueAt);
+    at = valueAt + Math.max(0, valueBytes);
+    if (valueBytes === DELETED) deletes.push(key);
+    else puts.push({ key, value: note.subarray(valueAt, at) });
+  }
+  return { puts, deletes };
+}
