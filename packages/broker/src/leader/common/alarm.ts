@@ -3,10 +3,12 @@ import { DueQueue, type DueItem } from '../../state/common/due-queue.js';
 
 /** Timers fire this much apart at least: everything that is due in between is handled together. */
 const RING_INTERVAL_MS = 10;
+/** Items that fire in one go; the others follow when the event loop has turned. */
+const ITEMS_PER_RING_MAX = 16;
 
 /**
- * One timer for many due times, on the monotonic clock. Items fire at their due time, or up to 10 ms later when others fired just before, never
- * earlier; an item that fired is out until it is set again.
+ * One timer for many due times, on the monotonic clock. Items fire at their due time, or up to 10 ms later when others fired just before
+ * (a crowd takes turns), never earlier; an item that fired is out until it is set again.
  */
 export class Alarm<T extends DueItem> {
   readonly #clock: Clock;
@@ -57,10 +59,13 @@ export class Alarm<T extends DueItem> {
     this.#armedForMs = Infinity;
     const nowMs = this.#clock.monotonicMs();
     this.#rangAtMs = nowMs;
-    for (let item = this.#items.peek(); item !== undefined; item = this.#items.peek()) {
-      if (item.dueMs > nowMs) break;
-      this.#items.remove(item);
-      this.#fire(item);
+    for (let fired = 0; (this.#items.peek()?.dueMs ?? Infinity) <= nowMs; fired++) {
+      if (fired === ITEMS_PER_RING_MAX) {
+        this.#rangAtMs = -Infinity;
+        this.#armedForMs = Infinity;
+        break;
+      }
+      this.#fire(this.#items.pop()!);
     }
     this.#arm();
   }

@@ -1,4 +1,13 @@
-import { errorText, MqError, type CancelTimer, type Clock, type Logger } from '@raftmq/base';
+import {
+  errorText,
+  inTurns,
+  MqError,
+  pauseOn,
+  type CancelTimer,
+  type Clock,
+  type Logger,
+  type Steps,
+} from '@raftmq/base';
 import { liteAction } from '@raftmq/protocol';
 import { type LiteSubscriptionChange } from '../../messaging.js';
 import { type RecordsProposer } from '../common/proposals.js';
@@ -10,6 +19,7 @@ import {
 } from '../../state/commands/lite.js';
 import { type Tables } from '../../state/tables/tables.js';
 import { type QueueReader } from '../../state/lite/delivery-queues.js';
+import { type LiteClientRow } from '../../state/lite/lite-rows.js';
 import { type LiteSettings } from './settings.js';
 
 export interface LiteServiceOptions {
@@ -26,6 +36,7 @@ export interface LiteServiceOptions {
 }
 
 const SCAN_INTERVAL_MS = 30_000;
+const LOOKS_PER_STEP = 64;
 /** Lite topics forgotten by one command. */
 const EXPIRE_BATCH = 1_000;
 /** Messages looked at to find the newest few of a lite topic. */
@@ -49,7 +60,7 @@ export class LiteService {
   start(): void {
     const nowMs = this.#options.clock.monotonicMs();
     this.#seen.clear();
-    for (const { clientId } of this.#options.tables.lite.clients()) this.#seen.set(clientId, nowMs);
+    for (const clientId of this.#options.tables.lite.clientIds()) this.#seen.set(clientId, nowMs);
     this.#schedule();
   }
 
@@ -69,10 +80,8 @@ export class LiteService {
 
   /** The client said goodbye; of one group, or of all it was in. */
   clientGone(clientId: string, group: string | null): void {
-    if (!this.#seen.has(clientId)) return;
-    this.#forget(
-      (client) => client.clientId === clientId && (group ?? client.group) === client.group,
-    );
+    for (const client of this.#options.tables.lite.subscriptionsOf(clientId))
+      if ((group ?? client.group) === client.group) this.#forget(client);
   }
 
   /**
@@ -160,49 +169,49 @@ export class LiteService {
   #schedule(): void {
     this.stop();
     this.#cancelScan = this.#options.clock.setTimer(SCAN_INTERVAL_MS, () => {
-      this.#forgetSilent();
-      this.#expireTopics();
       this.#schedule();
+      void inTurns(this.#scan(), pauseOn(this.#options.clock));
     });
   }
 
-  #forgetSilent(): void {
-    const { clock, clientExpiryMs } = this.#options;
+  /** Ends with the term, and when the next one is due. */
+  *#scan(): Steps<void> {
+    const next = this.#cancelScan;
+    for (const steps of [this.#forgetSilent(), this.#expireTopics()])
+      while (this.#cancelScan === next && steps.next().done !== true) yield;
+  }
+
+  *#forgetSilent(): Steps<void> {
+    const { tables, clock, clientExpiryMs } = this.#options;
     const oldestMs = clock.monotonicMs() - clientExpiryMs;
-    const silent = (clientId: string): boolean =>
-      (this.#seen.get(clientId) ?? -Infinity) < oldestMs;
-    const subscribed = new Set<string>();
-    this.#forget(({ clientId }) => {
-      subscribed.add(clientId);
-      return silent(clientId);
+    let looks = 0;
+    for (const [clientId, seenMs] of this.#seen) {
+      const isSilent = seenMs < oldestMs;
+      if (isSilent) {
+        const subscriptions = tables.lite.subscriptionsOf(clientId);
+        if (subscriptions.length === 0) this.#seen.delete(clientId);
+        for (const client of subscriptions) this.#forget(client);
+      }
+      if (isSilent || ++looks % LOOKS_PER_STEP === 0) yield;
+    }
+  }
+
+  #forget({ topic, group, clientId }: LiteClientRow): void {
+    const { proposer, logger } = this.#options;
+    const clients = [{ group, clientId }];
+    proposer.command({ kind: 'lite-forget', topic, clients }).catch((error: unknown) => {
+      logger.debug({ error: errorText(error) }, 'gone lite clients are forgotten later');
     });
-    for (const clientId of this.#seen.keys())
-      if (silent(clientId) && !subscribed.has(clientId)) this.#seen.delete(clientId);
   }
 
-  #forget(gone: (client: { readonly group: string; readonly clientId: string }) => boolean): void {
-    const { tables, proposer, logger } = this.#options;
-    const byTopic = new Map<string, { group: string; clientId: string }[]>();
-    for (const client of tables.lite.clients()) {
-      if (!gone(client)) continue;
-      const { topic, group, clientId } = client;
-      const clients = byTopic.get(topic);
-      if (clients === undefined) byTopic.set(topic, [{ group, clientId }]);
-      else clients.push({ group, clientId });
-    }
-    for (const [topic, clients] of byTopic) {
-      proposer.command({ kind: 'lite-forget', topic, clients }).catch((error: unknown) => {
-        logger.debug({ error: errorText(error) }, 'gone lite clients are forgotten later');
-      });
-    }
-  }
-
-  #expireTopics(): void {
+  *#expireTopics(): Steps<void> {
     const { tables, proposer, logger, clock, settings } = this.#options;
     const beforeMs = clock.wallMs() - settings.liteTopicIdleMs;
     if (beforeMs <= 0) return;
     const byTopic = new Map<string, number[]>();
+    let looks = 0;
     for (const { topic, id, lastMs } of tables.lite.topics()) {
+      if (++looks % LOOKS_PER_STEP === 0) yield;
       if (lastMs >= beforeMs || tables.lite.subscribed(topic, id)) continue;
       const ids = byTopic.get(topic);
       if (ids === undefined) byTopic.set(topic, [id]);

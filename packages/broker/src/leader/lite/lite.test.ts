@@ -329,9 +329,9 @@ describe('lite topics', () => {
     await leader.clock.advance(100_000);
     leader.service.consumers.clientSeen('one');
     await leader.clock.advance(100_000);
-    expect([...leader.state.tables.lite.clients()].length).toBe(1);
+    expect([...leader.state.tables.lite.clientIds()].length).toBe(1);
     await leader.clock.advance(60_000);
-    expect([...leader.state.tables.lite.clients()].length).toBe(0);
+    expect([...leader.state.tables.lite.clientIds()].length).toBe(0);
   });
 
   test('a client that leaves one group keeps what it has in another one', async () => {
@@ -342,7 +342,9 @@ describe('lite topics', () => {
       await leader.clock.advance(10_000);
       leader.service.consumers.clientSeen('one');
     }
-    expect([...leader.state.tables.lite.clients()].map(({ group }) => group)).toEqual(['h']);
+    expect(leader.state.tables.lite.subscriptionsOf('one').map(({ group }) => group)).toEqual([
+      'h',
+    ]);
   });
 
   test('clients that come and go leave nothing behind, whatever they subscribed to', async () => {
@@ -373,7 +375,7 @@ describe('lite topics', () => {
   test('what a client that subscribed to nothing leaves behind is there after a restart, too', async () => {
     await leader.subscribe('one', []);
     await leader.clock.advance(1_000_000);
-    expect([...leader.state.tables.lite.clients()].length).toBe(0);
+    expect([...leader.state.tables.lite.clientIds()].length).toBe(0);
     await leader.checkpoint();
     const digest = leader.state.digest();
     await leader.failOver();

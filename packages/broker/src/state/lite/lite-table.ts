@@ -29,6 +29,8 @@ interface LiteParent {
 export class LiteTable {
   readonly #keeper: RowKeeper;
   readonly #parents = new Map<string, LiteParent>();
+  /** The subscriptions of a client in all topics and groups. */
+  readonly #ofClient = new Map<string, readonly LiteClientRow[]>();
 
   constructor(keeper: RowKeeper) {
     this.#keeper = keeper;
@@ -62,8 +64,13 @@ export class LiteTable {
     return this.#parents.get(topic)?.clients.get(`${group}/${clientId}`);
   }
 
-  *clients(): Iterable<LiteClientRow> {
-    for (const parent of this.#parents.values()) yield* parent.clients.values();
+  /** Of those that have subscriptions. */
+  clientIds(): Iterable<string> {
+    return this.#ofClient.keys();
+  }
+
+  subscriptionsOf(clientId: string): readonly LiteClientRow[] {
+    return this.#ofClient.get(clientId) ?? [];
   }
 
   *topics(): Iterable<LiteTopicRow> {
@@ -117,11 +124,10 @@ export class LiteTable {
     ids: ReadonlySet<number>,
   ): LiteClientRow {
     const parent = this.#open(topic);
-    const key = `${group}/${clientId}`;
-    let client = parent.clients.get(key);
+    let client = this.client(topic, group, clientId);
     if (client === undefined) {
       client = new LiteClientRow(topic, group, clientId);
-      parent.clients.set(key, client);
+      this.#addClient(parent, client);
     }
     for (const id of client.ids) if (!ids.has(id)) leave(parent, client, id);
     for (const id of ids) if (!client.ids.has(id)) join(parent, client, id);
@@ -136,7 +142,7 @@ export class LiteTable {
     if (parent === undefined || client === undefined) return;
     for (const id of [...client.ids]) leave(parent, client, id);
     parent.clients.delete(`${group}/${clientId}`);
-    this.#keeper.dropped(client);
+    this.#clientDropped(client);
   }
 
   /** The lite topic is forgotten; nobody subscribes to it. */
@@ -154,7 +160,7 @@ export class LiteTable {
     this.#parents.delete(topic);
     this.#keeper.dropped(parent.row);
     for (const lite of parent.byId.values()) this.#keeper.dropped(lite);
-    for (const client of parent.clients.values()) this.#keeper.dropped(client);
+    for (const client of parent.clients.values()) this.#clientDropped(client);
   }
 
   /** A consumer group is deleted, with its subscriptions. */
@@ -187,12 +193,25 @@ export class LiteTable {
     } else if (key.startsWith('lite-client/')) {
       const client = LiteClientRow.decode(key, row);
       const parent = this.#parent(client.topic);
-      parent.clients.set(`${client.group}/${client.clientId}`, client);
+      this.#addClient(parent, client);
       for (const id of client.ids) {
         addSubscriber(parent, client, id);
       }
     } else return false;
     return true;
+  }
+
+  #addClient(parent: LiteParent, client: LiteClientRow): void {
+    const { group, clientId } = client;
+    parent.clients.set(`${group}/${clientId}`, client);
+    this.#ofClient.set(clientId, this.#ofClient.get(clientId)?.concat(client) ?? client.alone);
+  }
+
+  #clientDropped(client: LiteClientRow): void {
+    const others = this.subscriptionsOf(client.clientId).filter((other) => other !== client);
+    if (others.length > 0) this.#ofClient.set(client.clientId, others);
+    else this.#ofClient.delete(client.clientId);
+    this.#keeper.dropped(client);
   }
 
   /** The row is part of the state from its first use on, also when nothing else of it stays. */
