@@ -32,6 +32,13 @@ interface Slot extends SavedSlot {
   readonly lease: Lease;
 }
 
+/** Shared by all queues in which nothing is open, and empty for ever: most are such, and their own would take 450 bytes each. */
+const NOTHING_OPEN = {
+  slots: new Map<number, Slot>(),
+  leases: new Map<number, Lease>(),
+  due: new DueQueue<Lease>(),
+};
+
 /**
  * Delivery without order.
  *
@@ -47,9 +54,9 @@ export class ConcurrentDelivery implements DeliveryState {
   readonly epoch: number;
   #nextOffset: number;
   /** Ascending: new offsets only ever come at the end, and redelivery replaces a value in its place. */
-  readonly #open = new Map<number, Slot>();
-  readonly #leases = new Map<number, Lease>();
-  readonly #due = new DueQueue<Lease>();
+  #open = NOTHING_OPEN.slots;
+  #leases = NOTHING_OPEN.leases;
+  #due = NOTHING_OPEN.due;
   /** Walks over the keys of #open as the first ones go away, which makes the committed offset cheap. */
   #cursor: Iterator<number> | null = null;
   #firstOpen = -1;
@@ -146,8 +153,7 @@ export class ConcurrentDelivery implements DeliveryState {
           if (slot.attempt !== attempt || slot.firstAtMs !== firstAtMs)
             slot = { lease, attempt, firstAtMs };
         }
-        this.#open.set(offset, slot);
-        lease.offsets.push(offset);
+        this.#hold(offset, slot);
         attempts.push(slot.attempt);
       }
     }
@@ -212,9 +218,8 @@ export class ConcurrentDelivery implements DeliveryState {
       const { attempt, firstAtMs } = before;
       if (slot?.attempt !== attempt || slot.firstAtMs !== firstAtMs)
         slot = { lease: to, attempt, firstAtMs };
-      this.#open.set(offset, slot);
+      this.#hold(offset, slot);
       this.#leave(before.lease);
-      to.offsets.push(offset);
       outcome = 'done';
     }
     if (to !== null) this.#keep(to);
@@ -299,10 +304,7 @@ export class ConcurrentDelivery implements DeliveryState {
       if (lease === undefined) reader.fail('names a lease it does not have');
       const attempt = reader.varint();
       const slot: Slot = { lease, attempt, firstAtMs: lease.grantedAtMs - reader.varint() };
-      for (; offset < end; offset++) {
-        state.#open.set(offset, slot);
-        lease.offsets.push(offset);
-      }
+      for (; offset < end; offset++) state.#hold(offset, slot);
     }
     for (const lease of leases) state.#keep(lease);
     return state;
@@ -316,6 +318,16 @@ export class ConcurrentDelivery implements DeliveryState {
     return 1;
   }
 
+  #hold(offset: number, slot: Slot): void {
+    if (this.#open === NOTHING_OPEN.slots) {
+      this.#open = new Map();
+      this.#leases = new Map();
+      this.#due = new DueQueue();
+    }
+    this.#open.set(offset, slot);
+    slot.lease.offsets.push(offset);
+  }
+
   #keep(lease: Lease): void {
     if (lease.offsets.length === 0) return;
     assert(!this.#leases.has(lease.id), 'lease ids are never reused');
@@ -327,6 +339,11 @@ export class ConcurrentDelivery implements DeliveryState {
   #close(offset: number, slot: Slot): void {
     this.#open.delete(offset);
     this.#leave(slot.lease);
+    if (this.#open.size > 0) return;
+    this.#open = NOTHING_OPEN.slots;
+    this.#leases = NOTHING_OPEN.leases;
+    this.#due = NOTHING_OPEN.due;
+    this.#cursor = null;
   }
 
   #leave(lease: Lease): void {
