@@ -65,6 +65,9 @@ export class HeapKeeper {
 
   /** Looks for the life of the process. */
   static start(): void {
+    // V8 makes objects old at once where most from the same line of code lived long. Calls that wait for 20 s teach it that of
+    // all calls: those of a millisecond then keep their messages alive, and every minor collection has to copy them.
+    setFlagsFromString('--no-allocation-site-pretenuring');
     const keeper = new HeapKeeper(v8Heap());
     keeper.look();
     setInterval(() => keeper.look(), LOOK_INTERVAL_MS).unref();
