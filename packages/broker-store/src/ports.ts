@@ -1,3 +1,4 @@
+import { type Steps } from '@raftmq/base';
 import { type StoredView } from '@raftmq/protocol';
 import { type Entry, type LogStorage, type Membership } from '@raftmq/raft';
 
@@ -124,8 +125,8 @@ export interface QueueIndex {
   flush(): Promise<void>;
   /** Forgets offsets from `endOffset` on: recovery cuts back to the checkpoint. */
   truncate(topic: string, queueId: number, endOffset: number): Promise<void>;
-  /** Moves minOffset past messages below `firstPosition`. */
-  dropBelow(firstPosition: number): void;
+  /** Moves minOffset past messages below `firstPosition`, in one queue after the other. */
+  dropBelow(firstPosition: number): Steps<void>;
   deleteTopic(topic: string): Promise<void>;
   /** Topic and queue id of every queue there is. */
   queues(): Iterable<readonly [topic: string, queueId: number]>;

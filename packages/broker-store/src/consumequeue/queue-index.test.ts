@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
-import { createPrng, nodeDisk } from '@raftmq/base';
+import { atOnce, createPrng, nodeDisk } from '@raftmq/base';
 import {
   appendFileSync,
   mkdtempSync,
@@ -33,7 +33,7 @@ test('a queue whose messages are all gone keeps its place over restarts', async 
     await index.flush();
     await index.close();
     const again = await open();
-    again.dropBelow(1);
+    atOnce(again.dropBelow(1));
     expect([again.minOffset(`T${offset}`, 0), again.maxOffset(`T${offset}`, 0)]).toEqual([
       offset,
       offset,
@@ -184,7 +184,7 @@ describe('FileQueueIndex', () => {
     const index = await open();
     fill(index, 'T', 0, 0, 40);
     await index.flush();
-    index.dropBelow(1000 + 100 * 19 - 50);
+    atOnce(index.dropBelow(1000 + 100 * 19 - 50));
     expect(index.minOffset('T', 0)).toBe(19);
     expect(index.read('T', 0, 0, 2).fromOffset).toBe(19);
     expectEntries(index, 'T', 0, 19, 21);

@@ -1,4 +1,4 @@
-import { assert, crc32, type Disk, type DiskFile } from '@raftmq/base';
+import { assert, crc32, type Disk, type DiskFile, type Steps } from '@raftmq/base';
 import { type QueueIndex, type QueueSlice } from '../ports.js';
 import { Queue, scanQueueDirectory, type QueueFiles } from './queue.js';
 
@@ -27,6 +27,8 @@ export class FileQueueIndex implements QueueIndex {
   readonly #entriesPerFile: number;
   readonly #topics = new Map<string, Map<number, Queue>>();
   #last: { readonly topic: string; readonly queueId: number; readonly queue: Queue } | null = null;
+  /** Queues that have a tail in memory: a flush has nothing to do for others. */
+  readonly #withTail = new Set<Queue>();
   #flushing: Promise<void> = Promise.resolve();
 
   private constructor(options: FileQueueIndexOptions) {
@@ -79,6 +81,7 @@ export class FileQueueIndex implements QueueIndex {
     if (queueOffset < queue.maxOffset) return;
     if (queue.empty && queueOffset > queue.maxOffset) queue.startAt(queueOffset);
     assert(queueOffset === queue.maxOffset, `queue offsets of ${topic}/${queueId} are dense`);
+    if (queue.tailSizeBytes === 0) this.#withTail.add(queue);
     queue.append(position, sizeBytes, tagHash);
   }
 
@@ -86,6 +89,7 @@ export class FileQueueIndex implements QueueIndex {
     const queue = this.#queueOf(topic, queueId);
     // The entry before holds the place in the file. It points in front of any log that has lost its beginning.
     queue.startAt(offset - 1);
+    this.#withTail.add(queue);
     queue.append(0, 0, 0);
     queue.minOffset = offset;
   }
@@ -107,8 +111,8 @@ export class FileQueueIndex implements QueueIndex {
 
   flush(): Promise<void> {
     // As of this call: a topic that is made anew meanwhile comes after the removal of the files that it takes over.
-    const topics = [...this.#topics];
-    this.#flushing = this.#flushing.then(() => this.#flushAll(topics));
+    const queues = [...this.#withTail];
+    this.#flushing = this.#flushing.then(() => this.#flushAll(queues));
     return this.#flushing;
   }
 
@@ -116,11 +120,13 @@ export class FileQueueIndex implements QueueIndex {
     await this.#topics.get(topic)?.get(queueId)?.truncate(endOffset);
   }
 
-  dropBelow(firstPosition: number): void {
-    for (const queues of this.#topics.values()) {
+  *dropBelow(firstPosition: number): Steps<void> {
+    for (const [topic, queues] of this.#topics) {
       for (const queue of queues.values()) {
+        if (this.#topics.get(topic) !== queues) break;
         const dropped = queue.dropBelow(firstPosition);
         if (dropped.length > 0) this.#flushing = this.#flushing.then(() => queue.remove(dropped));
+        yield;
       }
     }
   }
@@ -130,6 +136,7 @@ export class FileQueueIndex implements QueueIndex {
     if (queues === undefined) return;
     this.#topics.delete(topic);
     this.#last = null;
+    for (const queue of queues.values()) this.#withTail.delete(queue);
     this.#flushing = this.#flushing.then(async () => {
       for (const queue of queues.values()) await queue.remove();
       await this.#files.disk.removeDirectory(`${this.#directory}/${topicDirectory(topic)}`);
@@ -145,8 +152,7 @@ export class FileQueueIndex implements QueueIndex {
   /** Memory held by tails, in bytes: a gauge. */
   tailSizeBytes(): number {
     let sum = 0;
-    for (const queues of this.#topics.values())
-      for (const queue of queues.values()) sum += queue.tailSizeBytes;
+    for (const queue of this.#withTail) sum += queue.tailSizeBytes;
     return sum;
   }
 
@@ -155,13 +161,11 @@ export class FileQueueIndex implements QueueIndex {
     await this.#files.closeAll();
   }
 
-  async #flushAll(topics: readonly (readonly [string, Map<number, Queue>])[]): Promise<void> {
-    for (const [topic, queues] of topics) {
-      for (const [queueId, queue] of [...queues]) {
-        if (this.#topics.get(topic) !== queues) break;
-        if (queue.dirty) await this.#files.disk.makeDirectory(this.#queueDirectory(topic, queueId));
-        await queue.flush();
-      }
+  async #flushAll(queues: readonly Queue[]): Promise<void> {
+    for (const queue of queues) {
+      if (!this.#withTail.has(queue)) continue;
+      await queue.flush();
+      if (queue.tailSizeBytes === 0) this.#withTail.delete(queue);
     }
   }
 

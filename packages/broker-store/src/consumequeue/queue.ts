@@ -137,6 +137,7 @@ export class Queue {
 
   /** Moves the tail as of this call into the files and syncs them. One at a time per queue. */
   async flush(): Promise<void> {
+    if (this.dirty) await this.#files.disk.makeDirectory(this.#directory);
     const end = this.maxOffset;
     let offset = this.#flushedEnd;
     if (offset === end) {

@@ -27,11 +27,16 @@ export interface CheckpointsOptions {
   readonly onFatal: (error: unknown) => void;
 }
 
+/** Changed rows that are encoded in one go, about a millisecond of work. */
+const ROWS_AT_ONCE_MAX = 512;
+/** More are encoded ahead; those that change meanwhile are fewer each time, unless the broker does nothing else. */
+const ROUNDS_AHEAD_MAX = 4;
+
 /**
  * Saves the changed rows together with the applied index: every now and then, early after much log or when many rows
  * have changed, and at a clean stop.
- * Order of a checkpoint: rows are taken in one go, log and queue index are synced, then rows and index go out in one
- * batch. So the queue files always reach at least as far as the saved rows say, and so does the log: an entry may be
+ * Order of a checkpoint: rows are taken as of one entry, log and queue index are synced, then rows and index are saved, all
+ * or none. So the queue files always reach at least as far as the saved rows say, and so does the log: an entry may be
  * applied before it is on this replica's own disk, and rows that outlive it would count one that is gone.
  */
 export class Checkpoints {
@@ -77,10 +82,7 @@ export class Checkpoints {
     while (this.#running !== null) await this.#running;
     // The rows do not change, and the mark that queues are not complete has to stay with them.
     if (state.filling) return;
-    this.#followRetention();
-    const isSaved = state.appliedIndex === this.#savedIndex;
-    if (isSaved && (this.#durableIndex === this.#savedIndex || !this.#flushIsDue())) return;
-    this.#running = isSaved ? this.#flush() : this.#saveNow();
+    this.#running = this.#saveWhatIsDue();
     try {
       await this.#running;
     } catch (error) {
@@ -135,9 +137,23 @@ export class Checkpoints {
     this.#cancelTimer = clock.setTimer(delayMs, check);
   }
 
+  async #saveWhatIsDue(): Promise<void> {
+    const { state, log } = this.#options;
+    if (log.firstPosition > this.#droppedBelow) await this.#followRetention();
+    if (state.appliedIndex !== this.#savedIndex) await this.#saveNow();
+    else if (this.#durableIndex !== this.#savedIndex && this.#flushIsDue()) await this.#flush();
+  }
+
   async #saveNow(): Promise<void> {
     const { state, queueIndex, stateStore, log, clock, logger } = this.#options;
     const startedAtMs = clock.monotonicMs();
+    const { unsaved } = state.tables;
+    for (
+      let round = 0;
+      round < ROUNDS_AHEAD_MAX && unsaved.unencodedCount > ROWS_AT_ONCE_MAX;
+      round++
+    )
+      await inTurns(unsaved.encodeAhead(), () => this.#pause());
     this.#savedAppliedBytes = state.appliedBytes;
     const capture = state.capture();
     await log.makeDurable();
@@ -165,12 +181,11 @@ export class Checkpoints {
     );
   }
 
-  #followRetention(): void {
+  async #followRetention(): Promise<void> {
     const { log, queueIndex, messageIndex } = this.#options;
-    if (log.firstPosition <= this.#droppedBelow) return;
     this.#droppedBelow = log.firstPosition;
-    queueIndex.dropBelow(log.firstPosition);
     messageIndex?.dropBelow(log.firstPosition);
+    await inTurns(queueIndex.dropBelow(log.firstPosition), () => this.#pause());
   }
 
   #flushIsDue(): boolean {

@@ -1,4 +1,4 @@
-import { assert, MqError, type CancelTimer, type Clock } from '@raftmq/base';
+import { assert, MqError, type CancelTimer, type Clock, type Steps } from '@raftmq/base';
 import {
   type Checkpoint,
   type ColdRow,
@@ -158,7 +158,7 @@ export class MemoryQueueIndex implements QueueIndex {
     return Promise.resolve();
   }
 
-  dropBelow(): void {
+  *dropBelow(): Steps<void> {
     // Tests forget messages by offset, see forgetBelow.
   }
 

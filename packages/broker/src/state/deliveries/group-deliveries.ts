@@ -45,11 +45,14 @@ export interface SavedRow {
   encode(): Buffer;
 }
 
+/** A queue may have more in flight than the event loop can wait for. */
+export function isLarge(row: SavedRow): row is DeliveryRow {
+  return row instanceof DeliveryRow && !row.state.quiet;
+}
+
 /** A row as it is now; a large one is written in the steps. */
 export function encodeNow(row: SavedRow): Steps<Buffer> {
-  // A queue may have more in flight than the event loop can wait for.
-  if (row instanceof DeliveryRow && !row.state.quiet) return row.encodeSteps();
-  return whole(row.encode());
+  return isLarge(row) ? row.encodeSteps() : whole(row.encode());
 }
 
 function* whole(bytes: Buffer): Steps<Buffer> {
@@ -130,14 +133,13 @@ export class GroupDeliveries {
     return isNew;
   }
 
-  /** Rows that {@link liteChanged} was told of since the last call, as they are now. */
-  *takeLiteChanged(fifo: boolean): Iterable<SavedRow> {
+  /** Rows that {@link liteChanged} was told of, each as it is when it is given; it is not given again before it changes. */
+  *takeLiteChanged(isFifo: () => boolean): Iterable<SavedRow> {
     for (const [topic, { rows, resting, unsaved }] of this.#topics) {
       for (const queueId of unsaved) {
-        const row = rows.get(queueId);
-        yield row ?? this.#resting(topic, queueId, fifo, resting.get(queueId)!);
+        unsaved.delete(queueId);
+        yield rows.get(queueId) ?? this.#resting(topic, queueId, isFifo(), resting.get(queueId)!);
       }
-      unsaved.clear();
     }
   }
 

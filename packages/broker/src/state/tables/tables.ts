@@ -3,13 +3,14 @@ import { type RowChanges } from '@raftmq/broker-store';
 import { readDeliveryRow } from '../deliveries/rows.js';
 import { LiteTable } from '../lite/lite-table.js';
 import { readGroup, readTopic } from './config-codec.js';
-import { DeliveryRow, type SavedRow } from '../deliveries/group-deliveries.js';
+import { type DeliveryRow, type SavedRow } from '../deliveries/group-deliveries.js';
 import { ColdRows, type ColdStore } from './cold-rows.js';
 import { HalfTable, type HalfRow } from './half-table.js';
 import { MetadataTable, type RowKeeper } from './metadata-table.js';
 import { openRow } from '../common/row-format.js';
 import { GroupRow, QueueRow, SharedRow, TopicRow, type Row } from './table-rows.js';
 import { TimersRow, type TimerNews } from './timers-row.js';
+import { UnsavedRows } from './unsaved-rows.js';
 
 export { type DeliveryRow } from '../deliveries/group-deliveries.js';
 export { GroupRow, TopicRow } from './table-rows.js';
@@ -68,15 +69,11 @@ export class Tables {
   readonly halves: HalfTable;
   /** Store timestamp of the last entry applied since the start; 0 before the first one. */
   appliedAtMs = 0;
-  #changed: Row[] = [];
-  #deleted = new Set<string>();
+  readonly unsaved = new UnsavedRows();
   #arrived: TopicRow[] = [];
   #touched: Touchable[] = [];
   #topicsDeleted: string[] = [];
   #groupsChanged: string[] = [];
-  /** Groups with unsaved rows of lite topics, and the number of these. */
-  #liteGroups = new Set<GroupRow>();
-  #liteChanged = 0;
   /** Where messages are out or wait for their next attempt; may name rows that are quiet again, or gone. */
   readonly #busy = new Set<DeliveryRow>();
   readonly #watches = new Set<RowWatch>();
@@ -85,7 +82,7 @@ export class Tables {
     this.cold = new ColdRows(coldStore, () => this.changed(this.cold));
     const keeper: RowKeeper = {
       changed: (row) => {
-        this.#deleted.delete(row.key);
+        this.unsaved.made(row.key);
         this.changed(row);
       },
       dropped: (row) => this.#drop(row),
@@ -101,9 +98,7 @@ export class Tables {
 
   changed(row: Row): void {
     for (const watch of this.#watches) watch.set(row.key, row);
-    if (row.changed) return;
-    row.changed = true;
-    this.#changed.push(row);
+    this.unsaved.changed(row);
   }
 
   /** The same for where a group stands; of a lite topic, `row` must be asked for again before the next change. */
@@ -114,9 +109,7 @@ export class Tables {
     const group = row.isLite ? this.groups.get(row.group) : undefined;
     if (group === undefined) return this.changed(row);
     for (const watch of this.#watches) watch.set(row.key, row);
-    if (!group.deliveries.liteChanged(row)) return;
-    this.#liteChanged++;
-    this.#liteGroups.add(group);
+    if (group.deliveries.liteChanged(row)) this.unsaved.liteChanged(group);
   }
 
   /** Collects what changes from here on, until {@link unwatch}. */
@@ -132,9 +125,7 @@ export class Tables {
 
   /** Rows, cold ones included, that {@link takeChanged} would give, about. */
   get unsavedCount(): number {
-    const rows = this.#changed.length + this.#deleted.size + this.#liteChanged;
-    // The row about the cold ones changes with them.
-    return this.cold.changed ? rows + this.cold.unsavedCount : rows;
+    return this.unsaved.count + this.cold.unsavedCount;
   }
 
   /** Remembers that a topic has news for those who wait. */
@@ -186,7 +177,7 @@ export class Tables {
 
   putTopic(row: TopicRow): void {
     this.topics.set(row.config.name, row);
-    this.#deleted.delete(row.key);
+    this.unsaved.made(row.key);
     this.changed(row);
   }
 
@@ -205,7 +196,7 @@ export class Tables {
 
   putGroup(row: GroupRow): void {
     this.groups.set(row.config.name, row);
-    this.#deleted.delete(row.key);
+    this.unsaved.made(row.key);
     this.changed(row);
   }
 
@@ -235,7 +226,7 @@ export class Tables {
     if (queue === undefined) {
       queue = new QueueRow(topic.config.name, queueId);
       topic.queues[queueId] = queue;
-      this.#deleted.delete(queue.key);
+      this.unsaved.made(queue.key);
     }
     return queue;
   }
@@ -248,7 +239,7 @@ export class Tables {
   /** The row, made when there is none. */
   openDelivery(group: GroupRow, topic: string, queueId: number): DeliveryRow {
     const { row, made } = group.deliveries.open(topic, queueId, group.config.fifo);
-    if (made) this.#deleted.delete(row.key);
+    if (made) this.unsaved.made(row.key);
     return row;
   }
 
@@ -282,30 +273,7 @@ export class Tables {
 
   /** Takes what changed since the last call; the rows count as saved from here on. */
   takeChanged(): ChangedRows {
-    const puts = new Map<string, Buffer>();
-    const later = new Map<string, Steps<Buffer>>();
-    const put = (row: SavedRow): void => {
-      const { key } = row;
-      if (this.#deleted.has(key)) return;
-      // A row that is gone may be among the changed ones, in front of the one that was made anew under its key.
-      later.delete(key);
-      // A queue may have more in flight than the event loop can wait for.
-      if (row instanceof DeliveryRow && !row.state.quiet) later.set(key, row.encodeSteps());
-      else puts.set(key, row.encode());
-    };
-    for (const row of this.#changed) {
-      row.changed = false;
-      put(row);
-    }
-    for (const { config, deliveries } of this.#liteGroups) {
-      for (const row of deliveries.takeLiteChanged(config.fifo)) put(row);
-    }
-    const deletes = this.#deleted;
-    this.#changed = [];
-    this.#deleted = new Set();
-    this.#liteGroups = new Set();
-    this.#liteChanged = 0;
-    return { rows: encodeLater({ puts, deletes }, later), cold: this.cold.capture() };
+    return { rows: this.unsaved.take(), cold: this.cold.capture() };
   }
 
   /**
@@ -355,20 +323,9 @@ export class Tables {
   }
 
   #drop(row: Pick<Row, 'key'>): void {
-    this.#deleted.add(row.key);
+    this.unsaved.dropped(row.key);
     for (const watch of this.#watches) watch.set(row.key, null);
   }
-}
-
-function* encodeLater(
-  rows: { readonly puts: Map<string, Buffer>; readonly deletes: ReadonlySet<string> },
-  later: ReadonlyMap<string, Steps<Buffer>>,
-): Steps<RowChanges> {
-  for (const [key, steps] of later) {
-    rows.puts.set(key, yield* steps);
-    yield;
-  }
-  return rows;
 }
 
 /** What others hang on comes first. */
