@@ -5,6 +5,7 @@ import { mkdtemp, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { createServer, type AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { loopbackPortIsFree, PortAllocator } from '@raftmq/cli';
 import { eventually, raftmq } from '@raftmq/testkit/internal';
 
 /* The built program as a process: its exit codes, its one line on stdout, its one line of complaint. */
@@ -25,6 +26,8 @@ afterAll(async () => {
 
 interface Run {
   readonly child: ChildProcess;
+  /** All of stderr so far. */
+  readonly log: () => string;
   /** The first line on stdout. */
   readonly line: Promise<string>;
   readonly ended: Promise<{ code: number | null; stdout: string; complaint: string }>;
@@ -49,7 +52,7 @@ function run(...flags: string[]): Run {
       resolve({ code, stdout, complaint: complaint.join('\n') });
     }),
   );
-  return { child, line, ended };
+  return { child, line, ended, log: () => stderr };
 }
 
 const serving = (name: string): string[] => [
@@ -73,6 +76,36 @@ test('it says when it serves, refuses a second process on its data, and stops wi
   const stranger = await run(...serving('one'), '--group', 'broker-b').ended;
   expect(stranger.code).toBe(1);
   expect(stranger.complaint).toMatch(/broker-a.*broker-b/);
+});
+
+test('it does not say that it is ready while /readyz does not; its log is text, or JSON', async () => {
+  const allocator = new PortAllocator(loopbackPortIsFree, Math.random);
+  const ports = [];
+  for (let id = 0; id < 3; id++) ports.push(await allocator.brokerPorts(0));
+  const peers = ports.map(({ raft, grpc }, id) => `${id}@127.0.0.1:${raft}@127.0.0.1:${grpc}`);
+  const group = ['--peers', peers.join(';'), '--raft-port', String(ports[0]!.raft)];
+  const lonely = run(...serving('lonely'), ...group, '--log-level', 'info');
+  const port = await eventually(
+    () => /^\S+Z INFO {2}listening .*metricsPort=(\d+) /m.exec(lonely.log())?.[1],
+    'it listens',
+  );
+  const whole = run(...serving('whole'), '--log-level', 'info', '--log-format', 'json');
+  const { metricsPort } = JSON.parse(await whole.line) as { metricsPort: number };
+  expect((await fetch(`http://127.0.0.1:${metricsPort}/readyz`)).status).toBe(200);
+  expect((await fetch(`http://127.0.0.1:${port}/readyz`)).status).toBe(503);
+  for (const { child } of [lonely, whole]) child.kill('SIGTERM');
+  expect(await lonely.ended).toMatchObject({ code: 0, stdout: '' });
+  await whole.ended;
+  const last: unknown = JSON.parse(whole.log().trim().split('\n').at(-1)!);
+  expect(last).toMatchObject({ level: 'info', msg: 'stopped' });
+});
+
+test('a data directory that cannot be used ends the start with one sentence', async () => {
+  for (const path of [program, ...(existsSync('/proc') ? ['/proc/x'] : [])]) {
+    const { ended, log } = run(...serving('none'), '--data-dir', path);
+    expect((await ended).code).toBe(1);
+    expect(log()).toMatch(/^raftmq broker: cannot use the data directory .*--data-dir\n$/);
+  }
 });
 
 // Linux has a device that is always full.

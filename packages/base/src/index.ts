@@ -18,8 +18,10 @@ export {
   type SettingsTable,
 } from './config/config.js';
 export { tellUnknownVariables, unknownVariables } from './config/variables.js';
+export { logSettings } from './config/log-settings.js';
 export { readCommandLine, type CommandLine } from './config/command-line.js';
 export { type Disk, type DiskFile, type DiskUsage, type FileOrigin } from './disk/disk.js';
+export { makeDirectories } from './disk/make-directories.js';
 export { nodeDisk } from './disk/node-disk.js';
 export { errorTable, errorText, isMqError, MqError, type ErrorCode } from './errors.js';
 export { Cancellation, type CancelSignal } from './cancellation.js';

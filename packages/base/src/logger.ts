@@ -1,4 +1,5 @@
 import { pino } from 'pino';
+import { logText } from './log-text.js';
 
 /** Values that travel with a log line. Never bodies, credentials or keys. */
 export type LogFields = Readonly<Record<string, unknown>>;
@@ -22,16 +23,25 @@ export type LogLevel = 'fatal' | 'error' | 'warn' | 'info' | 'debug' | 'silent';
 const UNWRITTEN_BYTES_MAX = 1024 * 1024;
 
 /**
- * A logger that writes JSON lines to stderr, so that stdout stays for data. Where they cannot be written, because a disk is full
- * or a terminal was closed, the process goes on without them.
+ * A logger that writes lines to stderr, so that stdout stays for data. Where they cannot be written, because a disk is full
+ * or a terminal was closed, the process goes on without them. Its `level` may be changed at any time.
  */
 export function createLogger(options: {
   readonly level: LogLevel;
+  readonly format: 'text' | 'json';
   readonly fields?: LogFields;
-}): Logger {
+}): Logger & { level: string } {
   const stderr = pino.destination({ fd: 2, sync: true, maxLength: UNWRITTEN_BYTES_MAX });
   stderr.on('error', () => undefined);
-  return pino({ level: options.level, base: { ...options.fields } }, stderr);
+  return pino(
+    {
+      level: options.level,
+      base: { ...options.fields },
+      timestamp: pino.stdTimeFunctions.isoTime,
+      formatters: { level: (level) => ({ level }) },
+    },
+    options.format === 'json' ? stderr : { write: (line) => void stderr.write(logText(line)) },
+  );
 }
 
 /** Drops everything: for tests and for the simulator. */

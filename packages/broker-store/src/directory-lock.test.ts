@@ -36,7 +36,7 @@ describe('lockDataDirectory', () => {
     writeFileSync(join(directory, 'file'), '');
     await expect(lockDataDirectory(join(directory, 'file', 'data'))).rejects.toMatchObject({
       code: 'DISK_FAILED',
-      message: expect.stringMatching(/cannot make the data directory .*choose another dataDir/),
+      message: expect.stringMatching(/cannot use .*: a file is in its way.*--data-dir/),
     });
   });
 

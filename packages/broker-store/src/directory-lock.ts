@@ -1,6 +1,6 @@
-import { closeSync, mkdirSync, openSync, statSync, unlinkSync } from 'node:fs';
+import { accessSync, closeSync, constants, openSync, statSync, unlinkSync } from 'node:fs';
 import { connect, createServer, type Server } from 'node:net';
-import { errorText, MqError } from '@raftmq/base';
+import { errorText, makeDirectories, MqError } from '@raftmq/base';
 
 const SOCKET_NAME = 'lock.sock';
 /** Longest socket path that all systems take. */
@@ -22,20 +22,10 @@ export interface DirectoryLock {
  *    that nobody listens on is left over and replaced.
  *
  * It does not keep out another machine that mounts the same directory.
- * @throws MqError DATA_DIRECTORY_LOCKED naming the process that holds it, DISK_FAILED when it cannot be made
+ * @throws MqError DATA_DIRECTORY_LOCKED naming the process that holds it, DISK_FAILED when it cannot be made or written
  */
 export async function lockDataDirectory(dataDirectory: string): Promise<DirectoryLock> {
-  try {
-    mkdirSync(dataDirectory, { recursive: true, mode: 0o700 });
-  } catch (error) {
-    throw new MqError(
-      'DISK_FAILED',
-      `cannot make the data directory ${dataDirectory}: ${errorText(error)}; check that its disk is there and can be ` +
-        'written, or choose another dataDir',
-      { cause: error },
-    );
-  }
-  const directoryFd = openSync(dataDirectory, 'r');
+  const directoryFd = openDirectory(dataDirectory);
   const servers: Server[] = [];
   let released = false;
   const release = async (): Promise<void> => {
@@ -61,6 +51,32 @@ export async function lockDataDirectory(dataDirectory: string): Promise<Director
     throw error;
   }
   return { release };
+}
+
+/** What the errors of the system mean for a directory that is to be made and written. */
+const OBSTACLES: Readonly<Record<string, string>> = {
+  EACCES: 'this user may not write there',
+  EPERM: 'this user may not write there',
+  EROFS: 'its file system is read-only',
+  ENOSPC: 'its disk is full',
+  ENOTDIR: 'a file is in its way',
+  EEXIST: 'a link that leads nowhere is in its way',
+  ENOENT: 'no directory can be made there',
+};
+
+function openDirectory(path: string): number {
+  try {
+    makeDirectories(path, 0o700);
+    accessSync(`${path}/`, constants.R_OK | constants.W_OK | constants.X_OK);
+    return openSync(path, 'r');
+  } catch (error) {
+    const obstacle = OBSTACLES[(error as NodeJS.ErrnoException).code ?? ''] ?? errorText(error);
+    throw new MqError(
+      'DISK_FAILED',
+      `cannot use the data directory ${path}: ${obstacle}; put that right, or choose another one with --data-dir`,
+      { cause: error },
+    );
+  }
 }
 
 /** The path of the socket file, short enough for the system. */

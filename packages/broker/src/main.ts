@@ -17,10 +17,11 @@ const EXIT_USAGE = 2;
 const EXIT_ASSERTION = 70;
 /** fdatasync and RocksDB share these threads; with the runtime's 4 a slow checkpoint would hold up the log. */
 const THREADS = '8';
+const READY_LOOK_MS = 20;
 
 /**
  * Runs one replica of a broker group in the foreground until SIGTERM, SIGINT or SIGHUP, which stop it cleanly; a later
- * signal ends the process at once. Prints one JSON line on stdout when it serves:
+ * signal ends the process at once. Prints one JSON line on stdout when `/readyz` answers 200 for the first time:
  * `{"ready":true,"grpcPort":8081,"metricsPort":5557,"pid":1}`.
  * @param argv the words behind `raftmq broker`
  * @returns the exit code: 0 stopped or printed, 1 cannot serve, 2 wrong usage. A failed disk ends the process with 1, a
@@ -46,8 +47,12 @@ export async function main(argv: readonly string[]): Promise<number> {
 }
 
 async function run(settings: BrokerSettings, anyMetricsPort: boolean): Promise<number> {
-  const { group, nodeId, logLevel } = settings;
-  const logger = createLogger({ level: logLevel, fields: { groupId: group, nodeId } });
+  const { group, nodeId, logLevel, logFormat } = settings;
+  const logger = createLogger({
+    level: logLevel,
+    format: logFormat,
+    fields: { groupId: group, nodeId },
+  });
   tellUnknownVariables(process.env, logger);
   const dieOf = (what: string) => (error: unknown) => die(logger, what, error);
   process.on('uncaughtException', dieOf('uncaught exception'));
@@ -56,6 +61,7 @@ async function run(settings: BrokerSettings, anyMetricsPort: boolean): Promise<n
   HeapKeeper.start();
   const onFatal = dieOf('the replica cannot go on');
   let ports: Pick<BrokerSettings, 'grpcPort' | 'metricsPort'> | null = null;
+  let wasReady = false;
   for (;;) {
     let onInstalled = (): void => undefined;
     const installed = new Promise<null>((resolve) => (onInstalled = () => resolve(null)));
@@ -75,14 +81,19 @@ async function run(settings: BrokerSettings, anyMetricsPort: boolean): Promise<n
       return EXIT_FAILED;
     }
     const { grpcPort, metricsPort } = broker;
-    logger.info({ grpcPort, metricsPort, address: broker.grpcAddress }, 'serving');
-    if (ports === null) {
+    logger.info({ grpcPort, metricsPort, address: broker.grpcAddress }, 'listening');
+    const readyWatch = setInterval(() => {
+      if (wasReady) return clearInterval(readyWatch);
+      if (!broker.isReady) return;
+      wasReady = true;
+      logger.info({}, 'ready');
       const ready = { ready: true, grpcPort, metricsPort, pid: process.pid };
       process.stdout.write(`${JSON.stringify(ready)}\n`);
-    }
+    }, READY_LOOK_MS);
     // With another replica's state it starts anew where it was, whatever ports it was given.
     ports = { grpcPort, metricsPort };
     const signal = await Promise.race([signalled, installed]);
+    clearInterval(readyWatch);
     logger.info({ signal }, signal === null ? 'starting anew' : 'stopping');
     await broker.stop();
     if (signal === null) continue;

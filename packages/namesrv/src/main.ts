@@ -33,7 +33,11 @@ export async function main(argv: readonly string[]): Promise<number> {
     return 0;
   }
   const { settings, given } = command;
-  const logger = createLogger({ level: settings.logLevel, fields: { role: 'namesrv' } });
+  const logger = createLogger({
+    level: settings.logLevel,
+    format: settings.logFormat,
+    fields: { role: 'namesrv' },
+  });
   tellUnknownVariables(process.env, logger);
   const namesrv = new Namesrv(settings, logger, !given.has('metricsPort'));
   const signalled = stopSignal();

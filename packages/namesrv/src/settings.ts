@@ -1,4 +1,4 @@
-import { choice, count, ms, text, type SettingsOf } from '@raftmq/base';
+import { count, logSettings, ms, text, type SettingsOf } from '@raftmq/base';
 
 /** All settings of a NameServer. */
 export const namesrvSettings = {
@@ -51,11 +51,7 @@ export const namesrvSettings = {
     max: 60_000,
     doc: 'Time for calls in progress to finish when the process is asked to stop.',
   }),
-  logLevel: choice({
-    default: 'info',
-    of: ['fatal', 'error', 'warn', 'info', 'debug', 'silent'],
-    doc: 'Least important log lines that are written, to stderr.',
-  }),
+  ...logSettings,
 } as const;
 
 export type NamesrvConfig = SettingsOf<typeof namesrvSettings>;

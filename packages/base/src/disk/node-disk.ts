@@ -1,6 +1,7 @@
 import * as fs from 'node:fs';
-import { dirname, resolve as resolvePath } from 'node:path';
+import { dirname } from 'node:path';
 import type { Disk, DiskFile, DiskUsage, FileOrigin } from './disk.js';
+import { missingDirectories } from './make-directories.js';
 
 const FILE_MODE = 0o600;
 const DIRECTORY_MODE = 0o700;
@@ -32,11 +33,11 @@ export const nodeDisk: Disk = {
     return fs.existsSync(path);
   },
   async makeDirectory(path) {
-    const whole = resolvePath(path);
-    const first = await fs.promises.mkdir(whole, { recursive: true, mode: DIRECTORY_MODE });
-    if (first === undefined) return;
-    // Each new directory is an entry in its parent, and every parent has to remember it.
-    for (let created = whole; created.length >= first.length; created = dirname(created)) {
+    for (const created of missingDirectories(path)) {
+      await fs.promises.mkdir(created, { mode: DIRECTORY_MODE }).catch((error: unknown) => {
+        if (!fs.existsSync(created)) throw error;
+      });
+      // Each new directory is an entry in its parent, and every parent has to remember it.
       await nodeDisk.syncDirectory(dirname(created));
     }
   },

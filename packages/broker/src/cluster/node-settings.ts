@@ -1,6 +1,17 @@
 import { hostname, networkInterfaces } from 'node:os';
 import { isIP } from 'node:net';
-import { choice, count, flag, list, MqError, ms, text, bytes, type SettingsOf } from '@raftmq/base';
+import {
+  choice,
+  count,
+  flag,
+  list,
+  MqError,
+  logSettings,
+  ms,
+  text,
+  bytes,
+  type SettingsOf,
+} from '@raftmq/base';
 
 /** Settings that only this package knows; `brokerSettings` in `settings.ts` adds those of the parts it opens. */
 export const nodeSettings = {
@@ -256,11 +267,7 @@ export const nodeSettings = {
     max: 60_000,
     doc: 'Part of a clean stop spent on handing leadership over.',
   }),
-  logLevel: choice({
-    default: 'info',
-    of: ['fatal', 'error', 'warn', 'info', 'debug', 'silent'],
-    doc: 'Least severity that is logged, as JSON lines on stderr.',
-  }),
+  ...logSettings,
 };
 
 export type NodeSettings = SettingsOf<typeof nodeSettings>;

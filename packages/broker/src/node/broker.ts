@@ -80,6 +80,7 @@ export class Broker {
   readonly #addresses: GroupAddresses;
   readonly #startedAtMs: number;
   #draining = false;
+  #ready = (): boolean => false;
   #stopping: Promise<void> | null = null;
 
   #replica!: Replica;
@@ -131,6 +132,11 @@ export class Broker {
 
   get role(): RoleStatus {
     return this.#messaging.role;
+  }
+
+  /** What `/readyz` says. */
+  get isReady(): boolean {
+    return this.#ready();
   }
 
   /** What clients are told to connect to. */
@@ -282,6 +288,7 @@ export class Broker {
     server.registerProto(PEER_SERVICE, peerHandlers(services));
     const readiness = this.#readiness(disk);
     const ready = (): boolean => readiness.reasons().length === 0;
+    this.#ready = ready;
     const health = new Health({ ready, serviceName: MESSAGING_SERVICE, clock: this.#clock });
     server.registerProto(HEALTH_SERVICE, health.handlers);
     const registry = createMetricsRegistry();

@@ -1,8 +1,8 @@
 import { spawn } from 'node:child_process';
-import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { errorText } from '@raftmq/base';
+import { errorText, makeDirectories } from '@raftmq/base';
 import { type Command, type CommandContext } from '../command.js';
 import { type ClusterPlan, type DevOptions, planCluster } from '../dev/plan.js';
 import { loopbackPortIsFree, PortAllocator } from '../dev/ports.js';
@@ -97,7 +97,7 @@ async function runDev(context: CommandContext): Promise<number> {
 /** The first thing that the nodes need; tells early that nothing can be written there. */
 function makeLogDirectory(dataDir: string): void {
   try {
-    mkdirSync(join(dataDir, 'logs'), { recursive: true });
+    makeDirectories(join(dataDir, 'logs'));
   } catch (error) {
     throw new Error(
       `cannot write to ${dataDir}: ${errorText(error)}; choose another directory with --data`,
