@@ -51,6 +51,8 @@ const broker: BrokerRegistration = {
   topicsVersion: 1,
   topics: [{ name: 't', type: 'FIFO', readQueues: 8, writeQueues: 8, permission: 6 }],
   topicsUnchanged: false,
+  changedTopics: [],
+  changedSinceVersion: 0,
 };
 
 type Registering = RpcStream<RegistrationAck, BrokerRegistration>;

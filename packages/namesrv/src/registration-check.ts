@@ -16,10 +16,7 @@ const ADDRESS_LENGTH_MAX = 255;
  * Whether a registration makes sense by itself, whatever is known already.
  * @returns why not, and what to do; null = it does
  */
-export function faultOf(
-  registration: BrokerRegistration,
-  limits: RegistrationLimits,
-): string | null {
+export function faultOf(registration: BrokerRegistration): string | null {
   const { cluster, group, nodeId, startedAtMs, term, leaderId, topicsVersion, topics } =
     registration;
   if (!NAME.test(cluster)) return `cluster name ${quote(cluster)} is not allowed`;
@@ -36,8 +33,6 @@ export function faultOf(
   for (const address of [grpcAddress, remotingAddress, metricsAddress, raftAddress]) {
     if (address !== '' && !isAddress(address)) return `address ${quote(address)} is not host:port`;
   }
-  if (topics.length > limits.topicsMax)
-    return `${topics.length} topics are more than the NameServer's topicsMax ${limits.topicsMax}`;
   const bad = topics.find((topic) => !isTopic(topic));
   return bad === undefined ? null : `topic ${quote(bad.name)} has impossible values`;
 }

@@ -26,6 +26,8 @@ function registration(change: Partial<BrokerRegistration> = {}): BrokerRegistrat
     topicsVersion: 10,
     topics: [topic('t')],
     topicsUnchanged: false,
+    changedTopics: [],
+    changedSinceVersion: 0,
     ...change,
   };
 }
@@ -146,6 +148,26 @@ describe('topics', () => {
     expect(register({ ...unchanged, topicsVersion: 11 })).toContain('send the list of topics');
     expect(register(unchanged, {})).toContain('send the list of topics');
     expect(register({ ...unchanged, nodeId: 1 })).toContain('send the list of topics');
+  });
+
+  test('that changed are enough, when the others are known', () => {
+    register({ topics: [topic('t'), topic('gone'), topic('grown')] });
+    const change = { topicsUnchanged: true, changedSinceVersion: 10 };
+    expect(register({ ...change, topicsVersion: 11, changedTopics: ['gone'], topics: [] })).toBe(
+      '',
+    );
+    const more = {
+      ...change,
+      changedTopics: ['gone', 'grown', 'new'],
+      topics: [topic('grown', 9), topic('new', 2)],
+    };
+    expect(register({ ...more, topicsVersion: 12 })).toBe('');
+    expect(
+      ['t', 'gone', 'grown', 'new'].map((name) => table.topicRoute(name, 0)[0]?.topic),
+    ).toEqual([topic('t'), undefined, ...more.topics]);
+    expect(register({ ...more, topicsVersion: 14, changedSinceVersion: 13 })).toContain(
+      'send the list of topics',
+    );
   });
 
   test('of several groups make one route each, in order of their names', () => {

@@ -68,7 +68,7 @@ export class RouteTable {
    * @param nowMs monotonic
    */
   register(registration: BrokerRegistration, stream: StreamToken, nowMs: number): RegistrationAck {
-    const fault = faultOf(registration, this.#limits);
+    const fault = faultOf(registration);
     if (fault !== null) return refused(fault);
     const key = `${registration.cluster}\n${registration.group}`;
     const group = this.#groups.get(key) ?? newGroup(registration);
@@ -81,6 +81,10 @@ export class RouteTable {
     const topics = topicsOf(registration, before, stream);
     if (topics === null)
       return refused('send the list of topics: this NameServer does not have that version');
+    if (topics.length > this.#limits.topicsMax)
+      return refused(
+        `${topics.length} topics are more than the NameServer's topicsMax ${this.#limits.topicsMax}`,
+      );
     if (!this.#groups.has(key)) {
       if (this.#groups.size >= this.#limits.groupsMax)
         return refused(`there are ${this.#groups.size} groups, the NameServer's groupsMax`);
@@ -88,7 +92,7 @@ export class RouteTable {
     }
     const { topicsVersion, nodeId } = registration;
     group.replicas.set(nodeId, {
-      registration: { ...registration, topics: [] },
+      registration: { ...registration, topics: [], changedTopics: [] },
       topics,
       topicsVersion,
       stream,
@@ -169,9 +173,15 @@ function topicsOf(
   before: ReplicaRecord | undefined,
   stream: StreamToken,
 ): readonly RouteTopic[] | null {
-  if (!registration.topicsUnchanged) return registration.topics;
-  if (before?.stream !== stream || before.topicsVersion !== registration.topicsVersion) return null;
-  return before.topics;
+  const { topics, topicsUnchanged, topicsVersion, changedTopics, changedSinceVersion } =
+    registration;
+  if (!topicsUnchanged) return topics;
+  if (before?.stream !== stream) return null;
+  if (before.topicsVersion === topicsVersion) return before.topics;
+  // Some of the changes may be known: a replica does not wait for the answer before it tells of more.
+  if (before.topicsVersion < changedSinceVersion || changedTopics.length === 0) return null;
+  const changed = new Set(changedTopics);
+  return before.topics.filter(({ name }) => !changed.has(name)).concat(topics);
 }
 
 function takeLeader(group: GroupRecord, { term, leaderId }: BrokerRegistration): void {

@@ -274,13 +274,13 @@ describe('the state machine', () => {
     load.command({ kind: 'put-topic', topic: config, ifMissing: false });
     const version = state.appliedIndex;
     load.propose(...load.messages('T', 0, 3));
-    expect([state.topicsVersion, told]).toEqual([version, 1]);
+    expect([state.topicChanges.version, told]).toEqual([version, 1]);
     // One that comes later, or begins anew, never claims less than it knows.
     const follower = await open(load.node.log, load.clock);
     catchUp(follower.state, load.node.log);
-    expect(follower.state.topicsVersion).toBe(version);
+    expect(follower.state.topicChanges.version).toBe(version);
     load.command({ kind: 'delete-topic', name: 'T' });
-    expect([state.topicsVersion, told]).toEqual([state.appliedIndex, 2]);
+    expect([state.topicChanges.version, told]).toEqual([state.appliedIndex, 2]);
     state.roleChanged({ role: 'follower', term: 2, leaderId: 1, writable: false });
     expect(told).toBe(3);
   });

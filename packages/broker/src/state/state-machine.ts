@@ -20,6 +20,7 @@ import { createStateProbe, type StateProbe } from './probe.js';
 import { type QueueFill } from './queue-fill.js';
 import { type RecentSends } from './recent-sends.js';
 import { collectTerms, type AppliedTermSink } from './terms.js';
+import { TopicChanges } from './topic-changes.js';
 import { type ChangedRows, type StateNews, type Tables, type TopicRow } from './tables/tables.js';
 
 /** Who wants to know what changed: on the leader, those who serve clients. */
@@ -53,7 +54,7 @@ export class BrokerStateMachine implements StateMachine {
   #appliedIndex: number;
   #fill: QueueFill | null;
   #appliedBytes = 0;
-  #topicsVersion: number;
+  readonly topicChanges: TopicChanges;
   #toldVersion: number;
   /** As last told by the driver; changed by {@link roleChanged} alone. */
   role: RoleStatus = { role: 'follower', term: 0, leaderId: null, writable: false };
@@ -83,7 +84,7 @@ export class BrokerStateMachine implements StateMachine {
     this.recentSends = recentSends;
     this.#queueIndex = queueIndex;
     this.#appliedIndex = appliedIndex;
-    this.#topicsVersion = appliedIndex;
+    this.topicChanges = new TopicChanges(appliedIndex);
     this.#toldVersion = appliedIndex;
     this.#fill = fill;
     this.#onFatal = onFatal;
@@ -115,14 +116,6 @@ export class BrokerStateMachine implements StateMachine {
   /** Bytes of log applied since the start. */
   get appliedBytes(): number {
     return this.#appliedBytes;
-  }
-
-  /**
-   * Index of the entry that changed a topic last, or with which this process began: of two replicas' lists of topics, the
-   * one with the higher version knows every change that the other one knows.
-   */
-  get topicsVersion(): number {
-    return this.#topicsVersion;
   }
 
   /** There is one listener at most; it hears of what happens from now on, and of the present role at once. */
@@ -174,8 +167,8 @@ export class BrokerStateMachine implements StateMachine {
     const isFull = this.tables.unsavedCount >= this.#unsavedMax;
     if (news !== null) this.#listener?.applied(news);
     if (isFull) this.#onUnsaved();
-    if (this.#toldVersion === this.#topicsVersion) return;
-    this.#toldVersion = this.#topicsVersion;
+    if (this.#toldVersion === this.topicChanges.version) return;
+    this.#toldVersion = this.topicChanges.version;
     this.#onRoute();
   }
 
@@ -328,7 +321,7 @@ export class BrokerStateMachine implements StateMachine {
 
   #topicChanged(name: string, deleted: boolean): void {
     this.#lastTopic = null;
-    this.#topicsVersion = this.#context.index;
+    this.topicChanges.note(name, this.#context.index);
     if (deleted) {
       this.#doomed.add(name);
     } else if (this.#doomed.has(name)) {

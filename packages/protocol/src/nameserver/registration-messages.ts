@@ -34,8 +34,11 @@ export interface BrokerRegistration {
   /** Grows with every change of the topics, along the log. */
   readonly topicsVersion: number;
   readonly topics: readonly RouteTopic[];
-  /** The list was left out, as the NameServer acknowledged this version on this stream. */
+  /** Topics that did not change are left out: the NameServer has them from this stream. */
   readonly topicsUnchanged: boolean;
+  /** With `topicsUnchanged`: those that did since that version. The ones that are not among `topics` are gone. */
+  readonly changedTopics: readonly string[];
+  readonly changedSinceVersion: number;
 }
 
 export interface RegistrationAck {

@@ -1,8 +1,9 @@
 import { expect, test } from '@jest/globals';
+import { TopicChanges } from '../../state/topic-changes.js';
 import { TopicLists } from './broker-registration.js';
 
 test('a list of topics is another one when a queue has gone, and when a command changed a topic', () => {
-  const log = { topicsVersion: 5, appliedIndex: 9 };
+  const log = { topicChanges: new TopicChanges(5), appliedIndex: 9 };
   const lists = new TopicLists(log);
   const versionWith = (readQueues: number): number =>
     lists.versionOf({
@@ -17,6 +18,23 @@ test('a list of topics is another one when a queue has gone, and when a command 
   expect(versionWith(1)).toBe(20);
   log.appliedIndex = 21;
   expect(versionWith(1)).toBe(21);
-  log.topicsVersion = log.appliedIndex = 30;
+  log.topicChanges.note('t', (log.appliedIndex = 30));
   expect(versionWith(1)).toBe(30);
+});
+
+test('who has an older list hears of the topics that changed since, as long as these are remembered', () => {
+  const topicChanges = new TopicChanges(5);
+  const lists = new TopicLists({ topicChanges, appliedIndex: 5 });
+  const metadata = { topicsWithFewerQueues: () => ['shrunk'], readQueues: () => 1 };
+  const since = (version: number): string[] | undefined => {
+    lists.versionOf(metadata);
+    return lists.changedSince(version, metadata)?.sort();
+  };
+  topicChanges.note('a', 6);
+  topicChanges.note('b', 8);
+  expect([4, 5, 6, 8].map(since)).toEqual([undefined, ['a', 'b', 'shrunk'], ['b', 'shrunk'], []]);
+  for (let index = 9; index < 9 + 1_023; index++) topicChanges.note('c', index);
+  expect([5, 6].map(since)).toEqual([undefined, ['b', 'c', 'shrunk']]);
+  topicChanges.note('', 2_000);
+  expect([1_999, 2_000].map(since)).toEqual([undefined, []]);
 });

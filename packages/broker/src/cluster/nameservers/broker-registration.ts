@@ -11,24 +11,29 @@ export interface RegistrationSource {
   readonly startedAtMs: number;
   readonly metricsPort: number;
   readonly lists: TopicLists;
-  /** Version that the NameServer has: its topics are left out. null = it has none. */
+  /** Version that the NameServer has: topics that are as they were then are left out. null = it has none. */
   readonly knownVersion: number | null;
 }
 
-/** Tells NameServers whether they have a list of topics already, and which of two is newer. */
+/** Indexes of the log, comparable between replicas. */
+interface TopicLog {
+  readonly appliedIndex: number;
+  readonly topicChanges: { readonly version: number; since(index: number): Set<string> | null };
+}
+
+/** Tells NameServers whether they have a list of topics already, which of two is newer, and where they differ. */
 export class TopicLists {
-  /** Of the last command that changed a topic, and of the last one; comparable between replicas. */
-  readonly #log: { readonly topicsVersion: number; readonly appliedIndex: number };
+  readonly #log: TopicLog;
   #queues = 0;
   #version = 0;
 
-  constructor(log: { readonly topicsVersion: number; readonly appliedIndex: number }) {
+  constructor(log: TopicLog) {
     this.#log = log;
   }
 
   versionOf(metadata: Pick<Metadata, 'topicsWithFewerQueues' | 'readQueues'>): number {
-    const { topicsVersion, appliedIndex } = this.#log;
-    this.#version = Math.max(this.#version, topicsVersion);
+    const { topicChanges, appliedIndex } = this.#log;
+    this.#version = Math.max(this.#version, topicChanges.version);
     // Queues that are finished leave the list without a command that says so.
     let queues = 0;
     for (const name of metadata.topicsWithFewerQueues())
@@ -39,17 +44,28 @@ export class TopicLists {
     }
     return this.#version;
   }
+
+  /** Topics that may differ from those in the list of that version; null = any may. */
+  changedSince(
+    version: number,
+    metadata: Pick<Metadata, 'topicsWithFewerQueues'>,
+  ): string[] | null {
+    if (version === this.#version) return [];
+    const names = this.#log.topicChanges.since(version);
+    return names === null ? null : [...new Set([...names, ...metadata.topicsWithFewerQueues()])];
+  }
 }
 
 /** What this replica tells NameServers about itself now. */
 export function brokerRegistration(source: RegistrationSource): BrokerRegistration {
-  const { settings, addresses, messaging } = source;
+  const { settings, addresses, messaging, lists, knownVersion } = source;
+  const { metadata } = messaging;
   const { cluster, group, nodeId, remotingPort } = settings;
   const { term, leaderId } = messaging.role;
   const { host, port } = addresses.own;
-  const topicsVersion = source.lists.versionOf(messaging.metadata);
-  const topicsUnchanged = topicsVersion === source.knownVersion;
-  const topics = topicsUnchanged ? [] : [...messaging.metadata.topics()];
+  const topicsVersion = lists.versionOf(metadata);
+  const changed = knownVersion === null ? null : lists.changedSince(knownVersion, metadata);
+  const topics = changed?.flatMap((name) => metadata.topic(name) ?? []) ?? [...metadata.topics()];
   return {
     cluster,
     group,
@@ -65,10 +81,12 @@ export function brokerRegistration(source: RegistrationSource): BrokerRegistrati
     topics: topics.map(({ name, type, queues, permission }) => ({
       name,
       type,
-      readQueues: messaging.metadata.readQueues(name),
+      readQueues: metadata.readQueues(name),
       writeQueues: queues,
       permission,
     })),
-    topicsUnchanged,
+    topicsUnchanged: changed !== null,
+    changedSinceVersion: knownVersion ?? 0,
+    changedTopics: changed ?? [],
   };
 }

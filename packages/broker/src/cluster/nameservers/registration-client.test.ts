@@ -70,6 +70,8 @@ beforeEach(async () => {
     topicsVersion: 7,
     topics,
     topicsUnchanged: false,
+    changedTopics: [],
+    changedSinceVersion: 0,
   };
   nameservers = [new FakeNameserver(), new FakeNameserver()];
   for (const nameserver of nameservers) await nameserver.start();

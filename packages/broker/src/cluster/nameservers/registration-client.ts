@@ -5,8 +5,10 @@ import { NameserverLink } from './nameserver-link.js';
 export interface RegistrationClientOptions {
   /** `host:port` of each NameServer; empty = this broker registers nowhere. */
   readonly addresses: readonly string[];
-  /** What this replica is and knows now, with all topics and `topicsUnchanged` false. Called before each sending. */
-  /** @param knownVersion of the topics that the NameServer has, null = none */
+  /**
+   * What this replica is and knows now. Called before each sending.
+   * @param knownVersion of the topics that the NameServer has, null = none
+   */
   readonly registration: (knownVersion: number | null) => BrokerRegistration;
   readonly logger: Logger;
   readonly clock?: Clock;

@@ -54,8 +54,7 @@ export class TopicsAndGroups implements Metadata {
   }
 
   *topicsWithFewerQueues(): Iterable<string> {
-    for (const { readQueues, config } of this.#options.tables.topics.values())
-      if (readQueues > config.queues) yield config.name;
+    for (const { config } of this.#options.tables.shrunkTopics) yield config.name;
   }
 
   group(name: string): GroupConfig | null {

@@ -95,6 +95,7 @@ function putTopic(context: ApplyContext, command: PutTopic): MqError | null {
   if (config.queues < readQueues) tables.changed(tables.queue(row, readQueues - 1));
   note(config);
   row.config = config;
+  tables.queuesChanged(row);
   tables.changed(row);
   context.topicChanged(name, false);
   return null;

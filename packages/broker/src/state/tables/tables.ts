@@ -56,6 +56,8 @@ export type RowWatch = Map<string, SavedRow | null>;
  */
 export class Tables {
   readonly topics = new Map<string, TopicRow>();
+  /** Those with queues that take no more messages; see {@link queuesChanged}. */
+  readonly shrunkTopics = new Set<TopicRow>();
   readonly groups = new Map<string, GroupRow>();
   readonly shared = new SharedRow();
   readonly timers = new TimersRow();
@@ -184,6 +186,7 @@ export class Tables {
   /** Drops the topic, its queues, where groups stand in them, and half messages for it. */
   deleteTopic(row: TopicRow): void {
     this.topics.delete(row.config.name);
+    this.shrunkTopics.delete(row);
     this.#topicsDeleted.push(row.config.name);
     this.#drop(row);
     for (const queue of row.queues) if (queue !== undefined) this.#drop(queue);
@@ -227,8 +230,14 @@ export class Tables {
       queue = new QueueRow(topic.config.name, queueId);
       topic.queues[queueId] = queue;
       this.unsaved.made(queue.key);
+      this.queuesChanged(topic);
     }
     return queue;
+  }
+
+  queuesChanged(topic: TopicRow): void {
+    if (topic.readQueues > topic.config.queues) this.shrunkTopics.add(topic);
+    else this.shrunkTopics.delete(topic);
   }
 
   delivery(group: string, topic: string, queueId: number): DeliveryRow | undefined {
@@ -284,6 +293,7 @@ export class Tables {
     const inOrder = [...rows].sort(([a], [b]) => loadRank(a) - loadRank(b));
     for (const [key, row] of inOrder) this.#loadRow(key, row);
     this.halves.loaded();
+    for (const topic of this.topics.values()) this.queuesChanged(topic);
   }
 
   #loadRow(key: string, row: Buffer): void {

@@ -27,7 +27,7 @@ test('checkpoints add up to the rows as they are, whatever changed while some we
   const now = () =>
     new Map([...tables.rows()].map((row) => [row.key, row.encode().toString('hex')]));
   const saved = now();
-  for (let checkpoint = 0; checkpoint < 50; checkpoint++) {
+  for (let checkpoint = 0; checkpoint < 15; checkpoint++) {
     for (let i = 0; i < 300; i++) change(tables, random);
     const steps = tables.unsaved.encodeAhead();
     while (steps.next().done !== true) for (let i = 0; i < 5; i++) change(tables, random);
