@@ -48,6 +48,10 @@ const COMMANDS: Readonly<Record<string, { readonly summary: string; readonly loa
     summary: 'receive and acknowledge messages of a topic',
     load: async () => (await import('./commands/quickstart.js')).quickstartConsumerCommand,
   },
+  doctor: {
+    summary: 'say whether all is well, else what is wrong and what to do',
+    load: async () => (await import('./commands/doctor.js')).doctorCommand,
+  },
   'topic create': {
     summary: 'create a topic, or change one',
     load: async () => (await import('./commands/topic.js')).topicCreateCommand,
@@ -96,6 +100,10 @@ const COMMANDS: Readonly<Record<string, { readonly summary: string; readonly loa
     summary: 'show what a member of a consumer group is doing',
     load: async () => (await import('./commands/consumer.js')).consumerStackCommand,
   },
+  'client list': {
+    summary: 'list connected clients, their filters and what they hold',
+    load: async () => (await import('./commands/client.js')).clientListCommand,
+  },
   'dlq list': {
     summary: 'list the dead letters of a consumer group',
     load: async () => (await import('./commands/dlq.js')).dlqListCommand,
@@ -116,6 +124,14 @@ const COMMANDS: Readonly<Record<string, { readonly summary: string; readonly loa
     summary: 'ask again about parked transactions',
     load: async () => (await import('./commands/transaction.js')).transactionResumeCommand,
   },
+  'transaction commit': {
+    summary: 'commit a transaction in the place of its producer',
+    load: async () => (await import('./commands/transaction.js')).transactionCommitCommand,
+  },
+  'transaction rollback': {
+    summary: 'roll a transaction back in the place of its producer',
+    load: async () => (await import('./commands/transaction.js')).transactionRollbackCommand,
+  },
   'message send': {
     summary: 'send one message, for trying',
     load: async () => (await import('./commands/message.js')).messageSendCommand,
@@ -131,6 +147,10 @@ const COMMANDS: Readonly<Record<string, { readonly summary: string; readonly loa
   'message list': {
     summary: 'show messages of a topic without consuming them',
     load: async () => (await import('./commands/message.js')).messageListCommand,
+  },
+  'message tail': {
+    summary: 'show messages of a topic as they come',
+    load: async () => (await import('./commands/message-tail.js')).messageTailCommand,
   },
   'message trace': {
     summary: 'show what happened to a message',

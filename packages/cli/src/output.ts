@@ -4,6 +4,8 @@ export interface Output {
   data(line: string): void;
   /** A line about what is going on. */
   note(line: string): void;
+  /** Nobody takes the data any more. */
+  readonly isUnread?: boolean;
 }
 
 /** A pipe whose reader went away (`| head`), a terminal that was closed. */
@@ -16,7 +18,12 @@ export function processOutput(): Output {
       if (!NOBODY_READS.includes(error.code ?? '')) throw error;
     });
   }
+  let isUnread = false;
+  process.stdout.once('error', () => (isUnread = true));
   return {
+    get isUnread() {
+      return isUnread;
+    },
     data: (line) => void process.stdout.write(line + '\n'),
     note: (line) => void process.stderr.write(line + '\n'),
   };

@@ -25,3 +25,11 @@ export function timeOf(text: string, nowMs: number): number | null {
   const timeMs = Date.parse(text);
   return Number.isNaN(timeMs) || timeMs < 0 ? null : timeMs;
 }
+
+/** A duration in the largest unit that it fills: `450ms`, `1.5s`, `3d`. */
+export function durationText(ms: number): string {
+  const [unit, size] = Object.entries(UNITS_MS)
+    .reverse()
+    .find(([, unitMs]) => ms >= unitMs) ?? ['ms', 1];
+  return `${Number((ms / size).toFixed(1))}${unit}`;
+}

@@ -7,6 +7,9 @@ export {
   type VerifiedMessage,
   type VerifyMessageInput,
 } from './admin/member-admin.js';
+export { type ConnectedClient, type ConnectedClients } from './admin/connected-clients.js';
+export { type Diagnosis, type Finding, type LeaderChange } from './admin/diagnosis.js';
+export { type TailInput } from './admin/message-tail.js';
 export { messageMissing } from './admin/message-admin.js';
 export {
   type ConsumeStatus,

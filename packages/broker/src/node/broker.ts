@@ -31,6 +31,8 @@ import { DiskWatermark } from './operations/disk-watermark.js';
 import { v8Heap } from './operations/heap-keeper.js';
 import { memoryLimit, MemoryWatermark } from './operations/memory-watermark.js';
 import { brokerMetrics } from './metrics/metrics.js';
+import { type MetricsSource } from './metrics/metrics-source.js';
+import { operatorMethods } from './operator-methods.js';
 import { Readiness } from './operations/readiness.js';
 import { ConsumerProgress, queueStats } from './metrics/replica-stats.js';
 import { RetentionLoop } from './operations/retention-loop.js';
@@ -292,7 +294,18 @@ export class Broker {
     const health = new Health({ ready, serviceName: MESSAGING_SERVICE, clock: this.#clock });
     server.registerProto(HEALTH_SERVICE, health.handlers);
     const registry = createMetricsRegistry();
-    exposeMetrics(registry, this.#metrics(services, disk, memory, progress, ready));
+    const metrics = this.#metrics(services, disk, memory, progress, ready);
+    exposeMetrics(registry, brokerMetrics(metrics));
+    const forOperators = operatorMethods({
+      settings,
+      services,
+      metrics,
+      readiness,
+      replica: this.#replica,
+      groupClock: this.#groupClock,
+      unregistered: () => this.#registration?.unregistered ?? [],
+    });
+    for (const method of forOperators) server.register(method);
     this.#observability = new ObservabilityServer({
       host: settings.metricsHost === '' ? settings.host : settings.metricsHost,
       port: settings.metricsPort,
@@ -346,9 +359,9 @@ export class Broker {
     memory: MemoryWatermark,
     progress: ConsumerProgress,
     ready: () => boolean,
-  ): ReturnType<typeof brokerMetrics> {
+  ): MetricsSource {
     const { driver, state, log, messageIndex } = this.#replica;
-    return brokerMetrics({
+    return {
       cluster: this.#settings.cluster,
       group: this.#settings.group,
       nodeId: this.#settings.nodeId,
@@ -385,7 +398,7 @@ export class Broker {
       log,
       messageIndex,
       ready,
-    });
+    };
   }
 
   #adminSource(progress: ConsumerProgress): AdminSource {

@@ -1,6 +1,6 @@
 import { MqError } from '@raftmq/base';
 import { type TransactionInfo } from '@raftmq/client';
-import { type Command, JSON_OPTION, UsageError, printJson } from '../command.js';
+import { type Command, JSON_OPTION, UsageError, printJson, tellChange } from '../command.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
 import { table } from '../output.js';
 
@@ -120,6 +120,54 @@ export const transactionResumeCommand: Command = {
     return 0;
   },
 };
+
+/** `raftmq transaction commit`. */
+export const transactionCommitCommand = decision('commit', 'its message is delivered');
+/** `raftmq transaction rollback`. */
+export const transactionRollbackCommand = decision('rollback', 'its message is never delivered');
+
+function decision(word: 'commit' | 'rollback', effect: string): Command {
+  return {
+    name: `transaction ${word}`,
+    summary: `Decides a transaction in the place of its producer: ${effect}.`,
+    positionals: ['ID'],
+    options: {
+      topic: { value: 'TOPIC', doc: 'the one of this topic' },
+      ...ADMIN_OPTIONS,
+      ...JSON_OPTION,
+    },
+    notes: [
+      'The first decision stands, whoever made it: look first what the producer did in its own database.',
+    ],
+    run: ({ positionals, options, output }) =>
+      withAdmin(options, async (admin) => {
+        const id = positionals[0]!;
+        const found = (await admin.transaction(id)).filter(
+          ({ topic }) => !options.has('topic') || topic === options.text('topic'),
+        );
+        const open = found.filter(({ decidedAtMs }) => decidedAtMs === null);
+        const meant = open.length > 0 ? open : found;
+        // A send that was repeated at another broker group is one transaction in two places.
+        const names = new Set(meant.map((one) => `${one.transactionId} --topic ${one.topic}`));
+        if (names.size !== 1) {
+          const why =
+            names.size === 0
+              ? 'is not in that topic'
+              : `may mean ${[...names].join(', or ')}; name one`;
+          throw new MqError('INVALID_TRANSACTION_ID', `transaction ${id} ${why}`);
+        }
+        for (const one of meant) await admin.operations.decideTransaction(one, word === 'commit');
+        const { transactionId, topic } = meant[0]!;
+        const state = word === 'commit' ? 'committed' : 'rolled-back';
+        tellChange({ options, output }, `transaction ${transactionId} is ${state}: ${effect}`, {
+          transactionId,
+          topic,
+          state,
+        });
+        return 0;
+      }),
+  };
+}
 
 /** A time as people read it; '' for none. */
 function timeText(timeMs: number | null): string {

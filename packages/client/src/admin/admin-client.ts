@@ -16,6 +16,7 @@ import {
   type VerifiedMessage,
   type VerifyMessageInput,
 } from './member-admin.js';
+import { OperationsAdmin } from './operations-admin.js';
 import { MessageAdmin } from './message-admin.js';
 import {
   type FoundMessages,
@@ -76,6 +77,7 @@ const QUERY_TIMEOUT_MS = 10_000;
  * Administration of a whole cluster: what is said once here is done at every broker group. Close it at the end.
  */
 export class AdminClient {
+  readonly operations: OperationsAdmin;
   readonly #calls: AdminCalls;
   readonly #messages: MessageAdmin;
   readonly #members: MemberAdmin;
@@ -84,6 +86,7 @@ export class AdminClient {
   constructor(options: AdminClientOptions) {
     this.#calls = new AdminCalls(options);
     this.#members = new MemberAdmin(this.#calls);
+    this.operations = new OperationsAdmin(this.#calls);
     this.#messages = new MessageAdmin((method, request, absent, brokerGroup) =>
       this.#calls.askAll(method, request, absent, brokerGroup, QUERY_TIMEOUT_MS),
     );

@@ -30,7 +30,7 @@ type WireMessage = Omit<
   readonly entryTerm: number;
 };
 
-interface WireMessages {
+export interface WireMessages {
   readonly result: WireAdminResult | null;
   readonly messages: readonly WireMessage[];
   readonly nextPosition: number;
@@ -175,11 +175,21 @@ export class MessageAdmin {
     return {
       message,
       events,
-      groups: groups.map(({ group, status }) => ({ group, status: status as ConsumeStatus })),
+      groups: groups.map((one) => ({ group: one.group, status: statusAfter(one, events) })),
       complete: fromPosition === 0,
       missingBytes,
     };
   }
+}
+
+/** A broker knows that a group is done with a message; the events tell whether its last delivery was given up. */
+function statusAfter(
+  { group, status }: WireTrace['groups'][number],
+  events: readonly TraceEvent[],
+): ConsumeStatus {
+  const own = events.filter((event) => event.group === group).map(({ what }) => what);
+  const isDead = own.lastIndexOf('DEAD_LETTERED') > own.lastIndexOf('DELIVERED');
+  return status === 'CONSUMED' && isDead ? 'DEAD_LETTERED' : (status as ConsumeStatus);
 }
 
 /** Counts deliveries per group; one that follows a suspension is the same attempt. */
@@ -201,7 +211,7 @@ function numbered(
   return { ...rest, attempt: attempt.count };
 }
 
-function foundMessage(wire: WireMessage, brokerGroup: string): FoundMessage {
+export function foundMessage(wire: WireMessage, brokerGroup: string): FoundMessage {
   const { userProperties, gzip, body: sent, ...message } = wire;
   const complete = sent.length === wire.bodySize;
   const body = gzip && complete ? unzipped(sent) : sent;
@@ -223,7 +233,7 @@ function unzipped(body: Buffer): Buffer {
   }
 }
 
-function byStoreTime(a: FoundMessage, b: FoundMessage): number {
+export function byStoreTime(a: FoundMessage, b: FoundMessage): number {
   if (a.storeTimestamp !== b.storeTimestamp) return a.storeTimestamp - b.storeTimestamp;
   if (a.brokerGroup !== b.brokerGroup) return a.brokerGroup < b.brokerGroup ? -1 : 1;
   return a.position - b.position;

@@ -86,7 +86,7 @@ export interface TraceEvent {
   readonly position: number;
 }
 
-export type ConsumeStatus = 'CONSUMED' | 'IN_FLIGHT' | 'NOT_CONSUMED';
+export type ConsumeStatus = 'CONSUMED' | 'DEAD_LETTERED' | 'IN_FLIGHT' | 'NOT_CONSUMED';
 
 /** What happened to one stored message. */
 export interface MessageTrace {

@@ -19,6 +19,7 @@ import {
 import { Applier } from './applier.js';
 import { DiskWork } from './disk-work.js';
 import { Installation } from './installation.js';
+import { type LeaderChange, LeaderHistory } from './leader-history.js';
 import { countRejected, countRole, createRaftProbe, type RaftProbe } from './probe.js';
 import { PROPOSAL_SIZE_BYTES_MAX, ProposalQueue } from './proposal-queue.js';
 import { type RaftDriverOptions, type RaftStatus } from './raft-driver-options.js';
@@ -57,6 +58,7 @@ export class RaftDriver {
   readonly #reads: ReadRequests;
   readonly #transfer = new Transfer();
   readonly #applier: Applier;
+  readonly #history: LeaderHistory;
   readonly #disk: DiskWork;
   readonly #recovery: Recovery;
   readonly #installation: Installation | null;
@@ -85,6 +87,7 @@ export class RaftDriver {
     this.#transport = options.transport;
     this.#scheduler = options.scheduler ?? loopScheduler;
     this.#queue = new ProposalQueue(config);
+    this.#history = new LeaderHistory(options);
     this.#reads = new ReadRequests(config.readsMax, config.proposalTimeoutMs);
     const { applySliceBytes, applySliceMs } = config;
     const waiting = this.#waiting;
@@ -231,6 +234,11 @@ export class RaftDriver {
     return done;
   }
 
+  /** The last ones since the start, oldest first. */
+  get leaderChanges(): readonly LeaderChange[] {
+    return this.#history.changes;
+  }
+
   /** The role as the state machine was last told. */
   get role(): RoleStatus {
     return this.#role;
@@ -323,6 +331,7 @@ export class RaftDriver {
     this.#lastTurnAtMs = nowMs;
     if (gapMs <= this.#config.stallMs) return;
     this.probe.stalls++;
+    this.#history.stalled(nowMs);
     this.probe.stallMaxMs = Math.max(this.probe.stallMaxMs, gapMs);
     this.#options.logger.warn({ gapMs: Math.round(gapMs) }, 'the event loop stood still');
     this.#step({ kind: 'tick' }, nowMs);
@@ -332,6 +341,7 @@ export class RaftDriver {
     const core = this.#core!;
     if (input.kind === 'message') this.#hearTime(core, input.message);
     const effects: Effects = core.step(input, nowMs, this.#clock.wallMs());
+    this.#history.stepped(input, core, nowMs);
     this.#committedThrough = effects.committedThrough;
     const { appends, sendNow, reads } = effects;
     if (appends.length > 0) this.#checkApplied(appends[0]!.index, core.role === 'leader');

@@ -15,6 +15,8 @@ export interface ClientDescription {
 export interface ClientStream {
   /** Of the SDK at the other end. */
   readonly language: ClientLanguage;
+  /** The version of that SDK, and the `host:port` that it connects from. */
+  readonly origin?: { readonly clientVersion: string; readonly peer: string };
   /** The registry has no room for it any more; a newer stream of the same client took its place. */
   displace(): void;
   /** Writes an encoded TelemetryCommand. @returns false when the client is gone, or does not read what it was sent */
@@ -92,6 +94,11 @@ export class ClientRegistry {
     client.expired = false;
     client.cutOff = false;
     if (told !== undefined) client.description = { ...client.description, ...told };
+  }
+
+  /** Live: clients may come and go while it is walked. */
+  ids(): Iterable<string> {
+    return this.#clients.keys();
   }
 
   /** What is known of a client; null when nothing is. */

@@ -1,4 +1,4 @@
-import { LogGate, type Clock, type Logger } from '@raftmq/base';
+import { LogGate, type Clock, type Logger, type Steps } from '@raftmq/base';
 import { ALL_MESSAGES } from '@raftmq/protocol';
 
 /** One way in which members of a group subscribe to a topic. */
@@ -51,6 +51,7 @@ const FILTER_LOGGED_MAX = 500;
 const WARNING_INTERVAL_MS = 60_000;
 /** Members that a new one is compared with. */
 const ASKED_MAX = 32;
+const MEMBERS_PER_STEP = 64;
 const SILENT_INTERVAL_MS = 1_000;
 
 /**
@@ -83,6 +84,33 @@ export class SubscriptionWatch {
   get dividedGroups(): number {
     for (const group of [...this.#divided]) this.conflicts(group);
     return this.#divided.size;
+  }
+
+  /** One group whose members disagree now; null = there is none. */
+  *findDivided(): Steps<string | null> {
+    const oldestMs = this.#options.clock.monotonicMs() - this.#options.expiryMs;
+    for (const group of this.#divided) {
+      const filters = new Map<string, string>();
+      let declaredMin = Infinity;
+      let looked = 0;
+      for (const { topics, declared, lastSeenMs } of this.#groups.get(group)?.members.values() ??
+        []) {
+        if (looked++ % MEMBERS_PER_STEP === 0) yield;
+        if (declared) declaredMin = Math.min(declaredMin, topics.size);
+        else if (lastSeenMs < oldestMs) continue;
+        for (const [topic, filter] of topics) {
+          if ((filters.get(topic) ?? filter) !== filter) return group;
+          filters.set(topic, filter);
+        }
+      }
+      if (declaredMin < filters.size) return group;
+    }
+    return null;
+  }
+
+  /** Key of the filter by topic, as far as known here. */
+  ofMember(clientId: string, group: string): ReadonlyMap<string, string> {
+    return this.#groups.get(group)?.members.get(clientId)?.topics ?? new Map();
   }
 
   /** A client said what it subscribes to: the key of the filter by topic. */

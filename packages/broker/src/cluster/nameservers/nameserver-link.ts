@@ -46,6 +46,10 @@ export class NameserverLink {
     this.#service = this.#channel.service(NAMESRV_SERVICE);
   }
 
+  get address(): string {
+    return this.#options.address;
+  }
+
   /** Whether the NameServer took over the latest registration that it answered. */
   get isRegistered(): boolean {
     return this.#registered;

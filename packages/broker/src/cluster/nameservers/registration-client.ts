@@ -46,6 +46,11 @@ export class RegistrationClient {
     return this.#links.filter((link) => link.isRegistered).length;
   }
 
+  /** Addresses of the others. */
+  get unregistered(): readonly string[] {
+    return this.#links.filter((link) => !link.isRegistered).map((link) => link.address);
+  }
+
   /** Opens the streams. */
   start(): void {
     for (const link of this.#links) link.start();

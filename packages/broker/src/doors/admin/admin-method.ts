@@ -77,7 +77,7 @@ export function here<Request extends object>(
     path,
     handler: async (bytes) => {
       const request = decodeRequest<Request>(requests, name, bytes);
-      const answer = response.encode(await handle(request));
+      const answer = await writeLongAnswer(response, await handle(request), services.clock);
       countCall(probe, statusCode.OK, 0);
       return answer;
     },

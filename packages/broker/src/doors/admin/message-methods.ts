@@ -14,6 +14,7 @@ interface ListRequest {
   readonly queueId: number;
   readonly start: string;
   readonly startValue: number;
+  readonly offsets: readonly number[];
   readonly countMax: number;
   readonly bodySizeMax: number;
 }
@@ -67,7 +68,7 @@ export function messageMethods(
         start: startOf(request),
         countMax: countOf(countMax),
       });
-      return wireAnswer(answer, bodySizeMax);
+      return { ...wireAnswer(answer, bodySizeMax), nextOffsets: answer.nextOffsets };
     }),
     atLeader<{ position: number; fromPosition: number }>(
       context,
@@ -92,12 +93,14 @@ function countOf(countMax: number): number {
   return countMax <= 0 ? Infinity : countMax;
 }
 
-function startOf({ start, startValue }: ListRequest): ListQuery['start'] {
+function startOf({ start, startValue, offsets }: ListRequest): ListQuery['start'] {
   if (startValue < 0)
     throw new MqError('BAD_REQUEST', `an offset or a time is not negative: ${startValue}`);
   switch (start) {
     case 'OFFSET':
       return { kind: 'offset', offset: startValue };
+    case 'OFFSETS':
+      return { kind: 'offsets', offsets };
     case 'TIME':
       return { kind: 'time', timestampMs: startValue };
     case 'NEWEST':

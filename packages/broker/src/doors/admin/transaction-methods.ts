@@ -1,8 +1,8 @@
 import { MqError } from '@raftmq/base';
-import { decodeStoredMessage, isBlank } from '@raftmq/protocol';
+import { decodeStoredMessage, isBlank, transactionSource } from '@raftmq/protocol';
 import { type RawMethod } from '@raftmq/rpc';
 import { type TransactionFilter, type TransactionStatus } from '../../messaging.js';
-import { atLeader, inResult, type AdminContext } from './admin-method.js';
+import { asResult, atLeader, inResult, type AdminContext } from './admin-method.js';
 
 const LIST_DEFAULT = 100;
 const LIST_MAX = 10_000;
@@ -47,6 +47,18 @@ export function transactionMethods(context: AdminContext): readonly RawMethod[] 
       async ({ topic, transactionId }) => ({
         count: await transactions.resume(orNull(topic), orNull(transactionId)),
       }),
+    ),
+    atLeader<{ topic: string; transactionId: string; commit: boolean }>(
+      context,
+      'DecideTransaction',
+      asResult,
+      async ({ topic, transactionId, commit }) => {
+        await transactions.end(topic, transactionId, commit, transactionSource.UNSPECIFIED);
+        context.services.logger.info(
+          { topic, transactionId, commit },
+          'an operator decided a transaction',
+        );
+      },
     ),
   ];
 }

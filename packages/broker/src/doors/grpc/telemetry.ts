@@ -128,6 +128,10 @@ class TelemetrySession implements ClientStream {
     return this.#call.language;
   }
 
+  get origin(): EdgeCall {
+    return this.#call;
+  }
+
   open(): void {
     try {
       requireClientId(this.#call);

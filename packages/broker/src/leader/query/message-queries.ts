@@ -1,3 +1,4 @@
+import { setImmediate } from 'node:timers/promises';
 import { MqError } from '@raftmq/base';
 import {
   keyTerm,
@@ -33,6 +34,11 @@ export interface QueryAnswer {
   readonly missingBytes: number;
 }
 
+interface ListAnswer extends QueryAnswer {
+  /** Where the list goes on, for each of its queues. */
+  readonly nextOffsets?: readonly number[];
+}
+
 export interface KeyQuery {
   readonly topic: string;
   readonly key: string;
@@ -51,6 +57,7 @@ export interface ListQuery {
   /** Where to begin in every queue: at an offset, at a time, or so that the newest messages are given. */
   readonly start:
     | { readonly kind: 'offset'; readonly offset: number }
+    | { readonly kind: 'offsets'; readonly offsets: readonly number[] }
     | { readonly kind: 'time'; readonly timestampMs: number }
     | { readonly kind: 'newest' };
   readonly countMax: number;
@@ -74,6 +81,8 @@ interface Search {
 const PAGE = 64;
 /** Candidates that one query reads: hits outside of a time range, or of another topic, cost as much as others. */
 const CANDIDATES_MAX = 4_096;
+/** Queues that a list looks into before others have their turn. */
+const QUEUES_PER_TURN = 16;
 
 /** Finds stored messages; changes nothing, and moves no consumer. For the group's leader. */
 export class MessageQueries {
@@ -138,7 +147,7 @@ export class MessageQueries {
    * Messages of a topic in the order in which they were stored, without consuming them.
    * @throws MqError TOPIC_NOT_FOUND, BAD_REQUEST for a queue that the topic does not have
    */
-  list(query: ListQuery): Promise<QueryAnswer> {
+  list(query: ListQuery): Promise<ListAnswer> {
     return this.guarded(() => this.#list(query));
   }
 
@@ -204,7 +213,7 @@ export class MessageQueries {
     return { messages, nextPosition: ascending ? from : end, missingBytes };
   }
 
-  async #list(query: ListQuery): Promise<QueryAnswer> {
+  async #list(query: ListQuery): Promise<ListAnswer> {
     const { queueIndex, settings } = this.#source;
     const { topic, queueId } = query;
     const queues = this.#needTopic(topic);
@@ -213,33 +222,44 @@ export class MessageQueries {
     }
     const countMax = Math.min(query.countMax, settings.queryMessagesMax);
     const ids = queueId === null ? Array.from({ length: queues }, (_, id) => id) : [queueId];
-    const positions: number[] = [];
-    for (const id of ids) {
+    const isNewest = query.start.kind === 'newest';
+    const nextOffsets: number[] = [];
+    let wanted: { position: number; at: number; offset: number }[] = [];
+    for (const [at, id] of ids.entries()) {
+      if (at > 0 && at % QUEUES_PER_TURN === 0) await setImmediate();
       const from = await this.#startOf(query, id, countMax);
-      const slice = queueIndex.read(topic, id, from, countMax + 1);
-      for (let i = 0; i < slice.count; i++) positions.push(slice.positions[i]!);
+      const { fromOffset, count, positions } = queueIndex.read(topic, id, from, countMax + 1);
+      nextOffsets.push(fromOffset + (isNewest ? count : 0));
+      for (let i = 0; i < count; i++)
+        wanted.push({ position: positions[i]!, at, offset: fromOffset + i });
+      // Positions follow the order of storing, over all queues of the group.
+      wanted.sort((a, b) => a.position - b.position);
+      wanted = isNewest ? wanted.slice(-countMax) : wanted.slice(0, countMax + 1);
     }
-    // Positions follow the order of storing, over all queues of the group.
-    positions.sort((a, b) => a - b);
-    const wanted = query.start.kind === 'newest' ? positions.slice(-countMax) : positions;
+    for (const { at, offset } of wanted) nextOffsets[at] = Math.min(nextOffsets[at]!, offset);
     const messages: FoundMessage[] = [];
     let sizeBytes = 0;
-    for (const position of wanted) {
+    for (const { position, at, offset } of wanted) {
       const found = await readFoundMessage(this.#source, position);
-      if (found === null) continue;
+      sizeBytes += found?.sizeBytes ?? 0;
       const full =
         messages.length === countMax ||
-        (messages.length > 0 && sizeBytes + found.sizeBytes > settings.queryAnswerBytesMax);
-      if (full) return { messages, nextPosition: position, missingBytes: 0 };
-      sizeBytes += found.sizeBytes;
-      messages.push(found);
+        (messages.length > 0 && sizeBytes > settings.queryAnswerBytesMax);
+      if (full) return { messages, nextPosition: position, nextOffsets, missingBytes: 0 };
+      nextOffsets[at] = offset + 1;
+      if (found !== null) messages.push(found);
     }
-    return { messages, nextPosition: null, missingBytes: 0 };
+    return { messages, nextPosition: null, nextOffsets, missingBytes: 0 };
   }
 
   #startOf(query: ListQuery, queueId: number, countMax: number): Promise<number> | number {
     const { topic, start } = query;
     if (start.kind === 'offset') return start.offset;
+    if (start.kind === 'offsets') {
+      const offset = Math.max(0, start.offsets[queueId] ?? 0);
+      // Behind the end: the topic was made anew.
+      return offset > this.#source.queueIndex.maxOffset(topic, queueId) ? 0 : offset;
+    }
     if (start.kind === 'newest')
       return Math.max(0, this.#source.queueIndex.maxOffset(topic, queueId) - countMax);
     return offsetByTimestamp(this.#source, topic, queueId, start.timestampMs);

@@ -40,7 +40,7 @@ export interface MetricsSource {
   readonly subscriptions: SubscriptionWatch;
   readonly forwarder: Pick<Forwarder, 'counts' | 'inFlight'>;
   readonly disk: DiskWatermark;
-  readonly memory: Pick<MemoryWatermark, 'limitBytes' | 'refused' | 'requestBytes'>;
+  readonly memory: Pick<MemoryWatermark, 'limitBytes' | 'refused' | 'hasRefused' | 'requestBytes'>;
   readonly clock: Pick<GroupClock, 'differenceMs' | 'jumps'>;
   readonly raft: RaftProbe;
   readonly raftStatus: () => RaftStatus;

@@ -88,6 +88,11 @@ export class MemoryWatermark {
     this.#requestBytes = requestBytes;
   }
 
+  /** Whether a send was refused in the last `withinMs`. */
+  hasRefused(withinMs: number): boolean {
+    return this.refused > 0 && this.#options.clock.monotonicMs() - this.#refusedAtMs < withinMs;
+  }
+
   leave(sizeBytes: number): void {
     this.#requestBytes -= sizeBytes;
   }

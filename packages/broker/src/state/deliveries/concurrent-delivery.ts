@@ -15,6 +15,7 @@ import {
   type DeliveryState,
   type LeaseSequence,
   type PlanRequest,
+  type Holding,
   type RenewableLease,
 } from './delivery.js';
 import { DueQueue, type DueItem } from '../common/due-queue.js';
@@ -252,6 +253,11 @@ export class ConcurrentDelivery implements DeliveryState {
     const lease = this.#leases.get(leaseId);
     if (lease === undefined) return [];
     return lease.offsets.filter((offset) => this.#open.get(offset)?.lease === lease);
+  }
+
+  *holdings(nowMs: number): Iterable<Holding> {
+    for (const { clientId, grantedAtMs, dueMs, openCount } of this.#leases.values())
+      yield { clientId, grantedAtMs, count: dueMs > nowMs ? openCount : 0 };
   }
 
   *renewable(): Iterable<RenewableLease> {

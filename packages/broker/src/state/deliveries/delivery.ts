@@ -70,6 +70,14 @@ export interface RenewableLease {
   readonly attempt: number;
 }
 
+/** Messages of one lease that are neither acknowledged nor visible again. */
+export interface Holding {
+  readonly clientId: string;
+  readonly grantedAtMs: number;
+  /** May be 0. */
+  readonly count: number;
+}
+
 /** Gives lease ids: growing, never reused, the same on every replica. */
 export interface LeaseSequence {
   take(): number;
@@ -149,6 +157,8 @@ export interface DeliveryState {
   renew(leaseIds: readonly number[], visibleAtMs: number, release: boolean, known: boolean): void;
   /** Messages of a lease that are out under it and not acknowledged. */
   openOffsets(leaseId: number): readonly number[];
+  /** Who has what at this time. */
+  holdings(nowMs: number): Iterable<Holding>;
   /** Leases that auto-renew watches over. */
   renewable(): Iterable<RenewableLease>;
   /** The first message that is out, or waits for its next attempt since `sinceMs` at the earliest; null = there is none. */

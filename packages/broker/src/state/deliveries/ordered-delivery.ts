@@ -8,6 +8,7 @@ import {
   type DeliveryState,
   type LeaseSequence,
   type PlanRequest,
+  type Holding,
   type RenewableLease,
 } from './delivery.js';
 
@@ -272,6 +273,13 @@ export class OrderedDelivery implements DeliveryState {
     const batch = this.#batch;
     if (batch?.leaseId !== leaseId) return [];
     return batch.items.filter((item) => !item.acked).map((item) => item.offset);
+  }
+
+  *holdings(nowMs: number): Iterable<Holding> {
+    if (this.#batch === null) return;
+    const { clientId, grantedAtMs, items } = this.#batch;
+    const count = items.filter((item) => !item.acked && item.visibleAtMs > nowMs).length;
+    yield { clientId, grantedAtMs, count };
   }
 
   *renewable(): Iterable<RenewableLease> {

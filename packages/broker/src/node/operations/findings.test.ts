@@ -1,0 +1,43 @@
+import { expect, test } from '@jest/globals';
+import { type PeerStatus } from '@raftmq/raft';
+import { findings, type Vitals } from './findings.js';
+
+const leading = (peer: object = {}): Vitals['raft'] => ({
+  writable: true,
+  commitIndex: 500,
+  peers: [{ id: 1, matchIndex: 400, contactMs: 9_000, ...peer } as PeerStatus],
+});
+const well: Vitals = {
+  unready: [],
+  raft: leading(),
+  monotonicMs: 10_000,
+  settings: { diskWarnPercent: 75, readyLagEntriesMax: 100 },
+  diskUsedPercent: 74,
+  refusedForMemory: false,
+  certificateLeftMs: 1e10,
+  clockDifferenceMs: 0,
+  unregistered: [],
+  holdsOldFiles: false,
+  parkedTransactions: 0,
+  dividedGroup: null,
+};
+const unready = [{ reason: 'disk-full', detail: '' }] as const;
+
+test.each<[string, Partial<Vitals>]>([
+  ['', {}],
+  ['disk-full!', { unready }],
+  ['disk-full', { unready, parkedTransactions: 1, raft: { ...leading(), writable: false } }],
+  ['disk-filling', { diskUsedPercent: 75 }],
+  ['memory!', { refusedForMemory: true }],
+  ['certificate', { certificateLeftMs: 1 }],
+  ['certificate!', { certificateLeftMs: -1 }],
+  ['clock', { clockDifferenceMs: -61_000 }],
+  ['nameserver', { unregistered: ['a:1'] }],
+  ['follower-silent', { raft: leading({ contactMs: 0 }) }],
+  ['follower-behind', { raft: leading({ matchIndex: 399 }) }],
+  ['log-held', { holdsOldFiles: true }],
+  ['transactions-parked', { parkedTransactions: 1 }],
+])('finds "%s" (! = failing)', (expected, vitals) => {
+  const found = [...findings({ ...well, ...vitals })];
+  expect(found.map(({ code, failing }) => code + (failing ? '!' : '')).join()).toBe(expected);
+});

@@ -1,0 +1,129 @@
+import { type RaftStatus } from '@raftmq/raft';
+import { type UnreadyReason } from './readiness.js';
+
+/** Something that is wrong at one replica; `docs/troubleshooting.md` lists the codes. */
+interface Finding {
+  readonly code: string;
+  /** Clients are refused because of it. */
+  readonly failing: boolean;
+  readonly what: string;
+  readonly remedy: string;
+}
+
+/** How one replica is. */
+export interface Vitals {
+  readonly unready: readonly UnreadyReason[];
+  readonly raft: Pick<RaftStatus, 'writable' | 'commitIndex' | 'peers'>;
+  readonly monotonicMs: number;
+  readonly settings: { readonly diskWarnPercent: number; readonly readyLagEntriesMax: number };
+  readonly diskUsedPercent: number;
+  readonly refusedForMemory: boolean;
+  readonly certificateLeftMs: number;
+  readonly clockDifferenceMs: number;
+  /** NameServers that do not know it. */
+  readonly unregistered: readonly string[];
+  readonly holdsOldFiles: boolean;
+  readonly parkedTransactions: number;
+  /** A consumer group whose members subscribe differently. */
+  readonly dividedGroup: string | null;
+}
+
+const DAY_MS = 86_400_000;
+const CERTIFICATE_LEFT_MIN_MS = 7 * DAY_MS;
+const CLOCK_DIFFERENCE_MAX_MS = 60_000;
+const FOLLOWER_SILENCE_MAX_MS = 3_000;
+const MAKE_ROOM = 'enlarge the disk, or lower retentionMs or retentionBytes';
+const WAIT = 'wait, and stop no other replica meanwhile';
+const REMEDIES: Partial<Record<UnreadyReason['reason'], string>> = {
+  'no-leader': 'check that the replicas reach each other at their Raft ports',
+  joining:
+    'start the other broker groups; if they are gone for good, start it with --join-alone true',
+  behind: 'give it more CPU or a faster disk',
+  'disk-full': MAKE_ROOM,
+};
+
+/** What is wrong, and what to do about it. */
+export function* findings(vitals: Vitals): Iterable<Finding> {
+  for (const { reason, detail } of vitals.unready) {
+    const failing = reason === 'disk-full' && vitals.raft.writable;
+    yield finding(reason, detail, REMEDIES[reason] ?? WAIT, failing);
+  }
+  yield* ofMachine(vitals);
+  if (vitals.raft.writable) yield* ofLeader(vitals);
+}
+
+function finding(code: string, what: string, remedy: string, failing = false): Finding {
+  return { code, failing, what, remedy };
+}
+
+function* ofMachine(vitals: Vitals): Iterable<Finding> {
+  const { diskUsedPercent, certificateLeftMs, clockDifferenceMs, unregistered } = vitals;
+  if (diskUsedPercent >= vitals.settings.diskWarnPercent)
+    yield finding('disk-filling', `the disk is ${Math.floor(diskUsedPercent)} % full`, MAKE_ROOM);
+  if (vitals.refusedForMemory)
+    yield finding(
+      'memory',
+      'sends were refused for want of memory in the last minute',
+      'give it more memory, or let producers send slower',
+      true,
+    );
+  if (certificateLeftMs < CERTIFICATE_LEFT_MIN_MS) {
+    const isOver = certificateLeftMs <= 0;
+    const when = isOver ? 'has ended' : `ends within ${Math.ceil(certificateLeftMs / DAY_MS)} days`;
+    yield finding(
+      'certificate',
+      `its certificate ${when}`,
+      'write a new one into tlsCertFile and tlsKeyFile',
+      isOver,
+    );
+  }
+  if (Math.abs(clockDifferenceMs) > CLOCK_DIFFERENCE_MAX_MS)
+    yield finding(
+      'clock',
+      `its clock and the time of its group are ${Math.round(Math.abs(clockDifferenceMs) / 1000)} s apart`,
+      'set the clocks of the machines right; docs/adr/0013-group-time.md says what follows',
+    );
+  if (unregistered.length > 0)
+    yield finding(
+      'nameserver',
+      `not registered at NameServer ${unregistered.join(', ')}`,
+      "start that, or correct namesrvAddr; the broker's log has the reason",
+    );
+}
+
+function* ofLeader(vitals: Vitals): Iterable<Finding> {
+  const { raft, parkedTransactions, dividedGroup } = vitals;
+  for (const { id, contactMs, matchIndex } of raft.peers) {
+    const lag = raft.commitIndex - matchIndex;
+    if (vitals.monotonicMs - contactMs > FOLLOWER_SILENCE_MAX_MS)
+      yield finding(
+        'follower-silent',
+        `it hears nothing of replica ${id}`,
+        'check that one, and the way to its Raft port',
+      );
+    else if (lag > vitals.settings.readyLagEntriesMax)
+      yield finding(
+        'follower-behind',
+        `replica ${id} lacks ${lag} entries`,
+        'if they get more, check its disk and its network',
+      );
+  }
+  if (vitals.holdsOldFiles)
+    yield finding(
+      'log-held',
+      'old log files are kept for messages that wait for their next attempt',
+      'start or delete the consumer group that its log names',
+    );
+  if (parkedTransactions > 0)
+    yield finding(
+      'transactions-parked',
+      `transactions that no producer decides: ${parkedTransactions}`,
+      'see "raftmq transaction list --state parked", then commit, rollback or resume them',
+    );
+  if (dividedGroup !== null)
+    yield finding(
+      'subscriptions-differ',
+      `members of consumer group ${dividedGroup} subscribe differently, and lose messages by that`,
+      `give them the same topics and filters: see "raftmq client list --group ${dividedGroup}"`,
+    );
+}

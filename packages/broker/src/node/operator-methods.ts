@@ -1,0 +1,61 @@
+import { setImmediate } from 'node:timers/promises';
+import { type Clock, inTurns } from '@raftmq/base';
+import { type RawMethod } from '@raftmq/rpc';
+import { type ClientQuery, listClients } from '../cluster/clients/client-list.js';
+import { type BrokerSettings } from '../cluster/settings.js';
+import { adminContext, here } from '../doors/admin/admin-method.js';
+import { type EdgeServices } from '../doors/grpc/services.js';
+import { type MetricsSource } from './metrics/metrics-source.js';
+import { findings, type Vitals } from './operations/findings.js';
+import { type Readiness } from './operations/readiness.js';
+import { type Replica } from './replica.js';
+
+interface OperatorParts {
+  readonly settings: BrokerSettings;
+  readonly services: EdgeServices;
+  readonly replica: Replica;
+  readonly metrics: MetricsSource;
+  readonly readiness: Readiness;
+  readonly groupClock: Clock;
+  /** NameServers that do not know this replica. */
+  readonly unregistered: () => readonly string[];
+}
+
+const MINUTE_MS = 60_000;
+
+/** The methods of `raftmq.admin.v1.Admin` that look at a replica as a whole. */
+export function operatorMethods(parts: OperatorParts): readonly RawMethod[] {
+  const { services, replica, groupClock } = parts;
+  const { registry, subscriptions, messaging } = services;
+  const context = adminContext(services);
+  return [
+    here(context, 'GetHealth', async () => ({
+      findings: findings(await vitalsOf(parts)),
+      leaderChanges: replica.driver.leaderChanges,
+      nowMs: Math.round(groupClock.wallMs()),
+    })),
+    here<ClientQuery>(context, 'ListClients', (query) => {
+      const deliveries = messaging.role.writable ? replica.state.tables.deliveries() : [];
+      const source = { registry, subscriptions, deliveries, nowMs: groupClock.wallMs() };
+      return inTurns(listClients(source, query), () => setImmediate());
+    }),
+  ];
+}
+
+async function vitalsOf(parts: OperatorParts): Promise<Vitals> {
+  const { metrics, services } = parts;
+  return {
+    dividedGroup: await inTurns(services.subscriptions.findDivided(), () => setImmediate()),
+    unready: parts.readiness.reasons(),
+    raft: metrics.raftStatus(),
+    monotonicMs: parts.groupClock.monotonicMs(),
+    settings: parts.settings,
+    diskUsedPercent: metrics.disk.usedPercent,
+    refusedForMemory: metrics.memory.hasRefused(MINUTE_MS),
+    certificateLeftMs: metrics.certificateExpiresAtMs() - services.clock.wallMs(),
+    clockDifferenceMs: metrics.clock.differenceMs,
+    unregistered: parts.unregistered(),
+    holdsOldFiles: metrics.log.holdsOldFiles,
+    parkedTransactions: metrics.transactions.parkedCount,
+  };
+}

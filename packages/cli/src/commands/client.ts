@@ -1,0 +1,64 @@
+import { type ConnectedClient } from '@raftmq/client';
+import { type Command, JSON_OPTION, printJson } from '../command.js';
+import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
+import { printable } from '../message-text.js';
+import { table } from '../output.js';
+import { durationText } from '../times.js';
+
+/** `raftmq client list`. */
+export const clientListCommand: Command = {
+  name: 'client list',
+  summary:
+    'Lists connected clients: SDK, address, topics, filters, and the messages that they hold.',
+  positionals: [],
+  options: {
+    group: { value: 'NAME', doc: 'only members of this consumer group' },
+    topic: { value: 'NAME', doc: 'only those that use this topic' },
+    client: { value: 'ID', doc: 'only this one' },
+    limit: { value: 'N', doc: 'clients at most; those that hold most come first', default: '200' },
+    ...ADMIN_OPTIONS,
+    ...JSON_OPTION,
+  },
+  notes: [
+    'HELD: received, not acknowledged, and still invisible to the group. FOR: how long it has had the oldest of them.',
+  ],
+  run: async ({ options, output }) => {
+    const only = {
+      group: options.text('group'),
+      topic: options.text('topic'),
+      clientId: options.text('client'),
+    };
+    const limit = options.integer('limit', 1, 20_000);
+    const all = await withAdmin(options, (admin) => admin.operations.clients(only));
+    const clients = all.clients.slice(0, limit);
+    const more = all.more || all.clients.length > limit;
+    if (options.flag('json')) return printJson(output, { ...all, clients, more });
+    const heads = ['CLIENT', 'TYPE', 'SDK', 'ADDRESS', 'GROUP', 'TOPIC', 'HELD', 'FOR', 'FILTER'];
+    for (const line of table(heads, clients.flatMap(rowsOf))) output.data(line);
+    for (const sentence of all.unanswered) output.note(sentence);
+    if (more)
+      output.note('there are more clients: raise --limit, or choose with --group or --topic');
+    return 0;
+  },
+};
+
+function rowsOf({
+  clientId,
+  type,
+  sdk,
+  address,
+  group,
+  topics,
+}: ConnectedClient): (string | number)[][] {
+  const client = [clientId, type, sdk, sdk === '' ? 'not connected' : address, group].map(
+    (text) => printable(text) || '-',
+  );
+  if (topics.length === 0) return [[...client, '-', 0, '-', '-']];
+  return topics.map(({ topic, filter, held, heldMs }) => [
+    ...client,
+    printable(topic),
+    held,
+    held === 0 ? '-' : durationText(heldMs),
+    printable(filter) || '-',
+  ]);
+}

@@ -1,0 +1,97 @@
+import { isMqError } from '@raftmq/base';
+import { type Diagnosis, type Finding, type LeaderChange } from '@raftmq/client';
+import { type Command, JSON_OPTION, printJson } from '../command.js';
+import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
+import { printable, timeText } from '../message-text.js';
+import { durationText } from '../times.js';
+
+const EXIT_CODES = { well: 0, failing: 1, attention: 3 } as const;
+const RECENT_MS = 3_600_000;
+const RECENT_MAX = 5;
+/** What became of the leader before. */
+const CAUSES: Readonly<Record<string, string>> = {
+  'handed-over': 'handed over (a clean stop, or a command)',
+  'connection-lost': 'lost its connections (its process ended, or the network broke them)',
+  silent: 'fell silent (its machine or its network failed, or its process hung)',
+  'no-majority': 'heard no majority and stepped down (it was cut off, or the others were down)',
+  stalled: 'stood still (its process was paused, or got no CPU)',
+  outvoted: 'was replaced in an election that another replica began',
+};
+
+/** `raftmq doctor`. */
+export const doctorCommand: Command = {
+  name: 'doctor',
+  summary: 'Says in one line whether all is well; else what is wrong, and what to do.',
+  positionals: [],
+  options: {
+    history: {
+      doc: 'all changes of leader that replicas remember, not only the last five within an hour',
+    },
+    ...ADMIN_OPTIONS,
+    ...JSON_OPTION,
+  },
+  notes: [
+    'Ends with 0 when all is well, 3 when something needs attention, 1 when clients are refused.',
+  ],
+  measures: true,
+  run: async ({ options, output }) => {
+    const diagnosis = await withAdmin(options, (admin) =>
+      admin.operations.diagnose().catch(unreachable),
+    );
+    if (options.flag('json')) printJson(output, diagnosis);
+    else
+      for (const line of linesOf(diagnosis, options.flag('history'))) output.data(printable(line));
+    return EXIT_CODES[diagnosis.verdict];
+  },
+};
+
+/** That nobody answers is a verdict, too. */
+function unreachable(error: unknown): Diagnosis {
+  if (!isMqError(error)) throw error;
+  const finding = {
+    code: 'unreachable',
+    failing: true,
+    brokerGroup: '',
+    nodeIds: [],
+    what: error.message,
+    remedy: 'start the cluster, or say with --namesrv or --endpoints where it is',
+  };
+  return {
+    verdict: 'failing',
+    brokerGroups: 0,
+    replicas: 0,
+    findings: [finding],
+    leaderChanges: [],
+  };
+}
+
+function linesOf(diagnosis: Diagnosis, wholeHistory: boolean): readonly string[] {
+  const { verdict, brokerGroups, replicas, findings, leaderChanges } = diagnosis;
+  const [gravest, ...others] = findings.map(findingText);
+  const recent = leaderChanges
+    .filter(({ cause, electedAtMs }) => cause !== 'start' && Date.now() - electedAtMs < RECENT_MS)
+    .slice(-RECENT_MAX);
+  return [
+    gravest === undefined
+      ? `all is well: ${counted(brokerGroups, 'broker group')}, ${counted(replicas, 'replica')}`
+      : `${verdict.toUpperCase()}: ${gravest}`,
+    ...others.map((text) => `  also ${text}`),
+    ...(wholeHistory ? leaderChanges : recent).map(changeText),
+  ];
+}
+
+function counted(count: number, thing: string): string {
+  return `${count} ${thing}${count === 1 ? '' : 's'}`;
+}
+
+function findingText({ brokerGroup, nodeIds, what, remedy }: Finding): string {
+  const replicas = nodeIds.length === 0 ? '' : ` replica ${nodeIds.join(', ')}`;
+  return `${brokerGroup || 'the cluster'}${replicas}: ${what}. To do: ${remedy}`;
+}
+
+function changeText(change: LeaderChange): string {
+  const { brokerGroup, term, leaderId, previousId, cause, electedAtMs, leaderlessMs } = change;
+  const head = `  ${timeText(electedAtMs)} ${brokerGroup}: replica ${leaderId} leads term ${term}`;
+  if (cause === 'start') return `${head}, the first that a running replica remembers`;
+  return `${head} after ${durationText(leaderlessMs)} without a leader: replica ${previousId} ${CAUSES[cause] ?? cause}`;
+}

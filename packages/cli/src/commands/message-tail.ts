@@ -1,0 +1,54 @@
+import { type FoundMessage } from '@raftmq/client';
+import { type Command, JSON_OPTION } from '../command.js';
+import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
+import { bodyPreview, messageJson, printable, timeText } from '../message-text.js';
+
+const BODY_SIZE_MAX = 64 * 1024;
+const PREVIEW_LENGTH = 200;
+
+/** `raftmq message tail`. */
+export const messageTailCommand: Command = {
+  name: 'message tail',
+  summary: 'Shows messages of a topic as they come, one a line, without consuming them.',
+  positionals: [],
+  options: {
+    topic: { value: 'NAME', doc: 'topic' },
+    last: { value: 'N', doc: 'begins with so many that are there already', default: '10' },
+    count: { value: 'N', doc: 'ends after so many; without it, at Ctrl-C' },
+    ...ADMIN_OPTIONS,
+    ...JSON_OPTION,
+  },
+  notes: [
+    'A line has time, broker group/queue/offset, message id, tag, keys and the beginning of the body.',
+    'Example: raftmq message tail --topic orders --json | jq .body',
+  ],
+  endsBySignal: true,
+  run: ({ options, output, signal }) => {
+    const topic = options.required('topic');
+    const last = options.integer('last', 0, 64);
+    let left = options.has('count') ? options.integer('count', 1, 1e9) : Infinity;
+    return withAdmin(options, async (admin) => {
+      const messages = admin.operations.tail({
+        topic,
+        last,
+        bodySizeMax: BODY_SIZE_MAX,
+        signal,
+        onWaiting: (group, { message }) => output.note(`waiting for ${group}: ${message}`),
+      });
+      for await (const message of messages) {
+        output.data(options.flag('json') ? JSON.stringify(messageJson(message)) : lineOf(message));
+        if (--left === 0 || output.isUnread === true) break;
+      }
+      return 0;
+    });
+  },
+};
+
+function lineOf(message: FoundMessage): string {
+  const { storeTimestamp, brokerGroup, queueId, queueOffset, messageId, tag, keys } = message;
+  const names = [messageId, tag, keys.join(',')].map((name) => printable(name) || '-');
+  const place = `${brokerGroup}/${queueId}/${queueOffset}`;
+  return [timeText(storeTimestamp), place, ...names, bodyPreview(message, PREVIEW_LENGTH)].join(
+    '  ',
+  );
+}

@@ -1,0 +1,93 @@
+import { clientType } from '@raftmq/protocol';
+import { type ReplicaAnswer, unanswered } from './every-replica.js';
+
+interface ClientTopic {
+  readonly topic: string;
+  /** `*`, `TAG a || b` or `SQL a > 5`; '' of producers. */
+  readonly filter: string;
+  /** Messages that it got and has not acknowledged, and that are still invisible to its group. */
+  readonly held: number;
+  /** For how long it has had the oldest of them. */
+  readonly heldMs: number;
+}
+
+export interface ConnectedClient {
+  readonly clientId: string;
+  /** `PRODUCER`, `PUSH_CONSUMER`, `SIMPLE_CONSUMER` and so on; `UNSPECIFIED` when it has not said. */
+  readonly type: string;
+  /** '' of producers. */
+  readonly group: string;
+  /** Language and version; '' = it is not connected, but holds messages. */
+  readonly sdk: string;
+  /** `host:port` of one of its connections. */
+  readonly address: string;
+  readonly topics: readonly ClientTopic[];
+}
+
+export interface ConnectedClients {
+  /** Those that hold most come first. */
+  readonly clients: readonly ConnectedClient[];
+  /** The limit was reached: clients are missing, and so may be what some replica knows of those here. */
+  readonly more: boolean;
+  /** Replicas whose clients are missing, a sentence each. */
+  readonly unanswered: readonly string[];
+}
+
+export interface WireClients {
+  readonly clients: readonly (Omit<ConnectedClient, 'type'> & { readonly clientType: number })[];
+  readonly more: boolean;
+}
+
+/** Each client once, out of what the replicas know of it. */
+export function mergeClients(
+  replicas: readonly ReplicaAnswer<WireClients>[],
+  countMax: number,
+): ConnectedClients {
+  const merged = new Map<string, WireClients['clients'][number]>();
+  // Leaders first: they see the filter of each call, the others only what a client declared.
+  const leads = ({ status }: ReplicaAnswer<WireClients>): number =>
+    Number(status?.role === 'leader');
+  for (const { answer } of [...replicas].sort((a, b) => leads(b) - leads(a))) {
+    for (const client of answer?.clients ?? []) {
+      const before = merged.get(client.clientId) ?? { ...client, topics: [] };
+      merged.set(client.clientId, {
+        ...(before.sdk === '' ? client : before),
+        group: before.group || client.group,
+        topics: mergeTopics([...before.topics, ...client.topics]),
+      });
+    }
+  }
+  const types = new Map<number, string>(
+    Object.entries(clientType).map(([name, number]) => [number, name]),
+  );
+  const clients = [...merged.values()]
+    .map(({ clientType: number, ...client }) => ({
+      ...client,
+      type: types.get(number) ?? 'UNSPECIFIED',
+    }))
+    .filter((client) => client.sdk !== '' || heldBy(client) > 0)
+    .sort((a, b) => heldBy(b) - heldBy(a) || (a.clientId < b.clientId ? -1 : 1));
+  return {
+    clients: clients.slice(0, countMax),
+    more: clients.length > countMax || replicas.some(({ answer }) => answer?.more),
+    unanswered: unanswered(replicas),
+  };
+}
+
+function heldBy({ topics }: ConnectedClient): number {
+  return topics.reduce((sum, { held }) => sum + held, 0);
+}
+
+function mergeTopics(topics: readonly ClientTopic[]): readonly ClientTopic[] {
+  const merged = new Map<string, ClientTopic>();
+  for (const one of topics) {
+    const { filter = '', held = 0, heldMs = 0 } = merged.get(one.topic) ?? {};
+    merged.set(one.topic, {
+      topic: one.topic,
+      filter: filter || one.filter,
+      held: held + one.held,
+      heldMs: Math.max(heldMs, one.heldMs),
+    });
+  }
+  return [...merged.values()];
+}

@@ -1,0 +1,57 @@
+import { expect, test } from '@jest/globals';
+import { diagnose, type WireHealth } from './diagnosis.js';
+import { type ReplicaAnswer } from './every-replica.js';
+import { type WireRaftStatus } from './wire.js';
+
+const replica = (nodeId: number, health: Partial<WireHealth>): ReplicaAnswer<WireHealth> => ({
+  brokerGroup: 'a',
+  nodeId,
+  address: '',
+  failure: '',
+  status: { leaderId: 0 } as WireRaftStatus,
+  answer: { findings: [], leaderChanges: [], nowMs: 1_000, ...health },
+});
+const change = {
+  term: 5,
+  leaderId: 0,
+  previousTerm: 4,
+  previousId: 1,
+  cause: 'silent',
+  electedAtMs: 10,
+  leaderlessMs: 1,
+};
+
+test('the old leader knows why, the new one when, and one that was away knows neither', () => {
+  const seen = [
+    change,
+    { ...change, cause: 'no-majority', electedAtMs: 900 },
+    { ...change, cause: 'stalled', previousTerm: 2 },
+  ];
+  const { leaderChanges } = diagnose([
+    seen.map((one, id) => replica(id, { leaderChanges: [one] })),
+  ]);
+  expect(leaderChanges).toMatchObject([{ cause: 'no-majority', electedAtMs: 10 }]);
+});
+
+test.each([
+  ['silent', 1_000, 'attention'],
+  ['silent', 700_000, 'well'],
+  ['handed-over', 1_000, 'well'],
+])('three times %s, seen at %i ms: %s', (cause, nowMs, verdict) => {
+  const leaderChanges = [5, 6, 7].map((term) => ({ ...change, term, cause }));
+  expect(diagnose([[replica(0, { leaderChanges, nowMs })]]).verdict).toBe(verdict);
+});
+
+test('the gravest comes first, and once; a replica that does not say how it is is not well', () => {
+  const full = (failing: boolean): Partial<WireHealth> => ({
+    findings: [{ code: 'disk-full', what: 'full', remedy: '', failing }],
+  });
+  expect(
+    diagnose([
+      [replica(0, full(true)), replica(1, full(false)), { ...replica(2, {}), answer: null }],
+    ]),
+  ).toMatchObject({
+    verdict: 'failing',
+    findings: [{ code: 'disk-full', nodeIds: [0, 1] }, { code: 'not-examined' }],
+  });
+});

@@ -1,0 +1,171 @@
+import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
+import { AdminClient, Producer, SimpleConsumer, type TopicInfo } from '@raftmq/client';
+import { eventually, raftmq } from '@raftmq/testkit/internal';
+import { LocalGroup } from './local-group.js';
+
+/* The commands of those who look after a cluster, against a group of three. */
+
+let group: LocalGroup;
+let admin: AdminClient;
+const clients: (Producer | SimpleConsumer)[] = [];
+
+beforeAll(async () => {
+  // Neither a full disk nor a busy machine under the tests is to be found by the doctor.
+  group = await LocalGroup.start({
+    diskWarnPercent: '99',
+    diskRefusePercent: '99',
+    electionTimeoutMinMs: '4s',
+    electionTimeoutMaxMs: '5s',
+    leaseMs: '3s',
+  });
+  await group.leader();
+  admin = new AdminClient({ endpoints: group.endpoints });
+});
+afterEach(() => Promise.all(clients.splice(0).map((client) => client.close())));
+afterAll(async () => {
+  admin?.close();
+  await group?.close();
+});
+
+/** Exit code and all that was printed. */
+async function run(words: string): Promise<string> {
+  const { code, stdout, stderr } = await raftmq([
+    ...words.split(' '),
+    '--endpoints',
+    group.endpoints,
+  ]);
+  return `${code} ${stdout}${stderr}`;
+}
+
+async function started<T extends Producer | SimpleConsumer>(client: T): Promise<T> {
+  clients.push(client);
+  await client.start();
+  return client;
+}
+
+async function producerOf(name: string, type: TopicInfo['type'] = 'NORMAL'): Promise<Producer> {
+  await admin.putTopic({ name, type, queues: 3, permission: 6 }, true);
+  return started(
+    new Producer({
+      endpoints: group.endpoints,
+      topics: [name],
+      checker: { check: () => 'unknown' },
+    }),
+  );
+}
+
+async function consumerOf(name: string, topic: string, filter = '*'): Promise<SimpleConsumer> {
+  const endpoints = group.endpointOf(await group.follower());
+  return started(
+    new SimpleConsumer({
+      endpoints,
+      group: name,
+      subscriptions: { [topic]: filter },
+      awaitMs: 100,
+    }),
+  );
+}
+
+function untilFound(code: string | undefined): Promise<boolean> {
+  return eventually(
+    async () => (await admin.operations.diagnose()).findings[0]?.code === code,
+    `the doctor finds ${code ?? 'nothing'}`,
+  );
+}
+
+test('client list shows SDK, filter and what is held, until it is acknowledged', async () => {
+  const producer = await producerOf('held');
+  await producer.send({ topic: 'held', body: 'm', tag: 'a' });
+  await admin.putGroup({ name: 'ordered', fifo: true, maxAttempts: 3 }, true);
+  for (const name of ['workers', 'ordered']) {
+    const consumer = await consumerOf(name, 'held', 'a');
+    const message = await eventually(
+      async () => (await consumer.receive(1, 600_000))[0],
+      'a message',
+    );
+    expect(await run(`client list --group ${name}`)).toMatch(
+      /^0 CLIENT.*\n\S+ +SIMPLE_CONSUMER +RAFTMQ \S+ +127.0.0.1:\d+ +\w+ +held +1 +\S+s +TAG a\n$/,
+    );
+    await consumer.ack(message);
+  }
+  const found = await admin.operations.clients({ topic: 'held' });
+  expect(found.clients.map(({ topics }) => topics[0]!.held)).toEqual([0, 0, 0]);
+  expect((await admin.operations.clients({}, 1)).more).toBe(true);
+  await (await consumerOf('workers', 'held', 'b')).receive(1, 600_000);
+  await untilFound('subscriptions-differ');
+});
+
+test('message trace tells a dead letter from a consumed message', async () => {
+  const { messageId } = await (await producerOf('traced')).send({ topic: 'traced', body: 'm' });
+  await admin.putGroup({ name: 'bad', fifo: false, maxAttempts: 1 }, true);
+  const [good, bad] = [await consumerOf('good', 'traced'), await consumerOf('bad', 'traced')];
+  await good.ack(await eventually(async () => (await good.receive(1, 600_000))[0], 'a message'));
+  await bad.changeInvisible(
+    await eventually(async () => (await bad.receive(1, 600_000))[0], 'a message'),
+    10,
+  );
+  await eventually(async () => {
+    await bad.receive(1, 600_000);
+    return (await admin.findMessages(messageId)).messages.length === 2;
+  }, 'a dead letter');
+  expect(await run(`message trace ${messageId} --topic traced`)).toMatch(
+    /\nbad +DEAD_LETTERED\ngood +CONSUMED\n/,
+  );
+});
+
+test('an operator decides transactions, and the first decision stands', async () => {
+  const producer = await producerOf('paid', 'TRANSACTION');
+  const begin = async (body: string): Promise<string> =>
+    (await producer.send({ topic: 'paid', body }, producer.beginTransaction())).messageId;
+  const [yes, no] = [await begin('yes'), await begin('no')];
+  for (let i = 0; i < 2; i++)
+    expect(await run(`transaction commit ${yes}`)).toMatch(/^0 .* is committed/);
+  expect(await run(`transaction rollback ${no}`)).toMatch(/^0 .* is rolled-back/);
+  expect(await run(`transaction commit ${no}`)).toMatch(/^1 .*the first decision stands/);
+  const { messages } = await admin.listMessages({ topic: 'paid', start: { kind: 'newest' } });
+  expect(messages.map(({ messageId }) => messageId)).toEqual([yes]);
+});
+
+test('a tail gives each message once, through a change of leader and over many pages', async () => {
+  const producer = await producerOf('live');
+  const bodies = Array.from({ length: 100 }, (_, i) => `m${i}`);
+  for (const body of bodies.slice(0, 5)) await producer.send({ topic: 'live', body });
+  const seen: string[] = [];
+  const signal = AbortSignal.timeout(100_000);
+  for await (const message of admin.operations.tail({
+    topic: 'live',
+    last: 2,
+    bodySizeMax: 9,
+    signal,
+  })) {
+    if (seen.push(message.body.toString()) === 97) break;
+    if (seen.length > 1) continue;
+    await admin.transferLeadership('broker-a', -1);
+    for (const body of bodies.slice(5)) await producer.send({ topic: 'live', body });
+  }
+  expect(seen).toEqual(bodies.slice(3));
+  expect(await run('message tail --topic live --last 1 --count 1')).toMatch(
+    /^0 \S+Z +broker-a\/\d\/\d+ .* m99\n$/,
+  );
+  expect(await run('message tail --topic none')).toMatch(/^1 .*TOPIC_NOT_FOUND/);
+});
+
+test('the doctor follows a group from well to gone', async () => {
+  await untilFound(undefined);
+  expect(await run('doctor')).toMatch(/^0 all is well: 1 broker group, 3 replicas\n/);
+  const first = await group.leader();
+  await group.stop(first);
+  const second = await group.leader();
+  const lines = (await run('doctor')).trim().split('\n');
+  expect(lines[0]).toMatch(`3 ATTENTION: broker-a replica ${first}: it does not answer`);
+  expect(lines.at(-1)).toMatch(
+    new RegExp(`Z broker-a: replica ${second} leads .*: replica ${first} handed over`),
+  );
+  await group.stop(await group.follower());
+  await untilFound('group-down');
+  expect(await run('doctor')).toMatch(
+    /^1 FAILING: broker-a: .*1 of 3 replicas answer. To do: start replica \d, \d again\n/,
+  );
+  await group.stop(second);
+  expect(await run('doctor --json')).toMatch(/^1 {"verdict":"failing".*"unreachable"/);
+});
