@@ -189,7 +189,7 @@ export class ClientConnection extends Connection implements ClientCallOwner {
     // Nothing begins here any more; what is in the outbox is as good as sent.
     this.#takesCalls = false;
     const lastId = Math.min(lastStreamId, this.#waitingId - 1);
-    for (const stream of [...this.streams.values()]) {
+    for (const stream of this.streams.values()) {
       if (stream.id <= lastId) continue;
       this.remove(stream);
       (stream as ClientCall).passedOver();

@@ -339,7 +339,7 @@ export abstract class Connection
     this.ended = true;
     this.#hangUpMs ??= -1;
     if (this.streams.size === 0) return;
-    for (const stream of [...this.streams.values()]) {
+    for (const stream of this.streams.values()) {
       if (this.isComplete(stream)) continue;
       this.remove(stream);
       stream.lost(reason);
@@ -379,7 +379,7 @@ export abstract class Connection
     if (nowMs < this.nextDeadlineMs) return;
     // Calls that begin while others end are counted too.
     this.nextDeadlineMs = Infinity;
-    for (const stream of [...this.streams.values()]) {
+    for (const stream of this.streams.values()) {
       if (stream.over) continue;
       if (stream.deadlineAtMs <= nowMs) {
         this.probe.deadlinesPassed++;

@@ -1,3 +1,4 @@
+import { InFlightMap } from '@raftmq/base';
 import { windowUpdateFrame } from './frames/control-frames.js';
 import { type GrpcStream } from './grpc-stream.js';
 import { type ConnectionLimits } from './frames/limits.js';
@@ -21,7 +22,7 @@ export abstract class FlowControl {
   readonly receiveWindow: ReceiveWindow;
   /** Bytes of DATA that the peer takes now. */
   sendWindow: number = DEFAULT_WINDOW_BYTES;
-  protected readonly streams = new Map<number, GrpcStream>();
+  protected readonly streams = new InFlightMap<number, GrpcStream>();
   protected readonly peerSettings = new PeerSettings();
   protected abstract readonly outbox: Outbox;
   readonly #windowBytes: number;

@@ -1,4 +1,4 @@
-import { isMqError, MqError } from '@raftmq/base';
+import { isMqError, MqError, InFlightMap } from '@raftmq/base';
 import {
   fifoQueueIndex,
   placeTransactionalMessage,
@@ -307,7 +307,7 @@ type Subjects<K, V> = readonly (readonly [key: K, value: V])[];
  */
 export class OpenProposals<K, V> {
   readonly #log: LogProgress;
-  readonly #open = new Map<K, V>();
+  readonly #open = new InFlightMap<K, V>();
   #unknown: { readonly subjects: Subjects<K, V>; readonly index: number }[] = [];
   #term = 0;
 

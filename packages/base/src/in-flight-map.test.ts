@@ -1,0 +1,12 @@
+import { expect, test } from '@jest/globals';
+import { InFlightMap } from './in-flight-map.js';
+
+test('what stays is there, in its order, however many come and go', () => {
+  const map = new InFlightMap<number, string>();
+  for (let id = 0; id < 3_000; id++) {
+    map.set(id, `call ${id}`);
+    if (id % 1_000 !== 0) map.delete(id);
+  }
+  expect(map.values()).toEqual(['call 0', 'call 1000', 'call 2000']);
+  expect([map.size, map.get(1_000), map.get(1_001)]).toEqual([3, 'call 1000', undefined]);
+});
