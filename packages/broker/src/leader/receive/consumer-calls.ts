@@ -70,9 +70,10 @@ export class ConsumerCalls implements ConsumerMessaging {
       await secret.ensure();
       await this.#begin(request.group, request.topic);
     }
+    if (hasBegun) return receiver.receive(request, sinceMs);
     const messages = await receiver.receive(request, sinceMs);
     // What it got says that it reads the topic; where it found nothing, that has to be remembered.
-    if (messages.length === 0 && !hasBegun) {
+    if (messages.length === 0) {
       groupOffsets.open(request.group, request.topic).catch(() => {
         // Its next call tries again.
       });

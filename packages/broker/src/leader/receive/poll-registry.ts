@@ -58,8 +58,8 @@ interface Party {
   readonly group: string;
   readonly clientId: string | null;
   readonly lines: Map<string, Line>;
-  /** Waiting polls by queue, -1 for those on all queues. */
-  readonly counts: Map<number, number>;
+  /** Waiting polls on all queues, then those on each queue. */
+  readonly counts: number[];
 }
 
 /** Who waits on one topic: groups by name, and consumers of lite topics by {@link clientKey}. */
@@ -108,8 +108,8 @@ export class PollRegistry {
    */
   park(poll: Poll, deadlineMs: number, lookAgainAtMs: number): void {
     const party = this.#party(poll);
-    const queueKey = poll.queueId ?? -1;
-    const waiting = party.counts.get(queueKey) ?? 0;
+    const queueKey = (poll.queueId ?? -1) + 1;
+    const waiting = party.counts[queueKey] ?? 0;
     if (this.#size >= this.#limits.pollersMax || waiting >= this.#limits.pollersPerQueueMax) {
       this.#dropIfEmpty(party);
       throw new MqError(
@@ -118,7 +118,7 @@ export class PollRegistry {
           'poll with fewer threads or a larger batch',
       );
     }
-    party.counts.set(queueKey, waiting + 1);
+    party.counts[queueKey] = waiting + 1;
     this.#size++;
     const line = lineOf(party, poll.filterKey);
     line.polls.add(poll);
@@ -139,8 +139,7 @@ export class PollRegistry {
     const { party } = line;
     line.polls.delete(poll);
     this.#size--;
-    const queueKey = poll.queueId ?? -1;
-    party.counts.set(queueKey, party.counts.get(queueKey)! - 1);
+    party.counts[(poll.queueId ?? -1) + 1]!--;
     if (line.polls.size > 0) return;
     this.#lookAgain.clear(line);
     party.lines.delete(line.key);
@@ -251,7 +250,7 @@ export class PollRegistry {
     const [among, key] = placeOf(parties, group, clientId);
     let party = among.get(key);
     if (party === undefined) {
-      party = { topic, group, clientId, lines: new Map(), counts: new Map() };
+      party = { topic, group, clientId, lines: new Map(), counts: [0] };
       among.set(key, party);
     }
     return party;

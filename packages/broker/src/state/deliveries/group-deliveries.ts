@@ -61,12 +61,17 @@ function* whole(bytes: Buffer): Steps<Buffer> {
 
 /** A group on one topic. */
 interface Places {
+  /** One string for all its rows. */
+  readonly topic: string;
   readonly rows: Map<number, DeliveryRow>;
   /** Committed offsets of lite topics in which nothing is in flight: a number each instead of a row. */
-  readonly resting: Map<number, number>;
+  resting: Map<number, number>;
   /** Lite topics whose row, awake or at rest, is not saved as it is now. */
-  readonly unsaved: Set<number>;
+  unsaved: Set<number>;
 }
+
+/** Shared by all places without lite topics, and empty for ever. */
+const NO_LITE = { resting: new Map<number, number>(), unsaved: new Set<number>() };
 
 /**
  * Where one consumer group stands, by topic and queue. Lite topics are many, and nothing happens in most of them: those
@@ -99,10 +104,14 @@ export class GroupDeliveries {
     if (known !== undefined) return { row: known, made: false };
     let places = this.#topics.get(topic);
     if (places === undefined) {
-      places = { rows: new Map(), resting: new Map(), unsaved: new Set() };
+      places = { topic, rows: new Map(), resting: NO_LITE.resting, unsaved: NO_LITE.unsaved };
       this.#topics.set(topic, places);
     }
-    const row = new DeliveryRow(this.#group, topic, queueId, newDelivery(fifo));
+    const row = new DeliveryRow(this.#group, places.topic, queueId, newDelivery(fifo));
+    if (row.isLite && places.resting === NO_LITE.resting) {
+      places.resting = new Map();
+      places.unsaved = new Set();
+    }
     places.rows.set(queueId, row);
     return { row, made: true };
   }
