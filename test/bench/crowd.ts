@@ -1,6 +1,7 @@
 /**
  * What a broker pays for all that it knows: single sends at an empty cluster and at one with many topics, delivery rows and
  * waiting lite consumers, turn about, both on this machine. Prints the rates, the CPU per message and the longest pauses.
+ * Ends with 1 when the full cluster is slower, or its leader pauses longer, than the budgets below allow.
  *
  *   npm run build && node .build/test/bench/crowd.js [--topics 20000] [--rows 100000] [--waiting 10000] [--rounds 5]
  */
@@ -31,6 +32,9 @@ const topics = Number(values.topics);
 const rows = Number(values.rows);
 const waiting = Number(values.waiting);
 const rounds = Number(values.rounds);
+
+const SHARE_PERCENT_MIN = 90;
+const PAUSE_MS_MAX = 20;
 
 const QUEUES = 8;
 const GROUPS = 100;
@@ -174,16 +178,24 @@ async function main(): Promise<void> {
     await wait(leader.grpc, over.signal);
     print(`${waiting} lite consumers`);
     const rates: Record<'empty' | 'full', number[]> = { empty: [], full: [] };
+    const pausesMs = { empty: 0, full: 0 };
     // The first round warms both up.
     for (let round = 0; round <= rounds; round++) {
       for (const [name, cluster] of [['empty', empty] as const, ['full', full] as const]) {
         const { perSecond, brokers } = await sends(cluster);
         print(`${name.padEnd(5)} ${perSecond.toFixed(0).padStart(7)}/s  ${brokers}`);
-        if (round > 0) rates[name].push(perSecond);
+        if (round === 0) continue;
+        rates[name].push(perSecond);
+        pausesMs[name] = Math.max(pausesMs[name], Number(/longest pause (\S+)/.exec(brokers)?.[1]));
       }
     }
     const share = (100 * median(rates.full)) / median(rates.empty);
     print(`the full cluster takes ${share.toFixed(0)} % of the single sends of the empty one`);
+    print(
+      `longest pause of the leader: ${pausesMs.full} ms, of the empty one ${pausesMs.empty} ms`,
+    );
+    const isKept = share >= SHARE_PERCENT_MIN && pausesMs.full < PAUSE_MS_MAX && refused.size === 0;
+    process.exitCode = isKept ? 0 : 1;
     for (const text of [...refused].slice(0, 5)) print(`refused: ${text}`);
   } finally {
     over.abort();
