@@ -3,8 +3,8 @@ import { type Clock } from './clock.js';
 /** Long work in short steps of a tenth of a millisecond or so: between two of them the event loop may turn. */
 export type Steps<T> = Generator<undefined, T>;
 
-/** A few milliseconds of work. */
-const STEPS_PER_TURN = 32;
+/** A millisecond or two of work. */
+const STEPS_PER_TURN = 16;
 
 /** Takes all steps in one go. */
 export function atOnce<T>(steps: Steps<T>): T {

@@ -5,7 +5,7 @@ const RADIX_BITS = 11;
 const RADIX = 1 << RADIX_BITS;
 /** Larger groups of equal upper lanes are not sorted one by one. */
 const GROUP_MAX = 64;
-const PAIRS_PER_STEP = 4_096;
+const PAIRS_PER_STEP = 2_048;
 
 /**
  * (hash, position) pairs in typed arrays, 12 bytes each. Positions are kept relative to `from`, so a buffer spans less

@@ -158,7 +158,7 @@ export class Checkpoints {
     const capture = state.capture();
     await log.makeDurable();
     await queueIndex.flush();
-    const { cold } = capture;
+    const cold = await inTurns(capture.cold, () => this.#pause());
     const rows = await inTurns(capture.rows, () => this.#pause());
     await stateStore.save(capture.appliedIndex, rows, cold);
     this.#savedIndex = capture.appliedIndex;

@@ -35,7 +35,7 @@ const HTTP2_PREFACE_START = 'PRI';
 const LINGER_MS = 1_000;
 
 /** Time for connections that have more to read than a buffer full, in one turn of the event loop. */
-const READING_MS_MAX = 10;
+const READING_MS_MAX = 4;
 
 /**
  * How long connections have been read in this turn of the event loop. Node.js goes on with one as long as there is more:

@@ -200,7 +200,7 @@ describe('a message that was stored', () => {
       await send([message('a'), message('b')]);
       if (saved) {
         const { appliedIndex, rows, cold } = state.capture();
-        await stateStore.save(appliedIndex, atOnce(rows), cold);
+        await stateStore.save(appliedIndex, atOnce(rows), atOnce(cold));
       }
       const before = queueIndex;
       await lead();

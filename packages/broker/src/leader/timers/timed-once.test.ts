@@ -71,7 +71,7 @@ async function open(): Promise<void> {
 async function restart(saved: boolean): Promise<void> {
   if (saved) {
     const capture = state.capture();
-    await stateStore.save(capture.appliedIndex, atOnce(capture.rows), capture.cold);
+    await stateStore.save(capture.appliedIndex, atOnce(capture.rows), atOnce(capture.cold));
     state.captureSaved(capture);
   }
   service.stop();

@@ -1,4 +1,5 @@
 import { beforeEach, expect, test } from '@jest/globals';
+import { atOnce } from '@raftmq/base';
 import { type ColdRow } from '@raftmq/broker-store';
 import { ColdRows } from '../../state/tables/cold-rows.js';
 import { MemoryStateStore, settle } from '../../testing/single-node.js';
@@ -76,7 +77,7 @@ test('what is due soon is loaded, what comes later is not', async () => {
 test('a timer that is over while it is loaded does not come back', async () => {
   const timer = put(NOW_MS + 1_000, false);
   put(NOW_MS + 2_000, false);
-  await store.save(1, { puts: new Map(), deletes: new Set() }, cold.capture());
+  await store.save(1, { puts: new Map(), deletes: new Set() }, atOnce(cold.capture()));
   cold.saved();
   store.gated = true;
   const load = window.cover(NOW_MS);

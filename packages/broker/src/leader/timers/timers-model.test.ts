@@ -252,7 +252,7 @@ class World {
     const capture = state.capture();
     // Time passes, and entries are applied, while it is saved.
     if (this.#prng.integer(0, 1) === 0) await this.clock.advance(50);
-    await store.save(capture.appliedIndex, atOnce(capture.rows), capture.cold);
+    await store.save(capture.appliedIndex, atOnce(capture.rows), atOnce(capture.cold));
     if (this.#prng.integer(0, 1) === 0) await this.clock.advance(50);
     state.captureSaved(capture);
   }

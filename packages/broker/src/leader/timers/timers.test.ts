@@ -84,7 +84,7 @@ async function start(timerSettings: Partial<TimerSettings> = {}): Promise<void> 
 
 async function checkpoint(): Promise<void> {
   const capture = state.capture();
-  await stateStore.save(capture.appliedIndex, atOnce(capture.rows), capture.cold);
+  await stateStore.save(capture.appliedIndex, atOnce(capture.rows), atOnce(capture.cold));
   state.captureSaved(capture);
 }
 

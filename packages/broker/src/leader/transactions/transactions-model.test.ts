@@ -320,7 +320,7 @@ class World implements ProducerLink {
     const capture = state.capture();
     // Reads that are under way while rows move to the store.
     await settle();
-    await stateStore.save(capture.appliedIndex, atOnce(capture.rows), capture.cold);
+    await stateStore.save(capture.appliedIndex, atOnce(capture.rows), atOnce(capture.cold));
     state.captureSaved(capture);
   }
 

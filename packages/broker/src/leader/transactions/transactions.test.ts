@@ -376,7 +376,7 @@ describe('outcomes that nobody knows', () => {
   test('a commit whose message is read while the leadership goes and comes back does not count', async () => {
     await send('a');
     const capture = state.capture();
-    await stateStore.save(capture.appliedIndex, atOnce(capture.rows), capture.cold);
+    await stateStore.save(capture.appliedIndex, atOnce(capture.rows), atOnce(capture.cold));
     state.captureSaved(capture);
     const coldGet = stateStore.coldGet.bind(stateStore);
     const reads: (() => void)[] = [];
@@ -736,7 +736,7 @@ describe('the state', () => {
     await clock.advance(6_100);
     expect((await rebuilt()).digest()).toBe(state.digest());
     const capture = state.capture();
-    await stateStore.save(capture.appliedIndex, atOnce(capture.rows), capture.cold);
+    await stateStore.save(capture.appliedIndex, atOnce(capture.rows), atOnce(capture.cold));
     state.captureSaved(capture);
     await rollback('b');
     await send('e');

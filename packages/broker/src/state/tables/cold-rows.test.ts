@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { createPrng } from '@raftmq/base';
+import { atOnce, createPrng } from '@raftmq/base';
 import { ColdRows } from './cold-rows.js';
 import { MemoryStateStore } from '../../testing/single-node.js';
 
@@ -21,7 +21,7 @@ test('rows are seen wherever they lie, through checkpoints at any time', async (
       model.set(key, `v${step}`);
     }
     if (prng.integer(0, 19) === 0 && !captured) {
-      await store.save(step, nothing, cold.capture());
+      await store.save(step, nothing, atOnce(cold.capture()));
       captured = true;
     }
     if (prng.integer(0, 9) === 0 && captured) {
@@ -84,7 +84,7 @@ test('a decision is made by rows as they are, even when a checkpoint comes betwe
   await Promise.resolve();
   // The store has said that there is nothing; now there is, and it is in the store before we are told.
   cold.put('a/1', Buffer.from('one'));
-  await store.save(1, nothing, cold.capture());
+  await store.save(1, nothing, atOnce(cold.capture()));
   cold.saved();
   cold.put('a/2', Buffer.from('two'));
   while (decided.length === 0) {

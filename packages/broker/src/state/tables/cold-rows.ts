@@ -1,6 +1,9 @@
+import { type Steps } from '@raftmq/base';
 import { type ColdRow, type RowChanges, type StateStore } from '@raftmq/broker-store';
 import { BinaryWriter } from '../common/binary.js';
 import { openRow, rowVersion } from '../common/row-format.js';
+
+const ROWS_PER_STEP = 512;
 
 /** The part of the store that holds cold rows. */
 export type ColdStore = Pick<StateStore, 'coldGet' | 'coldRange'>;
@@ -129,16 +132,11 @@ export class ColdRows {
   }
 
   /** What a checkpoint has to save; it stays readable here until {@link saved}. */
-  capture(): RowChanges {
-    for (const [key, value] of this.#unsaved) this.#saving.set(key, value);
+  capture(): Steps<RowChanges> {
+    this.#saving =
+      this.#saving.size === 0 ? this.#unsaved : new Map([...this.#saving, ...this.#unsaved]);
     this.#unsaved = new Map();
-    const puts = new Map<string, Buffer>();
-    const deletes = new Set<string>();
-    for (const [key, value] of this.#saving) {
-      if (value === null) deletes.add(key);
-      else puts.set(key, value);
-    }
-    return { puts, deletes };
+    return changesOf(this.#saving);
   }
 
   /** What the last capture took is in the store. */
@@ -182,6 +180,17 @@ export class ColdRows {
     this.#sumB = (this.#sumB + sign * (b >>> 0)) >>> 0;
     this.#onChange();
   }
+}
+
+function* changesOf(rows: ReadonlyMap<string, Buffer | null>): Steps<RowChanges> {
+  const puts = new Map<string, Buffer>();
+  const deletes = new Set<string>();
+  for (const [key, value] of rows) {
+    if (value === null) deletes.add(key);
+    else puts.set(key, value);
+    if ((puts.size + deletes.size) % ROWS_PER_STEP === 0) yield;
+  }
+  return { puts, deletes };
 }
 
 /** Rows up to a count and a size. */

@@ -44,7 +44,7 @@ export interface StateNews {
 export interface ChangedRows {
   /** As of the capture, whatever changes before the last step. */
   readonly rows: Steps<RowChanges>;
-  readonly cold: RowChanges;
+  readonly cold: Steps<RowChanges>;
 }
 
 /** Changed rows by key, null = gone. */
