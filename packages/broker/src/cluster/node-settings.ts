@@ -87,6 +87,12 @@ export const nodeSettings = {
     max: 65_535,
     doc: 'Port that clients reach this replica at. 0 = the gRPC port of its own line in peers, else grpcPort.',
   }),
+  routeAddress: text({
+    default: '',
+    doc:
+      'host:port of the load balancer or Kubernetes Service of each broker group, with {group} for its name. Routes name it ' +
+      'in the place of the replicas; tools and other broker groups still use what those advertise. The same on all brokers.',
+  }),
   grpcPort: count({
     default: 8081,
     min: 0,
@@ -360,6 +366,16 @@ export function joinHostPort(host: string, port: number): string {
   return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
 }
 
+/** What the setting `routeAddress` says for a broker group. @throws MqError CONFIG_INVALID */
+export function routeAddressOf(pattern: string, group: string): { host: string; port: number } {
+  const address = splitHostPort(pattern.replaceAll('{group}', group));
+  if (address !== null && pattern.includes('{group}')) return address;
+  throw new MqError(
+    'CONFIG_INVALID',
+    `setting "routeAddress" is "${pattern}", which gives ${group} no address of its own; write it like {group}.mq.example.com:8081`,
+  );
+}
+
 /**
  * Checks what a single setting cannot see.
  * @throws MqError CONFIG_INVALID naming the settings that do not go together
@@ -392,6 +408,7 @@ export function checkNodeSettings(settings: NodeSettings): void {
       );
     }
   }
+  if (settings.routeAddress !== '') routeAddressOf(settings.routeAddress, settings.group);
   const ports = [settings.grpcPort, settings.raftPort, settings.metricsPort].filter(
     (port) => port !== 0,
   );
@@ -412,10 +429,22 @@ export function advertisedHost(settings: NodeSettings, peers: readonly Peer[]): 
   const own = peers.find((peer) => peer.nodeId === settings.nodeId);
   if (own !== undefined) return own.grpcHost;
   if (settings.host !== '0.0.0.0' && settings.host !== '::') return settings.host;
+  return machineAddress() ?? hostname();
+}
+
+/** What messages name as their store host, which has room for an IP address and for no name. */
+export function storeAddress(advertised: string, port: number): string {
+  return joinHostPort(
+    isIP(advertised) === 0 ? (machineAddress() ?? '127.0.0.1') : advertised,
+    port,
+  );
+}
+
+function machineAddress(): string | null {
   for (const addresses of Object.values(networkInterfaces())) {
     for (const address of addresses ?? []) {
       if (!address.internal && isIP(address.address) === 4) return address.address;
     }
   }
-  return hostname();
+  return null;
 }

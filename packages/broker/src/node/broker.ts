@@ -19,7 +19,7 @@ import { adminMethods } from '../doors/admin/admin-service.js';
 import { type AdminSource } from '../doors/admin/admin-source.js';
 import { GroupAddresses } from '../cluster/nameservers/addresses.js';
 import { brokerRegistration, TopicLists } from '../cluster/nameservers/broker-registration.js';
-import { joinHostPort, parsePeers, type Peer } from '../cluster/node-settings.js';
+import { joinHostPort, storeAddress, parsePeers, type Peer } from '../cluster/node-settings.js';
 import { openEdge } from './edge.js';
 import { PEER_SERVICE } from '../cluster/peers/peer-calls.js';
 import { messagingServiceMethods } from '../doors/grpc/methods.js';
@@ -252,7 +252,7 @@ export class Broker {
       settings: this.#settings,
       timerSettings: this.#settings,
       brokerGroup: this.#settings.group,
-      storeHost: parseStoredHost(joinHostPort(this.#addresses.host, this.#settings.remotingPort)),
+      storeHost: parseStoredHost(storeAddress(this.#addresses.host, this.#settings.remotingPort)),
     });
     this.#lifecycle.opened('messaging', () => messaging.stop());
     return messaging;

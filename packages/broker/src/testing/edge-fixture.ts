@@ -219,6 +219,7 @@ export class EdgeFixture {
         groupMaxAttempts: 17,
         liteSubscriptionsMax: 3,
         requestTimeoutMaxMs: 60_000,
+        routeAddress: '',
         settingsBytesMax: 4096,
         settingsPerMinuteMax: 5,
         timerDelayMaxMs: 40 * 86_400_000,

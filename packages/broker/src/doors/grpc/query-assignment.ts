@@ -9,7 +9,7 @@ import { type RawMethod } from '@raftmq/rpc';
 import { type TopicGroup } from '../../cluster/nameservers/group-directory.js';
 import { isNodeSdk } from '../../cluster/forwarding/edge-call.js';
 import { unaryMethod } from './pipeline.js';
-import { assignedQueues } from './route-entries.js';
+import { assignedQueues, atRouteAddress } from './route-entries.js';
 import { groupBehaviour, groupOf, topicOf, type EdgeServices } from './services.js';
 
 /**
@@ -23,7 +23,8 @@ export function queryAssignment(services: EdgeServices): RawMethod {
     const groupName = groupOf(group, call);
     const answer = (groups: readonly TopicGroup[]): Buffer => {
       const { fifo } = groupBehaviour(services, groupName);
-      const queues = assignedQueues(topic, groups, fifo, isNodeSdk(call));
+      const shown = atRouteAddress(groups, services.settings.routeAddress);
+      const queues = assignedQueues(topic, shown, fifo, isNodeSdk(call));
       if (queues.length === 0) throw new MqError('FORBIDDEN', 'no readable queue');
       return encodeQueryAssignmentResponse({ status: OK_STATUS, queues });
     };

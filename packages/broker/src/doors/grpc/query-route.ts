@@ -10,7 +10,7 @@ import { type TopicGroup } from '../../cluster/nameservers/group-directory.js';
 import { isNodeSdk, type EdgeCall } from '../../cluster/forwarding/edge-call.js';
 import { createOnDemand } from './find-topic.js';
 import { unaryMethod } from './pipeline.js';
-import { routeQueues } from './route-entries.js';
+import { atRouteAddress, routeQueues } from './route-entries.js';
 import { topicOf, type EdgeServices } from './services.js';
 
 /**
@@ -22,19 +22,24 @@ export function queryRoute(services: EdgeServices): RawMethod {
     const { topic } = decodeQueryRouteRequest(request);
     const name = topicOf(topic, call);
     const groups = await services.directory.groupsOf(name);
-    if (groups.length > 0) return answer(call, topic, groups);
+    if (groups.length > 0) return answer(services, call, topic, groups);
     return services.forwarder.unary(call, request, services.ownGroup, async () => {
       await createOnDemand(services, name, 'NORMAL');
       const created = await services.directory.groupsOf(name);
       if (created.length === 0) throw topicNotFound(name);
-      return answer(call, topic, created);
+      return answer(services, call, topic, created);
     });
   });
 }
 
-function answer(call: EdgeCall, topic: Resource, groups: readonly TopicGroup[]): Buffer {
+function answer(
+  { settings }: EdgeServices,
+  call: EdgeCall,
+  topic: Resource,
+  groups: readonly TopicGroup[],
+): Buffer {
   return encodeQueryRouteResponse({
     status: OK_STATUS,
-    queues: routeQueues(topic, groups, isNodeSdk(call)),
+    queues: routeQueues(topic, atRouteAddress(groups, settings.routeAddress), isNodeSdk(call)),
   });
 }

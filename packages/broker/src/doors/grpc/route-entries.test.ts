@@ -2,7 +2,13 @@ import { describe, expect, it } from '@jest/globals';
 import { queuePermission, type RouteQueue } from '@raftmq/protocol';
 import { type TopicGroup } from '../../cluster/nameservers/group-directory.js';
 import { type ReplicaAddress } from '../../messaging.js';
-import { assignedQueues, groupBrokers, groupOfBrokerName, routeQueues } from './route-entries.js';
+import {
+  assignedQueues,
+  atRouteAddress,
+  groupBrokers,
+  groupOfBrokerName,
+  routeQueues,
+} from './route-entries.js';
 
 const group = (hosts: readonly string[], overrides: Partial<TopicGroup> = {}): TopicGroup => ({
   group: 'broker-a',
@@ -48,6 +54,16 @@ describe('brokers of a group', () => {
   it('shows replicas that advertise one address, that of a load balancer, once', () => {
     const replicas = [0, 1, 2].map((nodeId) => ({ nodeId, host: 'mq.example.org', port: 443 }));
     expect(shown(group([], { replicas }))).toEqual([['broker-a', 3, 'mq.example.org:443']]);
+  });
+
+  it('shows each group at its routeAddress, and refuses one that all groups would share', () => {
+    const groups = [group(['a.x', 'b.x']), group(['10.0.0.1'], { group: 'broker-b' })];
+    expect(atRouteAddress(groups, '{group}.mq:443').flatMap((one) => shown(one))).toEqual([
+      ['broker-a', 3, 'broker-a.mq:443'],
+      ['broker-b', 3, 'broker-b.mq:443'],
+    ]);
+    for (const wrong of ['mq:443', '{group}.mq'])
+      expect(() => atRouteAddress(groups, wrong)).toThrow('no address of its own');
   });
 
   it('keeps the order of ids while no leader was ever known', () => {

@@ -9,6 +9,7 @@ import {
 } from '@raftmq/protocol';
 import { READABLE, WRITABLE, type ReplicaAddress } from '../../messaging.js';
 import { type TopicGroup } from '../../cluster/nameservers/group-directory.js';
+import { routeAddressOf } from '../../cluster/node-settings.js';
 
 /** Clients send to, and receive from, brokers with this id only. */
 const MASTER_ID = 0;
@@ -72,6 +73,18 @@ export function groupBrokers(group: TopicGroup, nodeSdk: boolean): readonly Show
           : addressScheme.DOMAIN_NAME,
       addresses: addresses([replica], nodeSdk && isIPv6(replica.host) ? 'ipv6' : null),
     },
+  }));
+}
+
+/** The groups with the setting `routeAddress` in the place of their replicas; as they are when it is empty. */
+export function atRouteAddress(
+  groups: readonly TopicGroup[],
+  routeAddress: string,
+): readonly TopicGroup[] {
+  if (routeAddress === '') return groups;
+  return groups.map((group) => ({
+    ...group,
+    replicas: [{ nodeId: MASTER_ID, ...routeAddressOf(routeAddress, group.group) }],
   }));
 }
 

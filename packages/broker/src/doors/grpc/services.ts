@@ -28,6 +28,7 @@ export interface EdgeServices {
     | 'groupMaxAttempts'
     | 'liteSubscriptionsMax'
     | 'requestTimeoutMaxMs'
+    | 'routeAddress'
     | 'settingsBytesMax'
     | 'settingsPerMinuteMax'
     | 'timerDelayMaxMs'
