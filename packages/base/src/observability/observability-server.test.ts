@@ -101,6 +101,15 @@ test('says why a node is not ready', async () => {
   expect((await ask('/livez'))[0]).toBe(200);
 });
 
+test('leaves out the reasons that it is told to, and no others', async () => {
+  reasons = ['disk-full: sends are refused', 'draining: it stops'];
+  expect(await ask('/readyz?exclude=disk-full')).toEqual([
+    503,
+    '{"ready":false,"reasons":["draining: it stops"]}',
+  ]);
+  expect((await ask('/readyz?exclude=disk-full&exclude=draining'))[0]).toBe(200);
+});
+
 test('refuses other paths and methods', async () => {
   expect((await ask('/'))[0]).toBe(404);
   expect((await ask('/metrics', 'POST'))[0]).toBe(405);

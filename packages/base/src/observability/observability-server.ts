@@ -29,6 +29,7 @@ const HTTP1_START = /^(?!PRI)[A-Z]/;
 /**
  * What operators and orchestrators ask a node over HTTP: `/metrics` (Prometheus text), `/livez` (200 while the event
  * loop turns) and `/readyz` (200, or 503 with the reasons, as JSON `{"ready":false,"reasons":["…"]}`).
+ * `/readyz?exclude=NAME` leaves out reasons that begin with `NAME:`.
  */
 export class ObservabilityServer {
   readonly #options: ObservabilityOptions;
@@ -122,7 +123,8 @@ export class ObservabilityServer {
       });
       return;
     }
-    switch (request.url?.split('?', 1)[0]) {
+    const [path, query] = (request.url ?? '').split('?', 2);
+    switch (path) {
       case '/metrics': {
         const { registry } = this.#options;
         send(response, 200, registry.contentType, await registry.metrics());
@@ -132,7 +134,10 @@ export class ObservabilityServer {
         send(response, 200, 'application/json', '{"live":true}');
         break;
       case '/readyz': {
-        const reasons = this.#options.notReady();
+        const excluded = new URLSearchParams(query).getAll('exclude');
+        const reasons = this.#options
+          .notReady()
+          .filter((one) => !excluded.includes(one.split(':', 1)[0]!));
         const ready = reasons.length === 0;
         send(response, ready ? 200 : 503, 'application/json', JSON.stringify({ ready, reasons }));
         break;

@@ -141,7 +141,10 @@ describe('readiness', () => {
       { reason: 'installing', detail: expect.stringContaining('4096 bytes') },
     ]);
     [installedBytes, installObstacle] = [0, 'no room for the state'];
-    expect(readiness.reasons()).toEqual([{ reason: 'disk-full', detail: 'no room for the state' }]);
+    expect(readiness.reasons()).toEqual([
+      { reason: 'disk-full', detail: 'no room for the state' },
+      { reason: 'installing', detail: expect.stringContaining('waits for room') },
+    ]);
     [installedBytes, installObstacle] = [null, null];
   });
 

@@ -63,6 +63,11 @@ export class Readiness {
     const installObstacle = this.#source.installObstacle();
     if (installObstacle !== null) {
       reasons.push({ reason: 'disk-full', detail: installObstacle });
+      // Who lets a full disk pass must not take this replica for a whole one.
+      reasons.push({
+        reason: 'installing',
+        detail: 'it waits for room for the state of the leader',
+      });
     } else if (installedBytes !== null) {
       reasons.push({
         reason: 'installing',
