@@ -1,3 +1,4 @@
+import { setMaxListeners } from 'node:events';
 import { MqError } from '@raftmq/base';
 import { clientType, encodeReceiveMessageRequest, statusCode } from '@raftmq/protocol';
 import { ClientCore } from '../client-core.js';
@@ -35,6 +36,8 @@ export class SimpleConsumer {
 
   /** @throws MqError CONFIG_INVALID for endpoints that cannot be read, ILLEGAL_CONSUMER_GROUP without a group */
   constructor(options: SimpleConsumerOptions) {
+    // Each receive that is under way listens.
+    setMaxListeners(0, this.#closing.signal);
     if (options.group === '') throw new MqError('ILLEGAL_CONSUMER_GROUP', 'the group is empty');
     this.#group = options.group;
     this.#awaitMs = options.awaitMs ?? 20_000;
