@@ -385,7 +385,8 @@ func transaction() facts {
 func main() {
 	must(options.Parse(os.Args[2:]))
 	programs := map[string]func() facts{"normal": normal, "fifo": fifo, "delay": delay, "transaction": transaction,
-		"push": push, "tags": tags, "sql": sql, "topics": topics, "namespaces": namespaces, "refusals": refusals}
+		"push": push, "tags": tags, "sql": sql, "topics": topics, "namespaces": namespaces, "refusals": refusals,
+		"steady": steady}
 	result := programs[os.Args[1]]()
 	result["wrong"] = wrong
 	line, err := json.Marshal(result)

@@ -1,11 +1,12 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
+import { CHECKOUT } from '../../checkout.js';
 import { build } from './build.js';
 import { type Sdk } from './sdk.js';
 
-const SOURCE = join(__dirname, '..', 'go-sdk');
+const SOURCE = join(CHECKOUT, 'test', 'conformance', 'go-sdk');
 /** Where the program is built, and where the SDK writes its log files. */
-const WORK = join(__dirname, '..', '..', '..', '.build', 'go-sdk');
+const WORK = join(CHECKOUT, '.build', 'go-sdk');
 const PROGRAM = join(WORK, 'conform');
 
 /** Compiles the program with the official module. */

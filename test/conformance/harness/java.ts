@@ -1,12 +1,13 @@
 import { cpSync, mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { CHECKOUT } from '../../checkout.js';
 import { build } from './build.js';
 import { scenarios } from './scenarios.js';
 import { type Sdk } from './sdk.js';
 
-const SOURCE = join(__dirname, '..', 'java-sdk');
+const SOURCE = join(CHECKOUT, 'test', 'conformance', 'java-sdk');
 /** Where the programs are built. */
-const WORK = join(__dirname, '..', '..', '..', '.build', 'java-sdk');
+const WORK = join(CHECKOUT, '.build', 'java-sdk');
 
 /** Compiles the programs against the official SDK from its registry. */
 function prepare(): string | null {

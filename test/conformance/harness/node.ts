@@ -1,8 +1,9 @@
 import { join } from 'node:path';
+import { CHECKOUT } from '../../checkout.js';
 import { scenarios } from './scenarios.js';
 import { type Sdk } from './sdk.js';
 
-const PROGRAMS = join(__dirname, '..', 'node-sdk');
+const PROGRAMS = join(CHECKOUT, 'test', 'conformance', 'node-sdk');
 
 /** The official npm package, a development dependency of this repository. */
 export const nodeSdk: Sdk = {

@@ -1,0 +1,12 @@
+{{- $brokers := dict "root" $ "component" "broker" -}}
+# What clients are given: any broker tells them the routes.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ .Release.Name }}
+  namespace: {{ .Release.Namespace }}
+  labels: {{- include "raftmq.labels" $brokers | nindent 4 }}
+spec:
+  selector: {{- include "raftmq.labels" $brokers | nindent 4 }}
+  ports:
+    - { name: grpc, port: 8081 }

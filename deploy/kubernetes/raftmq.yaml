@@ -1,0 +1,568 @@
+# The chart with its defaults, for the namespace raftmq: docs/kubernetes.md. Made by
+#   REWRITE=1 npx jest test/integration/chart --selectProjects integration
+---
+# Source: raftmq/templates/brokers.yaml
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: raftmq-broker-a
+  namespace: raftmq
+  labels:
+    app.kubernetes.io/name: raftmq
+    app.kubernetes.io/instance: "raftmq"
+    app.kubernetes.io/component: broker
+    raftmq-part: "broker-a"
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: raftmq
+      app.kubernetes.io/instance: "raftmq"
+      app.kubernetes.io/component: broker
+      raftmq-part: "broker-a"
+---
+# Source: raftmq/templates/brokers.yaml
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: raftmq-broker-b
+  namespace: raftmq
+  labels:
+    app.kubernetes.io/name: raftmq
+    app.kubernetes.io/instance: "raftmq"
+    app.kubernetes.io/component: broker
+    raftmq-part: "broker-b"
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: raftmq
+      app.kubernetes.io/instance: "raftmq"
+      app.kubernetes.io/component: broker
+      raftmq-part: "broker-b"
+---
+# Source: raftmq/templates/namesrv.yaml
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: raftmq-namesrv
+  namespace: raftmq
+  labels:
+    app.kubernetes.io/name: raftmq
+    app.kubernetes.io/instance: "raftmq"
+    app.kubernetes.io/component: namesrv
+    raftmq-part: "namesrv"
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: raftmq
+      app.kubernetes.io/instance: "raftmq"
+      app.kubernetes.io/component: namesrv
+      raftmq-part: "namesrv"
+---
+# Source: raftmq/templates/brokers.yaml
+apiVersion: v1
+kind: Service
+metadata:
+  name: raftmq-broker-a-pods
+  namespace: raftmq
+  labels:
+    app.kubernetes.io/name: raftmq
+    app.kubernetes.io/instance: "raftmq"
+    app.kubernetes.io/component: broker
+    raftmq-part: "broker-a"
+spec:
+  clusterIP: None
+  # Pods have to find each other in order to become ready.
+  publishNotReadyAddresses: true
+  selector:
+    app.kubernetes.io/name: raftmq
+    app.kubernetes.io/instance: "raftmq"
+    app.kubernetes.io/component: broker
+    raftmq-part: "broker-a"
+  ports:
+    - { name: metrics, port: 5557 }
+---
+# Source: raftmq/templates/brokers.yaml
+# What routes tell clients for this broker group: it stays while pods come and go.
+apiVersion: v1
+kind: Service
+metadata:
+  name: raftmq-broker-a
+  namespace: raftmq
+  labels:
+    app.kubernetes.io/name: raftmq
+    app.kubernetes.io/instance: "raftmq"
+    app.kubernetes.io/component: broker
+    raftmq-part: "broker-a"
+spec:
+  type: ClusterIP
+  selector:
+    app.kubernetes.io/name: raftmq
+    app.kubernetes.io/instance: "raftmq"
+    app.kubernetes.io/component: broker
+    raftmq-part: "broker-a"
+  ports:
+    - { name: grpc, port: 8081 }
+---
+# Source: raftmq/templates/brokers.yaml
+apiVersion: v1
+kind: Service
+metadata:
+  name: raftmq-broker-b-pods
+  namespace: raftmq
+  labels:
+    app.kubernetes.io/name: raftmq
+    app.kubernetes.io/instance: "raftmq"
+    app.kubernetes.io/component: broker
+    raftmq-part: "broker-b"
+spec:
+  clusterIP: None
+  # Pods have to find each other in order to become ready.
+  publishNotReadyAddresses: true
+  selector:
+    app.kubernetes.io/name: raftmq
+    app.kubernetes.io/instance: "raftmq"
+    app.kubernetes.io/component: broker
+    raftmq-part: "broker-b"
+  ports:
+    - { name: metrics, port: 5557 }
+---
+# Source: raftmq/templates/brokers.yaml
+# What routes tell clients for this broker group: it stays while pods come and go.
+apiVersion: v1
+kind: Service
+metadata:
+  name: raftmq-broker-b
+  namespace: raftmq
+  labels:
+    app.kubernetes.io/name: raftmq
+    app.kubernetes.io/instance: "raftmq"
+    app.kubernetes.io/component: broker
+    raftmq-part: "broker-b"
+spec:
+  type: ClusterIP
+  selector:
+    app.kubernetes.io/name: raftmq
+    app.kubernetes.io/instance: "raftmq"
+    app.kubernetes.io/component: broker
+    raftmq-part: "broker-b"
+  ports:
+    - { name: grpc, port: 8081 }
+---
+# Source: raftmq/templates/endpoints.yaml
+# What clients are given: any broker tells them the routes.
+apiVersion: v1
+kind: Service
+metadata:
+  name: raftmq
+  namespace: raftmq
+  labels:
+    app.kubernetes.io/name: raftmq
+    app.kubernetes.io/instance: "raftmq"
+    app.kubernetes.io/component: broker
+spec:
+  selector:
+    app.kubernetes.io/name: raftmq
+    app.kubernetes.io/instance: "raftmq"
+    app.kubernetes.io/component: broker
+  ports:
+    - { name: grpc, port: 8081 }
+---
+# Source: raftmq/templates/namesrv.yaml
+apiVersion: v1
+kind: Service
+metadata:
+  name: raftmq-namesrv-pods
+  namespace: raftmq
+  labels:
+    app.kubernetes.io/name: raftmq
+    app.kubernetes.io/instance: "raftmq"
+    app.kubernetes.io/component: namesrv
+    raftmq-part: "namesrv"
+spec:
+  clusterIP: None
+  # Pods have to find each other in order to become ready.
+  publishNotReadyAddresses: true
+  selector:
+    app.kubernetes.io/name: raftmq
+    app.kubernetes.io/instance: "raftmq"
+    app.kubernetes.io/component: namesrv
+    raftmq-part: "namesrv"
+  ports:
+    - { name: metrics, port: 5557 }
+---
+# Source: raftmq/templates/brokers.yaml
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: raftmq-broker-a
+  namespace: raftmq
+  labels:
+    app.kubernetes.io/name: raftmq
+    app.kubernetes.io/instance: "raftmq"
+    app.kubernetes.io/component: broker
+    raftmq-part: "broker-a"
+spec:
+  serviceName: raftmq-broker-a-pods
+  replicas: 3
+  # No replica of a broker group is ready alone. Updates still go one pod at a time.
+  podManagementPolicy: Parallel
+  minReadySeconds: 30
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: raftmq
+      app.kubernetes.io/instance: "raftmq"
+      app.kubernetes.io/component: broker
+      raftmq-part: "broker-a"
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: raftmq
+        app.kubernetes.io/instance: "raftmq"
+        app.kubernetes.io/component: broker
+        raftmq-part: "broker-a"
+      annotations:
+        prometheus.io/port: "5557"
+        prometheus.io/scrape: "true"
+    spec:
+      # A Service named raftmq would set RAFTMQ_PORT.
+      enableServiceLinks: false
+      automountServiceAccountToken: false
+      # Whole names are asked for as they are, not in each search domain first.
+      dnsConfig:
+        options: [{ name: ndots, value: '2' }]
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 1000
+        runAsGroup: 1000
+        fsGroup: 1000
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: { type: RuntimeDefault }
+      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels:
+                  app.kubernetes.io/name: raftmq
+                  app.kubernetes.io/instance: "raftmq"
+                  app.kubernetes.io/component: broker
+                  raftmq-part: "broker-a"
+      topologySpreadConstraints:
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: raftmq
+              app.kubernetes.io/instance: "raftmq"
+              app.kubernetes.io/component: broker
+              raftmq-part: "broker-a"
+      terminationGracePeriodSeconds: 35
+      containers:
+        - name: broker
+          image: "raftmq:0.1.0"
+          imagePullPolicy: IfNotPresent
+          args:
+            - broker
+            - --metrics-port=5557
+          resources:
+            limits:
+              memory: 1Gi
+            requests:
+              cpu: 500m
+              memory: 1Gi
+          securityContext:
+            readOnlyRootFilesystem: true
+            allowPrivilegeEscalation: false
+            capabilities: { drop: [ALL] }
+          terminationMessagePolicy: FallbackToLogsOnError
+          startupProbe:
+            httpGet: { port: 5557, path: /livez }
+            periodSeconds: 1
+            timeoutSeconds: 5
+            failureThreshold: 1800
+          livenessProbe:
+            httpGet: { port: 5557, path: /livez }
+            periodSeconds: 10
+            timeoutSeconds: 5
+            failureThreshold: 6
+          readinessProbe:
+            # The disks of a group are full at the same time: consumers have to reach it then, and updates to go on.
+            httpGet: { port: 5557, path: '/readyz?exclude=disk-full' }
+            periodSeconds: 2
+            timeoutSeconds: 2
+            failureThreshold: 3
+          # Then SIGTERM: a leader hands over, and clients are asked to connect anew.
+          lifecycle:
+            preStop:
+              sleep: { seconds: 5 }
+          env:
+            - name: RAFTMQ_GROUP
+              value: "broker-a"
+            - name: RAFTMQ_NODE_ID
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.labels['apps.kubernetes.io/pod-index']
+            - name: RAFTMQ_PEERS
+              value: "0@raftmq-broker-a-0.raftmq-broker-a-pods.raftmq.svc.cluster.local:10912@raftmq-broker-a-0.raftmq-broker-a-pods.raftmq.svc.cluster.local:8081;1@raftmq-broker-a-1.raftmq-broker-a-pods.raftmq.svc.cluster.local:10912@raftmq-broker-a-1.raftmq-broker-a-pods.raftmq.svc.cluster.local:8081;2@raftmq-broker-a-2.raftmq-broker-a-pods.raftmq.svc.cluster.local:10912@raftmq-broker-a-2.raftmq-broker-a-pods.raftmq.svc.cluster.local:8081"
+            - name: NAMESRV_ADDR
+              value: "raftmq-namesrv-0.raftmq-namesrv-pods.raftmq.svc.cluster.local:9876;raftmq-namesrv-1.raftmq-namesrv-pods.raftmq.svc.cluster.local:9876;raftmq-namesrv-2.raftmq-namesrv-pods.raftmq.svc.cluster.local:9876"
+            - name: RAFTMQ_ROUTE_ADDRESS
+              value: "raftmq-{group}.raftmq.svc.cluster.local:8081"
+            - name: RAFTMQ_DATA_DIR
+              value: /var/lib/raftmq/data
+          ports:
+            - { name: grpc, containerPort: 8081 }
+            - { name: raft, containerPort: 10912 }
+            - { name: metrics, containerPort: 5557 }
+          volumeMounts:
+            - { name: data, mountPath: /var/lib/raftmq }
+  volumeClaimTemplates:
+    - metadata: { name: data }
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources:
+          requests: { storage: "50Gi" }
+---
+# Source: raftmq/templates/brokers.yaml
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: raftmq-broker-b
+  namespace: raftmq
+  labels:
+    app.kubernetes.io/name: raftmq
+    app.kubernetes.io/instance: "raftmq"
+    app.kubernetes.io/component: broker
+    raftmq-part: "broker-b"
+spec:
+  serviceName: raftmq-broker-b-pods
+  replicas: 3
+  # No replica of a broker group is ready alone. Updates still go one pod at a time.
+  podManagementPolicy: Parallel
+  minReadySeconds: 30
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: raftmq
+      app.kubernetes.io/instance: "raftmq"
+      app.kubernetes.io/component: broker
+      raftmq-part: "broker-b"
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: raftmq
+        app.kubernetes.io/instance: "raftmq"
+        app.kubernetes.io/component: broker
+        raftmq-part: "broker-b"
+      annotations:
+        prometheus.io/port: "5557"
+        prometheus.io/scrape: "true"
+    spec:
+      # A Service named raftmq would set RAFTMQ_PORT.
+      enableServiceLinks: false
+      automountServiceAccountToken: false
+      # Whole names are asked for as they are, not in each search domain first.
+      dnsConfig:
+        options: [{ name: ndots, value: '2' }]
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 1000
+        runAsGroup: 1000
+        fsGroup: 1000
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: { type: RuntimeDefault }
+      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels:
+                  app.kubernetes.io/name: raftmq
+                  app.kubernetes.io/instance: "raftmq"
+                  app.kubernetes.io/component: broker
+                  raftmq-part: "broker-b"
+      topologySpreadConstraints:
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: raftmq
+              app.kubernetes.io/instance: "raftmq"
+              app.kubernetes.io/component: broker
+              raftmq-part: "broker-b"
+      terminationGracePeriodSeconds: 35
+      containers:
+        - name: broker
+          image: "raftmq:0.1.0"
+          imagePullPolicy: IfNotPresent
+          args:
+            - broker
+            - --metrics-port=5557
+          resources:
+            limits:
+              memory: 1Gi
+            requests:
+              cpu: 500m
+              memory: 1Gi
+          securityContext:
+            readOnlyRootFilesystem: true
+            allowPrivilegeEscalation: false
+            capabilities: { drop: [ALL] }
+          terminationMessagePolicy: FallbackToLogsOnError
+          startupProbe:
+            httpGet: { port: 5557, path: /livez }
+            periodSeconds: 1
+            timeoutSeconds: 5
+            failureThreshold: 1800
+          livenessProbe:
+            httpGet: { port: 5557, path: /livez }
+            periodSeconds: 10
+            timeoutSeconds: 5
+            failureThreshold: 6
+          readinessProbe:
+            # The disks of a group are full at the same time: consumers have to reach it then, and updates to go on.
+            httpGet: { port: 5557, path: '/readyz?exclude=disk-full' }
+            periodSeconds: 2
+            timeoutSeconds: 2
+            failureThreshold: 3
+          # Then SIGTERM: a leader hands over, and clients are asked to connect anew.
+          lifecycle:
+            preStop:
+              sleep: { seconds: 5 }
+          env:
+            - name: RAFTMQ_GROUP
+              value: "broker-b"
+            - name: RAFTMQ_NODE_ID
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.labels['apps.kubernetes.io/pod-index']
+            - name: RAFTMQ_PEERS
+              value: "0@raftmq-broker-b-0.raftmq-broker-b-pods.raftmq.svc.cluster.local:10912@raftmq-broker-b-0.raftmq-broker-b-pods.raftmq.svc.cluster.local:8081;1@raftmq-broker-b-1.raftmq-broker-b-pods.raftmq.svc.cluster.local:10912@raftmq-broker-b-1.raftmq-broker-b-pods.raftmq.svc.cluster.local:8081;2@raftmq-broker-b-2.raftmq-broker-b-pods.raftmq.svc.cluster.local:10912@raftmq-broker-b-2.raftmq-broker-b-pods.raftmq.svc.cluster.local:8081"
+            - name: NAMESRV_ADDR
+              value: "raftmq-namesrv-0.raftmq-namesrv-pods.raftmq.svc.cluster.local:9876;raftmq-namesrv-1.raftmq-namesrv-pods.raftmq.svc.cluster.local:9876;raftmq-namesrv-2.raftmq-namesrv-pods.raftmq.svc.cluster.local:9876"
+            - name: RAFTMQ_ROUTE_ADDRESS
+              value: "raftmq-{group}.raftmq.svc.cluster.local:8081"
+            - name: RAFTMQ_DATA_DIR
+              value: /var/lib/raftmq/data
+          ports:
+            - { name: grpc, containerPort: 8081 }
+            - { name: raft, containerPort: 10912 }
+            - { name: metrics, containerPort: 5557 }
+          volumeMounts:
+            - { name: data, mountPath: /var/lib/raftmq }
+  volumeClaimTemplates:
+    - metadata: { name: data }
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources:
+          requests: { storage: "50Gi" }
+---
+# Source: raftmq/templates/namesrv.yaml
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: raftmq-namesrv
+  namespace: raftmq
+  labels:
+    app.kubernetes.io/name: raftmq
+    app.kubernetes.io/instance: "raftmq"
+    app.kubernetes.io/component: namesrv
+    raftmq-part: "namesrv"
+spec:
+  serviceName: raftmq-namesrv-pods
+  replicas: 3
+  # No replica of a broker group is ready alone. Updates still go one pod at a time.
+  podManagementPolicy: Parallel
+  minReadySeconds: 30
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: raftmq
+      app.kubernetes.io/instance: "raftmq"
+      app.kubernetes.io/component: namesrv
+      raftmq-part: "namesrv"
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: raftmq
+        app.kubernetes.io/instance: "raftmq"
+        app.kubernetes.io/component: namesrv
+        raftmq-part: "namesrv"
+      annotations:
+        prometheus.io/port: "5557"
+        prometheus.io/scrape: "true"
+    spec:
+      # A Service named raftmq would set RAFTMQ_PORT.
+      enableServiceLinks: false
+      automountServiceAccountToken: false
+      # Whole names are asked for as they are, not in each search domain first.
+      dnsConfig:
+        options: [{ name: ndots, value: '2' }]
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 1000
+        runAsGroup: 1000
+        fsGroup: 1000
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: { type: RuntimeDefault }
+      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels:
+                  app.kubernetes.io/name: raftmq
+                  app.kubernetes.io/instance: "raftmq"
+                  app.kubernetes.io/component: namesrv
+                  raftmq-part: "namesrv"
+      topologySpreadConstraints:
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: raftmq
+              app.kubernetes.io/instance: "raftmq"
+              app.kubernetes.io/component: namesrv
+              raftmq-part: "namesrv"
+      terminationGracePeriodSeconds: 30
+      containers:
+        - name: namesrv
+          image: "raftmq:0.1.0"
+          imagePullPolicy: IfNotPresent
+          args:
+            - namesrv
+            - --metrics-port=5557
+          resources:
+            limits:
+              memory: 256Mi
+            requests:
+              cpu: 50m
+              memory: 256Mi
+          securityContext:
+            readOnlyRootFilesystem: true
+            allowPrivilegeEscalation: false
+            capabilities: { drop: [ALL] }
+          terminationMessagePolicy: FallbackToLogsOnError
+          startupProbe:
+            httpGet: { port: 5557, path: /livez }
+            periodSeconds: 1
+            timeoutSeconds: 5
+            failureThreshold: 1800
+          livenessProbe:
+            httpGet: { port: 5557, path: /livez }
+            periodSeconds: 10
+            timeoutSeconds: 5
+            failureThreshold: 6
+          readinessProbe:
+            # The disks of a group are full at the same time: consumers have to reach it then, and updates to go on.
+            httpGet: { port: 5557, path: '/readyz?exclude=disk-full' }
+            periodSeconds: 2
+            timeoutSeconds: 2
+            failureThreshold: 3
+          ports:
+            - { name: grpc, containerPort: 9876 }
+            - { name: metrics, containerPort: 5557 }

@@ -1,0 +1,113 @@
+import { spawnSync } from 'node:child_process';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, expect, test } from '@jest/globals';
+import { environmentOf, parseManifests, podOf } from '../soak/kubernetes/manifests.js';
+
+/* The chart of docs/kubernetes.md. What needs `helm`, or `kubernetes-validate` from PyPI, is skipped without them. */
+
+const ROOT = join(__dirname, '..', '..');
+const CHART = 'deploy/helm/raftmq';
+const PLAIN = join(ROOT, 'deploy', 'kubernetes', 'raftmq.yaml');
+const HEAD = `# The chart with its defaults, for the namespace raftmq: docs/kubernetes.md. Made by
+#   REWRITE=1 npx jest test/integration/chart --selectProjects integration
+`;
+
+const folder = mkdtempSync(join(tmpdir(), 'raftmq-chart-'));
+afterAll(() => rmSync(folder, { recursive: true, force: true }));
+
+/** Takes every branch that the defaults do not. */
+const OTHER_VALUES = {
+  image: { tag: 'next', pullSecrets: [{ name: 'registry' }] },
+  spread: 'preferred',
+  namesrv: { replicas: 1, settings: { logLevel: 'warn' } },
+  broker: {
+    groups: ['only'],
+    replicas: 5,
+    settings: { retentionMs: '7d', retentionBytes: 40_000_000_000, autoCreateTopic: true },
+    storage: { className: 'fast' },
+    tlsSecret: 'certificate',
+    service: { type: 'LoadBalancer', annotations: { hostname: '{group}.example.com' } },
+    routeAddress: '{group}.example.com:8081',
+    podAnnotations: { team: 'queues' },
+    nodeSelector: { disk: 'ssd' },
+    tolerations: [{ key: 'storage', operator: 'Exists' }],
+    priorityClassName: 'high',
+  },
+};
+
+const testWith = (...programs: string[]): typeof test.skip =>
+  programs.every((name) => spawnSync(name, ['--help']).error === undefined) ? test : test.skip;
+
+function run(command: string, args: readonly string[], env = process.env): string {
+  const { status, stdout, stderr } = spawnSync(command, args, { cwd: ROOT, env, encoding: 'utf8' });
+  if (status !== 0) throw new Error(`${command} failed: ${stderr}${stdout}`);
+  return stdout;
+}
+
+function fileWith(name: string, text: string): string {
+  writeFileSync(join(folder, name), text);
+  return join(folder, name);
+}
+
+function render(values: object, version = '1.30'): string {
+  const file = fileWith('values.json', JSON.stringify(values));
+  return run('helm', [
+    'template',
+    'raftmq',
+    CHART,
+    '-n',
+    'raftmq',
+    '--kube-version',
+    version,
+    '-f',
+    file,
+  ]);
+}
+
+/** What `raftmq` makes of flags and variables in the last pod of each StatefulSet. */
+function settingsIn(manifests: string): unknown[] {
+  return parseManifests(manifests).sets.map((set) => {
+    const pod = podOf(set, set.spec.replicas - 1);
+    const args = ['packages/cli/bin/raftmq.js', ...pod.container.args, '--print-config'];
+    return JSON.parse(run(process.execPath, args, environmentOf(pod))) as unknown;
+  });
+}
+
+testWith('helm')('Helm finds no fault, and the plain manifests are what it renders', () => {
+  run('helm', ['lint', '--strict', CHART]);
+  // Versions of Helm differ in empty lines.
+  const rendered = HEAD + render({}).replace(/\n+/g, '\n');
+  if (process.env['REWRITE'] === '1') writeFileSync(PLAIN, rendered);
+  expect(readFileSync(PLAIN, 'utf8')).toBe(rendered);
+});
+
+test('the nodes take what the plain manifests give them', () => {
+  expect(settingsIn(readFileSync(PLAIN, 'utf8'))).toMatchObject([
+    { group: 'broker-a', nodeId: 2 },
+    { group: 'broker-b', nodeId: 2 },
+    { port: 9876 },
+  ]);
+});
+
+testWith('helm')('values reach the nodes, and wrong ones are refused', () => {
+  expect(settingsIn(render(OTHER_VALUES))).toMatchObject([
+    { nodeId: 4, retentionMs: 604_800_000, retentionBytes: 40_000_000_000, autoCreateTopic: true },
+    { logLevel: 'warn' },
+  ]);
+  expect(() => render({ broker: { replicas: 2 } })).toThrow('replicas');
+  expect(() => render({ broker: { settings: { nodeId: 1 } } })).toThrow('nodeId');
+  expect(() => render({ broker: { groups: ['x'.repeat(50)] } })).toThrow('too long');
+});
+
+testWith('helm', 'kubernetes-validate').each(['1.30', '1.33', '1.36'])(
+  'the schemas of Kubernetes %s allow it',
+  (version) => {
+    const validate = (text: string): string =>
+      run('kubernetes-validate', ['--strict', '-k', version, fileWith('all.yaml', text)]);
+    const other = render(OTHER_VALUES, version);
+    expect(validate(render({}, version) + other)).not.toContain('WARN');
+    expect(() => validate(other.replace('preStop:', 'beforeStop:'))).toThrow('beforeStop');
+  },
+);

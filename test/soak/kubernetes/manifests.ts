@@ -1,0 +1,103 @@
+import { createRequire } from 'node:module';
+
+/* Kubernetes' objects, as far as the chart's pods need them to run. */
+
+type Labels = Readonly<Record<string, string>>;
+
+interface Metadata {
+  readonly name: string;
+  readonly namespace: string;
+}
+
+export interface Probe {
+  readonly httpGet: { readonly port: number; readonly path: string };
+  readonly periodSeconds: number;
+  readonly timeoutSeconds: number;
+  readonly failureThreshold: number;
+}
+
+interface Container {
+  readonly args: readonly string[];
+  readonly env?: readonly {
+    readonly name: string;
+    readonly value?: string;
+    readonly valueFrom?: { readonly fieldRef: { readonly fieldPath: string } };
+  }[];
+  readonly volumeMounts?: readonly { readonly name: string; readonly mountPath: string }[];
+  readonly lifecycle?: { readonly preStop: { readonly sleep: { readonly seconds: number } } };
+  readonly startupProbe: Probe;
+  readonly livenessProbe: Probe;
+  readonly readinessProbe: Probe;
+}
+
+export interface StatefulSet {
+  readonly kind: 'StatefulSet';
+  readonly metadata: Metadata;
+  readonly spec: {
+    readonly serviceName: string;
+    readonly replicas: number;
+    readonly template: {
+      readonly metadata: { readonly labels: Labels };
+      readonly spec: {
+        readonly terminationGracePeriodSeconds: number;
+        readonly containers: readonly [Container];
+        readonly volumes?: readonly { readonly name: string; readonly secret?: object }[];
+      };
+    };
+  };
+}
+
+export interface Service {
+  readonly kind: 'Service';
+  readonly metadata: Metadata;
+  readonly spec: {
+    readonly clusterIP?: 'None';
+    readonly publishNotReadyAddresses?: boolean;
+    readonly selector: Labels;
+    readonly ports: readonly { readonly port: number }[];
+  };
+}
+
+export interface Manifests {
+  readonly sets: readonly StatefulSet[];
+  readonly services: readonly Service[];
+}
+
+export interface Pod {
+  readonly name: string;
+  readonly labels: Labels;
+  readonly container: Container;
+  readonly set: StatefulSet;
+}
+
+export function parseManifests(text: string): Manifests {
+  const yaml = createRequire(__filename)('js-yaml') as {
+    loadAll(text: string): (StatefulSet | Service | null)[];
+  };
+  const all = yaml.loadAll(text);
+  return {
+    sets: all.filter((one) => one?.kind === 'StatefulSet'),
+    services: all.filter((one) => one?.kind === 'Service'),
+  };
+}
+
+export function podOf(set: StatefulSet, index: number): Pod {
+  const { metadata, spec } = set.spec.template;
+  const labels = { ...metadata.labels, 'apps.kubernetes.io/pod-index': String(index) };
+  return { name: `${set.metadata.name}-${index}`, labels, container: spec.containers[0], set };
+}
+
+export function environmentOf({ container, labels }: Pod): Record<string, string> {
+  const variables: Record<string, string> = {};
+  for (const { name, value, valueFrom } of container.env ?? []) {
+    const label = /^metadata\.labels\['(.*)'\]$/.exec(valueFrom?.fieldRef.fieldPath ?? '')?.[1];
+    const found = value ?? labels[label ?? ''];
+    if (found === undefined) throw new Error(`${name} has no value`);
+    variables[name] = found;
+  }
+  return variables;
+}
+
+export function selects({ spec }: Service, { labels }: Pod): boolean {
+  return Object.entries(spec.selector).every(([name, value]) => labels[name] === value);
+}

@@ -1,0 +1,64 @@
+import { execFile } from 'node:child_process';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { AdminClient } from '@raftmq/client';
+import { eventually } from '@raftmq/testkit/internal';
+import { CHECKOUT } from '../checkout.js';
+
+export const RAFTMQ = join(CHECKOUT, 'packages', 'cli', 'bin', 'raftmq.js');
+
+const ending = new AbortController();
+process.on('exit', () => ending.abort());
+
+/** Runs a program in the checkout to its end, or to that of this one. @returns its output @throws when it fails */
+export async function output(command: string, ...args: string[]): Promise<string> {
+  const options = { cwd: CHECKOUT, maxBuffer: 2 ** 28, signal: ending.signal };
+  return (await promisify(execFile)(command, args, options)).stdout.trim();
+}
+
+export function say(line: string): void {
+  process.stdout.write(`${line}\n`);
+}
+
+/** Prints a finding; one that does not hold makes the program end with 1. */
+export function verdict(holds: boolean, finding: string): void {
+  say(`${holds ? 'ok    ' : 'FAILED'} ${finding}`);
+  if (!holds) process.exitCode = 1;
+}
+
+export function secondsSince(startMs: number): number {
+  return (performance.now() - startMs) / 1_000;
+}
+
+/** What `raftmq bench produce` finds with these flags; those that failed include what it could not even begin. */
+export async function produce(
+  flags: Readonly<Record<string, string | number>>,
+): Promise<{ ok: number; failed: number; messagesPerSecond: number }> {
+  const args = Object.entries(flags).map(([name, value]) => `--${name}=${value}`);
+  return JSON.parse(
+    await output(process.execPath, RAFTMQ, 'bench', 'produce', '--json', ...args),
+  ) as never;
+}
+
+/** Waits until the replicas of each broker group have applied the same entries, and says whether they hold the same. */
+export async function compareReplicas(endpoints: string): Promise<void> {
+  const admin = new AdminClient({ endpoints });
+  try {
+    const groups = await eventually(async () => {
+      const all = await admin.raftStatus().catch(() => []);
+      const level = all.every(({ replicas }) =>
+        replicas.every(({ up, appliedIndex }) => up && appliedIndex === replicas[0]!.appliedIndex),
+      );
+      return all.length > 0 && level && all;
+    }, 'all replicas are up, and have applied the same entries');
+    for (const { group, replicas } of groups) {
+      const digests = replicas.map(({ digest }) => digest);
+      verdict(
+        new Set(digests).size === 1,
+        `digests of ${group}: ${digests.map((one) => one.slice(0, 8)).join(' ')}`,
+      );
+    }
+  } finally {
+    admin.close();
+  }
+}
