@@ -1,3 +1,4 @@
+export { BackupTopic } from './backup/backup-topic.js';
 export { checkBackup } from './backup/check-backup.js';
 export { readManifest, type BackupManifest } from './backup/manifest.js';
 export { restoreBackup } from './backup/restore-backup.js';

@@ -57,3 +57,14 @@ export async function withAdmin<T>(
     admin.close();
   }
 }
+
+/** Brokers as given, else those that the NameServer knows. */
+export async function endpointsOf(options: ParsedOptions): Promise<string> {
+  const addresses = addressesOf(options);
+  if ('endpoints' in addresses) return addresses.endpoints;
+  const groups = await withAdmin(options, (admin) => admin.groups());
+  return groups
+    .flatMap(({ replicas }) => replicas.map(({ grpcAddress }) => grpcAddress))
+    .filter((address) => address !== '')
+    .join(';');
+}

@@ -189,8 +189,12 @@ const COMMANDS: Readonly<Record<string, { readonly summary: string; readonly loa
     load: async () => (await import('./commands/backup.js')).backupVerifyCommand,
   },
   restore: {
-    summary: 'begin a broker group with a backup, or send one topic of it again',
+    summary: 'begin a broker group with a backup',
     load: async () => (await import('./commands/restore.js')).restoreCommand,
+  },
+  'restore topic': {
+    summary: 'bring one topic of a backup into a running cluster',
+    load: async () => (await import('./commands/restore-topic.js')).restoreTopicCommand,
   },
   'bench produce': {
     summary: 'send load, with latency percentiles',

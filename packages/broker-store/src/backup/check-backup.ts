@@ -1,6 +1,5 @@
 import { createHash } from 'node:crypto';
 import { type Disk, type DiskFile } from '@raftmq/base';
-import { type Entry } from '@raftmq/raft';
 import { scanEntries } from '../commitlog/scan.js';
 import {
   decodeSegmentHeader,
@@ -70,7 +69,6 @@ async function headOf(
 
 /**
  * Reads the whole backup, and compares everything with its sums.
- * @param visit gets every entry of the log; its frame is a view that is valid during the call
  * @throws MqError BACKUP_DAMAGED naming the file and the place in it
  */
 export async function checkBackup(
@@ -78,7 +76,6 @@ export async function checkBackup(
   directory: string,
   manifest: BackupManifest,
   progress: (readBytes: number) => void = () => undefined,
-  visit: (entry: Entry) => void = () => undefined,
 ): Promise<readonly BackupSegment[]> {
   await checkState(disk, directory, manifest);
   const segments = await segmentsOf(disk, directory, manifest);
@@ -93,7 +90,6 @@ export async function checkBackup(
         if (entryEnd > segment.end) return;
         [lastIndex, lastTerm, end] = [entry.index, entry.term, entryEnd];
         progress(entry.frame.length);
-        visit(entry);
       });
       if (end !== segment.end)
         throw damaged(

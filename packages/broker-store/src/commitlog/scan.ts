@@ -26,6 +26,19 @@ export async function scanEntries(
   origin: SegmentOrigin,
   visit: (entry: Entry) => void,
 ): Promise<ScanEnd> {
+  const steps = scanInSteps(file, origin, visit);
+  for (;;) {
+    const step = await steps.next();
+    if (step.done === true) return step.value;
+  }
+}
+
+/** As {@link scanEntries}, with a halt before each read of some MiB but the first. */
+export async function* scanInSteps(
+  file: DiskFile,
+  origin: SegmentOrigin,
+  visit: (entry: Entry) => void,
+): AsyncGenerator<void, ScanEnd, void> {
   let position = origin.start;
   let index = origin.firstIndex;
   let term = origin.prevTerm;
@@ -59,6 +72,7 @@ export async function scanEntries(
     const atEnd = chunk.length < lengthBytes;
     if (atEnd) return { end: position, nextIndex: index, atFileEnd: at === chunk.length };
     lengthBytes = Math.max(CHUNK_SIZE_BYTES, wantedBytes);
+    yield;
   }
 }
 

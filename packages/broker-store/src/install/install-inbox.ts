@@ -243,7 +243,7 @@ function reaches(log: CommitLog, { base }: StateHead): boolean {
 }
 
 /** The blocks of a state in a file, through the last one. @throws MqError BAD_REQUEST when one is damaged, or missing */
-async function* readBlocks(file: DiskFile): AsyncGenerator<StateBlock, void, void> {
+export async function* readBlocks(file: DiskFile): AsyncGenerator<StateBlock, void, void> {
   for (let at = 0; ;) {
     const bytes = await readBlock(file, at);
     const block = decodeBlock(bytes);

@@ -16,7 +16,7 @@ import {
   UsageError,
   printJson,
 } from '../command.js';
-import { ADMIN_OPTIONS, addressesOf, tlsOf, withAdmin } from '../connection.js';
+import { ADMIN_OPTIONS, endpointsOf, tlsOf, withAdmin } from '../connection.js';
 import { MEMBER_OPTIONS, memberOf, noteOthers } from '../member-options.js';
 import {
   messageJson,
@@ -104,17 +104,6 @@ function bodyOf(file: string): Buffer {
   } catch (error) {
     throw new UsageError(`cannot read --body-file ${file}: ${errorText(error)}`);
   }
-}
-
-/** Brokers as given, else those that the NameServer knows. */
-async function endpointsOf(options: ParsedOptions): Promise<string> {
-  const addresses = addressesOf(options);
-  if ('endpoints' in addresses) return addresses.endpoints;
-  const groups = await withAdmin(options, (admin) => admin.groups());
-  return groups
-    .flatMap(({ replicas }) => replicas.map(({ grpcAddress }) => grpcAddress))
-    .filter((address) => address !== '')
-    .join(';');
 }
 
 /** `raftmq message get`. */

@@ -29,6 +29,8 @@ export interface MessageInput extends DeliveryTimeInput {
   readonly priority?: number;
   /** A W3C trace context. */
   readonly traceContext?: string;
+  /** For tools that copy a message: it keeps these. `gzip` says that `body` is packed. */
+  readonly original?: Pick<OutgoingMessage, 'messageId' | 'bornTimestampMs' | 'bornHost' | 'gzip'>;
 }
 
 /** Where a message was stored. */
@@ -79,17 +81,18 @@ export function toOutgoing(
   for (const part of userProperties) checkText(part, 'ILLEGAL_MESSAGE_PROPERTY_KEY', 'property');
   const nowMs = Date.now();
   const deliveryTimestampMs = deliveryTimeMs(input, levels, nowMs);
+  const { original } = input;
   return {
-    messageId,
+    messageId: original?.messageId ?? messageId,
     body,
     tag: input.tag ?? null,
     keys,
     userProperties,
     messageGroup: input.messageGroup ?? null,
     traceContext: input.traceContext ?? null,
-    bornTimestampMs: nowMs,
-    bornHost,
-    gzip: false,
+    bornTimestampMs: original?.bornTimestampMs ?? nowMs,
+    bornHost: original?.bornHost ?? bornHost,
+    gzip: original?.gzip ?? false,
     messageType: typeOf(input, deliveryTimestampMs !== null),
     deliveryTimestampMs,
     liteTopic: input.liteTopic ?? null,
