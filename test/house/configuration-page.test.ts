@@ -3,6 +3,7 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { environmentName, type SettingsTable } from '@raftmq/base';
 import { brokerSettings } from '@raftmq/broker';
+import { LIVE_SETTINGS } from '@raftmq/broker/internal';
 import { namesrvSettings } from '@raftmq/namesrv';
 
 /* docs/configuration.md is made from the settings tables. `REWRITE=1` writes it anew. */
@@ -42,6 +43,9 @@ function page(): string {
     'in the first column), else it has its default. Unknown flags and keys are refused; an unknown variable `RAFTMQ_…` is named',
     'in the log at the start. Durations are milliseconds, or a number with `s`, `m`, `h` or `d`; sizes are bytes, or a number',
     'with `KiB`, `MiB` or `GiB`; items of a list are separated by `;`. Scope `cluster` means: equal on all nodes that belong together. `--print-config` prints what a node would use.',
+    '',
+    '`raftmq config set` changes these [while brokers run](operating.md#change-a-setting-while-it-runs), and wins over all of that:',
+    `${LIVE_SETTINGS.map((name) => `\`${name}\``).join(', ')}.`,
     '',
     section('Broker: `raftmq broker`', brokerSettings),
     '',

@@ -150,6 +150,56 @@ test('a tail gives each message once, through a change of leader and over many p
   expect(await run('message tail --topic none')).toMatch(/^1 .*TOPIC_NOT_FOUND/);
 });
 
+test('settings, limits and a purge reach a replica that was away, and outlast its restart', async () => {
+  const producer = await producerOf('cut');
+  const send = (): Promise<unknown> => producer.send({ topic: 'cut', body: 'x'.repeat(10_000) });
+  const kept = async (): Promise<number> =>
+    (await admin.listMessages({ topic: 'cut', start: { kind: 'newest' } })).messages.length;
+  for (let i = 0; i < 4; i++) await send();
+  const away = await group.follower();
+  await group.stop(away);
+  expect(await run('config set queryMessagesMax 3')).toMatch(/^0 /);
+  expect(await kept()).toBe(3);
+  await expect(admin.operations.putSetting('grpcPort', '1')).rejects.toThrow('at the start only');
+  await expect(admin.operations.putSetting('loglevel', 'info')).rejects.toThrow('"logLevel"');
+  await expect(admin.operations.putSetting('retentionMs', '1')).rejects.toThrow('between');
+  await expect(admin.operations.putSetting('diskRefusePercent', '80')).rejects.toThrow(
+    'the other one first',
+  );
+  expect(await run('topic purge cut --before=')).toMatch(/^2 /);
+  expect(await run('topic purge cut')).toBe('0 4 messages of topic cut are dropped\n');
+  expect(await run('topic retention cut --size 25')).toMatch(/^2 .*unit/);
+  expect(await run('topic retention cut --size 25KiB')).toMatch(
+    /^0 topic cut has 0B .* 25KiB at most/,
+  );
+  for (let i = 0; i < 2; i++) {
+    await group.stop(away);
+    await group.start(away);
+    await eventually(() => group.broker(away).isReady, 'it is ready');
+  }
+  await eventually(
+    () =>
+      admin.transferLeadership('broker-a', away).then(
+        () => true,
+        () => false,
+      ),
+    'it leads',
+  );
+  expect(await kept()).toBe(0);
+  expect(await run('config list')).toMatch(/\nqueryMessagesMax +cluster +all +3\n/);
+  expect(await run('config unset queryMessagesMax')).toMatch(/^0 /);
+  expect(
+    (await admin.listMessages({ topic: 'live', start: { kind: 'newest' } })).messages,
+  ).toHaveLength(64);
+  for (let i = 0; i < 4; i++) await send();
+  await eventually(async () => (await kept()) === 2, 'the topic is within its size');
+  await eventually(
+    async () =>
+      new Set((await admin.raftStatus())[0]!.replicas.map(({ digest }) => digest)).size === 1,
+    'replicas are equal',
+  );
+});
+
 test('the doctor follows a group from well to gone', async () => {
   await untilFound(undefined);
   expect(await run('doctor')).toMatch(/^0 all is well: 1 broker group, 3 replicas\n/);

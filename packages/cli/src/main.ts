@@ -68,6 +68,14 @@ const COMMANDS: Readonly<Record<string, { readonly summary: string; readonly loa
     summary: 'show the queues of a topic and their offsets',
     load: async () => (await import('./commands/topic.js')).topicDescribeCommand,
   },
+  'topic retention': {
+    summary: 'show the size of a topic, or limit it by age and size',
+    load: async () => (await import('./commands/topic-storage.js')).topicRetentionCommand,
+  },
+  'topic purge': {
+    summary: 'drop the messages of a topic',
+    load: async () => (await import('./commands/topic-storage.js')).topicPurgeCommand,
+  },
   'group create': {
     summary: 'create a consumer group, or change one',
     load: async () => (await import('./commands/group.js')).groupCreateCommand,
@@ -159,6 +167,18 @@ const COMMANDS: Readonly<Record<string, { readonly summary: string; readonly loa
   'message verify': {
     summary: 'have a consumer try a stored message',
     load: async () => (await import('./commands/message.js')).messageVerifyCommand,
+  },
+  'config list': {
+    summary: 'show the settings of running brokers',
+    load: async () => (await import('./commands/config.js')).configListCommand,
+  },
+  'config set': {
+    summary: 'change a setting of all brokers while they run',
+    load: async () => (await import('./commands/config.js')).configSetCommand,
+  },
+  'config unset': {
+    summary: 'take such a change back',
+    load: async () => (await import('./commands/config.js')).configUnsetCommand,
   },
   'cluster list': {
     summary: 'list broker groups, replicas and leaders',

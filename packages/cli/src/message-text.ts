@@ -90,7 +90,7 @@ export function messageLines(message: FoundMessage): readonly string[] {
 
 const STATES: Readonly<Record<string, string>> = {
   VISIBLE: 'in its queue',
-  HIDDEN: 'not in a queue: its topic was deleted',
+  HIDDEN: 'not in a queue: its topic was deleted or purged, or keeps it no longer',
   TIMER: 'waits for its delivery time',
   TIMER_OVER: 'waited for its delivery time, and was delivered or recalled',
   HALF: 'half: waits for the end of its transaction',

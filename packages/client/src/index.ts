@@ -10,6 +10,11 @@ export {
 export { type ConnectedClient, type ConnectedClients } from './admin/connected-clients.js';
 export { type Diagnosis, type Finding, type LeaderChange } from './admin/diagnosis.js';
 export { type TailInput } from './admin/message-tail.js';
+export {
+  type SettingValue,
+  type TopicRetention,
+  type TopicStorage,
+} from './admin/operations-admin.js';
 export { messageMissing } from './admin/message-admin.js';
 export {
   type ConsumeStatus,

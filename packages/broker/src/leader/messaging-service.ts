@@ -28,6 +28,8 @@ import { ReceiptCalls } from './receive/receipt-calls.js';
 import { ReceiptSecret } from './common/receipt-secret.js';
 import { Receiver } from './receive/receiver.js';
 import { Renewals } from './receive/renewals.js';
+import { TopicRetention } from './retention/topic-retention.js';
+import { KeptQueues } from '../state/kept-queues.js';
 import { Sends } from './send/sends.js';
 import { ClusterMetadata } from './metadata/cluster-metadata.js';
 import { TopicsAndGroups } from './metadata/topics-and-groups.js';
@@ -65,6 +67,8 @@ export class MessagingService implements Messaging, StateListener {
   readonly probe: MessagingProbe = createMessagingProbe();
   readonly metadata: TopicsAndGroups;
   readonly sends: Sends;
+  readonly queues: KeptQueues;
+  readonly retention: TopicRetention;
   readonly timers: TimerService;
   /** What is shared with the other broker groups. */
   readonly cluster: ClusterMetadata;
@@ -87,8 +91,9 @@ export class MessagingService implements Messaging, StateListener {
 
   /** Listens to the state machine from here on. */
   constructor(options: MessagingServiceOptions) {
-    const { state, queueIndex, log, clock, logger, settings, brokerGroup } = options;
+    const { state, log, clock, logger, settings, brokerGroup } = options;
     const { tables } = state;
+    const queueIndex = (this.queues = new KeptQueues(options.queueIndex, tables));
     const leadership = this.#leadership;
     const storeHost = options.storeHost ?? UNKNOWN_HOST;
     const offsets = new NextOffsets(tables);
@@ -139,7 +144,8 @@ export class MessagingService implements Messaging, StateListener {
     const stored = {
       ...shared,
       recent: state.recentSends,
-      queueIndex,
+      // A send that is repeated must not bring back what was purged.
+      queueIndex: options.queueIndex,
       proposer: options.proposer,
       offsets,
     };
@@ -158,6 +164,7 @@ export class MessagingService implements Messaging, StateListener {
       transactions: this.transactions,
       secret,
     });
+    this.retention = new TopicRetention({ ...shared, queueIndex, cluster: this.cluster });
     this.deadLetterResend = new DeadLetterResend({ ...shared, queueIndex });
     this.#renewals = new Renewals({
       ...shared,
@@ -239,6 +246,7 @@ export class MessagingService implements Messaging, StateListener {
       this.#renewals.start();
       this.#lite.start();
       this.timers.start();
+      this.retention.start();
       this.transactions.start();
       this.#secret.start();
     } else if (change === 'ended') {
@@ -263,6 +271,7 @@ export class MessagingService implements Messaging, StateListener {
     if (timers !== null) this.timers.applied(timers);
     if (halves.length > 0) this.transactions.applied(halves);
     this.#polls.applied(news);
+    this.retention.arrived(news.arrivals);
   }
 
   #endTerm(): void {
@@ -270,6 +279,7 @@ export class MessagingService implements Messaging, StateListener {
     this.#renewals.stop();
     this.#lite.stop();
     this.timers.stop();
+    this.retention.stop();
     this.transactions.stop();
   }
 }

@@ -20,6 +20,7 @@ import { type AdminSource } from '../doors/admin/admin-source.js';
 import { GroupAddresses } from '../cluster/nameservers/addresses.js';
 import { brokerRegistration, TopicLists } from '../cluster/nameservers/broker-registration.js';
 import { joinHostPort, storeAddress, parsePeers, type Peer } from '../cluster/node-settings.js';
+import { LiveSettings } from '../cluster/live-settings.js';
 import { openEdge } from './edge.js';
 import { PEER_SERVICE } from '../cluster/peers/peer-calls.js';
 import { messagingServiceMethods } from '../doors/grpc/methods.js';
@@ -33,7 +34,7 @@ import { memoryLimit, MemoryWatermark } from './operations/memory-watermark.js';
 import { brokerMetrics } from './metrics/metrics.js';
 import { type MetricsSource } from './metrics/metrics-source.js';
 import { operatorMethods } from './operator-methods.js';
-import { Readiness } from './operations/readiness.js';
+import { Readiness, type UnreadyReason } from './operations/readiness.js';
 import { ConsumerProgress, queueStats } from './metrics/replica-stats.js';
 import { RetentionLoop } from './operations/retention-loop.js';
 import { findWaiting } from './operations/waiting-messages.js';
@@ -71,6 +72,7 @@ const ONE_ADDRESS_SHARE = 0.75;
 /** One replica of a broker group, serving. The only place where its parts are put together. */
 export class Broker {
   readonly #settings: BrokerSettings;
+  readonly #live: LiveSettings;
   readonly #logger: Logger;
   /** This machine's: for calls and their deadlines. */
   readonly #clock: Clock;
@@ -82,7 +84,7 @@ export class Broker {
   readonly #addresses: GroupAddresses;
   readonly #startedAtMs: number;
   #draining = false;
-  #ready = (): boolean => false;
+  #unready!: () => readonly UnreadyReason[];
   #stopping: Promise<void> | null = null;
 
   #replica!: Replica;
@@ -97,7 +99,8 @@ export class Broker {
     const { settings, logger } = options;
     checkBrokerSettings(settings);
     this.#options = options;
-    this.#settings = settings;
+    this.#live = new LiveSettings(settings, logger);
+    this.#settings = this.#live.current;
     this.#logger = logger;
     this.#clock = options.clock ?? systemClock;
     this.#groupClock = new GroupClock(this.#clock, logger);
@@ -138,7 +141,11 @@ export class Broker {
 
   /** What `/readyz` says. */
   get isReady(): boolean {
-    return this.#ready();
+    return this.#unready().length === 0;
+  }
+
+  #isUnready(why: UnreadyReason['reason']): boolean {
+    return this.#unready().some(({ reason }) => reason === why);
   }
 
   /** What clients are told to connect to. */
@@ -172,8 +179,7 @@ export class Broker {
     const disk = new DiskWatermark({
       path: settings.dataDir,
       usage: this.#options.diskUsage ?? ((path) => nodeDisk.usage(path)),
-      warnPercent: settings.diskWarnPercent,
-      refusePercent: settings.diskRefusePercent,
+      settings,
       intervalMs: settings.diskCheckIntervalMs,
       clock: this.#clock,
       logger: this.#logger,
@@ -192,6 +198,7 @@ export class Broker {
       },
       installed: this.#options.onInstalled ?? ((): void => undefined),
     });
+    this.#live.follow(this.#replica.state.tables.metadata);
     this.#messaging = this.#openMessaging();
     await disk.start();
     this.#lifecycle.opened('disk watermark', () => disk.close());
@@ -284,20 +291,24 @@ export class Broker {
     });
     this.#server = server;
     for (const method of messagingServiceMethods(services)) server.register(method);
-    const progress = new ConsumerProgress(this.#replica, services.subscriptions);
+    const progress = new ConsumerProgress(
+      { ...this.#replica, queueIndex: this.#messaging.queues },
+      services.subscriptions,
+    );
     for (const method of adminMethods(services, this.#adminSource(progress)))
       server.register(method);
     server.registerProto(PEER_SERVICE, peerHandlers(services));
     const readiness = this.#readiness(disk);
     const ready = (): boolean => readiness.reasons().length === 0;
-    this.#ready = ready;
+    this.#unready = () => readiness.reasons();
     const health = new Health({ ready, serviceName: MESSAGING_SERVICE, clock: this.#clock });
     server.registerProto(HEALTH_SERVICE, health.handlers);
     const registry = createMetricsRegistry();
     const metrics = this.#metrics(services, disk, memory, progress, ready);
     exposeMetrics(registry, brokerMetrics(metrics));
     const forOperators = operatorMethods({
-      settings,
+      settings: this.#live,
+      messaging: this.#messaging,
       services,
       metrics,
       readiness,
@@ -402,7 +413,8 @@ export class Broker {
   }
 
   #adminSource(progress: ConsumerProgress): AdminSource {
-    const { driver, state, queueIndex } = this.#replica;
+    const { driver, state } = this.#replica;
+    const queueIndex = this.#messaging.queues;
     const { cluster, group, nodeId } = this.#settings;
     return {
       cluster,
@@ -435,7 +447,8 @@ export class Broker {
   }
 
   #querySource(): AdminSource['queries'] {
-    const { state, queueIndex, log, messageIndex } = this.#replica;
+    const { state, log, messageIndex } = this.#replica;
+    const queueIndex = this.#messaging.queues;
     const { tables } = state;
     const source = { tables, queueIndex, log, messageIndex, settings: this.#settings };
     const messages = new MessageQueries(source);
@@ -453,11 +466,9 @@ export class Broker {
       keepForInstalls: () => stateSource.keepFromIndex,
       findWaiting: (endPosition, sinceMs) =>
         findWaiting(state.tables, queueIndex, endPosition, sinceMs),
-      retentionMs: this.#settings.retentionMs,
-      retentionBytes: this.#settings.retentionBytes,
-      absentReplicaMs: this.#settings.absentReplicaMs,
-      absentReplicaBytes: this.#settings.absentReplicaBytes,
-      waitingMessagesBytes: this.#settings.waitingMessagesBytes,
+      settings: this.#settings,
+      // Retention may have been made longer while this replica was away.
+      mayDelete: () => !this.#isUnready('catching-up') || this.#isUnready('disk-full'),
       clock: this.#groupClock,
       machineClock: this.#clock,
       logger: this.#logger,

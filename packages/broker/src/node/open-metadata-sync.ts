@@ -37,6 +37,7 @@ export function openMetadataSync(parts: MetadataSyncParts): MetadataSync {
   });
   messaging.metadata.holdBack(() => sync.refusal());
   messaging.cluster.askBeforeShrinking(() => sync.shrinkRefusal());
+  messaging.retention.askBeforeTrimming(() => sync.needTrimming());
   lifecycle.opened('shared topics and groups', () => sync.stop());
   return sync;
 }

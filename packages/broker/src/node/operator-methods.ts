@@ -2,8 +2,9 @@ import { setImmediate } from 'node:timers/promises';
 import { type Clock, inTurns } from '@raftmq/base';
 import { type RawMethod } from '@raftmq/rpc';
 import { type ClientQuery, listClients } from '../cluster/clients/client-list.js';
-import { type BrokerSettings } from '../cluster/settings.js';
-import { adminContext, here } from '../doors/admin/admin-method.js';
+import { type LiveSettings } from '../cluster/live-settings.js';
+import { adminContext, asResult, atLeader, here, inResult } from '../doors/admin/admin-method.js';
+import { type MessagingService } from '../leader/messaging-service.js';
 import { type EdgeServices } from '../doors/grpc/services.js';
 import { type MetricsSource } from './metrics/metrics-source.js';
 import { findings, type Vitals } from './operations/findings.js';
@@ -11,7 +12,8 @@ import { type Readiness } from './operations/readiness.js';
 import { type Replica } from './replica.js';
 
 interface OperatorParts {
-  readonly settings: BrokerSettings;
+  readonly settings: LiveSettings;
+  readonly messaging: MessagingService;
   readonly services: EdgeServices;
   readonly replica: Replica;
   readonly metrics: MetricsSource;
@@ -23,10 +25,10 @@ interface OperatorParts {
 
 const MINUTE_MS = 60_000;
 
-/** The methods of `raftmq.admin.v1.Admin` that look at a replica as a whole. */
+/** The methods of `raftmq.admin.v1.Admin` about health, clients, settings and what topics keep. */
 export function operatorMethods(parts: OperatorParts): readonly RawMethod[] {
-  const { services, replica, groupClock } = parts;
-  const { registry, subscriptions, messaging } = services;
+  const { services, replica, groupClock, messaging, settings } = parts;
+  const { registry, subscriptions } = services;
   const context = adminContext(services);
   return [
     here(context, 'GetHealth', async () => ({
@@ -39,6 +41,32 @@ export function operatorMethods(parts: OperatorParts): readonly RawMethod[] {
       const source = { registry, subscriptions, deliveries, nowMs: groupClock.wallMs() };
       return inTurns(listClients(source, query), () => setImmediate());
     }),
+    here(context, 'ListSettings', () => ({ settings: settings.list() })),
+    atLeader<{ name: string; value: string }>(context, 'PutSetting', asResult, ({ name, value }) =>
+      messaging.cluster.put(...settings.recordOf(name, value)),
+    ),
+    atLeader<{ topic: string }>(context, 'GetTopicStorage', inResult, ({ topic }) =>
+      messaging.retention.storage(topic),
+    ),
+    atLeader<{ topic: string; retentionMs: number; retentionBytes: number }>(
+      context,
+      'PutTopicRetention',
+      asResult,
+      ({ topic, ...limits }) =>
+        messaging.retention.limit(topic, limits, settings.current.retentionMs),
+    ),
+    atLeader<{ topic: string; beforeMs: number; dryRun: boolean }>(
+      context,
+      'PurgeTopic',
+      inResult,
+      async ({ topic, beforeMs, dryRun }) => ({
+        messages: await messaging.retention.purge(
+          topic,
+          beforeMs === -1 ? Infinity : beforeMs,
+          dryRun,
+        ),
+      }),
+    ),
   ];
 }
 
@@ -49,7 +77,7 @@ async function vitalsOf(parts: OperatorParts): Promise<Vitals> {
     unready: parts.readiness.reasons(),
     raft: metrics.raftStatus(),
     monotonicMs: parts.groupClock.monotonicMs(),
-    settings: parts.settings,
+    settings: parts.settings.current,
     diskUsedPercent: metrics.disk.usedPercent,
     refusedForMemory: metrics.memory.hasRefused(MINUTE_MS),
     certificateLeftMs: metrics.certificateExpiresAtMs() - services.clock.wallMs(),

@@ -21,7 +21,11 @@ import {
   type SyncMetadataRequest,
 } from './metadata-exchange.js';
 
-const feature = { METADATA: 'cluster-metadata', FEWER_QUEUES: 'fewer-queues' } as const;
+const feature = {
+  METADATA: 'cluster-metadata',
+  FEWER_QUEUES: 'fewer-queues',
+  TRIM: 'trim-topic',
+} as const;
 /** What a replica says to `Peer.GetFeatures`: what it can read in the log of its group. */
 export const FEATURES: readonly string[] = Object.values(feature);
 
@@ -124,6 +128,16 @@ export class MetadataSync {
     );
   }
 
+  /** One that is away holds nothing up. @throws MqError PRECONDITION_FAILED while a replica runs that could not follow */
+  async needTrimming(): Promise<void> {
+    const others = await this.#featuresOfOthers();
+    if (others.every((features) => features.includes(feature.TRIM))) return;
+    throw new MqError(
+      'PRECONDITION_FAILED',
+      `a replica of broker group ${this.#options.brokerGroup} has an older version, which cannot drop messages of a topic; update it first`,
+    );
+  }
+
   /** Why no topic gets fewer queues now; null = they may. */
   async shrinkRefusal(): Promise<MqError | null> {
     const { brokerGroup, peerCount } = this.#options;
@@ -185,13 +199,17 @@ export class MetadataSync {
 
   /** Other replicas of this broker group that can read something. */
   async #othersWith(name: string): Promise<number> {
+    return (await this.#featuresOfOthers()).filter((features) => features.includes(name)).length;
+  }
+
+  async #featuresOfOthers(): Promise<readonly (readonly string[])[]> {
     const { peers } = this.#options;
     const answers = await peers.askOthers<{ features: readonly string[] }>(
       'GetFeatures',
       {},
       CALL_TIMEOUT_MS,
     );
-    return answers.filter(({ answer }) => answer.features.includes(name)).length;
+    return answers.map(({ answer }) => answer.features);
   }
 
   /** Tells the cluster where this broker group is. */

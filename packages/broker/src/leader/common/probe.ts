@@ -10,6 +10,8 @@ export interface MessagingProbe {
   messagesRedelivered: number;
   /** Not handed out, as their time to live was over. */
   messagesExpired: number;
+  /** Purged, or beyond the retention of their topic. */
+  messagesTrimmed: number;
   messagesAcked: number;
   staleReceipts: number;
   deadLetters: number;
@@ -38,6 +40,7 @@ export function createMessagingProbe(): MessagingProbe {
     messagesDelivered: 0,
     messagesRedelivered: 0,
     messagesExpired: 0,
+    messagesTrimmed: 0,
     messagesAcked: 0,
     staleReceipts: 0,
     deadLetters: 0,

@@ -1,5 +1,5 @@
 import { isMqError, MqError } from '@raftmq/base';
-import { type CommitLogReader, type QueueIndex } from '@raftmq/broker-store';
+import { type CommitLogReader } from '@raftmq/broker-store';
 import {
   deadLetterProperty,
   deadLetterTopic,
@@ -14,6 +14,7 @@ import { type Tables, type TopicRow } from '../../state/tables/tables.js';
 import { withoutDeadLetterProperties } from './dead-letters.js';
 import { groupGone } from '../metadata/group-behaviour.js';
 import { type MessagingProbe } from '../common/probe.js';
+import { type ReadableQueues } from '../../state/kept-queues.js';
 import { notLeading } from '../common/leadership.js';
 import { type RecordsProposer, OpenProposals, type LogProgress } from '../common/proposals.js';
 
@@ -59,7 +60,7 @@ export interface ResendOutcome {
 export interface DeadLetterResendOptions {
   readonly tables: Tables;
   readonly state: LogProgress;
-  readonly queueIndex: QueueIndex;
+  readonly queueIndex: ReadableQueues;
   readonly log: Pick<CommitLogReader, 'cachedRecord' | 'readRecord'>;
   readonly proposer: RecordsProposer;
   readonly storeHost: StoredHost;

@@ -1,4 +1,4 @@
-import { isMqError, type MqError, type Logger } from '@raftmq/base';
+import { isMqError, MqError, type Logger } from '@raftmq/base';
 import { type GroupConfig, type TopicConfig } from '../../messaging.js';
 import { type Command } from '../../state/commands/index.js';
 import { type PutTopic } from '../../state/commands/topics.js';
@@ -63,6 +63,26 @@ export class ClusterMetadata {
   async merge(records: readonly MetadataRecord[], forgotten: number): Promise<void> {
     await this.#options.proposer.command({ kind: 'merge-metadata', records, forgotten });
     await this.follow();
+  }
+
+  /**
+   * Writes a record that no broker group has to follow. @param value null = deleted
+   * @throws MqError PRECONDITION_FAILED before this broker group serves, and when another change came first
+   */
+  async put(key: string, value: Buffer | null): Promise<void> {
+    const { table } = this;
+    if (!table.joined)
+      throw new MqError(
+        'PRECONDITION_FAILED',
+        'this broker group has not joined its cluster yet; see "raftmq doctor"',
+      );
+    const version = { counter: table.clock + 1, brokerGroup: table.brokerGroup };
+    await this.merge([{ key, version, deletion: null, value }], 0);
+    if (table.value(key)?.toString('hex') !== value?.toString('hex'))
+      throw new MqError(
+        'PRECONDITION_FAILED',
+        `somebody changed ${key} at the same time; try again`,
+      );
   }
 
   /** Does what is pending, as far as that is possible now. */

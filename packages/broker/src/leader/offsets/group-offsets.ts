@@ -1,5 +1,5 @@
 import { MqError } from '@raftmq/base';
-import { type CommitLogReader, type QueueIndex } from '@raftmq/broker-store';
+import { type CommitLogReader } from '@raftmq/broker-store';
 import { topicNotFound } from '@raftmq/protocol';
 import {
   type GroupQueue,
@@ -11,6 +11,7 @@ import { type PlacedQueue, type QueuePlace } from '../../state/commands/index.js
 import { decodeStart, startKey } from '../../state/tables/config-codec.js';
 import { namesEpoch } from '../../state/deliveries/group-deliveries.js';
 import { type Tables, type TopicRow } from '../../state/tables/tables.js';
+import { type ReadableQueues } from '../../state/kept-queues.js';
 import { groupGone } from '../metadata/group-behaviour.js';
 import { offsetByTimestamp } from './offset-by-time.js';
 import { type MessagingProbe } from '../common/probe.js';
@@ -18,7 +19,7 @@ import { type RecordsProposer } from '../common/proposals.js';
 
 export interface GroupOffsetsOptions {
   readonly tables: Tables;
-  readonly queueIndex: QueueIndex;
+  readonly queueIndex: ReadableQueues;
   readonly log: Pick<CommitLogReader, 'cachedRecord' | 'readRecord'>;
   readonly proposer: RecordsProposer;
   readonly probe: MessagingProbe;

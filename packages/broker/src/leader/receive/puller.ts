@@ -1,18 +1,18 @@
 import { isMqError, type Clock, type Logger, type MqError } from '@raftmq/base';
-import { type QueueIndex } from '@raftmq/broker-store';
 import { consumeLimits, passesFilter } from '@raftmq/protocol';
 import { type PollRegistry } from './poll-registry.js';
 import { type PullRequest, type PullResult } from '../../messaging.js';
 import { type Tables } from '../../state/tables/tables.js';
 import { groupGone, isPaused } from '../metadata/group-behaviour.js';
 import { type MessagingProbe } from '../common/probe.js';
+import { type ReadableQueues } from '../../state/kept-queues.js';
 import { scanQueue, type Candidate } from './selection.js';
 import { isExpired, type RecordLog } from './selected-records.js';
 import { WaitingCall, type WaitingCaller } from './waiting-calls.js';
 
 export interface PullerOptions {
   readonly tables: Tables;
-  readonly queueIndex: QueueIndex;
+  readonly queueIndex: ReadableQueues;
   readonly log: RecordLog;
   readonly polls: PollRegistry;
   readonly clock: Clock;

@@ -314,6 +314,12 @@ export function deliveryMetrics(source: MetricsSource): ProbedMetric[] {
       labels,
     ),
     counter(
+      'raftmq_topic_trimmed_messages_total',
+      'Messages that were purged, or were beyond the retention of their topic.',
+      one(() => messaging.messagesTrimmed),
+      labels,
+    ),
+    counter(
       'raftmq_delivery_dead_letters_total',
       'Messages moved to dead-letter queues.',
       one(() => messaging.deadLetters),

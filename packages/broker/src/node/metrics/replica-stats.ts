@@ -1,18 +1,19 @@
 import { setImmediate } from 'node:timers/promises';
 import { inTurns, type Steps } from '@raftmq/base';
-import { type CommitLogReader, type QueueIndex } from '@raftmq/broker-store';
+import { type CommitLogReader } from '@raftmq/broker-store';
 import { ALL_MESSAGES, filterOfKey, tagFilter, type MessageFilter } from '@raftmq/protocol';
 import { type GroupProgress, type QueueStats } from '../../doors/admin/admin-source.js';
 import { isLiteQueueId } from '../../state/lite/lite-queue-ids.js';
 import { type Delivery } from '../../state/deliveries/rows.js';
 import { type Tables, type TopicRow } from '../../state/tables/tables.js';
+import { type ReadableQueues } from '../../state/kept-queues.js';
 import { type SubscriptionWatch } from '../../cluster/clients/subscription-watch.js';
 import { FilteredBacklog, Looks, tagHashesOf, type QueueRun } from './filtered-backlog.js';
 
 /** Offsets of the queues of a topic; none for an unknown topic. @param count see `Metadata.readQueues` */
 export function queueStats(
   tables: Tables,
-  queueIndex: QueueIndex,
+  queueIndex: ReadableQueues,
   topic: string,
   count: number,
 ): QueueStats[] {
@@ -28,7 +29,7 @@ export function queueStats(
 /** What tells how far consumer groups are. */
 export interface ProgressSource {
   readonly tables: Tables;
-  readonly queueIndex: Pick<QueueIndex, 'minOffset' | 'countTags'>;
+  readonly queueIndex: Pick<ReadableQueues, 'minOffset' | 'countTags'>;
   readonly subscriptions: Pick<SubscriptionWatch, 'filtersOf'>;
   readonly backlog: FilteredBacklog;
 }
@@ -160,7 +161,7 @@ export class ConsumerProgress {
   constructor(
     replica: {
       readonly state: { readonly tables: Tables };
-      readonly queueIndex: QueueIndex;
+      readonly queueIndex: ReadableQueues;
       readonly log: Pick<CommitLogReader, 'cachedRecord'>;
     },
     subscriptions: SubscriptionWatch,

@@ -12,8 +12,8 @@ export interface DiskWatermarkOptions {
   readonly path: string;
   /** Bytes used and in all on its file system. */
   readonly usage: (path: string) => Promise<DiskUsage>;
-  readonly warnPercent: number;
-  readonly refusePercent: number;
+  /** May change at any time. */
+  readonly settings: { readonly diskWarnPercent: number; readonly diskRefusePercent: number };
   readonly intervalMs: number;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -58,10 +58,10 @@ export class DiskWatermark {
   }
 
   #refuse(): MqError {
-    const { path, refusePercent } = this.#options;
+    const { path, settings } = this.#options;
     return new MqError(
       'DISK_FULL',
-      `the disk of ${path} is ${this.#usedPercent.toFixed(1)} % full, and sends are refused above ${refusePercent} %: ` +
+      `the disk of ${path} is ${this.#usedPercent.toFixed(1)} % full, and sends are refused above ${settings.diskRefusePercent} %: ` +
         'free space, enlarge the disk, shorten the retention or raise diskRefusePercent; sends are taken again by themselves',
     );
   }
@@ -86,7 +86,8 @@ export class DiskWatermark {
   }
 
   #judge(): void {
-    const { path, warnPercent, refusePercent, logger } = this.#options;
+    const { path, settings, logger } = this.#options;
+    const { diskWarnPercent: warnPercent, diskRefusePercent: refusePercent } = settings;
     const percent = Math.round(this.#usedPercent * 10) / 10;
     const refusing = isAbove(this.#usedPercent, refusePercent, this.refusing);
     const warning = isAbove(this.#usedPercent, warnPercent, this.#warning);

@@ -32,7 +32,8 @@ const DAY_MS = 86_400_000;
 const CERTIFICATE_LEFT_MIN_MS = 7 * DAY_MS;
 const CLOCK_DIFFERENCE_MAX_MS = 60_000;
 const FOLLOWER_SILENCE_MAX_MS = 3_000;
-const MAKE_ROOM = 'enlarge the disk, or lower retentionMs or retentionBytes';
+const MAKE_ROOM =
+  'enlarge the disk, or lower retentionMs or retentionBytes with "raftmq config set"';
 const WAIT = 'wait, and stop no other replica meanwhile';
 const REMEDIES: Partial<Record<UnreadyReason['reason'], string>> = {
   'no-leader': 'check that the replicas reach each other at their Raft ports',

@@ -44,8 +44,7 @@ describe('the disk watermark', () => {
   const disk = new DiskWatermark({
     path: '/data',
     usage,
-    warnPercent: 75,
-    refusePercent: 90,
+    settings: { diskWarnPercent: 75, diskRefusePercent: 90 },
     intervalMs: 3_000,
     clock,
     logger: silentLogger,
@@ -167,12 +166,15 @@ describe('readiness', () => {
 
 describe('retention', () => {
   const settings = {
-    retentionMs: 1,
-    retentionBytes: 0,
-    absentReplicaMs: 60_000,
-    absentReplicaBytes: 1_000,
+    settings: {
+      retentionMs: 1,
+      retentionBytes: 0,
+      absentReplicaMs: 60_000,
+      absentReplicaBytes: 1_000,
+      waitingMessagesBytes: 1_000,
+    },
     logger: silentLogger,
-    waitingMessagesBytes: 1_000,
+    mayDelete: () => true,
     machineClock: systemClock,
     saveDurably: () => Promise.resolve(),
     keepForInstalls: () => Infinity,
@@ -256,7 +258,7 @@ describe('retention', () => {
     let saves = 0;
     const loop = new RetentionLoop({
       ...settings,
-      retentionBytes: 800,
+      settings: { ...settings.settings, retentionBytes: 800 },
       log,
       status: () => ({ peers: [] }) as never,
       savedIndex: () => 100,
@@ -313,9 +315,11 @@ describe('retention', () => {
 
   it('stops the process when a deletion fails', async () => {
     const clock = new FakeClock();
+    let isUpToDate = false;
     const fatal: unknown[] = [];
     const loop = new RetentionLoop({
       ...settings,
+      mayDelete: () => isUpToDate,
       log: { ...positions, retain: () => Promise.reject(new Error('EIO')) },
       status: () => ({ peers: [] }) as never,
       savedIndex: () => 0,
@@ -323,6 +327,9 @@ describe('retention', () => {
       onFatal: (error) => fatal.push(error),
     });
     loop.start();
+    await clock.advance(30_000);
+    expect(fatal).toHaveLength(0);
+    isUpToDate = true;
     await clock.advance(30_000);
     expect(fatal).toHaveLength(1);
   });

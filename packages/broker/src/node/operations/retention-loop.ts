@@ -2,6 +2,7 @@ import { inTurns, type CancelTimer, type Clock, type Logger, type Steps } from '
 import { type CommitLog } from '@raftmq/broker-store';
 import { type NodeId, type PeerStatus, type RaftStatus } from '@raftmq/raft';
 import { type WaitingMessage } from './waiting-messages.js';
+import { type BrokerSettings } from '../../cluster/settings.js';
 
 export interface RetentionLoopOptions {
   readonly log: Pick<CommitLog, 'retain' | 'firstPosition' | 'endPosition'>;
@@ -14,11 +15,17 @@ export interface RetentionLoopOptions {
   readonly keepForInstalls: () => number;
   /** See `findWaiting`. */
   readonly findWaiting: (endPosition: number, sinceMs: number) => Steps<WaitingMessage | null>;
-  readonly retentionMs: number;
-  readonly retentionBytes: number;
-  readonly absentReplicaMs: number;
-  readonly absentReplicaBytes: number;
-  readonly waitingMessagesBytes: number;
+  /** May change at any time. */
+  readonly settings: Pick<
+    BrokerSettings,
+    | 'retentionMs'
+    | 'retentionBytes'
+    | 'absentReplicaMs'
+    | 'absentReplicaBytes'
+    | 'waitingMessagesBytes'
+  >;
+  /** False while they may be out of date. */
+  readonly mayDelete: () => boolean;
   /** Tells the time of the group. */
   readonly clock: Clock;
   readonly machineClock: Pick<Clock, 'wallMs'>;
@@ -84,7 +91,8 @@ export class RetentionLoop {
 
   /** Rows are made durable once a minute: at 100 MB/s the log would be 6 GB too large by then. */
   async #saveRows(): Promise<void> {
-    const { log, retentionBytes, saveDurably } = this.#options;
+    const { log, saveDurably } = this.#options;
+    const { retentionBytes } = this.#options.settings;
     const { firstPosition, endPosition } = log;
     if (retentionBytes === 0 || endPosition - firstPosition <= retentionBytes) return;
     if (endPosition - this.#savedEnd < retentionBytes * UNSAVED_SHARE) return;
@@ -93,7 +101,9 @@ export class RetentionLoop {
   }
 
   async #deleteOne(): Promise<boolean> {
-    const { log, clock, machineClock, retentionMs, retentionBytes } = this.#options;
+    if (!this.#options.mayDelete()) return false;
+    const { log, clock, machineClock } = this.#options;
+    const { retentionMs, retentionBytes } = this.#options.settings;
     const reason = await log.retain({
       maxAgeMs: retentionMs,
       maxTotalBytes: retentionBytes,
@@ -108,7 +118,8 @@ export class RetentionLoop {
 
   /** A message that was handed out is as old as its next attempt: its consumers have `retentionMs` from then on. */
   async #isWaiting(endPosition: number, livedMs: number): Promise<boolean> {
-    const { log, findWaiting, retentionMs, waitingMessagesBytes } = this.#options;
+    const { log, findWaiting } = this.#options;
+    const { retentionMs, waitingMessagesBytes } = this.#options.settings;
     const steps = findWaiting(endPosition, livedMs - Math.max(retentionMs, WAITING_MIN_MS));
     const message = await inTurns(steps, () => new Promise((resolve) => setImmediate(resolve)));
     if (message === null) return false;
@@ -118,7 +129,8 @@ export class RetentionLoop {
   }
 
   #note(message: WaitingMessage, isKept: boolean): void {
-    const { logger, waitingMessagesBytes } = this.#options;
+    const { logger } = this.#options;
+    const { waitingMessagesBytes } = this.#options.settings;
     const noted = `${isKept} ${Object.values(message).join('/')}`;
     if (noted === this.#noted) return;
     this.#noted = noted;
@@ -144,7 +156,8 @@ export class RetentionLoop {
   }
 
   #isWaitedFor({ id, state, contactMs, matchIndex }: PeerStatus): boolean {
-    const { clock, log, logger, absentReplicaMs, absentReplicaBytes } = this.#options;
+    const { clock, log, logger } = this.#options;
+    const { absentReplicaMs, absentReplicaBytes } = this.#options.settings;
     // The log cannot help it any more.
     if (state === 'needs-install') return false;
     const silentMs = clock.monotonicMs() - contactMs;

@@ -64,6 +64,7 @@ import {
   type PutHalf,
   type ResumeHalves,
 } from './transactions.js';
+import { trimTopicKind, type TrimTopic } from './trim.js';
 
 export { type ApplyContext } from './command-kind.js';
 export { type PutTimer } from './timers.js';
@@ -81,6 +82,7 @@ const COMMAND_VERSION = 1;
 export type Command =
   | PutTopic
   | DeleteTopic
+  | TrimTopic
   | PutGroup
   | DeleteGroup
   | SetClusterSecret
@@ -117,6 +119,7 @@ type Kinds = {
 const kinds: Kinds = {
   'put-topic': putTopicKind,
   'delete-topic': deleteTopicKind,
+  'trim-topic': trimTopicKind,
   'put-group': putGroupKind,
   'delete-group': deleteGroupKind,
   'set-cluster-secret': setClusterSecretKind,

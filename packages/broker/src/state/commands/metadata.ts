@@ -229,6 +229,8 @@ export function noteDeletion(
   const after = metadata.row(key)?.record;
   if (before === undefined || after === undefined) return;
   const deletion = after.value === null ? after.version : after.deletion;
+  const limits = kind === 'topic' ? metadata.row(`retention/${name}`)?.record : undefined;
+  if (limits !== undefined && isNewer(deletion, limits.version)) metadata.remove(limits.key, index);
   const starts = new Map([...metadata.records('start')].map((start) => [start.key, start]));
   for (const start of byName(starts)) {
     const [, group, topic] = start.key.split('/');

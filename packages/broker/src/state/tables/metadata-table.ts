@@ -96,6 +96,7 @@ export class MetadataTable implements Row {
   readonly #buckets = Array.from({ length: METADATA_BUCKETS }, () => new Set<MetadataRow>());
   readonly #sums = new Uint32Array(METADATA_BUCKETS * 2);
   readonly #pending = new Set<MetadataRow>();
+  readonly #watchers = new Map<string, (name: string) => void>();
   #brokerGroup = '';
   #joined = false;
   #clock = 0;
@@ -160,6 +161,11 @@ export class MetadataTable implements Row {
 
   *inBucket(bucket: number): Iterable<MetadataRecord> {
     for (const { record } of this.#buckets[bucket]!) yield record;
+  }
+
+  /** One for each kind. It is called while an entry is applied, and must neither throw nor change the tables. */
+  watchKind(kind: string, changed: (name: string) => void): void {
+    this.#watchers.set(kind, changed);
   }
 
   /** Begins to keep records. */
@@ -300,6 +306,8 @@ export class MetadataTable implements Row {
     const row = new MetadataRow(record, pending, index);
     this.#add(row);
     this.#keeper.changed(row);
+    const kind = kindOf(record.key);
+    this.#watchers.get(kind)?.(record.key.slice(kind.length + 1));
   }
 
   #drop(row: MetadataRow): void {

@@ -23,6 +23,8 @@ export class QueueRow implements Row {
   changed = false;
   /** Offset that the next message gets. */
   endOffset = 0;
+  /** Messages below were purged, or were beyond the retention of their topic. */
+  startOffset = 0;
   #sumA = 0x811c9dc5;
   #sumB = 0x9e3779b9;
 
@@ -50,6 +52,7 @@ export class QueueRow implements Row {
     writer.varint(this.endOffset);
     writer.varint(this.#sumA);
     writer.varint(this.#sumB);
+    if (this.startOffset > 0) writer.varint(this.startOffset);
     return writer.finish();
   }
 
@@ -58,6 +61,7 @@ export class QueueRow implements Row {
     this.endOffset = reader.varint();
     this.#sumA = reader.varint();
     this.#sumB = reader.varint();
+    if (reader.remainingBytes > 0) this.startOffset = reader.varint();
     reader.finish();
   }
 }

@@ -1,0 +1,132 @@
+import { errorText, type Logger, MqError, nearest } from '@raftmq/base';
+import { type MetadataTable } from '../state/tables/metadata-table.js';
+import { type BrokerSettings, brokerSettings } from './settings.js';
+
+type Name = keyof BrokerSettings;
+
+const NAME_LENGTH_MAX = 32;
+
+/** Settings that are read each time they are used, and never by the state machine. */
+export const LIVE_SETTINGS: readonly Name[] = [
+  'logLevel',
+  'retentionMs',
+  'retentionBytes',
+  'absentReplicaMs',
+  'absentReplicaBytes',
+  'waitingMessagesBytes',
+  'diskWarnPercent',
+  'diskRefusePercent',
+  'autoCreateTopic',
+  'autoCreateTopicQueues',
+  'autoCreateGroup',
+  'autoCreateGroupsMax',
+  'groupMaxAttempts',
+  'groupConsumeFrom',
+  'openMessagesMax',
+  'pollersMax',
+  'pollersPerQueueMax',
+  'liteTopicsMax',
+  'transactionCheckFirstMs',
+  'transactionCheckIntervalMs',
+  'transactionCheckMax',
+  'transactionPendingMax',
+  'transactionParkedMax',
+  'queryMessagesMax',
+  'queryAnswerBytesMax',
+  'traceScanBytesMax',
+  'queriesMax',
+];
+
+/** The settings of a broker: those of its start, and over them the metadata records `setting/<name>` of its cluster. */
+export class LiveSettings {
+  /** Changed in place. */
+  readonly current: BrokerSettings;
+  readonly #started: BrokerSettings;
+  readonly #logger: Logger & { level?: string };
+  readonly #overridden = new Set<string>();
+
+  constructor(started: BrokerSettings, logger: Logger) {
+    this.current = { ...started };
+    this.#started = started;
+    this.#logger = logger;
+  }
+
+  /** Takes what the table has, now and whenever that changes. */
+  follow(table: MetadataTable): void {
+    const take = (name: string): void => {
+      try {
+        this.#take(name, table.value(`setting/${name}`)?.toString() ?? '');
+      } catch (error) {
+        this.#logger.warn(
+          { error: errorText(error) },
+          'a setting of the cluster has no effect in this version',
+        );
+      }
+    };
+    table.watchKind('setting', take);
+    for (const name of LIVE_SETTINGS) take(name);
+  }
+
+  /**
+   * Checks a change. @param text as behind its flag; '' = back to the value of the start
+   * @returns key and value of its record
+   * @throws MqError BAD_REQUEST
+   */
+  recordOf(name: string, text: string): [key: string, value: Buffer | null] {
+    const value = this.#parse(name, text);
+    const { diskWarnPercent, diskRefusePercent }: BrokerSettings = {
+      ...this.current,
+      [name]: value,
+    };
+    if (name.startsWith('disk') && diskWarnPercent > diskRefusePercent)
+      throw new MqError(
+        'BAD_REQUEST',
+        `diskWarnPercent (${diskWarnPercent}) must not be above diskRefusePercent (${diskRefusePercent}); change the other one first`,
+      );
+    return [`setting/${name}`, text === '' ? null : Buffer.from(String(value))];
+  }
+
+  /** Each as `Setting` of the administration service. */
+  *list(): Iterable<object> {
+    for (const name of Object.keys(brokerSettings) as Name[]) {
+      const value = [this.current[name]].flat().join(';');
+      const own = value === [brokerSettings[name].default].flat().join(';') ? 'default' : 'start';
+      yield {
+        name,
+        value,
+        source: this.#overridden.has(name) ? 'cluster' : own,
+        live: LIVE_SETTINGS.includes(name),
+      };
+    }
+  }
+
+  #take(name: string, text: string): void {
+    const value = this.#parse(name, text);
+    const before = this.current[name as Name];
+    if (text === '') this.#overridden.delete(name);
+    else this.#overridden.add(name);
+    if (value === before) return;
+    this.#logger.info({ setting: name, before, value }, 'a setting changed');
+    Object.assign(this.current, { [name]: value });
+    if (name === 'logLevel' && this.#logger.level !== undefined)
+      this.#logger.level = this.current.logLevel;
+  }
+
+  #parse(name: string, text: string): BrokerSettings[Name] {
+    const live = LIVE_SETTINGS.find((one) => one === name);
+    if (live === undefined) {
+      const near = nearest(name.slice(0, NAME_LENGTH_MAX), Object.keys(brokerSettings));
+      throw new MqError(
+        'BAD_REQUEST',
+        near === name
+          ? `setting ${name} is read at the start only: change it there, and restart one broker after the other`
+          : `there is no such setting; did you mean "${near}"?`,
+      );
+    }
+    try {
+      return text === '' ? this.#started[live] : brokerSettings[live].parse(text);
+    } catch (error) {
+      throw new MqError('BAD_REQUEST', `setting ${name} ${(error as Error).message}`);
+    }
+  }
+}

@@ -1,0 +1,152 @@
+import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
+import { atOnce, MqError } from '@raftmq/base';
+import { type ReadableQueues } from '../../state/kept-queues.js';
+import { Tables, type TopicRow } from '../../state/tables/tables.js';
+import { codeOf, ServiceFixture } from '../../testing/service-fixture.js';
+import { MemoryStateStore, settle } from '../../testing/single-node.js';
+import { TopicSizes } from './topic-sizes.js';
+
+const T = { name: 'T', type: 'NORMAL', queues: 2, permission: 6 } as const;
+let f: ServiceFixture;
+let readers = 0;
+
+beforeEach(async () => {
+  f = await ServiceFixture.start();
+  await f.service.cluster.open('broker-a', true);
+  await f.service.metadata.putTopic(T);
+});
+afterEach(() => f.service.stop());
+
+const limit = (retentionMs: number, retentionBytes = 0): Promise<void> =>
+  f.service.retention.limit('T', { retentionMs, retentionBytes }, 1e6);
+const purge = (beforeMs = Infinity, dryRun = false): Promise<number> =>
+  f.service.retention.purge('T', beforeMs, dryRun);
+/** What a group gets; a new one when none is named. */
+const got = async (group = `g${readers++}`): Promise<string> =>
+  (await f.receive({ group }))
+    .map(({ body }) => body)
+    .sort()
+    .join('');
+
+async function pass(seconds: number): Promise<void> {
+  for (let i = 0; i < seconds; i++) {
+    await f.clock.advance(1_000);
+    await settle();
+  }
+}
+
+test.each([false, true])(
+  'a purge takes what waits and what is out, and nothing later (ordered: %s)',
+  async (fifo) => {
+    await f.service.metadata.putGroup({ name: 'g', fifo, maxAttempts: 5 });
+    await f.send('a', 'b');
+    const out = await f.receive();
+    await f.send('c');
+    expect([await purge(Infinity, true), await purge(), await purge()]).toEqual([3, 3, 0]);
+    await f.send('d', 'e');
+    expect([await got('g'), await got()]).toEqual(['de', 'de']);
+    await f.ack('g', out[0]!.handle);
+    await pass(11);
+    expect(await got('g')).toBe('de');
+  },
+);
+
+test('a purge before a time is exact, and is in the saved rows', async () => {
+  await f.send('a', 'b');
+  await pass(1);
+  await f.send('c');
+  expect([await purge(f.clock.wallMs()), await got()]).toEqual([2, 'c']);
+  const loaded = new Tables(new MemoryStateStore());
+  loaded.load(new Map([...f.state.tables.rows()].map((row) => [row.key, row.encode()])));
+  expect(loaded.topics.get('T')!.queues.map((queue) => queue!.startOffset)).toEqual([1, 1]);
+});
+
+test('messages go at their age, also under the next leader; a topic that rests is not read', async () => {
+  await limit(60_000);
+  await f.send('a');
+  await pass(30);
+  await f.send('b');
+  f.state.roleChanged({ role: 'follower', term: 2, leaderId: null, writable: false });
+  f.state.roleChanged({ role: 'leader', term: 3, leaderId: 0, writable: true });
+  await pass(2);
+  const read = jest.spyOn(f.queueIndex, 'read');
+  await pass(27);
+  expect(read).not.toHaveBeenCalled();
+  expect(await got()).toBe('ab');
+  await pass(3);
+  expect(await got()).toBe('b');
+  await pass(30);
+  expect([await got(), f.service.probe.messagesTrimmed]).toEqual(['', 2]);
+});
+
+test('the newest messages of all queues stay within a size, until the limit is taken away', async () => {
+  await f.send('a', 'b', 'c');
+  await limit(0, (await f.service.retention.storage('T')).sizeBytes);
+  await pass(6);
+  expect(await got()).toBe('abc');
+  await f.send('d', 'e', 'f');
+  await pass(6);
+  expect(await got()).toBe('def');
+  await limit(0);
+  await f.send('g');
+  await pass(6);
+  expect(await got()).toBe('defg');
+});
+
+test('neither limits nor a purge reach a topic that is made anew', async () => {
+  await limit(1_000);
+  await f.send('a');
+  f.service.retention.askBeforeTrimming(async () => {
+    await f.service.metadata.deleteTopic('T');
+    await f.service.metadata.putTopic(T);
+    await f.send('b', 'c');
+  });
+  expect(await codeOf(purge())).toBe('TOPIC_NOT_FOUND');
+  await pass(10);
+  expect([await got(), f.state.tables.metadata.value('retention/T')]).toEqual(['bc', null]);
+});
+
+test('what cannot be kept to is refused', async () => {
+  await f.send('a');
+  f.service.retention.askBeforeTrimming(() =>
+    Promise.reject(new MqError('PRECONDITION_FAILED', 'old')),
+  );
+  expect(await Promise.all([limit(2e6), limit(-1), purge()].map(codeOf))).toEqual([
+    'BAD_REQUEST',
+    'BAD_REQUEST',
+    'PRECONDITION_FAILED',
+  ]);
+});
+
+test('sizes over many blocks are those of a plain sum, and samples come near', () => {
+  const sizeAt = (position: number): number => 100 + (position % 37);
+  const rows = [{ endOffset: 0 }, { endOffset: 0 }];
+  const topic = { config: T, readQueues: 2, queues: rows } as TopicRow;
+  const sizes = new TopicSizes({
+    minOffset: () => 0,
+    maxOffset: () => 0,
+    countTags: () => 0,
+    read: (_, id, fromOffset, countMax) => {
+      const count = Math.min(countMax, rows[id]!.endOffset - fromOffset);
+      const positions = new Float64Array(count).map((_zero, i) => (fromOffset + i) * 2 + id);
+      return {
+        fromOffset,
+        count,
+        positions,
+        sizesBytes: new Int32Array(positions.map(sizeAt)),
+        tagHashes: new Int32Array(0),
+      };
+    },
+  } satisfies ReadableQueues);
+  let starts: readonly number[] = [0, 0];
+  for (const end of [100, 2_048, 2_100, 2_700, 9_001]) {
+    for (const row of rows) row.endOffset = end;
+    starts = atOnce(sizes.startsWithin(topic, starts, 400_000));
+    let first = end * 2;
+    for (let left = 400_000; first > 0 && left >= sizeAt(first - 1);) left -= sizeAt(--first);
+    expect(starts).toEqual([Math.ceil(first / 2), Math.floor(first / 2)]);
+  }
+  for (const row of rows) row.endOffset = 5e8;
+  const { sizeBytes, sizeEstimated } = atOnce(sizes.estimate(topic));
+  expect([Math.round(sizeBytes / 1e9), sizeEstimated]).toEqual([118, true]);
+});

@@ -1,0 +1,243 @@
+import {
+  type Clock,
+  errorText,
+  inTurns,
+  LogGate,
+  type Logger,
+  MqError,
+  pauseOn,
+  type Steps,
+} from '@raftmq/base';
+import { noTopic, storedStoreTimestampMs } from '@raftmq/protocol';
+import { type DueItem } from '../../state/common/due-queue.js';
+import { type ReadableQueues } from '../../state/kept-queues.js';
+import { type Tables, type TopicRow } from '../../state/tables/tables.js';
+import { Alarm } from '../common/alarm.js';
+import { type Leadership } from '../common/leadership.js';
+import { type MessagingProbe } from '../common/probe.js';
+import { type RecordsProposer } from '../common/proposals.js';
+import { type ClusterMetadata } from '../metadata/cluster-metadata.js';
+import { offsetByTimestamp, type OffsetByTimeSource } from '../offsets/offset-by-time.js';
+import { encodeLimits, limitsOf, type TopicLimits } from './topic-limits.js';
+import { TopicSizes } from './topic-sizes.js';
+
+interface TopicRetentionOptions {
+  readonly tables: Tables;
+  readonly queueIndex: ReadableQueues;
+  readonly log: OffsetByTimeSource['log'];
+  readonly proposer: RecordsProposer;
+  readonly cluster: Pick<ClusterMetadata, 'put'>;
+  readonly leadership: Leadership;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly probe: MessagingProbe;
+}
+
+/** A topic with limits. */
+interface Watched extends DueItem {
+  readonly name: string;
+}
+
+/** Between two looks at a topic, at least. */
+const INTERVAL_MS = 5_000;
+/** Timers do not reach as far as a retention may. */
+const SLEEP_MAX_MS = 86_400_000;
+const QUEUES_PER_TURN = 4;
+
+/**
+ * Purges topics, and keeps those with a retention of their own within it. On the leader. A topic is looked at when it got
+ * messages, or its oldest one is due, and one topic at a time: one that rests costs nothing.
+ */
+export class TopicRetention {
+  readonly #options: TopicRetentionOptions;
+  readonly #sizes: TopicSizes;
+  readonly #pause: () => Promise<void>;
+  readonly #alarm: Alarm<Watched>;
+  readonly #watched = new Map<string, Watched>();
+  readonly #due = new Set<string>();
+  readonly #gate = new LogGate(60_000);
+  #isWorking = false;
+  #needReplicas = (): Promise<void> => Promise.resolve();
+  /** In which the replicas were found to know the command. */
+  #checkedTerm = -1;
+
+  constructor(options: TopicRetentionOptions) {
+    this.#options = options;
+    this.#sizes = new TopicSizes(options.queueIndex);
+    this.#pause = pauseOn(options.clock);
+    this.#alarm = new Alarm(options.clock, ({ name }) => {
+      this.#due.add(name);
+      if (!this.#isWorking) void this.#work();
+    });
+    options.tables.metadata.watchKind('retention', (name) => this.#lookWithin(name, 0));
+  }
+
+  /** @param need rejects while some replica could not read the command */
+  askBeforeTrimming(need: () => Promise<void>): void {
+    this.#needReplicas = need;
+  }
+
+  /** This replica begins to lead. */
+  start(): void {
+    void inTurns(this.#watchAll(), this.#pause);
+  }
+
+  stop(): void {
+    this.#alarm.stop();
+    this.#watched.clear();
+    this.#due.clear();
+  }
+
+  /** From the state machine. */
+  arrived(topics: readonly TopicRow[]): void {
+    if (this.#watched.size === 0) return;
+    for (const { config } of topics)
+      if (this.#watched.has(config.name)) this.#lookWithin(config.name, INTERVAL_MS);
+  }
+
+  /** @throws MqError TOPIC_NOT_FOUND */
+  async storage(
+    name: string,
+  ): Promise<TopicLimits & { sizeBytes: number; sizeEstimated: boolean }> {
+    const size = await inTurns(this.#sizes.estimate(this.#topic(name)), this.#pause);
+    return { ...size, ...limitsOf(this.#options.tables.metadata, name) };
+  }
+
+  /** For the whole cluster. @throws MqError TOPIC_NOT_FOUND; BAD_REQUEST for longer than the log keeps anything */
+  async limit(name: string, limits: TopicLimits, logRetentionMs: number): Promise<void> {
+    this.#topic(name);
+    if (limits.retentionMs > logRetentionMs)
+      throw new MqError(
+        'BAD_REQUEST',
+        `all topics share one log, which keeps messages for ${logRetentionMs} ms: raise that first, with "raftmq config set retentionMs"`,
+      );
+    await this.#options.cluster.put(`retention/${name}`, encodeLimits(limits));
+  }
+
+  /**
+   * Drops what was stored before a time; Infinity = everything.
+   * @returns how many messages
+   * @throws MqError TOPIC_NOT_FOUND, PRECONDITION_FAILED while a replica has an older version
+   */
+  async purge(name: string, beforeMs: number, dryRun: boolean): Promise<number> {
+    const topic = this.#topic(name);
+    const starts =
+      beforeMs === Infinity
+        ? Array.from(topic.queues, (queue) => queue?.endOffset ?? 0)
+        : (await this.#startsAt(topic, beforeMs)).starts;
+    if (dryRun) return this.#countBelow(topic, starts);
+    const messages = await this.#trim(topic, starts);
+    this.#options.logger.info({ topic: name, messages }, 'a topic was purged');
+    return messages;
+  }
+
+  #topic(name: string): TopicRow {
+    const topic = this.#options.tables.topics.get(name);
+    if (topic === undefined) throw noTopic(name);
+    return topic;
+  }
+
+  *#watchAll(): Steps<void> {
+    for (const { key, value } of this.#options.tables.metadata.records('retention')) {
+      if (value !== null) this.#lookWithin(key.slice('retention/'.length), 0);
+      yield;
+    }
+  }
+
+  #lookWithin(name: string, delayMs: number): void {
+    const { leadership, clock } = this.#options;
+    if (!leadership.serves) return;
+    let item = this.#watched.get(name);
+    if (item === undefined) this.#watched.set(name, (item = { name, heapIndex: -1, dueMs: 0 }));
+    const dueMs = clock.monotonicMs() + delayMs;
+    if (item.heapIndex < 0 || dueMs < item.dueMs) this.#alarm.set(item, dueMs);
+  }
+
+  async #work(): Promise<void> {
+    const { clock, logger, leadership } = this.#options;
+    this.#isWorking = true;
+    for (const name of this.#due) {
+      this.#due.delete(name);
+      await this.#look(name).catch((error: unknown) => {
+        this.#lookWithin(name, INTERVAL_MS);
+        if (leadership.serves && this.#gate.pass(clock.monotonicMs()) !== null)
+          logger.warn(
+            { topic: name, error: errorText(error) },
+            'a topic could not be cut to its retention; it is tried again',
+          );
+      });
+      await this.#pause();
+    }
+    this.#isWorking = false;
+  }
+
+  async #look(name: string): Promise<void> {
+    const { tables, clock } = this.#options;
+    const record = tables.metadata.row(`retention/${name}`);
+    const { retentionMs, retentionBytes } = limitsOf(tables.metadata, name);
+    if (retentionMs + retentionBytes === 0) return void this.#watched.delete(name);
+    const topic = tables.topics.get(name);
+    if (topic === undefined) return;
+    const young =
+      retentionMs === 0
+        ? { starts: this.#sizes.starts(topic), oldestMs: Infinity }
+        : await this.#startsAt(topic, clock.wallMs() - retentionMs);
+    const starts =
+      retentionBytes === 0
+        ? young.starts
+        : await inTurns(this.#sizes.startsWithin(topic, young.starts, retentionBytes), this.#pause);
+    // The limits were changed meanwhile, which brings another look.
+    if (tables.metadata.row(`retention/${name}`) !== record) return;
+    await this.#trim(topic, starts);
+    const leftMs = young.oldestMs + retentionMs - clock.wallMs();
+    if (leftMs < Infinity)
+      this.#lookWithin(name, Math.min(Math.max(leftMs + 1, INTERVAL_MS), SLEEP_MAX_MS));
+  }
+
+  /** Where the messages from a time on begin, and when the oldest of all was stored; Infinity = there is none. */
+  async #startsAt(
+    topic: TopicRow,
+    timeMs: number,
+  ): Promise<{ starts: readonly number[]; oldestMs: number }> {
+    const { queueIndex, log } = this.#options;
+    const { name } = topic.config;
+    const starts = this.#sizes.starts(topic);
+    let oldestMs = Infinity;
+    for (const [queueId, start] of starts.entries()) {
+      if ((queueId + 1) % QUEUES_PER_TURN === 0) await this.#pause();
+      const { count, positions, sizesBytes } = queueIndex.read(name, queueId, start, 1);
+      if (count === 0) continue;
+      const record = await log.readRecord(positions[0]!, sizesBytes[0]!);
+      const storedMs = record === null ? 0 : storedStoreTimestampMs(record);
+      oldestMs = Math.min(oldestMs, storedMs);
+      if (storedMs < timeMs)
+        starts[queueId] = await offsetByTimestamp(this.#options, name, queueId, timeMs);
+    }
+    return { starts, oldestMs };
+  }
+
+  #countBelow(topic: TopicRow, starts: readonly number[]): number {
+    return this.#sizes
+      .starts(topic)
+      .reduce((sum, start, id) => sum + Math.max(0, (starts[id] ?? 0) - start), 0);
+  }
+
+  async #trim(topic: TopicRow, startOffsets: readonly number[]): Promise<number> {
+    const { proposer, probe, leadership } = this.#options;
+    // Also what this replica's log has lost already: that of another one may still have it.
+    if (startOffsets.every((offset, id) => offset <= (topic.queues[id]?.startOffset ?? 0)))
+      return 0;
+    const { term } = leadership.role;
+    if (this.#checkedTerm !== term) await this.#needReplicas();
+    this.#checkedTerm = term;
+    const messages = this.#countBelow(topic, startOffsets);
+    await proposer.command({
+      kind: 'trim-topic',
+      topic: topic.config.name,
+      topicEpoch: topic.epoch,
+      startOffsets,
+    });
+    probe.messagesTrimmed += messages;
+    return messages;
+  }
+}

@@ -1,0 +1,111 @@
+import { Heap, type HeapItem, type Steps } from '@raftmq/base';
+import { type QueueSlice } from '@raftmq/broker-store';
+import { type ReadableQueues } from '../../state/kept-queues.js';
+import { type TopicRow } from '../../state/tables/tables.js';
+
+/** Entries of the queue index that are read in one step. */
+const BLOCK = 512;
+/** Blocks that are read for a size that may be an estimate. */
+const SAMPLES_MAX = 4_096;
+
+/** The oldest message of a queue that is still to be kept. */
+interface Head extends HeapItem {
+  readonly queueId: number;
+  slice: QueueSlice;
+  at: number;
+}
+
+class OldestFirst extends Heap<Head> {
+  protected override isBefore(a: Head, b: Head): boolean {
+    return a.slice.positions[a.at]! < b.slice.positions[b.at]!;
+  }
+}
+
+/** How large topics are, by the queue index. The sum of a full block is read once, and remembered. */
+export class TopicSizes {
+  readonly #queues: ReadableQueues;
+  /** Bytes by queue row and number of the block. */
+  readonly #sums = new WeakMap<object, Map<number, number>>();
+
+  constructor(queues: ReadableQueues) {
+    this.#queues = queues;
+  }
+
+  /** Bytes of stored messages; beyond two million of them from samples. */
+  *estimate(topic: TopicRow): Steps<{ sizeBytes: number; sizeEstimated: boolean }> {
+    const starts = this.starts(topic);
+    const messages = starts.reduce(
+      (sum, start, id) => sum + (topic.queues[id]?.endOffset ?? start) - start,
+      0,
+    );
+    const stride = Math.max(1, Math.ceil(messages / BLOCK / SAMPLES_MAX));
+    let sizeBytes = 0;
+    for (const [queueId, start] of starts.entries())
+      sizeBytes += yield* this.#bytesFrom(topic, queueId, start, stride);
+    return { sizeBytes, sizeEstimated: stride > 1 };
+  }
+
+  /** Where its queues begin. */
+  starts({ config, readQueues }: TopicRow): number[] {
+    return Array.from({ length: readQueues }, (_, id) => this.#queues.minOffset(config.name, id));
+  }
+
+  /** Where queues have to begin, at `from` or later, so that the newest messages of all of them are `bytesMax` at most. */
+  *startsWithin(
+    topic: TopicRow,
+    from: readonly number[],
+    bytesMax: number,
+  ): Steps<readonly number[]> {
+    const starts = [...from];
+    let excess = -bytesMax;
+    for (const [queueId, start] of starts.entries())
+      excess += yield* this.#bytesFrom(topic, queueId, start, 1);
+    const heads = new OldestFirst();
+    /** @returns false when messages went meanwhile that were counted: too many others would follow them */
+    const load = (queueId: number): boolean => {
+      const slice = this.#queues.read(topic.config.name, queueId, starts[queueId]!, BLOCK);
+      if (slice.count > 0) heads.push({ heapIndex: -1, queueId, slice, at: 0 });
+      return slice.fromOffset === starts[queueId];
+    };
+    for (let queueId = 0; queueId < starts.length && excess > 0; queueId++) {
+      if (!load(queueId)) return starts;
+      yield;
+    }
+    for (let taken = 1; excess > 0 && heads.size > 0; taken++) {
+      const head = heads.pop()!;
+      excess -= head.slice.sizesBytes[head.at++]!;
+      starts[head.queueId]!++;
+      const isUsedUp = head.at === head.slice.count;
+      if (!isUsedUp) heads.push(head);
+      else if (!load(head.queueId)) break;
+      if (isUsedUp || taken % (BLOCK / 4) === 0) yield;
+    }
+    return starts;
+  }
+
+  /** @param stride one block of so many speaks for them all */
+  *#bytesFrom(topic: TopicRow, queueId: number, start: number, stride: number): Steps<number> {
+    const queue = topic.queues[queueId];
+    if (queue === undefined) return 0;
+    const { endOffset } = queue;
+    const before = this.#sums.get(queue);
+    const sums = new Map<number, number>();
+    let total = 0;
+    for (let block = Math.floor(start / BLOCK); block * BLOCK < endOffset; block += stride) {
+      const from = Math.max(start, block * BLOCK);
+      const count = Math.min(endOffset, (block + 1) * BLOCK) - from;
+      if (count <= 0) continue;
+      let sum = count === BLOCK ? before?.get(block) : undefined;
+      if (sum === undefined || block % BLOCK === 0) yield;
+      if (sum === undefined) {
+        const slice = this.#queues.read(topic.config.name, queueId, from, count);
+        if (slice.fromOffset !== from) continue;
+        sum = slice.sizesBytes.reduce((bytes, size) => bytes + size, 0);
+      }
+      if (count === BLOCK) sums.set(block, sum);
+      total += Math.round((sum / count) * (Math.min(endOffset, (block + stride) * BLOCK) - from));
+    }
+    if (stride === 1 && sums.size > 0) this.#sums.set(queue, sums);
+    return total;
+  }
+}

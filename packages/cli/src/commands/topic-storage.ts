@@ -1,0 +1,122 @@
+import { type TopicStorage } from '@raftmq/client';
+import {
+  type Command,
+  JSON_OPTION,
+  type ParsedOptions,
+  tellChange,
+  UsageError,
+} from '../command.js';
+import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
+import { parseTime } from '../message-text.js';
+import { durationMsOf, durationText } from '../times.js';
+
+const SIZE_UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB'];
+
+/** `raftmq topic retention`. */
+export const topicRetentionCommand: Command = {
+  name: 'topic retention',
+  summary:
+    'Shows how large a topic is, or limits what it keeps: the oldest messages go, consumed or not.',
+  positionals: ['NAME'],
+  options: {
+    age: { value: 'TIME', doc: 'such as 30m, 12h or 2d; or none' },
+    size: { value: 'SIZE', doc: 'on each broker group, such as 500MiB or 2GiB; or none' },
+    ...ADMIN_OPTIONS,
+    ...JSON_OPTION,
+  },
+  notes: [
+    'What no flag names stays as it is. Disk space comes back with the retention of the whole log only.',
+  ],
+  run: ({ positionals, options, output }) => {
+    const name = positionals[0]!;
+    const change = {
+      ...(options.isFlag('age') ? { retentionMs: limitOf(options, 'age', durationMsOf) } : {}),
+      ...(options.isFlag('size') ? { retentionBytes: limitOf(options, 'size', bytesOf) } : {}),
+    };
+    return withAdmin(options, async ({ operations }) => {
+      const storage = { ...(await operations.topicStorage(name)), ...change };
+      if (Object.keys(change).length > 0) await operations.putTopicRetention(name, storage);
+      tellChange({ options, output }, `topic ${name} has ${storageText(storage)}`, {
+        name,
+        ...storage,
+      });
+      return 0;
+    });
+  },
+};
+
+/** `raftmq topic purge`. */
+export const topicPurgeCommand: Command = {
+  name: 'topic purge',
+  summary:
+    'Drops the messages of a topic for all consumer groups; the topic and its clients go on.',
+  positionals: ['NAME'],
+  options: {
+    before: {
+      value: 'TIME',
+      doc: 'only those stored before 2026-01-31T12:00:00Z, or longer ago than 2h',
+    },
+    'dry-run': { doc: 'only count them' },
+    ...ADMIN_OPTIONS,
+    ...JSON_OPTION,
+  },
+  notes: [
+    'It cannot be undone. Delayed messages that are not due and undecided transactions stay.',
+  ],
+  run: async ({ positionals, options, output }) => {
+    const name = positionals[0]!;
+    const dryRun = options.flag('dry-run');
+    const before = options.isFlag('before')
+      ? { beforeMs: Math.max(0, parseTime('before', options.text('before'), Date.now())) }
+      : {};
+    const { messages, down } = await withAdmin(options, (admin) =>
+      admin.operations.purgeTopic(name, { ...before, dryRun }),
+    );
+    tellChange(
+      { options, output },
+      `${messages} messages of topic ${name} ${dryRun ? 'would be' : 'are'} dropped`,
+      { name, messages, dryRun, down },
+    );
+    for (const group of down)
+      output.note(`${group} is down and keeps what it has: purge again when it is back`);
+    return down.length === 0 ? 0 : 1;
+  },
+};
+
+/** A bare number is none: a unit that was forgotten would empty the topic. */
+function limitOf(
+  options: ParsedOptions,
+  flag: string,
+  parse: (text: string) => number | null,
+): number {
+  const text = options.text(flag);
+  if (text === 'none') return 0;
+  const limit = parse(text) ?? 0;
+  if (limit > 0 && Number.isSafeInteger(limit)) return limit;
+  throw new UsageError(
+    `--${flag} is "${text}"; it must be above 0 and have a unit, ${topicRetentionCommand.options[flag]!.doc}`,
+  );
+}
+
+function bytesOf(text: string): number | null {
+  const [, number, unit = ''] = /^(\d+(?:\.\d+)?)(\w+)$/.exec(text) ?? [];
+  const power = SIZE_UNITS.indexOf(unit);
+  return power < 0 ? null : Math.round(Number(number) * 1024 ** power);
+}
+
+function sizeText(bytes: number): string {
+  const power = Math.min(Math.floor(Math.log2(Math.max(1, bytes)) / 10), SIZE_UNITS.length - 1);
+  return `${Number((bytes / 1024 ** power).toFixed(1))}${SIZE_UNITS[power]}`;
+}
+
+function storageText({
+  sizeBytes,
+  sizeEstimated,
+  retentionMs,
+  retentionBytes,
+}: TopicStorage): string {
+  const age = retentionMs === 0 ? 'as long as the log does' : `for ${durationText(retentionMs)}`;
+  const size =
+    retentionBytes === 0 ? '' : `, ${sizeText(retentionBytes)} at most on each broker group`;
+  return `${sizeEstimated ? '~' : ''}${sizeText(sizeBytes)} of messages, and keeps them ${age}${size}`;
+}
