@@ -38,6 +38,9 @@ describe('planted bugs', () => {
     ['names-taken-again', 20],
     ['deletions-unheard', 10],
     ['homes-where-leaders-are', 20],
+    ['new-home-hasty', 30],
+    ['homes-unchecked', 30],
+    ['retired-too-soon', 30],
   ];
   it.each(bounds)('%s is found within %i seeds', async (plant, seedsMax) => {
     expect(await foundWithin('groups', plant, seedsMax)).not.toBeNull();

@@ -184,6 +184,14 @@ const COMMANDS: Readonly<Record<string, { readonly summary: string; readonly loa
     summary: 'list broker groups, replicas and leaders',
     load: async () => (await import('./commands/cluster.js')).clusterListCommand,
   },
+  'cluster join': {
+    summary: 'give a new broker group its share of the ordered topics',
+    load: async () => (await import('./commands/cluster-moves.js')).clusterJoinCommand,
+  },
+  'cluster retire': {
+    summary: 'take a broker group out of the cluster, once it is consumed empty',
+    load: async () => (await import('./commands/cluster-moves.js')).clusterRetireCommand,
+  },
   'cluster forget': {
     summary: 'no longer expect a broker group that is gone for good',
     load: async () => (await import('./commands/cluster.js')).clusterForgetCommand,

@@ -237,3 +237,11 @@ export {
 } from './nameserver/registration-messages.js';
 export { deliveryDelayMs } from './model/delivery-time.js';
 export { TTL_PROPERTY } from './model/message-ttl.js';
+export {
+  remainderKinds,
+  type MoveProgress,
+  type Remainder,
+  type RemainderKind,
+  type Standing,
+  type TopicReader,
+} from './model/retirement.js';

@@ -1,6 +1,7 @@
 export {
   DevCluster,
   eventually,
+  RAFTMQ,
   raftmq,
   runNode,
   type ClusterNode,

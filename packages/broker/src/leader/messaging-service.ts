@@ -31,6 +31,9 @@ import { Renewals } from './receive/renewals.js';
 import { TopicRetention } from './retention/topic-retention.js';
 import { KeptQueues } from '../state/kept-queues.js';
 import { Sends } from './send/sends.js';
+import { FenceKeeper } from './moves/fence-keeper.js';
+import { GroupMoves } from './moves/group-moves.js';
+import { Homes } from './homes/homes.js';
 import { ClusterMetadata } from './metadata/cluster-metadata.js';
 import { TopicsAndGroups } from './metadata/topics-and-groups.js';
 import { Transactions } from './transactions/transactions.js';
@@ -72,6 +75,9 @@ export class MessagingService implements Messaging, StateListener {
   readonly timers: TimerService;
   /** What is shared with the other broker groups. */
   readonly cluster: ClusterMetadata;
+  readonly homes: Homes;
+  readonly fences: FenceKeeper;
+  readonly moves: GroupMoves;
   readonly transactions: Transactions;
   readonly consumers: ConsumerCalls;
   readonly receipts: ReceiptCalls;
@@ -100,6 +106,7 @@ export class MessagingService implements Messaging, StateListener {
     const proposer = new RecordsProposer(options.proposer, offsets);
     const refusal = (): MqError | null => leadership.refusal();
     const lastStoreTimestampMs = (): number => tables.appliedAtMs;
+    this.homes = new Homes(tables.metadata);
     /** What most parts need. */
     const shared = {
       state,
@@ -114,6 +121,7 @@ export class MessagingService implements Messaging, StateListener {
       refusal,
       lastStoreTimestampMs,
       brokerGroup,
+      homes: this.homes,
       probe: this.probe,
     };
     const queues = new DeliveryQueues(queueIndex, tables.lite);
@@ -126,6 +134,10 @@ export class MessagingService implements Messaging, StateListener {
       cluster: this.cluster,
       groupDeleted,
     });
+    const moving = { ...shared, queueIndex, names, cluster: this.cluster };
+    this.moves = new GroupMoves(moving);
+    this.fences = new FenceKeeper({ ...moving, wake: (topic) => polls.wake(topic, null) });
+    tables.metadata.watch((key) => this.#recordChanged(key));
     const secret = new ReceiptSecret({
       ...shared,
       randomBytes: options.randomBytes ?? randomBytes,
@@ -249,6 +261,7 @@ export class MessagingService implements Messaging, StateListener {
       this.retention.start();
       this.transactions.start();
       this.#secret.start();
+      this.fences.start();
     } else if (change === 'ended') {
       this.#endTerm();
       this.#polls.failAll(notLeading());
@@ -272,9 +285,17 @@ export class MessagingService implements Messaging, StateListener {
     if (halves.length > 0) this.transactions.applied(halves);
     this.#polls.applied(news);
     this.retention.arrived(news.arrivals);
+    this.fences.applied(news);
+  }
+
+  #recordChanged(key: string): void {
+    const [kind = '', name = ''] = key.split('/');
+    this.homes.changed(kind, name);
+    this.fences.changed(kind, name);
   }
 
   #endTerm(): void {
+    this.fences.stop();
     this.#attempts.stop();
     this.#renewals.stop();
     this.#lite.stop();

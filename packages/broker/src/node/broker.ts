@@ -441,6 +441,8 @@ export class Broker {
       deadLetterResend: this.#messaging.deadLetterResend,
       groupProgress: (name) => progress.of(name),
       queries: this.#querySource(),
+      moves: this.#messaging.moves,
+      needMoves: () => this.#metadataSync!.needMoves(),
       metadataExchange: this.#metadataSync!.exchange,
       copies: { state: this.#replica.stateSource, log: this.#replica.log },
     };

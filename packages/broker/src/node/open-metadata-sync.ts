@@ -25,6 +25,7 @@ export function openMetadataSync(parts: MetadataSyncParts): MetadataSync {
     brokerGroup: settings.group,
     role: () => messaging.role,
     metadata: messaging.cluster,
+    sweep: () => messaging.fences.sweep(),
     isEmpty: () => tables.topics.size + tables.groups.size === 0,
     nameservers: edge.nameservers,
     peers: edge.peers,

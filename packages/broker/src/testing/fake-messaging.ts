@@ -225,6 +225,14 @@ export class FakeMessaging
     this.seen.push(clientId);
   }
 
+  homes(topic: string): readonly string[] | null {
+    return this.clusterTopic(topic)?.brokerGroups ?? null;
+  }
+
+  standing(): 'active' {
+    return 'active';
+  }
+
   clusterTopic(name: string): ClusterTopic | null {
     const topic = this.topicMap.get(name);
     const brokerGroups = this.placesByTopic.get(name) ?? null;

@@ -38,6 +38,7 @@ import {
   type TopicStatus,
   type TransactionInfo,
 } from './model.js';
+import { GroupMove } from './move-admin.js';
 import { leaderFirst, summarize } from './replica-view.js';
 import {
   groupFromWire,
@@ -107,6 +108,11 @@ export class AdminClient {
   /** The same, and those that are down. */
   knownGroups(): Promise<readonly GroupInfo[]> {
     return this.#calls.knownGroups();
+  }
+
+  /** Lets a broker group join the cluster, or retire. */
+  moveOf(brokerGroup: string): GroupMove {
+    return new GroupMove(this.#calls, brokerGroup);
   }
 
   /** A broker group that is gone for good is no longer expected. @throws MqError BAD_REQUEST when it is not known */

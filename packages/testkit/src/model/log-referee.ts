@@ -145,6 +145,11 @@ export class LogReferee {
     return offset < end ? this.#deliverable(topic, queueId, offset) : null;
   }
 
+  /** Whether the log has a first delivery of the message to the group. */
+  wasGranted(group: string, message: LoggedMessage): boolean {
+    return this.#grants.has(grantKey(group, message, 1));
+  }
+
   /** A consumer was given this delivery: it must be in the log, and be given once. */
   handedOut(group: string, message: LoggedMessage, attempt: number): boolean {
     const key = grantKey(group, message, attempt);

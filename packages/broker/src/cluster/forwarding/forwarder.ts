@@ -47,6 +47,8 @@ interface InFlight {
 const DEADLINE_MARGIN_MS = 50;
 /** Pause before a leader that failed is tried again, unless the role changes earlier. */
 const RETRY_PAUSE_MS = 50;
+const QUICK_PAUSE_MS = 10;
+const QUICK_RETRIES = 5;
 /** A deposed leader still answers truthfully for what it has committed; after this it is given up. */
 const OLD_LEADER_GRACE_MS = 250;
 const SCAN_INTERVAL_MS = 50;
@@ -84,6 +86,7 @@ export class Forwarder {
    * @param group the group that has to answer
    * @param local answers here; called only while this replica leads `group` and is writable, maybe more than once: its
    *   rejection with HA_NOT_AVAILABLE means that nothing happened
+   * @param hasMoved whether the call belongs to another group by now: it is not held any longer then
    * @returns the encoded answer; business failures of the leader are inside it
    * @throws MqError HA_NOT_AVAILABLE when no leader answered in time, REQUEST_TIMEOUT when the outcome is unknown,
    *   TOO_MANY_REQUESTS at the limit
@@ -93,6 +96,7 @@ export class Forwarder {
     request: Buffer,
     group: string,
     local: () => Promise<Buffer>,
+    hasMoved?: () => boolean,
   ): Promise<Buffer> {
     if (this.#leads(group)) {
       try {
@@ -101,8 +105,12 @@ export class Forwarder {
         if (!isNotAvailable(error)) throw error;
       }
     }
-    return this.#hold(call, group, local, (address) =>
-      this.#unaryAt(address, call, request, group),
+    return this.#hold(
+      call,
+      group,
+      local,
+      (address) => this.#unaryAt(address, call, request, group),
+      hasMoved,
     );
   }
 
@@ -144,6 +152,7 @@ export class Forwarder {
     group: string,
     local: () => Promise<T>,
     remote: (address: string) => Promise<T | null>,
+    hasMoved?: () => boolean,
   ): Promise<T> {
     const { clock, watch, holdMs, inFlightMax } = this.#options;
     if (this.inFlight >= inFlightMax) {
@@ -160,10 +169,13 @@ export class Forwarder {
       const result = await this.#try(call, group, local, remote);
       if (result !== null) return result;
       const nowMs = clock.monotonicMs();
-      if (nowMs >= untilMs || this.#draining)
+      if (nowMs >= untilMs || this.#draining || hasMoved?.() === true)
         throw this.#lost.has(call) ? outcomeUnknown(group) : this.#noLeader(group);
       if (attempt === 0) this.counts.held++;
-      await watch.changed(Math.min(untilMs, nowMs + RETRY_PAUSE_MS));
+      // A move takes a few round trips.
+      const pauseMs =
+        hasMoved !== undefined && attempt < QUICK_RETRIES ? QUICK_PAUSE_MS : RETRY_PAUSE_MS;
+      await watch.changed(Math.min(untilMs, nowMs + pauseMs));
     }
   }
 

@@ -1,11 +1,14 @@
 import { MqError, type Logger } from '@raftmq/base';
+import { checkHomeRecord, homesKey } from '../../leader/homes/home-records.js';
 import { type ClusterMetadata } from '../../leader/metadata/cluster-metadata.js';
 import { decodeClusterGroup, decodeClusterTopic } from '../../state/tables/config-codec.js';
 import {
   isNewer,
   METADATA_BUCKETS,
   type MetadataRecord,
+  type MetadataTable,
   type MetadataVersion,
+  VALUE_BYTES_MAX,
 } from '../../state/tables/metadata-table.js';
 
 /** Messages of `raftmq.admin.v1`, decoded. */
@@ -47,7 +50,6 @@ export interface MetadataExchangeOptions {
 /** An answer ends behind the bucket that reaches it. */
 const RECORDS_PER_ANSWER = 1_000;
 const KEY_LENGTH_MAX = 600;
-const VALUE_BYTES_MAX = 64 * 1024;
 const COUNTER_MAX = 2 ** 50;
 
 /**
@@ -78,7 +80,7 @@ export class MetadataExchange {
       records = answer.buckets.flatMap((bucket) =>
         [...table.inBucket(bucket)]
           .filter(({ key, version }) => isNewer(version, versions.get(key) ?? null))
-          .map(toWire),
+          .flatMap((record) => withHomes(table, record)),
       );
       await this.#take(theirs, answer.forgotten);
       const last = answer.buckets.at(-1);
@@ -106,7 +108,7 @@ export class MetadataExchange {
     for (let at = request.fromBucket; at < METADATA_BUCKETS; at++) {
       if (sums.compare(request.sums, at * 8, at * 8 + 8, at * 8, at * 8 + 8) === 0) continue;
       buckets.push(at);
-      for (const record of table.inBucket(at)) records.push(toWire(record));
+      for (const record of table.inBucket(at)) records.push(...withHomes(table, record));
       if (records.length >= RECORDS_PER_ANSWER) break;
     }
     return { open, joined: table.joined, buckets, records, forgotten: table.forgotten };
@@ -138,6 +140,7 @@ function isReadable({ key, version, value }: MetadataRecord): boolean {
   try {
     if (key.startsWith('topic/')) return `topic/${decodeClusterTopic(value).topic.name}` === key;
     if (key.startsWith('group/')) return `group/${decodeClusterGroup(value).name}` === key;
+    checkHomeRecord(key, value);
     return true;
   } catch {
     return false;
@@ -148,6 +151,15 @@ function encodeSums(sums: Readonly<Uint32Array>): Buffer {
   const bytes = Buffer.allocUnsafe(sums.length * 4);
   for (let at = 0; at < sums.length; at++) bytes.writeUInt32BE(sums[at]!, at * 4);
   return bytes;
+}
+
+/** Who hears that a topic has another broker group hears of the move with it: else that one would be a home at once. */
+function withHomes(table: MetadataTable, record: MetadataRecord): readonly WireRecord[] {
+  const { key } = record;
+  const homes = key.startsWith('topic/')
+    ? table.row(homesKey(key.slice('topic/'.length)))
+    : undefined;
+  return (homes === undefined ? [record] : [record, homes.record]).map(toWire);
 }
 
 function toWire({ key, version, deletion, value }: MetadataRecord): WireRecord {

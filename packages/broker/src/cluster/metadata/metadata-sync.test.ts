@@ -62,6 +62,7 @@ async function start(name: string, options: Partial<MetadataSyncOptions> = {}): 
     brokerGroup: name,
     role: () => service.role,
     metadata: service.cluster,
+    sweep: () => Promise.resolve(),
     isEmpty: () => topics.size + groups.size === 0,
     nameservers,
     peers: { askOthers: async () => [] },

@@ -9,6 +9,7 @@ import {
 import { statusCode, type GroupRoute, type NameserverClient } from '@raftmq/protocol';
 import { type RoleStatus } from '@raftmq/raft';
 import { isRpcError, type RpcChannel } from '@raftmq/rpc';
+import { newRecord, standingIn } from '../../leader/homes/home-records.js';
 import { type ClusterMetadata } from '../../leader/metadata/cluster-metadata.js';
 import { decodeBrokerGroup, encodeBrokerGroup } from '../../state/tables/config-codec.js';
 import { type ReplicaAddress } from '../../messaging.js';
@@ -25,6 +26,7 @@ const feature = {
   METADATA: 'cluster-metadata',
   FEWER_QUEUES: 'fewer-queues',
   TRIM: 'trim-topic',
+  MOVES: 'moving-homes',
 } as const;
 /** What a replica says to `Peer.GetFeatures`: what it can read in the log of its group. */
 export const FEATURES: readonly string[] = Object.values(feature);
@@ -34,6 +36,8 @@ export interface MetadataSyncOptions {
   readonly brokerGroup: string;
   readonly role: () => RoleStatus;
   readonly metadata: ClusterMetadata;
+  /** Tidies some records up; called in each round. */
+  readonly sweep: () => Promise<void>;
   /** Neither topics nor consumer groups are here. */
   readonly isEmpty: () => boolean;
   /** null = this broker group is the whole cluster. */
@@ -94,6 +98,7 @@ export class MetadataSync {
   constructor(options: MetadataSyncOptions) {
     this.#options = options;
     this.exchange = new MetadataExchange(options);
+    options.metadata.watch(() => this.changed());
   }
 
   start(): void {
@@ -150,6 +155,16 @@ export class MetadataSync {
     );
   }
 
+  /** @throws MqError PRECONDITION_FAILED while a replica runs that would not keep to fences as a leader */
+  async needMoves(): Promise<void> {
+    const others = await this.#featuresOfOthers();
+    if (others.every((features) => features.includes(feature.MOVES))) return;
+    throw new MqError(
+      'PRECONDITION_FAILED',
+      `a replica of broker group ${this.#options.brokerGroup} has an older version, which cannot move message groups; update it first`,
+    );
+  }
+
   #arm(delayMs: number): void {
     this.#cancelTimer();
     if (this.#stopped) return;
@@ -179,6 +194,7 @@ export class MetadataSync {
     this.probe.silent = states.filter((state) => state === null).length;
     await metadata.follow();
     if (!metadata.table.joined) await this.#join(others, states, isComplete);
+    await this.#options.sweep();
   }
 
   /** @returns whether records are kept from now on */
@@ -212,15 +228,15 @@ export class MetadataSync {
     return answers.map(({ answer }) => answer.features);
   }
 
-  /** Tells the cluster where this broker group is. */
+  /** Tells the cluster where this broker group is, or that it is not to be expected any more. */
   async #announce(): Promise<void> {
     const { metadata, brokerGroup, replicas } = this.#options;
     const { table } = metadata;
     const key = `broker/${brokerGroup}`;
-    const value = encodeBrokerGroup(replicas());
-    if (table.value(key)?.equals(value) === true) return;
-    const version = { counter: table.clock + 1, brokerGroup };
-    await metadata.merge([{ key, version, deletion: null, value }], 0);
+    const value = standingIn(table, brokerGroup) === 'left' ? null : encodeBrokerGroup(replicas());
+    const known = table.value(key);
+    if (value === null ? known === null : known?.equals(value) === true) return;
+    await metadata.merge([newRecord(table, key, value)], 0);
   }
 
   /** Those that a NameServer names, and those that were ever known. */

@@ -1,7 +1,7 @@
 import { type BrokerRegistration } from '@raftmq/protocol';
 import { type GroupAddresses } from './addresses.js';
 import { joinHostPort } from '../node-settings.js';
-import { type Messaging, type Metadata } from '../../messaging.js';
+import { READABLE, type Messaging, type Metadata } from '../../messaging.js';
 import { type BrokerSettings } from '../settings.js';
 
 export interface RegistrationSource {
@@ -66,6 +66,7 @@ export function brokerRegistration(source: RegistrationSource): BrokerRegistrati
   const topicsVersion = lists.versionOf(metadata);
   const changed = knownVersion === null ? null : lists.changedSince(knownVersion, metadata);
   const topics = changed?.flatMap((name) => metadata.topic(name) ?? []) ?? [...metadata.topics()];
+  const standing = metadata.standing(group);
   return {
     cluster,
     group,
@@ -78,12 +79,12 @@ export function brokerRegistration(source: RegistrationSource): BrokerRegistrati
     term,
     leaderId: leaderId ?? -1,
     topicsVersion,
-    topics: topics.map(({ name, type, queues, permission }) => ({
+    topics: (standing === 'left' ? [] : topics).map(({ name, type, queues, permission }) => ({
       name,
       type,
       readQueues: metadata.readQueues(name),
       writeQueues: queues,
-      permission,
+      permission: standing === 'active' ? permission : permission & READABLE,
     })),
     topicsUnchanged: changed !== null,
     changedSinceVersion: knownVersion ?? 0,

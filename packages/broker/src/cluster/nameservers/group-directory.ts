@@ -2,7 +2,7 @@ import { errorText, LogGate, type Clock, type Logger } from '@raftmq/base';
 import { parseTopicType, type TopicType } from '@raftmq/protocol';
 import { type RoleStatus } from '@raftmq/raft';
 import { joinHostPort, splitHostPort } from '../node-settings.js';
-import { type Metadata, type ReplicaAddress, type TopicConfig } from '../../messaging.js';
+import { READABLE, type Metadata, type ReplicaAddress, type TopicConfig } from '../../messaging.js';
 
 /** A broker group as far as one topic is concerned. */
 export interface TopicGroup {
@@ -40,7 +40,10 @@ export interface GroupDirectoryOptions {
   readonly ownReplicas: () => readonly ReplicaAddress[];
   /** The same as they reach each other. */
   readonly ownPeers: () => readonly ReplicaAddress[];
-  readonly metadata: Pick<Metadata, 'topic' | 'readQueues' | 'clusterTopic' | 'brokerGroups'>;
+  readonly metadata: Pick<
+    Metadata,
+    'topic' | 'readQueues' | 'clusterTopic' | 'brokerGroups' | 'homes' | 'standing'
+  >;
   /** null without NameServers: then this group is the whole cluster. */
   readonly lookup: RouteLookup | null;
   readonly clock: Clock;
@@ -52,6 +55,8 @@ interface CachedRoute {
   groups: readonly TopicGroup[];
   fetchedAtMs: number;
   pending: Promise<void> | null;
+  /** Of the topic, when it was fetched. */
+  homes?: readonly string[] | null;
 }
 
 const CACHED_TOPICS_MAX = 10_000;
@@ -133,8 +138,17 @@ export class GroupDirectory {
   async groupsOf(topicName: string): Promise<readonly TopicGroup[]> {
     const own = this.own(topicName);
     if (this.#options.lookup === null) return own === null ? [] : [own];
-    const others = await this.#othersOf(topicName, own !== null);
-    const groups = own === null ? others : [...others, own];
+    const { metadata, ownGroup } = this.#options;
+    const others = await this.#othersOf(
+      topicName,
+      own !== null && metadata.standing(ownGroup) === 'active',
+    );
+    const groups = (own === null ? others : [...others, own]).flatMap((one) => {
+      const standing = metadata.standing(one.group);
+      if (standing === 'left') return [];
+      if (standing === 'active') return one;
+      return { ...one, topic: { ...one.topic, permission: one.topic.permission & READABLE } };
+    });
     return groups.length < 2 ? groups : [...groups].sort((a, b) => (a.group < b.group ? -1 : 1));
   }
 
@@ -147,11 +161,15 @@ export class GroupDirectory {
     }
     const ageMs = nowMs - cached.fetchedAtMs;
     const unknown = cached.groups.length === 0 && !hasOwn;
-    if (unknown && ageMs > UNKNOWN_TOPIC_CACHE_MS) {
+    // Messages are about to go to a home that the route does not have yet.
+    const homes = this.#options.metadata.homes(topicName);
+    const hasMoved = homes !== cached.homes;
+    const isBlind = hasMoved && homes?.some((name) => !this.knows(name)) === true;
+    if (isBlind || (unknown && ageMs > UNKNOWN_TOPIC_CACHE_MS)) {
       await this.#refresh(topicName);
       return this.#routes.get(topicName)?.groups ?? [];
     }
-    if (ageMs > this.#options.cacheMs) void this.#refresh(topicName);
+    if (hasMoved || ageMs > this.#options.cacheMs) void this.#refresh(topicName);
     return cached.groups;
   }
 
@@ -161,6 +179,7 @@ export class GroupDirectory {
     const entry = this.#routes.get(topicName) ?? { groups: [], fetchedAtMs, pending: null };
     this.#routes.set(topicName, entry);
     entry.fetchedAtMs = fetchedAtMs;
+    entry.homes = this.#options.metadata.homes(topicName);
     this.#take(topicName, entry, routes);
   }
 
@@ -234,6 +253,7 @@ export class GroupDirectory {
       .finally(() => {
         entry.fetchedAtMs = clock.monotonicMs();
         entry.pending = null;
+        entry.homes = this.#options.metadata.homes(topicName);
       });
     return entry.pending;
   }

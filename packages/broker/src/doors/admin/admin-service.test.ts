@@ -74,6 +74,8 @@ beforeEach(() => {
       traces: { trace: () => Promise.reject(new MqError('MESSAGE_NOT_FOUND', 'no message')) },
     },
     groupProgress: () => Promise.resolve([progress]),
+    moves: {} as AdminSource['moves'],
+    needMoves: () => Promise.resolve(),
     metadataExchange: { answer: () => Promise.reject(new Error('not asked')) },
     copies: null as never,
     deadLetterResend: {

@@ -27,6 +27,7 @@ import { type AdminSource } from './admin-source.js';
 import { copyMethods } from './copy-methods.js';
 import { memberMethods } from './member-methods.js';
 import { messageMethods } from './message-methods.js';
+import { moveMethods } from './move-methods.js';
 import { transactionMethods } from './transaction-methods.js';
 import { groupFromWire, groupToWire, sameGroup, type WireGroup } from './wire-group.js';
 import {
@@ -134,6 +135,7 @@ export function adminMethods(services: EdgeServices, source: AdminSource): reado
       const use = await measureProcess(Math.min(Math.max(1, durationMs), MEASURE_MS_MAX));
       return { group, nodeId, leads: source.raft.status().role === 'leader', ...use };
     }),
+    ...moveMethods(context, source),
     ...copyMethods(context, source),
     ...messageMethods(context, source.queries),
     ...memberMethods(context, source.queries.messages),

@@ -2,6 +2,7 @@ import { type MetadataExchange } from '../../cluster/metadata/metadata-exchange.
 import { type CommitLog } from '@raftmq/broker-store';
 import { type RaftStatus, type StateSource } from '@raftmq/raft';
 import { type DeadLetterResend } from '../../leader/dead-letters/resend.js';
+import { type GroupMoves } from '../../leader/moves/group-moves.js';
 import { type Messaging } from '../../messaging.js';
 import { type MessageQueries } from '../../leader/query/message-queries.js';
 import { type MessageTraces } from '../../leader/query/message-trace.js';
@@ -70,6 +71,9 @@ export interface AdminSource {
   readonly deadLetterResend: Pick<DeadLetterResend, 'page' | 'resend'>;
   readonly groupProgress: (group: string) => Promise<readonly GroupProgress[]>;
   readonly queries: QuerySource;
+  readonly moves: Pick<GroupMoves, 'readers' | 'join' | 'retire'>;
+  /** @throws MqError PRECONDITION_FAILED while this broker group cannot take part in a move */
+  readonly needMoves: () => Promise<void>;
   readonly metadataExchange: Pick<MetadataExchange, 'answer'>;
   readonly copies: CopySource;
 }

@@ -12,11 +12,12 @@ import {
 import { type EdgeCall } from '../../cluster/forwarding/edge-call.js';
 import { type TopicGroup } from '../../cluster/nameservers/group-directory.js';
 import { WRITABLE, type Metadata } from '../../messaging.js';
+import { groupWithTopic } from './find-topic.js';
 import { reportUnexpected, type EdgeServices } from './services.js';
 
 /** What is asked about a topic: the records of the cluster, and the routes of NameServers. */
 export interface HomeSources {
-  readonly messaging: { readonly metadata: Pick<Metadata, 'clusterTopic'> };
+  readonly messaging: { readonly metadata: Pick<Metadata, 'homes'> };
   readonly directory: {
     readonly groupsOf: (topic: string) => Promise<readonly Pick<TopicGroup, 'group' | 'topic'>[]>;
   };
@@ -25,7 +26,7 @@ export interface HomeSources {
 /**
  * The broker group where each message belongs: that of its message group, which is the same whichever broker is asked and
  * whichever SDK chose it.
- * @returns null when there is no choice
+ * @returns null when nobody has the topic
  */
 export async function homesOf(
   { messaging, directory }: HomeSources,
@@ -36,10 +37,38 @@ export async function homesOf(
   const groups = await directory.groupsOf(topic);
   // Routes forget a broker group that is down; it keeps its message groups.
   const names =
-    messaging.metadata.clusterTopic(topic)?.brokerGroups ??
+    messaging.metadata.homes(topic) ??
     groups.flatMap(({ group, topic: { permission } }) => (permission & WRITABLE ? [group] : []));
-  if (names.length < 2) return null;
+  if (names.length === 0) return null;
   return messages.map(({ messageGroup }) => fifoBrokerGroup(messageGroup ?? '', names));
+}
+
+/** Where messages without a home go that this broker group has no queue for, or takes no more of. */
+export async function otherWritable(
+  services: EdgeServices,
+  topic: string,
+  turn: number,
+): Promise<string> {
+  const groups = await services.directory.groupsOf(topic);
+  const writable = groups.filter(({ topic: { permission } }) => (permission & WRITABLE) !== 0);
+  const retires = services.messaging.metadata.standing(services.ownGroup) !== 'active';
+  const chosen = writable[retires ? turn % writable.length : 0];
+  return chosen?.group ?? groupWithTopic(services, topic, () => true);
+}
+
+/** Whether a broker group is the wrong one for some of the messages, by all that this replica knows. */
+export function isWrongPlace(
+  metadata: Pick<Metadata, 'homes' | 'standing'>,
+  topic: string,
+  messages: readonly Pick<DecodedMessage, 'messageGroup'>[],
+  brokerGroup: string,
+): boolean {
+  const names = metadata.homes(topic);
+  return messages.some(({ messageGroup }) =>
+    messageGroup === null || names === null
+      ? metadata.standing(brokerGroup) !== 'active'
+      : fifoBrokerGroup(messageGroup, names) !== brokerGroup,
+  );
 }
 
 /** Sends each broker group its part of a call, and puts the answers together. */

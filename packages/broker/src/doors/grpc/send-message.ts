@@ -13,32 +13,46 @@ import {
   type DecodedMessage,
 } from '@raftmq/protocol';
 import { type RawMethod } from '@raftmq/rpc';
-import { WRITABLE, type SendOutcome } from '../../messaging.js';
+import { type SendOutcome } from '../../messaging.js';
 import { type EdgeCall } from '../../cluster/forwarding/edge-call.js';
-import { type TopicGroup } from '../../cluster/nameservers/group-directory.js';
-import { createOnDemand, groupWithTopic } from './find-topic.js';
+import { createOnDemand } from './find-topic.js';
 import { unaryMethod } from './pipeline.js';
-import { homesOf, sendApart } from './send-home.js';
+import { homesOf, isWrongPlace, otherWritable, sendApart } from './send-home.js';
 import { reportUnexpected, type EdgeServices } from './services.js';
+
+/** Times that one call follows its messages to another broker group. */
+const MOVES_MAX = 3;
 
 /** SendMessage: stores the messages of one call, and answers when a majority of the replicas has them. */
 export function sendMessage(services: EdgeServices): RawMethod {
   const limits = { ...protocolLimits, delayMsMax: services.settings.timerDelayMaxMs };
-  const handle = async (call: EdgeCall, request: Buffer, home: string | null): Promise<Buffer> => {
+  let turn = 0;
+  const handle = async (
+    call: EdgeCall,
+    request: Buffer,
+    home: string | null,
+    moves = 0,
+  ): Promise<Buffer> => {
     const nowMs = services.clock.wallMs();
     const send = decodeSendMessageRequest(request, { peer: call.peer, nowMs });
     validateSendContent(send, limits, nowMs);
     const topic = resolveTopic(send.topic, call.namespace);
     let homes: readonly string[] | null = home === null ? null : [home];
     // What another broker passed on was decided there.
-    if (home === null && call.hops === 0 && send.messages[0]!.messageGroup !== null)
+    if (home === null && call.hops === 0 && send.messages.some(hasMessageGroup))
       homes = await homesOf(services, topic, send.messages);
     if (homes?.some((other) => other !== homes[0]) === true)
-      return sendApart(services, call, request, homes, (part, group) => handle(call, part, group));
-    const isHere = services.messaging.metadata.topic(topic) !== null;
-    const isWritable = (other: TopicGroup): boolean => (other.topic.permission & WRITABLE) !== 0;
-    const near = isHere ? services.ownGroup : await groupWithTopic(services, topic, isWritable);
-    return services.forwarder.unary(call, request, homes?.[0] ?? near, async () => {
+      return sendApart(services, call, request, homes, (part, group) =>
+        handle(call, part, group, moves),
+      );
+    const { metadata } = services.messaging;
+    const isHere = metadata.topic(topic) !== null;
+    const stays = isHere && (call.hops > 0 || metadata.standing(services.ownGroup) === 'active');
+    const group =
+      homes?.[0] ?? (stays ? services.ownGroup : await otherWritable(services, topic, turn++));
+    const hasMoved = (): boolean =>
+      moves < MOVES_MAX && isWrongPlace(metadata, topic, send.messages, group);
+    const store = async (): Promise<Buffer> => {
       if (services.disk.refusal !== null) throw services.disk.refusal;
       const { messages } = send;
       if (!isHere) await createOnDemand(services, topic, topicTypeFor(messages[0]!.messageType));
@@ -48,7 +62,14 @@ export function sendMessage(services: EdgeServices): RawMethod {
       return outcomes === null
         ? encodeSendOkResponse(messages, firstQueueOffset)
         : encodeOutcomes(services, call, messages, outcomes);
-    });
+    };
+    try {
+      return await services.forwarder.unary(call, request, group, store, hasMoved);
+    } catch (error) {
+      const isRefused = isMqError(error) && error.code === 'HA_NOT_AVAILABLE';
+      if (!isRefused || call.hops > 0 || !hasMoved()) throw error;
+      return handle(call, request, null, moves + 1);
+    }
   };
   return unaryMethod(services, 'SendMessage', async (call, request) => {
     services.memory.enter(request.length);
@@ -58,6 +79,10 @@ export function sendMessage(services: EdgeServices): RawMethod {
       services.memory.leave(request.length);
     }
   });
+}
+
+function hasMessageGroup({ messageGroup }: DecodedMessage): boolean {
+  return messageGroup !== null;
 }
 
 function encodeOutcomes(

@@ -33,6 +33,7 @@ const NAMES_PER_ENTRY = 200;
 export class ClusterMetadata {
   readonly #options: ClusterMetadataOptions;
   #shrinkRefusal: () => Promise<MqError | null> = () => Promise.resolve(null);
+  #published: () => void = () => undefined;
 
   constructor(options: ClusterMetadataOptions) {
     this.#options = options;
@@ -83,6 +84,23 @@ export class ClusterMetadata {
         'PRECONDITION_FAILED',
         `somebody changed ${key} at the same time; try again`,
       );
+  }
+
+  /** @param published is told when there are records that other broker groups wait for */
+  watch(published: () => void): void {
+    this.#published = published;
+  }
+
+  /** Takes records that this leader made, and has them passed on at once. */
+  async publish(records: readonly MetadataRecord[]): Promise<void> {
+    if (records.length === 0) return;
+    await this.merge(records, 0);
+    this.#published();
+  }
+
+  /** Resolves when all that was proposed before is applied. */
+  async settle(): Promise<void> {
+    await this.#options.proposer.command({ kind: 'merge-metadata', records: [], forgotten: 0 });
   }
 
   /** Does what is pending, as far as that is possible now. */
@@ -140,21 +158,29 @@ export class ClusterMetadata {
       ...(queues < local.queues ? { mayShrink: true } : {}),
     };
     // There are messages in queues that the others do not know of: they have to hear of them.
-    return isHere ? [put] : [this.#alsoHere(record, put.topic, brokerGroups ?? []), put];
+    if (isHere) return [put];
+    const records = [alsoAt(record, this.table.brokerGroup, put.topic)];
+    return [{ kind: 'merge-metadata', records, forgotten: 0 }, put];
   }
+}
 
-  /** The same record with this broker group in it: newer than that, and older than whatever somebody changed since. */
-  #alsoHere(record: MetadataRecord, topic: TopicConfig, others: readonly string[]): Command {
-    const { brokerGroup } = this.table;
-    const { version } = record;
-    const value = encodeClusterTopic({ topic, brokerGroups: [...others, brokerGroup].sort() });
-    const after = { ...version, brokerGroup: `${version.brokerGroup}+${brokerGroup}` };
-    return {
-      kind: 'merge-metadata',
-      records: [{ ...record, version: after, value }],
-      forgotten: 0,
-    };
-  }
+/**
+ * The record of a topic with one more broker group in it: newer than that, and older than whatever somebody changed since.
+ * @param topic left out: as the record has it
+ */
+export function alsoAt(
+  record: MetadataRecord,
+  brokerGroup: string,
+  topic?: TopicConfig,
+): MetadataRecord {
+  const known = decodeClusterTopic(record.value!);
+  const brokerGroups = [...(known.brokerGroups ?? []), brokerGroup].sort();
+  const { version } = record;
+  return {
+    ...record,
+    version: { ...version, brokerGroup: `${version.brokerGroup}+${brokerGroup}` },
+    value: encodeClusterTopic({ topic: topic ?? known.topic, brokerGroups }),
+  };
 }
 
 const reach = 'followed';

@@ -1,15 +1,18 @@
-import { MqError } from '@raftmq/base';
+import { isMqError, MqError } from '@raftmq/base';
 import { type QueueIndex } from '@raftmq/broker-store';
 import {
   type ClusterTopic,
   type GroupConfig,
   type KnownBrokerGroup,
   type Metadata,
+  type Standing,
   type TopicConfig,
   type TopicReach,
 } from '../../messaging.js';
 import { decodeBrokerGroup, decodeClusterTopic } from '../../state/tables/config-codec.js';
 import { type Tables, type TopicRow } from '../../state/tables/tables.js';
+import { type Command } from '../../state/commands/index.js';
+import { type Homes } from '../homes/homes.js';
 import { groupGone, newGroup } from './group-behaviour.js';
 import { type ClusterMetadata } from './cluster-metadata.js';
 import { type Leadership } from '../common/leadership.js';
@@ -23,6 +26,7 @@ export interface TopicsAndGroupsOptions {
   readonly settings: MessagingSettings;
   readonly queueIndex: Pick<QueueIndex, 'minOffset'>;
   readonly cluster: Pick<ClusterMetadata, 'needShrinking'>;
+  readonly homes: Homes;
   readonly groupDeleted: (group: string) => void;
 }
 
@@ -73,6 +77,14 @@ export class TopicsAndGroups implements Metadata {
     return topic;
   }
 
+  homes(topic: string): readonly string[] | null {
+    return this.#options.homes.wanted(topic);
+  }
+
+  standing(brokerGroup: string): Standing {
+    return this.#options.homes.standing(brokerGroup);
+  }
+
   brokerGroups(): readonly KnownBrokerGroup[] {
     const records = [...this.#options.tables.metadata.records('broker')];
     return records.flatMap(({ key, value }) =>
@@ -103,20 +115,25 @@ export class TopicsAndGroups implements Metadata {
   }
 
   async putTopic(topic: TopicConfig, reach: TopicReach = {}): Promise<void> {
-    const { proposer, tables, cluster } = this.#options;
+    const { proposer, tables, cluster, homes } = this.#options;
     this.#need();
     const { here = false, onDemand = false } = reach;
     const known = onDemand ? this.clusterTopic(topic.name) : null;
     const shrinks = !onDemand && topic.queues < (this.topic(topic.name)?.queues ?? 0);
     if (shrinks) await cluster.needShrinking();
-    await proposer.command({
+    const put: Command = {
       kind: 'put-topic',
       topic: known?.topic ?? topic,
       ifMissing: onDemand,
       ...(shrinks ? { mayShrink: true } : {}),
       // Until the metadata is open, some replica may not be able to read this.
       ...((here || known !== null) && tables.metadata.isOpen ? { reach: 'here' } : {}),
-    });
+    };
+    const move = homes.moveForPut(put.topic, this.clusterTopic(topic.name), put.reach === 'here');
+    const moves: Command[] =
+      move === null ? [] : [{ kind: 'merge-metadata', records: [move], forgotten: 0 }];
+    const [result] = await proposer.propose([put, ...moves].map((command) => ({ command })));
+    if (isMqError(result)) throw result;
   }
 
   async deleteTopic(name: string): Promise<void> {

@@ -4,6 +4,7 @@ import { type QueueReader } from '../../state/lite/delivery-queues.js';
 import { deliveryEpoch } from '../../state/deliveries/group-deliveries.js';
 import { type GroupRow, type Tables, type TopicRow } from '../../state/tables/tables.js';
 import { type MessagingSettings } from '../common/settings.js';
+import { type Homes } from '../homes/homes.js';
 import { openEnd } from './older-queues.js';
 import { type PassedOver } from './passed-over.js';
 import {
@@ -29,6 +30,7 @@ export interface PlannerOptions {
   readonly queueIndex: QueueReader;
   readonly clock: Clock;
   readonly settings: MessagingSettings;
+  readonly homes: Homes;
   readonly passedOver: PassedOver;
 }
 
@@ -181,9 +183,12 @@ export class Planner {
     { lite, queueId }: QueueLock,
   ): number {
     if (lite) return Infinity;
-    const { queueIndex } = this.#options;
+    const { queueIndex, homes } = this.#options;
     const { filter } = call.request;
-    return openEnd({ topic, group, queueIndex, filter, locks: own.queues }, queueId);
+    return Math.min(
+      openEnd({ topic, group, queueIndex, filter, locks: own.queues }, queueId),
+      homes.openEnd(topic, call.group, queueId),
+    );
   }
 
   #planQueue(
@@ -213,7 +218,7 @@ export class Planner {
     lock: QueueLock,
     so: LookSoFar,
   ): SelectRequest {
-    const { tables, queueIndex, clock, settings } = this.#options;
+    const { tables, queueIndex, clock, settings, homes } = this.#options;
     const { filter, attemptId } = call.request;
     // The index has no tags of lite topics: records are asked instead.
     const askRecords = lock.lite && filter.tagHashes !== null;
@@ -226,7 +231,10 @@ export class Planner {
       filter: askRecords ? { ...filter, tagHashes: null } : filter,
       recordAtHand: so.recordAtHand,
       openEnd: so.openEnd,
-      skipRecordMin: isLeaving(topic, lock) ? 1 : SKIP_RECORD_MIN,
+      skipRecordMin:
+        isLeaving(topic, lock) || homes.isAwaited(topic, lock.queueId, lock.scanFrom)
+          ? 1
+          : SKIP_RECORD_MIN,
       effort: so.effort,
       attemptId,
       countMax: call.batchSizeMax - so.messages,

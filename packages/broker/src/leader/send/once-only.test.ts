@@ -60,6 +60,7 @@ async function lead(proposer: Proposer = node, remembers = true): Promise<void> 
     clock,
     probe,
     state,
+    homes: { refusal: () => null },
     refusal: () => (leads ? null : (new Error('not leading') as never)),
   });
 }

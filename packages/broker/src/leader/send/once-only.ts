@@ -23,6 +23,7 @@ import {
   type NextOffsets,
   type Proposer,
 } from '../common/proposals.js';
+import { type Homes } from '../homes/homes.js';
 
 export interface OnceOnlyOptions {
   /** What was stored lately; null = every send is stored as it comes. */
@@ -34,6 +35,7 @@ export interface OnceOnlyOptions {
   readonly clock: Clock;
   readonly probe: MessagingProbe;
   readonly state: LogProgress;
+  readonly homes: Pick<Homes, 'refusal'>;
   /** Why nothing can be stored now, null when it can. */
   readonly refusal: () => MqError | null;
 }
@@ -125,7 +127,8 @@ export class OnceOnly {
     const isNew = offsets.map((offset) => offset < 0);
     const left = messages.filter((_, i) => isNew[i]);
     if (left.length > 0) {
-      const refusal = this.#options.refusal();
+      const refusal =
+        this.#options.refusal() ?? this.#options.homes.refusal(call.topic.config, left);
       if (refusal !== null) throw refusal;
       const rest = { ...call, messages: left, prepared: prepared.filter((_, i) => isNew[i]) };
       const stored = await this.#store(rest, this.#hash(rest, recent));

@@ -22,12 +22,14 @@ import { type Tables, type TopicRow } from '../../state/tables/tables.js';
 import { notLeading, type Leadership } from '../common/leadership.js';
 import { type MessagingProbe } from '../common/probe.js';
 import { type ReceiptSecret } from '../common/receipt-secret.js';
+import { type Homes } from '../homes/homes.js';
 import { type OnceOnly } from './once-only.js';
 import { type QueueChoice } from './queue-choice.js';
 
 export interface SendsOptions {
   readonly tables: Tables;
   readonly leadership: Leadership;
+  readonly homes: Pick<Homes, 'refusal'>;
   readonly queueChoice: QueueChoice;
   readonly onceOnly: OnceOnly;
   /** Stores what waits for its time; what is due goes to the queue at once. */
@@ -69,11 +71,14 @@ export class Sends implements SendMessaging {
     clientId: string = '',
   ): Promise<SendResult> {
     assert(messages.length > 0, 'a send call has messages');
-    const { leadership, tables } = this.#options;
+    const { leadership, tables, homes } = this.#options;
     if (!leadership.serves) throw notLeading();
     const topic = tables.topics.get(name);
     const sender = nameSalt(clientId) >>> 0;
-    switch (wayOf(name, topic?.config, messages)) {
+    const way = wayOf(name, topic?.config, messages);
+    const refusal = homes.refusal(topic!.config, messages);
+    if (refusal !== null) throw refusal;
+    switch (way) {
       case 'one queue':
         return this.#store(topic!, messages, sender);
       case 'parts':

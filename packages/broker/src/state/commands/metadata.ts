@@ -91,9 +91,15 @@ export const mergeMetadataKind: CommandKind<MergeMetadata> = {
     for (let left = reader.count(1); left > 0; left--) records.push(readRecord(reader));
     return { kind: 'merge-metadata', forgotten, records };
   },
-  apply: ({ tables, index }, { forgotten, records }) => {
+  apply: (context, { forgotten, records }) => {
+    const { tables, index } = context;
     const { metadata } = tables;
-    for (const record of records) metadata.merge(record, index);
+    for (const record of records) {
+      const isTaken = metadata.merge(record, index);
+      // The routes of all topics change with it.
+      if (isTaken && record.key === `standing/${metadata.brokerGroup}`)
+        context.topicChanged('', false);
+    }
     metadata.forget(forgotten);
     return null;
   },

@@ -32,6 +32,9 @@ export const METADATA_BUCKETS = 256;
 /** Deletions that are remembered; beyond it the oldest quarter is forgotten, in all broker groups. */
 export const DELETIONS_MAX = 20_000;
 
+/** Other broker groups take no larger record. */
+export const VALUE_BYTES_MAX = 64 * 1024;
+
 /** Kinds that want something done where they come: the topic or group is to be like its record. */
 const followedKinds: ReadonlySet<string> = new Set(['topic', 'group']);
 
@@ -46,6 +49,10 @@ const recordHash = new IdHash(Buffer.from('metadata'));
 export function isNewer(a: MetadataVersion | null, b: MetadataVersion | null): boolean {
   if (a === null || b === null) return a !== null;
   return a.counter === b.counter ? a.brokerGroup > b.brokerGroup : a.counter > b.counter;
+}
+
+export function isSameVersion(a: MetadataVersion | null, b: MetadataVersion | null): boolean {
+  return a?.counter === b?.counter && a?.brokerGroup === b?.brokerGroup;
 }
 
 /** What the tables offer to it. */
@@ -102,6 +109,7 @@ export class MetadataTable implements Row {
   #clock = 0;
   #deletions = 0;
   #forgotten = 0;
+  #watcher: (key: string) => void = () => undefined;
 
   constructor(keeper: RowKeeper) {
     this.#keeper = keeper;
@@ -144,6 +152,11 @@ export class MetadataTable implements Row {
   /** Grows past all records that are here or in a broker group that this one has heard of. */
   get clock(): number {
     return this.#clock;
+  }
+
+  /** @param changed is told of each record that is written, while its entry is applied */
+  watch(changed: (key: string) => void): void {
+    this.#watcher = changed;
   }
 
   row(key: string): MetadataRow | undefined {
@@ -308,6 +321,7 @@ export class MetadataTable implements Row {
     this.#keeper.changed(row);
     const kind = kindOf(record.key);
     this.#watchers.get(kind)?.(record.key.slice(kind.length + 1));
+    this.#watcher(record.key);
   }
 
   #drop(row: MetadataRow): void {

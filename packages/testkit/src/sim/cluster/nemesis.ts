@@ -61,7 +61,12 @@ export class Nemesis {
   leaderElected(node: SimNode): void {
     const { huntChance, huntWithinMs } = this.#scenario;
     if (!this.#running || huntChance === 0 || !this.#random.chance(huntChance)) return;
-    this.#world.schedule(this.#random.next() * huntWithinMs, null, 'hunt', () => {
+    this.hunt(node, huntWithinMs);
+  }
+
+  /** Soon the node is killed, loses its power, stands still or is cut off. */
+  hunt(node: SimNode, withinMs: number): void {
+    this.#world.schedule(this.#random.next() * withinMs, null, 'hunt', () => {
       if (!this.#running) return;
       this.#injected++;
       const lengthMs = this.#lengthMs();

@@ -93,6 +93,18 @@ export const plants = {
     workload: 'groups',
     what: 'broker groups tell each other what there is, not what was deleted',
   },
+  'new-home-hasty': {
+    workload: 'groups',
+    what: 'the new home of a message group hands out messages while older ones wait in the old one',
+  },
+  'homes-unchecked': {
+    workload: 'groups',
+    what: 'a broker group stores messages of message groups that are not, or not yet, at home there',
+  },
+  'retired-too-soon': {
+    workload: 'groups',
+    what: 'a broker group leaves its cluster before consumers have finished',
+  },
   'homes-where-leaders-are': {
     workload: 'groups',
     what: 'message groups go to another broker group while theirs has no leader',

@@ -83,6 +83,7 @@ export class GroupLinks {
       brokerGroup,
       role: () => messaging.role,
       metadata: messaging.cluster,
+      sweep: () => messaging.fences.sweep(),
       isEmpty: () => [...metadata.topics(), ...metadata.groups()].length === 0,
       nameservers: { cluster: async () => this.#routes() },
       peers: {

@@ -1,4 +1,8 @@
-import { type HomeSources, type SyncMetadataRequest } from '@raftmq/broker/internal';
+import {
+  type HomeSources,
+  type MessagingService,
+  type SyncMetadataRequest,
+} from '@raftmq/broker/internal';
 import { type Plant } from '../cluster/plants.js';
 
 type Records = Pick<SyncMetadataRequest, 'records'>;
@@ -19,5 +23,19 @@ export function plantInRecords<T extends Records>(plant: Plant | null, message: 
 /** What a replica knows of the broker groups that have a topic, with a mistake planted. */
 export function plantInSources(plant: Plant | null, sources: HomeSources): HomeSources {
   if (plant !== 'homes-where-leaders-are') return sources;
-  return { ...sources, messaging: { metadata: { clusterTopic: () => null } } };
+  return { ...sources, messaging: { metadata: { homes: () => null } } };
+}
+
+/** Plants a mistake in how a replica takes part in moves. */
+export function plantInMoves(plant: Plant | null, { homes, moves }: MessagingService): void {
+  if (plant === 'new-home-hasty') homes.openEnd = () => Infinity;
+  if (plant === 'homes-unchecked' || plant === 'homes-where-leaders-are') {
+    const refusal = homes.refusal.bind(homes);
+    homes.refusal = (topic, messages) =>
+      topic.type === 'FIFO' && homes.standing() === 'active' ? null : refusal(topic, messages);
+  }
+  if (plant === 'retired-too-soon') {
+    const retire = moves.retire.bind(moves);
+    moves.retire = (readers, abandon) => retire(readers, [...abandon, 'backlog']);
+  }
 }

@@ -3,6 +3,7 @@ import { type BrokerNode } from '../broker/client-network.js';
 import { SimClient, type ClientTools } from '../broker/clients.js';
 import { newMessage } from '../broker/producer.js';
 import { type BrokerWatch } from '../../model/broker-watch.js';
+import { type LoggedMessage } from '../../model/logged-message.js';
 import { type Plant } from '../cluster/plants.js';
 import { plantInSources } from './group-plants.js';
 import { type Member } from './group-links.js';
@@ -12,7 +13,18 @@ export interface WatchedMember extends Member {
   readonly watch: BrokerWatch;
 }
 
+/** A message that was acknowledged. */
+interface Sent {
+  readonly id: string;
+  readonly home: WatchedMember;
+  /** Tells its topic from others of the name, in all broker groups. */
+  readonly origin: string;
+  /** Its home knew of a move. */
+  readonly hasMoved: boolean;
+}
+
 const TOPIC = 'fifo';
+const READER = 'ordered';
 const MESSAGE_GROUPS = 4;
 
 /**
@@ -22,8 +34,10 @@ const MESSAGE_GROUPS = 4;
 export class OrderedProducer extends SimClient {
   readonly #members: readonly WatchedMember[];
   readonly #plant: Plant | null;
-  /** What was acknowledged once all knew of the topic, by message group, in the order in which it was sent. */
-  readonly #sent = new Map<string, { readonly id: string; readonly home: WatchedMember }[]>();
+  /** By message group, in the order in which they were sent. */
+  readonly #sent = new Map<string, Sent[]>();
+  /** Neighbours in a message group that lie in two broker groups, until the earlier one is consumed. */
+  readonly #crossings = new Set<readonly [Sent, Sent]>();
   #asked: readonly BrokerNode[] = [];
   #sequence = 0;
 
@@ -47,20 +61,10 @@ export class OrderedProducer extends SimClient {
     while (!this.stopping) {
       await this.pause(scenario.cluster.thinkMs);
       const messageGroup = `${this.name}-${this.random.integer(1, MESSAGE_GROUPS)}`;
-      const isSettled = this.#isSettled;
-      const home = await this.#homeOf(messageGroup);
-      if (home !== null) await this.#send(messageGroup, home, isSettled);
-    }
-  }
 
-  /** Every replica that runs knows that both broker groups have the topic. */
-  get #isSettled(): boolean {
-    return this.#members.every(({ nodes }) => {
-      const running = nodes.flatMap(({ application }) => application ?? []);
-      const knows = running.map(({ messaging }) => messaging.metadata.clusterTopic(TOPIC));
-      const all = this.#members.length;
-      return knows.length > 0 && knows.every((topic) => topic?.brokerGroups?.length === all);
-    });
+      const home = await this.#homeOf(messageGroup);
+      if (home !== null) await this.#send(messageGroup, home);
+    }
   }
 
   /** As any replica of any broker group sees it. */
@@ -72,11 +76,11 @@ export class OrderedProducer extends SimClient {
       run: async (messaging) => {
         const sources = plantInSources(this.#plant, { messaging, directory: this });
         const homes = await homesOf(sources, TOPIC, [{ messageGroup }]);
-        return homes?.[0] ?? this.#nearest(asked, messaging);
+        const name = homes?.[0] ?? this.#nearest(asked, messaging);
+        return this.#members.find(({ brokerGroup }) => brokerGroup === name)!;
       },
     });
-    if (outcome.kind !== 'ok') return null;
-    return this.#members.find(({ brokerGroup }) => brokerGroup === outcome.value) ?? null;
+    return outcome.kind === 'ok' ? outcome.value : null;
   }
 
   /** What NameServers know. */
@@ -94,29 +98,49 @@ export class OrderedProducer extends SimClient {
   }
 
   /**
-   * Message groups lie in one place each, and in the order in which they were sent. They move when a broker group gets the
-   * topic that did not have it; until all replicas know of it they may lie here and there.
+   * A message group lies in the order in which it was sent, and in one place unless it was moved.
    * @returns what is wrong; null = nothing
    */
   fault(): string | null {
     for (const [messageGroup, sent] of this.#sent) {
-      const places = sent.flatMap(({ id, home: { brokerGroup, watch } }) => {
-        const epoch = watch.referee.topics.get(TOPIC)?.epoch;
-        const place = watch.referee.places(id).find(({ topicEpoch }) => topicEpoch === epoch);
-        return place === undefined ? [] : [{ id, brokerGroup, index: place.index }];
-      });
-      for (const [i, { id, brokerGroup, index }] of places.entries()) {
-        const before = places[i - 1];
-        if (before === undefined) continue;
-        if (before.brokerGroup !== brokerGroup)
-          return `${before.id} of ${messageGroup} lies at ${before.brokerGroup}, and ${id} at ${brokerGroup}`;
-        if (before.index > index) return `${id} of ${messageGroup} lies before ${before.id}`;
+      for (const [i, one] of sent.entries()) {
+        const before = sent[i - 1];
+        if (before?.origin !== one.origin) continue;
+        const [earlier, later] = [before, one].map(({ id, home }) => placesOf(id, home)[0]);
+        if (earlier === undefined || later === undefined) continue;
+        if (before.home !== one.home && !before.hasMoved && !one.hasMoved)
+          return `${before.id} of ${messageGroup} lies at ${before.home.brokerGroup}, and ${one.id} at ${one.home.brokerGroup}`;
+        if (before.home === one.home && earlier.index > later.index)
+          return `${one.id} of ${messageGroup} lies before ${before.id}`;
       }
     }
     return null;
   }
 
-  async #send(messageGroup: string, home: WatchedMember, isSettled: boolean): Promise<void> {
+  /** Asked after each entry. @returns which message was handed out while an earlier one waits at another broker group; null = none */
+  overtaking(): string | null {
+    if (this.#members.some(({ watch }) => watch.resetGroups.has(READER))) return null;
+    for (const crossing of this.#crossings) {
+      const [earlier, later] = crossing;
+      if (placesOf(earlier.id, earlier.home).length === 0 || this.#isConsumed(earlier))
+        this.#crossings.delete(crossing);
+      else if (
+        placesOf(later.id, later.home).some((place) =>
+          later.home.watch.referee.wasGranted(READER, place),
+        )
+      )
+        return `${later.id} is handed out at ${later.home.brokerGroup}, and ${earlier.id} still waits at ${earlier.home.brokerGroup}`;
+    }
+    return null;
+  }
+
+  #isConsumed({ id, home }: Sent): boolean {
+    return placesOf(id, home).some(({ queueId, queueOffset }) =>
+      home.watch.referee.delivery(READER, TOPIC, queueId)?.isConsumed(queueOffset),
+    );
+  }
+
+  async #send(messageGroup: string, home: WatchedMember): Promise<void> {
     const { nodes, watch } = home;
     const { scenario, world } = this.tools;
     const id = `${this.name}.${this.#sequence++}`;
@@ -126,18 +150,46 @@ export class OrderedProducer extends SimClient {
       const before = watch.sends.attempt(TOPIC, [id]);
       const outcome = await this.call({
         label: `send ${id}`,
-        run: async ({ sends }) =>
-          watch.sent(TOPIC, [id], await sends.send(TOPIC, [message]), before),
+        run: async (messaging) => {
+          const origin = originOf(messaging);
+          const hasMoved = messaging.homes.of(TOPIC) !== null;
+          watch.sent(TOPIC, [id], await messaging.sends.send(TOPIC, [message]), before);
+          return origin === null || origin !== originOf(messaging)
+            ? null
+            : { id, home, origin, hasMoved };
+        },
       });
       if (outcome.kind === 'refused') watch.sends.refused([id]);
       if (outcome.kind === 'ok') {
-        if (!isSettled) return;
+        if (outcome.value === null) return;
         const sent = this.#sent.get(messageGroup) ?? [];
         this.#sent.set(messageGroup, sent);
-        sent.push({ id, home });
+        const last = sent.at(-1);
+        if (last?.origin === outcome.value.origin && last.home !== home)
+          this.#crossings.add([last, outcome.value]);
+        sent.push(outcome.value);
         return;
       }
       await this.pause(scenario.unitMs * 0.3);
     }
   }
+}
+
+/** In the topic as it is now. */
+function placesOf(id: string, { watch: { referee } }: WatchedMember): readonly LoggedMessage[] {
+  const epoch = referee.topics.get(TOPIC)?.epoch;
+  return referee.places(id).filter(({ topicEpoch }) => topicEpoch === epoch);
+}
+
+/**
+ * The deletion that the topic came after, and where it was at first: broker groups that do not know of each other each make
+ * their own. null = it is about to change.
+ */
+function originOf({ cluster: { table }, homes, metadata }: MessagingService): string | null {
+  const row = table.row(`topic/${TOPIC}`);
+  if (row === undefined || table.pending.has(row)) return null;
+  return JSON.stringify([
+    row.record.deletion,
+    homes.of(TOPIC)?.homes.first ?? metadata.homes(TOPIC),
+  ]);
 }

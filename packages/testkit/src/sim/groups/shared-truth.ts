@@ -45,7 +45,6 @@ export class SharedTruth {
     table: MetadataTable,
   ): void {
     this.#logEnds.set(brokerGroup, entry.index);
-    if (entry.type !== entryType.records) return;
     commandsOf(entry).forEach((command, i) => {
       const key = command === null || isMqError(results[i]) ? null : changedKey(command);
       const record = key === null ? undefined : table.row(key)?.record;
@@ -104,7 +103,8 @@ function changedKey(command: Command): string | null {
 }
 
 /** Record by record; null = a message. */
-function commandsOf({ frame, recordCount }: Entry): (Command | null)[] {
+export function commandsOf({ type, frame, recordCount }: Entry): (Command | null)[] {
+  if (type !== entryType.records) return [];
   let at = ENTRY_HEADER_SIZE_BYTES;
   return Array.from({ length: recordCount }, () => {
     const sizeBytes = frame.readUInt32BE(at);

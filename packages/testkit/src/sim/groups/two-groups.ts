@@ -3,6 +3,7 @@ import { type Prng } from '@raftmq/base';
 import {
   decodeClusterGroup,
   decodeClusterTopic,
+  type Command,
   type MetadataRecord,
 } from '@raftmq/broker/internal';
 import { type BrokerApplication } from '../broker/broker-application.js';
@@ -15,8 +16,10 @@ import { type Plant } from '../cluster/plants.js';
 import { type World } from '../world.js';
 import { ClusterAdministrator, PassingNames } from './cluster-clients.js';
 import { GroupLinks } from './group-links.js';
+import { plantInMoves } from './group-plants.js';
+import { Mover } from './mover.js';
 import { OrderedProducer, type WatchedMember } from './ordered-producer.js';
-import { SharedTruth } from './shared-truth.js';
+import { commandsOf, SharedTruth } from './shared-truth.js';
 
 /** Ids of the nodes of the second broker group begin here. */
 const SECOND_FROM_ID = 10;
@@ -42,6 +45,7 @@ export class TwoGroups {
   #administrator: ClusterAdministrator | null = null;
   #passing: PassingNames | null = null;
   #ordered: OrderedProducer | null = null;
+  #mover: Mover | null = null;
 
   constructor(world: World, scenario: BrokerScenario, random: Prng, plant: Plant | null) {
     const { unitMs, cluster } = scenario;
@@ -59,16 +63,25 @@ export class TwoGroups {
       cutMaxMs: unitMs * draw.pick([2, 10, 30]),
       plant,
     });
+    const strikes = draw.fork('strikes');
+    const strikeChance = cluster.leaderStays ? 0 : strikes.pick([0, 0.1, 0.4]);
     this.groups = ['sim', 'sim-b'].map((brokerGroup, i) => {
       const share: ClusterShare = {
         brokerGroup,
         network,
-        sync: (application, context) => this.#links.sync(brokerGroup, application, context),
+        sync: (application, context) => {
+          plantInMoves(plant, application.messaging);
+          return this.#links.sync(brokerGroup, application, context);
+        },
         administrator: (tools) => this.#administratorOf(tools),
         committed: (entry, results, nodes) => {
           const at = nodes.find(({ application }) => application?.appliedIndex === entry.index)!;
           const { table } = at.application!.messaging.cluster;
           this.#truth.committed(brokerGroup, entry, results, table);
+          const overtaking = this.#ordered?.overtaking() ?? null;
+          if (overtaking !== null) world.violate('order-across-groups', overtaking);
+          if (commandsOf(entry).some(isStepOfMove) && strikes.chance(strikeChance))
+            this.groups[i]!.cluster.nemesis.hunt(at, unitMs * 0.05);
         },
       };
       const { core } = cluster;
@@ -110,6 +123,7 @@ export class TwoGroups {
     this.#links.heal();
     this.#passing!.stop();
     this.#ordered!.stop();
+    this.#mover!.stop();
     for (const { cluster } of this.groups) cluster.heal();
     // Calls that were held back have arrived by then, and change nothing any more.
     const quietAtMs = this.#world.nowMs + this.#scenario.clientTimeoutMs * 2.5;
@@ -118,8 +132,11 @@ export class TwoGroups {
     // The administrator, who wakes parked ones, ends with the first broker group.
     const deadlineMs = this.#world.nowMs + this.#scenario.cluster.livenessMs;
     await this.#world.run(
-      () => this.#world.nowMs >= deadlineMs || this.groups.every(({ load }) => load.decided),
+      () =>
+        this.#world.nowMs >= deadlineMs ||
+        (this.#mover!.ended && this.groups.every(({ load }) => load.decided)),
     );
+    if (!this.#mover!.ended) this.#world.violate('move-ends', this.#mover!.state);
     const moved = this.groups.flatMap(({ load }) => [...load.watch.resetGroups]);
     for (const { load } of this.groups) for (const name of moved) load.watch.resetGroups.add(name);
     for (const { cluster } of this.groups) await cluster.converge();
@@ -132,6 +149,8 @@ export class TwoGroups {
       this.#passing.start();
       this.#ordered = new OrderedProducer('ordered', tools, this.groups, this.#plant);
       this.#ordered.start();
+      this.#mover = new Mover(tools, this.groups);
+      this.#mover.start();
     }
     return (this.#administrator ??= new ClusterAdministrator(tools, this.groups));
   }
@@ -225,6 +244,13 @@ export class TwoGroups {
       );
     }
   }
+}
+
+function isStepOfMove(command: Command | null): boolean {
+  return (
+    command?.kind === 'merge-metadata' &&
+    command.records.some(({ key }) => /^(homes|fences|finished|standing)\//.test(key))
+  );
 }
 
 function leaderOf(nodes: readonly BrokerNode[]): BrokerNode | undefined {

@@ -1,0 +1,26 @@
+import { type RemainderKind, type TopicReader } from '@raftmq/protocol';
+import { type RawMethod } from '@raftmq/rpc';
+import { type AdminContext, atLeader, inResult } from './admin-method.js';
+import { type AdminSource } from './admin-source.js';
+
+interface RetireRequest {
+  readonly readers: readonly TopicReader[];
+  readonly abandon: readonly RemainderKind[];
+}
+
+/** The methods by which a broker group joins its cluster and retires. */
+export function moveMethods(context: AdminContext, source: AdminSource): readonly RawMethod[] {
+  return [
+    atLeader<{ brokerGroup: string }>(context, 'PrepareMove', inResult, async ({ brokerGroup }) => {
+      await source.needMoves();
+      return {
+        standing: context.services.messaging.metadata.standing(brokerGroup),
+        readers: await source.moves.readers(),
+      };
+    }),
+    atLeader(context, 'JoinCluster', inResult, () => source.moves.join()),
+    atLeader<RetireRequest>(context, 'RetireFromCluster', inResult, ({ readers, abandon }) =>
+      source.moves.retire(readers, abandon),
+    ),
+  ];
+}

@@ -1,0 +1,159 @@
+import { MqError } from '@raftmq/base';
+import { fifoBrokerGroup, groupOfGroupTopic } from '@raftmq/protocol';
+import {
+  type ClusterTopic,
+  type PublishMessage,
+  type Standing,
+  type TopicConfig,
+} from '../../messaging.js';
+import { decodeClusterTopic } from '../../state/tables/config-codec.js';
+import {
+  isSameVersion,
+  type MetadataRecord,
+  type MetadataTable,
+} from '../../state/tables/metadata-table.js';
+import { type TopicRow } from '../../state/tables/tables.js';
+import { encodeHomes, homesKey, newRecord, standingIn } from './home-records.js';
+import { isGone, TopicMoves } from './topic-moves.js';
+
+/** Whether its messages may have message groups. */
+export function hasHomes({ type }: TopicConfig): boolean {
+  return type === 'FIFO' || type === 'MIXED';
+}
+
+/** What this broker group may store and hand out while message groups move between broker groups; read from the records. */
+export class Homes {
+  /** Homes of fences that are proposed, by topic: they bind from then on. */
+  readonly promised = new Map<string, readonly string[]>();
+  readonly #table: MetadataTable;
+  /** By topic; null = its message groups never moved. */
+  readonly #moves = new Map<string, TopicMoves | null>();
+  /** Broker groups that records of topics name. */
+  readonly #named = new WeakMap<Buffer, readonly string[] | null>();
+  #standing: Standing | null = null;
+
+  constructor(table: MetadataTable) {
+    this.#table = table;
+  }
+
+  /** A record of that kind changed. @param name what its key names first */
+  changed(kind: string, name: string): void {
+    this.#standing = null;
+    if (kind === 'broker' || kind === 'standing' || kind === 'group') this.#moves.clear();
+    else this.#moves.delete(name);
+  }
+
+  /** null = message groups of the topic never moved. */
+  of(topic: string): TopicMoves | null {
+    let moves = this.#moves.get(topic);
+    if (moves !== undefined) return moves;
+    const known = this.#table.row(`topic/${topic}`)?.record;
+    if (known === undefined || known.value === null) return null;
+    const record = this.#table.row(homesKey(topic))?.record;
+    const holds =
+      record !== undefined &&
+      record.value !== null &&
+      isSameVersion(record.deletion, known.deletion) &&
+      hasHomes(decodeClusterTopic(known.value).topic);
+    moves = holds ? new TopicMoves(this.#table, topic, record) : null;
+    this.#moves.set(topic, moves);
+    return moves;
+  }
+
+  /** The broker groups that message groups of a topic are hashed over; null = all that have it. */
+  wanted(topic: string): readonly string[] | null {
+    const moves = this.of(topic);
+    if (moves !== null) return moves.homes.wanted;
+    const value = this.#table.value(`topic/${topic}`);
+    if (value === null) return null;
+    if (!this.#named.has(value)) this.#named.set(value, decodeClusterTopic(value).brokerGroups);
+    return this.#named.get(value)!;
+  }
+
+  /** @param brokerGroup left out: this one */
+  standing(brokerGroup = this.#table.brokerGroup): Standing {
+    if (brokerGroup !== this.#table.brokerGroup) return standingIn(this.#table, brokerGroup);
+    return (this.#standing ??= standingIn(this.#table, brokerGroup));
+  }
+
+  /** Whether a broker group may get message groups. */
+  isActive(brokerGroup: string): boolean {
+    return this.standing(brokerGroup) === 'active' && !isGone(this.#table, brokerGroup);
+  }
+
+  /** Names of the broker groups of the cluster, ascending. */
+  get brokerGroups(): readonly string[] {
+    const records = [...this.#table.records('broker')].filter(({ value }) => value !== null);
+    return records.map(({ key }) => key.slice('broker/'.length)).sort();
+  }
+
+  /** Why the messages are not stored here now; null = they may be proposed, in this very turn. */
+  refusal(topic: TopicConfig, messages: readonly PublishMessage[]): MqError | null {
+    const standing = this.standing();
+    if (!hasHomes(topic) && standing === 'active') return null;
+    const moves = this.of(topic.name);
+    const wanted = this.wanted(topic.name);
+    const { brokerGroup } = this.#table;
+    const promised = this.promised.get(topic.name);
+    for (const { messageGroup } of messages) {
+      if (messageGroup === null || standing === 'left') {
+        if (standing === 'active' || groupOfGroupTopic(topic.name) !== null) continue;
+        return new MqError(
+          'HA_NOT_AVAILABLE',
+          `broker group ${brokerGroup} retires, and takes no more messages; ask for the route again`,
+        );
+      }
+      if (wanted === null) continue;
+      // Also where no move is known: the sender may have heard of one sooner.
+      const home = fifoBrokerGroup(messageGroup, wanted);
+      const isPromised =
+        promised !== undefined && fifoBrokerGroup(messageGroup, promised) !== brokerGroup;
+      if (home === brokerGroup && !isPromised && moves?.takes(messageGroup) !== false) continue;
+      return new MqError(
+        'HA_NOT_AVAILABLE',
+        `message group ${messageGroup} belongs to broker group ${home}, or moves there; try again`,
+      );
+    }
+    return null;
+  }
+
+  /** The first offset of a queue that an ordered consumer group has to wait for other broker groups with; Infinity = none. */
+  openEnd(topic: TopicRow, group: string, queueId: number): number {
+    const moves = this.of(topic.config.name);
+    const barrier = moves?.barrier(group) ?? null;
+    if (barrier === null) return Infinity;
+    return moves!.own.topicEpoch === topic.epoch ? (barrier.ends[queueId] ?? 0) : 0;
+  }
+
+  /** Whether somebody waits to hear that a consumer group is past this offset. */
+  isAwaited(topic: TopicRow, queueId: number, offset: number): boolean {
+    if (this.standing() !== 'active') return true;
+    if (!hasHomes(topic.config)) return false;
+    return offset < (this.of(topic.config.name)?.own.list.at(-1)?.ends[queueId] ?? 0);
+  }
+
+  /** The record that moves the message groups of a topic from the homes `now` to those `wanted`. */
+  move(topic: string, now: readonly string[], wanted: readonly string[]): MetadataRecord {
+    const known = this.#table.row(`topic/${topic}`)?.record;
+    const deletion = known?.value === null ? known.version : (known?.deletion ?? null);
+    const value = encodeHomes({ first: this.of(topic)?.homes.first ?? now, wanted });
+    return newRecord(this.#table, homesKey(topic), value, deletion);
+  }
+
+  /**
+   * The move that has to go with a topic that is put, as that gives it queues on this broker group, or on all.
+   * @param known what the cluster knows of it so far
+   * @returns null = none
+   */
+  moveForPut(topic: TopicConfig, known: ClusterTopic | null, here: boolean): MetadataRecord | null {
+    if (!hasHomes(topic) || !this.#table.isOpen) return null;
+    const now = this.wanted(topic.name);
+    const isHere = here && known?.brokerGroups !== null;
+    const added = [this.#table.brokerGroup, ...(isHere ? [] : this.brokerGroups)];
+    const named = [...new Set([...(now ?? []), ...added])].sort();
+    const wanted = named.filter((name) => this.isActive(name));
+    const without = this.of(topic.name) === null ? [named, now ?? named] : [now!];
+    if (wanted.length === 0 || without.every((list) => list.join() === wanted.join())) return null;
+    return this.move(topic.name, now ?? wanted, wanted);
+  }
+}

@@ -1,0 +1,241 @@
+import { errorText, type CancelTimer, type Clock, type Logger } from '@raftmq/base';
+import { type QueueIndex } from '@raftmq/broker-store';
+import { decodeClusterTopic } from '../../state/tables/config-codec.js';
+import {
+  isNewer,
+  isSameVersion,
+  type MetadataRecord,
+  VALUE_BYTES_MAX,
+} from '../../state/tables/metadata-table.js';
+import { type StateNews, type Tables } from '../../state/tables/tables.js';
+import { type Leadership } from '../common/leadership.js';
+import { alsoAt, type ClusterMetadata } from '../metadata/cluster-metadata.js';
+import {
+  encodeFences,
+  encodeMove,
+  EVERYBODY,
+  type Fence,
+  fencesKey,
+  finishedKey,
+  newRecord,
+} from '../homes/home-records.js';
+import { type Homes } from '../homes/homes.js';
+import { type TopicMoves } from '../homes/topic-moves.js';
+
+interface FenceKeeperOptions {
+  readonly tables: Tables;
+  readonly homes: Homes;
+  readonly cluster: Pick<ClusterMetadata, 'publish' | 'settle'>;
+  readonly queueIndex: Pick<QueueIndex, 'minOffset'>;
+  readonly leadership: Leadership;
+  /** Those who wait for messages of the topic look again. */
+  readonly wake: (topic: string) => void;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+/** Beyond it the oldest fence of a topic is dropped. */
+const FENCES_MAX = 32;
+const TOPICS_PER_ENTRY = 32;
+/** Acknowledgements within it are looked at together; also the pause after a failure. */
+const PAUSE_MS = 50;
+const RECORDS_PER_SWEEP = 500;
+
+/** The leader's part in moves of message groups: sets its fences, and tells the others which consumer groups have reached them. */
+export class FenceKeeper {
+  readonly #options: FenceKeeperOptions;
+  /** Topics to look at. */
+  readonly #due = new Set<string>();
+  /** Of these, where another broker group may have opened the way. */
+  readonly #opened = new Set<string>();
+  #cancelTimer: CancelTimer | null = null;
+  #running = false;
+  #sweep: Iterator<MetadataRecord>;
+
+  constructor(options: FenceKeeperOptions) {
+    this.#options = options;
+    this.#sweep = this.#records();
+  }
+
+  /** A term begins: what was proposed before is applied, or never will be. */
+  start(): void {
+    this.#options.homes.promised.clear();
+    this.#lookAtAll();
+  }
+
+  #lookAtAll(): void {
+    for (const { key } of this.#options.tables.metadata.records('homes')) {
+      const topic = key.slice('homes/'.length);
+      this.#due.add(topic);
+      this.#opened.add(topic);
+    }
+    this.#arm(0);
+  }
+
+  stop(): void {
+    this.#cancelTimer?.();
+    this.#cancelTimer = null;
+    this.#due.clear();
+    this.#opened.clear();
+  }
+
+  /** A record changed, while an entry is applied. */
+  changed(kind: string, topic: string): void {
+    const { leadership, homes } = this.#options;
+    if (!leadership.serves) return;
+    // Who is gone is not waited for.
+    if (kind === 'broker' || kind === 'standing') return this.#lookAtAll();
+    if (homes.of(topic) === null) return;
+    this.#opened.add(topic);
+    this.#due.add(topic);
+    this.#arm(0);
+  }
+
+  applied({ touched }: StateNews): void {
+    for (const { topic } of touched)
+      if (this.#options.homes.of(topic) !== null) this.#due.add(topic);
+    if (this.#cancelTimer === null) this.#arm(PAUSE_MS);
+  }
+
+  /** Looks at the next few records: for what retention has finished, and for those of deleted topics and consumer groups. */
+  async sweep(): Promise<void> {
+    const dropped: MetadataRecord[] = [];
+    for (let left = RECORDS_PER_SWEEP; left > 0; left--) {
+      const next = this.#sweep.next();
+      if (next.done === true) {
+        this.#sweep = this.#records();
+        break;
+      }
+      const { key, version, value } = next.value;
+      if (value === null) continue;
+      // It replaces this version, and none that somebody wrote since.
+      const after = { ...version, brokerGroup: `${version.brokerGroup}+` };
+      if (this.#isObsolete(next.value))
+        dropped.push({ ...next.value, version: after, value: null });
+      else if (key.startsWith('homes/')) this.#due.add(key.slice('homes/'.length));
+    }
+    this.#arm(0);
+    await this.#options.cluster.publish(dropped);
+  }
+
+  *#records(): Iterator<MetadataRecord> {
+    for (const kind of ['homes', 'fences', 'finished'])
+      yield* this.#options.tables.metadata.records(kind);
+  }
+
+  #isObsolete({ key, version, deletion }: MetadataRecord): boolean {
+    const { metadata } = this.#options.tables;
+    const [, topicName, , groupName] = key.split('/');
+    const group = metadata.row(`group/${groupName ?? EVERYBODY}`)?.record;
+    if (group?.value === null && isNewer(group.version, version)) return true;
+    const topic = metadata.row(`topic/${topicName}`)?.record;
+    if (topic === undefined) return false;
+    return isNewer(topic.value === null ? topic.version : topic.deletion, deletion);
+  }
+
+  #arm(delayMs: number): void {
+    const { clock, leadership } = this.#options;
+    if (this.#running || this.#due.size === 0 || !leadership.serves) return;
+    this.#cancelTimer?.();
+    this.#cancelTimer = clock.setTimer(delayMs, () => void this.#run());
+  }
+
+  async #run(): Promise<void> {
+    const { wake, logger } = this.#options;
+    this.#cancelTimer = null;
+    this.#running = true;
+    const topics: string[] = [];
+    for (const topic of this.#due) {
+      this.#due.delete(topic);
+      if (this.#opened.delete(topic)) wake(topic);
+      if (topics.push(topic) === TOPICS_PER_ENTRY) break;
+    }
+    let pauseMs = 0;
+    try {
+      await this.#look(topics);
+    } catch (error) {
+      logger.debug({ error: errorText(error) }, 'fences could not be written');
+      for (const topic of topics) this.#due.add(topic);
+      pauseMs = PAUSE_MS;
+    }
+    this.#running = false;
+    this.#arm(pauseMs);
+  }
+
+  async #look(topics: readonly string[]): Promise<void> {
+    const { homes, cluster } = this.#options;
+    const before = topics.map((topic) => homes.of(topic));
+    if (homes.promised.size > 0 || before.some((moves) => moves?.isFenced === false)) {
+      // Behind it every message is in its queue that was taken before the move was known.
+      await cluster.settle();
+      homes.promised.clear();
+    }
+    const records = topics.flatMap((topic, i) => {
+      const moves = homes.of(topic);
+      // One that has changed meanwhile is due again.
+      if (moves === null || moves.record !== before[i]?.record) return [];
+      if (moves.isFenced)
+        return [...this.#queuesHere(topic, moves), ...this.#finished(topic, moves)];
+      homes.promised.set(topic, moves.homes.wanted);
+      return [this.#fence(topic, moves)];
+    });
+    await cluster.publish(records);
+    homes.promised.clear();
+  }
+
+  /** Where the topic was made anew, nothing lies before them. */
+  #ownFences(name: string, { own }: TopicMoves): readonly Fence[] {
+    if (own.topicEpoch === this.#options.tables.topics.get(name)?.epoch) return own.list;
+    return own.list.map((fence) => ({ ...fence, ends: [] }));
+  }
+
+  #fence(name: string, moves: TopicMoves): MetadataRecord {
+    const { topics, metadata } = this.#options.tables;
+    const { version: move, deletion } = moves.record;
+    const topic = topics.get(name);
+    const ends = Array.from(topic?.queues ?? [], (queue) => queue?.endOffset ?? 0);
+    const list = [...this.#ownFences(name, moves), { move, homes: moves.homes.wanted, ends }];
+    for (let { isCut } = moves.own; ; isCut = true) {
+      const value = encodeFences({ topicEpoch: topic?.epoch ?? 0, isCut, list });
+      if (list.length <= FENCES_MAX && value.length <= VALUE_BYTES_MAX)
+        return newRecord(metadata, fencesKey(name, metadata.brokerGroup), value, deletion);
+      list.shift();
+    }
+  }
+
+  /** A home has queues, also when the record that gave it some lost against another change of the topic. */
+  #queuesHere(name: string, { homes }: TopicMoves): readonly MetadataRecord[] {
+    const { metadata } = this.#options.tables;
+    const { brokerGroup } = metadata;
+    const { record } = metadata.row(`topic/${name}`)!;
+    const lacks = decodeClusterTopic(record.value!).brokerGroups?.includes(brokerGroup) === false;
+    return lacks && homes.wanted.includes(brokerGroup) ? [alsoAt(record, brokerGroup)] : [];
+  }
+
+  /** Records for the ordered consumer groups that have reached another fence, or were put back. */
+  #finished(name: string, moves: TopicMoves): readonly MetadataRecord[] {
+    const { tables, queueIndex } = this.#options;
+    const { metadata } = tables;
+    const queues = tables.topics.get(name)?.queues ?? [];
+    const fences = this.#ownFences(name, moves);
+    const records: MetadataRecord[] = [];
+    const tell = (group: string, committed: (queueId: number) => number): Fence | undefined => {
+      const isReached = (end: number, id: number): boolean =>
+        Math.max(committed(id), queueIndex.minOffset(name, id)) >=
+        Math.min(end, queues[id]?.endOffset ?? 0);
+      const reached = fences.findLast(({ ends }) => ends.every(isReached));
+      if (!isSameVersion(reached?.move ?? null, moves.finished(metadata.brokerGroup, group))) {
+        const key = finishedKey(name, metadata.brokerGroup, group);
+        const value = reached === undefined ? null : encodeMove(reached.move);
+        records.push(newRecord(metadata, key, value, moves.record.deletion));
+      }
+      return reached;
+    };
+    if (tell(EVERYBODY, () => 0) === fences.at(-1)) return records;
+    for (const { config, deliveries } of tables.groups.values()) {
+      if (config.fifo && deliveries.has(name))
+        tell(config.name, (id) => deliveries.progress(name, id).committedOffset);
+    }
+    return records;
+  }
+}

@@ -1,0 +1,184 @@
+import { inTurns, MqError, pauseOn, type Clock, type Logger, type Steps } from '@raftmq/base';
+import { type QueueIndex } from '@raftmq/broker-store';
+import {
+  fifoBrokerGroup,
+  groupOfGroupTopic,
+  type MoveProgress,
+  type RemainderKind,
+  type Standing,
+  type TopicReader,
+} from '@raftmq/protocol';
+import { type Metadata } from '../../messaging.js';
+import { type MetadataRecord } from '../../state/tables/metadata-table.js';
+import { type Tables } from '../../state/tables/tables.js';
+import { type Leadership } from '../common/leadership.js';
+import { alsoAt, type ClusterMetadata } from '../metadata/cluster-metadata.js';
+import { encodeStanding, newRecord, standingKey } from '../homes/home-records.js';
+import { hasHomes, type Homes } from '../homes/homes.js';
+import { readersOf, remainsOf } from './remains.js';
+import { isGone } from '../homes/topic-moves.js';
+
+interface GroupMovesOptions {
+  readonly tables: Tables;
+  readonly homes: Homes;
+  readonly names: Pick<Metadata, 'clusterTopic' | 'homes'>;
+  readonly cluster: Pick<ClusterMetadata, 'publish' | 'settle'>;
+  readonly queueIndex: Pick<QueueIndex, 'minOffset'>;
+  readonly leadership: Leadership;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+type TopicsProgress = Pick<MoveProgress, 'topicsMoving' | 'awaited'>;
+/** The records that change a topic; none = it is as it should be. */
+type Change = (topic: string) => readonly MetadataRecord[];
+
+/** Sends of message groups that move wait for the fences: few topics move at a time. */
+const TOPICS_MOVING_MAX = 64;
+const TOPICS_PER_STEP = 16;
+const REMAINS_MAX = 100;
+
+/**
+ * This broker group joins the cluster or retires from it. Each call does what can be done now, by what the records say, and is
+ * repeated until nothing is left: any leader goes on where another one stopped, and either undoes the other.
+ */
+export class GroupMoves {
+  readonly #options: GroupMovesOptions;
+
+  constructor(options: GroupMovesOptions) {
+    this.#options = options;
+  }
+
+  /** For a broker group that retires. */
+  readers(): Promise<readonly TopicReader[]> {
+    return this.#inTurns(readersOf(this.#options.tables));
+  }
+
+  /** Takes its share of the message groups, and takes them from broker groups that were forgotten. Done when no topic moves. */
+  async join(): Promise<MoveProgress> {
+    const { metadata } = this.#options.tables;
+    const { brokerGroup } = metadata;
+    this.#need();
+    await this.#become('active');
+    // Nobody would wait for its fences.
+    if (isGone(metadata, brokerGroup))
+      return { standing: 'active', topicsMoving: 1, awaited: [brokerGroup], remains: [] };
+    const progress = await this.#change((topic) =>
+      this.#move(topic, (now) => [brokerGroup, ...now.filter((name) => !isGone(metadata, name))]),
+    );
+    return { standing: 'active', ...progress, remains: [] };
+  }
+
+  /**
+   * Gives its message groups away, takes no more sends, and leaves when nothing remains.
+   * @param readers of all other broker groups
+   * @param abandon what may be lost
+   * @throws MqError PRECONDITION_FAILED when no other broker group would take messages
+   */
+  async retire(
+    readers: readonly TopicReader[],
+    abandon: readonly RemainderKind[],
+  ): Promise<MoveProgress> {
+    const { homes, tables, cluster } = this.#options;
+    const { brokerGroup } = tables.metadata;
+    this.#need();
+    const heirs = homes.brokerGroups.filter((name) => name !== brokerGroup && homes.isActive(name));
+    if (heirs.length === 0) {
+      // The last two may have begun at the same moment.
+      if (homes.standing() === 'retiring') await this.#become('active');
+      throw new MqError(
+        'PRECONDITION_FAILED',
+        `broker group ${brokerGroup} cannot retire: no other one would take its messages; start one first`,
+      );
+    }
+    const progress = await this.#change((topic) => this.#handOver(topic, heirs));
+    if (progress.topicsMoving > 0) return { standing: homes.standing(), ...progress, remains: [] };
+    if (homes.standing() === 'active') await this.#become('retiring');
+    const since = tables.metadata.row(standingKey(brokerGroup));
+    await cluster.settle();
+    const all = await this.#inTurns(remainsOf(this.#options, readers));
+    const remains = all
+      .filter(({ kind }) => !abandon.includes(kind))
+      .sort((a, b) => b.count - a.count)
+      .slice(0, REMAINS_MAX);
+    // Unless somebody called it back meanwhile.
+    if (since === tables.metadata.row(standingKey(brokerGroup)) && homes.standing() !== 'active')
+      await this.#become(remains.length === 0 ? 'left' : 'retiring');
+    return { standing: homes.standing(), ...progress, remains };
+  }
+
+  #handOver(name: string, heirs: readonly string[]): readonly MetadataRecord[] {
+    const { names, tables } = this.#options;
+    const { brokerGroup } = tables.metadata;
+    const known = names.clusterTopic(name);
+    const now = names.homes(name) ?? [];
+    if (known === null || !now.includes(brokerGroup) || groupOfGroupTopic(name) !== null) return [];
+    const rest = now.filter((other) => heirs.includes(other));
+    const wanted = rest.length > 0 ? rest : [fifoBrokerGroup(name, heirs)];
+    return hasHomes(known.topic) ? this.#move(name, () => wanted) : this.#queuesAt(name, wanted);
+  }
+
+  #move(name: string, to: (now: readonly string[]) => readonly string[]): MetadataRecord[] {
+    const { names, homes } = this.#options;
+    const now = names.homes(name);
+    if (now === null || !hasHomes(names.clusterTopic(name)!.topic)) return [];
+    const wanted = [...new Set(to(now))].sort();
+    if (wanted.join() === now.join()) return [];
+    return [homes.move(name, now, wanted), ...this.#queuesAt(name, wanted)];
+  }
+
+  #queuesAt(name: string, brokerGroups: readonly string[]): readonly MetadataRecord[] {
+    const { names, tables } = this.#options;
+    const have = names.clusterTopic(name)!.brokerGroups ?? brokerGroups;
+    const lacks = brokerGroups.find((one) => !have.includes(one));
+    return lacks === undefined ? [] : [alsoAt(tables.metadata.row(`topic/${name}`)!.record, lacks)];
+  }
+
+  async #change(change: Change): Promise<TopicsProgress> {
+    const { waiting, underWay, awaited } = await this.#inTurns(this.#survey(change));
+    const next = waiting.slice(0, Math.max(0, TOPICS_MOVING_MAX - underWay));
+    await this.#options.cluster.publish(next.flatMap(change));
+    return { topicsMoving: waiting.length + underWay, awaited };
+  }
+
+  *#survey(change: Change): Steps<{ waiting: string[]; underWay: number; awaited: string[] }> {
+    const { tables, homes } = this.#options;
+    const waiting: string[] = [];
+    const awaited = new Set<string>();
+    let underWay = 0;
+    let looked = 0;
+    for (const { key } of tables.metadata.records('topic')) {
+      const topic = key.slice('topic/'.length);
+      const missing = homes.of(topic)?.awaited ?? [];
+      if (change(topic).length > 0) waiting.push(topic);
+      else if (missing.length > 0) underWay++;
+      for (const name of missing) awaited.add(name);
+      if (++looked % TOPICS_PER_STEP === 0) yield;
+    }
+    return { waiting, underWay, awaited: [...awaited].sort() };
+  }
+
+  async #become(standing: Standing): Promise<void> {
+    const { homes, tables, cluster, logger } = this.#options;
+    const { metadata } = tables;
+    const { brokerGroup } = metadata;
+    if (homes.standing() === standing) return;
+    await cluster.publish([
+      newRecord(metadata, standingKey(brokerGroup), encodeStanding(standing)),
+    ]);
+    logger.info({ standing }, 'this broker group has another standing in its cluster');
+  }
+
+  #need(): void {
+    this.#options.leadership.need();
+    if (this.#options.tables.metadata.joined) return;
+    throw new MqError(
+      'HA_NOT_AVAILABLE',
+      'this broker group has yet to take over topics and consumer groups; /readyz says what it waits for',
+    );
+  }
+
+  #inTurns<T>(steps: Steps<T>): Promise<T> {
+    return inTurns(steps, pauseOn(this.#options.clock));
+  }
+}

@@ -1,0 +1,99 @@
+import { type Steps } from '@raftmq/base';
+import { type QueueIndex } from '@raftmq/broker-store';
+import {
+  deadLetterTopic,
+  PARKED_TRANSACTIONS_TOPIC,
+  type Remainder,
+  type TopicReader,
+} from '@raftmq/protocol';
+import { type Tables, type TopicRow } from '../../state/tables/tables.js';
+
+interface Store {
+  readonly tables: Tables;
+  readonly queueIndex: Pick<QueueIndex, 'minOffset'>;
+}
+
+const DEAD_LETTER_PREFIX = deadLetterTopic('');
+const LETTERS_PER_STEP = 1_000;
+
+/** Which consumer groups have read which topics at this broker group. */
+export function* readersOf(tables: Tables): Steps<TopicReader[]> {
+  const readers: TopicReader[] = [];
+  for (const [group, { deliveries }] of tables.groups) {
+    for (const [topic] of deliveries.topics()) readers.push({ topic, group });
+    yield;
+  }
+  return readers;
+}
+
+/**
+ * What would be lost if this broker group were gone. It looks in the order in which messages go on meanwhile: from timers and
+ * transactions into queues, from there to the dead letters.
+ * @param elsewhere those that read at other broker groups want what lies here, too
+ */
+export function* remainsOf(store: Store, elsewhere: readonly TopicReader[]): Steps<Remainder[]> {
+  const { tables } = store;
+  const { timers, halves } = tables;
+  const remains: Remainder[] = [
+    { kind: 'delayed', topic: '', group: '', count: timers.pending },
+    { kind: 'transactions', topic: '', group: '', count: halves.pendingCount + halves.parkedCount },
+  ];
+  const readers = new Map<string, Set<string>>();
+  for (const { topic, group } of [...elsewhere, ...(yield* readersOf(tables))])
+    readers.set(topic, (readers.get(topic) ?? new Set<string>()).add(group));
+  yield* addLiteTopics(store, readers, remains);
+  for (const isDead of [false, true]) {
+    for (const [topic, row] of tables.topics) {
+      if (topic.startsWith(DEAD_LETTER_PREFIX) !== isDead || row.config.type === 'LITE') continue;
+      // Copies of what is counted as transactions.
+      if (topic === PARKED_TRANSACTIONS_TOPIC) continue;
+      for (const group of readers.get(topic) ?? ['']) {
+        const kind = isDead ? 'dead-letters' : group === '' ? 'unread' : 'backlog';
+        remains.push({ kind, topic, group, count: yield* unfinished(store, row, group) });
+      }
+    }
+  }
+  return remains.filter(({ count }) => count > 0);
+}
+
+/** Messages from the first one without an acknowledgement on; dead letters that were sent again do not count. */
+function* unfinished({ tables, queueIndex }: Store, topic: TopicRow, group: string): Steps<number> {
+  const { name } = topic.config;
+  let count = 0;
+  for (const queue of topic.queues) {
+    if (queue === undefined) continue;
+    const { queueId, endOffset } = queue;
+    const progress = tables.groups.get(group)?.deliveries.progress(name, queueId);
+    const from = Math.max(progress?.committedOffset ?? 0, queueIndex.minOffset(name, queueId));
+    count += Math.max(0, endOffset - from);
+    for (let offset = from; offset < endOffset && topic.resent.rangeCount > 0; offset++) {
+      if (topic.resent.has(offset)) count--;
+      if (offset % LETTERS_PER_STEP === 0) yield;
+    }
+  }
+  yield;
+  return count;
+}
+
+/** A lite topic is finished when somebody has read it, and all who began it or subscribe to it are at its end. */
+function* addLiteTopics(
+  { tables, queueIndex }: Store,
+  readers: ReadonlyMap<string, ReadonlySet<string>>,
+  remains: Remainder[],
+): Steps<void> {
+  const counts = new Map<string, number>();
+  for (const { topic, id, queueId, endOffset, subscribers } of tables.lite.topics()) {
+    yield;
+    if (endOffset <= queueIndex.minOffset(topic, queueId)) continue;
+    const subscribed = new Set(subscribers.map(({ group }) => group));
+    const offsets = [...subscribed, ...(readers.get(topic) ?? [])].flatMap((group) => {
+      const { committedOffset = 0, open = 0 } =
+        tables.groups.get(group)?.deliveries.progress(topic, id) ?? {};
+      return subscribed.has(group) || committedOffset + open > 0 ? [committedOffset] : [];
+    });
+    if (offsets.length === 0 || offsets.some((offset) => offset < endOffset))
+      counts.set(topic, (counts.get(topic) ?? 0) + 1);
+  }
+  for (const [topic, count] of counts)
+    remains.push({ kind: 'lite-topics', topic, group: '', count });
+}

@@ -1,0 +1,100 @@
+import { type MessagingService } from '@raftmq/broker/internal';
+import { type MoveProgress, type TopicReader } from '@raftmq/protocol';
+import { type BrokerNode } from '../broker/client-network.js';
+import { SimClient, type ClientTools } from '../broker/clients.js';
+import { type WatchedMember } from './ordered-producer.js';
+
+/** Lets broker groups retire and join again, as `raftmq cluster` does; now and then it changes its mind halfway. */
+export class Mover extends SimClient {
+  /** What it does, and what it heard last. */
+  state = '';
+  readonly #members: readonly WatchedMember[];
+  #asked: readonly BrokerNode[] = [];
+
+  constructor(tools: ClientTools, members: readonly WatchedMember[]) {
+    super('mover', tools);
+    this.#members = members;
+  }
+
+  protected override get nodes(): readonly BrokerNode[] {
+    return this.#asked;
+  }
+
+  protected override async run(): Promise<void> {
+    const { unitMs } = this.tools.scenario;
+    if (this.random.chance(0.3)) return;
+    const giveUpChance = this.random.pick([0, 0.05, 0.3]);
+    const insist = async (step: () => Promise<boolean>): Promise<void> => {
+      await this.pause(unitMs * 2);
+      while (!(await step()) && (this.stopping || !this.random.chance(giveUpChance)))
+        await this.pause(unitMs * 0.3);
+    };
+    await this.pause(unitMs * 3);
+    while (!this.stopping) {
+      const member = this.random.pick(this.#members);
+      await insist(() => this.#retire(member));
+      if (!this.stopping || this.random.chance(0.5)) await insist(() => this.#join(member));
+    }
+  }
+
+  async #join({ brokerGroup, nodes }: WatchedMember): Promise<boolean> {
+    this.#asked = nodes;
+    const outcome = await this.call({
+      label: `join ${brokerGroup}`,
+      run: ({ moves }) => moves.join(),
+    });
+    this.state = `${brokerGroup} joins: ${JSON.stringify(outcome)}`;
+    return outcome.kind === 'ok' && outcome.value.topicsMoving === 0;
+  }
+
+  async #retire(member: WatchedMember): Promise<boolean> {
+    this.#asked = this.#members.find((other) => other !== member)!.nodes;
+    const readers = await this.call({ label: 'readers', run: ({ moves }) => moves.readers() });
+    if (readers.kind !== 'ok') return false;
+    this.#asked = member.nodes;
+    const outcome = await this.call({
+      label: `retire ${member.brokerGroup}`,
+      run: (messaging) => this.#retireAt(member, messaging, readers.value),
+    });
+    this.state = `${member.brokerGroup} retires: ${JSON.stringify(outcome)}`;
+    if (outcome.kind === 'refused') return outcome.code === 'PRECONDITION_FAILED';
+    return outcome.kind === 'ok' && outcome.value.standing === 'left';
+  }
+
+  async #retireAt(
+    member: WatchedMember,
+    { moves, homes }: MessagingService,
+    readers: readonly TopicReader[],
+  ): Promise<MoveProgress> {
+    const before = homes.standing();
+    const progress = await moves.retire(readers, ['dead-letters']);
+    const hasLeft =
+      before !== 'left' &&
+      progress.standing === 'left' &&
+      progress.topicsMoving + progress.remains.length === 0;
+    const lost = hasLeft ? this.#leftBehind(member, readers) : null;
+    if (lost !== null)
+      this.tools.world.report(
+        'leaves-empty',
+        `${member.brokerGroup} has left the cluster with ${lost}`,
+      );
+    return progress;
+  }
+
+  /** By the log; null = nothing. */
+  #leftBehind(
+    { watch: { referee } }: WatchedMember,
+    readers: readonly TopicReader[],
+  ): string | null {
+    if (referee.timers.waiting > 0) return 'delayed messages';
+    if (referee.transactions.open > 0) return 'open transactions';
+    for (const { group, topic } of readers) {
+      if (this.#members.some(({ watch }) => watch.resetGroups.has(group))) continue;
+      for (const queueId of referee.deliveryQueues(topic)) {
+        const message = referee.unconsumed(group, topic, queueId);
+        if (message !== null) return `${message.messageId}, which ${group} has not consumed`;
+      }
+    }
+    return null;
+  }
+}

@@ -1,0 +1,64 @@
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { join } from 'node:path';
+import { loopbackPortIsFree, PortAllocator, type BrokerPorts } from '@raftmq/cli';
+import { type DevCluster, eventually, RAFTMQ } from '@raftmq/testkit/internal';
+
+export interface AddedGroup {
+  readonly endpoints: string;
+  /** To be called before the cluster is stopped, in whose directory its data lies. */
+  readonly stop: () => Promise<void>;
+}
+
+const HOST = '127.0.0.1';
+
+/** Starts the processes of one more broker group at the NameServer of a cluster, and waits until they serve. */
+export async function addGroup(
+  cluster: DevCluster,
+  name: string,
+  replicas: number,
+): Promise<AddedGroup> {
+  const allocator = new PortAllocator(loopbackPortIsFree, Math.random);
+  const ports: BrokerPorts[] = [];
+  while (ports.length < replicas) ports.push(await allocator.brokerPorts(0));
+  const peers = ports
+    .map(({ raft, grpc }, id) => `${id}@${HOST}:${raft}@${HOST}:${grpc}`)
+    .join(';');
+  const children = ports.map(({ grpc, raft, remoting, metrics }, id) => {
+    const flags = {
+      group: name,
+      peers,
+      host: HOST,
+      'node-id': id,
+      'grpc-port': grpc,
+      'raft-port': raft,
+      'remoting-port': remoting,
+      'metrics-port': metrics,
+      'data-dir': join(cluster.directory, `${name}-${id}`),
+      'namesrv-addr': cluster.ready().namesrv[0],
+    };
+    const args = Object.entries(flags).flatMap(([flag, value]) => [`--${flag}`, String(value)]);
+    return spawn(process.execPath, [RAFTMQ, 'broker', ...args], {
+      stdio: ['pipe', 'ignore', 'ignore'],
+      env: { RAFTMQ_STOP_WITH_PARENT: '1' },
+    });
+  });
+  const ended = Promise.all(children.map((child) => once(child, 'exit')));
+  for (const { metrics } of ports) {
+    await eventually(
+      () =>
+        fetch(`http://${HOST}:${metrics}/readyz`).then(
+          ({ ok }) => ok,
+          () => false,
+        ),
+      `${name} serves`,
+    );
+  }
+  return {
+    endpoints: ports.map(({ grpc }) => `${HOST}:${grpc}`).join(';'),
+    stop: async () => {
+      for (const child of children) child.kill('SIGKILL');
+      await ended;
+    },
+  };
+}

@@ -1,0 +1,77 @@
+/**
+ * A broker group joins under load, then the first one retires and is stopped. Each change begins with a backlog, so that newer
+ * messages could overtake.
+ *
+ *   npm run build && node .build/test/soak/broker-groups.js [--rate 500] [--replicas 3]
+ *
+ * Ends with 0 when no send failed, nothing was lost or out of order, and the p99 of sends at most doubled. A change lasts from its
+ * command until clients have new routes. Sends are not timed while processes start or stop, which share this machine with the load.
+ */
+import { setTimeout as pause } from 'node:timers/promises';
+import { parseArgs } from 'node:util';
+import { AdminClient } from '@raftmq/client';
+import { DevCluster } from '@raftmq/testkit/internal';
+import { type AddedGroup, addGroup } from '../integration/added-group.js';
+import { judge, SteadyLoad } from './steady-load.js';
+
+const WARM_MS = 8_000;
+const CALM_MS = 15_000;
+const ROUTES_MS = 30_000;
+const BACKLOG_MS = 2_000;
+/** Consumers have found the new broker group by then. */
+const HOLD_MS = 8_000;
+
+/** Whether broker-b has messages of every topic. */
+async function hasShare({ endpoints }: AddedGroup): Promise<boolean> {
+  const admin = new AdminClient({ endpoints });
+  const all = await admin.topics().finally(() => admin.close());
+  const topics = all.filter(({ brokerGroup }) => brokerGroup === 'broker-b');
+  const counts = topics.map(({ queues }) =>
+    queues.reduce((sum, { maxOffset }) => sum + maxOffset, 0),
+  );
+  process.stdout.write(
+    `broker-b has ${topics.map(({ topic }, i) => `${counts[i]} of ${topic.name}`).join(', ')}\n`,
+  );
+  return counts.filter((count) => count > 0).length === 2;
+}
+
+async function main(): Promise<boolean> {
+  const { values } = parseArgs({
+    options: {
+      rate: { type: 'string', default: '500' },
+      replicas: { type: 'string', default: '3' },
+    },
+  });
+  const replicas = Number(values.replicas);
+  const first = await DevCluster.start({ replicas, autoRestart: false });
+  let second: AddedGroup | undefined;
+  try {
+    const load = await SteadyLoad.start({
+      endpoints: first.endpoints,
+      messagesPerSecond: Number(values.rate),
+    });
+    const change = async (verb: string, name: string, afterMs: number): Promise<void> => {
+      load.holdConsumers(pause(HOLD_MS));
+      await pause(BACKLOG_MS);
+      await load.phase(verb, async () => {
+        process.stdout.write(await first.admin('cluster', verb, name));
+        await pause(afterMs);
+      });
+    };
+    await pause(WARM_MS);
+    await load.phase('one group', () => pause(CALM_MS));
+    second = await addGroup(first, 'broker-b', replicas);
+    await change('join', 'broker-b', ROUTES_MS);
+    await load.phase('two groups', () => pause(CALM_MS));
+    const isShared = await hasShare(second);
+    await change('retire', 'broker-a', 0);
+    for (const node of first.brokers()) await first.kill(node);
+    await load.phase('the new one', () => pause(CALM_MS));
+    return judge(await load.finish(), 'one group', 'two groups') && isShared;
+  } finally {
+    await second?.stop();
+    await first.stop();
+  }
+}
+
+void main().then((passed) => process.exit(passed ? 0 : 1));
