@@ -24,7 +24,7 @@ const READY_LOOK_MS = 20;
  * signal ends the process at once. Prints one JSON line on stdout when `/readyz` answers 200 for the first time:
  * `{"ready":true,"grpcPort":8081,"metricsPort":5557,"pid":1}`.
  * @param argv the words behind `raftmq broker`
- * @returns the exit code: 0 stopped or printed, 1 cannot serve, 2 wrong usage. A failed disk ends the process with 1, a
+ * @returns the exit code: 0 stopped, removed from its group, or printed, 1 cannot serve, 2 wrong usage. A failed disk ends the process with 1, a
  *   failed assertion with 70.
  */
 export async function main(argv: readonly string[]): Promise<number> {
@@ -65,6 +65,8 @@ async function run(settings: BrokerSettings, anyMetricsPort: boolean): Promise<n
   for (;;) {
     let onInstalled = (): void => undefined;
     const installed = new Promise<null>((resolve) => (onInstalled = () => resolve(null)));
+    let onDismissed = (): void => undefined;
+    const dismissed = new Promise<'none'>((resolve) => (onDismissed = () => resolve('none')));
     let broker: Broker;
     try {
       const given = { ...settings, ...ports };
@@ -74,6 +76,7 @@ async function run(settings: BrokerSettings, anyMetricsPort: boolean): Promise<n
         onFatal,
         anyMetricsPort,
         onInstalled,
+        onDismissed,
       });
     } catch (error) {
       process.stderr.write(`raftmq broker: ${errorText(error)}\n`);
@@ -92,7 +95,7 @@ async function run(settings: BrokerSettings, anyMetricsPort: boolean): Promise<n
     }, READY_LOOK_MS);
     // With another replica's state it starts anew where it was, whatever ports it was given.
     ports = { grpcPort, metricsPort };
-    const signal = await Promise.race([signalled, installed]);
+    const signal = await Promise.race([signalled, installed, dismissed]);
     clearInterval(readyWatch);
     logger.info({ signal }, signal === null ? 'starting anew' : 'stopping');
     await broker.stop();

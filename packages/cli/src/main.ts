@@ -204,6 +204,18 @@ const COMMANDS: Readonly<Record<string, { readonly summary: string; readonly loa
     summary: 'hand the leadership of a group to another replica',
     load: async () => (await import('./commands/raft.js')).raftTransferCommand,
   },
+  'raft add': {
+    summary: 'add replicas to a broker group while it works',
+    load: async () => (await import('./commands/replicas.js')).raftAddCommand,
+  },
+  'raft remove': {
+    summary: 'take replicas out of a broker group',
+    load: async () => (await import('./commands/replicas.js')).raftRemoveCommand,
+  },
+  'raft replace': {
+    summary: 'put another machine in the place of a lost one',
+    load: async () => (await import('./commands/replicas.js')).raftReplaceCommand,
+  },
   backup: {
     summary: 'copy a running cluster into a folder',
     load: async () => (await import('./commands/backup.js')).backupCommand,

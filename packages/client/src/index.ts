@@ -68,3 +68,4 @@ export {
   type TransactionResolution,
 } from './producer/transaction.js';
 export { type BrokerTarget, type Route } from './route-cache.js';
+export { type ReplicaChange, type ReplicaProgress } from './admin/replica-admin.js';

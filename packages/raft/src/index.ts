@@ -1,3 +1,4 @@
+export { type ChangeRefusal } from './core/changes.js';
 export { checkRaftCoreConfig, raftCoreSettings, type RaftCoreConfig } from './core/config.js';
 export {
   ENTRY_HEADER_SIZE_BYTES,
@@ -14,12 +15,15 @@ export {
   membershipAfter,
   MEMBERSHIP_SIZE_BYTES_MAX,
   membershipThrough,
+  namedMembers,
+  type Member,
   type Membership,
 } from './core/membership.js';
 export { type PeerStatus } from './core/raft-core.js';
 export {
   type AppendRequest,
   type HardState,
+  type MemberChange,
   type Message,
   type NodeId,
   type PeerMessage,
@@ -45,7 +49,8 @@ export { type RaftStatus } from './driver/raft-driver-options.js';
 export { raftDriverSettings, type RaftDriverConfig } from './driver/settings.js';
 export { type RaftProbe } from './driver/probe.js';
 export { BootManifest } from './log/boot-manifest.js';
-export { PeerBook } from './log/peer-book.js';
+export { imposeMembers } from './log/impose-members.js';
+export { PeerBook, type PeerBookOptions } from './log/peer-book.js';
 export { FileHardStateStore } from './log/file-hard-state-store.js';
 export { messageSizeBytes } from './tcp/codec.js';
 export { TcpTransport } from './tcp/tcp-transport.js';

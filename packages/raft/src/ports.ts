@@ -1,5 +1,5 @@
 import { type Entry } from './core/entry.js';
-import { type Membership } from './core/membership.js';
+import { type Member, type Membership } from './core/membership.js';
 import { type HardState, type NodeId, type PeerMessage, type Role } from './core/types.js';
 
 /**
@@ -51,7 +51,21 @@ export interface Transport {
   /** Hands a message over; drops it when the peer is not connected or its window is full. */
   send(message: PeerMessage): void;
   isConnected(peer: NodeId): boolean;
+  /**
+   * Called before `start`, and whenever it may have changed whom this replica has to talk to (R13). Left out by a transport
+   * that reaches everybody anyway.
+   */
+  follow?(group: GroupView): void;
   stop(): Promise<void>;
+}
+
+/** What a replica's log says of its group, always as of now. */
+export interface GroupView {
+  readonly members: readonly Member[];
+  readonly membership: Membership | null;
+  readonly lastTerm: number;
+  readonly lastIndex: number;
+  isRemoved(id: NodeId): boolean;
 }
 
 export interface TransportReceiver {
@@ -168,8 +182,7 @@ export interface MemoryStore {
 export interface StandingStore {
   readonly takesPart: boolean;
   /**
-   * A leader admitted this replica with the entry at `index`. Resolves when that is durable; nobody has to wait for it,
-   * since a replica that forgets it is only admitted once more.
+   * A leader admitted this replica with the entry at `index`. Resolves when that is durable.
    */
   admitted(index: number): Promise<void>;
 }

@@ -37,8 +37,15 @@ export const nodeSettings = {
     default: [],
     scope: 'cluster',
     doc:
-      'All replicas of the group, this one included: id@raftHost:raftPort@grpcHost:grpcPort. ' +
-      '1, 3 or 5 of them, equal on every replica. Empty = a group of this one replica.',
+      'The replicas that the group begins with, this one included: id@raftHost:raftPort@grpcHost:grpcPort. ' +
+      '1, 3 or 5 of them, equal on every replica. Empty = a group of this one replica. Once `raftmq raft add`, `remove` ' +
+      'or `replace` has changed the group, its log names the replicas instead.',
+  }),
+  join: flag({
+    default: false,
+    doc:
+      'With an empty data directory, begin no group: wait for `raftmq raft add` or `replace`, or for the group that has this ' +
+      'replica already. peers is not looked at. Leave it on, for all replicas of a group that was changed.',
   }),
   dataDir: text({
     default: 'raftmq-data',
@@ -109,7 +116,7 @@ export const nodeSettings = {
     default: 10_912,
     min: 0,
     max: 65_535,
-    doc: 'Port for the other replicas of the group. Not opened in a group of one. 0 = any.',
+    doc: 'Port for the other replicas of the group. A group of one opens it when a replica is added. 0 = any.',
   }),
   metricsPort: count({
     default: 5557,
@@ -326,22 +333,40 @@ export function parsePeers(items: readonly string[], nodeId: number): readonly P
   if (!peers.some((peer) => peer.nodeId === nodeId)) {
     throw new MqError(
       'CONFIG_INVALID',
-      `setting "peers" does not list this replica: add a line for node id ${nodeId}, or set nodeId`,
+      `setting "peers" does not list this replica: add a line for node id ${nodeId}, or set nodeId; a new replica for a group that runs is started with --join true`,
     );
   }
   return peers;
 }
 
+/** The replicas that the group begins with; none when this one is alone, or joins. @throws as {@link parsePeers} */
+export function configuredPeers({ join, peers, nodeId }: NodeSettings): readonly Peer[] {
+  return join ? [] : parsePeers(peers, nodeId);
+}
+
+/** What follows the id in a line of `peers`: the address of a member, as the log has it. */
+export function memberAddress({ raftHost, raftPort, grpcHost, grpcPort }: Peer): string {
+  return `${joinHostPort(raftHost, raftPort)}@${joinHostPort(grpcHost, grpcPort)}`;
+}
+
+export const PEER_FORM =
+  'id@raftHost:raftPort@grpcHost:grpcPort, as 0@10.0.0.1:10912@10.0.0.1:8081';
+
 function parsePeer(item: string): Peer {
+  const peer = readPeer(item);
+  if (peer !== null) return peer;
+  throw new MqError(
+    'CONFIG_INVALID',
+    `setting "peers" has the item "${item}"; it must read ${PEER_FORM}`,
+  );
+}
+
+/** @returns null when it does not read as {@link PEER_FORM} */
+export function readPeer(item: string): Peer | null {
   const match = /^(\d{1,2})@([^@]+)@([^@]+)$/.exec(item);
   const raft = match === null ? null : splitHostPort(match[2]!);
   const grpc = match === null ? null : splitHostPort(match[3]!);
-  if (match === null || raft === null || grpc === null) {
-    throw new MqError(
-      'CONFIG_INVALID',
-      `setting "peers" has the item "${item}"; it must read id@raftHost:raftPort@grpcHost:grpcPort, as 0@10.0.0.1:10912@10.0.0.1:8081`,
-    );
-  }
+  if (match === null || raft === null || grpc === null) return null;
   return {
     nodeId: Number(match[1]),
     raftHost: raft.host,
@@ -381,7 +406,7 @@ export function routeAddressOf(pattern: string, group: string): { host: string; 
  * @throws MqError CONFIG_INVALID naming the settings that do not go together
  */
 export function checkNodeSettings(settings: NodeSettings): void {
-  parsePeers(settings.peers, settings.nodeId);
+  configuredPeers(settings);
   if (settings.brokerRole === 'ASYNC') {
     throw new MqError(
       'CONFIG_INVALID',

@@ -19,10 +19,16 @@ import { adminMethods } from '../doors/admin/admin-service.js';
 import { type AdminSource } from '../doors/admin/admin-source.js';
 import { GroupAddresses } from '../cluster/nameservers/addresses.js';
 import { brokerRegistration, TopicLists } from '../cluster/nameservers/broker-registration.js';
-import { joinHostPort, storeAddress, parsePeers, type Peer } from '../cluster/node-settings.js';
+import {
+  configuredPeers,
+  joinHostPort,
+  storeAddress,
+  type Peer,
+} from '../cluster/node-settings.js';
+import { openEdge, type Edge } from './edge.js';
 import { LiveSettings } from '../cluster/live-settings.js';
-import { openEdge } from './edge.js';
 import { PEER_SERVICE } from '../cluster/peers/peer-calls.js';
+import { ReplicaChanges } from '../doors/admin/replica-changes.js';
 import { messagingServiceMethods } from '../doors/grpc/methods.js';
 import { peerHandlers } from '../doors/grpc/peer-service.js';
 import { MESSAGING_SERVICE } from '../doors/grpc/pipeline.js';
@@ -59,6 +65,8 @@ export interface BrokerOptions {
    * and start a new one with the same settings. Left out: it stays behind until somebody does.
    */
   readonly onInstalled?: () => void;
+  /** Called once when the replica was removed from its group, or replaced. It has begun to stop by then. */
+  readonly onDismissed?: () => void;
   readonly clock?: Clock;
   /** How full a disk is; the system's answer when left out. */
   readonly diskUsage?: (path: string) => Promise<DiskUsage>;
@@ -83,6 +91,7 @@ export class Broker {
   readonly #peers: readonly Peer[];
   readonly #addresses: GroupAddresses;
   readonly #startedAtMs: number;
+  #serves = false;
   #draining = false;
   #unready!: () => readonly UnreadyReason[];
   #stopping: Promise<void> | null = null;
@@ -91,7 +100,7 @@ export class Broker {
   #messaging!: MessagingService;
   #server!: RpcServer;
   #observability!: ObservabilityServer;
-  #services!: EdgeServices;
+  #services!: Edge;
   #registration: RegistrationClient | null = null;
   #metadataSync: MetadataSync | null = null;
 
@@ -105,7 +114,7 @@ export class Broker {
     this.#clock = options.clock ?? systemClock;
     this.#groupClock = new GroupClock(this.#clock, logger);
     this.#lifecycle = new Lifecycle(logger);
-    this.#peers = parsePeers(settings.peers, settings.nodeId);
+    this.#peers = configuredPeers(settings);
     this.#addresses = new GroupAddresses(settings, this.#peers, () => this.#server.port);
     this.#startedAtMs = this.#clock.wallMs();
     this.#warnOfPorts();
@@ -194,7 +203,16 @@ export class Broker {
       onFatal: this.#options.onFatal,
       changed: () => {
         this.#registration?.changed();
+        this.#registerOnce();
         this.#metadataSync?.changed();
+      },
+      dismissed: (reason) => {
+        this.#logger.warn(
+          { reason },
+          'this replica ends for good; its data directory can be deleted',
+        );
+        this.stop().catch(this.#options.onFatal);
+        this.#options.onDismissed?.();
       },
       installed: this.#options.onInstalled ?? ((): void => undefined),
     });
@@ -242,7 +260,8 @@ export class Broker {
     await this.#openServers(services, disk, memory);
     await this.#replica.driver.start();
     this.#startLoops();
-    this.#openRegistration();
+    this.#serves = true;
+    this.#registerOnce();
     metadataSync.start();
   }
 
@@ -348,9 +367,10 @@ export class Broker {
     return new Readiness({
       role: () => this.#messaging.role,
       recovery: () => driver.status().recovery,
+      isVoter: () => this.#addresses.voters.includes(this.#settings.nodeId),
       missing: () => {
         const { peersConnected } = driver.status();
-        const ids = this.#peers.map(({ nodeId }) => nodeId);
+        const ids = this.#addresses.voters;
         return ids.filter((id) => id !== this.#settings.nodeId && !peersConnected.includes(id));
       },
       installedBytes: () => driver.status().installedBytes,
@@ -420,7 +440,18 @@ export class Broker {
       cluster,
       group,
       nodeId,
-      voters: this.#addresses.voters,
+      voters: () => this.#addresses.voters,
+      changes: new ReplicaChanges({
+        settings: this.#settings,
+        driver,
+        transport: this.#replica.transport,
+        removed: () => this.#replica.log.membership?.removed ?? [],
+        addresses: this.#addresses,
+        grpcPort: () => this.#server.port,
+        peers: this.#services.peers,
+        channel: this.#services.channel,
+        clock: this.#groupClock,
+      }),
       replicas: () =>
         this.#addresses.forClients().map(({ nodeId: id, host, port }) => ({
           nodeId: id,
@@ -480,7 +511,12 @@ export class Broker {
     this.#lifecycle.opened('retention', () => retention.close());
   }
 
-  #openRegistration(): void {
+  /** Clients are not sent to a replica that is still to join. */
+  #registerOnce(): void {
+    if (!this.#serves || this.#draining || this.#registration !== null) return;
+    const { nodeId, join } = this.#settings;
+    if (!this.#addresses.voters.includes(nodeId)) return;
+    if (join && this.#replica.driver.status().recovery === 'lost-disk') return;
     const lists = new TopicLists(this.#replica.state);
     const registration = new RegistrationClient({
       addresses: this.#settings.namesrvAddr,
@@ -515,7 +551,7 @@ export class Broker {
   /** Gives leadership to the best follower, for as long as the settings allow. */
   async #handOver(): Promise<void> {
     const { driver } = this.#replica;
-    if (this.#peers.length <= 1 || driver.role.role !== 'leader') return;
+    if (this.#addresses.voters.length <= 1 || driver.role.role !== 'leader') return;
     let cancel = (): void => undefined;
     const tooLate = new Promise<void>((resolve) => {
       cancel = this.#clock.setTimer(this.#settings.handoverTimeoutMs, resolve);

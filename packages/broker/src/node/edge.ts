@@ -54,7 +54,7 @@ export function openEdge(options: EdgeOptions): Edge {
   const directory = new GroupDirectory({
     ownGroup: settings.group,
     role,
-    ownReplicas: () => addresses.forClients(),
+    ownReplicas: () => addresses.forRoutes(),
     ownPeers: () => addresses.forPeers(),
     metadata: messaging.metadata,
     lookup: nameservers === null ? null : (topic) => nameservers.topicRoute(topic),

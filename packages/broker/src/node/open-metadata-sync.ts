@@ -29,8 +29,10 @@ export function openMetadataSync(parts: MetadataSyncParts): MetadataSync {
     isEmpty: () => tables.topics.size + tables.groups.size === 0,
     nameservers: edge.nameservers,
     peers: edge.peers,
-    peerCount: addresses.voters.length - 1,
-    replicas: () => addresses.forClients(),
+    get peerCount() {
+      return addresses.forPeers().length - 1;
+    },
+    replicas: () => addresses.forRoutes(),
     channel: edge.channel,
     joinAlone: settings.joinAlone,
     clock,

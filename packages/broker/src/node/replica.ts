@@ -5,6 +5,7 @@ import {
   createPrng,
   errorText,
   isMqError,
+  MqError,
   nodeDisk,
   type Disk,
   type Lifecycle,
@@ -34,7 +35,7 @@ import {
   RaftDriver,
   TcpTransport,
   type HardStateStore,
-  type Transport,
+  type PeerBookOptions,
 } from '@raftmq/raft';
 import { type GroupAddresses } from '../cluster/nameservers/addresses.js';
 import { joinHostPort, type Peer } from '../cluster/node-settings.js';
@@ -44,6 +45,7 @@ import { RecentSends } from '../state/recent-sends.js';
 import { openBrokerState } from '../state/recovery.js';
 import { type BrokerStateMachine } from '../state/state-machine.js';
 import { collectTerms } from '../state/terms.js';
+import { goOnAlone, joinsGroup, leaveBackedUpGroup, namedPeers } from './first-members.js';
 
 export interface ReplicaOptions {
   readonly settings: BrokerSettings;
@@ -55,10 +57,12 @@ export interface ReplicaOptions {
   readonly logger: Logger;
   readonly lifecycle: Lifecycle;
   readonly onFatal: (error: unknown) => void;
-  /** Role, term, leader or topics changed. */
+  /** Role, term, leader, members or topics changed. */
   readonly changed: () => void;
   /** Another replica's state has come: close everything, and open the data directory anew (R14). */
   readonly installed: () => void;
+  /** This replica was removed from its group, or replaced. */
+  readonly dismissed: (reason: string) => void;
 }
 
 /** One replica's data and its part in Raft, opened and not yet taking part. */
@@ -71,7 +75,7 @@ export interface Replica {
   readonly checkpoints: Checkpoints;
   /** Gives this replica's state to others. */
   readonly stateSource: SavedStateSource;
-  readonly transport: Transport;
+  readonly transport: TcpTransport;
   readonly driver: RaftDriver;
 }
 
@@ -88,7 +92,11 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
   const expected = { cluster, group, nodeId };
   const known = await readIdentity(nodeDisk, dataDir, expected);
   const mustExist = known !== null;
-  const beginning = mustExist ? '' : await readBeginning(nodeDisk, dataDir, expected);
+  const backup = mustExist ? '' : await readBeginning(nodeDisk, dataDir, expected);
+  if (backup !== '' && settings.join) {
+    const message = `${dataDir} has a backup, with which a group begins: take "join" away, and name its replicas in "peers"`;
+    throw new MqError('CONFIG_INVALID', message);
+  }
   const manifest = await openManifest(given, mustExist);
   const onFatal = (error: unknown): void => {
     if (isMqError(error) && error.code === 'DISK_FAILED') manifest.diskFailed(error);
@@ -113,14 +121,22 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
     manifest.flushed();
   });
   const hardState = await openHardState(options, mustExist);
-  const book = await openPeerBook(options, mustExist, () => identity.incarnation);
+  const beginning = backup === '' ? '' : await leaveBackedUpGroup(log, backup);
+  const start = { settings, log, logger };
+  const book = await openPeerBook(options, {
+    mustExist,
+    named: namedPeers(start),
+    joins: !mustExist && backup === '' && (await joinsGroup(start)),
+    incarnation: () => identity.incarnation,
+  });
+  await goOnAlone(start, book, (await hardState.load()).term);
   // Only a directory that has all three, log, votes and peers, gets an identity: from then on none may be missing.
-  const identity =
+  const identity: Identity =
     known ?? (await createIdentity(nodeDisk, dataDir, expected, clock.wallMs(), beginning));
 
   const queueIndex = await FileQueueIndex.open({ disk: nodeDisk, directory: `${dataDir}/queues` });
   lifecycle.opened('queue index', () => queueIndex.close());
-  const hasPeers = options.peers.length > 1;
+  const hasPeers = !book.isAlone;
   const stateStore = await openStateStore({ disk: nodeDisk, dataDir, hasPeers, logger });
   lifecycle.opened('state store', () => stateStore.close());
   await inbox.takeOver(log, stateStore);
@@ -170,7 +186,11 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
   const stateSource = new SavedStateSource(stateStore, log, () => checkpoints.save());
   const driver = new RaftDriver({
     id: nodeId,
-    voters: options.peers.length === 0 ? [nodeId] : options.peers.map((peer) => peer.nodeId),
+    voters: book.founders === null ? [] : [nodeId, ...book.founders],
+    onMembers: (members) => {
+      options.addresses.follow(members);
+      options.changed();
+    },
     config: { ...settings, core: settings },
     log,
     hardState,
@@ -229,8 +249,7 @@ async function openHardState(options: ReplicaOptions, mustExist: boolean): Promi
 /** What this replica and its peers know of each other. */
 async function openPeerBook(
   options: ReplicaOptions,
-  mustExist: boolean,
-  incarnation: () => string,
+  found: Pick<PeerBookOptions, 'mustExist' | 'named' | 'joins' | 'incarnation'>,
 ): Promise<PeerBook> {
   const { settings, peers, logger, lifecycle, onFatal } = options;
   const book = await PeerBook.open({
@@ -240,8 +259,7 @@ async function openPeerBook(
     peers: peers.map((peer) => peer.nodeId).filter((id) => id !== settings.nodeId),
     forgetPeers: settings.forgetPeers,
     trustCopy: settings.trustDataCopy,
-    mustExist,
-    incarnation,
+    ...found,
     session: randomBytes(8).toString('hex'),
     onFailure: onFatal,
   });
@@ -253,9 +271,8 @@ function openTransport(
   options: ReplicaOptions,
   book: PeerBook,
   hasLog: (incarnation: string) => boolean,
-): Transport {
+): TcpTransport {
   const { settings, peers, addresses, logger, clock } = options;
-  if (peers.length <= 1) return loneTransport;
   return new TcpTransport({
     cluster: settings.cluster,
     group: settings.group,
@@ -265,20 +282,14 @@ function openTransport(
     host: settings.host,
     port: settings.raftPort,
     peers: new Map(peers.map((peer) => [peer.nodeId, joinHostPort(peer.raftHost, peer.raftPort)])),
-    clientAddress: () => joinHostPort(addresses.own.host, addresses.own.port),
+    clientAddress: () => addresses.advertised,
+    listensLater: book.isAlone,
+    onDismissed: options.dismissed,
     clientAddressOf: (peer, address) => addresses.learn(peer, address),
     logger,
     clock,
   });
 }
-
-/** A group of one has nobody to talk to, and opens no port. */
-const loneTransport: Transport = {
-  start: () => Promise.resolve(),
-  send: () => undefined,
-  isConnected: () => false,
-  stop: () => Promise.resolve(),
-};
 
 /** Longer ones are cut: what matters is that two differ. */
 const BOOT_ID_CHARACTERS_MAX = 64;

@@ -33,12 +33,12 @@ export const raftStatusCommand: Command = {
   },
 };
 
-function roleOf({ role, up, recovery, installedBytes }: RaftReplicaStatus): string {
-  if (!up) return 'down';
-  const notes: string[] = [];
+function roleOf({ role, up, learner, recovery, installedBytes }: RaftReplicaStatus): string {
+  if (!up) return learner ? 'down (learner)' : 'down';
+  const notes = learner ? ['learner'] : [];
   // A new group waits for all its replicas like this, too.
   const kind = recovery === 'lost-disk' ? 'new, or lost its disk' : recovery;
-  if (kind !== undefined) notes.push(`recovering: ${kind}`);
+  if (kind !== undefined && !learner) notes.push(`recovering: ${kind}`);
   if (installedBytes !== undefined) notes.push(`installing: ${installedBytes} bytes`);
   return notes.length === 0 ? role : `${role} (${notes.join(', ')})`;
 }

@@ -39,7 +39,8 @@ import {
   type TransactionInfo,
 } from './model.js';
 import { GroupMove } from './move-admin.js';
-import { leaderFirst, summarize } from './replica-view.js';
+import { changeReplicas, type ReplicaChange } from './replica-admin.js';
+import { bestInformed, leaderFirst, summarize } from './replica-view.js';
 import {
   groupFromWire,
   groupToWire,
@@ -373,6 +374,15 @@ export class AdminClient {
     await this.#calls.change('TransferLeadership', { target }, brokerGroup);
   }
 
+  /**
+   * Adds, removes or replaces replicas while their group works, and waits until that is done. May be repeated.
+   * @returns ids of the replicas that vote afterwards
+   * @throws MqError BAD_REQUEST, PRECONDITION_FAILED: that replica is as before; REQUEST_TIMEOUT: it stands still, and may go on
+   */
+  changeReplicas(change: ReplicaChange): Promise<readonly number[]> {
+    return changeReplicas(this.#calls, change);
+  }
+
   /** Reads what a replica has on its disk, for a backup. @param address where clients reach it */
   copyOf(address: string): ReplicaCopy {
     return new ReplicaCopy(this.#calls, address);
@@ -430,8 +440,8 @@ export class AdminClient {
       }
     };
     await Promise.all([...addresses].map(([id, address]) => ask(id, address)));
-    // A replica that is down left the NameServer's list; its peers know it by their configuration.
-    const configured = [...answers.values()].flatMap((answer) => answer.replicas);
+    // A replica that is down left the NameServer's list; its peers know it.
+    const configured = bestInformed(answers)?.replicas ?? [];
     const missing = new Map(
       configured
         .filter(({ nodeId, grpcAddress }) => !addresses.has(nodeId) && grpcAddress !== '')
@@ -441,7 +451,7 @@ export class AdminClient {
     const ids = new Set([
       ...addresses.keys(),
       ...missing.keys(),
-      ...[...answers.values()].flatMap((answer) => answer.voters),
+      ...(bestInformed(answers)?.voters ?? []),
     ]);
     return summarize(
       group,

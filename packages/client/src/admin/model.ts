@@ -123,6 +123,8 @@ export interface RaftReplicaStatus {
    * `lost-disk` when its disk is new to the group.
    */
   readonly recovery?: string;
+  /** There while the replica is being added: it gets the log, and does not vote yet. */
+  readonly learner?: true;
   /** There while the replica takes over the state of its leader, whose log no longer reaches back: bytes that came so far. */
   readonly installedBytes?: number;
 }

@@ -48,6 +48,13 @@ export function leaderFirst(group: GroupInfo): readonly string[] {
     .filter((address) => address !== '');
 }
 
+/** Whom to believe about the members: a replica that is behind may know those of long ago. */
+export function bestInformed(
+  answers: ReadonlyMap<number, WireRaftStatus>,
+): WireRaftStatus | undefined {
+  return [...answers.values()].sort((a, b) => b.commitIndex - a.commitIndex)[0];
+}
+
 /** The newest term wins: a replica that was cut off may still believe in an older leader. */
 export function summarize(
   group: GroupInfo,
@@ -62,11 +69,19 @@ export function summarize(
     leaderId = answer.leaderId;
   }
   if (answers.size === 0) ({ term, leaderId } = group);
+  const best = bestInformed(answers);
+  const isLearner = (id: number): boolean =>
+    best !== undefined &&
+    !best.voters.includes(id) &&
+    best.replicas.some(({ nodeId }) => nodeId === id);
   return {
     group: group.group,
     term,
     leader: leaderId,
-    replicas: ids.map((id) => replicaStatus(id, answers.get(id))),
+    replicas: ids.map((id) => ({
+      ...replicaStatus(id, answers.get(id)),
+      ...(isLearner(id) ? { learner: true as const } : {}),
+    })),
   };
 }
 

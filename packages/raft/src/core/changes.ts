@@ -9,7 +9,7 @@ import { type MemberChange, type NodeId } from './types.js';
 
 /** Why a change is refused. Nothing was appended then. */
 export type ChangeRefusal =
-  /** It does not lead, hands over, or has not committed in its own term yet. */
+  /** It does not lead, hands over, has not committed in its own term yet, or does not know yet who follows it. */
   | 'not-ready'
   /** A change before is not committed, or a learner has not caught up. */
   | 'change-under-way'
@@ -68,12 +68,13 @@ export function refusalOf(
   if (member.voter && members.some(({ voter }) => !voter)) return 'change-under-way';
   if (change.kind === 'replace') return answers(replica, leader, id) ? 'still-there' : null;
   const left = voters.filter((voter) => voter !== id);
-  return hasMajority(replica, leader, left) ? null : 'no-majority';
+  if (!isMajority(replica, left, (voter) => answers(replica, leader, voter))) return 'no-majority';
+  return isMajority(replica, left, (voter) => follows(replica, leader, voter)) ? null : 'not-ready';
 }
 
 /**
  * Appends the members as `change` makes them; it has to be asked for with {@link refusalOf} in the same step.
- * @param addresses of those that the group began with, for as long as the log does not name them
+ * @param addresses of those that the group began with, for as long as the log does not name them; one that is alone may have moved
  */
 export function changeMembers(
   replica: Replica,
@@ -83,7 +84,9 @@ export function changeMembers(
 ): void {
   const { id } = change;
   const known = replica.members.map((member) =>
-    member.address === '' ? { ...member, address: addresses.get(member.id) ?? '' } : member,
+    member.address === '' || replica.peers.length === 0
+      ? { ...member, address: addresses.get(member.id) ?? member.address }
+      : member,
   );
   const others = known.filter((member) => member.id !== id);
   const removed = replica.membership?.removed ?? [];
@@ -108,7 +111,8 @@ export function continueJoining(replica: Replica, leader: LeaderState, progress:
     progress.roundBeganMs = replica.nowMs;
     return;
   }
-  if (!hasMajority(replica, leader, [...replica.voters, id])) return;
+  const voters = [...replica.voters, id];
+  if (!isMajority(replica, voters, (voter) => follows(replica, leader, voter))) return;
   const members = replica.members.map((each) =>
     each === learner ? { ...each, voter: true } : each,
   );
@@ -132,13 +136,24 @@ function append(
   appendOwn(replica, leader, sealOwn(replica, frame, entryType.membership));
 }
 
-/** Whether more than half of `voters` are this replica and others that answer and are counted. */
-function hasMajority(replica: Replica, leader: LeaderState, voters: readonly NodeId[]): boolean {
-  const there = voters.filter((id) => id === replica.id || answers(replica, leader, id));
+/** Whether more than half of `voters` are this replica and others that are there. */
+function isMajority(
+  replica: Replica,
+  voters: readonly NodeId[],
+  isThere: (id: NodeId) => boolean,
+): boolean {
+  const there = voters.filter((id) => id === replica.id || isThere(id));
   return there.length >= majority(voters.length);
 }
 
 function answers(replica: Replica, leader: LeaderState, id: NodeId): boolean {
   const { counts, contactMs } = leader.progressOf(id)!;
   return counts && contactMs + replica.config.leaseMs > replica.nowMs;
+}
+
+/** A new leader takes everybody for answering during its first lease, also the dead: this asks for proof. */
+function follows(replica: Replica, leader: LeaderState, id: NodeId): boolean {
+  const { state, matchIndex } = leader.progressOf(id)!;
+  const isProven = state === 'replicate' && matchIndex >= leader.noopIndex;
+  return answers(replica, leader, id) && (isProven || replica.bugs.changesMembersEarly === true);
 }

@@ -14,7 +14,7 @@ export interface Member {
 /** The replicas of a group from the entry at `index` on (R13). */
 export interface Membership {
   readonly index: number;
-  /** Ascending by id. */
+  /** Ascending by id. None = the group begins anew here, with those that it is started with. */
   readonly members: readonly Member[];
   /** Ids that were members: they never come again. */
   readonly removed: readonly NodeId[];
@@ -23,6 +23,11 @@ export interface Membership {
    * another change is under way. Null where the group had what it began with.
    */
   readonly before: Omit<Membership, 'before'> | null;
+}
+
+/** Those that a log names; null = the group has those that it began with. */
+export function namedMembers(membership: Membership | null): readonly Member[] | null {
+  return membership === null || membership.members.length === 0 ? null : membership.members;
 }
 
 /** More are refused: five that vote, and one that takes the place of another. */
@@ -41,7 +46,7 @@ export function encodeMembership({ members, removed, before }: Omit<Membership, 
 export function decodeMembership(payload: Buffer, index: number): Membership {
   try {
     const { members, removed, before } = JSON.parse(payload.toString('utf8')) as Membership;
-    assert(members.length > 0 && Array.isArray(removed), 'a membership has members');
+    assert(Array.isArray(members) && Array.isArray(removed), 'a membership has members');
     return { index, members, removed, before };
   } catch (error) {
     const message = `entry ${index} should name the replicas of the group, and cannot be read`;

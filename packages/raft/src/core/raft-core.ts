@@ -125,6 +125,16 @@ export class RaftCore {
     return this.#replica.membership;
   }
 
+  /** Whether this id is known to be removed for good. */
+  isRemoved(id: NodeId): boolean {
+    return this.#replica.isRemoved(id);
+  }
+
+  /** Whether the members are known to be committed. */
+  get membersCommitted(): boolean {
+    return (this.#replica.membership?.index ?? 0) <= this.#replica.commitIndex;
+  }
+
   /** Why the members cannot be changed like this now; null = it is begun by 'change-members' in the next step. */
   refusalOf(change: MemberChange): ChangeRefusal | null {
     return refusalOf(this.#replica, this.#replica.leader, change);
@@ -168,6 +178,10 @@ export class RaftCore {
 
   get commitIndex(): number {
     return this.#replica.commitIndex;
+  }
+
+  get lastTerm(): number {
+    return this.#replica.log.lastTerm;
   }
 
   get lastIndex(): number {

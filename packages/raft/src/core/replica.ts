@@ -3,7 +3,7 @@ import { checkRaftCoreConfig, type RaftCoreConfig } from './config.js';
 import { type Entry } from './entry.js';
 import { type LeaderState } from './leader-state.js';
 import { LogView, type LogSource } from './log-view.js';
-import { membershipAfter, type Member, type Membership } from './membership.js';
+import { membershipAfter, namedMembers, type Member, type Membership } from './membership.js';
 import { type PartialEntry } from './partial-entry.js';
 import { type Vote } from './quorum.js';
 import { type Effects, type HardState, type Message, type NodeId, type Role } from './types.js';
@@ -181,7 +181,8 @@ export class Replica {
   /** Whether this id was removed for good. By an entry that may still be cut off it can be the next leader's. */
   isRemoved(id: NodeId): boolean {
     const { membership } = this;
-    if (membership === null) return false;
+    // One that gets the log from its beginning may be passing through the group of which a backup was taken, with the same ids.
+    if (membership === null || this.lostDisk) return false;
     const committed = membership.index <= this.commitIndex ? membership : membership.before;
     return committed?.removed.includes(id) ?? false;
   }
@@ -222,7 +223,7 @@ export class Replica {
   /** A membership holds from when it is in the log, and until it is cut off (R13). */
   #nameMembers(): void {
     this.members =
-      this.membership?.members ??
+      namedMembers(this.membership) ??
       this.#firstVoters.map((id) => ({ id, voter: true, address: '' })).sort((a, b) => a.id - b.id);
     this.voters = this.members.filter(({ voter }) => voter).map(({ id }) => id);
     this.peers = this.members.map(({ id }) => id).filter((id) => id !== this.id);

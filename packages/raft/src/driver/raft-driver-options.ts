@@ -1,5 +1,6 @@
 import { type Clock, type Logger, type Prng } from '@raftmq/base';
 import { type RaftCoreConfig } from '../core/config.js';
+import { type Member } from '../core/membership.js';
 import { type PeerStatus } from '../core/raft-core.js';
 import { type TestOnlyBugs } from '../core/replica.js';
 import { type NodeId, type RecoveryKind } from '../core/types.js';
@@ -20,8 +21,10 @@ import { type RaftDriverConfig } from './settings.js';
 /** What a driver is built from. It closes none of it but the transport. */
 export interface RaftDriverOptions {
   readonly id: NodeId;
-  /** All replicas of the group, this one included. */
+  /** The replicas that the group began with, until its log names others; none for one that waits to be added. */
   readonly voters: readonly NodeId[];
+  /** Called at the start, and whenever the members, or this replica's standing among them, may have changed. */
+  readonly onMembers?: (members: readonly Member[]) => void;
   /** What differs from the defaults of the two settings tables: the driver's own, and under `core` the algorithm's. */
   readonly config: Partial<RaftDriverConfig> & { readonly core?: Partial<RaftCoreConfig> };
   /** Opened, and everything in it durable. */
@@ -73,6 +76,10 @@ export interface RaftStatus extends RoleStatus {
   /** Sealed entries without an outcome. */
   readonly waitingEntries: number;
   readonly waitingReads: number;
+  /** As this replica's log names them, learners too. */
+  readonly members: readonly Member[];
+  /** False while the last change of them may still be taken back. */
+  readonly membersCommitted: boolean;
   readonly peersConnected: readonly NodeId[];
   /** The followers as the leader sees them; empty elsewhere. */
   readonly peers: readonly PeerStatus[];

@@ -1,10 +1,12 @@
 import { assert, MqError, RingQueue, type CancelTimer, type Clock } from '@raftmq/base';
+import { type ChangeRefusal } from '../core/changes.js';
 import { raftCoreConfig } from '../core/config.js';
 import { RaftCore } from '../core/raft-core.js';
 import {
   type Effects,
   type HardState,
   type Input,
+  type MemberChange,
   type Message,
   type NodeId,
   type PeerMessage,
@@ -20,6 +22,7 @@ import { Applier } from './applier.js';
 import { DiskWork } from './disk-work.js';
 import { Installation } from './installation.js';
 import { type LeaderChange, LeaderHistory } from './leader-history.js';
+import { MemberWatch } from './member-watch.js';
 import { countRejected, countRole, createRaftProbe, type RaftProbe } from './probe.js';
 import { PROPOSAL_SIZE_BYTES_MAX, ProposalQueue } from './proposal-queue.js';
 import { type RaftDriverOptions, type RaftStatus } from './raft-driver-options.js';
@@ -61,6 +64,7 @@ export class RaftDriver {
   readonly #history: LeaderHistory;
   readonly #disk: DiskWork;
   readonly #recovery: Recovery;
+  readonly #members: MemberWatch;
   readonly #installation: Installation | null;
   readonly #inputs = new RingQueue<Input>();
 
@@ -105,10 +109,12 @@ export class RaftDriver {
       memory: options.memory,
       logger: options.logger,
       probe,
-      peers: options.voters.filter((voter) => voter !== options.id),
+      send: (messages) =>
+        this.#guarded(() => this.#send(messages.filter(({ term }) => term === this.#core!.term))),
       isConnected: (peer) => options.transport.isConnected(peer),
       failed: (error) => this.#fail(error),
     });
+    this.#members = new MemberWatch(options);
     this.#installation = this.#openInstallation();
     this.#disk = new DiskWork({
       log,
@@ -149,6 +155,7 @@ export class RaftDriver {
     this.#options.time?.passed(log.lastStoreTimestampMs);
     this.#lastTurnAtMs = this.#clock.monotonicMs();
     this.#state = 'running';
+    this.#members.look(this.#core, false);
     this.#publishRole(this.#core);
     try {
       await this.#transport.start({
@@ -239,14 +246,32 @@ export class RaftDriver {
     return this.#history.changes;
   }
 
+  /**
+   * Begins a change of the members (R13); {@link status} tells how it goes on. A leader that is deposed may take it along.
+   * @param addresses of the members that the log has none for
+   * @returns why nothing was begun, or null
+   */
+  changeMembers(
+    change: MemberChange,
+    addresses: ReadonlyMap<NodeId, string>,
+  ): ChangeRefusal | null {
+    // Who answers is judged by the time of the last step.
+    this.#input({ kind: 'tick' });
+    if (!this.#running()) return 'not-ready';
+    const refusal = this.#core!.refusalOf(change);
+    if (refusal === null) this.#input({ kind: 'change-members', change, addresses });
+    return refusal;
+  }
+
   /** The role as the state machine was last told. */
   get role(): RoleStatus {
     return this.#role;
   }
 
   status(): RaftStatus {
-    const { id, voters } = this.#options;
+    const { id } = this.#options;
     const core = this.#core;
+    const members = core?.members ?? [];
     return {
       ...this.#role,
       id,
@@ -263,7 +288,11 @@ export class RaftDriver {
       queuedBytes: this.#queue.bytes,
       waitingEntries: this.#waiting.size,
       waitingReads: this.#reads.waiting,
-      peersConnected: voters.filter((peer) => peer !== id && this.#transport.isConnected(peer)),
+      members,
+      membersCommitted: core?.membersCommitted ?? false,
+      peersConnected: members
+        .map((member) => member.id)
+        .filter((peer) => peer !== id && this.#transport.isConnected(peer)),
       peers: core?.progress ?? [],
     };
   }
@@ -348,6 +377,7 @@ export class RaftDriver {
     this.#recovery.stepped(effects);
     if (effects.roleChanged) this.#publishRole(core);
     this.#disk.carryOut(effects, core.term);
+    this.#members.look(core, effects.roleChanged);
     if (sendNow.length > 0) this.#send(sendNow);
     for (const result of reads) this.#reads.answered(result);
     this.#apply();
@@ -382,8 +412,11 @@ export class RaftDriver {
   }
 
   #send(messages: readonly Message[]): void {
-    for (const message of messages) this.#transport.send(message);
-    this.probe.messagesSent += messages.length;
+    for (const message of messages) {
+      if (this.#recovery.holds(message)) continue;
+      this.#transport.send(message);
+      this.probe.messagesSent++;
+    }
   }
 
   #apply(): void {

@@ -1,19 +1,22 @@
 import { LogGate, type Logger } from '@raftmq/base';
 import { type RaftCore } from '../core/raft-core.js';
-import { type Effects, type NodeId } from '../core/types.js';
+import { type Effects, type Message, type NodeId } from '../core/types.js';
 import { type MemoryStore, type StandingStore } from '../ports.js';
 import { type RaftProbe } from './probe.js';
 
 /** How often a replica says that it waits for others. */
 const WAIT_LOG_INTERVAL_MS = 10_000;
+/** More answers are dropped, as a network may. */
+const HELD_MAX = 1_024;
 
 export interface RecoveryOptions {
   readonly standing: StandingStore | undefined;
   readonly memory: MemoryStore | undefined;
   readonly logger: Logger;
   readonly probe: RaftProbe;
-  readonly peers: readonly NodeId[];
   readonly isConnected: (peer: NodeId) => boolean;
+  /** Sends what was held back. */
+  readonly send: (messages: readonly Message[]) => void;
   /** A store could not be written: the process must stop. */
   readonly failed: (error: unknown) => void;
 }
@@ -22,6 +25,8 @@ export interface RecoveryOptions {
 export class Recovery {
   readonly #options: RecoveryOptions;
   readonly #gate = new LogGate(WAIT_LOG_INTERVAL_MS);
+  /** Not null while an admission is on its way to the disk. */
+  #held: Message[] | null = null;
 
   constructor(options: RecoveryOptions) {
     this.#options = options;
@@ -32,16 +37,35 @@ export class Recovery {
     if (remembers) this.#remembers();
   }
 
+  /**
+   * Whether a message has to wait. A leader hears that this replica takes part only when a crash cannot undo that: it may go on
+   * to a group of two with it, which could never admit it again (R13).
+   */
+  holds(message: Message): boolean {
+    if (this.#held === null || message.kind !== 'append-response') return false;
+    if (this.#held.length < HELD_MAX) this.#held.push(message);
+    return true;
+  }
+
   /** A new role was published. */
   roleChanged(core: RaftCore, nowMs: number): void {
     if (core.role === 'leader' && core.electedByAll) this.#electedByAll(core);
-    else if (core.role === 'pre-candidate' && core.recovery === 'forgetful') this.#waits(nowMs);
+    else if (core.role === 'pre-candidate' && core.recovery === 'forgetful')
+      this.#waits(core, nowMs);
   }
 
   #admitted(index: number): void {
-    const { standing, logger, failed } = this.#options;
+    const { standing, logger, send, failed } = this.#options;
     logger.info({ index }, 'a leader admitted this replica: it takes part again');
-    standing?.admitted(index).catch(failed);
+    if (standing === undefined) return;
+    const held: Message[] = [];
+    this.#held = held;
+    const release = (): void => {
+      if (this.#held !== held) return;
+      this.#held = null;
+      send(held);
+    };
+    standing.admitted(index).then(release).catch(failed);
   }
 
   #remembers(): void {
@@ -60,9 +84,9 @@ export class Recovery {
     );
   }
 
-  #waits(nowMs: number): void {
-    const { logger, peers, isConnected } = this.#options;
-    const missing = peers.filter((peer) => !isConnected(peer));
+  #waits({ id, voters }: RaftCore, nowMs: number): void {
+    const { logger, isConnected } = this.#options;
+    const missing = voters.filter((peer) => peer !== id && !isConnected(peer));
     if (missing.length === 0) return;
     const suppressed = this.#gate.pass(nowMs);
     if (suppressed === null) return;

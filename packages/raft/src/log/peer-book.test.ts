@@ -13,7 +13,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { nodeDisk, silentLogger, type Disk } from '@raftmq/base';
-import { PeerBook, type Life, type PeerBookOptions } from './peer-book.js';
+import { PeerBook, type PeerBookOptions } from './peer-book.js';
+import { type Life } from './peer-record.js';
 
 let root: string;
 beforeEach(() => {

@@ -1,75 +1,18 @@
-import {
-  assert,
-  crc32,
-  MqError,
-  readInt64,
-  writeInt64,
-  type Disk,
-  type FileOrigin,
-  type Logger,
-} from '@raftmq/base';
+import { crc32, MqError, type Disk, type FileOrigin, type Logger } from '@raftmq/base';
 import { type NodeId } from '../core/types.js';
 import { type StandingStore } from '../ports.js';
+import {
+  decodePeerRecord,
+  encodePeerRecord,
+  FORMAT,
+  type Life,
+  type Peer,
+  type PeerRecord,
+  type Place,
+  type Standing,
+} from './peer-record.js';
 import { Trail } from './trail.js';
-import { TwoSlotFile, type TwoSlotFormat } from './two-slot-file.js';
-
-/** Who a replica is, as far as its group has to know (R22). */
-export interface Life {
-  /** Random, made with the data directory. */
-  readonly incarnation: string;
-  /** Index of the entry with which a leader admitted it; 0 when it never had to recover. */
-  readonly admittedAt: number;
-  /** How often a process was started on this data directory. */
-  readonly starts: number;
-  /** Random, of one run of a process. */
-  readonly session: string;
-}
-
-/**
- * `peers-a` and `peers-b`, two slots (see {@link TwoSlotFormat}) with this payload:
- *
- *   offset size field
- *        0    1 standing: 0 new, 1 takes part, 2 recovering
- *        1    1 count of peers
- *        2    3 inodes of the two files, summed up; 0 = not noted
- *        5    3 the same of the times when they were made; 0 = not known
- *        8    8 admittedAt
- *       16    8 starts
- *       24      per peer: id 4, flags 1 (1 = it knows us, 2 = we know it), admittedAt 8, starts 8,
- *               incarnation and session, each with its length in 1 byte in front
- */
-const FORMAT: TwoSlotFormat = {
-  names: ['peers-a', 'peers-b'],
-  magic: 0x524d5150,
-  formatVersion: 1,
-  payloadSizeBytes: 2028,
-  content: 'what is known of the peers',
-  missingAdvice:
-    'But this replica has met its peers before: without this knowledge it could vote for one that lost its disk. ' +
-    'Restore the directory, or start this replica with an empty data directory.',
-  damagedAdvice:
-    'Without this knowledge this replica could vote for one that lost its disk. Restore the directory, or start this ' +
-    'replica with an empty data directory.',
-};
-const STANDINGS = ['new', 'takes-part', 'recovering'] as const;
-const KNOWS_US = 1;
-const KNOWN = 2;
-/** Longest incarnation or session, in bytes of UTF-8. */
-export const LIFE_TEXT_SIZE_BYTES_MAX = 64;
-
-type Standing = (typeof STANDINGS)[number];
-
-/** Where the two files lie, in three bytes each; 0 = not known. */
-interface Place {
-  readonly inodes: number;
-  readonly made: number;
-}
-
-interface Peer {
-  life: Life | null;
-  /** It has this replica, as it is now, on its disk. */
-  knowsUs: boolean;
-}
+import { TwoSlotFile } from './two-slot-file.js';
 
 export interface PeerBookOptions {
   readonly disk: Disk;
@@ -78,8 +21,12 @@ export interface PeerBookOptions {
   readonly logger: Logger;
   /** This data directory has met peers before: missing files are refused. */
   readonly mustExist: boolean;
-  /** The other replicas of the group; none = it takes part from the beginning. */
+  /** The other replicas that the group begins with; none = it takes part from the beginning, unless it joins. */
   readonly peers: readonly NodeId[];
+  /** The other replicas as the log names them (R13): then `peers` says nothing any more. Left out: it names none. */
+  readonly named?: readonly NodeId[] | undefined;
+  /** A new data directory begins no group: it waits for a leader to admit it. */
+  readonly joins?: boolean;
   /** An operator says that this directory is a copy, and that nothing is missing in it. */
   readonly trustCopy: boolean;
   /** An operator says that those which are missing in `peers` are lost for ever, and that this replica goes on without them. */
@@ -106,6 +53,8 @@ export class PeerBook implements StandingStore {
   readonly #trail: Trail;
   readonly #peers = new Map<NodeId, Peer>();
   #standing: Standing = 'new';
+  #joined = false;
+  #forgotten: readonly NodeId[] = [];
   #admittedAt = 0;
   #starts = 0;
   #place: Place = { inodes: 0, made: 0 };
@@ -118,22 +67,27 @@ export class PeerBook implements StandingStore {
     this.#options = options;
     this.#slots = new TwoSlotFile(FORMAT, options);
     this.#trail = new Trail(options.disk, options.directory);
-    for (const peer of options.peers) this.#peers.set(peer, { life: null, knowsUs: false });
+    for (const peer of options.peers)
+      this.#peers.set(peer, { life: null, knowsUs: false, isFounder: true });
   }
 
   /**
    * Reads what is known and counts this start; durable when it resolves.
    * @throws MqError LOG_CORRUPTED, VERSION_UNSUPPORTED, DISK_FAILED; DATA_DIRECTORY_MISMATCH when the group was begun
-   *   with other peers
+   *   with other peers, or has dismissed this replica
    */
   static async open(options: PeerBookOptions): Promise<PeerBook> {
     const book = new PeerBook(options);
     const payload = await book.#slots.load();
     try {
-      if (payload !== null) book.#decode(payload);
+      if (payload !== null) book.#take(decodePeerRecord(payload));
+      else if (options.joins === true) {
+        book.#joined = true;
+        book.#standing = 'recovering';
+      }
       await book.#findPlace();
       book.#starts++;
-      if (book.#peers.size === 0) book.#standing = 'takes-part';
+      if (book.isAlone) book.#standing = 'takes-part';
       await book.#slots.save(book.#encode());
       await book.#trail.begin();
     } catch (error) {
@@ -156,6 +110,45 @@ export class PeerBook implements StandingStore {
 
   get takesPart(): boolean {
     return this.#standing === 'takes-part';
+  }
+
+  /** The others that the group began with; null = this replica was not there. */
+  get founders(): readonly NodeId[] | null {
+    if (this.#joined) return null;
+    return [...this.#peers].filter(([, { isFounder }]) => isFounder).map(([id]) => id);
+  }
+
+  /** Founders that an operator gave up at this start. */
+  get forgotten(): readonly NodeId[] {
+    return this.#forgotten;
+  }
+
+  /** Whether it was started as a group of one. One that recovers may only be passing through a time when it was. */
+  get isAlone(): boolean {
+    const { named, peers, forgetPeers } = this.#options;
+    if (forgetPeers && peers.length === 0 && !this.#joined) return true;
+    if (named === undefined) return this.founders?.length === 0;
+    return named.length === 0 && this.takesPart;
+  }
+
+  /** Whether a later one has taken the place of the peer that says this of itself. */
+  isSucceeded(id: NodeId, life: Life): boolean {
+    const known = this.#peers.get(id)?.life ?? null;
+    return (
+      known !== null && known.incarnation !== life.incarnation && known.admittedAt > life.admittedAt
+    );
+  }
+
+  /** These are gone for good: their room is free from the next save on. */
+  drop(isRemoved: (id: NodeId) => boolean): void {
+    for (const [id, { isFounder }] of this.#peers)
+      if (!isFounder && isRemoved(id)) this.#peers.delete(id);
+  }
+
+  /** The group goes on without this replica: its data directory is not opened again. Durable when it resolves. */
+  dismiss(): Promise<void> {
+    this.#standing = 'dismissed';
+    return this.#save();
   }
 
   /**
@@ -204,7 +197,9 @@ export class PeerBook implements StandingStore {
     if (!known) return 'recovering';
     if (this.#standing !== 'new') return this.#standing;
     if (hasLog) return 'recovering';
-    const all = [...this.#peers.values()].every((each) => each === peer || each.knowsUs);
+    const all = [...this.#peers.values()].every(
+      (each) => each === peer || each.knowsUs || !each.isFounder,
+    );
     return all ? 'takes-part' : 'new';
   }
 
@@ -243,7 +238,7 @@ export class PeerBook implements StandingStore {
     }
     this.#place = now;
     const isCopy = (await this.#trail.isMixed()) || isElsewhere(before, now);
-    if (!isCopy || this.#peers.size === 0) return;
+    if (!isCopy || this.isAlone) return;
     if (trustCopy) {
       logger.error(
         { directory },
@@ -267,8 +262,8 @@ export class PeerBook implements StandingStore {
   }
 
   #peerOf(id: NodeId): Peer {
-    const peer = this.#peers.get(id);
-    assert(peer !== undefined, 'only members of the group are asked about');
+    const peer = this.#peers.get(id) ?? { life: null, knowsUs: false, isFounder: false };
+    this.#peers.set(id, peer);
     return peer;
   }
 
@@ -280,55 +275,38 @@ export class PeerBook implements StandingStore {
   }
 
   #encode(): Buffer {
-    const payload = Buffer.alloc(FORMAT.payloadSizeBytes);
-    payload[0] = STANDINGS.indexOf(this.#standing);
-    payload[1] = this.#peers.size;
-    payload.writeUIntBE(this.#place.inodes, 2, 3);
-    payload.writeUIntBE(this.#place.made, 5, 3);
-    let at = writeInt64(payload, this.#admittedAt, 8);
-    at = writeInt64(payload, this.#starts, at);
-    for (const [id, { life, knowsUs }] of this.#peers) {
-      at = payload.writeUInt32BE(id, at);
-      payload[at++] = (knowsUs ? KNOWS_US : 0) | (life === null ? 0 : KNOWN);
-      at = writeInt64(payload, life?.admittedAt ?? 0, at);
-      at = writeInt64(payload, life?.starts ?? 0, at);
-      for (const text of [life?.incarnation ?? '', life?.session ?? '']) {
-        const size = payload.write(text, at + 1);
-        assert(size <= LIFE_TEXT_SIZE_BYTES_MAX, 'incarnations and sessions are short');
-        payload[at] = size;
-        at += 1 + size;
-      }
-    }
-    return payload;
+    return encodePeerRecord({
+      standing: this.#standing,
+      joined: this.#joined,
+      place: this.#place,
+      admittedAt: this.#admittedAt,
+      starts: this.#starts,
+      peers: this.#peers,
+    });
   }
 
-  /** @throws MqError DATA_DIRECTORY_MISMATCH when it holds other peers than the configuration names */
-  #decode(payload: Buffer): void {
-    this.#standing = STANDINGS[payload[0]!]!;
-    this.#place = { inodes: payload.readUIntBE(2, 3), made: payload.readUIntBE(5, 3) };
-    this.#admittedAt = readInt64(payload, 8);
-    this.#starts = readInt64(payload, 16);
-    let at = 24;
-    const text = (): string => {
-      const end = at + 1 + payload[at]!;
-      const found = payload.toString('utf8', at + 1, end);
-      at = end;
-      return found;
-    };
-    const known: NodeId[] = [];
-    for (let count = payload[1]!; count > 0; count--) {
-      const id = payload.readUInt32BE(at);
-      const flags = payload[at + 4]!;
-      const admittedAt = readInt64(payload, at + 5);
-      const starts = readInt64(payload, at + 13);
-      at += 21;
-      const life: Life = { incarnation: text(), session: text(), admittedAt, starts };
-      known.push(id);
-      if (!this.#peers.has(id)) continue;
-      const knowsUs = (flags & KNOWS_US) !== 0;
-      this.#peers.set(id, { life: (flags & KNOWN) === 0 ? null : life, knowsUs });
+  /** @throws MqError DATA_DIRECTORY_MISMATCH when it does not go with the configuration */
+  #take(record: PeerRecord): void {
+    const { peers, named, forgetPeers } = this.#options;
+    this.#standing = record.standing;
+    this.#joined = record.joined && !forgetPeers;
+    this.#place = record.place;
+    this.#admittedAt = record.admittedAt;
+    this.#starts = record.starts;
+    this.#peers.clear();
+    for (const [id, peer] of record.peers) this.#peers.set(id, peer);
+    if (record.standing === 'dismissed' && !(forgetPeers && this.isAlone)) {
+      throw new MqError(
+        'DATA_DIRECTORY_MISMATCH',
+        'this replica was removed from its group, or replaced, and its data directory can be deleted. To use the machine ' +
+          'again, start it with an empty one, a new nodeId and --join true, and run "raftmq raft add".',
+      );
     }
-    this.#checkPeers(known);
+    const { founders } = this;
+    if (founders === null) return;
+    if (named === undefined) this.#checkPeers(founders);
+    if (forgetPeers) this.#forgotten = founders.filter((id) => !peers.includes(id));
+    for (const id of this.#forgotten) this.#peers.delete(id);
   }
 
   /**
@@ -336,15 +314,15 @@ export class PeerBook implements StandingStore {
    * And one that forgets a peer makes a group of its own, beside the others that go on.
    */
   #checkPeers(known: readonly NodeId[]): void {
-    const named = [...this.#peers.keys()];
+    const named = this.#options.peers;
     const added = named.some((id) => !known.includes(id));
-    const missing = known.some((id) => !this.#peers.has(id));
+    const missing = known.some((id) => !named.includes(id));
     if (!added && (!missing || this.#options.forgetPeers)) return;
     const list = (ids: readonly NodeId[]): string => (ids.length === 0 ? 'none' : ids.join(', '));
     throw new MqError(
       'DATA_DIRECTORY_MISMATCH',
-      `the other replicas of this group are ${list(known)}, and the configuration names ${list(named)}. A group keeps the ` +
-        `replicas that it began with: correct peers, or point dataDir to the right directory.`,
+      `the other replicas of this group are ${list(known)}, and the configuration names ${list(named)}. Correct peers, or ` +
+        'point dataDir to the right directory. Replicas come and go by "raftmq raft add" and "raftmq raft remove".',
     );
   }
 }

@@ -14,10 +14,11 @@ import {
   type Identity,
 } from './hello.js';
 import { type PeerProbe } from './probe.js';
+import { type Roster } from './roster.js';
 
 export interface AcceptorOptions {
   readonly self: () => Identity;
-  readonly isPeer: (id: NodeId) => boolean;
+  readonly roster: Pick<Roster, 'isMember' | 'refusalOf'>;
   readonly probeOf: (peer: NodeId) => PeerProbe;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -34,8 +35,8 @@ export interface AcceptorOptions {
    * @returns what to answer, when the peer is on disk; a rejection leaves it without an answer
    */
   readonly accepted: (hello: Hello) => Promise<Pick<HelloAnswer, 'known' | 'hasLog'>>;
-  /** A peer was admitted; its life is as in its hello, but for that. */
-  readonly admitted: (hello: Hello, admittedAt: number) => void;
+  /** A peer was admitted, or knows better where it is: this would be its hello now. */
+  readonly amended: (hello: Hello) => void;
   readonly received: (message: PeerMessage) => void;
 }
 
@@ -87,10 +88,18 @@ export class Acceptor {
     for (const connection of [...this.#open]) connection.close();
   }
 
+  /** Ends the connection of one that is no peer any more: when it calls again it hears why. */
+  hangUp(peer: NodeId): void {
+    this.#live.get(peer)?.connection.close();
+    this.#live.delete(peer);
+  }
+
   #greet(connection: Connection, hello: Hello): Hello {
-    const { isPeer, probeOf } = this.#options;
+    const { roster, probeOf } = this.#options;
     const self = this.#options.self();
-    let refused = refusalOf(hello, self, isPeer);
+    let refused = refusalOf(hello, self);
+    const unwanted = refused === null ? roster.refusalOf(hello) : null;
+    refused ??= unwanted?.reason ?? null;
     const live = this.#live.get(hello.from);
     if (refused === null && live !== undefined && live.session !== hello.session) {
       refused = `another process with node id ${hello.from} is connected: stop one of them, or wait until its connection is given up`;
@@ -99,12 +108,12 @@ export class Acceptor {
     const version = refused === null ? commonVersion(hello) : 0;
     const answer = (known: boolean, hasLog: boolean): void => {
       const words = { refused: refused ?? '', incarnation, session, version, known, hasLog };
-      connection.send(encodeAnswer(words), []);
+      connection.send(encodeAnswer({ ...words, forGood: unwanted?.forGood ?? false }), []);
     };
     if (refused !== null) {
       answer(false, false);
-      if (isPeer(hello.from)) probeOf(hello.from).refused++;
-      throw new MqError('PRECONDITION_FAILED', refused);
+      if (hello.from !== self.nodeId && roster.isMember(hello.from)) probeOf(hello.from).refused++;
+      throw new MqError(unwanted?.forGood === true ? 'FORBIDDEN' : 'PRECONDITION_FAILED', refused);
     }
     this.#options.accepted(hello).then(
       ({ known, hasLog }) => answer(known, hasLog),
@@ -124,9 +133,9 @@ export class Acceptor {
     control: Buffer,
     body: Buffer,
   ): void {
-    const { self, probeOf, term, termJumpMax, received, admitted } = this.#options;
+    const { self, probeOf, term, termJumpMax, received, amended } = this.#options;
     if (this.#live.get(hello.from)?.connection !== connection) return;
-    if (kind === frameKind.standing) return admitted(hello, decodeStanding(control));
+    if (kind === frameKind.standing) return amended({ ...hello, ...decodeStanding(control) });
     const message = decodeMessage(kind, control, body);
     if (message.from !== hello.from || message.to !== self().nodeId) {
       throw new MqError(
@@ -168,6 +177,8 @@ export class Acceptor {
       reason: closeReason(failure),
       suppressed,
     };
-    this.#options.logger.error(fields, 'refused a raft connection');
+    if (failure.code === 'FORBIDDEN')
+      this.#options.logger.info(fields, 'told a former replica to end');
+    else this.#options.logger.error(fields, 'refused a raft connection');
   }
 }

@@ -1,6 +1,6 @@
 import { MqError, writeInt64 } from '@raftmq/base';
 import { type NodeId } from '../core/types.js';
-import { LIFE_TEXT_SIZE_BYTES_MAX, type Life } from '../log/peer-book.js';
+import { LIFE_TEXT_SIZE_BYTES_MAX, type Life } from '../log/peer-record.js';
 import {
   ControlReader,
   FRAME_PREFIX_SIZE_BYTES,
@@ -15,6 +15,26 @@ import {
 const PROTOCOL_VERSION_MIN = 1;
 const PROTOCOL_VERSION_MAX = 1;
 
+/** Where a replica says that it is, and how recent the log is that says so (R13). */
+export interface Claim {
+  /** `host:port` of its raft port; '' = it does not say. */
+  readonly address: string;
+  readonly lastTerm: number;
+  readonly lastIndex: number;
+  /** Its log has an entry about members. */
+  readonly hasChanged: boolean;
+}
+
+/** That of an older version. */
+export const NO_CLAIM: Claim = { address: '', lastTerm: 0, lastIndex: 0, hasChanged: false };
+
+/** Why a caller is not talked to. */
+export interface Refusal {
+  readonly reason: string;
+  /** It was removed or replaced, and has to end. */
+  readonly forGood: boolean;
+}
+
 /** First frame of a connection: who calls, and whom it believes to call. */
 export interface Hello extends Life {
   readonly cluster: string;
@@ -25,12 +45,15 @@ export interface Hello extends Life {
   readonly versionMax: number;
   /** `host:port` that clients reach the caller at; '' = it does not say. */
   readonly clientAddress: string;
+  readonly claim: Claim;
 }
 
 /** The callee's only word. */
 export interface HelloAnswer {
   /** '' = accepted; else why not, and what to do. */
   readonly refused: string;
+  /** See {@link Refusal.forGood}. */
+  readonly forGood: boolean;
   readonly incarnation: string;
   readonly session: string;
   readonly version: number;
@@ -50,9 +73,9 @@ export interface Identity extends Life {
 }
 
 /** @returns the first frame of a connection from `self` to `to` */
-export function encodeHello(self: Identity, to: NodeId): Buffer {
+export function encodeHello(self: Identity, to: NodeId, claim = NO_CLAIM): Buffer {
   const texts = [self.cluster, self.group, self.incarnation, self.session, self.clientAddress];
-  const frame = newFrame(frameKind.hello, 28 + textsSizeBytes(texts), 0);
+  const frame = newFrame(frameKind.hello, 28 + textsSizeBytes(texts) + claimSizeBytes(claim), 0);
   let at = FRAME_PREFIX_SIZE_BYTES;
   at = frame.writeUInt32BE(self.nodeId, at);
   at = frame.writeUInt32BE(to, at);
@@ -61,6 +84,7 @@ export function encodeHello(self: Identity, to: NodeId): Buffer {
   at = writeInt64(frame, self.admittedAt, at);
   at = writeInt64(frame, self.starts, at);
   for (const text of texts) at = writeText(frame, text, at);
+  writeClaim(frame, claim, at);
   return sealFrame(frame);
 }
 
@@ -79,19 +103,13 @@ export function decodeHello(kind: number, control: Buffer): Hello {
   const incarnation = reader.text();
   const session = reader.text();
   const clientAddress = reader.ended ? '' : reader.text();
+  const claim = readClaim(reader);
   const life = { incarnation, session, admittedAt, starts };
-  return { cluster, group, from, to, versionMin, versionMax, clientAddress, ...life };
+  return { cluster, group, from, to, versionMin, versionMax, clientAddress, claim, ...life };
 }
 
-/**
- * Why a hello is refused by itself, whatever else is connected; null = it is one of ours.
- * @param isPeer whether the group has a replica with this number, other than `self`
- */
-export function refusalOf(
-  hello: Hello,
-  self: Identity,
-  isPeer: (id: NodeId) => boolean,
-): string | null {
+/** Why a hello is refused by itself, whoever the members are; null = it is of this group. */
+export function refusalOf(hello: Hello, self: Identity): string | null {
   if (hello.cluster !== self.cluster)
     return `this is cluster "${self.cluster}", not "${hello.cluster}": check the cluster name and the peer addresses`;
   if (hello.group !== self.group)
@@ -100,8 +118,6 @@ export function refusalOf(
     return `this is node ${self.nodeId}, not ${hello.to}: check the peer addresses`;
   if (hello.from === self.nodeId)
     return `node ${hello.from} is this node: two processes have the same node id`;
-  if (!isPeer(hello.from))
-    return `node ${hello.from} is not in the peers list of node ${self.nodeId}`;
   if (hello.session === '') return 'the session is empty';
   // They are kept on disk with the peer, in a record of fixed size.
   for (const text of [hello.incarnation, hello.session]) {
@@ -122,13 +138,15 @@ export function commonVersion(hello: Hello): number {
 /** Bits in the answer. */
 const KNOWN = 1;
 const HAS_LOG = 2;
+const FOR_GOOD = 4;
 
 /** The callee's answer to a hello. */
 export function encodeAnswer(answer: HelloAnswer): Buffer {
   const texts = [answer.refused, answer.incarnation, answer.session];
   const frame = newFrame(frameKind.answer, 3 + textsSizeBytes(texts), 0);
   let at = frame.writeUInt16BE(answer.version, FRAME_PREFIX_SIZE_BYTES);
-  frame[at++] = (answer.known ? KNOWN : 0) | (answer.hasLog ? HAS_LOG : 0);
+  frame[at++] =
+    (answer.known ? KNOWN : 0) | (answer.hasLog ? HAS_LOG : 0) | (answer.forGood ? FOR_GOOD : 0);
   for (const text of texts) at = writeText(frame, text, at);
   return sealFrame(frame);
 }
@@ -141,21 +159,47 @@ export function decodeAnswer(kind: number, control: Buffer): HelloAnswer {
   const flags = reader.byte();
   const known = (flags & KNOWN) !== 0;
   const hasLog = (flags & HAS_LOG) !== 0;
+  const forGood = (flags & FOR_GOOD) !== 0;
   const refused = reader.text();
   const incarnation = reader.text();
-  return { refused, incarnation, session: reader.text(), version, known, hasLog };
+  return { refused, forGood, incarnation, session: reader.text(), version, known, hasLog };
 }
 
-/** Tells a peer over a standing connection that this replica was admitted. */
-export function encodeStanding(admittedAt: number): Buffer {
-  const frame = newFrame(frameKind.standing, 8, 0);
-  writeInt64(frame, admittedAt, FRAME_PREFIX_SIZE_BYTES);
+/** Tells a peer over a standing connection that this replica was admitted, or is somewhere else than it said. */
+export function encodeStanding(admittedAt: number, claim = NO_CLAIM): Buffer {
+  const frame = newFrame(frameKind.standing, 8 + claimSizeBytes(claim), 0);
+  writeClaim(frame, claim, writeInt64(frame, admittedAt, FRAME_PREFIX_SIZE_BYTES));
   return sealFrame(frame);
 }
 
 /** @throws MqError BAD_REQUEST */
-export function decodeStanding(control: Buffer): number {
-  return new ControlReader(control).number();
+export function decodeStanding(control: Buffer): Pick<Hello, 'admittedAt' | 'claim'> {
+  const reader = new ControlReader(control);
+  return { admittedAt: reader.number(), claim: readClaim(reader) };
+}
+
+function claimSizeBytes({ address }: Claim): number {
+  return 17 + textSizeBytes(address);
+}
+
+function writeClaim(frame: Buffer, claim: Claim, from: number): void {
+  let at = writeInt64(frame, claim.lastTerm, from);
+  at = writeInt64(frame, claim.lastIndex, at);
+  frame[at++] = claim.hasChanged ? 1 : 0;
+  writeText(frame, claim.address, at);
+}
+
+function readClaim(reader: ControlReader): Claim {
+  if (reader.ended) return NO_CLAIM;
+  const lastTerm = reader.number();
+  const lastIndex = reader.number();
+  const hasChanged = reader.byte() !== 0;
+  const address = reader.text();
+  // It may be called.
+  const port = Number(/^[!-~]+:(\d{1,5})$/.exec(address)?.[1]);
+  if (address !== '' && !(port >= 1 && port <= 65_535))
+    throw new MqError('BAD_REQUEST', 'the address of the caller is no host:port');
+  return { address, lastTerm, lastIndex, hasChanged };
 }
 
 function textsSizeBytes(texts: readonly string[]): number {

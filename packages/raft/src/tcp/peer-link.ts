@@ -6,6 +6,7 @@ import {
   decodeAnswer,
   encodeHello,
   encodeStanding,
+  type Claim,
   type HelloAnswer,
   type Identity,
 } from './hello.js';
@@ -13,6 +14,7 @@ import { type PeerProbe } from './probe.js';
 
 export interface PeerLinkOptions {
   readonly self: () => Identity;
+  readonly claim: () => Claim;
   readonly peer: NodeId;
   /** Where the peer is now; null = not known yet. Asked before each attempt. */
   readonly address: () => string | null;
@@ -31,6 +33,8 @@ export interface PeerLinkOptions {
   readonly connected: (answer: HelloAnswer) => void;
   /** A connection that was up is gone. */
   readonly lost: () => void;
+  /** The peer says that this replica was removed or replaced. */
+  readonly dismissed: (reason: string) => void;
 }
 
 const LOG_INTERVAL_MS = 10_000;
@@ -45,6 +49,10 @@ export class PeerLink {
   #connection: Connection | null = null;
   #up = false;
   #session: string | null = null;
+  /** Of the last attempt. */
+  #address: string | null = null;
+  /** What the peer has heard of this replica on this connection. */
+  #told = '';
   #pauseMs: number;
   #cancelTimer: CancelTimer = () => undefined;
   #stopped = false;
@@ -85,9 +93,22 @@ export class PeerLink {
     connection.send(encodeHead(message), bodyOf(message));
   }
 
-  /** This replica was admitted. A peer that is not connected hears of it by the next hello. */
-  announce(admittedAt: number): void {
-    if (this.#up) this.#connection?.send(encodeStanding(admittedAt), []);
+  /** The peer is no longer where this link goes to. */
+  get isAstray(): boolean {
+    return this.#address !== this.#options.address();
+  }
+
+  /** Tells of an admission or another address, if there is one. A peer that is not connected hears of it by the next hello. */
+  announce(): void {
+    if (!this.#up || this.#told === this.#news()) return;
+    const { self, claim } = this.#options;
+    this.#told = this.#news();
+    this.#connection?.send(encodeStanding(self().admittedAt, claim()), []);
+  }
+
+  #news(): string {
+    const { address, hasChanged } = this.#options.claim();
+    return `${this.#options.self().admittedAt} ${hasChanged ? address : ''}`;
   }
 
   /** The process at the other end is another one than we are connected to, as its own call told: do not wait. */
@@ -102,9 +123,10 @@ export class PeerLink {
   }
 
   #dial(): void {
-    const { self, peer, dial, clock, helloTimeoutMs } = this.#options;
+    const { self, claim, peer, dial, clock, helloTimeoutMs } = this.#options;
     const address = this.#options.address();
     if (this.#stopped) return;
+    this.#address = address;
     if (address === null) {
       this.#retry();
       return;
@@ -116,13 +138,15 @@ export class PeerLink {
       frame: (kind, control) => this.#answered(connection, kind, control),
       closed: (failure) => this.#closed(connection, failure),
     });
-    connection.send(encodeHello(self(), peer), []);
+    this.#told = this.#news();
+    connection.send(encodeHello(self(), peer, claim()), []);
   }
 
   #answered(connection: Connection, kind: number, control: Buffer): void {
-    if (this.#up || connection !== this.#connection) return;
+    if (this.#up || this.#stopped || connection !== this.#connection) return;
     const { logger, peer, probe } = this.#options;
     const answer = decodeAnswer(kind, control);
+    if (answer.forGood) return this.#options.dismissed(answer.refused);
     if (answer.refused !== '') {
       probe.refused++;
       const suppressed = this.#gate.pass(this.#options.clock.monotonicMs());
@@ -138,6 +162,7 @@ export class PeerLink {
     probe.connects++;
     logger.info({ peer, session: answer.session }, 'connected to peer');
     this.#options.connected(answer);
+    this.announce();
   }
 
   #closed(connection: Connection, failure: Error | null): void {

@@ -222,6 +222,7 @@ describe('two replicas', () => {
 
 const accepted: HelloAnswer = {
   refused: '',
+  forGood: false,
   incarnation: 'disk-1',
   session: 's',
   version: 1,
@@ -404,7 +405,8 @@ test('peers know where clients reach each other, and one of an older version doe
   const { a } = await startPair({ ...listen, clientAddress: () => 'mq.example.org:443' });
   expect(told.sort()).toEqual(['0 mq.example.org:443', '1 mq.example.org:443']);
   await a.transport.stop();
-  const older = encodeHello(peer, 0).subarray(FRAME_PREFIX_SIZE_BYTES, -2);
+  // Without the address, 2 bytes, and the claim, 19.
+  const older = encodeHello(peer, 0).subarray(FRAME_PREFIX_SIZE_BYTES, -21);
   expect(decodeHello(frameKind.hello, older)).toMatchObject({ session: 's1', clientAddress: '' });
 });
 

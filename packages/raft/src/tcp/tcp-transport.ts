@@ -2,13 +2,15 @@ import { createServer, type AddressInfo, type Server } from 'node:net';
 import { assert, errorText, MqError, systemClock, type Clock, type Logger } from '@raftmq/base';
 import { ENTRY_SIZE_BYTES_MAX } from '../core/entry.js';
 import { type NodeId, type PeerMessage } from '../core/types.js';
-import { type Life, type PeerBook } from '../log/peer-book.js';
-import { type Transport, type TransportReceiver } from '../ports.js';
+import { type PeerBook } from '../log/peer-book.js';
+import { type Life } from '../log/peer-record.js';
+import { type GroupView, type Transport, type TransportReceiver } from '../ports.js';
 import { Acceptor } from './acceptor.js';
 import { Connection, dial } from './connection.js';
 import { type Hello, type HelloAnswer, type Identity } from './hello.js';
 import { PeerLink } from './peer-link.js';
 import { newPeerProbe, type PeerProbe } from './probe.js';
+import { Roster } from './roster.js';
 
 export interface TcpTransportOptions {
   readonly cluster: string;
@@ -21,12 +23,16 @@ export interface TcpTransportOptions {
   readonly host: string;
   /** 0 = any free port; see `port`. */
   readonly port: number;
-  /** `host:port` of the other replicas' raft ports. Read at each attempt to connect: the caller may change it. */
+  /** `host:port` of the raft ports that the log does not name. Read at each attempt to connect: the caller may change it. */
   readonly peers: ReadonlyMap<NodeId, string>;
   /** `host:port` that clients reach this replica at, for its peers to know. */
   readonly clientAddress?: () => string;
   /** A peer told where clients reach it; at each of its connections. */
   readonly clientAddressOf?: (peer: NodeId, address: string) => void;
+  /** A group of one opens no port until `listen` is called. */
+  readonly listensLater?: boolean;
+  /** Called once: this replica was removed or replaced, has noted that on disk, and talks to nobody any more. */
+  readonly onDismissed?: (reason: string) => void;
   readonly logger: Logger;
   readonly clock?: Clock;
   readonly limits?: Partial<TcpTransportLimits>;
@@ -72,10 +78,14 @@ export class TcpTransport implements Transport {
   readonly #acceptor: Acceptor;
   readonly #server: Server;
   #receiver: TransportReceiver | null = null;
+  readonly #roster: Roster;
+  #listening: Promise<void> | null = null;
+  #started = false;
   #stopped = false;
 
   constructor(options: TcpTransportOptions) {
-    const { nodeId, logger, book } = options;
+    const { logger, book } = options;
+    this.#roster = new Roster(options);
     this.#options = options;
     this.#limits = { ...tcpTransportLimits, ...options.limits };
     this.#clock = options.clock ?? systemClock;
@@ -83,7 +93,7 @@ export class TcpTransport implements Transport {
     const clock = this.#clock;
     this.#acceptor = new Acceptor({
       self: () => this.#self,
-      isPeer: (id) => id !== nodeId && options.peers.has(id),
+      roster: this.#roster,
       probeOf: (peer) => this.#probeOf(peer),
       clock,
       logger,
@@ -92,7 +102,10 @@ export class TcpTransport implements Transport {
       termJumpMax,
       term: () => this.#receiver?.term() ?? 0,
       accepted: (hello) => this.#accepted(hello),
-      admitted: (hello, admittedAt) => void book.meet(hello.from, { ...lifeOf(hello), admittedAt }),
+      amended: (hello) => {
+        void book.meet(hello.from, lifeOf(hello));
+        this.#heard(hello);
+      },
       received: (message) => this.#received(message),
     });
     this.#server = createServer({ noDelay: true }, (socket) => {
@@ -102,11 +115,11 @@ export class TcpTransport implements Transport {
     });
     this.#server.maxConnections = CONNECTIONS_MAX;
     book.onAdmitted = () => {
-      for (const link of this.#links.values()) link.announce(book.life.admittedAt);
+      for (const link of this.#links.values()) link.announce();
     };
   }
 
-  /** The port that it listens on; only after `start`. */
+  /** The port that it listens on; only once it does. */
   get port(): number {
     return (this.#server.address() as AddressInfo).port;
   }
@@ -136,16 +149,30 @@ export class TcpTransport implements Transport {
   async start(receiver: TransportReceiver): Promise<void> {
     assert(this.#receiver === null, 'a transport is started once');
     this.#receiver = receiver;
-    await this.#listen();
-    for (const peer of this.#options.peers.keys()) {
-      if (peer !== this.#options.nodeId) this.#link(peer).start();
-    }
+    if (this.#options.listensLater !== true) await this.listen();
+    this.#started = true;
+    this.#relink();
+  }
+
+  /** Opens the raft port, unless it is open. @throws MqError CONFIG_INVALID when it is taken */
+  listen(): Promise<void> {
+    if (this.#stopped)
+      return Promise.reject(new MqError('HA_NOT_AVAILABLE', 'this replica is stopping'));
+    this.#listening ??= this.#listen().catch((error: unknown) => {
+      this.#listening = null;
+      throw error;
+    });
+    return this.#listening;
+  }
+
+  follow(group: GroupView): void {
+    this.#roster.follow(group);
+    this.#options.book.drop((id) => group.isRemoved(id));
+    this.#relink();
   }
 
   send(message: PeerMessage): void {
-    const link = this.#links.get(message.to);
-    assert(link !== undefined, 'messages go to known peers');
-    link.send(message);
+    this.#links.get(message.to)?.send(message);
   }
 
   isConnected(peer: NodeId): boolean {
@@ -179,13 +206,48 @@ export class TcpTransport implements Transport {
     });
   }
 
+  #heard({ from, claim }: Hello): void {
+    this.#roster.heard(from, claim);
+    this.#relink();
+  }
+
+  /** Makes the links what the roster says. */
+  #relink(): void {
+    if (!this.#started || this.#stopped) return;
+    const { wanted } = this.#roster;
+    for (const [peer, link] of this.#links) {
+      if (wanted.has(peer) && !link.isAstray) continue;
+      link.stop();
+      this.#links.delete(peer);
+      if (!wanted.has(peer)) this.#acceptor.hangUp(peer);
+    }
+    for (const peer of wanted) {
+      const link = this.#links.get(peer);
+      if (link === undefined) this.#link(peer).start();
+      else link.announce();
+    }
+  }
+
+  #dismissed(reason: string): void {
+    if (this.#stopped) return;
+    const { book, onDismissed } = this.#options;
+    void this.stop();
+    // The book reports its own failures.
+    book.dismiss().then(
+      () => onDismissed?.(reason),
+      () => undefined,
+    );
+  }
+
   #link(peer: NodeId): PeerLink {
     const { reconnectMinMs, reconnectMaxMs, helloTimeoutMs, pendingBytesMax, keepaliveMs } =
       this.#limits;
     const link = new PeerLink({
       self: () => this.#self,
       peer,
-      address: () => this.#options.peers.get(peer) ?? null,
+      claim: () => this.#roster.claim,
+      address: () => this.#roster.addressOf(peer),
+      dismissed: (reason) => this.#dismissed(reason),
       dial: (address) => dial(address, { clock: this.#clock, keepaliveMs }),
       clock: this.#clock,
       logger: this.#options.logger,
@@ -215,6 +277,7 @@ export class TcpTransport implements Transport {
   async #accepted(hello: Hello): Promise<Pick<HelloAnswer, 'known' | 'hasLog'>> {
     const { book, logger, hasLog, clientAddressOf } = this.#options;
     clientAddressOf?.(hello.from, hello.clientAddress);
+    this.#heard(hello);
     const link = this.#links.get(hello.from);
     if (link?.session !== null && link?.session !== hello.session) link?.peerRestarted();
     const met = book.meet(hello.from, lifeOf(hello));

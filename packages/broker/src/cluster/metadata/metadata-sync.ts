@@ -22,7 +22,8 @@ import {
   type SyncMetadataRequest,
 } from './metadata-exchange.js';
 
-const feature = {
+export const feature = {
+  MEMBERS: 'members',
   METADATA: 'cluster-metadata',
   FEWER_QUEUES: 'fewer-queues',
   TRIM: 'trim-topic',
@@ -44,6 +45,7 @@ export interface MetadataSyncOptions {
   readonly nameservers: Pick<NameserverClient, 'cluster'> | null;
   /** The other replicas of this broker group. */
   readonly peers: Pick<PeerCalls, 'askOthers'>;
+  /** Read each time: replicas come and go. */
   readonly peerCount: number;
   /** All of this broker group. */
   readonly replicas: () => readonly ReplicaAddress[];

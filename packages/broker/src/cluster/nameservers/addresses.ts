@@ -1,40 +1,78 @@
+import { type Member } from '@raftmq/raft';
 import { type ReplicaAddress } from '../../messaging.js';
-import { advertisedHost, joinHostPort, splitHostPort, type Peer } from '../node-settings.js';
+import {
+  advertisedHost,
+  joinHostPort,
+  readPeer,
+  splitHostPort,
+  type Peer,
+} from '../node-settings.js';
 import { type BrokerSettings } from '../settings.js';
 
 /**
- * Where the replicas of this group are reached: by each other as `peers` lists them, by clients as each one advertises. What
- * the others advertise they tell when they connect; one that has not connected yet is shown as in `peers`.
+ * Where the replicas of this group are reached: by each other as the log lists them, or `peers` while it does not; by clients as
+ * each one advertises. What the others advertise they tell when they connect; one that has not connected yet is shown as listed.
  */
 export class GroupAddresses {
   readonly #settings: BrokerSettings;
-  readonly #peers: readonly Peer[];
+  readonly #configured: readonly Peer[];
+  #peers: readonly Peer[];
+  #voters: readonly number[];
   readonly #grpcPort: () => number;
   readonly #advertised = new Map<number, ReplicaAddress>();
-  /** Host that clients are told. */
+  /** Host of this replica by its own settings. */
   readonly host: string;
 
   /** @param grpcPort the port that this replica listens on, once it does */
   constructor(settings: BrokerSettings, peers: readonly Peer[], grpcPort: () => number) {
     this.#settings = settings;
+    this.#configured = peers;
     this.#peers = peers;
+    this.#voters = peers.length === 0 ? [settings.nodeId] : peers.map(({ nodeId }) => nodeId);
     this.#grpcPort = grpcPort;
     this.host = advertisedHost(settings, peers);
   }
 
-  /** Ids of all replicas of the group, ascending. */
+  /** The members are these from now on. */
+  follow(members: readonly Member[]): void {
+    this.#voters = members.filter(({ voter }) => voter).map(({ id }) => id);
+    // One that is alone is where it was started.
+    const isAlone = members.every(({ id }) => id === this.#settings.nodeId);
+    this.#peers = members.flatMap(
+      ({ id, address }) =>
+        (isAlone ? null : readPeer(`${id}@${address}`)) ?? lineOf(this.#configured, id) ?? [],
+    );
+  }
+
+  /** Ids of the replicas that vote, ascending. */
   get voters(): readonly number[] {
-    if (this.#peers.length === 0) return [this.#settings.nodeId];
-    return this.#peers.map((peer) => peer.nodeId);
+    return this.#voters;
+  }
+
+  /** All replicas, learners too; none in a group of one without `peers`. */
+  get peers(): readonly Peer[] {
+    return this.#peers;
   }
 
   /** What clients are told to connect to. */
   get own(): ReplicaAddress {
-    const { nodeId, advertisedPort } = this.#settings;
+    const { nodeId, advertisedHost: givenHost, advertisedPort } = this.#settings;
     // A port in `peers` may be one that a proxy or container maps to ours.
-    const peer = this.#peers.find((candidate) => candidate.nodeId === nodeId);
+    const peer = lineOf(this.#peers, nodeId);
     const port = advertisedPort === 0 ? (peer?.grpcPort ?? this.#grpcPort()) : advertisedPort;
-    return { nodeId, host: this.host, port };
+    return { nodeId, host: givenHost === '' ? (peer?.grpcHost ?? this.host) : givenHost, port };
+  }
+
+  /** What the others are told of that; '' = they have it in the log, where this one may be behind. */
+  get advertised(): string {
+    const { nodeId, advertisedHost: givenHost, advertisedPort } = this.#settings;
+    const peer = lineOf(this.#configured, nodeId);
+    const isConfigured = peer !== undefined && this.#peers.includes(peer);
+    if (!isConfigured && givenHost === '' && advertisedPort === 0) return '';
+    return joinHostPort(
+      this.host,
+      advertisedPort === 0 ? (peer?.grpcPort ?? this.#grpcPort()) : advertisedPort,
+    );
   }
 
   /** A peer says where clients reach it. */
@@ -42,6 +80,14 @@ export class GroupAddresses {
     const place = splitHostPort(address);
     if (place === null) this.#advertised.delete(nodeId);
     else this.#advertised.set(nodeId, { nodeId, ...place });
+  }
+
+  /** The replicas that clients are sent to: no learners. */
+  forRoutes(): readonly ReplicaAddress[] {
+    const all = this.forClients();
+    return this.#peers.length <= this.#voters.length
+      ? all
+      : all.filter(({ nodeId }) => this.#voters.includes(nodeId));
   }
 
   /** All replicas of the group as clients reach them, ascending by id. */
@@ -65,7 +111,11 @@ export class GroupAddresses {
 
   /** `host:port` of a replica's raft port; '' in a group of one. */
   raft(nodeId: number): string {
-    const peer = this.#peers.find((candidate) => candidate.nodeId === nodeId);
+    const peer = lineOf(this.#peers, nodeId);
     return peer === undefined ? '' : joinHostPort(peer.raftHost, peer.raftPort);
   }
+}
+
+function lineOf(peers: readonly Peer[], nodeId: number): Peer | undefined {
+  return peers.find((peer) => peer.nodeId === nodeId);
 }

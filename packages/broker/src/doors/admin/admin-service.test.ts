@@ -48,7 +48,8 @@ beforeEach(() => {
     cluster: 'DefaultCluster',
     group: 'broker-a',
     nodeId: 0,
-    voters: [0, 1, 2],
+    voters: () => [0, 1, 2],
+    changes: { pursue: () => Promise.reject(new Error('replicas do not change here')) },
     replicas: () => [{ nodeId: 0, grpcAddress: '10.0.0.1:8081', raftAddress: '' }],
     messaging: edge.messaging,
     raft: {

@@ -22,6 +22,7 @@ import {
   type SubscriptionWatch,
 } from '../../cluster/clients/subscription-watch.js';
 import { type ConnectedMember } from '../../cluster/clients/client-registry.js';
+import { type ChangeReplicasRequest } from './replica-changes.js';
 import { adminContext, asResult, atLeader, here, inResult } from './admin-method.js';
 import { type AdminSource } from './admin-source.js';
 import { copyMethods } from './copy-methods.js';
@@ -113,6 +114,9 @@ export function adminMethods(services: EdgeServices, source: AdminSource): reado
     ),
     atLeader<{ target: number }>(context, 'TransferLeadership', asResult, ({ target }) =>
       transfer(source, target),
+    ),
+    atLeader<ChangeReplicasRequest>(context, 'ChangeReplicas', inResult, (request) =>
+      source.changes.pursue(request),
     ),
     here(context, 'ListBrokerGroups', () => ({
       cluster: source.cluster,
@@ -260,10 +264,10 @@ function wireConflicts(conflicts: readonly SubscriptionConflict[]): object[] {
 }
 
 async function transfer(source: AdminSource, target: number): Promise<void> {
-  if (target >= 0 && !source.voters.includes(target)) {
+  if (target >= 0 && !source.voters().includes(target)) {
     throw new MqError(
       'BAD_REQUEST',
-      `replica ${target} is not in this group; its replicas are ${source.voters.join(', ')}`,
+      `replica ${target} is not in this group; its replicas are ${source.voters().join(', ')}`,
     );
   }
   if (target === source.nodeId) return;
@@ -294,7 +298,7 @@ async function raftStatus(
     commitIndex: Math.max(status.commitIndex, appliedIndex),
     appliedIndex,
     digest,
-    voters: source.voters,
+    voters: source.voters(),
     replicas: source.replicas(),
   };
 }

@@ -1,4 +1,5 @@
 import { type MetadataExchange } from '../../cluster/metadata/metadata-exchange.js';
+import { type ReplicaChanges } from './replica-changes.js';
 import { type CommitLog } from '@raftmq/broker-store';
 import { type RaftStatus, type StateSource } from '@raftmq/raft';
 import { type DeadLetterResend } from '../../leader/dead-letters/resend.js';
@@ -63,7 +64,8 @@ export interface AdminSource {
   readonly cluster: string;
   readonly group: string;
   readonly nodeId: number;
-  readonly voters: readonly number[];
+  readonly voters: () => readonly number[];
+  readonly changes: Pick<ReplicaChanges, 'pursue'>;
   readonly replicas: () => readonly ReplicaAddresses[];
   readonly messaging: Messaging;
   readonly raft: RaftStatusSource;

@@ -35,6 +35,18 @@ export function raftMetrics({ raft, raftStatus, group }: MetricsSource): ProbedM
       labels,
     ),
     gauge(
+      'raftmq_raft_voters',
+      'Replicas of the group that vote, as the log of this one says.',
+      status((now) => now.members.filter(({ voter }) => voter).length),
+      labels,
+    ),
+    gauge(
+      'raftmq_raft_learners',
+      'Replicas that are being added, and do not vote yet.',
+      status((now) => now.members.filter(({ voter }) => !voter).length),
+      labels,
+    ),
+    gauge(
       'raftmq_raft_recovering',
       '1 while this replica has no full vote: forgetful after a power cut or disk error with ASYNC_FLUSH, lost-disk when new.',
       () => recovering(group, raftStatus()),

@@ -97,6 +97,7 @@ describe('readiness', () => {
   const readiness = new Readiness({
     role: () => role,
     recovery: () => recovery,
+    isVoter: () => true,
     missing: () => missing,
     installedBytes: () => installedBytes,
     installObstacle: () => installObstacle,

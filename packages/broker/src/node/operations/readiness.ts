@@ -4,6 +4,7 @@ import { type NodeId, type RecoveryKind, type RoleStatus } from '@raftmq/raft';
 export interface ReadinessSource {
   readonly role: () => RoleStatus;
   readonly recovery: () => RecoveryKind;
+  readonly isVoter: () => boolean;
   /** Replicas of the group that this one is not connected to. */
   readonly missing: () => readonly NodeId[];
   /** Bytes that came so far of a state that this replica takes over; null = it does not. */
@@ -24,6 +25,7 @@ export interface UnreadyReason {
   readonly reason:
     | 'joining'
     | 'no-leader'
+    | 'learning'
     | 'recovering'
     | 'installing'
     | 'catching-up'
@@ -56,6 +58,12 @@ export class Readiness {
       reasons.push({ reason: 'no-leader', detail: `no leader is known in term ${status.term}` });
     } else if (lag === 0 && commitIndex() > 0) {
       this.#caughtUp = true;
+    }
+    if (!this.#source.isVoter()) {
+      const detail = led
+        ? 'this replica gets the log of its group, and votes when it has caught up'
+        : 'this replica waits for "raftmq raft add" or "raftmq raft replace"';
+      reasons.push({ reason: 'learning', detail });
     }
     const recovering = this.#recovering(led);
     if (recovering !== null) reasons.push({ reason: 'recovering', detail: recovering });

@@ -1,0 +1,248 @@
+import { errorText, MqError, type Clock } from '@raftmq/base';
+import {
+  type ChangeRefusal,
+  type MemberChange,
+  type RaftDriver,
+  type TcpTransport,
+} from '@raftmq/raft';
+import { type RpcChannel } from '@raftmq/rpc';
+import { feature } from '../../cluster/metadata/metadata-sync.js';
+import { type GroupAddresses } from '../../cluster/nameservers/addresses.js';
+import {
+  joinHostPort,
+  memberAddress,
+  PEER_FORM,
+  readPeer,
+  type NodeSettings,
+  type Peer,
+} from '../../cluster/node-settings.js';
+import { type PeerCalls } from '../../cluster/peers/peer-calls.js';
+
+const ASK_TIMEOUT_MS = 2_000;
+/** A replica that has not answered for so long is shown as such. */
+const SILENT_MS = 1_000;
+
+/** `ChangeReplicasRequest` of `admin.proto`. */
+export interface ChangeReplicasRequest {
+  readonly kind: string;
+  readonly replica: string;
+}
+
+type Stage = 'waiting' | 'connecting' | 'installing' | 'learning' | 'committing' | 'done';
+
+/** `ChangeReplicasResponse` of `admin.proto`. */
+interface ChangeProgress {
+  readonly stage: Stage;
+  readonly entriesBehind: number;
+  readonly voters: readonly number[];
+}
+
+/** What a broker says of itself to `GetRaftStatus`. */
+interface Newcomer extends Pick<NodeSettings, 'cluster' | 'group' | 'nodeId'> {
+  readonly recovery: string;
+  readonly lastIndex: number;
+  readonly voters: readonly number[];
+}
+
+export interface ReplicaChangesOptions {
+  readonly settings: NodeSettings;
+  readonly driver: Pick<RaftDriver, 'status' | 'changeMembers' | 'transferLeadership'>;
+  readonly transport: Pick<TcpTransport, 'listen' | 'port'>;
+  readonly removed: () => readonly number[];
+  readonly addresses: GroupAddresses;
+  /** The port that this replica listens on. */
+  readonly grpcPort: () => number;
+  readonly peers: Pick<PeerCalls, 'askOthers'>;
+  readonly channel: (address: string) => RpcChannel;
+  /** That of the driver. */
+  readonly clock: Clock;
+}
+
+/**
+ * Adds, removes and replaces replicas, at the leader. It keeps nothing: a request says what shall be, and is repeated, at whoever
+ * leads by then, until that is so.
+ */
+export class ReplicaChanges {
+  readonly #options: ReplicaChangesOptions;
+
+  constructor(options: ReplicaChangesOptions) {
+    this.#options = options;
+  }
+
+  /**
+   * Begins the change unless the log has it, and says how far it is.
+   * @throws MqError BAD_REQUEST, PRECONDITION_FAILED: nothing was changed
+   */
+  async pursue({ kind, replica }: ChangeReplicasRequest): Promise<ChangeProgress> {
+    if (kind === 'remove') {
+      if (/^\d{1,2}$/.test(replica)) return this.#remove(Number(replica));
+      throw new MqError(
+        'BAD_REQUEST',
+        `"${replica}" is no id of a replica: see "raftmq raft status"`,
+      );
+    }
+    if (kind !== 'add' && kind !== 'replace')
+      throw new MqError(
+        'BAD_REQUEST',
+        `the kind of change is "${kind}"; it must be add, remove or replace`,
+      );
+    const peer = readPeer(replica);
+    if (peer !== null) return this.#bringIn(kind, peer);
+    throw new MqError('BAD_REQUEST', `the replica is "${replica}"; it must read ${PEER_FORM}`);
+  }
+
+  async #remove(id: number): Promise<ChangeProgress> {
+    const { driver, settings, removed } = this.#options;
+    if (removed().includes(id))
+      return this.#at(driver.status().membersCommitted ? 'done' : 'committing');
+    if (id !== settings.nodeId) return this.#begin({ kind: 'remove', id }, 'committing');
+    if (this.#options.addresses.voters.length === 1)
+      throw refused(`replica ${id} is the last one of its group: add another one first`);
+    await driver.transferLeadership(null);
+    return this.#at('waiting');
+  }
+
+  async #bringIn(kind: 'add' | 'replace', peer: Peer): Promise<ChangeProgress> {
+    const { driver, settings, removed } = this.#options;
+    const id = peer.nodeId;
+    const address = memberAddress(peer);
+    const member = driver.status().members.find((each) => each.id === id);
+    if (member?.address === address) return this.#progressOf(id);
+    if (settings.forgetPeers)
+      throw refused(
+        `replica ${settings.nodeId} runs with forgetPeers, and would forget the new one at its next start: start it without that first`,
+      );
+    if (removed().includes(id)) throw this.#refusal('id-used-before', id);
+    if (kind === 'add' && member?.voter === true) throw this.#refusal('known-id', id);
+    if (kind === 'replace' && member === undefined) throw this.#refusal('unknown-id', id);
+    await this.#checkNewcomer(peer, member === undefined);
+    // A learner that is added once more had a wrong address.
+    return this.#begin(
+      { kind: member === undefined ? 'add' : 'replace', id, address },
+      'connecting',
+    );
+  }
+
+  async #begin(change: MemberChange, then: Stage): Promise<ChangeProgress> {
+    const { driver } = this.#options;
+    await this.#checkVersions();
+    const refusal = driver.changeMembers(change, await this.#knownAddresses(change));
+    if (refusal === null) return this.#at(then);
+    const { membersCommitted, peersConnected } = driver.status();
+    const passes =
+      refusal === 'not-ready' ||
+      (refusal === 'change-under-way' && !membersCommitted) ||
+      (refusal === 'still-there' && !peersConnected.includes(change.id));
+    if (passes) return this.#at('waiting');
+    throw this.#refusal(refusal, change.id);
+  }
+
+  /** A group of one gets a raft port only now. */
+  async #knownAddresses({ kind }: MemberChange): Promise<ReadonlyMap<number, string>> {
+    const { addresses, transport, settings, grpcPort } = this.#options;
+    const known = new Map(addresses.peers.map((peer) => [peer.nodeId, memberAddress(peer)]));
+    if (kind !== 'add') return known;
+    await transport.listen().catch((error: unknown) => {
+      throw refused(`${errorText(error)}. Start replica ${settings.nodeId} with another raftPort`);
+    });
+    const { nodeId } = settings;
+    const { host } = addresses;
+    const own = {
+      nodeId,
+      raftHost: host,
+      raftPort: transport.port,
+      grpcHost: host,
+      grpcPort: grpcPort(),
+    };
+    return known.has(nodeId) ? known : known.set(nodeId, memberAddress(own));
+  }
+
+  /** An older version would end at the first entry about members. */
+  async #checkVersions(): Promise<void> {
+    const { peers, driver } = this.#options;
+    if (driver.status().members.some(({ address }) => address !== '')) return;
+    const answers = await peers.askOthers<{ features: readonly string[] }>(
+      'GetFeatures',
+      {},
+      ASK_TIMEOUT_MS,
+    );
+    const old = answers.find(({ answer }) => !answer.features.includes(feature.MEMBERS));
+    if (old !== undefined)
+      throw refused(
+        `replica ${old.nodeId} has a version with which replicas cannot change: update it first`,
+      );
+  }
+
+  /** A slip of the pen must not cost an id, nor bring in a broker with a log of its own. */
+  async #checkNewcomer({ nodeId, grpcHost, grpcPort }: Peer, isNew: boolean): Promise<void> {
+    const { cluster, group } = this.#options.settings;
+    const address = joinHostPort(grpcHost, grpcPort);
+    const advice = `start it with an empty data directory and --join true --cluster ${cluster} --group ${group} --node-id ${nodeId}`;
+    const found = await this.#options
+      .channel(address)
+      .service('raftmq.admin.v1.Admin')
+      .unary<Newcomer>(
+        'GetRaftStatus',
+        { withoutDigest: true },
+        { deadlineMs: Date.now() + ASK_TIMEOUT_MS },
+      )
+      .catch((error: unknown) => {
+        throw refused(
+          `the leader reaches no broker at ${address} (${errorText(error)}): ${advice}`,
+        );
+      });
+    if (found.cluster !== cluster || found.group !== group || found.nodeId !== nodeId)
+      throw refused(
+        `the broker at ${address} is replica ${found.nodeId} of ${found.group} in ${found.cluster}: correct the address, or ${advice}`,
+      );
+    // A successor may have the disk of the lost machine.
+    const isOwnGroup = found.recovery !== 'lost-disk' && (isNew || found.voters.length === 1);
+    if (isOwnGroup || (isNew && found.voters.includes(nodeId) && found.lastIndex > 0))
+      throw refused(`the broker at ${address} has begun a group of its own: ${advice}`);
+  }
+
+  #progressOf(id: number): ChangeProgress {
+    const { driver, addresses, clock } = this.#options;
+    const status = driver.status();
+    const peer = status.peers.find((each) => each.id === id);
+    if (peer === undefined)
+      return this.#at(id === status.id && status.membersCommitted ? 'done' : 'waiting');
+    const isHeard =
+      status.peersConnected.includes(id) && clock.monotonicMs() - peer.contactMs < SILENT_MS;
+    if (!isHeard || peer.state === 'probe') return this.#at('connecting');
+    if (peer.state === 'needs-install') return this.#at('installing');
+    if (peer.recovery !== 'none' || !addresses.voters.includes(id))
+      return this.#at(
+        'learning',
+        status.lastIndex - Math.max(peer.matchIndex, status.firstIndex - 1),
+      );
+    return this.#at(status.membersCommitted ? 'done' : 'committing');
+  }
+
+  #at(stage: Stage, entriesBehind = 0): ChangeProgress {
+    return { stage, entriesBehind, voters: this.#options.addresses.voters };
+  }
+
+  #refusal(refusal: Exclude<ChangeRefusal, 'not-ready'>, id: number): MqError {
+    const { members } = this.#options.driver.status();
+    const ids = members.map((member) => member.id).join(', ');
+    const learner = members.find(({ voter }) => !voter)?.id;
+    const stillThere = `replica ${id} still answers: stop it first; or add the new machine with a new id, and then remove this one`;
+    const reasons = {
+      'change-under-way': `replica ${learner} is still being added: wait for it, or take it back with "raftmq raft remove"`,
+      'unknown-id': `replica ${id} is not in this group; its replicas are ${ids}`,
+      'known-id': `the group has a replica ${id}: give the new one another id, or use "raftmq raft replace" if it succeeds a lost machine`,
+      'id-used-before': `replica ${id} was removed, and its id does not come again: take none of ${[...this.#options.removed(), ids].join(', ')}`,
+      'no-majority': `without replica ${id} those that answer would be no majority: first start, replace or remove those that "raftmq raft status" shows as down`,
+      leads: stillThere,
+      'still-there': stillThere,
+      'too-many': `the group has ${members.length} replicas, and takes no more: remove one first`,
+      'address-too-long': `the addresses of replica ${id} are too long: use shorter host names`,
+    };
+    return refused(reasons[refusal]);
+  }
+}
+
+function refused(message: string): MqError {
+  return new MqError('PRECONDITION_FAILED', message);
+}

@@ -1,0 +1,37 @@
+import { type Member } from '../core/membership.js';
+import { type RaftCore } from '../core/raft-core.js';
+import { type RecoveryKind } from '../core/types.js';
+import { type RaftDriverOptions } from './raft-driver-options.js';
+
+type MemberWatchOptions = Pick<RaftDriverOptions, 'transport' | 'logger' | 'onMembers'>;
+
+/** Tells the transport, and whoever runs the driver, who the members are (R13). */
+export class MemberWatch {
+  readonly #options: MemberWatchOptions;
+  #members: readonly Member[] | null = null;
+  #committed = false;
+  #recovery: RecoveryKind = 'none';
+
+  constructor(options: MemberWatchOptions) {
+    this.#options = options;
+  }
+
+  /** At the start, and after each step before its messages leave. */
+  look(core: RaftCore, roleChanged: boolean): void {
+    const { members, membersCommitted, recovery } = core;
+    const areOthers = members !== this.#members;
+    const isSame = membersCommitted === this.#committed && recovery === this.#recovery;
+    if (!areOthers && isSame && !roleChanged) return;
+    const { transport, logger, onMembers } = this.#options;
+    if (areOthers && this.#members !== null)
+      logger.info(
+        { index: core.membership?.index ?? 0, members },
+        'the replicas of the group changed',
+      );
+    this.#members = members;
+    this.#committed = membersCommitted;
+    this.#recovery = recovery;
+    transport.follow?.(core);
+    onMembers?.(members);
+  }
+}
