@@ -1,4 +1,5 @@
 import type * as SelfSigned from 'selfsigned';
+import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { chmod, mkdir, readFile, rename, writeFile } from 'node:fs/promises';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
@@ -24,7 +25,7 @@ const VALID_YEARS = 10;
 
 /**
  * Reads the certificate; in self-signed mode makes it at the first start and keeps it (key with mode 0600), so that it
- * stays the same over restarts.
+ * stays the same over restarts; a damaged one is made anew.
  * @throws MqError CONFIG_INVALID when a file cannot be read or written
  */
 export async function loadCertificate(source: TlsSource): Promise<Certificate> {
@@ -38,7 +39,8 @@ export async function loadCertificate(source: TlsSource): Promise<Certificate> {
   const certificateFile = join(source.selfSignedDirectory, CERTIFICATE_FILE);
   const keyFile = join(source.selfSignedDirectory, KEY_FILE);
   try {
-    return { certificate: await readFile(certificateFile), key: await readFile(keyFile) };
+    const kept = { certificate: await readFile(certificateFile), key: await readFile(keyFile) };
+    if (isIntact(kept)) return kept;
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'ENOENT') {
       throw new MqError('CONFIG_INVALID', `cannot read the certificate: ${errorText(error)}`, {
@@ -61,6 +63,14 @@ export async function loadCertificate(source: TlsSource): Promise<Certificate> {
   return made;
 }
 
+function isIntact({ certificate, key }: Certificate): boolean {
+  try {
+    return new X509Certificate(certificate).checkPrivateKey(createPrivateKey(key));
+  } catch {
+    return false;
+  }
+}
+
 async function readPem(path: string): Promise<Buffer> {
   try {
     return await readFile(path);
@@ -73,7 +83,7 @@ async function readPem(path: string): Promise<Buffer> {
 
 async function writeWhole(path: string, bytes: Buffer): Promise<void> {
   const temporary = `${path}.${process.pid}.tmp`;
-  await writeFile(temporary, bytes, { mode: 0o600 });
+  await writeFile(temporary, bytes, { mode: 0o600, flush: true });
   await chmod(temporary, 0o600);
   await rename(temporary, path);
 }
