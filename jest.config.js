@@ -25,7 +25,11 @@ module.exports = {
     {
       ...common,
       displayName: 'unit',
-      testMatch: ['<rootDir>/packages/*/src/**/*.test.ts', '<rootDir>/test/house/**/*.test.ts'],
+      testMatch: [
+        '<rootDir>/packages/*/src/**/*.test.ts',
+        '<rootDir>/chaos/src/**/*.test.ts',
+        '<rootDir>/test/house/**/*.test.ts',
+      ],
     },
     {
       ...common,

@@ -13,6 +13,10 @@ const PROGRAMS = {
   'packages/cli/bundle/namesrv': 'packages/namesrv/src/main.ts',
   'packages/cli/bundle/main': 'packages/cli/src/main.ts',
   'packages/cli/bundle/sim': 'packages/testkit/src/sim/run/main.ts',
+  'packages/cli/bundle/chaos': 'chaos/src/main.ts',
+  // What `raftmq chaos` finds beside itself.
+  'packages/cli/bundle/chaos-client': 'chaos/src/clients/main.ts',
+  'packages/cli/bundle/shim': 'chaos/src/machines/shim.c',
 };
 
 const TEST_WORKERS = {
@@ -35,6 +39,7 @@ export async function bundle(entryPoints) {
     conditions: ['source'],
     // Finds its native library beside itself.
     external: ['rocksdb-native'],
+    loader: { '.c': 'copy' },
     logLevel: 'warning',
     write: false,
   });

@@ -6,7 +6,7 @@ const { existsSync } = require('node:fs');
 const { resolve } = require('node:path');
 const { endWithNpm } = require('./end-with-npm.js');
 
-const PROGRAMS = new Set(['namesrv', 'broker', 'sim']);
+const PROGRAMS = new Set(['namesrv', 'broker', 'sim', 'chaos']);
 
 const [first = '', ...rest] = process.argv.slice(2);
 const isProgram = PROGRAMS.has(first);

@@ -107,10 +107,9 @@ describe('usage', () => {
     expect((await run('')).code).toBe(2);
     const help = await run('--help');
     expect(help.code).toBe(0);
-    for (const name of ['dev', 'broker', 'raft status', 'bench pipe', 'sim']) {
+    for (const name of ['dev', 'broker', 'raft status', 'bench pipe', 'sim', 'chaos']) {
       expect(help.data).toMatch(new RegExp(`^  ${name}  `, 'm'));
     }
-    expect(help.data).not.toContain('chaos');
     const family = await run('topic --help');
     expect(family.data).toContain('topic describe');
     expect(family.data).not.toContain('group list');

@@ -255,6 +255,7 @@ const LAUNCHED: Readonly<Record<string, string>> = {
   namesrv: 'run one NameServer in the foreground',
   broker: 'run one broker in the foreground',
   sim: 'run the deterministic simulator',
+  chaos: 'break a cluster of real processes, and judge what its clients were told',
 };
 
 /**

@@ -1,0 +1,122 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { PullConsumer, SimpleConsumer } from '@raftmq/client';
+import { type Span, type Workload } from '../history/events.js';
+import { nowMs, until } from '../time.js';
+import { contentOf } from './body.js';
+import { auditGroupOf, nameOf, PAUSE_MS, timed, type Work } from './job.js';
+import { started } from './raftmq-sdk.js';
+import { AWAIT_MS, BATCH_MESSAGES, INVISIBLE_MS, type Incoming } from './sdk.js';
+
+/* Consumers go on until their process ends. */
+
+/**
+ * A member of the workload's consumer group. Those of `churn` leave after a few seconds, with messages in their hands, and
+ * others come.
+ * @param isOver nothing more is sent: members stay from then on
+ */
+export async function consume(
+  work: Work,
+  workload: Workload,
+  isOver: () => boolean,
+): Promise<void> {
+  const { client, sdk, history, random } = work;
+  const name = nameOf(work.prefix, workload);
+  const note = (
+    { body, offset, attempt }: Incoming,
+    { fromMs, toMs }: Span,
+    invisibleMs: number,
+  ): string => {
+    const { id } = contentOf(body);
+    history.add({
+      op: 'delivery',
+      client,
+      workload,
+      id,
+      offset,
+      attempt,
+      invisibleMs,
+      fromMs,
+      toMs,
+    });
+    return id;
+  };
+  if (workload === 'push') {
+    const take = (message: Incoming): void =>
+      void note(message, { fromMs: nowMs(), toMs: nowMs() }, 0);
+    return until('a PushConsumer to start', work.patienceMs, () => sdk.listen(name, name, take));
+  }
+  for (;;) {
+    const receiver = await until('a consumer to start', Infinity, () => sdk.receiver(name, name));
+    const leavesAtMs = workload === 'churn' ? nowMs() + random.integer(1_000, 5_000) : Infinity;
+    for (;;) {
+      const [call, messages = []] = await timed(() => receiver.receive());
+      const ids = messages.map((message) => note(message, call, INVISIBLE_MS));
+      if (nowMs() > leavesAtMs && !isOver()) break;
+      const acks = messages.map((message, i) => async () => {
+        const [ack] = await timed(() => message.ack());
+        history.add({ op: 'ack', client, id: ids[i]!, ...ack });
+      });
+      await Promise.all(acks.map((ack) => ack()));
+      if (messages.length < BATCH_MESSAGES) await sleep(random.integer(0, PAUSE_MS));
+    }
+    void timed(() => receiver.close());
+  }
+}
+
+/** Moves the offset of a consumer group to the end of a queue again and again, or asks for it. */
+export async function useOffset(work: Work, op: 'commit-offset' | 'read-offset'): Promise<never> {
+  const { client, endpoints, history, patienceMs } = work;
+  const topic = nameOf(work.prefix, 'offsets');
+  const consumer = await started(new PullConsumer({ endpoints, group: `${topic}-pull` }));
+  const queue = (await until('a route', patienceMs, () => consumer.queues(topic)))[0]!;
+  for (;;) {
+    await sleep(PAUSE_MS);
+    if (op === 'read-offset') {
+      const [call, offset] = await timed(() => consumer.committed(queue));
+      history.add({ op, client, offset: offset ?? 0, ...call });
+      continue;
+    }
+    const [, offset] = await timed(() => consumer.offsetOf(queue, 'last'));
+    if (offset === undefined) continue;
+    // Anew each time: a consumer that remembers its last commit may leave the call out.
+    consumer.assign([]);
+    consumer.assign([queue]);
+    consumer.seek(queue, offset);
+    const [call] = await timed(() => consumer.commit());
+    history.add({ op, client, offset, ...call });
+  }
+}
+
+/** Reads the topic of a workload from its beginning, in a consumer group that has read nothing yet. */
+export async function audit(
+  { endpoints, prefix, history, patienceMs }: Work,
+  workload: Workload,
+): Promise<never> {
+  const subscriptions = { [nameOf(prefix, workload)]: '*' };
+  const options = {
+    endpoints,
+    group: auditGroupOf(prefix, workload),
+    subscriptions,
+    awaitMs: AWAIT_MS,
+  };
+  const consumer = await until('a consumer to start', patienceMs, () =>
+    started(new SimpleConsumer(options)),
+  );
+  for (;;) {
+    const [{ fromMs, toMs, error }, views] = await timed(() =>
+      consumer.receive(BATCH_MESSAGES, 2 * INVISIBLE_MS),
+    );
+    if (views === undefined) {
+      process.stderr.write(`${workload}: ${error}\n`);
+      await sleep(PAUSE_MS);
+      continue;
+    }
+    if (views.length === 0) history.add({ op: 'end', workload, fromMs, toMs });
+    for (const { body, broker, queueId, queueOffset: offset } of views) {
+      // Replicas that have host names are shown as `group@id`.
+      const queue = `${broker.name.split('@')[0]}/${queueId}`;
+      history.add({ op: 'stored', workload, id: contentOf(body).id, queue, offset });
+    }
+    await timed(() => consumer.ackAll(views));
+  }
+}

@@ -1,0 +1,117 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { type Send, type Workload } from '../history/events.js';
+import { nowMs, until } from '../time.js';
+import { bodyOf, contentOf } from './body.js';
+import { DELAY_MS_MAX, nameOf, timed, type Work } from './job.js';
+import { type Outgoing, type Sender } from './sdk.js';
+
+const MESSAGE_GROUPS = 8;
+/** A send whose turn comes beyond is left out. */
+const UNDER_WAY_MAX = 2_000;
+const TRANSACTION_MS_MAX = 300;
+
+/** Sends at a steady rate, to each workload in turn, without waiting for answers. */
+export class Producing {
+  readonly #work: Work;
+  readonly #sender: Sender;
+  readonly #underWay = new Set<Promise<void>>();
+  /** Message groups that have no send under way. */
+  readonly #idleGroups: string[];
+  readonly #timer: NodeJS.Timeout;
+  #count = 0;
+
+  static async start(work: Work): Promise<Producing> {
+    const topics = work.workloads.map((workload) => nameOf(work.prefix, workload));
+    const sender = await until('a producer to start', work.patienceMs, () =>
+      work.sdk.sender(topics, (body) => {
+        const { decision = 'unknown', dueMs = 0 } = contentOf(body);
+        return nowMs() < dueMs ? 'unknown' : decision;
+      }),
+    );
+    return new Producing(work, sender);
+  }
+
+  private constructor(work: Work, sender: Sender) {
+    this.#work = work;
+    this.#sender = sender;
+    this.#idleGroups = Array.from({ length: MESSAGE_GROUPS }, (_, i) => `${work.client}-${i}`);
+    const burst = Math.ceil(work.rate / 200);
+    this.#timer = setInterval(
+      () => {
+        for (let i = 0; i < burst && this.#underWay.size < UNDER_WAY_MAX; i++) {
+          const sending: Promise<void> = this.#next().then(
+            () => void this.#underWay.delete(sending),
+          );
+          this.#underWay.add(sending);
+        }
+      },
+      (burst * 1000) / work.rate,
+    );
+  }
+
+  /** Resolves when every send is in the history. */
+  async stop(): Promise<void> {
+    clearInterval(this.#timer);
+    await Promise.all(this.#underWay);
+  }
+
+  async #next(): Promise<void> {
+    const { client, workloads, random } = this.#work;
+    const workload = workloads[this.#count % workloads.length]!;
+    const id = `${client}-${workload}-${this.#count++}`;
+    switch (workload) {
+      case 'transaction':
+        return this.#transact(id);
+      case 'delay': {
+        const delayMs = random.integer(200, DELAY_MS_MAX);
+        return this.#send(
+          workload,
+          id,
+          { dueMs: nowMs() + delayMs },
+          { deliverAt: new Date(Date.now() + delayMs) },
+        );
+      }
+      case 'order': {
+        const messageGroup = this.#idleGroups.shift();
+        if (messageGroup === undefined) return;
+        await this.#send(workload, id, { messageGroup }, { messageGroup });
+        return void this.#idleGroups.push(messageGroup);
+      }
+      default:
+        return this.#send(workload, id, {}, {});
+    }
+  }
+
+  async #send(
+    workload: Workload,
+    id: string,
+    facts: Pick<Send, 'dueMs' | 'messageGroup'>,
+    extra: Partial<Outgoing>,
+  ): Promise<void> {
+    const { client, prefix, history } = this.#work;
+    const message = { topic: nameOf(prefix, workload), body: bodyOf({ id }), ...extra };
+    const [call, offset = -1] = await timed(() => this.#sender.send(message), this.#isRefusal);
+    const place = offset >= 0 && facts.dueMs === undefined ? { offset } : {};
+    history.add({ op: 'send', client, workload, id, ...call, ...facts, ...place });
+  }
+
+  /** One in five is left open, as is one whose end fails: brokers have to ask. */
+  async #transact(id: string): Promise<void> {
+    const { client, prefix, history, random } = this.#work;
+    const decision = random.chance(0.7) ? 'commit' : 'rollback';
+    const content = {
+      id,
+      decision,
+      dueMs: nowMs() + random.integer(0, TRANSACTION_MS_MAX),
+    } as const;
+    const message = { topic: nameOf(prefix, 'transaction'), body: bodyOf(content) };
+    const [call, transaction] = await timed(() => this.#sender.prepare(message), this.#isRefusal);
+    history.add({ op: 'send', client, workload: 'transaction', ...content, ...call });
+    if (transaction === undefined || random.chance(0.2)) return;
+    while (nowMs() < content.dueMs) await sleep(Math.max(1, content.dueMs - nowMs()));
+    await timed(() => transaction[decision]());
+  }
+
+  readonly #isRefusal = (error: unknown): boolean =>
+    this.#work.refusalsBind && this.#work.sdk.isRefusal(error);
+}

@@ -1,0 +1,59 @@
+import { closeSync, openSync, readdirSync, readSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { type Event } from './events.js';
+
+const CHUNK_BYTES = 1024 * 1024;
+const FLUSH_MS = 50;
+
+/** The history of one process: a line of JSON for each event. What waits is written when the process ends. */
+export class HistoryWriter {
+  readonly #fd: number;
+  #lines = '';
+
+  constructor(directory: string, name: string) {
+    this.#fd = openSync(join(directory, `${name}.jsonl`), 'ax');
+    process.once('exit', () => this.flush());
+  }
+
+  add(event: Event): void {
+    if (this.#lines === '') setTimeout(() => this.flush(), FLUSH_MS);
+    this.#lines += `${JSON.stringify(event)}\n`;
+  }
+
+  flush(): void {
+    writeFileSync(this.#fd, this.#lines);
+    this.#lines = '';
+  }
+}
+
+/** Follows the histories of all processes while they grow. */
+export class HistoryReader {
+  /** Those of one process are in its order. */
+  readonly events: Event[] = [];
+  readonly #directory: string;
+  readonly #positions = new Map<string, number>();
+  readonly #chunk = Buffer.alloc(CHUNK_BYTES);
+
+  constructor(directory: string) {
+    this.#directory = directory;
+  }
+
+  /** @returns the events that are new */
+  read(): Event[] {
+    const known = this.events.length;
+    for (const name of readdirSync(this.#directory)) {
+      const fd = openSync(join(this.#directory, name), 'r');
+      for (;;) {
+        const position = this.#positions.get(name) ?? 0;
+        const sizeBytes = readSync(fd, this.#chunk, 0, CHUNK_BYTES, position);
+        const end = this.#chunk.subarray(0, sizeBytes).lastIndexOf('\n');
+        if (end < 0) break;
+        for (const line of this.#chunk.toString('utf8', 0, end).split('\n'))
+          this.events.push(JSON.parse(line) as Event);
+        this.#positions.set(name, position + end + 1);
+      }
+      closeSync(fd);
+    }
+    return this.events.slice(known);
+  }
+}

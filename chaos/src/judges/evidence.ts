@@ -1,0 +1,79 @@
+import {
+  only,
+  type Ack,
+  type Delivery,
+  type Event,
+  type Send,
+  type Span,
+  type Stored,
+} from '../history/events.js';
+import { type Finding, type Promises, type Rule } from './rules.js';
+
+/** All that was written down of one message. */
+export interface Life {
+  readonly id: string;
+  send: Send | null;
+  /** In the order in which they came. */
+  readonly deliveries: Delivery[];
+  /** The first that was answered with OK, and cannot have been undone. */
+  ack: Ack | null;
+  /** Each place once. */
+  readonly places: Stored[];
+}
+
+/** A history sorted by message, and what the judges find in it. */
+export class Evidence {
+  readonly lives = new Map<string, Life>();
+  /** In the order in which they came. */
+  readonly deliveries: readonly Delivery[];
+  readonly findings: Finding[] = [];
+  readonly #promises: Promises;
+  readonly #blackouts: readonly Span[];
+
+  constructor(events: readonly Event[], promises: Promises) {
+    this.#promises = promises;
+    this.#blackouts = promises.blackoutLossMs > 0 ? only(events, 'blackout') : [];
+    this.deliveries = only(events, 'delivery').sort((a, b) => a.toMs - b.toMs);
+    for (const send of only(events, 'send')) this.#life(send.id).send = send;
+    for (const delivery of this.deliveries) this.#life(delivery.id).deliveries.push(delivery);
+    for (const ack of only(events, 'ack')) {
+      const life = this.#life(ack.id);
+      if (ack.outcome === 'ok' && this.binds(ack) && ack.toMs < (life.ack?.toMs ?? Infinity))
+        life.ack = ack;
+    }
+    for (const stored of only(events, 'stored')) {
+      const { places } = this.#life(stored.id);
+      if (!places.some(({ queue, offset }) => queue === stored.queue && offset === stored.offset))
+        places.push(stored);
+    }
+  }
+
+  /** The power cut that may have undone what this call was told. */
+  blackoutAfter(call: Span): Span | undefined {
+    const { blackoutLossMs } = this.#promises;
+    return this.#blackouts.find(
+      (cut) => call.toMs >= cut.fromMs - blackoutLossMs && call.fromMs <= cut.toMs,
+    );
+  }
+
+  /** Whether what this call was told holds for ever. */
+  binds(call: Span): boolean {
+    return this.blackoutAfter(call) === undefined;
+  }
+
+  find(rule: Rule, atMs: number | null, text: string, excused = false): void {
+    this.findings.push({
+      rule,
+      atMs,
+      text,
+      allowed: excused || this.#promises.notPromised.includes(rule),
+    });
+  }
+
+  #life(id: string): Life {
+    let life = this.lives.get(id);
+    if (life === undefined)
+      this.lives.set(id, (life = { id, send: null, deliveries: [], ack: null, places: [] }));
+    return life;
+  }
+}

@@ -1,0 +1,40 @@
+import { only, type Event, type Fault } from '../history/events.js';
+
+/**
+ * What each fault cost a client: the longest time between two of its acknowledged sends, from the last one before the fault to
+ * the first one after the cluster was whole. Clients send at a steady rate, whether they are answered or not.
+ */
+export function gapsMs(events: readonly Event[], client: string): Map<Fault, number> {
+  const timesMs = only(events, 'send')
+    .filter((send) => send.client === client && send.outcome === 'ok')
+    .map(({ toMs }) => toMs)
+    .sort((a, b) => a - b);
+  const gaps = new Map<Fault, number>();
+  let first = 0;
+  for (const fault of only(events, 'fault')) {
+    while (first < timesMs.length && timesMs[first]! < fault.fromMs) first++;
+    let longestMs = 0;
+    let lastMs = timesMs[first - 1] ?? fault.fromMs;
+    for (let i = first; lastMs < fault.wholeMs; i++) {
+      const atMs = timesMs[i] ?? fault.wholeMs;
+      longestMs = Math.max(longestMs, atMs - lastMs);
+      lastMs = atMs;
+    }
+    gaps.set(fault, longestMs);
+  }
+  return gaps;
+}
+
+export interface Spread {
+  readonly p50: number;
+  readonly p99: number;
+  readonly max: number;
+}
+
+/** By nearest rank; zeros when there are no values. */
+export function spreadOf(values: readonly number[]): Spread {
+  const sorted = values.toSorted((a, b) => a - b);
+  const at = (share: number): number =>
+    Math.round(sorted[Math.ceil(share * sorted.length) - 1] ?? 0);
+  return { p50: at(0.5), p99: at(0.99), max: at(1) };
+}

@@ -1,0 +1,146 @@
+import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, test } from '@jest/globals';
+import {
+  type Delivery,
+  type Event,
+  type OffsetCall,
+  type Send,
+  type Stored,
+} from '../history/events.js';
+import { gapsMs } from './gaps.js';
+import { judge } from './judge.js';
+import { type Promises, type Rule } from './rules.js';
+
+const STRICT: Promises = { blackoutLossMs: 0, notPromised: [] };
+const at = (fromMs: number) => ({ client: 'c', outcome: 'ok', fromMs, toMs: fromMs + 10 }) as const;
+const message = (n: number) => ({ workload: 'queue', id: `m${n}`, offset: n }) as const;
+
+/* Message n is sent at n seconds, delivered 100 ms later, and lies at offset n. */
+const send = (n: number, other: Partial<Send> = {}): Send => ({
+  op: 'send',
+  ...message(n),
+  ...at(n * 1000),
+  ...other,
+});
+const delivery = (n: number, other: Partial<Delivery> = {}): Delivery => ({
+  op: 'delivery',
+  ...message(n),
+  ...at(n * 1000 + 100),
+  attempt: 1,
+  invisibleMs: 10_000,
+  ...other,
+});
+const stored = (n: number, offset = n): Stored => ({
+  op: 'stored',
+  ...message(n),
+  queue: 'q',
+  offset,
+});
+const life = (n: number, other: Partial<Send> = {}): Event[] => [
+  send(n, other),
+  delivery(n),
+  stored(n),
+];
+const offset = (op: OffsetCall['op'], value: number, fromMs: number): Event => ({
+  op,
+  offset: value,
+  ...at(fromMs),
+});
+const grouped = { messageGroup: 'g' };
+
+function broken(events: readonly Event[], promises = STRICT): Rule[] {
+  const { findings } = judge([...life(0), ...events], promises);
+  return findings.filter(({ allowed }) => !allowed).map(({ rule }) => rule);
+}
+
+test.each<[Rule, string, Event[]]>([
+  ['lost', 'an acknowledged message', [send(1)]],
+  ['lost', 'one that only a consumer saw', [send(1, { outcome: 'unknown' }), delivery(1)]],
+  ['undelivered', 'a stored message', [send(1), stored(1)]],
+  ['invented', 'one that nobody sent', [stored(1)]],
+  ['invented', 'a refused one', life(1, { outcome: 'refused' })],
+  ['invented', 'one that was rolled back', life(1, { decision: 'rollback' })],
+  ['duplicated', 'one at two offsets', [...life(1), stored(1, 2)]],
+  [
+    'repeated',
+    'after its acknowledgement',
+    [{ op: 'ack', id: 'm0', ...at(200) }, delivery(0, at(20_000))],
+  ],
+  ['repeated', 'while it is invisible', [delivery(0, at(5_000))]],
+  ['reordered', 'in a queue', [...life(1), ...life(2, at(500))]],
+  [
+    'reordered',
+    'in a message group',
+    [send(1, grouped), stored(1), delivery(1, at(3_000)), ...life(2, grouped)],
+  ],
+  ['moved', 'against the receipt', life(1, { offset: 7 })],
+  ['moved', 'behind a hole', life(2)],
+  ['early', 'a delayed message', life(1, { dueMs: 2_000 })],
+  ['early', 'before its commit', life(1, { dueMs: 1_111, decision: 'commit' })],
+  ['rewound', 'behind a commit', [offset('commit-offset', 5, 0), offset('read-offset', 0, 20)]],
+  ['rewound', 'to where nobody put it', [offset('read-offset', 5, 0)]],
+  [
+    'stuck',
+    'a workload that is refused throughout',
+    [send(1, { workload: 'order', outcome: 'refused' })],
+  ],
+])('%s: %s', (rule, _, events) => {
+  expect(broken(events)).toEqual([rule]);
+});
+
+test.each<[string, Event[]]>([
+  ['a send without an answer is not there', [send(1, { outcome: 'unknown' })]],
+  [
+    'a send without an answer takes effect late',
+    [...life(1), ...life(2, { ...at(500), outcome: 'unknown' })],
+  ],
+  ['sends that overlap lie in any order', [...life(1), ...life(2, at(995))]],
+  ['a message comes again after its invisible time', [delivery(0, { ...at(10_100), attempt: 2 })]],
+  [
+    'a read that overlaps a commit gives the old offset',
+    [offset('commit-offset', 5, 0), offset('read-offset', 0, 5)],
+  ],
+])('it may be that %s', (_, events) => {
+  expect(broken(events)).toEqual([]);
+});
+
+describe('a power cut of most machines', () => {
+  const cut: Event = { op: 'blackout', fromMs: 2_100, toMs: 2_150 };
+  const lax = { ...STRICT, blackoutLossMs: 200 };
+
+  test('excuses what was acknowledged just before, where the promise says so', () => {
+    expect(broken([send(2), cut], lax)).toEqual([]);
+    expect(judge([send(2), cut], lax).oldestLossMs).toBe(90);
+    expect(broken([send(2), cut])).toEqual(['lost']);
+  });
+
+  test('excuses nothing older, and nothing later', () => {
+    expect(broken([send(1), send(3), cut], lax)).toEqual(['lost', 'lost']);
+  });
+});
+
+test('a gap reaches from one acknowledged send to the next', () => {
+  const fault: Event = {
+    op: 'fault',
+    kind: 'k',
+    detail: '',
+    struck: true,
+    fromMs: 1_500,
+    toMs: 2_000,
+    wholeMs: 4_500,
+  };
+  const sends = [send(0), send(1), send(2, { outcome: 'unknown' }), send(4), send(5), send(20)];
+  expect([...gapsMs([...sends, fault], 'c').values()]).toEqual([3_000]);
+});
+
+test('judges import nothing but each other and the events', () => {
+  const files = [
+    ...readdirSync(__dirname).filter((name) => !name.includes('.test.')),
+    '../history/events.ts',
+  ];
+  const imports = files.flatMap(
+    (name) => readFileSync(join(__dirname, name), 'utf8').match(/from '.*'/g) ?? [],
+  );
+  expect(imports.filter((one) => !/'(\.\/\w+|\.\.\/history\/events)\.js'/.test(one))).toEqual([]);
+});

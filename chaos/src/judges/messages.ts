@@ -1,0 +1,70 @@
+import { type Evidence, type Life } from './evidence.js';
+
+/** Brokers go by a clock of their own, which a new leader takes over by way of the network. */
+const CLOCK_TOLERANCE_MS = 100;
+
+/** What can be said of one message by itself. */
+export function judgeMessage(evidence: Evidence, life: Life): void {
+  const { id, send, deliveries, places } = life;
+  const seen = [...deliveries, ...places];
+  const first = deliveries[0];
+  if (send === null) return evidence.find('invented', first?.toMs ?? null, `${id} was never sent`);
+  if (send.outcome === 'refused' || send.decision === 'rollback') {
+    const why = send.outcome === 'refused' ? `refused (${send.error})` : 'rolled back';
+    if (seen.length > 0) evidence.find('invented', send.toMs, `${id} was ${why}`);
+    return;
+  }
+  if (seen.some(({ workload }) => workload !== send.workload))
+    evidence.find('invented', send.toMs, `${id} was sent to another topic`);
+
+  const told = send.outcome === 'ok' ? [send, ...deliveries] : deliveries;
+  const binding = told.filter((call) => evidence.binds(call));
+  if (places.length === 0 && told.length > 0) {
+    const how = send.outcome === 'ok' ? 'acknowledged' : 'delivered';
+    evidence.find('lost', told[0]!.toMs, `${id} was ${how}`, binding.length === 0);
+  }
+  if (places.length > 0 && first === undefined)
+    evidence.find('undelivered', send.toMs, `${id} is at ${placesOf(life)}`);
+  if (places.length > 1) evidence.find('duplicated', send.toMs, `${id} is at ${placesOf(life)}`);
+  else judgeRepeats(evidence, life);
+
+  // Further attempts may come out of a queue for retries.
+  const misled = binding
+    .filter((call) => (call.op === 'send' ? call.offset !== undefined : call.attempt === 1))
+    .find((call) => places.length > 0 && !places.some(({ offset }) => offset === call.offset));
+  if (misled !== undefined)
+    evidence.find(
+      'moved',
+      misled.toMs,
+      `${id} had offset ${misled.offset} at its ${misled.op}, and is at ${placesOf(life)}`,
+    );
+
+  const earlyMs = (send.dueMs ?? -Infinity) - (first?.toMs ?? Infinity);
+  if (earlyMs > (send.decision === undefined ? CLOCK_TOLERANCE_MS : 0))
+    evidence.find('early', first!.toMs, `${id} came ${Math.round(earlyMs)} ms early`);
+}
+
+function judgeRepeats(evidence: Evidence, { id, deliveries, ack }: Life): void {
+  for (const [i, delivery] of deliveries.entries()) {
+    if (ack !== null && delivery.fromMs > ack.toMs)
+      return evidence.find(
+        'repeated',
+        delivery.toMs,
+        `${id} came ${Math.round(delivery.toMs - ack.toMs)} ms after its acknowledgement`,
+      );
+    const before = deliveries[i - 1];
+    if (before === undefined || !evidence.binds(before) || !evidence.binds(delivery)) continue;
+    // Both were handed out within this time, whichever was first.
+    const apartMs = delivery.toMs - Math.min(before.fromMs, delivery.fromMs);
+    if (apartMs < before.invisibleMs - CLOCK_TOLERANCE_MS)
+      return evidence.find(
+        'repeated',
+        delivery.toMs,
+        `${id} came twice in ${Math.round(apartMs)} ms, though invisible for ${before.invisibleMs}`,
+      );
+  }
+}
+
+function placesOf({ places }: Life): string {
+  return places.map(({ queue, offset }) => `${offset} of ${queue}`).join(' and ');
+}

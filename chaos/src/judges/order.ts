@@ -1,0 +1,64 @@
+import { type Send, type Stored } from '../history/events.js';
+import { type Evidence } from './evidence.js';
+
+/** Each queue is a list without holes, to which every send added at some moment of its call. */
+export function judgeQueues(evidence: Evidence): void {
+  const places = [...evidence.lives.values()].flatMap((life) => life.places);
+  for (const [name, queue] of grouped(places, ({ workload, queue }) => `${workload}/${queue}`)) {
+    queue.sort((a, b) => a.offset - b.offset);
+    let before: Stored | undefined;
+    for (const place of queue) {
+      const expected = (before?.offset ?? -1) + 1;
+      if (place.offset < expected)
+        evidence.find(
+          'moved',
+          null,
+          `${name} has ${before!.id} and ${place.id} at ${place.offset}`,
+        );
+      if (place.offset > expected)
+        evidence.find('moved', null, `${name} has nothing from ${expected} to ${place.offset - 1}`);
+      before = place;
+    }
+    const sends = queue
+      .map(({ id }) => evidence.lives.get(id)!)
+      .flatMap(({ send, places }) =>
+        send === null || send.dueMs !== undefined || places.length > 1 ? [] : [send],
+      );
+    judgeSequence(evidence, sends, `lies in ${name}`);
+  }
+}
+
+/** The messages of a message group come for the first time in the order of their sends. */
+export function judgeMessageGroups(evidence: Evidence): void {
+  const sends = evidence.deliveries.flatMap((delivery) => {
+    const { send, deliveries } = evidence.lives.get(delivery.id)!;
+    return send?.messageGroup !== undefined && deliveries[0] === delivery ? [send] : [];
+  });
+  for (const group of grouped(sends, (send) => send.messageGroup!).values())
+    judgeSequence(evidence, group, 'was delivered');
+}
+
+/** A send without an answer may take effect at any later time. */
+function judgeSequence(evidence: Evidence, sends: readonly Send[], how: string): void {
+  let latest: Send | undefined;
+  for (const send of sends) {
+    if (latest !== undefined && send.outcome === 'ok' && send.toMs < latest.fromMs)
+      evidence.find(
+        'reordered',
+        send.toMs,
+        `${latest.id} ${how} before ${send.id}`,
+        !evidence.binds(send),
+      );
+    if (latest === undefined || send.fromMs > latest.fromMs) latest = send;
+  }
+}
+
+function grouped<T>(items: readonly T[], keyOf: (item: T) => string): Map<string, T[]> {
+  const groups = new Map<string, T[]>();
+  for (const item of items) {
+    const key = keyOf(item);
+    if (!groups.has(key)) groups.set(key, []);
+    groups.get(key)!.push(item);
+  }
+  return groups;
+}

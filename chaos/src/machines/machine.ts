@@ -1,0 +1,154 @@
+import { spawn, type ChildProcess } from 'node:child_process';
+import { randomUUID } from 'node:crypto';
+import { closeSync, mkdirSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { type Prng } from '@raftmq/base';
+import { type NodeState } from '../history/events.js';
+import { type Server, type Site } from '../targets/target.js';
+import { nowMs, within } from '../time.js';
+import { dropUnsynced } from './power-cut.js';
+import { Switches } from './shim.js';
+
+/** A server that is a process of this run, with a disk, a clock and a power switch of its own. */
+export class Machine implements Server {
+  readonly name: string;
+  /** Where other servers reach it; the first is that of replication. */
+  readonly ports: readonly number[];
+  readonly directory: string;
+  readonly dataDirectory: string;
+  readonly bootIdFile: string;
+  readonly switches: Switches;
+  /** It was given a reason to end with code 1. */
+  mayGiveUp = false;
+  readonly #site: Site;
+  readonly #command: (machine: Machine) => readonly string[];
+  readonly #logFile: string;
+  #journals: string[] = [];
+  #child: ChildProcess | null = null;
+  #ended: Promise<void> = Promise.resolve();
+  #isEnding = false;
+
+  constructor(
+    site: Site,
+    name: string,
+    ports: readonly number[],
+    command: (machine: Machine) => readonly string[],
+  ) {
+    this.#site = site;
+    this.name = name;
+    this.ports = ports;
+    this.#command = command;
+    this.directory = join(site.machinesDirectory, name);
+    this.dataDirectory = join(this.directory, 'data');
+    this.bootIdFile = join(this.directory, 'boot-id');
+    this.#logFile = join(site.logDirectory, `${name}.log`);
+    mkdirSync(this.directory, { recursive: true });
+    writeFileSync(this.bootIdFile, randomUUID());
+    this.switches = new Switches(join(this.directory, 'switches'));
+  }
+
+  get isRunning(): boolean {
+    return this.#child !== null;
+  }
+
+  /** The last line of its log. */
+  get lastWords(): string {
+    return readFileSync(this.#logFile, 'utf8').trimEnd().split('\n').at(-1)!.slice(0, 500);
+  }
+
+  async start(): Promise<void> {
+    if (this.#child !== null) return;
+    const [program, ...args] = this.#command(this);
+    const log = openSync(this.#logFile, 'a');
+    // Detached, so that Ctrl-C reaches the run alone.
+    const child = spawn(program!, args, {
+      cwd: this.directory,
+      env: this.#environment(),
+      stdio: ['pipe', log, log],
+      detached: true,
+    });
+    closeSync(log);
+    this.#child = child;
+    this.#isEnding = false;
+    this.#note('up');
+    this.#ended = new Promise((resolve) => {
+      child.once('close', (code, signal) => {
+        this.#child = null;
+        this.#note('down');
+        // A JVM that was asked to stop ends with 143.
+        const asked = this.#isEnding && ['SIGKILL', 'SIGTERM', 0, 143].includes(signal ?? code!);
+        if (!asked && !(this.mayGiveUp && code === 1)) {
+          const text = `${this.name} ended with ${signal ?? code}: ${this.lastWords}`;
+          this.#site.history.add({ op: 'trouble', atMs: nowMs(), rule: 'crashed', text });
+        }
+        resolve();
+      });
+    });
+    await new Promise((resolve, reject) => child.once('spawn', resolve).once('error', reject));
+  }
+
+  kill(): Promise<void> {
+    return this.#end('SIGKILL');
+  }
+
+  stop(): Promise<void> {
+    return within(this.#site.patienceMs, this.#end('SIGTERM'));
+  }
+
+  async pause(): Promise<void> {
+    if (this.#child?.kill('SIGSTOP') === true) this.#note('paused');
+  }
+
+  async resume(): Promise<void> {
+    if (this.#child?.kill('SIGCONT') === true) this.#note('up');
+  }
+
+  /** Empties its disk, while it is down. */
+  wipe(): void {
+    rmSync(this.dataDirectory, { recursive: true, force: true });
+    this.forgetWrites();
+  }
+
+  /** Its process has been killed: now that was a power cut. @returns the bytes that it lost */
+  losePower(tear: Prng | null): number {
+    const droppedBytes = dropUnsynced(this.dataDirectory, this.#journals, tear);
+    this.forgetWrites();
+    writeFileSync(this.bootIdFile, randomUUID());
+    return droppedBytes;
+  }
+
+  /** While it is down: its files are on the disk as they are. */
+  forgetWrites(): void {
+    for (const journal of this.#journals.splice(0)) rmSync(journal, { force: true });
+  }
+
+  #end(signal: NodeJS.Signals): Promise<void> {
+    this.#isEnding = true;
+    this.#child?.kill(signal);
+    return this.#ended;
+  }
+
+  /** None of the user's settings: they could lead to a cluster that matters. */
+  #environment(): NodeJS.ProcessEnv {
+    const { shim, cutsPower } = this.#site;
+    const inherited = Object.entries(process.env).filter(
+      ([name]) => !/^(RAFTMQ_|ROCKETMQ_|NAMESRV_ADDR)/.test(name),
+    );
+    const plain = { ...Object.fromEntries(inherited), RAFTMQ_STOP_WITH_PARENT: '1' };
+    if (shim === null) return plain;
+    // With io_uring, Node.js would write past the C library.
+    const shimmed = {
+      ...plain,
+      LD_PRELOAD: shim,
+      CHAOS_SWITCHES: this.switches.path,
+      UV_USE_IO_URING: '0',
+    };
+    if (!cutsPower) return shimmed;
+    this.#journals.push(join(this.directory, `journal-${this.#journals.length}`));
+    return { ...shimmed, CHAOS_JOURNAL: this.#journals.at(-1) };
+  }
+
+  #note(state: NodeState['state']): void {
+    this.#site.history.add({ op: 'node', atMs: nowMs(), node: this.name, state });
+  }
+}

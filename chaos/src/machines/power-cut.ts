@@ -1,0 +1,110 @@
+import {
+  closeSync,
+  existsSync,
+  ftruncateSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  statSync,
+  writeSync,
+} from 'node:fs';
+import { join } from 'node:path';
+import { type Prng } from '@raftmq/base';
+
+/** Of `struct record` in shim.c. */
+const RECORD_BYTES = 40;
+const SECTOR_BYTES = 512;
+
+interface Write {
+  /** In all journals, one behind the other. */
+  readonly notedAt: number;
+  readonly position: number;
+  readonly sizeBytes: number;
+  readonly oldSizeBytes: number;
+  readonly old: Buffer;
+}
+
+/** Paths of all regular files in a directory and below. */
+export function filesBelow(directory: string): string[] {
+  if (!existsSync(directory)) return [];
+  return readdirSync(directory, { recursive: true, encoding: 'utf8' })
+    .map((name) => join(directory, name))
+    .filter((path) => statSync(path).isFile())
+    .sort();
+}
+
+/**
+ * Takes out of the files of a dead process what no sync has covered. Names of files, and cuts, stay as they are.
+ * @param journals of all processes since the machine started, the oldest first
+ * @param tear null = all of it goes; else each file keeps its writes up to some sector of one of them
+ * @returns the bytes that were taken out
+ */
+export function dropUnsynced(
+  directory: string,
+  journals: readonly string[],
+  tear: Prng | null,
+): number {
+  const unsynced = unsyncedWrites(journals);
+  let droppedBytes = 0;
+  for (const path of filesBelow(directory)) {
+    const { ino, size } = statSync(path, { bigint: true });
+    const writes = unsynced.get(ino) ?? [];
+    if (writes.length === 0) continue;
+    const lost = writes.slice(tear?.integer(0, writes.length - 1) ?? 0);
+    const fd = openSync(path, 'r+');
+    let fileBytes = Number(size);
+    for (const write of lost.toReversed()) {
+      const { position, sizeBytes, oldSizeBytes, old } = write;
+      const tornAt = position + (write === lost[0] ? (tear?.integer(0, sizeBytes - 1) ?? 0) : 0);
+      const keptBytes = Math.max(0, tornAt - (tornAt % SECTOR_BYTES) - position);
+      if (keptBytes < old.length)
+        writeSync(fd, old, keptBytes, old.length - keptBytes, position + keptBytes);
+      fileBytes = Math.min(
+        fileBytes,
+        Math.max(oldSizeBytes, keptBytes > 0 ? position + keptBytes : 0),
+      );
+      droppedBytes += sizeBytes - keptBytes;
+    }
+    ftruncateSync(fd, fileBytes);
+    closeSync(fd);
+  }
+  return droppedBytes;
+}
+
+function unsyncedWrites(journals: readonly string[]): Map<bigint, Write[]> {
+  const byInode = new Map<bigint, Write[]>();
+  let base = 0;
+  // A process may be killed before it has a journal, and in the middle of a record.
+  for (const path of journals.filter((one) => existsSync(one))) {
+    const journal = readFileSync(path);
+    for (let at = 0; at + RECORD_BYTES <= journal.length;) {
+      const field = (i: number): number => Number(journal.readBigInt64LE(at + i * 8));
+      const inode = journal.readBigUInt64LE(at);
+      const [position, sizeBytes, oldSizeBytes, end] = [
+        field(1),
+        field(2),
+        field(3),
+        at + RECORD_BYTES + field(4),
+      ];
+      if (end > journal.length) break;
+      let writes = byInode.get(inode) ?? [];
+      if (sizeBytes === 0) {
+        writes = writes.filter(({ notedAt }) => notedAt >= base + position);
+      } else {
+        // An empty file has no past: its inode may have been another file's.
+        if (oldSizeBytes === 0) writes = [];
+        writes.push({
+          notedAt: base + at,
+          position,
+          sizeBytes,
+          oldSizeBytes,
+          old: journal.subarray(at + RECORD_BYTES, end),
+        });
+      }
+      byInode.set(inode, writes);
+      at = end;
+    }
+    base += journal.length;
+  }
+  return byInode;
+}

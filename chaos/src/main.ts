@@ -1,0 +1,121 @@
+import { mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { createPrng, errorText, stopSignal } from '@raftmq/base';
+import { FAULTS } from './faults/catalogue.js';
+import { HistoryWriter } from './history/files.js';
+import { judge } from './judges/judge.js';
+import { Network } from './machines/network.js';
+import { buildShim } from './machines/shim.js';
+import { HELP, MESSAGES_MAX, readOptions, type Options } from './options.js';
+import { page, type Chapter } from './report/page.js';
+import { summarize } from './report/summary.js';
+import { clockText, summaryText } from './report/text.js';
+import { timelines } from './report/timeline.js';
+import { type Means, type Target } from './targets/target.js';
+import { Trial } from './trial.js';
+
+const MEANS_OF_SHIM: readonly Means[] = ['links', 'disk', 'clock'];
+
+const say = (line: string): void =>
+  void process.stderr.write(`${clockText(performance.now()).padStart(6)}  ${line}\n`);
+
+/**
+ * The command `raftmq chaos`. Progress goes to stderr, the verdict to stdout.
+ * @param argv what follows the command's name
+ * @returns the exit code
+ */
+export async function main(argv: readonly string[]): Promise<number> {
+  let options: Options | null = null;
+  try {
+    options = readOptions(argv);
+    if (options !== null) return (await run(options)) ? 0 : 1;
+    process.stdout.write(HELP);
+    return 0;
+  } catch (error) {
+    process.stderr.write(`raftmq chaos: ${errorText(error)}\n`);
+    return options === null ? 2 : 1;
+  }
+}
+
+/** @returns whether every promise held */
+async function run(options: Options): Promise<boolean> {
+  const { directory, targets, command } = options;
+  if (readdirSync(made(directory)).length > 0)
+    throw new Error(`${directory} is not empty: name another directory with --out`);
+  const interrupt = new AbortController();
+  void stopSignal().then(() => {
+    say('no further faults; the verdict follows. Ctrl-C again ends at once');
+    interrupt.abort();
+  });
+  const shim = buildShim(directory);
+  if (shim instanceof Error) say(`no faults of networks, disks and clocks: ${shim.message}`);
+
+  const chapters: Chapter[] = [];
+  for (const [i, target] of targets.entries()) {
+    if (interrupt.signal.aborted) break;
+    const share = targets.length === 1 ? 1 : i === 0 ? 0.75 : 0.25 / (targets.length - 1);
+    const timeMs = Math.min(options.timeMs * share, (MESSAGES_MAX / options.rate) * 1000);
+    const chapter = await tryTarget(
+      target,
+      { ...options, timeMs },
+      shim instanceof Error ? null : shim,
+      interrupt.signal,
+    );
+    chapters.push(chapter);
+    process.stdout.write(`\n${summaryText(chapter.summary)}\n`);
+    writeFileSync(join(directory, 'report.html'), page(command, chapters));
+    writeFileSync(
+      join(directory, 'summary.json'),
+      JSON.stringify({ command, trials: chapters.map(({ summary }) => summary) }, null, 2),
+    );
+  }
+  process.stdout.write(`report: ${join(directory, 'report.html')}\nagain:  ${command}\n`);
+  return chapters.every(({ summary }) => summary.passed);
+}
+
+async function tryTarget(
+  target: Target,
+  options: Options,
+  shim: string | null,
+  signal: AbortSignal,
+): Promise<Chapter> {
+  const means = target.means.filter((one) => shim !== null || !MEANS_OF_SHIM.includes(one));
+  const faults = options.faults.filter((name) =>
+    FAULTS.get(name)!.needs.every((one) => means.includes(one)),
+  );
+  const workloads = options.workloads.filter((one) => target.workloads.includes(one));
+  if (faults.length === 0)
+    throw new Error(`none of these faults can be done here to ${target.title}`);
+  if (workloads.length === 0) throw new Error(`${target.title} has none of these workloads`);
+
+  const directory = join(options.directory, target.name);
+  const historyDirectory = made(join(directory, 'history'));
+  const site = {
+    machinesDirectory: join(directory, 'machines'),
+    logDirectory: made(join(directory, 'logs')),
+    history: new HistoryWriter(historyDirectory, 'run'),
+    network: new Network(createPrng(options.seed).fork('network')),
+    shim,
+    cutsPower: faults.some((name) => FAULTS.get(name)!.family === 'power'),
+    patienceMs: options.patienceMs,
+  };
+  const plan = { ...options, target, faults, workloads, historyDirectory, signal, say };
+  say(`${target.title}: starting, with logs in ${site.logDirectory}`);
+  const events = await target
+    .open(site)
+    .then((cluster) => new Trial(plan, site, cluster).run().finally(() => cluster.close()))
+    .finally(() => site.network.close());
+
+  const verdict = judge(events, target.promises);
+  const summary = summarize(plan, options.faults, events, verdict);
+  // Data directories are evidence only where something went wrong.
+  if (summary.passed) rmSync(site.machinesDirectory, { recursive: true, force: true });
+  const pictures = timelines(events, verdict.findings);
+  writeFileSync(join(directory, 'timeline.svg'), pictures[0]!);
+  return { summary, pictures };
+}
+
+function made(directory: string): string {
+  mkdirSync(directory, { recursive: true });
+  return directory;
+}

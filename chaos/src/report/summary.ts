@@ -1,0 +1,102 @@
+import { only, type Event, type Fault, type Span } from '../history/events.js';
+import { gapsMs, spreadOf, type Spread } from '../judges/gaps.js';
+import { type Verdict } from '../judges/judge.js';
+import { RULES, type Promises, type Rule } from '../judges/rules.js';
+import { type TrialPlan } from '../trial.js';
+
+const EXAMPLES_MAX = 5;
+
+interface FaultRow {
+  /** `all` in the last row. */
+  readonly kind: string;
+  readonly count: number;
+  /** By client. */
+  readonly gapMs: Readonly<Record<string, Spread>>;
+  /** Sends that were under way meanwhile, and not acknowledged after all attempts of their client. */
+  readonly failedSends: number;
+}
+
+interface RuleRow {
+  readonly rule: Rule;
+  readonly broken: number;
+  readonly allowed: number;
+  /** Times count from the first send. */
+  readonly examples: readonly { readonly atMs: number | null; readonly text: string }[];
+}
+
+/** One trial in figures, as summary.json has it. */
+export interface Summary extends Omit<Verdict, 'findings'> {
+  readonly title: string;
+  readonly passed: boolean;
+  readonly promises: Promises;
+  readonly clients: readonly string[];
+  readonly workloads: readonly string[];
+  readonly durationMs: number;
+  readonly rules: readonly RuleRow[];
+  readonly faults: readonly FaultRow[];
+  /** Kinds that were asked for and cannot be done to this target on this machine. */
+  readonly impossible: readonly string[];
+  /** Kinds whose turn did not come, or that had no effect. */
+  readonly missed: readonly string[];
+}
+
+/** From the first send to the end of the last. */
+export function spanOf(events: readonly Event[]): Span {
+  const sends = only(events, 'send');
+  return {
+    fromMs: sends.reduce((first, { fromMs }) => Math.min(first, fromMs), Infinity),
+    toMs: sends.reduce((last, { toMs }) => Math.max(last, toMs), 0),
+  };
+}
+
+export function summarize(
+  plan: TrialPlan,
+  asked: readonly string[],
+  events: readonly Event[],
+  { findings, ...figures }: Verdict,
+): Summary {
+  const { target, clients, workloads } = plan;
+  const { fromMs, toMs } = spanOf(events);
+  const struck = only(events, 'fault').filter((fault) => fault.struck);
+  const failed = only(events, 'send').filter(({ outcome }) => outcome !== 'ok');
+  const gaps = clients.map((client) => [client, gapsMs(events, client)] as const);
+  const rowOf = (kind: string, faults: readonly Fault[]): FaultRow => ({
+    kind,
+    count: faults.length,
+    gapMs: Object.fromEntries(
+      gaps.map(([client, of]) => [client, spreadOf(faults.map((fault) => of.get(fault)!))]),
+    ),
+    failedSends: failed.filter((send) =>
+      faults.some((fault) => send.toMs > fault.fromMs && send.fromMs < fault.wholeMs),
+    ).length,
+  });
+  const rows = plan.faults.map((kind) =>
+    rowOf(
+      kind,
+      struck.filter((fault) => fault.kind === kind),
+    ),
+  );
+  return {
+    title: target.title,
+    passed: findings.every(({ allowed }) => allowed),
+    promises: target.promises,
+    clients,
+    workloads,
+    durationMs: Math.round(toMs - fromMs),
+    ...figures,
+    rules: (Object.keys(RULES) as Rule[]).map((rule) => {
+      const all = findings.filter((finding) => finding.rule === rule);
+      const broken = all.filter(({ allowed }) => !allowed);
+      const examples = broken
+        .slice(0, EXAMPLES_MAX)
+        .map(({ atMs, text }) => ({
+          atMs: atMs === null ? null : Math.max(0, Math.round(atMs - fromMs)),
+          text,
+        }));
+      return { rule, broken: broken.length, allowed: all.length - broken.length, examples };
+    }),
+    faults: [...rows.filter(({ count }) => count > 0), rowOf('all', struck)],
+    impossible: asked.filter((kind) => !plan.faults.includes(kind)),
+    missed: rows.filter(({ count }) => count === 0).map(({ kind }) => kind),
+  };
+}

@@ -1,0 +1,88 @@
+import { type Summary } from './summary.js';
+
+export const figure = (value: number): string => value.toLocaleString('en-US');
+
+/** Minutes and seconds, `12:05`. */
+export function clockText(ms: number): string {
+  const seconds = Math.floor(ms / 1000);
+  return `${Math.floor(seconds / 60)}:${String(seconds % 60).padStart(2, '0')}`;
+}
+
+export function escaped(text: string): string {
+  return text.replace(/[&<>"]/g, (sign) => `&#${sign.charCodeAt(0)};`).replace(/[^ -~]/g, '?');
+}
+
+/** What happened, in sentences. */
+export function sentences(summary: Summary): string[] {
+  const { sends, faults, rules, promises, impossible, missed } = summary;
+  const { broken, allowed } = rules.find(({ rule }) => rule === 'lost')!;
+  const room =
+    promises.blackoutLossMs === 0
+      ? 'none.'
+      : `those acknowledged in the last ${figure(promises.blackoutLossMs)} ms before most machines lose power.`;
+  const within =
+    allowed === 0
+      ? ''
+      : ` ${figure(allowed)} are of that kind, the oldest ${summary.oldestLossMs} ms before.`;
+  return [
+    `${figure(faults.at(-1)!.count)} faults of ${faults.length - 1} kinds in ${clockText(summary.durationMs)} minutes, under the workloads ${summary.workloads.join(', ')}.`,
+    `Sends: ${figure(sends.ok)} acknowledged, ${figure(sends.refused)} refused, ${figure(sends.unknown)} left open (${figure(sends.unknownStored)} of those were stored).`,
+    `Lost: ${figure(broken + allowed)}. The promise allows ${room}${within}`,
+    ...(impossible.length > 0 ? [`Not possible here: ${impossible.join(', ')}.`] : []),
+    ...(missed.length > 0 ? [`Not reached, or without effect: ${missed.join(', ')}.`] : []),
+  ];
+}
+
+/** The first cases of each broken rule. */
+export function examples({ rules }: Summary): string[] {
+  return rules.flatMap((row) =>
+    row.examples.map(
+      ({ atMs, text }) => `${row.rule}${atMs === null ? '' : ` at ${clockText(atMs)}`}: ${text}`,
+    ),
+  );
+}
+
+export const GAP_TEXT =
+  'Gap: the longest time, in ms, in which no send of a client was acknowledged.';
+
+/** The head, and a row for each kind of fault. */
+export function faultTable({ clients, faults }: Summary): string[][] {
+  return [
+    [
+      'fault',
+      'N',
+      ...clients.flatMap((client) => [`${client}: gap p50`, 'p99', 'max']),
+      'failed sends',
+    ],
+    ...faults.map(({ kind, count, gapMs, failedSends }) => [
+      kind,
+      ...[
+        count,
+        ...Object.values(gapMs).flatMap(({ p50, p99, max }) => [p50, p99, max]),
+        failedSends,
+      ].map(figure),
+    ]),
+  ];
+}
+
+/** For the terminal: the verdict comes last. */
+export function summaryText(summary: Summary): string {
+  const table = faultTable(summary);
+  const widths = table[0]!.map((_, i) => Math.max(...table.map((row) => row[i]!.length)));
+  const counts = summary.rules.map(
+    ({ rule, broken, allowed }) =>
+      `${figure(broken)} ${rule}${allowed > 0 ? ` (and ${figure(allowed)} allowed)` : ''}`,
+  );
+  return [
+    ...table.map((row) =>
+      row
+        .map((cell, i) => (i === 0 ? cell.padEnd(widths[i]!) : cell.padStart(widths[i]!)))
+        .join('  '),
+    ),
+    GAP_TEXT,
+    '',
+    ...sentences(summary),
+    ...examples(summary).map((line) => `  ${line}`),
+    `${summary.passed ? 'PASS' : 'FAIL'} ${summary.title}: ${counts.join(', ')}\n`,
+  ].join('\n');
+}

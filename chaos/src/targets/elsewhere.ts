@@ -1,0 +1,60 @@
+import { execFile } from 'node:child_process';
+import { promisify } from 'node:util';
+import { AdminClient } from '@raftmq/client';
+import { WORKLOADS, type NodeState } from '../history/events.js';
+import { nowMs } from '../time.js';
+import { promisesOf, RaftMqCluster } from './raftmq-cluster.js';
+import { type Server, type Site, type Target } from './target.js';
+
+/**
+ * A broker group of RaftMQ that runs already.
+ * @param control a shell command that takes a verb and `GROUP-ID`, as `docker compose` does
+ */
+export function targetElsewhere(endpoints: string, group: string, control: string): Target {
+  return {
+    name: 'cluster',
+    title: `RaftMQ, ${group} at ${endpoints}`,
+    // No power is cut, so it is the same with either durability.
+    promises: promisesOf('SYNC_FLUSH'),
+    refusalsBind: true,
+    means: ['kill', 'stop', 'pause', 'transfer'],
+    workloads: WORKLOADS,
+    async open(site) {
+      const admin = new AdminClient({ endpoints });
+      const groups = await admin.groups().finally(() => admin.close());
+      const found = groups.find((one) => one.group === group)?.replicas ?? [];
+      if (found.length < 3)
+        throw new Error(
+          `${found.length} replicas of ${group} are up, and it takes 3; --broker-group may be ${groups.map((one) => one.group).join(', ')}`,
+        );
+      const replicas = found.map(({ nodeId: id, grpcAddress: address }) => ({
+        id,
+        address,
+        server: controlled(site, `${group}-${id}`, control),
+      }));
+      return new RaftMqCluster(group, replicas, []);
+    },
+  };
+}
+
+function controlled({ history, patienceMs }: Site, name: string, control: string): Server {
+  let state: NodeState['state'] = 'up';
+  const note = (): void => history.add({ op: 'node', atMs: nowMs(), node: name, state });
+  const change = (verb: string, to: typeof state) => async (): Promise<void> => {
+    if (state === to) return;
+    await promisify(execFile)('sh', ['-c', `${control} "$@"`, 'sh', verb, name], {
+      timeout: patienceMs,
+    });
+    state = to;
+    note();
+  };
+  note();
+  return {
+    name,
+    start: change('start', 'up'),
+    kill: change('kill', 'down'),
+    stop: change('stop', 'down'),
+    pause: change('pause', 'paused'),
+    resume: change('unpause', 'up'),
+  };
+}

@@ -1,0 +1,92 @@
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { loopbackPortIsFree, PortAllocator } from '@raftmq/cli';
+import { WORKLOADS } from '../history/events.js';
+import { Machine } from '../machines/machine.js';
+import { promisesOf, RaftMqCluster, type Durability } from './raftmq-cluster.js';
+import { type Cluster, type Site, type Target } from './target.js';
+
+const HOST = '127.0.0.1';
+const GROUP = 'broker-a';
+const LAUNCHER = join(__dirname, '../bin/raftmq.js');
+
+/** Other than the defaults, so that what takes hours happens in a run of minutes, and a crowded disk does not end it. */
+const SETTINGS = {
+  segmentSizeBytes: '4MiB',
+  stateFlushIntervalMs: '10s',
+  transactionCheckFirstMs: '2s',
+  transactionCheckIntervalMs: '2s',
+  transactionCheckMax: 1_000,
+  renewUnseenMs: '60s',
+  diskCheckIntervalMs: 500,
+  diskRefusePercent: 99,
+};
+
+type Settings = Readonly<Record<string, unknown>>;
+
+/** Two NameServers and a broker group of this RaftMQ, as processes on this machine. */
+export function localTarget(durability: Durability, replicas: number, settings: Settings): Target {
+  return {
+    name: durability,
+    title: `RaftMQ, ${replicas} replicas, ${durability}`,
+    promises: promisesOf(durability),
+    refusalsBind: true,
+    means: [
+      'kill',
+      'stop',
+      'pause',
+      'namesrv',
+      'transfer',
+      'links',
+      'flips',
+      'disk',
+      'files',
+      'clock',
+    ],
+    workloads: WORKLOADS,
+    open: (site) => open(site, replicas, { ...SETTINGS, flushDiskType: durability, ...settings }),
+  };
+}
+
+async function open(site: Site, count: number, settings: Settings): Promise<Cluster> {
+  const ports = new PortAllocator(loopbackPortIsFree, Math.random);
+  const nameServers: Machine[] = [];
+  for (const name of ['namesrv-0', 'namesrv-1']) {
+    const port = await ports.any();
+    nameServers.push(
+      new Machine(site, name, [port], (machine) =>
+        command(machine, 'namesrv', { port, metricsPort: 0 }),
+      ),
+    );
+  }
+  const blocks = [];
+  for (let id = 0; id < count; id++) blocks.push(await ports.brokerPorts(0));
+  const peers = blocks.map(({ raft, grpc }, id) => `${id}@${HOST}:${raft}@${HOST}:${grpc}`);
+  const replicas = blocks.map(({ raft, grpc, remoting, metrics }, id) => {
+    const server = new Machine(site, `broker-${id}`, [raft, grpc], (machine) =>
+      command(machine, 'broker', {
+        group: GROUP,
+        nodeId: id,
+        peers,
+        raftPort: raft,
+        grpcPort: grpc,
+        remotingPort: remoting,
+        metricsPort: metrics,
+        namesrvAddr: nameServers.map((one) => `${HOST}:${one.ports[0]}`),
+        dataDir: machine.dataDirectory,
+        bootIdFile: machine.bootIdFile,
+        ...settings,
+      }),
+    );
+    return { id, server, address: `${HOST}:${grpc}` };
+  });
+  for (const machine of [...nameServers, ...replicas.map(({ server }) => server)])
+    await site.network.attach(machine);
+  return new RaftMqCluster(GROUP, replicas, nameServers);
+}
+
+function command(machine: Machine, program: string, settings: Settings): string[] {
+  const file = join(machine.directory, 'settings.json');
+  writeFileSync(file, JSON.stringify({ host: HOST, ...settings }, null, 2));
+  return [process.execPath, LAUNCHER, program, '--config', file];
+}

@@ -1,0 +1,109 @@
+import { AdminClient, type RaftGroupStatus } from '@raftmq/client';
+import { type Promises } from '../judges/rules.js';
+import { ATTEMPTS_MAX, QUEUES, type Cluster, type Server, type TopicType } from './target.js';
+
+export const DURABILITIES = ['SYNC_FLUSH', 'ASYNC_FLUSH'] as const;
+export type Durability = (typeof DURABILITIES)[number];
+
+/** The default of `flushIntervalMs`, and time for the sync that follows it on a busy machine. */
+const UNFLUSHED_MS = 200 + 800;
+const READ_AND_WRITE = 6;
+
+/** As docs/durability.md gives them. */
+export function promisesOf(durability: Durability): Promises {
+  return { blackoutLossMs: durability === 'ASYNC_FLUSH' ? UNFLUSHED_MS : 0, notPromised: [] };
+}
+
+export interface Replica {
+  readonly id: number;
+  readonly server: Server;
+  /** Where clients reach it. */
+  readonly address: string;
+}
+
+/** A broker group of RaftMQ, wherever it runs, as an operator sees it. */
+export class RaftMqCluster implements Cluster {
+  readonly nameServers: readonly Server[];
+  readonly #group: string;
+  readonly #replicas: readonly Replica[];
+  readonly #admin: AdminClient;
+  /** What was committed when the group was last asked, unless it was whole then. */
+  #goalIndex: number | null = null;
+
+  constructor(group: string, replicas: readonly Replica[], nameServers: readonly Server[]) {
+    this.#group = group;
+    this.#replicas = replicas;
+    this.nameServers = nameServers;
+    this.#admin = new AdminClient({ endpoints: this.endpoints });
+  }
+
+  get endpoints(): string {
+    return this.#replicas.map(({ address }) => address).join(';');
+  }
+
+  get brokers(): readonly Server[] {
+    return this.#replicas.map(({ server }) => server);
+  }
+
+  createTopic(name: string, type: TopicType): Promise<void> {
+    return this.#admin.putTopic(
+      { name, type, queues: QUEUES, permission: READ_AND_WRITE },
+      false,
+      this.#group,
+    );
+  }
+
+  createGroup(name: string, fifo: boolean): Promise<void> {
+    return this.#admin.putGroup({ name, fifo, maxAttempts: ATTEMPTS_MAX }, false);
+  }
+
+  async leader(): Promise<Server | null> {
+    const { leader, replicas } = await this.#status();
+    if (!replicas.some(({ id, role }) => id === leader && role === 'leader')) return null;
+    return this.#replicas.find(({ id }) => id === leader)?.server ?? null;
+  }
+
+  async checkWhole(): Promise<void> {
+    const { replicas } = await this.#status();
+    const committed = replicas.find(({ role }) => role === 'leader')?.commitIndex;
+    const goalIndex = this.#goalIndex ?? committed;
+    this.#goalIndex = committed ?? null;
+    for (const { id, server } of this.#replicas) {
+      const replica = replicas.find((one) => one.id === id);
+      if (replica?.up !== true) throw new Error(`${server.name} does not answer`);
+      if (replica.recovery !== undefined)
+        throw new Error(`${server.name} recovers (${replica.recovery})`);
+      if (replica.appliedIndex < (goalIndex ?? 0))
+        throw new Error(
+          `${server.name} has applied ${replica.appliedIndex} of ${goalIndex} entries`,
+        );
+    }
+    if (committed === undefined) throw new Error('nobody leads');
+    this.#goalIndex = null;
+  }
+
+  async checkEqual(): Promise<void> {
+    const states = (await this.#status()).replicas.map(
+      ({ digest, appliedIndex }) => `${digest} at entry ${appliedIndex}`,
+    );
+    if (new Set(states).size > 1) throw new Error(states.join(', '));
+  }
+
+  transfer(to: Server): Promise<void> {
+    return this.#admin.transferLeadership(
+      this.#group,
+      this.#replicas.find(({ server }) => server === to)!.id,
+    );
+  }
+
+  close(): void {
+    this.#admin.close();
+  }
+
+  async #status(): Promise<RaftGroupStatus> {
+    const status = (await this.#admin.raftStatus()).find(({ group }) => group === this.#group);
+    if (status === undefined)
+      throw new Error(`there is no broker group ${this.#group} at ${this.endpoints}`);
+    return status;
+  }
+}

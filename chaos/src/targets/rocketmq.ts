@@ -1,0 +1,213 @@
+import { existsSync, readdirSync, writeFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { loopbackPortIsFree, PortAllocator } from '@raftmq/cli';
+import { WORKLOADS } from '../history/events.js';
+import { Machine } from '../machines/machine.js';
+import { callRocketMq } from './rocketmq-call.js';
+import {
+  ATTEMPTS_MAX,
+  QUEUES,
+  type Cluster,
+  type Site,
+  type Target,
+  type TopicType,
+} from './target.js';
+
+const HOST = '127.0.0.1';
+const GROUP = 'broker-a';
+/** Five of them share a machine, and start again and again: small heaps, and the quick compiler only. */
+const JVM = [
+  ...'-Xmx768m -XX:MaxDirectMemorySize=1g -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -Djava.net.preferIPv4Stack=true'.split(
+    ' ',
+  ),
+  ...['java.nio', 'sun.nio.ch', 'java.lang', 'java.util', 'jdk.internal.misc'].map(
+    (name) => `--add-opens=java.base/${name}=ALL-UNNAMED`,
+  ),
+];
+/** As RaftMQ has them in a run. Elections and routes keep their defaults. */
+const SETTINGS = {
+  flushDiskType: 'SYNC_FLUSH',
+  mappedFileSizeCommitLog: 64 * 1024 * 1024,
+  transactionTimeOut: 2_000,
+  transactionCheckInterval: 2_000,
+  transactionCheckMax: 1_000,
+  diskMaxUsedSpaceRatio: 95,
+};
+
+/**
+ * Apache RocketMQ 5 on this machine: a NameServer, three brokers that DLedger replicates, and a proxy, which is never struck.
+ * @param installation a directory with its jars, or with `lib/`
+ * @throws Error when they are not there
+ */
+export function rocketMqTarget(installation: string, settings: object): Target {
+  const jars = resolve(installation, existsSync(join(installation, 'lib')) ? 'lib' : '.');
+  const version = /^rocketmq-proxy-(.+)\.jar$/m.exec(
+    existsSync(jars) ? readdirSync(jars).join('\n') : '',
+  )?.[1];
+  if (version === undefined)
+    throw new Error(`${jars} has no rocketmq-proxy-*.jar: name the directory of Apache RocketMQ 5`);
+  return {
+    name: 'rocketmq',
+    title: `Apache RocketMQ ${version}, 3 replicas, DLedger`,
+    // At least once.
+    promises: { blackoutLossMs: 0, notPromised: ['duplicated', 'repeated'] },
+    refusalsBind: false,
+    // It writes through mapped memory, which the shim does not see.
+    means: ['kill', 'stop', 'pause', 'namesrv', 'links'],
+    // Its proxy has no calls for offsets.
+    workloads: WORKLOADS.filter((one) => one !== 'offsets'),
+    open: (site) => open(site, jars, settings),
+  };
+}
+
+async function open(site: Site, jars: string, settings: object): Promise<Cluster> {
+  if (site.shim === null)
+    throw new Error(
+      'without the shim Apache RocketMQ would be open to the network: it takes Linux and a C compiler',
+    );
+  const java = ({ directory }: Machine, main: string, flag: string, text: string): string[] => {
+    const file = join(directory, 'settings');
+    writeFileSync(file, text);
+    const homes = ['user.home', 'rocketmq.home.dir', 'RMQ_PROXY_HOME'].map(
+      (name) => `-D${name}=${directory}`,
+    );
+    return [
+      'java',
+      ...JVM,
+      ...homes,
+      '-cp',
+      join(jars, '*'),
+      `org.apache.rocketmq.${main}`,
+      flag,
+      file,
+    ];
+  };
+  const ports = new PortAllocator(loopbackPortIsFree, Math.random);
+  const [namesPort, grpcServerPort, remotingListenPort] = [
+    await ports.any(),
+    await ports.any(),
+    await ports.any(),
+  ];
+  const namesrvAddr = `${HOST}:${namesPort}`;
+  const nameServer = new Machine(site, 'namesrv', [namesPort], (machine) =>
+    java(machine, 'namesrv.NamesrvStartup', '-c', properties({ listenPort: namesPort })),
+  );
+  const ofProxy = {
+    rocketMQClusterName: 'DefaultCluster',
+    proxyMode: 'cluster',
+    namesrvAddr,
+    localServeAddr: HOST,
+    grpcServerPort,
+    remotingListenPort,
+  };
+  const proxy = new Machine(site, 'proxy', [grpcServerPort], (machine) =>
+    java(machine, 'proxy.ProxyStartup', '-pc', JSON.stringify(ofProxy)),
+  );
+
+  const pairs: [ledger: number, clients: number][] = [];
+  while (pairs.length < 3) {
+    const port = await ports.any();
+    // A broker listens two below its port as well.
+    if (await loopbackPortIsFree(port - 2)) pairs.push([await ports.any(), port]);
+  }
+  const ofBroker = (id: number, storePathRootDir: string): object => ({
+    brokerName: GROUP,
+    namesrvAddr,
+    brokerIP1: HOST,
+    brokerIP2: HOST,
+    listenPort: pairs[id]![1],
+    storePathRootDir,
+    enableDLegerCommitLog: true,
+    dLegerGroup: GROUP,
+    dLegerPeers: pairs.map(([port], i) => `n${i}-${HOST}:${port}`).join(';'),
+    dLegerSelfId: `n${id}`,
+    ...SETTINGS,
+    ...settings,
+  });
+  const brokers = pairs.map(
+    (pair, id) =>
+      new Machine(site, `broker-${id}`, pair, (machine) =>
+        java(
+          machine,
+          'broker.BrokerStartup',
+          '-c',
+          properties(ofBroker(id, machine.dataDirectory)),
+        ),
+      ),
+  );
+  for (const machine of [nameServer, proxy, ...brokers]) await site.network.attach(machine);
+  return new RocketMqCluster(nameServer, proxy, brokers);
+}
+
+function properties(settings: object): string {
+  return Object.entries(settings)
+    .map(([name, value]) => `${name}=${value}\n`)
+    .join('');
+}
+
+const portOf = (server: Machine): number => server.ports.at(-1)!;
+
+class RocketMqCluster implements Cluster {
+  readonly endpoints: string;
+  readonly nameServers: readonly [Machine];
+  readonly brokers: readonly Machine[];
+  readonly #proxy: Machine;
+  /** Where the longest log ended when it was last asked, unless all were up to date then. */
+  #goalPosition: number | null = null;
+
+  constructor(nameServer: Machine, proxy: Machine, brokers: readonly Machine[]) {
+    this.endpoints = `${HOST}:${portOf(proxy)}`;
+    this.nameServers = [nameServer];
+    this.brokers = brokers;
+    this.#proxy = proxy;
+  }
+
+  /** Topics and consumer groups are not in its log: each replica is told. */
+  async createTopic(topic: string, type: TopicType): Promise<void> {
+    const queues = { readQueueNums: `${QUEUES}`, writeQueueNums: `${QUEUES}` };
+    const fields = {
+      topic,
+      ...queues,
+      defaultTopic: 'TBW102',
+      perm: '6',
+      topicFilterType: 'SINGLE_TAG',
+      order: 'false',
+      attributes: `+message.type=${type}`,
+    };
+    for (const broker of this.brokers) await callRocketMq(portOf(broker), 'putTopic', fields);
+  }
+
+  async createGroup(groupName: string, consumeMessageOrderly: boolean): Promise<void> {
+    const body = JSON.stringify({ groupName, consumeMessageOrderly, retryMaxTimes: ATTEMPTS_MAX });
+    for (const broker of this.brokers) await callRocketMq(portOf(broker), 'putGroup', {}, body);
+  }
+
+  /** As the NameServer has it: the broker with the id 0. */
+  async leader(): Promise<Machine | null> {
+    const port = /\b0"?:"[\d.]+:(\d+)"/.exec(
+      await callRocketMq(portOf(this.nameServers[0]), 'clusterInfo'),
+    )?.[1];
+    return (
+      this.brokers.find((broker) => broker.isRunning && portOf(broker) === Number(port)) ?? null
+    );
+  }
+
+  async checkWhole(): Promise<void> {
+    if ((await this.leader()) === null) throw new Error('nobody leads');
+    const states = await Promise.all(
+      this.brokers.map((broker) => callRocketMq(portOf(broker), 'brokerState')),
+    );
+    const positions = states.map((state) =>
+      Number(/"commitLogMaxOffset":"(-?\d+)"/.exec(state)![1]),
+    );
+    const goalPosition = this.#goalPosition ?? Math.max(...positions);
+    this.#goalPosition = Math.max(...positions);
+    if (Math.min(...positions) < goalPosition)
+      throw new Error(`the logs end at ${positions.join(', ')}`);
+    this.#goalPosition = null;
+    // It ends when it finds no broker at its start.
+    await this.#proxy.start();
+  }
+
+  close(): void {}
+}

@@ -1,0 +1,244 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { createPrng, errorText, type Prng } from '@raftmq/base';
+import { ClientProcess } from './clients/client-process.js';
+import { auditGroupOf, DELAY_MS_MAX, nameOf, type Job } from './clients/job.js';
+import { type ClientName } from './clients/sdk.js';
+import { FAULTS } from './faults/catalogue.js';
+import { shuffled, type Blow, type Scene } from './faults/fault.js';
+import { only, type Event, type Workload } from './history/events.js';
+import { HistoryReader } from './history/files.js';
+import { judge } from './judges/judge.js';
+import {
+  type Cluster,
+  type Server,
+  type Site,
+  type Target,
+  type TopicType,
+} from './targets/target.js';
+import { nowMs, until } from './time.js';
+
+const TOPIC_TYPES: Partial<Record<Workload, TopicType>> = {
+  order: 'FIFO',
+  transaction: 'TRANSACTION',
+  delay: 'DELAY',
+};
+const WATCH_EVERY_MS = 500;
+
+export interface TrialPlan {
+  readonly target: Target;
+  readonly faults: readonly string[];
+  readonly workloads: readonly Workload[];
+  readonly clients: readonly ClientName[];
+  /** Faults end with whichever is over first. In a round each kind strikes once. */
+  readonly timeMs: number;
+  readonly rounds: number;
+  readonly holdMs: number;
+  readonly rate: number;
+  readonly seed: number;
+  readonly historyDirectory: string;
+  /** No further fault begins after it. */
+  readonly signal: AbortSignal;
+  readonly say: (line: string) => void;
+}
+
+/** One cluster under load, one fault after the other, and a last reading of all that it has. */
+export class Trial {
+  readonly #plan: TrialPlan;
+  readonly #site: Site;
+  readonly #cluster: Cluster;
+  readonly #reader: HistoryReader;
+  readonly #prefix = `chaos-${Date.now().toString(36)}`;
+  readonly #processes: ClientProcess[] = [];
+  /** By client, when the latest send began that was acknowledged. */
+  readonly #servedMs = new Map<string, number>();
+  #acknowledged = 0;
+  #isOver = false;
+
+  constructor(plan: TrialPlan, site: Site, cluster: Cluster) {
+    this.#plan = plan;
+    this.#site = site;
+    this.#cluster = cluster;
+    this.#reader = new HistoryReader(plan.historyDirectory);
+  }
+
+  /** @throws Error when the cluster does not serve before any fault; what goes wrong later is in the history */
+  async run(): Promise<readonly Event[]> {
+    const { history, patienceMs } = this.#site;
+    try {
+      await this.#begin();
+      void this.#watchLeader();
+      await this.#strikeAll().catch((error: unknown) => this.#trouble('stuck', error));
+      await Promise.all(this.#processes.map((one) => one.stopSending()));
+      await this.#audit();
+    } finally {
+      this.#isOver = true;
+      await Promise.all(this.#processes.map((one) => one.close()));
+    }
+    await until('equal replicas', patienceMs, () => this.#cluster.checkEqual?.()).catch(
+      (error: unknown) => this.#trouble('diverged', error),
+    );
+    history.flush();
+    this.#read();
+    return this.#reader.events;
+  }
+
+  async #begin(): Promise<void> {
+    const cluster = this.#cluster;
+    await this.#whole();
+    for (const workload of this.#plan.workloads) {
+      const name = nameOf(this.#prefix, workload);
+      await until(`topic ${name}`, this.#site.patienceMs, async () => {
+        await cluster.createTopic(name, TOPIC_TYPES[workload] ?? 'NORMAL');
+        await cluster.createGroup(name, workload === 'order');
+        await cluster.createGroup(auditGroupOf(this.#prefix, workload), false);
+      });
+    }
+    for (const client of this.#plan.clients) this.#startClient(client);
+    await this.#served();
+  }
+
+  #startClient(client: Job['client']): void {
+    const { workloads, rate, clients, seed, historyDirectory, target } = this.#plan;
+    const { logDirectory, history, patienceMs } = this.#site;
+    const job = {
+      client,
+      endpoints: this.#cluster.endpoints,
+      prefix: this.#prefix,
+      workloads,
+      rate: rate / clients.length,
+      refusalsBind: target.refusalsBind,
+      seed,
+      patienceMs,
+      historyDirectory,
+    };
+    this.#processes.push(new ClientProcess(job, logDirectory, history));
+  }
+
+  async #strikeAll(): Promise<void> {
+    const { faults, timeMs, rounds, seed, signal } = this.#plan;
+    const random = createPrng(seed);
+    const endMs = nowMs() + timeMs;
+    for (let round = 0; round < rounds; round++) {
+      for (const kind of shuffled(faults, random)) {
+        await sleep(random.integer(300, 1_000));
+        if (nowMs() > endMs || signal.aborted) return;
+        await this.#strike(kind, random.fork(`${round} ${kind}`));
+      }
+    }
+  }
+
+  async #strike(kind: string, random: Prng): Promise<void> {
+    const { history, network } = this.#site;
+    const scene = await this.#scene(random);
+    const fromMs = nowMs();
+
+    let blow: Blow = { detail: 'it did not come to its end' };
+    try {
+      blow = await FAULTS.get(kind)!.strike(scene);
+    } finally {
+      const toMs = nowMs();
+      network.heal();
+      await this.#whole()
+        .then(() => this.#served())
+        .finally(() =>
+          history.add({ op: 'fault', kind, struck: true, ...blow, fromMs, toMs, wholeMs: nowMs() }),
+        );
+    }
+    this.#plan.say(
+      `${String(this.#acknowledged).padStart(7)} acknowledged  ${kind}: ${blow.detail}${blow.struck === false ? ' (no effect)' : ''}`,
+    );
+  }
+
+  async #scene(random: Prng): Promise<Scene> {
+    const cluster = this.#cluster;
+    const { holdMs } = this.#plan;
+    const leader = await until('a leader', this.#site.patienceMs, () => cluster.leader());
+    const followers = shuffled(
+      cluster.brokers.filter((one) => one !== leader),
+      random,
+    ) as [Server, ...Server[]];
+    return {
+      site: this.#site,
+      cluster,
+      random,
+      leader,
+      followers,
+      victim: random.chance(0.5) ? leader : followers[0],
+      hold: () => sleep(random.integer(holdMs / 2, holdMs)),
+      served: () => this.#served(),
+      whole: () => this.#whole(),
+    };
+  }
+
+  #whole(): Promise<void> {
+    const cluster = this.#cluster;
+    return until('all replicas', this.#site.patienceMs, async () => {
+      for (const server of [...cluster.nameServers, ...cluster.brokers]) await server.start();
+      await cluster.checkWhole();
+    });
+  }
+
+  async #served(): Promise<void> {
+    const fromMs = nowMs();
+    for (const client of this.#plan.clients) {
+      await until(`a send of client ${client} to be acknowledged`, this.#site.patienceMs, () => {
+        this.#read();
+        return (this.#servedMs.get(client) ?? 0) > fromMs;
+      });
+    }
+  }
+
+  #read(): Event[] {
+    const events = this.#reader.read();
+    for (const { client, outcome, fromMs } of only(events, 'send')) {
+      if (outcome !== 'ok') continue;
+      this.#acknowledged++;
+      this.#servedMs.set(client, Math.max(fromMs, this.#servedMs.get(client) ?? 0));
+    }
+    return events;
+  }
+
+  /** For the picture only. */
+  async #watchLeader(): Promise<void> {
+    while (!this.#isOver) {
+      const atMs = nowMs();
+      const leader = await this.#cluster.leader().catch(() => null);
+      if (leader !== null)
+        this.#site.history.add({ op: 'node', atMs, node: leader.name, state: 'leader' });
+      await sleep(WATCH_EVERY_MS);
+    }
+  }
+
+  /** Until all topics are read to their ends and nothing is missing, or nothing more has turned up for the whole patience. */
+  async #audit(): Promise<void> {
+    const { target, workloads, say } = this.#plan;
+    say('reading everything again');
+    this.#startClient('audit');
+    const allDueMs = nowMs() + (workloads.includes('delay') ? DELAY_MS_MAX : 0);
+    const unread = new Set(workloads);
+    let missing = Infinity;
+    for (let newsMs = nowMs(), saidMs = newsMs; nowMs() - newsMs < this.#site.patienceMs;) {
+      // Judging a long history takes a while, and consumers need the machine too.
+      await sleep(500 + this.#reader.events.length / 200);
+      for (const event of only(this.#read(), 'end')) {
+        if (event.toMs > allDueMs) unread.delete(event.workload);
+      }
+      const { findings } = judge(this.#reader.events, target.promises);
+      const left = findings.filter(
+        ({ rule, allowed }) => !allowed && (rule === 'lost' || rule === 'undelivered'),
+      ).length;
+      if (left === 0 && unread.size === 0) return;
+      if (left !== missing) newsMs = nowMs();
+      missing = left;
+      if (nowMs() - saidMs < 10_000) continue;
+      saidMs = nowMs();
+      say(`waiting for ${missing} messages`);
+    }
+    if (unread.size > 0) this.#trouble('stuck', `not read to the end: ${[...unread].join(', ')}`);
+  }
+
+  #trouble(rule: 'stuck' | 'diverged', error: unknown): void {
+    this.#plan.say(errorText(error));
+    this.#site.history.add({ op: 'trouble', atMs: nowMs(), rule, text: errorText(error) });
+  }
+}
