@@ -17,7 +17,8 @@ const ASSIGNMENT_SCAN_MS = 5_000;
 export class AssignedFeed implements Feed {
   readonly #options: FeedOptions;
   readonly #pollers = new Map<string, QueuePoller>();
-  readonly #polling = new Set<Promise<void>>();
+  /** Also those whose last poll is not over. */
+  readonly #polling = new Map<QueuePoller, Promise<void>>();
   #timer: NodeJS.Timeout | null = null;
   #running = false;
 
@@ -35,8 +36,8 @@ export class AssignedFeed implements Feed {
   async stop(): Promise<void> {
     this.#running = false;
     if (this.#timer !== null) clearInterval(this.#timer);
-    for (const poller of this.#pollers.values()) poller.stop();
-    await Promise.all(this.#polling);
+    for (const poller of this.#polling.keys()) poller.stop();
+    await Promise.all(this.#polling.values());
   }
 
   close(): Promise<void> {
@@ -80,21 +81,19 @@ export class AssignedFeed implements Feed {
       });
   }
 
-  /** Starts polls of queues that are new, and of those whose broker moved; ends those that went away. */
+  /** Starts polls of queues that are new, follows those whose broker moved; ends those that went away. */
   #assign(subscription: Subscription, queues: readonly AssignedQueue[]): void {
     if (!this.#running) return;
     const wanted = new Map(queues.map((queue) => [queue.key, queue]));
     for (const [key, poller] of this.#pollers) {
       if (poller.queue.subscription !== subscription) continue;
       const queue = wanted.get(key);
-      const same =
-        queue !== undefined &&
-        queue.broker.addresses.join() === poller.queue.broker.addresses.join();
-      if (same) {
+      if (queue !== undefined) {
+        poller.follow(queue);
         wanted.delete(key);
         continue;
       }
-      poller.stop();
+      poller.retire();
       this.#pollers.delete(key);
     }
     for (const [key, queue] of wanted) {
@@ -102,8 +101,8 @@ export class AssignedFeed implements Feed {
         Math.max(1, Math.floor(this.#options.cacheMessagesMax / this.#pollers.size)),
       );
       this.#pollers.set(key, poller);
-      const polling = poller.run().finally(() => this.#polling.delete(polling));
-      this.#polling.add(polling);
+      const polling = poller.run().finally(() => this.#polling.delete(poller));
+      this.#polling.set(poller, polling);
     }
   }
 }

@@ -21,25 +21,31 @@ const ERROR_PAUSE_MS = 1_000;
 
 /** Polls one assigned queue for as long as it is assigned, and hands over what comes. */
 export class QueuePoller {
-  readonly queue: AssignedQueue;
+  #queue: AssignedQueue;
   readonly #options: FeedOptions;
   readonly #share: () => number;
-  readonly #stop = new AbortController();
+  /** Ends the poll, or the pause, that is under way. */
+  #interrupt = new AbortController();
+  #isAssigned = true;
   /** Kept until a poll brings messages: a server repeats the batch of an answer that got lost. */
   #attemptId: string = randomUUID();
 
   /** @param share how many messages one poll may ask for, so that polls that wait leave room for the others */
   constructor(queue: AssignedQueue, options: FeedOptions, share: () => number) {
-    this.queue = queue;
+    this.#queue = queue;
     this.#options = options;
     this.#share = share;
   }
 
-  /** Polls until `stop`. */
+  get queue(): AssignedQueue {
+    return this.#queue;
+  }
+
+  /** Polls until `retire` or `stop`. */
   async run(): Promise<void> {
     const { core, cache, logger, deliver } = this.#options;
-    const { signal } = this.#stop;
-    while (!signal.aborted) {
+    while (this.#isAssigned) {
+      const { signal } = this.#interrupt;
       const { receiveBatchSize } = core.settings;
       const batch = Math.min(cache.room, receiveBatchSize, this.#share());
       if (batch === 0) {
@@ -70,10 +76,24 @@ export class QueuePoller {
     }
   }
 
-  /** Ends the poll that waits; messages on their way here become visible again. */
-  stop(): void {
-    this.#stop.abort();
+  /** Goes on at other addresses with the same attempt: only so does the broker learn that an answer was thrown away. */
+  follow(queue: AssignedQueue): void {
+    if (queue.broker.addresses.join() === this.#queue.broker.addresses.join()) return;
+    this.#queue = queue;
+    this.#interrupt.abort();
+    this.#interrupt = new AbortController();
+  }
+
+  /** The poll under way is the last one. It is heard to its end: the broker keeps its messages for this consumer. */
+  retire(): void {
+    this.#isAssigned = false;
     this.#options.cache.wakeAll();
+  }
+
+  /** Ends the poll that waits; messages on their way here become visible again when the consumer has left. */
+  stop(): void {
+    this.retire();
+    this.#interrupt.abort();
   }
 
   async #poll(batch: number): Promise<readonly MessageView[]> {
@@ -94,7 +114,7 @@ export class QueuePoller {
       attemptId: this.#attemptId,
     });
     const { addresses } = broker;
-    const answer = await core.rpc.receive(addresses, request, pollMs, this.#stop.signal);
+    const answer = await core.rpc.receive(addresses, request, pollMs, this.#interrupt.signal);
     if (answer.status.code === statusCode.MESSAGE_NOT_FOUND) return [];
     if (!isOk(answer.status)) throw statusToError(answer.status);
     return answer.messages.map((message) => new MessageView(message, broker));
