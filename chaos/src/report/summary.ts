@@ -87,12 +87,10 @@ export function summarize(
     rules: (Object.keys(RULES) as Rule[]).map((rule) => {
       const all = findings.filter((finding) => finding.rule === rule);
       const broken = all.filter(({ allowed }) => !allowed);
-      const examples = broken
-        .slice(0, EXAMPLES_MAX)
-        .map(({ atMs, text }) => ({
-          atMs: atMs === null ? null : Math.max(0, Math.round(atMs - fromMs)),
-          text,
-        }));
+      const examples = broken.slice(0, EXAMPLES_MAX).map(({ atMs, text }) => ({
+        atMs: atMs === null ? null : Math.max(0, Math.round(atMs - fromMs)),
+        text,
+      }));
       return { rule, broken: broken.length, allowed: all.length - broken.length, examples };
     }),
     faults: [...rows.filter(({ count }) => count > 0), rowOf('all', struck)],
