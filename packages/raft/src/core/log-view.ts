@@ -10,8 +10,8 @@ export interface LogSource {
   readonly lastIndex: number;
   readonly endPosition: number;
   readonly lastStoreTimestampMs: number;
-  /** Who the replicas of the group are at the end of the log; null = it has no entry that says so (R13). */
-  readonly membership: Membership | null;
+  /** Who the replicas of the group are at the end of the log; null or left out = it has no entry that says so (R13). */
+  readonly membership?: Membership | null;
   /** Known from firstIndex - 1 on; 0 for index 0. */
   termAt(index: number): number;
   firstIndexOfTermAt(index: number): number;

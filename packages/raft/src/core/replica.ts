@@ -105,7 +105,7 @@ export class Replica {
     this.log = new LogView(options.log);
     this.#random = options.random;
     this.bugs = options.testOnlyBugs ?? {};
-    this.membership = options.log.membership;
+    this.membership = options.log.membership ?? null;
     this.#nameMembers();
     if (options.takesPart === false) this.startRecovery(true);
     else if (options.forgetful === true) this.startRecovery(false);
