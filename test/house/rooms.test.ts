@@ -8,8 +8,8 @@ import { isTest, ofPackage, packageNames } from './sources.js';
  */
 const ROOMS: Readonly<Record<string, readonly string[]>> = {
   base: ['.', 'config', 'disk', 'observability'],
-  rpc: ['.', 'http2', 'client', 'server'],
-  protocol: ['model', 'stored', 'filter', 'grpc', 'handles', 'nameserver'],
+  rpc: ['.', 'http2', 'remoting', 'client', 'server'],
+  protocol: ['model', 'stored', 'filter', 'grpc', 'classic', 'handles', 'nameserver'],
   raft: ['core', '.', 'log', 'driver', 'tcp'],
   'broker-store': [
     '.',

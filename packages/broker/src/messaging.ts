@@ -146,6 +146,10 @@ export interface SentMessage extends PublishMessage {
   readonly messageType?: MessageType;
   /** When it shall be delivered, Unix milliseconds; may lie in the past. Null or left out: at once. */
   readonly deliveryTimestampMs?: number | null;
+  /** Instead of a time: it waits for so long from now on. Left out: 0. */
+  readonly delayMs?: number;
+  /** The queue that its sender chose, the same for all of a call; the last one, if the topic has fewer. Left out: any. */
+  readonly chosenQueueId?: number | undefined;
   /** Of a transactional message: time until producers are asked for the first time; null or left out: as the settings say. */
   readonly transactionRecoveryMs?: number | null;
 }

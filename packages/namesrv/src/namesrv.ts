@@ -14,6 +14,7 @@ import { namesrvMetrics, NamesrvProbe } from './probe.js';
 import { RouteTable } from './route-table.js';
 import { namesrvHandlers } from './service.js';
 import { type NamesrvConfig } from './settings.js';
+import { remotingDoor } from './remoting-door.js';
 
 /** A registration with its topics: 50,000 topics take some 5 MiB. */
 const RECEIVE_BYTES_MAX = 64 * 1024 * 1024;
@@ -53,6 +54,13 @@ export class Namesrv {
       // No broker needs it here; an SDK that was given this address begins with it, and is told where to go.
       tls: { selfSignedDirectory: null },
       directions: () => this.#directions(),
+      remoting: remotingDoor({
+        table: this.#table,
+        clock,
+        probe: this.probe,
+        config,
+        directions: () => this.#directions(),
+      }),
       logger,
       limits: {
         receiveBytesMax: RECEIVE_BYTES_MAX,
@@ -126,8 +134,9 @@ export class Namesrv {
     // Replicas behind a load balancer have one address.
     const brokers = [...new Set(addresses)].slice(0, BROKERS_NAMED_MAX).join(';');
     return [
-      'You reached a RaftMQ NameServer, which is for brokers and tools.',
+      'You reached a RaftMQ NameServer, which is for brokers, tools and classic clients.',
       `RocketMQ clients (version 5, gRPC) need the endpoints ${brokers === '' ? 'of a broker, port 8081 by default; none is registered here now' : brokers}.`,
+      `Classic clients ask its port ${this.port} for routes.`,
       `Metrics and health checks are at its HTTP port ${this.metricsPort}.`,
     ].join(' ');
   }

@@ -59,5 +59,6 @@ export function namesrvMetrics(
     gauge('raftmq_namesrv_replicas', 'Replicas known.', () => table.replicaCount),
     gauge('raftmq_namesrv_topics', 'Topics known, counted per group.', () => table.topicCount),
     gauge('raftmq_namesrv_connections', 'Open connections.', () => server.connections),
+    ...server.remotingMetrics(),
   ];
 }

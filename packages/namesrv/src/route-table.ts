@@ -131,6 +131,12 @@ export class RouteTable {
     return this.#sorted().map((group) => routeOf(group, null, nowMs));
   }
 
+  /** The topics of one cluster, or with null of all, each once. */
+  topicNames(cluster: string | null): string[] {
+    const groups = this.#sorted().filter((group) => cluster === null || group.cluster === cluster);
+    return [...new Set(groups.flatMap(({ topics }) => [...topics.keys()]))];
+  }
+
   #sorted(): GroupRecord[] {
     return [...this.#groups.entries()]
       .sort(([a], [b]) => (a < b ? -1 : 1))

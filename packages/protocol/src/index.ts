@@ -121,6 +121,7 @@ export { isSentAgain, isStoredAs } from './stored/same-message.js';
 export {
   encodeStoredMessage,
   placeTransactionalMessage,
+  recordOfDelivery,
   stampStoredMessage,
 } from './stored/stored-copy.js';
 export {
@@ -136,12 +137,18 @@ export {
   storedSizeBytes,
   storedStoreTimestampMs,
   storedLiteTopic,
+  storedChosenQueue,
   storedExpiryMs,
   storedTopic,
   type StoredMessage,
 } from './stored/stored-fields.js';
 export { StoredView } from './stored/stored-view.js';
-export { parseStoredHost, UNKNOWN_HOST, type StoredHost } from './stored/stored-host.js';
+export {
+  formatStoredHost,
+  parseStoredHost,
+  UNKNOWN_HOST,
+  type StoredHost,
+} from './stored/stored-host.js';
 export {
   placeStoredMessage,
   prepareStoredMessage,
@@ -200,6 +207,7 @@ export {
   checkGroupName,
   checkTopicName,
   deadLetterTopic,
+  retryTopic,
   groupOfGroupTopic,
   isBlank,
   isGroupTopic,
@@ -245,3 +253,29 @@ export {
   type Standing,
   type TopicReader,
 } from './model/retirement.js';
+export { recordForClassic } from './stored/repack.js';
+export {
+  answerCode,
+  failureAnswer,
+  requestCode,
+  SUCCESS,
+  unsupportedAnswer,
+} from './classic/codes.js';
+export {
+  classicMessage,
+  decodeSendHeader,
+  decodeSendParts,
+  parseProperties,
+  type SendHeader,
+  type SendPart,
+} from './classic/send.js';
+export { encodeTransactionCheck } from './classic/transaction-check.js';
+export {
+  fieldsAnswer,
+  jsonAnswer,
+  settingsAnswer,
+  TEMPLATE_QUEUES,
+  TOOLS_GROUP,
+  TRACE_TOPIC,
+  Values,
+} from './classic/values.js';

@@ -23,3 +23,11 @@ export { newSignpost } from './server/signpost.js';
 export { type RpcServerProbe } from './server/call-runner.js';
 export { type ConnectionProbe } from './http2/frames/limits.js';
 export { isRpcError, RpcError, rpcErrorToMqError } from './status.js';
+export { type RemotingConnection, type RemotingHandler } from './remoting/connection.js';
+export {
+  decodeFrame,
+  encodeFrame,
+  REMOTING_VERSION,
+  type Frame,
+  type FrameContent,
+} from './remoting/frame.js';

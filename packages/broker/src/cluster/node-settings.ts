@@ -107,10 +107,18 @@ export const nodeSettings = {
     doc: 'Port for v5 clients, administration and forwarding. 0 = any.',
   }),
   remotingPort: count({
-    default: 10_911,
+    default: 0,
     min: 0,
     max: 65_535,
-    doc: 'Port that the classic protocol will use. Announced to NameServers, not listened on yet.',
+    doc:
+      'Port that classic clients are sent to; both it and grpcPort speak both protocols. ' +
+      '0 = 10911 where the gRPC port is 8081 and advertisedPort is not set; elsewhere they are sent where v5 clients are.',
+  }),
+  defaultMessageRequestMode: choice({
+    default: 'PULL',
+    of: ['PULL', 'POP'],
+    scope: 'cluster',
+    doc: 'How classic push consumers with clientRebalance=false read: PULL = each its own queues, POP = all of them all queues, as v5 consumers do.',
   }),
   raftPort: count({
     default: 10_912,

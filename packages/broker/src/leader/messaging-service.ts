@@ -37,6 +37,7 @@ import { Homes } from './homes/homes.js';
 import { ClusterMetadata } from './metadata/cluster-metadata.js';
 import { TopicsAndGroups } from './metadata/topics-and-groups.js';
 import { Transactions } from './transactions/transactions.js';
+import { KeptOffsets } from './offsets/kept-offsets.js';
 
 /** What a messaging service works with. */
 export interface MessagingServiceOptions {
@@ -81,6 +82,7 @@ export class MessagingService implements Messaging, StateListener {
   readonly transactions: Transactions;
   readonly consumers: ConsumerCalls;
   readonly receipts: ReceiptCalls;
+  readonly keptOffsets: KeptOffsets;
   /** Dead letters for those who look after them. */
   readonly deadLetterResend: DeadLetterResend;
   readonly #state: BrokerStateMachine;
@@ -143,10 +145,17 @@ export class MessagingService implements Messaging, StateListener {
       randomBytes: options.randomBytes ?? randomBytes,
     });
     const queueChoice = new QueueChoice(shared);
-    const queueFor = (topic: TopicConfig, messageGroup: string | null): number =>
-      queueChoice.next(topic, messageGroup);
+    const queueFor = (
+      topic: TopicConfig,
+      messageGroup: string | null,
+      chosen: number | null,
+    ): number => queueChoice.next(topic, messageGroup, chosen);
     const deadLetters = new DeadLetters({ ...shared, queueIndex: queues });
-    const groupOffsets = new GroupOffsets({ ...shared, queueIndex });
+    const groupOffsets = new GroupOffsets({
+      ...shared,
+      queueIndex,
+      wasReset: (queue) => this.keptOffsets.wasReset(queue),
+    });
     this.#state = state;
     this.#offsets = offsets;
     this.metadata = names;
@@ -214,6 +223,7 @@ export class MessagingService implements Messaging, StateListener {
       renewals: this.#renewals,
       confirmLeading: options.confirmLeading ?? (() => Promise.resolve()),
     });
+    this.keptOffsets = new KeptOffsets({ ...shared, groupOffsets, consumers: this.consumers });
     this.receipts = new ReceiptCalls({ ...shared, secret, deadLetters });
     state.setListener(this);
   }
@@ -296,6 +306,7 @@ export class MessagingService implements Messaging, StateListener {
 
   #endTerm(): void {
     this.fences.stop();
+    this.keptOffsets.stop();
     this.#attempts.stop();
     this.#renewals.stop();
     this.#lite.stop();

@@ -12,19 +12,14 @@ import {
   type DiskUsage,
   type Logger,
 } from '@raftmq/base';
-import { parseStoredHost } from '@raftmq/protocol';
+import { parseDelayLevels } from '@raftmq/protocol';
 import { GroupClock, type RoleStatus } from '@raftmq/raft';
 import { Health, HEALTH_SERVICE, newSignpost, RpcServer } from '@raftmq/rpc';
 import { adminMethods } from '../doors/admin/admin-service.js';
 import { type AdminSource } from '../doors/admin/admin-source.js';
 import { GroupAddresses } from '../cluster/nameservers/addresses.js';
 import { brokerRegistration, TopicLists } from '../cluster/nameservers/broker-registration.js';
-import {
-  configuredPeers,
-  joinHostPort,
-  storeAddress,
-  type Peer,
-} from '../cluster/node-settings.js';
+import { configuredPeers, joinHostPort, type Peer } from '../cluster/node-settings.js';
 import { openEdge, type Edge } from './edge.js';
 import { LiveSettings } from '../cluster/live-settings.js';
 import { PEER_SERVICE } from '../cluster/peers/peer-calls.js';
@@ -52,6 +47,8 @@ import { openMetadataSync } from './open-metadata-sync.js';
 import { openReplica, type Replica } from './replica.js';
 import { checkBrokerSettings, type BrokerSettings } from '../cluster/settings.js';
 import { endTelemetry, pushGroupSettings } from '../doors/grpc/telemetry.js';
+import { QueueOwners } from '../cluster/classic/queue-owners.js';
+import { RemotingDoor } from '../doors/remoting/door.js';
 
 export interface BrokerOptions {
   readonly settings: BrokerSettings;
@@ -115,7 +112,11 @@ export class Broker {
     this.#groupClock = new GroupClock(this.#clock, logger);
     this.#lifecycle = new Lifecycle(logger);
     this.#peers = configuredPeers(settings);
-    this.#addresses = new GroupAddresses(settings, this.#peers, () => this.#server.port);
+    this.#addresses = new GroupAddresses(
+      settings,
+      this.#peers,
+      () => this.#server?.port ?? settings.grpcPort,
+    );
     this.#startedAtMs = this.#clock.wallMs();
     this.#warnOfPorts();
   }
@@ -241,7 +242,7 @@ export class Broker {
       draining: () => this.#draining,
     });
     this.#services = services;
-    this.#messaging.transactions.connect(services.producers);
+    this.#messaging.transactions.connect(services.classic.producersWith(services.producers));
     const metadataSync = openMetadataSync({
       settings,
       addresses: this.#addresses,
@@ -278,19 +279,21 @@ export class Broker {
       settings: this.#settings,
       timerSettings: this.#settings,
       brokerGroup: this.#settings.group,
-      storeHost: parseStoredHost(storeAddress(this.#addresses.host, this.#settings.remotingPort)),
+      storeHost: this.#addresses.storeHost,
     });
     this.#lifecycle.opened('messaging', () => messaging.stop());
     return messaging;
   }
 
-  async #openServers(
-    services: EdgeServices,
-    disk: DiskWatermark,
-    memory: MemoryWatermark,
-  ): Promise<void> {
+  async #openServers(services: Edge, disk: DiskWatermark, memory: MemoryWatermark): Promise<void> {
     const settings = this.#settings;
     const { tlsCertFile, tlsKeyFile, dataDir } = settings;
+    const progress = new ConsumerProgress(
+      { ...this.#replica, queueIndex: this.#messaging.queues },
+      services.subscriptions,
+    );
+    const admin = this.#adminSource(progress);
+    const remoting = this.#remotingDoor(services, admin);
     const server = new RpcServer({
       host: settings.host,
       port: settings.grpcPort,
@@ -299,6 +302,7 @@ export class Broker {
           ? { selfSignedDirectory: `${dataDir}/tls` }
           : { certificateFile: tlsCertFile, keyFile: tlsKeyFile },
       directions: () => this.#directions(),
+      remoting: remoting.handler,
       logger: this.#logger,
       limits: {
         receiveBytesMax: settings.receiveFrameBytesMax,
@@ -310,13 +314,8 @@ export class Broker {
     });
     this.#server = server;
     for (const method of messagingServiceMethods(services)) server.register(method);
-    const progress = new ConsumerProgress(
-      { ...this.#replica, queueIndex: this.#messaging.queues },
-      services.subscriptions,
-    );
-    for (const method of adminMethods(services, this.#adminSource(progress)))
-      server.register(method);
-    server.registerProto(PEER_SERVICE, peerHandlers(services));
+    for (const method of adminMethods(services, admin)) server.register(method);
+    server.registerProto(PEER_SERVICE, { ...peerHandlers(services), ...remoting.peerHandlers() });
     const readiness = this.#readiness(disk);
     const ready = (): boolean => readiness.reasons().length === 0;
     this.#unready = () => readiness.reasons();
@@ -324,7 +323,7 @@ export class Broker {
     server.registerProto(HEALTH_SERVICE, health.handlers);
     const registry = createMetricsRegistry();
     const metrics = this.#metrics(services, disk, memory, progress, ready);
-    exposeMetrics(registry, brokerMetrics(metrics));
+    exposeMetrics(registry, [...brokerMetrics(metrics), ...server.remotingMetrics()]);
     const forOperators = operatorMethods({
       settings: this.#live,
       messaging: this.#messaging,
@@ -347,9 +346,26 @@ export class Broker {
     });
     await server.start();
     this.#lifecycle.opened('gRPC server', () => server.close(CLOSE_GRACE_MS));
+    const { remotingPort } = this.#addresses;
+    if (remotingPort !== null) await server.listenAt(remotingPort);
     this.#lifecycle.opened('health checks', () => health.close());
     await this.#observability.start();
     this.#lifecycle.opened('metrics server', () => this.#observability.close());
+  }
+
+  #remotingDoor(edge: Edge, admin: AdminSource): RemotingDoor {
+    return new RemotingDoor({
+      ...edge,
+      admin,
+      startedAtMs: this.#startedAtMs,
+      settings: this.#settings,
+      messaging: this.#messaging,
+      stored: this.#querySource().messages,
+      owners: new QueueOwners(this.#clock, edge.peers),
+      storeHost: this.#addresses.storeHost,
+      delayLevelsMs: parseDelayLevels(this.#settings.messageDelayLevel),
+      directions: () => this.#directions(),
+    });
   }
 
   /** What somebody reads who looks for something at a port that does not have it. */
@@ -479,7 +495,7 @@ export class Broker {
     };
   }
 
-  #querySource(): AdminSource['queries'] {
+  #querySource(): { messages: MessageQueries; traces: MessageTraces } {
     const { state, log, messageIndex } = this.#replica;
     const queueIndex = this.#messaging.queues;
     const { tables } = state;

@@ -20,6 +20,7 @@ import { type BrokerSettings } from '../cluster/settings.js';
 import { ClientQuestions } from '../cluster/clients/client-questions.js';
 import { ClientRegistry } from '../cluster/clients/client-registry.js';
 import { SubscriptionWatch } from '../cluster/clients/subscription-watch.js';
+import { ClassicFinder } from '../cluster/classic/classic-finder.js';
 
 export interface EdgeOptions {
   readonly settings: BrokerSettings;
@@ -36,6 +37,8 @@ export interface EdgeOptions {
 /** The handlers' services, and the ways out that they use. */
 export interface Edge extends EdgeServices {
   readonly peers: PeerCalls;
+  readonly disk: DiskWatermark;
+  readonly classic: ClassicFinder;
   readonly channel: (address: string) => RpcChannel;
   /** null without NameServers. */
   readonly nameservers: NameserverClient | null;
@@ -116,6 +119,7 @@ export function openEdge(options: EdgeOptions): Edge {
     directory,
     producers: new ProducerFinder(registry, peers),
     members: new MemberFinder(registry, questions, peers),
+    classic: new ClassicFinder(peers),
     questions,
     lostClients,
     topicSpread: new TopicSpread({

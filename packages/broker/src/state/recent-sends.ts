@@ -2,6 +2,8 @@ import { type StoredView } from '@raftmq/protocol';
 import { IdHash, IdTable } from './tables/id-table.js';
 
 const TABLE_SIZE_MIN = 1024;
+/** Places of one id that are told, the newest: a classic producer that sends one message object in a loop never changes its id. */
+const NAMESAKES_MAX = 64;
 const GROWTH = 4;
 
 /** Tells the ids of timers from the places of the commands that put them. */
@@ -144,7 +146,8 @@ export class RecentSends {
     for (const table of this.#tables) {
       for (let found = table.newest(high, low); found !== 0; found = table.earlier(found)) {
         if (this.#isOver(table.stamp(found), nowMs)) return places;
-        places.push(table.value(found), table.extra(found));
+        if (places.push(table.value(found), table.extra(found)) === 2 * NAMESAKES_MAX)
+          return places;
       }
     }
     return places;

@@ -227,6 +227,7 @@ export class EdgeFixture {
       messaging,
       forwarder: this.forwarder,
       directory: this.directory,
+      classic: { members: () => Promise.resolve([]) },
       topicSpread: { create: options.spread ?? (async () => []) },
       registry: this.registry,
       subscriptions: this.subscriptions,

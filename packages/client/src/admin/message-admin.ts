@@ -1,4 +1,4 @@
-import { gunzipSync } from 'node:zlib';
+import { unzipSync } from 'node:zlib';
 import { MqError } from '@raftmq/base';
 import { noTopic } from '@raftmq/protocol';
 import {
@@ -227,7 +227,7 @@ export function foundMessage(wire: WireMessage, brokerGroup: string): FoundMessa
 /** A body that says it is compressed and is not stays as it is: it is for people to look at. */
 function unzipped(body: Buffer): Buffer {
   try {
-    return gunzipSync(body, { maxOutputLength: BODY_SIZE_MAX * 4 });
+    return unzipSync(body, { maxOutputLength: BODY_SIZE_MAX * 4 });
   } catch {
     return body;
   }

@@ -12,8 +12,6 @@ import {
 } from '../stored/properties.js';
 import { encodeResource } from './shared.js';
 import {
-  storedBodySizeBytes,
-  storedBodyStart,
   storedBornHost,
   storedBornTimestampMs,
   storedProperties,
@@ -26,6 +24,7 @@ import {
 } from '../stored/stored-fields.js';
 import { sysFlag } from '../stored/stored-message.js';
 import { WireWriter } from './wire.js';
+import { bodyForGrpc } from '../stored/repack.js';
 
 /** One delivery of a stored message. */
 interface Delivery {
@@ -251,13 +250,12 @@ function writeMessage(
 ): void {
   const record = delivery.record;
   const mark = writer.size;
-  const bodyStart = storedBodyStart(record);
-  const bodyEnd = bodyStart + storedBodySizeBytes(record);
-  writer.range(4, record, bodyStart, bodyEnd);
+  const body = bodyForGrpc(record);
+  writer.range(4, body, 0, body.length);
   const systemMark = writer.size;
   writeDeliveryFields(writer, delivery, recoveryMs);
   writeStoreFields(writer, record, delivery.receiptHandle);
-  writeSenderFields(writer, record, digest, record.subarray(bodyStart, bodyEnd));
+  writeSenderFields(writer, record, digest, body);
   writer.message(3, systemMark);
   writeUserProperties(writer, record);
   writer.bytes(1, topicResource ?? encodeResource(splitFullName(storedTopic(record))));

@@ -82,7 +82,8 @@ function checkMessage(message: DecodedMessage, limits: SendLimits, nowMs: number
   }
 }
 
-function checkBody(message: DecodedMessage, limits: SendLimits): void {
+/** @throws MqError MESSAGE_BODY_EMPTY, MESSAGE_BODY_TOO_LARGE */
+export function checkBody(message: Pick<DecodedMessage, 'body'>, limits: SendLimits): void {
   const size = message.body.length;
   if (size === 0) throw new MqError('MESSAGE_BODY_EMPTY', 'message body cannot be empty');
   if (size > limits.bodySizeBytesMax) {

@@ -112,6 +112,7 @@ export const settingsDefaults = {
 /** Ports and queues that a broker uses unless told otherwise. */
 export const brokerDefaults = {
   grpcPort: 8081,
+  remotingPort: 10_911,
   inboundFrameSizeBytesMax: 130 * MIB,
   queuesPerTopic: 8,
 } as const;

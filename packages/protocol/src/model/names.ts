@@ -103,6 +103,11 @@ export function groupOfGroupTopic(name: string): string | null {
   return prefix === '' || name.length === prefix.length ? null : name.slice(prefix.length);
 }
 
+/** Where the messages wait that classic consumers of a group get again: `%RETRY%group`. */
+export function retryTopic(group: string): string {
+  return RETRY_TOPIC_PREFIX + group;
+}
+
 /** The dead-letter topic of a group, both as full names: `%DLQ%group` or `%DLQ%namespace%group`. */
 export function deadLetterTopic(group: string): string {
   return DLQ_TOPIC_PREFIX + group;

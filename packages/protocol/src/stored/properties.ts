@@ -9,6 +9,10 @@ export const propertyName = {
   TRANSACTION_ID: '__transactionId__',
   TRANSACTION_PREPARED: 'TRAN_MSG',
   REAL_TOPIC: 'REAL_TOPIC',
+  /** The queue that the sender chose for a message that waits for its time, or for a decision. */
+  CHOSEN_QUEUE: 'REAL_QID',
+  /** In a retry topic: where the message was first. */
+  RETRY_TOPIC: 'RETRY_TOPIC',
   DELAY_LEVEL: 'DELAY',
   TIMER_DELIVER_MS: 'TIMER_DELIVER_MS',
   TIMER_DELAY_MS: 'TIMER_DELAY_MS',

@@ -1,5 +1,10 @@
 import { assert, writeInt64 } from '@raftmq/base';
-import { storedBodyStart, storedSizeBytes, storedSysFlag } from './stored-fields.js';
+import {
+  propertiesLengthAt,
+  storedBodyStart,
+  storedSizeBytes,
+  storedSysFlag,
+} from './stored-fields.js';
 import {
   placeStoredMessage,
   sysFlag,
@@ -7,6 +12,7 @@ import {
   type PreparedMessage,
   type StoredPlacement,
 } from './stored-message.js';
+import { PROPERTIES_SIZE_BYTES_MAX } from './properties.js';
 
 /*
  * Messages that are finished before they have a place in a queue: half messages and the like are kept outside the log's
@@ -57,4 +63,23 @@ export function placeTransactionalMessage(
 export function stampStoredMessage(record: Buffer, storeTimestampMs: number): void {
   const bornHostSizeBytes = (storedSysFlag(record) & sysFlag.BORN_HOST_IPV6) === 0 ? 8 : 20;
   writeInt64(record, storeTimestampMs, 48 + bornHostSizeBytes);
+}
+
+/**
+ * A copy of a record that tells of one delivery.
+ * @param properties as stored; they are added
+ * @returns null when the record has no room for them
+ */
+export function recordOfDelivery(
+  record: Buffer,
+  properties: string,
+  reconsumeTimes: number,
+): Buffer | null {
+  const copy = Buffer.concat([record, Buffer.from(properties)]);
+  const at = propertiesLengthAt(record);
+  if (copy.length - at - 2 > PROPERTIES_SIZE_BYTES_MAX) return null;
+  copy.writeInt32BE(copy.length, 0);
+  copy.writeInt32BE(reconsumeTimes, storedBodyStart(record) - 16);
+  copy.writeInt16BE(copy.length - at - 2, at);
+  return copy;
 }

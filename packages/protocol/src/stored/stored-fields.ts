@@ -125,6 +125,8 @@ const tagNameHash = propertyNameHash(propertyName.TAGS);
 const idName = Buffer.from(propertyName.UNIQ_KEY);
 const liteName = Buffer.from(propertyName.LITE_TOPIC);
 const liteNameHash = propertyNameHash(propertyName.LITE_TOPIC);
+const queueName = Buffer.from(propertyName.CHOSEN_QUEUE);
+const queueNameHash = propertyNameHash(propertyName.CHOSEN_QUEUE);
 const ttlName = Buffer.from(TTL_PROPERTY);
 const ttlNameHash = propertyNameHash(TTL_PROPERTY);
 const idNameHash = propertyNameHash(propertyName.UNIQ_KEY);
@@ -137,6 +139,12 @@ export function storedTag(record: Buffer): string | null {
 /** Name of the message's lite topic, null without one. */
 export function storedLiteTopic(record: Buffer): string | null {
   return findProperty(record, liteName, liteNameHash);
+}
+
+/** The queue that its sender chose for a message that waits; null = any. */
+export function storedChosenQueue(record: Buffer): number | null {
+  const text = findProperty(record, queueName, queueNameHash);
+  return text === null ? null : Math.max(0, Number(text) | 0);
 }
 
 /** From when on nobody gets the message any more, Unix milliseconds; Infinity when its sender set no time to live. */
@@ -178,7 +186,8 @@ function topicLengthAt(record: Buffer): number {
   return topicAt;
 }
 
-function propertiesLengthAt(record: Buffer): number {
+/** Where the size of the properties stands; they follow it, and end the record. */
+export function propertiesLengthAt(record: Buffer): number {
   const topicAt = topicLengthAt(record);
   const at = topicAt + 1 + record[topicAt]!;
   assert(at + 2 + record.readUInt16BE(at) <= record.length, 'the properties end inside the record');
@@ -236,6 +245,8 @@ export function decodeStoredMessage(record: Buffer): StoredMessage {
     bornTimestampMs: storedBornTimestampMs(record),
     bornHost: properties.get(propertyName.BORN_HOST) ?? storedBornHost(record),
     gzip: (flags & sysFlag.COMPRESSED) !== 0,
+    packing: flags & sysFlag.PACKING_MASK,
+    flag: record.readInt32BE(16),
     topic: storedTopic(record),
     queueId: storedQueueId(record),
     queueOffset: storedQueueOffset(record),

@@ -32,9 +32,13 @@ export const sysFlag = {
   COMPRESSED: 0x1,
   TRANSACTION_PREPARED: 0x4,
   TRANSACTION_COMMIT: 0x8,
+  TRANSACTION_ROLLBACK: 0xc,
   TRANSACTION_MASK: 0xc,
   BORN_HOST_IPV6: 0x10,
   STORE_HOST_IPV6: 0x20,
+  /** Kind of compression; none of these bits = gzip. */
+  PACKING_MASK: 0x700,
+  PACKING_ZLIB: 0x300,
 } as const;
 
 /** Everything but body, topic and properties, with two IPv4 hosts. */
@@ -52,6 +56,7 @@ export interface PreparedMessage {
   readonly properties: string;
   readonly propertiesSizeBytes: number;
   readonly sysFlag: number;
+  readonly flag: number;
   readonly bornTimestampMs: number;
   readonly bornHost: StoredHost;
   readonly storeHost: StoredHost;
@@ -118,7 +123,7 @@ export function prepareStoredMessage(
     );
   }
   let flags = options.sysFlag ?? 0;
-  if (message.gzip) flags |= sysFlag.COMPRESSED;
+  if (message.gzip) flags |= sysFlag.COMPRESSED | (message.packing ?? 0);
   if (storeHost.ipv6) flags |= sysFlag.STORE_HOST_IPV6;
   return {
     sizeBytes:
@@ -134,10 +139,11 @@ export function prepareStoredMessage(
     properties,
     propertiesSizeBytes,
     sysFlag: flags,
+    flag: message.flag ?? 0,
     bornTimestampMs: message.bornTimestampMs,
     bornHost: bornHost ?? UNKNOWN_HOST,
     storeHost,
-    reconsumeTimes: options.reconsumeTimes ?? 0,
+    reconsumeTimes: options.reconsumeTimes ?? message.retries ?? 0,
     sender: options.sender ?? 0,
   };
 }
@@ -159,7 +165,7 @@ export function writeStoredMessage(
   writeInt32(target, STORED_MESSAGE_MAGIC, at + 4);
   writeInt32(target, prepared.bodyCrc, at + 8);
   writeInt32(target, placement.queueId, at + 12);
-  writeInt32(target, 0, at + 16);
+  writeInt32(target, prepared.flag, at + 16);
   writeInt64(target, placement.queueOffset, at + 20);
   writeInt64(target, placement.physicalOffset, at + 28);
   writeInt32(target, prepared.sysFlag, at + 36);

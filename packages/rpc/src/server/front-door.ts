@@ -13,6 +13,8 @@ interface FrontDoorOptions {
   /** A connection that has not shown its protocol by then is closed. */
   readonly peekTimeoutMs: number;
   readonly plain: TakePlain;
+  /** Left out: the classic protocol is not offered. */
+  readonly remoting?: TakePlain | null;
   /** null = TLS is not offered. */
   readonly tls: TakeTls | null;
   /** What others are told, in sentences; undefined = they are closed without an answer. */
@@ -35,12 +37,13 @@ const READ_BYTES = 64 * 1024;
 /**
  * One listening port for TLS and plaintext HTTP/2: looks at the first bytes of each connection and gives it away. 0x16
  * starts a TLS record, `PRI` the HTTP/2 preface, and in front of both may be the header of a load balancer. Whoever speaks
- * HTTP/1 or RocketMQ's classic protocol is told where to go; anything else is closed without an answer.
+ * HTTP/1, or RocketMQ's classic protocol where that is not offered, is told where to go;
+ * anything else is closed without an answer.
  */
 export class FrontDoor {
   readonly probe: FrontDoorProbe = { accepted: 0, refusedOverLimit: 0, refusedProtocol: 0 };
   readonly #options: FrontDoorOptions;
-  readonly #server: Server;
+  readonly #servers: Server[] = [];
   readonly #buffer = Buffer.allocUnsafeSlow(READ_BYTES);
   readonly #sockets = new Set<Socket>();
   readonly #perAddress = new Map<string, number>();
@@ -51,13 +54,6 @@ export class FrontDoor {
   constructor(options: FrontDoorOptions) {
     this.#options = options;
     this.#port = options.port;
-    this.#server = createServer({
-      noDelay: true,
-      keepAlive: true,
-      keepAliveInitialDelay: 60_000,
-      pauseOnConnect: true,
-    });
-    this.#server.on('connection', (accepted) => this.#arrived(accepted));
   }
 
   /** Connections open now. */
@@ -71,8 +67,21 @@ export class FrontDoor {
   }
 
   /** @throws MqError CONFIG_INVALID when the port is taken or the address is not ours */
-  listen(): Promise<void> {
-    const { host, port } = this.#options;
+  async listen(): Promise<void> {
+    this.#port = await this.listenAt(this.#options.port);
+  }
+
+  /** One more port that leads here. @returns its number. @throws as {@link listen} */
+  listenAt(port: number): Promise<number> {
+    const { host } = this.#options;
+    const server = createServer({
+      noDelay: true,
+      keepAlive: true,
+      keepAliveInitialDelay: 60_000,
+      pauseOnConnect: true,
+    });
+    server.on('connection', (accepted) => this.#arrived(accepted));
+    this.#servers.push(server);
     return new Promise((resolve, reject) => {
       const failed = (error: Error): void => {
         const hint = 'choose another port or stop the process that uses it';
@@ -84,15 +93,14 @@ export class FrontDoor {
           ),
         );
       };
-      this.#server.once('error', failed);
-      this.#server.listen({ host, port, backlog: 1024 }, () => {
-        this.#port = (this.#server.address() as AddressInfo).port;
-        this.#server.removeListener('error', failed);
+      server.once('error', failed);
+      server.listen({ host, port, backlog: 1024 }, () => {
+        server.removeListener('error', failed);
         // Running out of file descriptors must not end the process: what is open goes on.
-        this.#server.on('error', (error) =>
+        server.on('error', (error) =>
           this.#log('cannot accept connections', { error: errorText(error) }),
         );
-        resolve();
+        resolve((server.address() as AddressInfo).port);
       });
     });
   }
@@ -104,7 +112,7 @@ export class FrontDoor {
 
   /** Accepts no more. */
   stopAccepting(): void {
-    this.#server.close();
+    for (const server of this.#servers) server.close();
   }
 
   /** Resolves when all connections are closed, those still open after `graceMs` by force. */
@@ -138,6 +146,7 @@ export class FrontDoor {
     const visitor = new Visitor(accepted, this.#buffer, {
       timeoutMs: this.#options.peekTimeoutMs,
       plain: this.#options.plain,
+      remoting: this.#options.remoting ?? null,
       tls: this.#options.tls,
       answer: (seen) => {
         const { directions } = this.#options;

@@ -1,5 +1,12 @@
 import { type Socket } from 'node:net';
-import { assert, systemClock, type Clock, type Logger, type MqError } from '@raftmq/base';
+import {
+  assert,
+  systemClock,
+  type Clock,
+  type Logger,
+  type MqError,
+  type ProbedMetric,
+} from '@raftmq/base';
 import { type ProtoHandlers, type RawMethod } from '../call.js';
 import { CallRunner, type RpcServerProbe } from './call-runner.js';
 import { type TlsSource } from '../certificate.js';
@@ -10,6 +17,8 @@ import { loadService } from '../load.js';
 import { protoMethod } from '../proto-method.js';
 import { type RpcStatus } from '../status.js';
 import { TlsDoor } from './tls-door.js';
+import { type RemotingHandler } from '../remoting/connection.js';
+import { RemotingConnections } from '../remoting/connections.js';
 
 export interface RpcServerOptions {
   /** Address to listen on; '0.0.0.0' or '::' for all. */
@@ -26,6 +35,8 @@ export interface RpcServerOptions {
    * an unknown service, or in HTTP/1 or RocketMQ's classic protocol, whichever they speak. Default: these are closed without a word.
    */
   readonly directions?: () => string;
+  /** Answers those who speak RocketMQ's classic protocol, at the same port. Left out: they read the directions. */
+  readonly remoting?: RemotingHandler;
   readonly clock?: Clock;
   readonly limits?: Partial<RpcServerLimits>;
 }
@@ -89,6 +100,7 @@ export class RpcServer {
   readonly connectionProbe: ConnectionProbe;
   readonly #runner: CallRunner;
   readonly #connections: Connections;
+  readonly #remoting: RemotingConnections | null;
   readonly #tls: TlsDoor | null;
   readonly #door: FrontDoor;
   #closing: Promise<void> | null = null;
@@ -113,6 +125,16 @@ export class RpcServer {
       logger,
     );
     this.connectionProbe = this.#connections.probe;
+    const remoting =
+      options.remoting === undefined
+        ? null
+        : new RemotingConnections(
+            options.remoting,
+            limits,
+            this.#connections.partialMemory,
+            logger,
+          );
+    this.#remoting = remoting;
     const tls =
       options.tls === null
         ? null
@@ -122,6 +144,10 @@ export class RpcServer {
             logger,
             clock,
             taken: (socket, client) => socket.on('data', this.#connections.add(socket, client)),
+            unnamed:
+              remoting === null
+                ? undefined
+                : (socket, client) => socket.on('data', remoting.add(socket, client)),
             refused: (socket) => {
               this.#door.probe.refusedProtocol++;
               socket.destroy();
@@ -135,6 +161,7 @@ export class RpcServer {
       connectionsPerAddressMax: limits.connectionsPerAddressMax,
       peekTimeoutMs: limits.peekTimeoutMs,
       plain: (socket, client) => this.#connections.add(socket, client),
+      remoting: remoting === null ? null : (socket, client) => remoting.add(socket, client),
       tls: tls === null ? null : (socket, client) => tls.take(socket, client),
       directions,
       logger,
@@ -159,6 +186,16 @@ export class RpcServer {
   /** Counters of the listening port. */
   get doorProbe(): FrontDoorProbe {
     return this.#door.probe;
+  }
+
+  /** Of the connections that speak the classic protocol. */
+  remotingMetrics(): ProbedMetric[] {
+    return this.#remoting?.metrics() ?? [];
+  }
+
+  /** Serves at a second port too, after `start`. @throws MqError CONFIG_INVALID when it is taken */
+  async listenAt(port: number): Promise<void> {
+    await this.#door.listenAt(port);
   }
 
   /** Serves a connection that came at another port: paused, with all that it said still to be read. Needs no `start`. */
@@ -206,6 +243,7 @@ export class RpcServer {
     this.#door.stopAccepting();
     this.#tls?.close();
     this.#connections.drain();
+    this.#remoting?.drain();
     await this.#door.closeConnections(graceMs);
   }
 }

@@ -19,6 +19,8 @@ interface TlsDoorOptions {
   readonly clock: Clock;
   /** A client that speaks HTTP/2. @param client `host:port` that a load balancer told; null = the socket knows */
   readonly taken: (socket: TLSSocket, client: string | null) => void;
+  /** The same for one that names no protocol, as classic clients do. Left out: it is refused. */
+  readonly unnamed?: TlsDoorOptions['taken'] | undefined;
   /** The handshake failed, or was for another protocol. */
   readonly refused: (socket: Socket) => void;
 }
@@ -76,7 +78,7 @@ export class TlsDoor {
   }
 
   async #load(): Promise<void> {
-    const { source, handshakeTimeoutMs, taken, refused } = this.#options;
+    const { source, handshakeTimeoutMs, taken, unnamed, refused } = this.#options;
     const found = await loadCertificate(source);
     let server: Server;
     try {
@@ -95,7 +97,8 @@ export class TlsDoor {
     }
     server.on('tlsClientError', (_error, socket) => refused(socket));
     server.on('secureConnection', (socket) => {
-      if (socket.alpnProtocol === 'h2') taken(socket, this.#clients.get(addressOf(socket)) ?? null);
+      const take = socket.alpnProtocol === 'h2' ? taken : unnamed;
+      if (take !== undefined) take(socket, this.#clients.get(addressOf(socket)) ?? null);
       else refused(socket);
     });
     this.#server = server;

@@ -51,6 +51,7 @@ test('a connection with more to read waits for its next turn when this one is lo
     timeoutMs: 1_000,
     plain,
     tls: null,
+    remoting: null,
     answer: fail,
     refuse: fail,
   });

@@ -19,6 +19,8 @@ export interface VisitorOptions {
   /** It has to show its protocol within this time. */
   readonly timeoutMs: number;
   readonly plain: TakePlain;
+  /** Those that speak the classic protocol; null = they are strangers. */
+  readonly remoting: TakePlain | null;
   /** null = TLS is not offered. */
   readonly tls: TakeTls | null;
   /** What a stranger is answered that begins like this, in its own protocol; 'partial' = more has to come. */
@@ -124,9 +126,12 @@ export class Visitor {
       return false;
     }
     const start = seen.toString('latin1', 0, HTTP2_PREFACE_START.length);
-    if (start === HTTP2_PREFACE_START) {
+    const { plain, remoting } = this.#options;
+    // A classic frame begins with its size, which is below 16 MiB.
+    const take = start === HTTP2_PREFACE_START ? plain : seen[0] === 0 ? remoting : null;
+    if (take !== null) {
       this.#handOver();
-      this.#receiver = this.#options.plain(this.socket, client);
+      this.#receiver = take(this.socket, client);
       this.#receiver(seen);
       return true;
     }

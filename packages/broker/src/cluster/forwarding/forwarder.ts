@@ -352,7 +352,8 @@ function notLeader(group: string): MqError {
   );
 }
 
-function isNotAvailable(error: unknown): boolean {
+/** Whether nothing happened, and another leader may be asked. */
+export function isNotAvailable(error: unknown): boolean {
   return isMqError(error) && error.code === 'HA_NOT_AVAILABLE';
 }
 

@@ -1,10 +1,13 @@
 import { type Member } from '@raftmq/raft';
+
+import { brokerDefaults, parseStoredHost, type StoredHost } from '@raftmq/protocol';
 import { type ReplicaAddress } from '../../messaging.js';
 import {
   advertisedHost,
   joinHostPort,
   readPeer,
   splitHostPort,
+  storeAddress,
   type Peer,
 } from '../node-settings.js';
 import { type BrokerSettings } from '../settings.js';
@@ -73,6 +76,21 @@ export class GroupAddresses {
       this.host,
       advertisedPort === 0 ? (peer?.grpcPort ?? this.#grpcPort()) : advertisedPort,
     );
+  }
+
+  /** The port that is opened for classic clients; null = they come where the others do. */
+  get remotingPort(): number | null {
+    const { remotingPort, grpcPort, advertisedPort } = this.#settings;
+    if (remotingPort !== 0) return remotingPort === grpcPort ? null : remotingPort;
+    // Who has moved one port has several brokers on a machine, or a port mapping.
+    const isUsual =
+      grpcPort === brokerDefaults.grpcPort && advertisedPort === 0 && this.own.port === grpcPort;
+    return isUsual ? brokerDefaults.remotingPort : null;
+  }
+
+  /** Where classic clients reach this replica, for stored messages: these have no room for the name of a host. */
+  get storeHost(): StoredHost {
+    return parseStoredHost(storeAddress(this.host, this.remotingPort ?? this.own.port));
   }
 
   /** A peer says where clients reach it. */

@@ -60,7 +60,7 @@ export class TopicLists {
 export function brokerRegistration(source: RegistrationSource): BrokerRegistration {
   const { settings, addresses, messaging, lists, knownVersion } = source;
   const { metadata } = messaging;
-  const { cluster, group, nodeId, remotingPort } = settings;
+  const { cluster, group, nodeId } = settings;
   const { term, leaderId } = messaging.role;
   const { host, port } = addresses.own;
   const topicsVersion = lists.versionOf(metadata);
@@ -73,7 +73,7 @@ export function brokerRegistration(source: RegistrationSource): BrokerRegistrati
     nodeId,
     startedAtMs: source.startedAtMs,
     grpcAddress: joinHostPort(host, port),
-    remotingAddress: joinHostPort(host, remotingPort),
+    remotingAddress: joinHostPort(host, addresses.remotingPort ?? port),
     metricsAddress: joinHostPort(host, source.metricsPort),
     raftAddress: addresses.raft(nodeId),
     term,

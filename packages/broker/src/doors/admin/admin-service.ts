@@ -41,7 +41,8 @@ import {
 } from './offset-methods.js';
 
 const QUEUES_MAX = 1_024;
-const MAX_ATTEMPTS_MAX = 1_000;
+/** Deliveries of one message that a group may ask for. */
+export const MAX_ATTEMPTS_MAX = 1_000;
 const MEASURE_MS_MAX = 10_000;
 
 type WireTopic = {
@@ -94,6 +95,7 @@ export function adminMethods(services: EdgeServices, source: AdminSource): reado
         checkGroupName(name);
         if (messaging.metadata.group(name) === null) throw noGroup(name);
         needNoMembers(name, await services.members.find(name));
+        needNoMembers(name, await services.classic.members(name));
         if (!dryRun) await messaging.metadata.deleteGroup(name);
       },
     ),
@@ -148,7 +150,7 @@ export function adminMethods(services: EdgeServices, source: AdminSource): reado
 }
 
 /** @param queuesLeftOut how many it has when the request does not say */
-function checkTopic(topic: WireTopic | null, queuesLeftOut: number): TopicConfig {
+export function checkTopic(topic: WireTopic | null, queuesLeftOut: number): TopicConfig {
   if (topic === null) throw new MqError('BAD_REQUEST', 'the request holds no topic');
   checkTopicName(topic.name);
   const type = parseTopicType(topic.type === '' ? 'NORMAL' : topic.type);
@@ -223,7 +225,10 @@ function byName<T extends { readonly name: string }>(configs: Iterable<T>): T[] 
 }
 
 /** Members that go on would make the group again: with other settings, and everything in the topic to be consumed again. */
-function needNoMembers(group: string, members: readonly ConnectedMember[]): void {
+export function needNoMembers(
+  group: string,
+  members: readonly Pick<ConnectedMember, 'clientId'>[],
+): void {
   if (members.length === 0) return;
   throw new MqError(
     'PRECONDITION_FAILED',

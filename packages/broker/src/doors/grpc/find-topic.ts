@@ -16,17 +16,18 @@ export async function createOnDemand(
   services: EdgeServices,
   name: string,
   type: TopicType,
+  queues = services.settings.autoCreateTopicQueues,
 ): Promise<void> {
   if (services.messaging.metadata.topic(name) !== null) return;
   const group = groupOfGroupTopic(name);
-  const { autoCreateTopic, autoCreateTopicQueues } = services.settings;
+  const { autoCreateTopic } = services.settings;
   const known =
     group === null ? autoCreateTopic : services.messaging.metadata.group(group) !== null;
   if (!known) throw topicNotFound(name);
   const topic: TopicConfig = {
     name,
     type: group === null ? type : 'NORMAL',
-    queues: group === null ? autoCreateTopicQueues : GROUP_TOPIC_QUEUES,
+    queues: group === null ? queues : GROUP_TOPIC_QUEUES,
     permission: READ_WRITE,
   };
   if (group === null) {

@@ -16,6 +16,7 @@ import { type ClientQuestions } from '../../cluster/clients/client-questions.js'
 import { type ClientRegistry } from '../../cluster/clients/client-registry.js';
 import { type SubscriptionWatch } from '../../cluster/clients/subscription-watch.js';
 import { type EdgeCall } from '../../cluster/forwarding/edge-call.js';
+import { type ClassicFinder } from '../../cluster/classic/classic-finder.js';
 
 /** Everything that handlers work with. Made once by the wiring. */
 export interface EdgeServices {
@@ -46,6 +47,8 @@ export interface EdgeServices {
   readonly producers: ProducerLink;
   /** The same for members of consumer groups. */
   readonly members: MemberLink;
+  /** The same for those that speak the classic protocol. */
+  readonly classic: Pick<ClassicFinder, 'members'>;
   /** What clients that are connected here are asked. */
   readonly questions: ClientQuestions;
   /** Those whose connections to a replica of this group went silent and broke. */

@@ -69,6 +69,13 @@ export class TopicsAndGroups implements Metadata {
     for (const group of this.#options.tables.groups.values()) yield group.config;
   }
 
+  /** The groups that have read a topic. */
+  readersOf(topic: string): string[] {
+    return [...this.#options.tables.groups].flatMap(([name, { deliveries }]) =>
+      deliveries.has(topic) ? [name] : [],
+    );
+  }
+
   clusterTopic(name: string): ClusterTopic | null {
     const value = this.#options.tables.metadata.value(`topic/${name}`);
     if (value === null) return null;

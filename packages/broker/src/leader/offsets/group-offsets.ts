@@ -23,6 +23,8 @@ export interface GroupOffsetsOptions {
   readonly log: Pick<CommitLogReader, 'cachedRecord' | 'readRecord'>;
   readonly proposer: RecordsProposer;
   readonly probe: MessagingProbe;
+  /** Hears of each queue in which a group was put somewhere else. */
+  readonly wasReset: (queue: GroupQueue) => void;
 }
 
 /** Offsets of groups by name: asks for them, moves them on, and puts a group somewhere else. */
@@ -55,6 +57,18 @@ export class GroupOffsets {
     });
     probe.offsetUpdates++;
     return committed as number;
+  }
+
+  /** A reset of one queue by the member that reads it. */
+  async goBack({ group, topic, queueId }: GroupQueue, offset: number): Promise<void> {
+    const epoch = this.#epoch(group, this.queueRow(topic, queueId));
+    await this.#options.proposer.command({
+      kind: 'reset-offsets',
+      group,
+      topic,
+      epoch,
+      places: [{ queueId, offset }],
+    });
   }
 
   committed({ group, topic, queueId }: GroupQueue): number | null {
@@ -105,6 +119,7 @@ export class GroupOffsets {
       places,
     })) as readonly PlacedQueue[];
     probe.offsetResets++;
+    for (const id of queueIds) this.#options.wasReset({ group, topic, queueId: id });
     return placed.map(({ queueId: id, before }) => ({
       queueId: id,
       before,

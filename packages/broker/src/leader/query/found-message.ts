@@ -61,6 +61,11 @@ export async function readFoundMessage(
   return null;
 }
 
+/** A visible message in the stored layout: a view of its entry. */
+export function recordOf({ entry, position, sizeBytes }: FoundMessage): Buffer {
+  return entry.frame.subarray(position - entry.position, position - entry.position + sizeBytes);
+}
+
 /** What a pair of a message id leads to: a message, or those with that id that wait, in the entry that begins there. */
 export async function readById(
   source: MessageSource,

@@ -8,10 +8,10 @@ import {
   type QueueIndex,
   type Term,
 } from '@raftmq/broker-store';
-import { decodeOffsetMessageId } from '@raftmq/protocol';
+import { decodeOffsetMessageId, storedStoreTimestampMs } from '@raftmq/protocol';
 import { offsetByTimestamp, type OffsetByTimeSource } from '../offsets/offset-by-time.js';
 import { type Tables } from '../../state/tables/tables.js';
-import { readById, readFoundMessage, type FoundMessage } from './found-message.js';
+import { readById, readFoundMessage, type FoundMessage, recordOf } from './found-message.js';
 
 export interface QuerySource {
   readonly tables: Tables;
@@ -88,6 +88,7 @@ const QUEUES_PER_TURN = 16;
 export class MessageQueries {
   readonly #source: QuerySource;
   #running = 0;
+  #reading: Promise<unknown> = Promise.resolve();
 
   constructor(source: QuerySource) {
     this.#source = source;
@@ -149,6 +150,48 @@ export class MessageQueries {
    */
   list(query: ListQuery): Promise<ListAnswer> {
     return this.guarded(() => this.#list(query));
+  }
+
+  /** The message at a position of the log; null when its queue does not lead there. One at a time: each reads a whole entry. */
+  async at(position: number): Promise<Buffer | null> {
+    const read = this.#reading.then(() => readFoundMessage(this.#source, position));
+    this.#reading = read.then(
+      () => undefined,
+      () => undefined,
+    );
+    const found = await read;
+    return found?.state === 'VISIBLE' ? Buffer.from(recordOf(found)) : null;
+  }
+
+  /** Where a message lies in the log; null when the queue does not have it. */
+  positionOf(topic: string, queueId: number, offset: number): number | null {
+    const slice = this.#source.queueIndex.read(topic, queueId, offset, 1);
+    return slice.count === 1 && slice.fromOffset === offset ? slice.positions[0]! : null;
+  }
+
+  /** The first offset of a queue, and the next to be written. */
+  rangeOf(topic: string, queueId: number): { minOffset: number; maxOffset: number } {
+    const { queueIndex } = this.#source;
+    return {
+      minOffset: queueIndex.minOffset(topic, queueId),
+      maxOffset: queueIndex.maxOffset(topic, queueId),
+    };
+  }
+
+  /** Whether the queue has lost no message to retention, and has none but in the last `sizeBytes` of the log. */
+  isYoung(topic: string, queueId: number, sizeBytes: number): boolean {
+    const { queueIndex, log } = this.#source;
+    const first = this.positionOf(topic, queueId, 0) ?? log.endPosition;
+    return queueIndex.minOffset(topic, queueId) === 0 && log.endPosition - first <= sizeBytes;
+  }
+
+  /** When a message was stored, Unix milliseconds; 0 when the queue does not have it. */
+  async storedAtMs(topic: string, queueId: number, offset: number): Promise<number> {
+    const { queueIndex, log } = this.#source;
+    const slice = queueIndex.read(topic, queueId, Math.max(0, offset), 1);
+    if (slice.count === 0 || slice.fromOffset !== offset) return 0;
+    const record = await log.readRecord(slice.positions[0]!, slice.sizesBytes[0]!);
+    return record === null ? 0 : storedStoreTimestampMs(record);
   }
 
   /** Runs a query; refuses it when too many run. */

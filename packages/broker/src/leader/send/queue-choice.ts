@@ -1,6 +1,6 @@
 import { MqError } from '@raftmq/base';
 import { fifoQueueIndex } from '@raftmq/protocol';
-import { type PublishMessage, type TopicConfig } from '../../messaging.js';
+import { type SentMessage, type TopicConfig } from '../../messaging.js';
 import { type Tables } from '../../state/tables/tables.js';
 
 export interface QueueChoiceOptions {
@@ -26,7 +26,7 @@ export class QueueChoice {
    * The queue for all messages of one call.
    * @throws MqError BAD_REQUEST for different message groups, LITE_TOPIC_QUOTA_EXCEEDED for one lite topic too many
    */
-  forCall(topic: TopicConfig, messages: readonly PublishMessage[]): number {
+  forCall(topic: TopicConfig, messages: readonly SentMessage[]): number {
     const first = messages[0]!;
     const { messageGroup } = first;
     for (const message of messages) {
@@ -41,11 +41,12 @@ export class QueueChoice {
     if (topic.type === 'PRIORITY') {
       return Math.min(Math.max(first.priority ?? 0, 0), topic.queues - 1);
     }
-    return this.next(topic, messageGroup);
+    return this.next(topic, messageGroup, first.chosenQueueId);
   }
 
-  /** By message group, else round robin. */
-  next(topic: TopicConfig, messageGroup: string | null): number {
+  /** As its sender chose, else by message group, else round robin. */
+  next(topic: TopicConfig, messageGroup: string | null, chosen: number | null = null): number {
+    if (chosen !== null) return Math.min(chosen, topic.queues - 1);
     if (messageGroup !== null) return fifoQueueIndex(messageGroup, topic.queues);
     const turn = this.#rotation.get(topic.name) ?? 0;
     this.#rotation.set(topic.name, turn + 1);

@@ -144,7 +144,11 @@ export class Sends implements SendMessaging {
     const outcomes = halves.map(({ number: offset, transactionId }) => {
       return { ...STORED, offset, transactionId, isNew: false };
     });
-    return { queueId: 0, firstQueueOffset: outcomes[0]!.offset, outcomes };
+    return {
+      queueId: messages[0]!.chosenQueueId ?? 0,
+      firstQueueOffset: outcomes[0]!.offset,
+      outcomes,
+    };
   }
 }
 
@@ -184,8 +188,8 @@ export function wayOf(
   return needsParts ? 'parts' : 'one queue';
 }
 
-function isTimed({ deliveryTimestampMs }: SentMessage): boolean {
-  return deliveryTimestampMs !== null && deliveryTimestampMs !== undefined;
+function isTimed({ deliveryTimestampMs = null, delayMs = 0 }: SentMessage): boolean {
+  return deliveryTimestampMs !== null || delayMs > 0;
 }
 
 /** Whether two messages belong into the same queue by what they say. */

@@ -6,6 +6,7 @@ import {
   storedQueueOffset,
   storedTopic,
   type StoredHost,
+  storedChosenQueue,
 } from '@raftmq/protocol';
 import { type RejectReason } from '@raftmq/raft';
 import { type SendOutcome, type SentMessage, type TopicConfig } from '../../messaging.js';
@@ -36,7 +37,11 @@ export interface TimerServiceOptions extends Omit<TimedOnceOptions, 'put'> {
   readonly brokerGroup: string;
   readonly storeHost: StoredHost;
   /** The queue that a message of this message group goes to next. */
-  readonly queueFor: (topic: TopicConfig, messageGroup: string | null) => number;
+  readonly queueFor: (
+    topic: TopicConfig,
+    messageGroup: string | null,
+    chosen: number | null,
+  ) => number;
   /** Of the last entry applied: the log's clock, which never goes back. */
   readonly lastStoreTimestampMs: () => number;
 }
@@ -106,6 +111,11 @@ export class TimerService {
       brokerGroup: options.brokerGroup,
       released: () => this.#look(),
     });
+  }
+
+  /** Messages that wait for their time. */
+  get pending(): number {
+    return this.#options.tables.timers.pending;
   }
 
   /** Timers in memory: a gauge. */
@@ -197,11 +207,12 @@ export class TimerService {
   }
 
   #prepare(topic: string, message: SentMessage, sender: number): TimedMessage {
-    const { deliveryTimestampMs = null } = message;
+    const { deliveryTimestampMs = null, delayMs = 0 } = message;
     const { storeHost, clock, lastStoreTimestampMs } = this.#options;
     const options = { storeHost, sender };
     if (deliveryTimestampMs === null) {
-      return { prepared: prepareStoredMessage(message, topic, options), dueMs: null };
+      const dueMs = delayMs > 0 ? Math.max(clock.wallMs(), lastStoreTimestampMs()) + delayMs : null;
+      return { prepared: prepareStoredMessage(message, topic, options), dueMs };
     }
     const brokerProperties = [propertyName.TIMER_DELIVER_MS, String(deliveryTimestampMs)];
     const prepared = prepareStoredMessage(message, topic, { ...options, brokerProperties });
@@ -287,7 +298,11 @@ export class TimerService {
     for (const { dueMs, record } of timers) {
       const topic = this.#topicOf(record);
       if (topic === null) continue;
-      messages.push({ topic: topic.config.name, queueId: queueFor(topic.config, null), record });
+      messages.push({
+        topic: topic.config.name,
+        queueId: queueFor(topic.config, null, storedChosenQueue(record)),
+        record,
+      });
       dues.push(dueMs);
     }
     const dropped = timers.length - messages.length;

@@ -7,6 +7,7 @@ import {
   propertyName,
   type PreparedMessage,
   type StoredHost,
+  encodeTransactionCheck,
 } from '@raftmq/protocol';
 import { READ_WRITE } from '../../messaging.js';
 import { Alarm } from '../common/alarm.js';
@@ -15,7 +16,13 @@ import { type Tables } from '../../state/tables/tables.js';
 import { type RecordsProposer, OpenProposals, type LogProgress } from '../common/proposals.js';
 import { type Decisions } from './decisions.js';
 import { type TransactionProbe } from './probe.js';
-import { noProducers, type ProducerLink, type ReachableProducer } from './producers.js';
+import {
+  noProducers,
+  type ProducerLink,
+  type ReachableProducer,
+  audienceOf,
+  producerGroupOf,
+} from './producers.js';
 import { type TransactionSettings } from './settings.js';
 
 export interface CheckerOptions {
@@ -174,13 +181,16 @@ export class OrphanChecker {
     if (decisions.runningFor(row)) return this.#again(row, RETRY_MS);
     const checksBefore = row.checks;
     if (checksBefore >= settings.transactionCheckMax) return this.#park(row, term);
-    const topic = await this.#find(row.topic);
+    const topic = await this.#find(audienceOf(row));
     if (term !== this.#term || row.removed) return;
     if (topic.list.length === 0) return this.#wait(row, topic);
     const message = await tables.cold.get(halfKey(row.number));
     if (term !== this.#term || row.removed || message === null) return;
     const recoveryMs = row.recoveryMs === 0 ? null : row.recoveryMs;
-    const command = encodeRecoverOrphanedTransaction(message, row.transactionId, recoveryMs);
+    const command =
+      producerGroupOf(row.clientId) !== null
+        ? encodeTransactionCheck(message, row.number)
+        : encodeRecoverOrphanedTransaction(message, row.transactionId, recoveryMs);
     while (topic.list.length > 0) {
       if (decisions.runningFor(row)) return this.#again(row, RETRY_MS);
       const producer = this.#choose(row, topic.list);
@@ -237,7 +247,7 @@ export class OrphanChecker {
       // One goes ahead; when it finds a producer the others follow, when not it comes back here with them.
       const [first, ...others] = rows;
       if (first === undefined) {
-        this.#topics.delete(row.topic);
+        this.#topics.delete(audienceOf(row));
         return;
       }
       void this.#retry(topic, first, others, this.#term);
@@ -250,7 +260,7 @@ export class OrphanChecker {
     others: readonly HalfRow[],
     term: number,
   ): Promise<void> {
-    await this.#find(first.topic).catch(() => undefined);
+    await this.#find(audienceOf(first)).catch(() => undefined);
     if (term !== this.#term) return;
     if (topic.list.length === 0) {
       for (const other of others) topic.waiting.add(other);

@@ -1,5 +1,11 @@
 import { MqError, type Clock } from '@raftmq/base';
-import { storedProperty, propertyName, sysFlag, transactionSource } from '@raftmq/protocol';
+import {
+  storedProperty,
+  propertyName,
+  sysFlag,
+  transactionSource,
+  storedChosenQueue,
+} from '@raftmq/protocol';
 import { type TopicConfig } from '../../messaging.js';
 import { type EndTransactionResult } from '../../state/commands/index.js';
 import {
@@ -26,7 +32,11 @@ export interface DecisionsOptions {
   readonly clock: Clock;
   readonly probe: TransactionProbe;
   /** The queue that a message of this message group goes to next. */
-  readonly queueFor: (topic: TopicConfig, messageGroup: string | null) => number;
+  readonly queueFor: (
+    topic: TopicConfig,
+    messageGroup: string | null,
+    chosen: number | null,
+  ) => number;
   /** null while this replica leads; else what calls are told. */
   readonly refusal: () => MqError | null;
 }
@@ -128,8 +138,9 @@ export class Decisions {
     if (copy === null || topic === undefined || row.removed) {
       throw unknownTransaction(row.transactionId);
     }
-    const messageGroup = storedProperty(copy, propertyName.SHARDING_KEY);
-    const queueId = queueFor(topic.config, messageGroup);
+    const chosen = storedChosenQueue(copy);
+    const messageGroup = chosen !== null ? null : storedProperty(copy, propertyName.SHARDING_KEY);
+    const queueId = queueFor(topic.config, messageGroup, chosen);
     const transactionFlag = sysFlag.TRANSACTION_COMMIT;
     const preparedTransactionOffset = row.number;
     return { copy, queueId, messageGroup, transactionFlag, preparedTransactionOffset };

@@ -2,13 +2,15 @@
 export interface ReachableProducer {
   readonly clientId: string;
   readonly nodeId: number;
+  /** Only of a classic one: its connection. */
+  readonly address?: string;
 }
 
 /** The way from the leader to producers, wherever in the group their Telemetry streams end. */
 export interface ProducerLink {
-  /** Producers with an open stream that declared the topic; replicas that do not answer are left out. */
-  find(topic: string): Promise<readonly ReachableProducer[]>;
-  /** Writes an encoded TelemetryCommand to the producer's stream. @returns whether it was written */
+  /** Producers that are connected, see {@link audienceOf}; replicas that do not answer are left out. */
+  find(audience: string): Promise<readonly ReachableProducer[]>;
+  /** Writes an encoded TelemetryCommand, or a classic frame, to the producer. @returns whether it was written */
   hand(producer: ReachableProducer, command: Buffer): Promise<boolean>;
 }
 
@@ -17,3 +19,22 @@ export const noProducers: ProducerLink = {
   find: () => Promise.resolve([]),
   hand: () => Promise.resolve(false),
 };
+
+/** No name of a topic begins so. */
+const CLASSIC = 'classic:';
+
+/** The client id that a classic send is stored with. @param request tells it from all others; without a space */
+export function classicSender(producerGroup: string, request = ''): string {
+  return `${CLASSIC}${producerGroup} ${request}`;
+}
+
+/** The producer group in a {@link classicSender}; null for other client ids, and for topics. */
+export function producerGroupOf(sender: string): string | null {
+  return sender.startsWith(CLASSIC) ? sender.slice(CLASSIC.length, sender.lastIndexOf(' ')) : null;
+}
+
+/** Who may be asked about a half message: the producers of its topic; if a classic one sent it, those of that one's group. */
+export function audienceOf(half: { readonly topic: string; readonly clientId: string }): string {
+  const group = producerGroupOf(half.clientId);
+  return group === null ? half.topic : classicSender(group);
+}

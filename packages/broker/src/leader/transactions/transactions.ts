@@ -56,7 +56,11 @@ export interface TransactionsOptions {
   readonly settings: TransactionSettings;
   readonly storeHost: StoredHost;
   /** The queue that a message of this message group goes to next. */
-  readonly queueFor: (topic: TopicConfig, messageGroup: string | null) => number;
+  readonly queueFor: (
+    topic: TopicConfig,
+    messageGroup: string | null,
+    chosen: number | null,
+  ) => number;
   /** null while this replica leads; else what calls are told. */
   readonly refusal: () => MqError | null;
 }
@@ -151,6 +155,13 @@ export class Transactions implements TransactionMessaging {
     source: number,
   ): Promise<number> {
     return this.#decisions.end(topic, transactionId, commit, source);
+  }
+
+  /** The open transaction whose half message got this number; null when it is over. */
+  byNumber(number: number): TransactionStatus | null {
+    this.#needLeader();
+    const row = this.#options.tables.halves.get(number);
+    return row === undefined ? null : statusOfRow(row);
   }
 
   async find(id: string): Promise<readonly TransactionStatus[]> {

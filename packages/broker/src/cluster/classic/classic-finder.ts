@@ -1,0 +1,100 @@
+import { SUCCESS } from '@raftmq/protocol';
+import { decodeFrame, type FrameContent } from '@raftmq/rpc';
+import { producerGroupOf, type ProducerLink } from '../../leader/transactions/producers.js';
+import { type PeerCalls } from '../peers/peer-calls.js';
+import { ClassicClients, type ClassicClient, type ClientSearch } from './classic-clients.js';
+
+/** A classic client, and the replica that it is connected to. */
+export interface ReachableClient extends ClassicClient {
+  readonly nodeId: number;
+}
+
+/** `raftmq.peer.v1.AskClassicClientRequest`. */
+export interface FrameQuestion {
+  readonly address: string;
+  readonly frame: Buffer;
+  readonly timeoutMs: number;
+}
+
+/** What the way to another replica may take. */
+const WAY_MS = 1_000;
+
+/** The way to classic clients at all replicas of the group: one that started again has had no heartbeat yet. */
+export class ClassicFinder {
+  readonly here = new ClassicClients();
+  readonly #peers: PeerCalls;
+
+  constructor(peers: PeerCalls) {
+    this.#peers = peers;
+  }
+
+  /** Each client once for each group, here if it is connected here; replicas that do not answer are left out. */
+  async find(search: ClientSearch): Promise<ReachableClient[]> {
+    const { nodeId } = this.#peers;
+    const isHere = search.kind === 'client' && this.here.find(search).length > 0;
+    const others = isHere
+      ? []
+      : await this.#peers.askOthers<{ clients: ClassicClient[] }>(
+          'FindClassicClients',
+          search,
+          WAY_MS,
+        );
+    const found = new Map<string, ReachableClient>();
+    for (const replica of [...others, { nodeId, answer: { clients: this.here.find(search) } }]) {
+      for (const client of replica.answer.clients)
+        found.set(`${client.group} ${client.clientId || client.address}`, {
+          ...client,
+          nodeId: replica.nodeId,
+        });
+    }
+    return [...found.values()];
+  }
+
+  /** The members of a consumer group. */
+  members(group: string): Promise<ReachableClient[]> {
+    return this.find({ kind: 'consumer', name: group });
+  }
+
+  /** @param timeoutMs 0 = it wants no answer. @returns null when it was not written, or no answer came */
+  async ask(
+    { nodeId, address }: Pick<ReachableClient, 'nodeId' | 'address'>,
+    frame: Buffer,
+    timeoutMs: number,
+  ): Promise<FrameContent | null> {
+    const question = { address, frame, timeoutMs };
+    if (nodeId === this.#peers.nodeId) return this.askHere(question);
+    const answer = await this.#peers.ask<{ frame: Buffer }>(
+      nodeId,
+      'AskClassicClient',
+      question,
+      timeoutMs + WAY_MS,
+    );
+    return answer === null ? null : decodeFrame(answer.frame);
+  }
+
+  /** As {@link ask}, for a client of this replica. */
+  async askHere({ address, frame, timeoutMs }: FrameQuestion): Promise<FrameContent | null> {
+    const connection = this.here.connection(address);
+    const request = decodeFrame(frame);
+    if (connection === undefined || request === null) return null;
+    if (timeoutMs > 0) return connection.ask(request, timeoutMs);
+    return connection.tell(request) ? SUCCESS : null;
+  }
+
+  /** The way to producers of both protocols. */
+  producersWith(others: ProducerLink): ProducerLink {
+    return {
+      find: async (audience) => {
+        const name = producerGroupOf(audience);
+        if (name === null) return others.find(audience);
+        const found = await this.find({ kind: 'producer', name });
+        return found.filter(({ group }) => group === name);
+      },
+      hand: async (producer, command) => {
+        const { nodeId, address } = producer;
+        if (address === undefined) return others.hand(producer, command);
+        return (await this.ask({ nodeId, address }, command, 0)) !== null;
+      },
+    };
+  }
+}

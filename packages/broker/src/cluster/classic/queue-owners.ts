@@ -1,0 +1,87 @@
+import { MqError, type Clock } from '@raftmq/base';
+import { type PeerCalls } from '../peers/peer-calls.js';
+
+/** Queues of a group that a client asks for, or gives up. */
+export interface QueueClaim {
+  readonly group: string;
+  readonly clientId: string;
+  /** Each `topic/queueId`. */
+  readonly queues: readonly string[];
+}
+
+/** Clients lock again every 20 s, and stop consuming 30 s after the last time. */
+const OWNED_MS = 60_000;
+const LOCKS_MAX = 100_000;
+/** Clients wait for 1 s. */
+const NOTE_TIMEOUT_MS = 300;
+
+/**
+ * Locks of orderly classic consumers. The leader decides, and tells the other replicas before it answers, so that the next
+ * leader knows. They are not in the log: a replica that was away learns of them with their next renewal.
+ */
+export class QueueOwners {
+  readonly #clock: Clock;
+  readonly #peers: Pick<PeerCalls, 'askOthers'>;
+  /** By `group/topic/queueId`, oldest first. */
+  readonly #locks = new Map<string, { readonly clientId: string; readonly untilMs: number }>();
+
+  constructor(clock: Clock, peers: Pick<PeerCalls, 'askOthers'>) {
+    this.#clock = clock;
+    this.#peers = peers;
+  }
+
+  /** @returns the queues that the client owns now. @throws MqError TOO_MANY_REQUESTS */
+  async lock(claim: QueueClaim): Promise<readonly string[]> {
+    this.#expire();
+    const owners = claim.queues.map(
+      (queue) => this.#locks.get(`${claim.group}/${queue}`)?.clientId,
+    );
+    if (this.#locks.size >= LOCKS_MAX && owners.includes(undefined)) {
+      throw new MqError(
+        'TOO_MANY_REQUESTS',
+        `${LOCKS_MAX} queues are locked here, which is the limit; use fewer orderly groups or queues`,
+      );
+    }
+    const queues = claim.queues.filter((_, i) => (owners[i] ?? claim.clientId) === claim.clientId);
+    await this.#tell({ ...claim, queues, owns: true });
+    return queues;
+  }
+
+  /** Those of other clients stay. */
+  unlock(claim: QueueClaim): Promise<void> {
+    return this.#tell({ ...claim, owns: false });
+  }
+
+  /** Whether the group consumes in order now. */
+  hasLocks(group: string): boolean {
+    this.#expire();
+    const prefix = `${group}/`;
+    for (const key of this.#locks.keys()) if (key.startsWith(prefix)) return true;
+    return false;
+  }
+
+  /** What the leader decided. */
+  note({ group, clientId, queues, owns }: QueueClaim & { readonly owns: boolean }): void {
+    this.#expire();
+    const lock = { clientId, untilMs: this.#clock.monotonicMs() + OWNED_MS };
+    for (const queue of queues) {
+      const key = `${group}/${queue}`;
+      if (owns || this.#locks.get(key)?.clientId === clientId) this.#locks.delete(key);
+      if (owns) this.#locks.set(key, lock);
+    }
+  }
+
+  async #tell(decision: QueueClaim & { readonly owns: boolean }): Promise<void> {
+    if (decision.queues.length === 0) return;
+    this.note(decision);
+    await this.#peers.askOthers('NoteQueueOwner', decision, NOTE_TIMEOUT_MS);
+  }
+
+  #expire(): void {
+    const nowMs = this.#clock.monotonicMs();
+    for (const [key, { untilMs }] of this.#locks) {
+      if (untilMs > nowMs) return;
+      this.#locks.delete(key);
+    }
+  }
+}

@@ -1,0 +1,116 @@
+import { isMqError, MqError } from '@raftmq/base';
+import { jsonAnswer, retryTopic, SUCCESS, TOOLS_GROUP, Values } from '@raftmq/protocol';
+import { type FrameContent, type RemotingConnection } from '@raftmq/rpc';
+import { type Membership } from '../../cluster/classic/classic-clients.js';
+import { type QueueClaim } from '../../cluster/classic/queue-owners.js';
+import { openGroupTopic, type Call, type Methods, type RemotingServices } from './call.js';
+
+/** Who is there, and who owns which queue. */
+export const clientMethods: Methods = {
+  HEART_BEAT: { here: heartbeat },
+  UNREGISTER_CLIENT: {
+    here({ classic, subscriptions }, { fields, peer }) {
+      const group = fields.text('consumerGroup', '');
+      classic.here.unregister(peer, fields.text('producerGroup', ''), group);
+      subscriptions.gone(peer, group);
+      return SUCCESS;
+    },
+  },
+  GET_CONSUMER_LIST_BY_GROUP: {
+    async here({ classic }, { fields }) {
+      const group = fields.group();
+      const consumerIdList = (await classic.members(group)).map(({ clientId }) => clientId);
+      if (consumerIdList.length === 0)
+        throw new MqError(
+          'PRECONDITION_FAILED',
+          `no member of group ${group} has sent a heartbeat yet`,
+        );
+      return jsonAnswer({ consumerIdList });
+    },
+  },
+  LOCK_BATCH_MQ: {
+    async atLeader(services, call) {
+      const { claim, named } = claimOf(services, call);
+      return jsonAnswer({
+        lockOKMQSet: (await services.owners.lock(claim)).map((queue) => named.get(queue)),
+      });
+    },
+  },
+  UNLOCK_BATCH_MQ: {
+    async atLeader(services, call) {
+      await services.owners.unlock(claimOf(services, call).claim);
+      return SUCCESS;
+    },
+  },
+};
+
+async function heartbeat(
+  services: RemotingServices,
+  { request }: Call,
+  connection: RemotingConnection,
+): Promise<FrameContent> {
+  const { language, version, sizeBytes } = request;
+  const body = Values.ofJson(request.body);
+  const identity = {
+    clientId: body.label('clientID'),
+    language,
+    version,
+    seenAtMs: services.clock.wallMs(),
+  };
+  const consumers = body.objects('consumerDataSet').map(membershipOf);
+  const producers = body.objects('producerDataSet').map((one) => one.label('groupName'));
+  services.classic.here.heartbeat(connection, identity, { consumers, producers, sizeBytes });
+  // Consumers send it to every replica. Tools find a group by its retry topic.
+  for (const { group, messageModel } of services.messaging.role.writable ? consumers : []) {
+    if (messageModel === 'BROADCASTING' || group === TOOLS_GROUP) continue;
+    await openGroupTopic(services, group, retryTopic(group)).catch((error: unknown) => {
+      // The client has other groups, and the pulls of this one are told why.
+      if (!isMqError(error)) throw error;
+    });
+  }
+  return SUCCESS;
+}
+
+function membershipOf(consumer: Values): Membership {
+  return {
+    group: consumer.label('groupName'),
+    consumeType: consumer.word('consumeType', [
+      'CONSUME_ACTIVELY',
+      'CONSUME_PASSIVELY',
+      'CONSUME_POP',
+    ]),
+    messageModel: consumer.word('messageModel', ['BROADCASTING', 'CLUSTERING']),
+    consumeFromWhere: consumer.word('consumeFromWhere', [
+      'CONSUME_FROM_LAST_OFFSET',
+      '',
+      '',
+      '',
+      'CONSUME_FROM_FIRST_OFFSET',
+      'CONSUME_FROM_TIMESTAMP',
+    ]),
+    subscriptions: consumer.objects('subscriptionDataSet').map((one) => ({
+      topic: one.label('topic'),
+      expressionType: one.label('expressionType', 'TAG'),
+      subString: one.text('subString', '*'),
+      subVersion: one.integer('subVersion', 0),
+    })),
+  };
+}
+
+/** @returns also the queues as the client names them */
+function claimOf(
+  { ownGroup: brokerName }: RemotingServices,
+  { request }: Call,
+): { claim: QueueClaim; named: Map<string, object> } {
+  const body = Values.ofJson(request.body);
+  const named = new Map<string, object>();
+  for (const queue of body.objects('mqSet')) {
+    const [topic, queueId] = [queue.topic(), queue.integer('queueId')];
+    if (queue.text('brokerName') === brokerName)
+      named.set(`${topic}/${queueId}`, { brokerName, queueId, topic });
+  }
+  return {
+    claim: { group: body.group(), clientId: body.label('clientId'), queues: [...named.keys()] },
+    named,
+  };
+}

@@ -1,0 +1,148 @@
+import {
+  jsonAnswer,
+  noGroup,
+  noTopic,
+  protocolLimits,
+  retryTopic,
+  settingsAnswer,
+  SUCCESS,
+  TRACE_TOPIC,
+  Values,
+} from '@raftmq/protocol';
+import { type FrameContent } from '@raftmq/rpc';
+import { READ_WRITE, type GroupConfig, type TopicConfig } from '../../messaging.js';
+import { checkTopic, MAX_ATTEMPTS_MAX, needNoMembers } from '../admin/admin-service.js';
+import { groupBehaviour } from '../grpc/services.js';
+import { openGroupTopic, type Call, type Methods, type RemotingServices } from './call.js';
+
+/** Tools that make, change, show and delete topics and groups. Deleting what is not there succeeds: they ask every broker group. */
+export const configMethods: Methods = {
+  UPDATE_AND_CREATE_TOPIC: { atLeader: putTopic },
+  DELETE_TOPIC_IN_BROKER: {
+    async atLeader({ messaging: { metadata } }, { fields }) {
+      if (metadata.topic(fields.topic()) !== null) await metadata.deleteTopic(fields.topic());
+      return SUCCESS;
+    },
+  },
+  GET_TOPIC_CONFIG: {
+    atLeader: (services, call) => jsonAnswer(topicConfig(services, namedTopic(services, call))),
+  },
+  GET_ALL_TOPIC_CONFIG: {
+    atLeader: (services) =>
+      jsonAnswer({
+        topicConfigTable: byName(services.messaging.metadata.topics(), (topic) =>
+          topicConfig(services, topic),
+        ),
+      }),
+  },
+  UPDATE_AND_CREATE_SUBSCRIPTIONGROUP: { atLeader: putGroup },
+  DELETE_SUBSCRIPTIONGROUP: {
+    async atLeader({ messaging: { metadata }, members, classic }, { fields }) {
+      const group = fields.group('groupName');
+      needNoMembers(group, [...(await members.find(group)), ...(await classic.members(group))]);
+      if (metadata.group(group) !== null) await metadata.deleteGroup(group);
+      return SUCCESS;
+    },
+  },
+  GET_SUBSCRIPTIONGROUP_CONFIG: {
+    atLeader({ messaging }, { fields }) {
+      const group = messaging.metadata.group(fields.group('group'));
+      if (group === null) throw noGroup(fields.group('group'));
+      return jsonAnswer(groupConfig(group));
+    },
+  },
+  GET_ALL_SUBSCRIPTIONGROUP_CONFIG: {
+    atLeader: ({ messaging }) =>
+      jsonAnswer({ subscriptionGroupTable: byName(messaging.metadata.groups(), groupConfig) }),
+  },
+  GET_BROKER_CONFIG: { here: brokerConfig },
+};
+
+/** @throws MqError TOPIC_NOT_FOUND */
+export function namedTopic({ messaging }: RemotingServices, { fields }: Call): TopicConfig {
+  const topic = messaging.metadata.topic(fields.text('topic'));
+  if (topic === null) throw noTopic(fields.text('topic'));
+  return topic;
+}
+
+async function putTopic(
+  { messaging: { metadata } }: RemotingServices,
+  { fields }: Call,
+): Promise<FrameContent> {
+  const name = fields.topic();
+  const asked = /(?:^|,)\+?message\.type=(\w+)/.exec(fields.text('attributes', ''))?.[1];
+  const type = asked === 'UNSPECIFIED' ? 'MIXED' : (asked ?? metadata.topic(name)?.type ?? 'MIXED');
+  const topic = {
+    name,
+    type,
+    queues: fields.integer('writeQueueNums'),
+    permission: fields.between('perm', 2, 7) & READ_WRITE,
+  };
+  await metadata.putTopic(checkTopic(topic, 0), { here: true });
+  return SUCCESS;
+}
+
+async function putGroup(services: RemotingServices, { request }: Call): Promise<FrameContent> {
+  const body = Values.ofJson(request.body);
+  const old = groupBehaviour(services, body.group('groupName'));
+  await services.messaging.metadata.putGroup({
+    ...old,
+    fifo: body.flag('consumeMessageOrderly'),
+    consumeEnabled: body.flag('consumeEnable', true),
+    maxAttempts: 1 + body.between('retryMaxTimes', 0, MAX_ATTEMPTS_MAX - 1, old.maxAttempts - 1),
+  });
+  // Tools find a group by its retry topic.
+  await openGroupTopic(services, old.name, retryTopic(old.name));
+  return SUCCESS;
+}
+
+function byName<T extends { readonly name: string }>(
+  all: Iterable<T>,
+  show: (one: T) => object,
+): object {
+  return Object.fromEntries([...all].map((one) => [one.name, show(one)]));
+}
+
+function topicConfig(
+  { messaging }: RemotingServices,
+  { name, type, queues, permission }: TopicConfig,
+): object {
+  return {
+    topicName: name,
+    readQueueNums: messaging.metadata.readQueues(name),
+    writeQueueNums: queues,
+    perm: permission,
+    attributes: { 'message.type': type },
+  };
+}
+
+function groupConfig({ name, fifo, maxAttempts, consumeEnabled = true }: GroupConfig): object {
+  return {
+    groupName: name,
+    consumeEnable: consumeEnabled,
+    consumeMessageOrderly: fifo,
+    retryMaxTimes: maxAttempts - 1,
+  };
+}
+
+/** The settings that RocketMQ has too, by its names. */
+function brokerConfig({ settings, messaging }: RemotingServices): FrameContent {
+  const { namesrvAddr, flushDiskType, messageDelayLevel, defaultMessageRequestMode } = settings;
+  const leads = messaging.role.writable;
+  return settingsAnswer({
+    brokerClusterName: settings.cluster,
+    brokerName: settings.group,
+    brokerId: leads ? 0 : settings.nodeId + 1,
+    brokerRole: leads ? 'SYNC_MASTER' : 'SLAVE',
+    autoCreateTopicEnable: settings.autoCreateTopic,
+    autoCreateSubscriptionGroup: settings.autoCreateGroup,
+    fileReservedTime: Math.round(settings.retentionMs / 3_600_000),
+    maxMessageSize: protocolLimits.bodySizeBytesMax,
+    enablePropertyFilter: true,
+    msgTraceTopicName: TRACE_TOPIC,
+    namesrvAddr,
+    flushDiskType,
+    messageDelayLevel,
+    defaultMessageRequestMode,
+  });
+}

@@ -1,0 +1,131 @@
+import { type ErrorCode, type MqError } from '@raftmq/base';
+import { type FrameContent } from '@raftmq/rpc';
+
+/** The requests of the classic protocol that RaftMQ answers or sends, by RocketMQ's names. */
+export const requestCode = {
+  SEND_MESSAGE: 10,
+  PULL_MESSAGE: 11,
+  QUERY_MESSAGE: 12,
+  QUERY_CONSUMER_OFFSET: 14,
+  UPDATE_CONSUMER_OFFSET: 15,
+  UPDATE_AND_CREATE_TOPIC: 17,
+  GET_ALL_TOPIC_CONFIG: 21,
+  GET_BROKER_CONFIG: 26,
+  GET_BROKER_RUNTIME_INFO: 28,
+  SEARCH_OFFSET_BY_TIMESTAMP: 29,
+  GET_MAX_OFFSET: 30,
+  GET_MIN_OFFSET: 31,
+  GET_EARLIEST_MSG_STORETIME: 32,
+  VIEW_MESSAGE_BY_ID: 33,
+  HEART_BEAT: 34,
+  UNREGISTER_CLIENT: 35,
+  CONSUMER_SEND_MSG_BACK: 36,
+  END_TRANSACTION: 37,
+  GET_CONSUMER_LIST_BY_GROUP: 38,
+  CHECK_TRANSACTION_STATE: 39,
+  NOTIFY_CONSUMER_IDS_CHANGED: 40,
+  LOCK_BATCH_MQ: 41,
+  UNLOCK_BATCH_MQ: 42,
+  CHECK_CLIENT_CONFIG: 46,
+  DELETE_KV_CONFIG: 102,
+  GET_ROUTEINFO_BY_TOPIC: 105,
+  GET_BROKER_CLUSTER_INFO: 106,
+  UPDATE_AND_CREATE_SUBSCRIPTIONGROUP: 200,
+  GET_ALL_SUBSCRIPTIONGROUP_CONFIG: 201,
+  GET_TOPIC_STATS_INFO: 202,
+  GET_CONSUMER_CONNECTION_LIST: 203,
+  GET_PRODUCER_CONNECTION_LIST: 204,
+  GET_ALL_TOPIC_LIST_FROM_NAMESERVER: 206,
+  DELETE_SUBSCRIPTIONGROUP: 207,
+  GET_CONSUME_STATS: 208,
+  DELETE_TOPIC_IN_BROKER: 215,
+  DELETE_TOPIC_IN_NAMESRV: 216,
+  INVOKE_BROKER_TO_RESET_OFFSET: 222,
+  GET_TOPICS_BY_CLUSTER: 224,
+  QUERY_TOPIC_CONSUME_BY_WHO: 300,
+  GET_CONSUMER_RUNNING_INFO: 307,
+  CONSUME_MESSAGE_DIRECTLY: 309,
+  SEND_MESSAGE_V2: 310,
+  GET_NAMESRV_CONFIG: 319,
+  SEND_BATCH_MESSAGE: 320,
+  SEND_REPLY_MESSAGE: 324,
+  SEND_REPLY_MESSAGE_V2: 325,
+  PUSH_REPLY_MESSAGE_TO_CLIENT: 326,
+  GET_ALL_PRODUCER_INFO: 328,
+  GET_TOPIC_CONFIG: 351,
+  GET_SUBSCRIPTIONGROUP_CONFIG: 352,
+  LITE_PULL_MESSAGE: 361,
+  RECALL_MESSAGE: 370,
+  QUERY_ASSIGNMENT: 400,
+  SET_MESSAGE_REQUEST_MODE: 401,
+  POP_MESSAGE: 200_050,
+  ACK_MESSAGE: 200_051,
+  CHANGE_MESSAGE_INVISIBLETIME: 200_053,
+} as const;
+
+/** What answers of the classic protocol say. */
+export const answerCode = {
+  SUCCESS: 0,
+  SYSTEM_ERROR: 1,
+  SYSTEM_BUSY: 2,
+  REQUEST_CODE_NOT_SUPPORTED: 3,
+  MESSAGE_ILLEGAL: 13,
+  SERVICE_NOT_AVAILABLE: 14,
+  NO_PERMISSION: 16,
+  TOPIC_NOT_EXIST: 17,
+  PULL_NOT_FOUND: 19,
+  PULL_RETRY_IMMEDIATELY: 20,
+  PULL_OFFSET_MOVED: 21,
+  QUERY_NOT_FOUND: 22,
+  SUBSCRIPTION_PARSE_FAILED: 23,
+  SUBSCRIPTION_NOT_EXIST: 24,
+  SUBSCRIPTION_GROUP_NOT_EXIST: 26,
+  INVALID_PARAMETER: 29,
+  CONSUMER_NOT_ONLINE: 206,
+  CONSUME_MSG_TIMEOUT: 207,
+  NO_MESSAGE: 208,
+  POLLING_TIMEOUT: 210,
+} as const;
+
+/** The answer that says nothing else. */
+export const SUCCESS: FrameContent = { code: answerCode.SUCCESS };
+
+const codeOfError: Partial<Record<ErrorCode, number>> = {
+  BAD_REQUEST: answerCode.INVALID_PARAMETER,
+  ILLEGAL_TOPIC: answerCode.INVALID_PARAMETER,
+  ILLEGAL_CONSUMER_GROUP: answerCode.INVALID_PARAMETER,
+  ILLEGAL_OFFSET: answerCode.INVALID_PARAMETER,
+  ILLEGAL_MESSAGE_ID: answerCode.MESSAGE_ILLEGAL,
+  ILLEGAL_DELIVERY_TIME: answerCode.MESSAGE_ILLEGAL,
+  MESSAGE_CORRUPTED: answerCode.MESSAGE_ILLEGAL,
+  MESSAGE_BODY_EMPTY: answerCode.MESSAGE_ILLEGAL,
+  MESSAGE_BODY_TOO_LARGE: answerCode.MESSAGE_ILLEGAL,
+  MESSAGE_PROPERTIES_TOO_LARGE: answerCode.MESSAGE_ILLEGAL,
+  MESSAGE_PROPERTY_CONFLICT_WITH_TYPE: answerCode.MESSAGE_ILLEGAL,
+  PAYLOAD_TOO_LARGE: answerCode.MESSAGE_ILLEGAL,
+  ILLEGAL_FILTER_EXPRESSION: answerCode.SUBSCRIPTION_PARSE_FAILED,
+  INVALID_RECEIPT_HANDLE: answerCode.NO_MESSAGE,
+  UNAUTHORIZED: answerCode.NO_PERMISSION,
+  FORBIDDEN: answerCode.NO_PERMISSION,
+  TOPIC_NOT_FOUND: answerCode.TOPIC_NOT_EXIST,
+  CONSUMER_GROUP_NOT_FOUND: answerCode.SUBSCRIPTION_GROUP_NOT_EXIST,
+  TOO_MANY_REQUESTS: answerCode.SYSTEM_BUSY,
+  HA_NOT_AVAILABLE: answerCode.SERVICE_NOT_AVAILABLE,
+  DISK_FULL: answerCode.SERVICE_NOT_AVAILABLE,
+};
+
+/** Errors may quote what a client sent. */
+const REMARK_LENGTH_MAX = 1_024;
+
+/** A failure as classic clients read it. Never one of the codes 10 to 12, which they take for a stored message. */
+export function failureAnswer({ code, message }: MqError): FrameContent {
+  // They put code and "DESC" in front by themselves.
+  const remark = message.slice(0, REMARK_LENGTH_MAX).replace(/^CODE: \d+ +DESC: /, '');
+  return { code: codeOfError[code] ?? answerCode.SYSTEM_ERROR, remark };
+}
+
+/** The answer to a request that this server does not know. @param directions what it is, and where the others are */
+export function unsupportedAnswer(code: number, directions: string): FrameContent {
+  const remark = `request type ${code} not supported; docs/classic.md lists what is. ${directions}`;
+  return { code: answerCode.REQUEST_CODE_NOT_SUPPORTED, remark };
+}

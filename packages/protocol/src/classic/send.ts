@@ -1,0 +1,158 @@
+import { hash } from 'node:crypto';
+import { MqError } from '@raftmq/base';
+import { type Frame } from '@raftmq/rpc';
+import { checkBody } from '../grpc/validate-send.js';
+import { protocolLimits } from '../model/limits.js';
+import { type PublishMessage } from '../model/message.js';
+import { NAME_END, propertyName, VALUE_END } from '../stored/properties.js';
+import { sysFlag } from '../stored/stored-message.js';
+import { requestCode } from './codes.js';
+import { Values } from './values.js';
+
+/** The header of a classic send, in either of its spellings. */
+export interface SendHeader {
+  readonly producerGroup: string;
+  readonly topic: string;
+  /** Of the topic, should this send make it. */
+  readonly queues: number;
+  /** Negative: any. */
+  readonly queueId: number;
+  readonly sysFlag: number;
+  readonly bornTimestampMs: number;
+  readonly flag: number;
+  readonly properties: string;
+  readonly retries: number;
+  /** Negative: as the group says. */
+  readonly retriesMax: number;
+  readonly isBatch: boolean;
+}
+
+/** One message of a send; `body` is a view of the request. */
+export interface SendPart {
+  readonly flag: number;
+  readonly body: Buffer;
+  readonly properties: Map<string, string>;
+}
+
+const INT32_MAX = 0x7fff_ffff;
+/** Of a message in a batch: size, two unused numbers, flag, size of the body. */
+const PART_HEAD_BYTES = 20;
+
+/** @throws MqError BAD_REQUEST, ILLEGAL_TOPIC */
+export function decodeSendHeader({ code, fields }: Pick<Frame, 'code' | 'fields'>): SendHeader {
+  const values = new Values(fields);
+  const long = code === requestCode.SEND_MESSAGE || code === requestCode.SEND_REPLY_MESSAGE;
+  return {
+    producerGroup: values.label(long ? 'producerGroup' : 'a'),
+    topic: values.topic(long ? 'topic' : 'b'),
+    queues: values.integer(long ? 'defaultTopicQueueNums' : 'd', 4),
+    queueId: values.integer(long ? 'queueId' : 'e'),
+    sysFlag: values.integer(long ? 'sysFlag' : 'f') | 0,
+    bornTimestampMs: values.between(long ? 'bornTimestamp' : 'g', 0, Number.MAX_SAFE_INTEGER),
+    flag: values.integer(long ? 'flag' : 'h') | 0,
+    properties: values.text(long ? 'properties' : 'i', ''),
+    retries: values.between(long ? 'reconsumeTimes' : 'j', 0, INT32_MAX, 0),
+    retriesMax: values.integer(long ? 'maxReconsumeTimes' : 'l', -1),
+    isBatch: code === requestCode.SEND_BATCH_MESSAGE || values.flag(long ? 'batch' : 'm'),
+  };
+}
+
+/** Reads properties as classic clients do: one without a name or a value is none, and the last of equal names wins. */
+export function parseProperties(text: string): Map<string, string> {
+  const properties = new Map<string, string>();
+  for (const piece of text.split(VALUE_END)) {
+    const at = piece.indexOf(NAME_END);
+    if (at > 0 && at < piece.length - 1) properties.set(piece.slice(0, at), piece.slice(at + 1));
+  }
+  return properties;
+}
+
+/** The messages of a send: at least one. @throws MqError MESSAGE_CORRUPTED, PAYLOAD_TOO_LARGE, and for a body's size */
+export function decodeSendParts(header: SendHeader, body: Buffer): SendPart[] {
+  checkBody({ body }, protocolLimits);
+  if (!header.isBatch)
+    return [{ flag: header.flag, body, properties: parseProperties(header.properties) }];
+  const parts: SendPart[] = [];
+  for (let at = 0; at < body.length;) {
+    const bodyAt = at + PART_HEAD_BYTES;
+    const bodyEnd = bodyAt > body.length ? Infinity : bodyAt + body.readUInt32BE(bodyAt - 4);
+    const end = bodyEnd + 2 > body.length ? Infinity : bodyEnd + 2 + body.readUInt16BE(bodyEnd);
+    if (end > body.length || bodyEnd === bodyAt)
+      throw new MqError(
+        'MESSAGE_CORRUPTED',
+        `message ${parts.length + 1} of the batch is cut off, or has no body`,
+      );
+    if (parts.length === protocolLimits.messagesPerSendMax)
+      throw new MqError(
+        'PAYLOAD_TOO_LARGE',
+        `a batch has at most ${parts.length} messages; send several`,
+      );
+    const properties = parseProperties(body.toString('utf8', bodyEnd + 2, end));
+    parts.push({
+      flag: body.readInt32BE(at + 12),
+      body: body.subarray(bodyAt, bodyEnd),
+      properties,
+    });
+    at = end;
+  }
+  return parts;
+}
+
+/** Fields of a message, and what brokers and consumers wrote into one that is sent once more. */
+const NOT_PASSED_ON: ReadonlySet<string> = new Set([
+  propertyName.UNIQ_KEY,
+  propertyName.TAGS,
+  propertyName.KEYS,
+  propertyName.EXACT_KEYS,
+  propertyName.BORN_HOST,
+  propertyName.TRANSACTION_PREPARED,
+  propertyName.TIMER_DELIVER_MS,
+  propertyName.TIMER_OUT_MS,
+  propertyName.CHOSEN_QUEUE,
+  propertyName.LITE_TOPIC,
+  'POP_CK',
+  'WAIT',
+]);
+
+/**
+ * A classic message as it is stored. Its `userProperties` have reserved names too.
+ * @param seed of the id for a message without one: the same at each try of a request, and for nothing else
+ * @throws MqError ILLEGAL_MESSAGE_ID
+ */
+export function classicMessage(
+  { flag, body, properties }: SendPart,
+  header: Pick<SendHeader, 'sysFlag' | 'bornTimestampMs' | 'retries'>,
+  bornHost: string,
+  seed: string,
+): PublishMessage & { readonly userProperties: string[] } {
+  const messageId = properties.get(propertyName.UNIQ_KEY) ?? hash('md5', seed, 'hex').toUpperCase();
+  if (Buffer.byteLength(messageId) > protocolLimits.messageIdSizeBytesMax)
+    throw new MqError(
+      'ILLEGAL_MESSAGE_ID',
+      `UNIQ_KEY has more than ${protocolLimits.messageIdSizeBytesMax} bytes`,
+    );
+  const userProperties: string[] = [];
+  for (const [name, value] of properties)
+    if (!NOT_PASSED_ON.has(name)) userProperties.push(name, value);
+  const isPacked = (header.sysFlag & sysFlag.COMPRESSED) !== 0;
+  return {
+    messageId,
+    body,
+    tag: properties.get(propertyName.TAGS) ?? null,
+    keys:
+      properties
+        .get(propertyName.KEYS)
+        ?.split(' ')
+        .filter((key) => key !== '') ?? [],
+    userProperties,
+    messageGroup: null,
+    traceContext: null,
+    bornTimestampMs: header.bornTimestampMs,
+    bornHost,
+    gzip: isPacked,
+    // Old clients name no kind, and mean zlib.
+    packing: isPacked ? header.sysFlag & sysFlag.PACKING_MASK || sysFlag.PACKING_ZLIB : 0,
+    flag,
+    retries: header.retries,
+  };
+}

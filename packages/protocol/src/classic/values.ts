@@ -1,0 +1,132 @@
+import { MqError } from '@raftmq/base';
+import { type FrameContent } from '@raftmq/rpc';
+import { checkGroupName, checkTopicName } from '../model/names.js';
+import { answerCode } from './codes.js';
+
+/** Where classic clients write their message traces. */
+export const TRACE_TOPIC = 'RMQ_SYS_TRACE_TOPIC';
+/** The group in whose name `mqadmin` reads messages. */
+export const TOOLS_GROUP = 'TOOLS_CONSUMER';
+/** Queues that a classic producer may ask for in a topic which its first message makes. */
+export const TEMPLATE_QUEUES = 8;
+
+/** Parsing holds up everything else. A heartbeat with 5,000 subscriptions fits. */
+const JSON_BODY_BYTES_MAX = 1024 * 1024;
+const LABEL_LENGTH_MAX = 255;
+
+/**
+ * The fields of a classic header, or the members of an object in a JSON body. Every method throws MqError BAD_REQUEST, with
+ * the name, for a value of another kind, and for a missing one unless it is told what to take then.
+ */
+export class Values {
+  readonly #values: Readonly<Record<string, unknown>>;
+
+  constructor(values: unknown) {
+    if (typeof values !== 'object' || values === null)
+      throw new MqError('BAD_REQUEST', 'a JSON object is missing in the body');
+    this.#values = values as Record<string, unknown>;
+  }
+
+  static ofJson(body: Buffer): Values {
+    if (body.length > JSON_BODY_BYTES_MAX)
+      throw new MqError(
+        'BAD_REQUEST',
+        `the body has ${body.length} bytes; the limit is ${JSON_BODY_BYTES_MAX}`,
+      );
+    try {
+      return new Values(JSON.parse(body.toString()));
+    } catch {
+      throw new MqError('BAD_REQUEST', 'the body is no JSON object');
+    }
+  }
+
+  text(name: string, otherwise?: string): string {
+    const value = this.#values[name] ?? otherwise;
+    if (typeof value === 'string') return value;
+    throw wrong(name, 'a text');
+  }
+
+  /** A text that is remembered, such as a client id. */
+  label(name: string, otherwise?: string): string {
+    const value = this.text(name, otherwise);
+    if (value.length <= LABEL_LENGTH_MAX) return value;
+    throw wrong(name, `at most ${LABEL_LENGTH_MAX} characters`);
+  }
+
+  /** A value of an enum, which clients write by its name or its number; in capitals, and '' when it is missing. */
+  word(name: string, byNumber: readonly string[]): string {
+    const value = this.#values[name];
+    return typeof value === 'number' ? (byNumber[value] ?? '') : this.label(name, '').toUpperCase();
+  }
+
+  /** What lies beyond the safe integers, as Java's largest number does, is the nearest of them. */
+  integer(name: string, otherwise?: number): number {
+    const given = this.#values[name] ?? otherwise;
+    const value = typeof given === 'string' && given !== '' ? Number(given) : given;
+    if (typeof value !== 'number' || !Number.isInteger(value)) throw wrong(name, 'a whole number');
+    return Math.max(Number.MIN_SAFE_INTEGER, Math.min(value, Number.MAX_SAFE_INTEGER));
+  }
+
+  /** An integer from `min` through `max`. */
+  between(name: string, min: number, max: number, otherwise?: number): number {
+    const value = this.integer(name, otherwise);
+    if (value >= min && value <= max) return value;
+    throw wrong(name, `a number from ${min} to ${max}`);
+  }
+
+  flag(name: string, otherwise = false): boolean {
+    const value = this.#values[name] ?? otherwise;
+    return value === true || value === 'true';
+  }
+
+  object(name: string): Values {
+    return new Values(this.#values[name]);
+  }
+
+  /** Missing = none. */
+  objects(name: string): Values[] {
+    const list = this.#values[name] ?? [];
+    if (Array.isArray(list)) return list.map((item) => new Values(item));
+    throw wrong(name, 'a list');
+  }
+
+  /** Two of the reserved names are those that RocketMQ's own programs send to. @throws MqError ILLEGAL_TOPIC */
+  topic(name = 'topic'): string {
+    const topic = this.text(name);
+    if (topic !== TRACE_TOPIC && topic !== 'BenchmarkTest') checkTopicName(topic);
+    return topic;
+  }
+
+  /** @throws MqError ILLEGAL_CONSUMER_GROUP */
+  group(name = 'consumerGroup'): string {
+    const group = this.text(name);
+    if (group !== TOOLS_GROUP) checkGroupName(group);
+    return group;
+  }
+}
+
+function wrong(name: string, kind: string): MqError {
+  return new MqError('BAD_REQUEST', `the request needs ${kind} as ${name}`);
+}
+
+/** Success, with a JSON body. It has no white space: the Go client cuts it apart as text. */
+export function jsonAnswer(body: object): FrameContent {
+  return { code: answerCode.SUCCESS, body: Buffer.from(JSON.stringify(body)) };
+}
+
+/** Success, with these fields. */
+export function fieldsAnswer(
+  values: Readonly<Record<string, string | number | boolean>>,
+): FrameContent {
+  const fields: Record<string, string> = {};
+  for (const name in values) fields[name] = String(values[name]);
+  return { code: answerCode.SUCCESS, fields };
+}
+
+/** Success, with lines of `name=value`. */
+export function settingsAnswer(settings: object): FrameContent {
+  const lines = Object.entries(settings).map(
+    ([name, value]) => `${name}=${[value].flat().join(';')}\n`,
+  );
+  return { code: answerCode.SUCCESS, body: Buffer.from(lines.join('')) };
+}

@@ -1,0 +1,42 @@
+import { gunzipSync, deflateSync, gzipSync } from 'node:zlib';
+import { expect, test } from '@jest/globals';
+import { bodyForGrpc, recordForClassic } from './repack.js';
+import { encodeStoredMessage } from './stored-copy.js';
+import { decodeStoredMessage } from './stored-fields.js';
+import { UNKNOWN_HOST } from './stored-host.js';
+import { prepareStoredMessage, sysFlag } from './stored-message.js';
+
+function packed(body: Buffer, packing: number): Buffer {
+  const message = {
+    messageId: 'id',
+    body,
+    tag: 't',
+    keys: [],
+    userProperties: [],
+    messageGroup: null,
+    traceContext: null,
+    bornTimestampMs: 1,
+    bornHost: '',
+    gzip: true,
+    packing,
+  };
+  return encodeStoredMessage(prepareStoredMessage(message, 'T', { storeHost: UNKNOWN_HOST }));
+}
+
+test('each protocol gets a body packed as it can read it', () => {
+  expect(
+    gunzipSync(bodyForGrpc(packed(deflateSync('hello'), sysFlag.PACKING_ZLIB))).toString(),
+  ).toBe('hello');
+  expect(recordForClassic(packed(gzipSync('hello'), 0))).toEqual(
+    packed(deflateSync('hello'), sysFlag.PACKING_ZLIB),
+  );
+});
+
+test('what cannot be unpacked reaches classic consumers as plain bytes', () => {
+  const body = Buffer.from('no gzip');
+  expect(decodeStoredMessage(recordForClassic(packed(body, 0)))).toMatchObject({
+    body,
+    gzip: false,
+    tag: 't',
+  });
+});

@@ -1,0 +1,92 @@
+import { Writable } from 'node:stream';
+import { setImmediate } from 'node:timers/promises';
+import { type Socket } from 'node:net';
+import { expect, test } from '@jest/globals';
+import { ByteBudget } from '../http2/message-memory.js';
+import {
+  RemotingConnection,
+  type CloseReason,
+  type RemotingHandler,
+  type RemotingHost,
+} from './connection.js';
+import { decodeFrame, encodeFrame, frameFlag, type Frame } from './frame.js';
+
+const content = { code: 34, fields: { topic: 'T' }, body: Buffer.from('hi') };
+const request = (opaque: number, flag = 0): Buffer =>
+  encodeFrame(content, { opaque, flag, compact: true });
+
+/** A connection, the frames that it wrote, and why it ended. */
+function open(handler: RemotingHandler, reads = true) {
+  const written: Frame[] = [];
+  const ends: CloseReason[] = [];
+  const socket = new Writable({
+    write(bytes: Buffer, _, done) {
+      written.push(decodeFrame(bytes)!);
+      if (reads) done();
+    },
+  });
+  const limits = {
+    callsPerConnectionMax: 2,
+    pendingBytesMax: 1_000,
+    pendingBytesPerConnectionMax: 1_000,
+    idleMs: 60_000,
+  };
+  const host: RemotingHost = {
+    handler,
+    limits,
+    partialMemory: new ByteBudget(10_000),
+    pendingBytes: 0,
+    refused: 0,
+    left: (_, reason) => ends.push(reason),
+  };
+  return {
+    connection: new RemotingConnection(socket as Socket, 'peer:1', host),
+    written,
+    ends,
+    host,
+  };
+}
+
+test("both headers are written as RocketMQ's codec writes them", () => {
+  expect(request(7).toString('hex')).toBe(
+    '00000027 01000021 0022 00 01df 00000007 00000000 00000000 0000000c 0005 746f706963 00000001 54 6869'.replaceAll(
+      ' ',
+      '',
+    ),
+  );
+  expect(encodeFrame(content, { opaque: 7, flag: 0, compact: false }).toString('latin1')).toBe(
+    '\0\0\0\x80\0\0\0\x7a{"code":34,"extFields":{"topic":"T"},"flag":0,"language":"JAVA","opaque":7,"serializeTypeCurrentRPC":"JSON","version":479}hi',
+  );
+});
+
+test('frames come a byte at a time; a one-way request has no answer', async () => {
+  const { connection, written } = open((frame) => Promise.resolve(frame));
+  for (const byte of Buffer.concat([request(1, frameFlag.ONE_WAY), request(-2)]))
+    connection.received(Buffer.of(byte));
+  await setImmediate();
+  expect(written).toMatchObject([{ ...content, opaque: -2, flag: frameFlag.ANSWER }]);
+});
+
+test('one request too many is told so', async () => {
+  const { connection, written } = open(() => new Promise(() => undefined));
+  for (const opaque of [1, 2, 3]) connection.received(request(opaque));
+  await setImmediate();
+  expect(written).toMatchObject([{ code: 2, opaque: 3 }]);
+});
+
+test.each([
+  ['too_large', '0100000000000000'],
+  ['malformed', '0000000402000000'],
+  ['malformed', '00000005000000017b'],
+  ['no_memory', '0001000000000002'],
+])('a connection ends as %s after %s', (reason, hex) => {
+  const { connection, ends, host } = open((frame) => Promise.resolve(frame));
+  connection.received(Buffer.from(hex, 'hex'));
+  expect([ends, host.partialMemory.usedBytes]).toEqual([[reason], 0]);
+});
+
+test('a client that reads nothing is hung up on', () => {
+  const { connection, ends, host } = open(() => new Promise(() => undefined), false);
+  for (let i = 0; i < 20_000; i++) connection.received(request(i));
+  expect([ends, host.pendingBytes]).toEqual([['unread'], 0]);
+});

@@ -1,0 +1,218 @@
+import { setMaxListeners } from 'node:events';
+import { type Socket } from 'node:net';
+import { type ByteBudget } from '../http2/message-memory.js';
+import { FrameReader, type ReadFault } from './frame-reader.js';
+import {
+  bodySizeBytes,
+  encodeFrame,
+  FRAME_BYTES_MAX,
+  frameFlag,
+  type Frame,
+  type FrameContent,
+} from './frame.js';
+
+/** Answers one request. A rejection is a bug, and ends the connection. */
+export type RemotingHandler = (
+  request: Frame,
+  connection: RemotingConnection,
+) => Promise<FrameContent>;
+
+/** Why a connection ended; `hung_up`: from the other side, `unread`: that one does not read its answers. */
+export type CloseReason = ReadFault | 'hung_up' | 'idle' | 'unread' | 'stopping' | 'failed';
+
+export interface RemotingLimits {
+  /** Requests of one connection without an answer so far; more are told that the server is busy. */
+  readonly callsPerConnectionMax: number;
+  /** What waits to be read, over all connections and for one; beyond it large answers become "busy". */
+  readonly pendingBytesMax: number;
+  readonly pendingBytesPerConnectionMax: number;
+  /** A connection that brings no whole frame for so long is closed. */
+  readonly idleMs: number;
+}
+
+/** What connections share. */
+export interface RemotingHost {
+  readonly handler: RemotingHandler;
+  readonly limits: RemotingLimits;
+  readonly partialMemory: ByteBudget;
+  pendingBytes: number;
+  /** Requests that were refused at a limit. */
+  refused: number;
+  left(connection: RemotingConnection, reason: CloseReason, error?: unknown): void;
+}
+
+const SYSTEM_ERROR = 1;
+const SYSTEM_BUSY = 2;
+/** Answers without a body go out beyond the limits too, up to this much. */
+const SPARE_BYTES = 1024 * 1024;
+/** Requests to the other side that wait for their answers. */
+const QUESTIONS_MAX = 4_096;
+
+/** One connection of the classic protocol. Both sides ask, and answers come in any order. */
+export class RemotingConnection {
+  /** `host:port` of the other side. */
+  readonly peer: string;
+  readonly #socket: Socket;
+  readonly #host: RemotingHost;
+  readonly #reader: FrameReader;
+  readonly #ended = new AbortController();
+  readonly #questions = new Map<number, (answer: Frame | null) => void>();
+  readonly #idle: NodeJS.Timeout;
+  #outbox: Buffer[] = [];
+  #pendingBytes = 0;
+  #spareBytes = SPARE_BYTES;
+  #underWay = 0;
+  #opaque = 0;
+  #heard = false;
+  #draining = false;
+  #closed = false;
+
+  constructor(socket: Socket, peer: string, host: RemotingHost) {
+    this.peer = peer;
+    this.#socket = socket;
+    this.#host = host;
+    this.#reader = new FrameReader(host.partialMemory, (frame) => this.#take(frame));
+    this.#idle = setTimeout(() => this.#close('idle'), host.limits.idleMs).unref();
+    // Every pull that waits listens.
+    setMaxListeners(0, this.signal);
+    socket.on('error', () => this.#close('hung_up'));
+    socket.on('close', () => this.#close(this.#draining ? 'stopping' : 'hung_up'));
+  }
+
+  /** Aborted when the connection has ended. */
+  get signal(): AbortSignal {
+    return this.#ended.signal;
+  }
+
+  /** @param bytes valid during the call only */
+  received(bytes: Buffer): void {
+    if (this.#closed) return;
+    const fault = this.#reader.read(bytes);
+    if (fault !== null) this.#close(fault);
+    if (this.#closed) this.#reader.release();
+    else if (this.#heard) this.#idle.refresh();
+    this.#heard = false;
+  }
+
+  /** Sends a request that wants no answer. @returns false when the other side is gone, or does not read */
+  tell(request: FrameContent): boolean {
+    return this.#request(request, frameFlag.ONE_WAY);
+  }
+
+  /** Sends a request. @returns its answer; null when it could not be sent, or none came in time */
+  ask(request: FrameContent, timeoutMs: number): Promise<Frame | null> {
+    if (this.#questions.size >= QUESTIONS_MAX || !this.#request(request, 0))
+      return Promise.resolve(null);
+    const opaque = this.#opaque;
+    return new Promise((resolve) => {
+      const timer = setTimeout(() => settle(null), timeoutMs);
+      const settle = (answer: Frame | null): void => {
+        clearTimeout(timer);
+        this.#questions.delete(opaque);
+        resolve(answer);
+      };
+      this.#questions.set(opaque, settle);
+    });
+  }
+
+  /** Hangs up as soon as all requests are answered. */
+  drain(): void {
+    this.#draining = true;
+    if (this.#underWay > 0) return;
+    this.#flush();
+    this.#socket.end();
+  }
+
+  #request(request: FrameContent, flag: number): boolean {
+    if (this.#closed || this.#isFull()) return false;
+    this.#opaque = (this.#opaque + 1) | 0;
+    this.#write(encodeFrame(request, { opaque: this.#opaque, flag, compact: false }));
+    return true;
+  }
+
+  #take(frame: Frame): void {
+    if (this.#closed || this.#socket.writableEnded) return;
+    this.#heard = true;
+    if ((frame.flag & frameFlag.ANSWER) !== 0) return this.#questions.get(frame.opaque)?.(frame);
+    if (this.#underWay >= this.#host.limits.callsPerConnectionMax)
+      return this.#answer(
+        frame,
+        this.#busy(`${this.#underWay} requests of this connection are under way`),
+      );
+    this.#underWay++;
+    this.#host.handler(frame, this).then(
+      (answer) => {
+        this.#underWay--;
+        this.#answer(frame, answer);
+        if (this.#draining) this.drain();
+      },
+      (error: unknown) => this.#close('failed', error),
+    );
+  }
+
+  #answer({ opaque, flag, compact }: Frame, answer: FrameContent): void {
+    if (this.#closed || (flag & frameFlag.ONE_WAY) !== 0) return;
+    const envelope = { opaque, flag: frameFlag.ANSWER, compact };
+    const isFull = this.#isFull();
+    if (isFull && bodySizeBytes(answer) > 0)
+      answer = this.#busy(
+        `${this.#pendingBytes} bytes of answers wait for this client to read them`,
+      );
+    let frame = encodeFrame(answer, envelope);
+    if (frame.length > FRAME_BYTES_MAX) {
+      const remark = `the answer has ${frame.length} bytes, and a frame at most ${FRAME_BYTES_MAX}; ask for less`;
+      frame = encodeFrame({ code: SYSTEM_ERROR, remark }, envelope);
+    }
+    this.#spareBytes = isFull ? this.#spareBytes - frame.length : SPARE_BYTES;
+    if (this.#spareBytes < 0) this.#close('unread');
+    else this.#write(frame);
+  }
+
+  #busy(why: string): FrameContent {
+    this.#host.refused++;
+    return { code: SYSTEM_BUSY, remark: `${why}, which is the limit; slow down and try again` };
+  }
+
+  /** Who has read everything is served, whatever others leave unread. */
+  #isFull(): boolean {
+    const { limits, pendingBytes } = this.#host;
+    if (this.#pendingBytes >= limits.pendingBytesPerConnectionMax) return true;
+    return this.#pendingBytes > 0 && pendingBytes >= limits.pendingBytesMax;
+  }
+
+  /** The answers of one commit become one write. */
+  #write(frame: Buffer): void {
+    this.#countPending(frame.length);
+    if (this.#outbox.push(frame) === 1) process.nextTick(this.#flush);
+  }
+
+  readonly #flush = (): void => {
+    const frames = this.#outbox;
+    this.#outbox = [];
+    if (this.#closed || frames.length === 0) return;
+    const sizeBytes = frames.reduce((sum, frame) => sum + frame.length, 0);
+    const last = frames.pop()!;
+    this.#socket.cork();
+    for (const frame of frames) this.#socket.write(frame);
+    this.#socket.write(last, () => this.#countPending(-sizeBytes));
+    this.#socket.uncork();
+  };
+
+  #countPending(sizeBytes: number): void {
+    if (this.#closed) return;
+    this.#pendingBytes += sizeBytes;
+    this.#host.pendingBytes += sizeBytes;
+  }
+
+  #close(reason: CloseReason, error?: unknown): void {
+    if (this.#closed) return;
+    this.#countPending(-this.#pendingBytes);
+    this.#closed = true;
+    clearTimeout(this.#idle);
+    this.#reader.release();
+    this.#socket.destroy();
+    for (const settle of this.#questions.values()) settle(null);
+    this.#ended.abort();
+    this.#host.left(this, reason, error);
+  }
+}

@@ -1,0 +1,67 @@
+import { type ByteBudget } from '../http2/message-memory.js';
+import { decodeFrame, FRAME_PREFIX_BYTES, frameSizeBytes, type Frame } from './frame.js';
+
+/** Why nothing more can be read from a connection. */
+export type ReadFault = 'malformed' | 'too_large' | 'no_memory';
+
+const NOTHING = Buffer.alloc(0);
+/** Up to this size a frame gets all its memory at once; larger ones as their bytes come. */
+const WHOLE_BYTES_MAX = 64 * 1024;
+
+/** Cuts the bytes of a connection into frames, each with memory of its own. */
+export class FrameReader {
+  readonly #memory: ByteBudget;
+  readonly #take: (frame: Frame) => void;
+  readonly #prefix = Buffer.alloc(FRAME_PREFIX_BYTES);
+  #frame = NOTHING;
+  /** Of the frame at hand: what came, and all of it; 0 while its prefix is not whole. */
+  #filledBytes = 0;
+  #sizeBytes = 0;
+
+  /** @param memory for frames that have not come in whole */
+  constructor(memory: ByteBudget, take: (frame: Frame) => void) {
+    this.#memory = memory;
+    this.#take = take;
+  }
+
+  /** @param bytes valid during the call only. @returns null while all is well */
+  read(bytes: Buffer): ReadFault | null {
+    for (let at = 0; at < bytes.length;) {
+      if (this.#sizeBytes === 0) {
+        while (at < bytes.length && this.#filledBytes < FRAME_PREFIX_BYTES)
+          this.#prefix[this.#filledBytes++] = bytes[at++]!;
+        if (this.#filledBytes < FRAME_PREFIX_BYTES) break;
+        const size = frameSizeBytes(this.#prefix, 0);
+        if (typeof size !== 'number') return size;
+        this.#sizeBytes = size;
+      }
+      const filledBytes = Math.min(this.#sizeBytes, this.#filledBytes + bytes.length - at);
+      if (filledBytes > this.#frame.length && !this.#grow(filledBytes)) return 'no_memory';
+      at += bytes.copy(this.#frame, this.#filledBytes, at);
+      this.#filledBytes = filledBytes;
+      if (filledBytes < this.#sizeBytes) break;
+      const frame = decodeFrame(this.#frame);
+      this.release();
+      if (frame === null) return 'malformed';
+      this.#take(frame);
+    }
+    return null;
+  }
+
+  /** Drops the frame at hand. */
+  release(): void {
+    this.#memory.give(this.#frame.length);
+    this.#frame = NOTHING;
+    this.#filledBytes = 0;
+    this.#sizeBytes = 0;
+  }
+
+  #grow(neededBytes: number): boolean {
+    const old = this.#frame;
+    const sizeBytes = Math.min(this.#sizeBytes, Math.max(WHOLE_BYTES_MAX, 4 * neededBytes));
+    if (!this.#memory.take(sizeBytes - old.length)) return false;
+    this.#frame = Buffer.allocUnsafe(sizeBytes);
+    this.#frame.set(old === NOTHING ? this.#prefix : old);
+    return true;
+  }
+}

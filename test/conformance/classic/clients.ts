@@ -1,0 +1,99 @@
+/**
+ * RocketMQ's classic Java client against three replicas. Needs Java 11 and Maven.
+ *
+ *   npm run build && node .build/test/conformance/classic/clients.js [--version 5.5.0]... [ROUND]...
+ *
+ * Rounds: `quickstart`, the release's own Producer and Consumer; `calm`, all scenarios, with TLS and compact headers;
+ * `restarted`, the leader is killed half way and comes back a second later; `lost`, it stays away.
+ * Ends with exit code 0 only when everything worked.
+ */
+import { parseArgs } from 'node:util';
+import { DevCluster, eventually } from '@raftmq/testkit/internal';
+import { javaWith, type Java, type Running } from './java.js';
+
+const QUICKSTART = 'org.apache.rocketmq.example.quickstart';
+const QUICKSTART_MESSAGES = 1_000;
+const ROUNDS = ['quickstart', 'calm', 'restarted', 'lost'];
+const SETTINGS = [
+  'transactionCheckFirstMs=3s',
+  'transactionCheckIntervalMs=3s',
+  'defaultMessageRequestMode=POP',
+];
+
+async function quickstart(java: Java, namesrv: string): Promise<boolean> {
+  const idsIn = ({ lines }: Running, pattern: RegExp): Set<string> =>
+    new Set(lines.flatMap((line) => pattern.exec(line)?.[1] ?? []));
+  const producer = java(namesrv, `${QUICKSTART}.Producer`);
+  await producer.ended;
+  const sent = [...idsIn(producer, /SEND_OK, msgId=(\w+)/)];
+  const consumer = java(namesrv, `${QUICKSTART}.Consumer`);
+  let received = 0;
+  try {
+    await eventually(() => {
+      const ids = idsIn(consumer, /UNIQ_KEY=(\w+)/);
+      received = sent.filter((id) => ids.has(id)).length;
+      return received === sent.length;
+    }, 'the consumer has all messages');
+  } finally {
+    consumer.kill();
+    console.log(`  ${sent.length} sent, ${received} received`);
+  }
+  return received === QUICKSTART_MESSAGES;
+}
+
+async function scenarios(program: Running, cluster: DevCluster, round: string): Promise<boolean> {
+  const { lines } = program;
+  const secondHalf = (word: string): Promise<unknown> => {
+    program.say(word);
+    return program.ended;
+  };
+  try {
+    await eventually(() => lines.includes('HALF'), 'all scenarios are half way');
+    const leader = await cluster.leader();
+    if (round === 'calm') await secondHalf('calm');
+    else if (round === 'lost') await cluster.whileDown(leader, () => secondHalf('killed'));
+    else await cluster.kill(leader).then(() => secondHalf('killed'));
+  } catch (error) {
+    program.kill();
+    console.log(String(error));
+  }
+  const passed = lines.filter((line) => line.startsWith('OK ')).map((line) => line.slice(3));
+  const done = lines.find((line) => line.startsWith('DONE '));
+  const ok = done !== undefined && !lines.some((line) => line.startsWith('FAILED '));
+  console.log(
+    ok
+      ? `  ${passed.length} passed: ${passed.sort().join(', ')}\n  ${done.slice(5)}`
+      : lines.join('\n'),
+  );
+  return ok;
+}
+
+async function main(): Promise<void> {
+  const { values, positionals } = parseArgs({
+    allowPositionals: true,
+    options: { version: { type: 'string', multiple: true, default: ['4.9.8', '5.5.0'] } },
+  });
+  if (positionals.some((round) => !ROUNDS.includes(round)))
+    throw new Error(`the rounds are ${ROUNDS.join(', ')}`);
+  for (const version of values.version) {
+    const java = javaWith(version);
+    for (const round of positionals.length > 0 ? positionals : ROUNDS) {
+      console.log(`Java ${version}, ${round}`);
+      const cluster = await DevCluster.start({ set: round === 'quickstart' ? [] : SETTINGS });
+      const namesrv = cluster.ready().namesrv.join(';');
+      const options =
+        round === 'calm' ? ['-Dtls.enable=true', '-Drocketmq.serialize.type=ROCKETMQ'] : [];
+      try {
+        const ok =
+          round === 'quickstart'
+            ? await quickstart(java, namesrv)
+            : await scenarios(java(namesrv, ...options, `Version${version[0]}`), cluster, round);
+        if (!ok) process.exitCode = 1;
+      } finally {
+        await cluster.stop();
+      }
+    }
+  }
+}
+
+void main();

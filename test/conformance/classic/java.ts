@@ -1,0 +1,63 @@
+import { cpSync, mkdirSync } from 'node:fs';
+import { createInterface } from 'node:readline';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { join } from 'node:path';
+import { build } from '../harness/build.js';
+
+/** These programs run from `.build/test/conformance/classic`. */
+export const CHECKOUT = join(__dirname, '..', '..', '..', '..');
+const RUN_MS_MAX = 400_000;
+
+/** A program that runs. */
+export interface Running {
+  /** What it has printed so far, errors included. */
+  readonly lines: readonly string[];
+  readonly ended: Promise<unknown>;
+  say(line: string): void;
+  kill(): void;
+}
+
+/** Starts a program that finds the NameServers in `NAMESRV_ADDR`. */
+export function launch(command: string, args: readonly string[], namesrv: string): Running {
+  const child = spawn(command, args, {
+    env: { ...process.env, NAMESRV_ADDR: namesrv },
+    timeout: RUN_MS_MAX,
+    killSignal: 'SIGKILL',
+  });
+  const lines: string[] = [];
+  for (const input of [child.stdout, child.stderr])
+    createInterface({ input }).on('line', (line) => lines.push(line));
+  return {
+    lines,
+    ended: once(child, 'close'),
+    say: (line) => child.stdin.write(`${line}\n`),
+    kill: () => child.kill('SIGKILL'),
+  };
+}
+
+/** Runs `java` with these words behind its class path. */
+export type Java = (namesrv: string, ...words: string[]) => Running;
+
+/** Fetches the jars of a RocketMQ release, and compiles our scenarios with them. */
+export function javaWith(version: string): Java {
+  const cwd = join(CHECKOUT, '.build', `java-classic-${version}`);
+  mkdirSync(cwd, { recursive: true });
+  cpSync(join(CHECKOUT, 'test', 'conformance', 'java-classic'), cwd, { recursive: true });
+  const path = `${cwd}:${cwd}/lib/*`;
+  const goal = 'org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies';
+  const failure =
+    build('mvn', ['-q', '-B', goal, `-Drocketmq.version=${version}`, '-DoutputDirectory=lib'], {
+      cwd,
+    }) ??
+    build('javac', ['-proc:none', '-cp', path, `Version${version[0]}.java`, 'Tools.java'], { cwd });
+  if (failure !== null) throw new Error(failure);
+  const options = [
+    '-Xmx512m',
+    '-XX:+UseSerialGC',
+    '-XX:TieredStopAtLevel=1',
+    `-Duser.home=${cwd}`,
+    `-Drocketmq.home.dir=${cwd}`,
+  ];
+  return (namesrv, ...words) => launch('java', [...options, '-cp', path, ...words], namesrv);
+}

@@ -1,0 +1,78 @@
+/**
+ * Mutated frames of the classic protocol against three replicas and their NameServer.
+ *
+ *   npm run build && node .build/test/soak/mutated-frames.js [--frames 1000000] [--seed 1]
+ *
+ * Ends with exit code 0 only when no process ended, no failure was unforeseen, every connection was closed with a counted
+ * reason, no bytes or polls are left, and the heaps have not grown beyond their noise.
+ */
+import { parseArgs } from 'node:util';
+import { createPrng, type Prng } from '@raftmq/base';
+import { DevCluster, eventually } from '@raftmq/testkit/internal';
+import { metricSum, sendMutatedFrames } from '../integration/mutated-frames.js';
+
+const ROUNDS = 10;
+const SENDERS = 8;
+/** Of four processes together, between the smallest of the first rounds and the smallest of the last ones. */
+const GROWTH_MIB_MAX = 64;
+
+async function run(cluster: DevCluster, frames: number, prng: Prng): Promise<boolean> {
+  const { nodes } = cluster.ready();
+  const addresses = nodes.map(({ remoting, grpc }) => remoting || grpc);
+  const sum = (series: RegExp): Promise<number> =>
+    metricSum(
+      nodes.map(({ metrics }) => metrics),
+      series,
+    );
+  const heapsMib: number[] = [];
+  let connections = 0;
+  for (let round = 1; round <= ROUNDS; round++) {
+    const made = await Promise.all(
+      Array.from({ length: SENDERS }, (_, i) =>
+        sendMutatedFrames(addresses, frames / ROUNDS / SENDERS, prng.fork(`${round}/${i}`)),
+      ),
+    );
+    for (const count of made) connections += count;
+    heapsMib.push(Math.round((await sum(/heap_size_used_bytes/)) / 2 ** 20));
+    console.log(
+      `${(frames / ROUNDS) * round} frames, ${connections} connections, heaps ${heapsMib.at(-1)} MiB`,
+    );
+  }
+  await eventually(
+    async () => (await sum(/remoting_(buffered_bytes|connections)\b|poll_waiting/)) === 0,
+    'nothing is held',
+  );
+  for (const reason of ['malformed', 'too_large', 'hung_up'])
+    console.log(
+      `closed as ${reason}: ${await sum(new RegExp(`remoting_connections_closed.*${reason}`))}`,
+    );
+  const faults = {
+    'processes that ended': cluster.ready().nodes.filter(({ pid }, i) => pid !== nodes[i]!.pid)
+      .length,
+    'unforeseen failures': await sum(/unexpected_errors|remoting.*reason="failed"/),
+    'connections not counted': connections - (await sum(/remoting_connections_closed/)),
+  };
+  const growthMib = Math.min(...heapsMib.slice(-3)) - Math.min(...heapsMib.slice(0, 3));
+  console.log({ ...faults, 'growth of the heaps, MiB': growthMib });
+  return Object.values(faults).every((count) => count === 0) && growthMib <= GROWTH_MIB_MAX;
+}
+
+async function main(): Promise<void> {
+  const { values } = parseArgs({
+    options: {
+      frames: { type: 'string', default: '1000000' },
+      seed: { type: 'string', default: '1' },
+    },
+  });
+  const cluster = await DevCluster.start();
+  let ok = false;
+  try {
+    ok = await run(cluster, Number(values.frames), createPrng(Number(values.seed)));
+  } finally {
+    if (!ok) console.log(cluster.output());
+    await cluster.stop();
+  }
+  process.exitCode = ok ? 0 : 1;
+}
+
+void main();
