@@ -34,14 +34,17 @@ function trimTopic(
   const row = tables.topics.get(topic);
   if (row?.epoch !== topicEpoch)
     return new MqError('TOPIC_NOT_FOUND', `topic ${topic} was deleted meanwhile`);
-  const readers = [...tables.groups.values()].filter(({ deliveries }) => deliveries.has(topic));
+  // Others may have thousands in flight; they drop what is gone when it is due, as they do with what the log has lost.
+  const ordered = [...tables.groups.values()].filter(
+    ({ config, deliveries }) => config.fifo && deliveries.has(topic),
+  );
   for (const [queueId, offset] of startOffsets.entries()) {
     const queue = row.queues[queueId];
     if (queue === undefined || offset <= queue.startOffset) continue;
     queue.startOffset = Math.min(offset, queue.endOffset);
     tables.changed(queue);
     // What is out, or waits for a retry, must not hold up an ordered group any longer.
-    for (const { config, deliveries } of readers) {
+    for (const { config, deliveries } of ordered) {
       const delivery = deliveries.get(topic, queueId, config.fifo);
       if (delivery === undefined || delivery.state.committedOffset >= queue.startOffset) continue;
       delivery.state.skipTo(queue.startOffset);

@@ -1,0 +1,176 @@
+/**
+ * Operators' commands against real processes. Two broker groups: leaders are killed and paused, and the doctor has to say so; a
+ * broker group that was down has to follow settings and retention. Ends with exit code 0 only when all of that held.
+ * It wants a quiet machine: on a starved one leaders change by themselves, and the doctor rightly says so.
+ * With --crowd instead: the longest pause of a broker with 20,000 topics and 10,000 clients while it answers them.
+ *
+ *   npm run build && node .build/test/soak/operators.js [--crowd]
+ */
+import assert from 'node:assert/strict';
+import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { setTimeout } from 'node:timers/promises';
+import { AdminClient, Producer } from '@raftmq/client';
+import { RpcChannel } from '@raftmq/rpc';
+import { DevCluster, eventually, raftmq } from '@raftmq/testkit/internal';
+
+const TOPICS = 20_000;
+const CLIENTS = 10_000;
+const AT_ONCE = 200;
+const WINDOWS = 8;
+const NORMAL = { type: 'NORMAL', queues: 8, permission: 6 } as const;
+
+function print(line: string): void {
+  process.stdout.write(`${line}\n`);
+}
+
+async function inBatches(count: number, work: (i: number) => Promise<unknown>): Promise<void> {
+  for (let at = 0; at < count; at += AT_ONCE)
+    await Promise.all(Array.from({ length: AT_ONCE }, (_, i) => work(at + i)));
+}
+
+async function faults(cluster: DevCluster, admin: AdminClient, producer: Producer): Promise<void> {
+  const { operations } = admin;
+  const run = async (words: string, exitCode: number, expected: RegExp): Promise<void> => {
+    const { code, stdout, stderr } = await raftmq([
+      ...words.split(' '),
+      '--namesrv',
+      cluster.ready().namesrv[0]!,
+    ]);
+    print(`$ raftmq ${words}\n${stdout}${stderr}(exit code ${code})`);
+    assert.equal(code, exitCode);
+    assert.match(stdout, expected);
+  };
+  const well = (): Promise<unknown> =>
+    eventually(async () => (await operations.diagnose()).verdict === 'well', 'all is well').catch(
+      () => run('doctor', 0, /^all is well/),
+    );
+  const caused = (cause: string): Promise<boolean> =>
+    eventually(
+      async () => (await operations.diagnose()).leaderChanges.some((one) => one.cause === cause),
+      cause,
+    );
+  await eventually(async () => {
+    await inBatches(AT_ONCE, (i) => producer.send({ topic: 'orders', body: `order ${i}` }));
+    return (await admin.topics('orders')).every(({ queues }) =>
+      queues.some(({ maxOffset }) => maxOffset > 0),
+    );
+  }, 'both broker groups have messages');
+  await well();
+  await run('doctor', 0, /^all is well: 2 broker groups, 6 replicas/);
+  await run('client list', 0, /PRODUCER/);
+  await run('message tail --topic orders --last 2 --count 2', 0, /order \d+\n.*order \d+\n$/);
+  await cluster.whileDown(await cluster.leader(), async () => {
+    await caused('connection-lost');
+    await run('doctor', 3, /does not answer.*lost its connections/s);
+  });
+  await well();
+  const { pid } = await cluster.leader();
+  process.kill(pid, 'SIGSTOP');
+  try {
+    await caused('silent');
+  } finally {
+    process.kill(pid, 'SIGCONT');
+  }
+  await well();
+  await run('doctor', 0, /stood still/);
+  const [first, ...others] = cluster.brokers().filter(({ group }) => group === 'broker-b');
+  await cluster.whileDown(first!, async () => {
+    for (const other of others) process.kill(other.pid, 'SIGKILL');
+    await eventually(async () => (await admin.groups()).length === 1, 'broker-b is gone');
+    await run('doctor', 1, /^FAILING: broker-b/);
+    await run('config set logLevel debug', 0, /debug/);
+    await run('topic retention orders --age 1s', 0, /[KM]iB of messages, and keeps them for 1s/);
+    await run('topic purge orders --dry-run', 1, /would be/);
+  });
+  await well();
+  await eventually(
+    async () => (await operations.topicStorage('orders')).sizeBytes === 0,
+    'both broker groups keep to the retention',
+  );
+  await eventually(
+    async () =>
+      (await operations.settings()).settings.some(
+        ({ value, replicas }) => value === 'debug' && replicas.length === 6,
+      ),
+    'all brokers have the setting',
+  );
+  await eventually(
+    async () =>
+      (await readFile(join(first!.dataDir, '../logs/broker-b-0.log'), 'utf8')).includes(' DEBUG '),
+    'its log has the new level',
+  );
+  print('broker-b is back, and follows the setting and the retention');
+}
+
+async function crowd(cluster: DevCluster, admin: AdminClient, producer: Producer): Promise<void> {
+  const { operations } = admin;
+  await inBatches(TOPICS, (i) => admin.putTopic({ name: `t-${i}`, ...NORMAL }, true));
+  await inBatches(TOPICS, (i) =>
+    operations.putTopicRetention(`t-${i}`, { retentionMs: 3_600_000, retentionBytes: 1e9 }),
+  );
+  print(`${TOPICS} topics, each with limits`);
+  await inBatches(5 * CLIENTS, () => producer.send({ topic: 'orders', body: 'x' }));
+  const channel = new RpcChannel({ address: cluster.endpoints, tls: null });
+  const service = channel.service('apache.rocketmq.v2.MessagingService');
+  await inBatches(CLIENTS, async (i) => {
+    const call = { deadlineMs: Date.now() + 60_000, headers: { 'x-mq-client-id': `client-${i}` } };
+    const group = { name: `g-${i % 100}` };
+    await service.unary('Heartbeat', { group, clientType: 'SIMPLE_CONSUMER' }, call);
+    const request = {
+      group,
+      messageQueue: { topic: { name: 'orders' }, broker: { name: 'broker-a' } },
+      filterExpression: { type: 'TAG', expression: '*' },
+      batchSize: 1,
+      invisibleDuration: { seconds: 3_600 },
+      longPollingTimeout: { seconds: 10 },
+    };
+    for await (const _ of service.serverStream('ReceiveMessage', request, call));
+  });
+  channel.close();
+  assert.equal((await operations.clients()).clients.length, CLIENTS + 1);
+  print(`${CLIENTS} clients hold a message each`);
+  let retentionBytes = (await operations.topicStorage('orders')).sizeBytes;
+  const works: Record<string, () => Promise<unknown>> = {
+    nothing: () => Promise.resolve(),
+    doctor: () => operations.diagnose(),
+    'client list': () => operations.clients(),
+    'config set': () => operations.putSetting('queriesMax', '9'),
+    'topic size': () => operations.topicStorage('orders'),
+    'size limit': () =>
+      operations.putTopicRetention('orders', {
+        retentionMs: 0,
+        retentionBytes: (retentionBytes >>= 1),
+      }),
+    purge: () => operations.purgeTopic('orders'),
+  };
+  for (const [name, work] of Object.entries(works)) {
+    const pauses: string[] = [];
+    for (let i = 0; i < WINDOWS; i++) {
+      const [[use]] = await Promise.all([admin.measure(1_000), setTimeout(50).then(work)]);
+      pauses.push(use!.longestPauseMs.toFixed(1));
+    }
+    print(`${name.padEnd(12)} longest pause in each of ${WINDOWS} seconds: ${pauses.join(' ')} ms`);
+  }
+}
+
+async function main(): Promise<void> {
+  const isCrowd = process.argv.includes('--crowd');
+  const set = ['diskWarnPercent=99', 'diskRefusePercent=99'];
+  const cluster = await DevCluster.start(
+    isCrowd ? { replicas: 1, set } : { groups: 2, autoRestart: true, set },
+  );
+  const admin = new AdminClient({ namesrv: cluster.ready().namesrv[0]! });
+  const producer = new Producer({ endpoints: cluster.endpoints, topics: ['orders'] });
+  try {
+    await admin.putTopic({ name: 'orders', ...NORMAL }, true);
+    await producer.start();
+    await (isCrowd ? crowd : faults)(cluster, admin, producer);
+  } finally {
+    await producer.close();
+    admin.close();
+    await cluster.stop();
+  }
+}
+
+void main();
