@@ -33,7 +33,7 @@ import { KeptQueues } from '../state/kept-queues.js';
 import { Sends } from './send/sends.js';
 import { FenceKeeper } from './moves/fence-keeper.js';
 import { GroupMoves } from './moves/group-moves.js';
-import { Homes } from './homes/homes.js';
+import { Homes, KINDS_OF_MOVES } from './homes/homes.js';
 import { ClusterMetadata } from './metadata/cluster-metadata.js';
 import { TopicsAndGroups } from './metadata/topics-and-groups.js';
 import { Transactions } from './transactions/transactions.js';
@@ -139,7 +139,8 @@ export class MessagingService implements Messaging, StateListener {
     const moving = { ...shared, queueIndex, names, cluster: this.cluster };
     this.moves = new GroupMoves(moving);
     this.fences = new FenceKeeper({ ...moving, wake: (topic) => polls.wake(topic, null) });
-    tables.metadata.watch((key) => this.#recordChanged(key));
+    for (const kind of KINDS_OF_MOVES)
+      tables.metadata.watchKind(kind, (name) => this.#recordChanged(kind, name.split('/')[0]!));
     const secret = new ReceiptSecret({
       ...shared,
       randomBytes: options.randomBytes ?? randomBytes,
@@ -298,8 +299,7 @@ export class MessagingService implements Messaging, StateListener {
     this.fences.applied(news);
   }
 
-  #recordChanged(key: string): void {
-    const [kind = '', name = ''] = key.split('/');
+  #recordChanged(kind: string, name: string): void {
     this.homes.changed(kind, name);
     this.fences.changed(kind, name);
   }

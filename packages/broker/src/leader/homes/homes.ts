@@ -16,6 +16,17 @@ import { type TopicRow } from '../../state/tables/tables.js';
 import { encodeHomes, homesKey, newRecord, standingIn } from './home-records.js';
 import { isGone, TopicMoves } from './topic-moves.js';
 
+/** Kinds of records whose changes {@link Homes} has to hear of. */
+export const KINDS_OF_MOVES = [
+  'topic',
+  'group',
+  'broker',
+  'standing',
+  'homes',
+  'fences',
+  'finished',
+] as const;
+
 /** Whether its messages may have message groups. */
 export function hasHomes({ type }: TopicConfig): boolean {
   return type === 'FIFO' || type === 'MIXED';

@@ -109,7 +109,6 @@ export class MetadataTable implements Row {
   #clock = 0;
   #deletions = 0;
   #forgotten = 0;
-  #watcher: (key: string) => void = () => undefined;
 
   constructor(keeper: RowKeeper) {
     this.#keeper = keeper;
@@ -152,11 +151,6 @@ export class MetadataTable implements Row {
   /** Grows past all records that are here or in a broker group that this one has heard of. */
   get clock(): number {
     return this.#clock;
-  }
-
-  /** @param changed is told of each record that is written, while its entry is applied */
-  watch(changed: (key: string) => void): void {
-    this.#watcher = changed;
   }
 
   row(key: string): MetadataRow | undefined {
@@ -321,7 +315,6 @@ export class MetadataTable implements Row {
     this.#keeper.changed(row);
     const kind = kindOf(record.key);
     this.#watchers.get(kind)?.(record.key.slice(kind.length + 1));
-    this.#watcher(record.key);
   }
 
   #drop(row: MetadataRow): void {
