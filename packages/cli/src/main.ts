@@ -216,6 +216,10 @@ const COMMANDS: Readonly<Record<string, { readonly summary: string; readonly loa
     summary: 'put another machine in the place of a lost one',
     load: async () => (await import('./commands/replicas.js')).raftReplaceCommand,
   },
+  mirror: {
+    summary: 'keep a standby cluster supplied with messages and offsets',
+    load: async () => (await import('./commands/mirror.js')).mirrorCommand,
+  },
   backup: {
     summary: 'copy a running cluster into a folder',
     load: async () => (await import('./commands/backup.js')).backupCommand,

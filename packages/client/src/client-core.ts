@@ -38,7 +38,7 @@ interface KnownBroker {
  * routes, and the settings that servers send. `start` once, `stop` once.
  */
 export class ClientCore {
-  readonly clientId = createClientId();
+  readonly clientId: string;
   readonly options: CompiledClientOptions;
   readonly endpoints: Endpoints;
   readonly rpc: MessagingRpc;
@@ -51,7 +51,13 @@ export class ClientCore {
   #state: 'new' | 'running' | 'stopped' = 'new';
 
   /** @throws MqError CONFIG_INVALID for endpoints that cannot be read */
-  constructor(options: ClientOptions, role: ClientRole, defaults: ServerSettings) {
+  constructor(
+    options: ClientOptions,
+    role: ClientRole,
+    defaults: ServerSettings,
+    clientId = createClientId(),
+  ) {
+    this.clientId = clientId;
     this.options = compileClientOptions(options);
     this.endpoints = parseEndpoints(options.endpoints);
     this.#role = role;

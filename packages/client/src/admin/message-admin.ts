@@ -91,7 +91,12 @@ export class MessageAdmin {
       countMax: count,
       bodySizeMax: input.bodySizeMax ?? BODY_SIZE_MAX,
     };
-    const answers = await this.#ask<WireMessages>('ListMessages', request, 'TOPIC_NOT_FOUND');
+    const answers = await this.#ask<WireMessages>(
+      'ListMessages',
+      request,
+      'TOPIC_NOT_FOUND',
+      input.brokerGroup,
+    );
     if (answers.length === 0) throw noTopic(input.topic);
     const messages = answers
       .flatMap(({ group, answer }) => answer.messages.map((one) => foundMessage(one, group)))

@@ -56,6 +56,8 @@ export interface QueryMessagesInput {
 
 export interface ListMessagesInput {
   readonly topic: string;
+  /** All broker groups when left out. */
+  readonly brokerGroup?: string;
   /** All queues when left out. */
   readonly queueId?: number;
   /** Where to begin in every queue: at an offset, at a time (Unix milliseconds), or with the newest messages. */

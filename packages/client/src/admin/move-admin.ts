@@ -31,6 +31,12 @@ export class GroupMove {
     this.#name = name;
   }
 
+  /** As some broker group that is up knows it. */
+  async standing(): Promise<Standing> {
+    const [first] = await this.#calls.groups();
+    return (await this.#ask<Prepared>(first!, 'PrepareMove', { brokerGroup: this.#name })).standing;
+  }
+
   /** Towards the standing `active`. */
   join(): Promise<MoveProgress> {
     return this.#step('JoinCluster', () => ({}));

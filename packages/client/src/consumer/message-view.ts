@@ -28,7 +28,7 @@ export class MessageView {
   /** The broker that handed it out. */
   readonly broker: BrokerTarget;
   readonly liteTopic: string | null;
-  readonly #userProperties: readonly string[];
+  readonly #received: ReceivedMessage;
 
   constructor(message: ReceivedMessage, broker: BrokerTarget) {
     this.topic = message.topic.name;
@@ -45,7 +45,7 @@ export class MessageView {
     this.receiptHandle = message.receiptHandle;
     this.broker = broker;
     this.liteTopic = message.liteTopic;
-    this.#userProperties = message.userProperties;
+    this.#received = message;
     const unpacked = message.gzip ? unpack(message.body) : message.body;
     const { bodyDigest } = message;
     this.corrupted =
@@ -53,11 +53,17 @@ export class MessageView {
     this.body = unpacked ?? message.body;
   }
 
+  /** A message as the broker sent it, with its body still packed. */
+  static received(view: MessageView): ReceivedMessage {
+    return view.#received;
+  }
+
   /** User properties by name. */
   get properties(): ReadonlyMap<string, string> {
+    const { userProperties } = this.#received;
     const map = new Map<string, string>();
-    for (let i = 0; i + 1 < this.#userProperties.length; i += 2) {
-      map.set(this.#userProperties[i]!, this.#userProperties[i + 1]!);
+    for (let i = 0; i + 1 < userProperties.length; i += 2) {
+      map.set(userProperties[i]!, userProperties[i + 1]!);
     }
     return map;
   }

@@ -56,13 +56,19 @@ export class SendDispatcher {
     this.#attemptsMax = attemptsMax;
   }
 
-  /** @returns one outcome per message, in order; never rejects */
-  async send(topic: string, messages: readonly OutgoingMessage[]): Promise<readonly SendOutcome[]> {
+  /**
+   * @param place the broker group that is to take them; null = any
+   * @returns one outcome per message, in order; never rejects
+   */
+  async send(
+    topic: string,
+    messages: readonly OutgoingMessage[],
+    place: BrokerTarget | null = null,
+  ): Promise<readonly SendOutcome[]> {
     const results: SendOutcome[] = new Array<SendOutcome>(messages.length);
     let left = messages.map((_, i) => i);
     let tried: string[] = [];
     let unknown = false;
-    let place: BrokerTarget | null = null;
     for (let attempt = 1; left.length > 0; attempt++) {
       const batch = left.map((i) => messages[i]!);
       const outcome = await this.#attempt(topic, batch, tried, place);

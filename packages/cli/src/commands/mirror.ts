@@ -1,0 +1,154 @@
+import { setTimeout as pause } from 'node:timers/promises';
+import {
+  createMetricsRegistry,
+  exposeMetrics,
+  isMqError,
+  ObservabilityServer,
+  silentLogger,
+} from '@raftmq/base';
+import { Mirror, type MirrorStatus } from '@raftmq/client/internal';
+import { type Command, JSON_OPTION, type ParsedOptions } from '../command.js';
+import { CLIENT_OPTIONS, tlsOf } from '../connection.js';
+
+const TOPICS_SHOWN = 3;
+/** The first one may have looked at the standby before the last copy came. */
+const ROUNDS_TO_BE_SURE = 2;
+
+/** `raftmq mirror`. */
+export const mirrorCommand: Command = {
+  name: 'mirror',
+  summary:
+    'Keeps a standby cluster supplied with the messages and consumer offsets of an active one.',
+  positionals: [],
+  options: {
+    from: { value: 'ADDRESSES', doc: 'brokers of the active cluster, host:port;host:port' },
+    to: { value: 'ADDRESSES', doc: 'brokers of the standby' },
+    topic: {
+      value: 'TOPIC',
+      doc: 'only these; without it all, also those that come later',
+      multiple: true,
+    },
+    name: {
+      value: 'NAME',
+      doc: 'its progress is kept under it: each standby needs its own',
+      default: 'standby',
+    },
+    interval: {
+      value: 'SECONDS',
+      doc: 'how often offsets and new topics are carried over, and the lag is shown',
+      default: '2',
+    },
+    'until-caught-up': { doc: 'end with 0 when nothing is left to copy, for a planned switch' },
+    'metrics-port': { value: 'PORT', doc: 'serve /metrics, /livez and /readyz' },
+    host: { value: 'HOST', doc: 'where that port listens', default: '127.0.0.1' },
+    tls: CLIENT_OPTIONS['tls']!,
+    ...JSON_OPTION,
+  },
+  notes: [
+    'It keeps no files: started again, on any machine, it goes on where it was. It waits for a cluster that is away.',
+    'Example: raftmq mirror --from 10.0.0.1:8081 --to 10.1.0.1:8081 --topic orders',
+  ],
+  endsBySignal: true,
+  run: async ({ options, output, signal }) => {
+    const intervalMs = options.integer('interval', 1, 3_600) * 1_000;
+    const ends = options.flag('until-caught-up');
+    const tls = tlsOf(options);
+    const mirror = new Mirror({
+      name: options.text('name'),
+      from: { endpoints: options.required('from'), tls },
+      to: { endpoints: options.required('to'), tls },
+      topics: options.list('topic'),
+    });
+    let status: MirrorStatus = {
+      copied: 0,
+      lag: {},
+      offsetsBehind: 0,
+      skipped: [],
+      troubles: ['it has just started'],
+    };
+    const server = options.has('metrics-port') ? await serve(options, () => status) : null;
+    try {
+      for (let said = '', calmRounds = 0; !signal.aborted;) {
+        try {
+          status = await mirror.round();
+        } catch (error) {
+          if (!isMqError(error) || error.code === 'CONFIG_INVALID') throw error;
+          status = { ...status, lag: {}, troubles: [error.message] };
+        }
+        const line = options.flag('json') ? JSON.stringify(status) : describe(status);
+        if (line !== said) output.data((said = line));
+        calmRounds =
+          lagOf(status) + status.offsetsBehind + status.troubles.length === 0 ? calmRounds + 1 : 0;
+        if (ends && calmRounds === ROUNDS_TO_BE_SURE) return 0;
+        await pause(intervalMs, undefined, { signal }).catch(() => undefined);
+      }
+      return ends ? 1 : 0;
+    } finally {
+      await mirror.close();
+      await server?.close();
+    }
+  },
+};
+
+function lagOf({ lag }: MirrorStatus): number {
+  return Object.values(lag).reduce((sum, count) => sum + count, 0);
+}
+
+function describe(status: MirrorStatus): string {
+  const { copied, lag, offsetsBehind, skipped, troubles } = status;
+  const topics = Object.entries(lag).sort(([, a], [, b]) => b - a);
+  if (topics.length === 0 && troubles.length > 0) return `waiting: ${troubles.join('; ')}`;
+  const largest = topics
+    .slice(0, TOPICS_SHOWN)
+    .flatMap(([topic, count]) => (count > 0 ? `${topic} ${count}` : []));
+  return [
+    `topics ${topics.length}, copied ${copied}, lag ${lagOf(status)}${largest.length > 0 ? ` (${largest.join(', ')})` : ''}`,
+    ...(offsetsBehind > 0 ? [`offsets are behind in ${offsetsBehind} queues`] : []),
+    ...(skipped.length > 0 ? [`not mirrored, of type LITE: ${skipped.join(', ')}`] : []),
+    ...troubles,
+  ].join('; ');
+}
+
+async function serve(
+  options: ParsedOptions,
+  status: () => MirrorStatus,
+): Promise<ObservabilityServer> {
+  const registry = createMetricsRegistry();
+  exposeMetrics(registry, [
+    {
+      kind: 'counter',
+      name: 'raftmq_mirror_copied_total',
+      help: 'Messages stored at the standby.',
+      read: () => status().copied,
+    },
+    {
+      kind: 'gauge',
+      name: 'raftmq_mirror_lag_messages',
+      help: 'Messages yet to be copied; missing while a cluster does not answer.',
+      labels: ['topic'],
+      read: () =>
+        Object.entries(status().lag).map(([topic, value]) => ({ labels: { topic }, value })),
+    },
+    {
+      kind: 'gauge',
+      name: 'raftmq_mirror_offsets_behind_queues',
+      help: 'Queues of the standby whose offsets are not up to date.',
+      read: () => status().offsetsBehind,
+    },
+    {
+      kind: 'gauge',
+      name: 'raftmq_mirror_troubles',
+      help: 'Things that are wrong; /readyz names them.',
+      read: () => status().troubles.length,
+    },
+  ]);
+  const server = new ObservabilityServer({
+    host: options.text('host'),
+    port: options.integer('metrics-port', 1, 65_535),
+    registry,
+    notReady: () => status().troubles,
+    logger: silentLogger,
+  });
+  await server.start();
+  return server;
+}

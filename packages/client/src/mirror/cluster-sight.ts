@@ -1,0 +1,121 @@
+import { MqError } from '@raftmq/base';
+import { AdminClient } from '../admin/admin-client.js';
+import {
+  type ConsumerGroupInfo,
+  type ConsumerGroupStatus,
+  type TopicInfo,
+  type TopicStatus,
+} from '../admin/model.js';
+import { type PullQueue, queueKey } from '../consumer/offset-calls.js';
+import { type ClientOptions } from '../options.js';
+import { callFailure } from '../status-error.js';
+
+const GROUPS_AT_ONCE = 16;
+
+export interface SeenQueue extends PullQueue {
+  readonly minOffset: number;
+  readonly maxOffset: number;
+}
+
+/** What a cluster had when it was asked. */
+export class ClusterSight {
+  readonly topics = new Map<string, TopicInfo>();
+  readonly groups = new Map<string, ConsumerGroupInfo>();
+  /** Those that answered. */
+  readonly brokerGroups = new Set<string>();
+  readonly #queues = new Map<string, SeenQueue[]>();
+  readonly #readers = new Map<string, Set<string>>();
+  readonly #offsets = new Map<string, number>();
+
+  constructor(topics: readonly TopicStatus[], groups: readonly ConsumerGroupStatus[]) {
+    for (const { brokerGroup: brokerName, topic, queues } of topics) {
+      this.brokerGroups.add(brokerName);
+      this.topics.set(topic.name, topic);
+      const seen = queues.map((queue) => ({ ...queue, topic: topic.name, brokerName }));
+      this.#queues.set(topic.name, [...this.queues(topic.name), ...seen]);
+    }
+    for (const { brokerGroup: brokerName, group, progress } of groups) {
+      this.groups.set(group.name, group);
+      for (const { topic, queueId, committedOffset, maxOffset, lag, lagEstimated } of progress) {
+        this.#readers.set(topic, (this.#readers.get(topic) ?? new Set<string>()).add(group.name));
+        // What its filter refuses may lie behind the committed offset for long.
+        const offset = lag === 0 && !lagEstimated ? maxOffset : committedOffset;
+        this.#offsets.set(`${group.name}/${queueKey({ topic, brokerName, queueId })}`, offset);
+      }
+    }
+  }
+
+  queues(topic: string): readonly SeenQueue[] {
+    return this.#queues.get(topic) ?? [];
+  }
+
+  /** The consumer groups that have read a topic. */
+  readers(topic: string): readonly string[] {
+    return [...(this.#readers.get(topic) ?? [])];
+  }
+
+  /** The group wants nothing below it. */
+  offset(group: string, queue: PullQueue): number {
+    const at = (queueId: number): number | undefined =>
+      this.#offsets.get(`${group}/${queueKey({ ...queue, queueId })}`);
+    // Of a topic that the group reads, only queues are left out that were taken away, and that it has finished.
+    return at(queue.queueId) ?? (at(0) === undefined ? 0 : Infinity);
+  }
+
+  /** Messages of a topic from the offsets of the group on. */
+  lag(group: string, topic: string): number {
+    const ahead = (queue: SeenQueue): number =>
+      queue.maxOffset - Math.max(queue.minOffset, this.offset(group, queue));
+    return this.queues(topic).reduce((sum, queue) => sum + Math.max(0, ahead(queue)), 0);
+  }
+}
+
+/** One of the two clusters of a mirror, with all broker groups that it has or gets. */
+export class MirrorSide {
+  admin: AdminClient;
+  /** With the addresses of all its brokers. */
+  options: ClientOptions;
+  readonly #title: string;
+  readonly #given: string;
+
+  constructor(title: string, options: ClientOptions) {
+    this.#title = title;
+    this.#given = options.endpoints;
+    this.options = options;
+    this.admin = new AdminClient(options);
+  }
+
+  /** Not while other calls of `admin` are under way. @throws MqError when no broker answers */
+  async look(trouble: (text: string) => void): Promise<ClusterSight> {
+    try {
+      const known = await this.admin.knownGroups();
+      for (const { group, isDown } of known)
+        if (isDown === true) trouble(`broker group ${group} of ${this.#title} is down`);
+      const addresses = known.flatMap(({ replicas }) => replicas.map((one) => one.grpcAddress));
+      const endpoints = [...new Set([...this.#given.split(';'), ...addresses])]
+        .filter((one) => one !== '')
+        .sort()
+        .join(';');
+      if (endpoints !== this.options.endpoints) {
+        this.admin.close();
+        this.options = { ...this.options, endpoints };
+        this.admin = new AdminClient(this.options);
+      }
+      return new ClusterSight(await this.admin.topics(), await groupsOf(this.admin));
+    } catch (error) {
+      const { code, message } = callFailure(error);
+      throw new MqError(code, `${this.#title} does not answer: ${message}`, { cause: error });
+    }
+  }
+}
+
+/** Brokers tell the progress of a group only when it is asked for by name. */
+async function groupsOf(admin: AdminClient): Promise<readonly ConsumerGroupStatus[]> {
+  const names = [...new Set((await admin.consumerGroups()).map(({ group }) => group.name))];
+  const groups: ConsumerGroupStatus[] = [];
+  while (names.length > 0) {
+    const some = names.splice(0, GROUPS_AT_ONCE).map((name) => admin.consumerGroups(name));
+    groups.push(...(await Promise.all(some)).flat());
+  }
+  return groups;
+}

@@ -1,0 +1,337 @@
+import { setMaxListeners } from 'node:events';
+import { isDeepStrictEqual } from 'node:util';
+import { errorText, MqError } from '@raftmq/base';
+import {
+  clientType,
+  deadLetterTopic,
+  isGroupTopic,
+  PARKED_TRANSACTIONS_TOPIC,
+} from '@raftmq/protocol';
+import { type ConsumerGroupInfo, type TopicInfo } from '../admin/model.js';
+import { ClientCore } from '../client-core.js';
+import { OffsetCalls } from '../consumer/offset-calls.js';
+import { PushConsumer } from '../consumer/push-consumer.js';
+import { clientLimits, type ClientOptions } from '../options.js';
+import { defaultProducerSettings } from '../settings.js';
+import { type ClusterSight, MirrorSide, type SeenQueue } from './cluster-sight.js';
+import { Copier } from './copier.js';
+import { type Copy, translateOffsets } from './offsets.js';
+import { decodeOrigin, ORIGIN_PROPERTY } from './origin.js';
+
+interface MirrorOptions {
+  /** Letters, digits and `_`. The active cluster keeps the progress under it. */
+  readonly name: string;
+  readonly from: ClientOptions;
+  readonly to: ClientOptions;
+  /** None = all, also those that come later. */
+  readonly topics: readonly string[];
+}
+
+export interface MirrorStatus {
+  /** Messages that this process has stored. */
+  readonly copied: number;
+  /** Messages yet to be copied, by topic. */
+  readonly lag: Readonly<Record<string, number>>;
+  /** Queues of the standby where consumer groups have further to go. */
+  readonly offsetsBehind: number;
+  /** Topics of type LITE, which are not mirrored. */
+  readonly skipped: readonly string[];
+  /** What is wrong, a sentence each. */
+  readonly troubles: readonly string[];
+}
+
+/** Takes from the ordered topics, or from the others. */
+interface Reader {
+  readonly topics: readonly string[];
+  readonly close: () => Promise<void>;
+}
+
+const GROUP_PREFIX = 'raftmq-mirror-';
+const READ_WRITE = 6;
+const TROUBLES_MAX = 20;
+const BATCHES_AT_ONCE = 128;
+const QUEUES_AT_ONCE = 8;
+/** Of one queue in one round. */
+const PAGES_MAX = 500;
+const PAGE_MESSAGES = 1_000;
+const DRAIN_MS = 3_000;
+
+/**
+ * Keeps a standby cluster supplied with the topics, messages, consumer groups and offsets of an active one (`docs/mirror.md`).
+ * It has no state of its own: it is a consumer of the active cluster, and each copy says where its original lies.
+ */
+export class Mirror {
+  readonly #options: MirrorOptions;
+  readonly #from: MirrorSide;
+  readonly #to: MirrorSide;
+  readonly #core: ClientCore;
+  readonly #copier: Copier;
+  /** By consumer group. */
+  readonly #readers = new Map<string, Reader>();
+  readonly #troubles = new Set<string>();
+  /** Whether broker groups that did not answer in this round have retired: then they were consumed empty. */
+  readonly #hasLeft = new Map<string, boolean>();
+  readonly #trouble = (text: string): void => {
+    if (this.#troubles.size < TROUBLES_MAX) this.#troubles.add(text);
+  };
+
+  /** @throws MqError CONFIG_INVALID */
+  constructor(options: MirrorOptions) {
+    const { name, from, to } = options;
+    if (!/^\w{1,64}$/.test(name))
+      throw new MqError(
+        'CONFIG_INVALID',
+        `the name of a mirror has up to 64 letters, digits and "_"; "${name}" is none`,
+      );
+    this.#options = options;
+    this.#from = new MirrorSide('the active cluster', from);
+    this.#to = new MirrorSide('the standby', to);
+    const role = {
+      clientType: clientType.PRODUCER,
+      group: '',
+      topics: () => [],
+      subscriptions: () => [],
+      longPollingMs: 0,
+    };
+    this.#core = new ClientCore(to, role, defaultProducerSettings, GROUP_PREFIX + name);
+    this.#copier = new Copier(name, this.#core, this.#trouble);
+  }
+
+  /**
+   * Brings topics, consumer groups and offsets up to date; one round at a time. Messages flow from the first one on.
+   * @throws MqError when a cluster does not answer; CONFIG_INVALID when the two are one, or for too many topics
+   */
+  async round(): Promise<MirrorStatus> {
+    // In this order no copy is judged by offsets that are older than it, which may be those of an earlier topic of its name.
+    const standby = await this.#to.look(this.#trouble);
+    const active = await this.#from.look(this.#trouble);
+    const addresses = this.#from.options.endpoints.split(';');
+    const shared = this.#to.options.endpoints.split(';').find((one) => addresses.includes(one));
+    if (shared !== undefined)
+      throw new MqError(
+        'CONFIG_INVALID',
+        `${shared} is a broker of both sides: a mirror needs two clusters`,
+      );
+    if (!this.#core.running) await this.#core.start([]);
+    const chosen = this.#chosen(active);
+    const topics = chosen.filter(({ type }) => type !== 'LITE');
+    const ready: TopicInfo[] = [];
+    for (const topic of topics) if (await this.#putTopic(topic, standby)) ready.push(topic);
+    for (const fifo of [false, true])
+      await this.#read(
+        fifo,
+        ready
+          .filter((topic) => isOrdered(topic) === fifo)
+          .map(({ name }) => name)
+          .sort(),
+        active,
+      );
+    await this.#putGroups(ready, active, standby);
+    const offsetsBehind = await this.#moveOffsets(
+      ready.flatMap(({ name }) => standby.queues(name)),
+      active,
+      standby,
+    );
+    const troubles = [...this.#troubles];
+    this.#troubles.clear();
+    return {
+      copied: this.#copier.copied,
+      lag: Object.fromEntries(
+        topics.map((topic) => [topic.name, active.lag(this.#group(isOrdered(topic)), topic.name)]),
+      ),
+      offsetsBehind,
+      skipped: chosen.filter(({ type }) => type === 'LITE').map(({ name }) => name),
+      troubles,
+    };
+  }
+
+  async close(): Promise<void> {
+    await Promise.all([...this.#readers.values()].map((reader) => reader.close()));
+    await this.#core.stop();
+    this.#from.admin.close();
+    this.#to.admin.close();
+  }
+
+  #group(fifo: boolean): string {
+    return `${GROUP_PREFIX}${this.#options.name}${fifo ? '-ordered' : ''}`;
+  }
+
+  #chosen({ topics }: ClusterSight): readonly TopicInfo[] {
+    const wanted = this.#options.topics;
+    for (const name of wanted) {
+      const type = topics.get(name)?.type;
+      if (type === undefined) this.#trouble(`the active cluster has no topic ${name}`);
+      else if (type === 'LITE' || isInternal(name))
+        this.#trouble(`topics like ${name} cannot be mirrored`);
+    }
+    const chosen = [...topics.values()].filter(
+      ({ name }) => !isInternal(name) && (wanted.length === 0 || wanted.includes(name)),
+    );
+    if (chosen.length <= clientLimits.topicsMax) return chosen;
+    throw new MqError(
+      'CONFIG_INVALID',
+      `one mirror takes ${clientLimits.topicsMax} topics, not ${chosen.length}; share them among several`,
+    );
+  }
+
+  /** @returns whether the standby takes its messages */
+  async #putTopic(topic: TopicInfo, standby: ClusterSight): Promise<boolean> {
+    const there = standby.topics.get(topic.name);
+    if (there === undefined)
+      await this.#to.admin.putTopic({ ...topic, permission: READ_WRITE }, true);
+    else if (there.type !== topic.type || there.permission !== READ_WRITE) {
+      this.#trouble(
+        `${topic.name} waits: at the standby it has to be of type ${topic.type}, readable and writable`,
+      );
+      return false;
+    }
+    return true;
+  }
+
+  async #putGroups(
+    topics: readonly TopicInfo[],
+    active: ClusterSight,
+    standby: ClusterSight,
+  ): Promise<void> {
+    const names =
+      this.#options.topics.length === 0
+        ? active.groups.keys()
+        : new Set(topics.flatMap(({ name }) => active.readers(name)));
+    for (const name of [...names].filter(isMirrored)) {
+      const group = fromFirst(active.groups.get(name)!);
+      const there = standby.groups.get(name);
+      if (
+        there !== undefined &&
+        isDeepStrictEqual(group, { consumeFrom: group.consumeFrom, ...there })
+      )
+        continue;
+      await this.#to.admin
+        .putGroup(group, false)
+        .catch((error: unknown) =>
+          this.#trouble(`the standby does not take consumer group ${name}: ${errorText(error)}`),
+        );
+    }
+  }
+
+  /** Has a consumer run for just these topics. */
+  async #read(fifo: boolean, topics: readonly string[], active: ClusterSight): Promise<void> {
+    const group = this.#group(fifo);
+    if (active.lag(group, deadLetterTopic(group)) > 0)
+      this.#trouble(
+        `some messages could not be copied: "raftmq dlq list ${group}" at the active cluster says why`,
+      );
+    const running = this.#readers.get(group);
+    if (isDeepStrictEqual(running?.topics ?? [], topics)) return;
+    this.#readers.delete(group);
+    await running?.close();
+    if (topics.length === 0) return;
+    if (!active.groups.has(group))
+      await this.#from.admin.putGroup(
+        { name: group, fifo, maxAttempts: 1_000, retryPolicy: { kind: 'list', waitsMs: [1_000] } },
+        false,
+      );
+    const closing = new AbortController();
+    setMaxListeners(BATCHES_AT_ONCE, closing.signal);
+    const consumer = new PushConsumer({
+      ...this.#from.options,
+      group,
+      subscriptions: Object.fromEntries(topics.map((topic) => [topic, '*'])),
+      batchListener: (messages) => this.#copier.copy(messages, closing.signal),
+      concurrency: BATCHES_AT_ONCE,
+      // Each poll that waits takes some room.
+      cacheMessagesMax: 4_096 + 32 * topics.length * active.brokerGroups.size,
+      listenerTimeoutMs: 2 ** 31 - 1,
+    });
+    await consumer.start();
+    this.#readers.set(group, {
+      topics,
+      close: () => {
+        closing.abort();
+        return consumer.close(DRAIN_MS);
+      },
+    });
+  }
+
+  /** @returns in how many queues there is more to do */
+  async #moveOffsets(
+    queues: SeenQueue[],
+    active: ClusterSight,
+    standby: ClusterSight,
+  ): Promise<number> {
+    this.#hasLeft.clear();
+    let behind = queues.length;
+    const work = async (): Promise<void> => {
+      for (let queue = queues.pop(); queue !== undefined; queue = queues.pop()) {
+        try {
+          if (await this.#moveIn(queue, active, standby)) behind--;
+        } catch (error) {
+          this.#trouble(`offsets in ${queue.topic} are not moved: ${errorText(error)}`);
+        }
+      }
+    };
+    await Promise.all(Array.from({ length: QUEUES_AT_ONCE }, work));
+    return behind;
+  }
+
+  async #moveIn(queue: SeenQueue, active: ClusterSight, standby: ClusterSight): Promise<boolean> {
+    const { topic, minOffset, maxOffset } = queue;
+    const groups = active.readers(topic).filter(isMirrored);
+    // A commit would make one that is missing, with other settings.
+    const present = groups.filter((group) => standby.groups.has(group));
+    const { moved, isDone } = await translateOffsets({
+      offsets: new Map(
+        present.map((group) => [group, Math.max(minOffset, standby.offset(group, queue))]),
+      ),
+      endOffset: maxOffset,
+      pagesMax: PAGES_MAX,
+      read: (offset) => this.#copies(queue, offset, active),
+      isConsumed: (group, { brokerGroup: brokerName, queueId, queueOffset }) =>
+        this.#hasLeft.get(brokerName) === true ||
+        queueOffset < active.offset(group, { topic, brokerName, queueId }),
+    });
+    for (const [group, offset] of moved)
+      await new OffsetCalls(this.#core, group).update(queue, offset);
+    return isDone && present.length === groups.length;
+  }
+
+  async #copies(
+    { topic, brokerName, queueId }: SeenQueue,
+    offset: number,
+    active: ClusterSight,
+  ): Promise<readonly Copy[]> {
+    const { messages } = await this.#to.admin.listMessages({
+      topic,
+      brokerGroup: brokerName,
+      queueId,
+      start: { kind: 'offset', value: offset },
+      count: PAGE_MESSAGES,
+      bodySizeMax: 0,
+    });
+    const copies = messages.map(({ queueOffset, messageId, userProperties }) => ({
+      queueOffset,
+      origin: decodeOrigin(this.#options.name, messageId, userProperties[ORIGIN_PROPERTY]),
+    }));
+    for (const name of new Set(copies.flatMap(({ origin }) => origin?.brokerGroup ?? []))) {
+      if (active.brokerGroups.has(name) || this.#hasLeft.has(name)) continue;
+      this.#hasLeft.set(name, (await this.#from.admin.moveOf(name).standing()) === 'left');
+    }
+    return copies.sort((a, b) => a.queueOffset - b.queueOffset);
+  }
+}
+
+function isOrdered({ type }: TopicInfo): boolean {
+  return type === 'FIFO' || type === 'MIXED';
+}
+
+function isInternal(topic: string): boolean {
+  return isGroupTopic(topic) || topic === PARKED_TRANSACTIONS_TOPIC;
+}
+
+function isMirrored(group: string): boolean {
+  return !group.startsWith(GROUP_PREFIX);
+}
+
+/** One that began at "last" at the standby would pass over its backlog. */
+function fromFirst(group: ConsumerGroupInfo): ConsumerGroupInfo {
+  return { ...group, consumeFrom: { kind: 'first' } };
+}
