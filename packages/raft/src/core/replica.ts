@@ -194,6 +194,9 @@ export class Replica {
   }
 
   send(message: Message): void {
+    // An only voter leads before its term is on disk. After a crash it would lead in that term again, with other entries than a
+    // learner has got. So it is silent until then; the next heartbeat makes up for it.
+    if (this.voters.length === 1 && this.durableIndex < (this.leader?.noopIndex ?? 0)) return;
     this.effects.sendNow.push(message);
   }
 
