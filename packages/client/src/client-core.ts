@@ -221,6 +221,11 @@ export class ClientCore {
     }
   }
 
+  /** Where a broker was when it gave a message, and where it is now: its replicas may have changed since. */
+  addressesOf({ name, addresses }: BrokerTarget): readonly string[] {
+    return [...new Set([...addresses, ...(this.#brokers.get(name)?.target.addresses ?? [])])];
+  }
+
   /** For calls that any server answers. */
   get accessAddresses(): readonly string[] {
     return this.routes.servers;

@@ -208,3 +208,16 @@ describe('PushConsumer of a group in order mode', () => {
     expect(broker.changed).toEqual([]);
   });
 });
+
+test('a message is acknowledged where its broker is now, when the replica that gave it is gone', async () => {
+  const removed = new FakeBroker();
+  await removed.start();
+  broker.routeAddresses = [{ host: '127.0.0.1', port: removed.port }];
+  removed.offer('topic', fakeMessage('m1'));
+  await start(async () => {
+    broker.routeAddresses = null;
+    await removed.stop();
+  });
+  await until(() => broker.acked.length === 1);
+  expect(ackedIds()).toEqual(['m1']);
+});

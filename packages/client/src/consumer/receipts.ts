@@ -62,7 +62,7 @@ export class Receipts {
       entries: indexes.map((i) => messages[i]!),
     });
     try {
-      const { addresses } = first.broker;
+      const addresses = this.#core.addressesOf(first.broker);
       const bytes = await this.#core.rpc.unary(addresses, messagingPath.ackMessage, request);
       const { status, entries } = decodeAckMessageResponse(bytes);
       for (let k = 0; k < indexes.length; k++) {
@@ -90,7 +90,7 @@ export class Receipts {
       liteTopic: message.liteTopic,
       suspend,
     });
-    const { addresses } = message.broker;
+    const addresses = this.#core.addressesOf(message.broker);
     const bytes = await this.#core.rpc.unary(
       addresses,
       messagingPath.changeInvisibleDuration,
@@ -116,7 +116,7 @@ export class Receipts {
       maxDeliveryAttempts: attemptsMax,
       liteTopic: message.liteTopic,
     });
-    const { addresses } = message.broker;
+    const addresses = this.#core.addressesOf(message.broker);
     const bytes = await this.#core.rpc.unary(
       addresses,
       messagingPath.forwardToDeadLetterQueue,
