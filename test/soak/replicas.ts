@@ -1,0 +1,84 @@
+/**
+ * A broker group goes from one replica to three, to five and back to three; then a follower is killed and gets
+ * a successor at another address. Clients send and consume all the time, and no other broker is restarted.
+ *
+ *   npm run build && node .build/test/soak/replicas.js [--rate 1000] [--seconds 10] [--flush SYNC_FLUSH] [--leader]
+ *
+ * With `--leader` the leader is one of the two that are removed, so that sends wait for a hand-over too.
+ * Each change is timed from its beginning for `--seconds`, or until it is done, and compared with the slowest of the calm times
+ * between the changes. Ends with exit code 0 only when no send failed, nothing was lost or out of order, the p99 of sends at most
+ * doubled, and the replicas are equal in the end.
+ */
+import { setTimeout as pause } from 'node:timers/promises';
+import { parseArgs } from 'node:util';
+import { errorText } from '@raftmq/base';
+import { AdminClient, type ReplicaChange } from '@raftmq/client';
+import { Machines } from '../integration/machines.js';
+import { judge, SteadyLoad } from './steady-load.js';
+
+const { values } = parseArgs({
+  options: {
+    rate: { type: 'string', default: '1000' },
+    seconds: { type: 'string', default: '10' },
+    leader: { type: 'boolean', default: false },
+    flush: { type: 'string', default: 'SYNC_FLUSH' },
+  },
+});
+const PHASE_MS = Number(values.seconds) * 1_000;
+
+async function run(machines: Machines): Promise<boolean> {
+  await machines.startNameserver();
+  const first = await (await machines.broker(0)).start();
+  await machines.agree(first);
+  // Started beforehand: on machines of their own that would take nothing from the others.
+  const all = [first, ...(await Promise.all([1, 2, 3, 4].map((id) => machines.newcomer(id))))];
+  const endpoints = all.map(({ endpoint }) => endpoint).join(';');
+  const load = await SteadyLoad.start({ endpoints, messagesPerSecond: Number(values.rate) });
+  const admin = new AdminClient({ endpoints });
+  const calm = (name: string): Promise<void> => load.phase(name, () => pause(PHASE_MS));
+  const change = (name: string, kind: ReplicaChange['kind'], replicas: string[]): Promise<void> =>
+    load.phase(name, async () => {
+      const [over, startedAtMs] = [pause(PHASE_MS), performance.now()];
+      const voters = await admin.changeReplicas({ brokerGroup: 'broker-a', kind, replicas });
+      const seconds = ((performance.now() - startedAtMs) / 1_000).toFixed(1);
+      process.stdout.write(`${name}: replicas ${voters.join(', ')} after ${seconds} s\n`);
+      await over;
+    });
+  const leaderId = async (): Promise<number> => (await admin.raftStatus())[0]!.leader;
+
+  // Until the code is compiled.
+  await pause(PHASE_MS);
+  await calm('calm, 1');
+  await change('1 to 3', 'add', [all[1]!.line, all[2]!.line]);
+  await calm('calm, 3');
+  await change('3 to 5', 'add', [all[3]!.line, all[4]!.line]);
+  await calm('calm, 5');
+  const oldLeader = await leaderId();
+  const leaving = [1, values.leader ? 0 : 2].map((step) => (oldLeader + step) % all.length);
+  await change('5 to 3', 'remove', leaving.map(String));
+  await Promise.all(leaving.map((id) => all[id]!.end()));
+
+  const left = all.filter(({ id }) => !leaving.includes(id));
+  const newLeader = await leaderId();
+  const lost = left.find(({ id }) => id !== newLeader)!;
+  const successor = await machines.newcomer(lost.id);
+  await load.phase('replace', () => lost.end('SIGKILL'));
+  await change('replace', 'replace', [successor.line]);
+  const report = await load.finish();
+  admin.close();
+  await machines.agree(successor, ...left.filter((machine) => machine !== lost));
+  return judge(report, 'calm, 1', 'calm, 3', 'calm, 5');
+}
+
+async function main(): Promise<void> {
+  const machines = new Machines(`--flush-disk-type=${values.flush}`);
+  const passed = await run(machines).catch((error: unknown) => {
+    process.stderr.write(`${machines.output}\nFAILED: ${errorText(error)}\n`);
+    return false;
+  });
+  await machines.close();
+  // After a failure the load still runs.
+  process.exit(passed ? 0 : 1);
+}
+
+void main();
