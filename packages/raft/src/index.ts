@@ -37,6 +37,7 @@ export {
   type RoleStatus,
   type SealContext,
   type StateInbox,
+  type StandingStore,
   type StateMachine,
   type StateReader,
   type StateSource,
@@ -49,7 +50,7 @@ export { type RaftStatus } from './driver/raft-driver-options.js';
 export { raftDriverSettings, type RaftDriverConfig } from './driver/settings.js';
 export { type RaftProbe } from './driver/probe.js';
 export { BootManifest } from './log/boot-manifest.js';
-export { imposeMembers } from './log/impose-members.js';
+export { imposeMembers, leaveOthers } from './log/impose-members.js';
 export { PeerBook, type PeerBookOptions } from './log/peer-book.js';
 export { FileHardStateStore } from './log/file-hard-state-store.js';
 export { messageSizeBytes } from './tcp/codec.js';

@@ -1,6 +1,12 @@
 import { MqError, type Logger } from '@raftmq/base';
 import { NameserverClient } from '@raftmq/protocol';
-import { imposeMembers, namedMembers, type LogStorage, type PeerBook } from '@raftmq/raft';
+import {
+  imposeMembers,
+  leaveOthers,
+  namedMembers,
+  type LogStorage,
+  type PeerBook,
+} from '@raftmq/raft';
 import { configuredPeers, memberAddress, type NodeSettings } from '../cluster/node-settings.js';
 
 const NAMESERVER_TIMEOUT_MS = 500;
@@ -73,15 +79,8 @@ export async function goOnAlone(
   term: number,
 ): Promise<void> {
   if (!settings.forgetPeers || !book.isAlone) return;
-  const { nodeId } = settings;
-  const isOther = (id: number): boolean => id !== nodeId;
-  const lost =
-    namedMembers(log.membership)
-      ?.map(({ id }) => id)
-      .filter(isOther) ?? book.forgotten;
+  const lost = await leaveOthers(log, term, settings.nodeId, book.forgotten);
   if (lost.length === 0) return;
-  const removed = [...(log.membership?.removed ?? []).filter(isOther), ...lost];
-  await imposeMembers(log, term, { members: [{ id: nodeId, voter: true, address: '' }], removed });
   logger.warn(
     { lost },
     'this replica goes on alone, and what only the others had is lost: start it again without forgetPeers, then add replicas',

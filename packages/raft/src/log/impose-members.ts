@@ -1,5 +1,6 @@
 import { ENTRY_HEADER_SIZE_BYTES, entryType, sealEntry } from '../core/entry.js';
-import { encodeMembership, type Membership } from '../core/membership.js';
+import { encodeMembership, namedMembers, type Membership } from '../core/membership.js';
+import { type NodeId } from '../core/types.js';
 import { type LogStorage } from '../ports.js';
 
 /**
@@ -22,4 +23,23 @@ export function imposeMembers(
     recordCount: 0,
   });
   return log.append([entry]);
+}
+
+/**
+ * Imposes that `self` alone is the group, unless it is.
+ * @param founders the others, where the log names no members
+ * @returns those that were given up
+ */
+export async function leaveOthers(
+  log: LogStorage,
+  savedTerm: number,
+  self: NodeId,
+  founders: readonly NodeId[],
+): Promise<readonly NodeId[]> {
+  const isOther = (id: NodeId): boolean => id !== self;
+  const lost = (namedMembers(log.membership)?.map(({ id }) => id) ?? founders).filter(isOther);
+  const removed = [...(log.membership?.removed ?? []).filter(isOther), ...lost];
+  const members = [{ id: self, voter: true, address: '' }];
+  if (lost.length > 0) await imposeMembers(log, savedTerm, { members, removed });
+  return lost;
 }

@@ -7,6 +7,7 @@ import { type Load } from './load.js';
 import { Nemesis } from './nemesis.js';
 import { SimNetwork } from '../network.js';
 import { SimNode } from './node.js';
+import { Operator } from './operator.js';
 import { type Plant } from './plants.js';
 import { nodeIds, type Scenario } from './scenario.js';
 import { type World } from '../world.js';
@@ -24,8 +25,11 @@ export class Cluster<A extends Application = Application> {
   readonly nodes: readonly SimNode<A>[];
   readonly load: Load<A>;
   readonly nemesis: Nemesis;
+  readonly operator: Operator | null;
   readonly committed = new CommittedHistory();
   readonly #invariants: readonly Invariant[];
+  /** Those that clients know, and that have to agree in the end. */
+  readonly #members: SimNode<A>[];
   readonly #random: Prng;
   readonly #retention: Prng;
   #ackedIndex = 0;
@@ -73,16 +77,19 @@ export class Cluster<A extends Application = Application> {
     const { flushDiskType, forgetful } = scenario;
     const mayLose = flushDiskType === 'ASYNC_FLUSH' && forgetful === 'any';
     const lost = mayLose ? (index: number): void => this.#lostBehind(index) : null;
+    this.#members = [...this.nodes];
+    this.nemesis = new Nemesis(world, random.fork('nemesis'), scenario, this.nodes, network);
+    this.operator = scenario.changesReplicas ? new Operator(this, random.fork('operator')) : null;
     this.#invariants = [
       ...createInvariants(world, this.nodes, this.committed, lost),
       new SteadyTime(world, scenario.faultLengthMaxMs * 2),
       ...(scenario.leaderStays ? [new LeaderStays(world, scenario.safetyMs)] : []),
+      ...(this.operator === null ? [] : [this.operator]),
     ];
     network.onSend = (message) => {
       for (const invariant of this.#invariants)
         invariant.sent?.(message, this.nodes[message.from - scenario.firstNodeId]!);
     };
-    this.nemesis = new Nemesis(world, random.fork('nemesis'), scenario, this.nodes, network);
   }
 
   /** How often committed entries were on no disk any more, as may be with ASYNC_FLUSH. */
@@ -99,13 +106,14 @@ export class Cluster<A extends Application = Application> {
   async safetyPhase(): Promise<void> {
     const { world, scenario } = this;
     this.start();
-    await world.run(() => world.nowMs >= scenario.safetyMs);
+    await world.run(() => world.nowMs >= scenario.safetyMs || this.operator?.waitsFor === null);
   }
 
   /** Starts nodes, clients and troubles. */
   start(): void {
     for (const node of this.nodes) node.boot();
-    this.load.start(this.nodes);
+    this.load.start(this.#members);
+    this.operator?.start();
     this.nemesis.start();
     if (this.scenario.compactEveryMs !== Infinity) this.#compactNext();
   }
@@ -113,7 +121,23 @@ export class Cluster<A extends Application = Application> {
   /** Phase two: no more faults; the group must agree, answer everyone, and have lost nothing. */
   async livenessPhase(): Promise<void> {
     this.heal();
+    if (this.operator !== null) await this.#finishChanges(this.operator);
     await this.converge();
+  }
+
+  async #finishChanges(operator: Operator): Promise<void> {
+    const { world, scenario } = this;
+    while (operator.waitsFor !== null) {
+      const { changes } = operator;
+      const deadlineMs = world.nowMs + scenario.livenessMs;
+      await world.run(() => world.nowMs >= deadlineMs || operator.changes > changes);
+      if (operator.changes === changes) this.#notConverged(`no end of "${operator.waitsFor}"`);
+    }
+    for (const node of this.nodes.filter((each) => !operator.members.includes(each))) {
+      this.#members.splice(this.#members.indexOf(node), 1);
+      node.seat.isEmpty = true;
+      node.kill();
+    }
   }
 
   /** No more faults, and no new requests but those that are needed to come to an end. */
@@ -144,7 +168,7 @@ export class Cluster<A extends Application = Application> {
 
   /** One process ends, and begins anew with what its disk has. */
   #restartOne(): void {
-    const node = this.#random.pick(this.nodes);
+    const node = this.#random.pick(this.#members);
     if (this.#random.chance(0.5)) node.kill();
     else node.powerCut();
     this.load.beforeLastStart(node);
@@ -173,8 +197,9 @@ export class Cluster<A extends Application = Application> {
   #settled(): boolean {
     const lastIndex = this.committed.lastIndex;
     // Asked before each event, and nearly always enough.
-    if (this.nodes.some(({ application }) => application?.appliedIndex !== lastIndex)) return false;
-    return this.nodes.every(({ driver }) => {
+    if (this.#members.some(({ application }) => application?.appliedIndex !== lastIndex))
+      return false;
+    return this.#members.every(({ driver }) => {
       const status = driver?.status();
       return (
         status !== undefined &&
@@ -187,11 +212,14 @@ export class Cluster<A extends Application = Application> {
   }
 
   #sameDigests(): void {
-    const expected = this.nodes[0]!.application!.digest();
-    for (const node of this.nodes) {
+    const expected = this.#members[0]!.application!.digest();
+    for (const node of this.#members) {
       const digest = node.application!.digest();
       if (digest === expected) continue;
-      this.world.violate('convergence', `n${node.id} has digest ${digest}, n0 has ${expected}`);
+      this.world.violate(
+        'convergence',
+        `n${node.id} has digest ${digest}, the first one has ${expected}`,
+      );
     }
   }
 

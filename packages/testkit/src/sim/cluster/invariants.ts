@@ -1,4 +1,11 @@
-import { type Entry, type NodeId, type PeerMessage, type RoleStatus } from '@raftmq/raft';
+import {
+  type Entry,
+  type Member,
+  type Membership,
+  type NodeId,
+  type PeerMessage,
+  type RoleStatus,
+} from '@raftmq/raft';
 import { type DurableView } from './durable-view.js';
 import { type LogChain } from './log-chain.js';
 import { type World } from '../world.js';
@@ -7,6 +14,9 @@ import { type World } from '../world.js';
 export interface WatchedNode {
   readonly id: NodeId;
   readonly role: RoleStatus;
+  /** What its log says of the members; null = nothing. */
+  readonly membership: Membership | null;
+  readonly seat: { readonly voters: readonly NodeId[] };
   readonly chain: LogChain;
   readonly durable: DurableView;
   /** Its process has followed a leader. */
@@ -148,6 +158,9 @@ class LogMatching implements Invariant {
   }
 
   appended(node: WatchedNode, entry: Entry, chainSum: number): void {
+    // An only voter may come to a term twice; nobody hears of it before it is on its disk (effects-after-sync).
+    if (node.role.role === 'leader' && !node.role.writable && node.durable.vote().term < entry.term)
+      return;
     const key = entry.index * 0x10_0000 + entry.term;
     const known = this.#sums.get(key);
     if (known === undefined) this.#sums.set(key, chainSum);
@@ -265,7 +278,7 @@ class AckDurability implements Invariant {
     this.#nodes = nodes;
   }
 
-  acked(_node: WatchedNode, entry: Entry): void {
+  acked({ membership, seat }: WatchedNode, entry: Entry): void {
     const holders = this.#nodes
       .filter(
         (node) =>
@@ -274,7 +287,13 @@ class AckDurability implements Invariant {
           node.mayHaveForgotten(entry.index),
       )
       .map((node) => node.id);
-    if (holders.length * 2 > this.#nodes.length) return;
+    const areMajority = (members: readonly Member[] | undefined): boolean => {
+      const voters = members?.filter(({ voter }) => voter).map(({ id }) => id) ?? seat.voters;
+      return voters.filter((id) => holders.includes(id)).length * 2 > voters.length;
+    };
+    if (areMajority(membership?.members)) return;
+    // It may have been committed before the last change was begun.
+    if (entry.index < (membership?.index ?? 0) && areMajority(membership?.before?.members)) return;
     this.#world.violate(
       this.name,
       `entry ${entry.index} of term ${entry.term} is acknowledged, but durable only on [${holders.join(', ')}]`,
@@ -292,6 +311,8 @@ class EffectsAfterSync implements Invariant {
   readonly #committed: CommittedHistory;
   /** Per node: entries through here were found durable since the log last changed there. */
   readonly #verified = new Map<NodeId, number>();
+  /** That of the leader that spoke last. */
+  #ledTerm = 0;
 
   constructor(world: World, committed: CommittedHistory) {
     this.#world = world;
@@ -302,6 +323,10 @@ class EffectsAfterSync implements Invariant {
     if (message.kind === 'vote-response' && message.granted && !message.pre)
       this.#voted(from, message.term, message.to);
     if (message.kind === 'vote-request' && !message.pre) this.#voted(from, message.term, from.id);
+    if (message.kind === 'append-request' && message.term !== this.#ledTerm) {
+      this.#ledTerm = message.term;
+      this.#voted(from, message.term, from.id);
+    }
     if (message.kind === 'append-response' && message.success)
       this.#acknowledged(from, message.matchIndex);
   }

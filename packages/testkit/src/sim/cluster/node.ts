@@ -4,9 +4,10 @@ import {
   BootManifest,
   GroupClock,
   FileHardStateStore,
-  PeerBook,
+  type PeerBook,
   RaftDriver,
   type Entry,
+  type Membership,
   type NodeId,
   type RoleStatus,
 } from '@raftmq/raft';
@@ -20,7 +21,8 @@ import { LogChain } from './log-chain.js';
 import { type SimNetwork } from '../network.js';
 import { HastyHardStateStore, HastyLog, withoutLinkWindow, type Plant } from './plants.js';
 import { Power } from './power.js';
-import { nodeIds, type Scenario } from './scenario.js';
+import { type Scenario } from './scenario.js';
+import { Seat } from './seat.js';
 import { WatchedLog } from './watched-log.js';
 import { WatchedMachine } from './watched-machine.js';
 import { type World } from '../world.js';
@@ -54,6 +56,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
   readonly durable: DurableView;
   readonly chain = new LogChain();
   readonly skew: ClockSkew;
+  readonly seat: Seat;
   role: RoleStatus = IDLE;
   readonly #around: NodeSurroundings;
   readonly #random: Prng;
@@ -83,6 +86,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
   constructor(id: NodeId, around: NodeSurroundings, host: ApplicationHost<A>, random: Prng) {
     const { world, scenario } = around;
     this.id = id;
+    this.seat = new Seat(id, scenario, around.plant);
     this.#around = around;
     this.#host = host;
     this.#random = random;
@@ -134,6 +138,10 @@ export class SimNode<A extends Application = Application> implements WatchedNode
   /** The log of the process that runs. */
   get log(): CommitLog | null {
     return this.#log;
+  }
+
+  get membership(): Membership | null {
+    return this.#log?.membership ?? null;
   }
 
   /** First log index of the process that ran last; 1 while nothing was compacted. */
@@ -200,7 +208,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
 
   /** Starts a process, unless one runs. It serves some virtual time later. */
   boot(): void {
-    if (this.#life !== null) return;
+    if (this.#life !== null || this.seat.isEmpty) return;
     const life: Life = { node: this.id, alive: true, pausedUntilMs: 0 };
     this.#life = life;
     this.#stopping = false;
@@ -277,14 +285,14 @@ export class SimNode<A extends Application = Application> implements WatchedNode
     this.disk.failNext(error);
   }
 
-  /** Somebody puts an old copy of the data directory in its place. */
+  /** Somebody puts an old copy of the data directory in its place, or an empty one. */
   restore(copy: DiskCopy): void {
     this.kill();
     // Where the trail has not gone on since, the copy is as good as new, and written over the files it looks like them.
     const isOlder = [...this.disk.copy().keys()].some(
       (path) => /trail-/.test(path) && !copy.has(path),
     );
-    const over = isOlder && this.#diskErrors.chance(0.5) ? /\/raft\// : null;
+    const over = isOlder && !this.seat.isEmpty && this.#diskErrors.chance(0.5) ? /\/raft\// : null;
     this.#around.world.note(
       this.id,
       `gets an old copy of its files${over === null ? '' : ', written over them'}`,
@@ -353,7 +361,15 @@ export class SimNode<A extends Application = Application> implements WatchedNode
       directory: `${this.#directory}/raft`,
       logger,
     });
-    const book = scenario.faults.includes('old-copy') ? await this.#openBook(disk) : null;
+    const book = this.seat.needsBook
+      ? await this.seat.openBook({
+          disk,
+          directory: `${this.#directory}/raft`,
+          log,
+          hasBegun: () => this.#around.committed.lastIndex > 0,
+          onFailure: (error) => this.#failed('no-crash', error),
+        })
+      : null;
     for (const invariant of this.#around.invariants()) invariant.opened?.(this, log);
     this.chain.rebuild(log, this.#around.committed.sumAt(log.firstIndex - 1));
     this.#power.seen();
@@ -381,7 +397,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
     });
     const driver = new RaftDriver({
       id: this.id,
-      voters: nodeIds(scenario),
+      voters: this.seat.voters,
       config: {
         ...scenario.driver,
         core: plant === 'links-overfilled' ? withoutLinkWindow(scenario.core) : scenario.core,
@@ -391,7 +407,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
       ),
       hardState: plant === 'vote-not-synced' ? new HastyHardStateStore(hardState) : hardState,
       time: groupClock,
-      ...(book === null ? {} : { standing: book }),
+      ...(book === null ? {} : { standing: this.seat.standing(book) }),
       ...(manifest === null || plant === 'power-cuts-forgotten' ? {} : { memory: manifest }),
       installation: { source: this.#source, inbox, received: () => this.#startAnew() },
       transport: network.transport(life),
@@ -401,7 +417,10 @@ export class SimNode<A extends Application = Application> implements WatchedNode
       logger,
       onFatal: (error) => this.#failed('no-crash', error),
       scheduler: { defer: (run) => void world.schedule(0, life, 'turn end', run) },
-      ...(plant === 'commit-old-term' ? { testOnlyBugs: { commitsOldTerms: true } } : {}),
+      testOnlyBugs: {
+        commitsOldTerms: plant === 'commit-old-term',
+        countsLearners: plant === 'learners-counted',
+      },
     });
     this.#driver = driver;
     application.attach(driver);
@@ -419,26 +438,6 @@ export class SimNode<A extends Application = Application> implements WatchedNode
   #tookOver(index: number, digest: string): void {
     this.#around.world.note(this.id, `has the state of entry ${index} from another node`);
     for (const invariant of this.#around.invariants()) invariant.installed?.(this, index, digest);
-  }
-
-  /** Peers say nothing here that it does not know by itself. */
-  async #openBook(disk: Disk): Promise<PeerBook> {
-    const { scenario, plant, committed } = this.#around;
-    const peers = nodeIds(scenario).filter((id) => id !== this.id);
-    const book = await PeerBook.open({
-      disk,
-      directory: `${this.#directory}/raft`,
-      logger: silentLogger,
-      mustExist: false,
-      peers,
-      forgetPeers: false,
-      trustCopy: plant === 'copies-trusted',
-      incarnation: () => 'same',
-      session: 'same',
-      onFailure: (error) => this.#failed('no-crash', error),
-    });
-    for (const peer of peers) book.answered(peer, true, committed.lastIndex > 0, () => undefined);
-    return book;
   }
 
   #openManifest(disk: Disk): Promise<BootManifest> {

@@ -109,6 +109,14 @@ export const plants = {
     workload: 'groups',
     what: 'message groups go to another broker group while theirs has no leader',
   },
+  'learners-counted': {
+    workload: 'replicas',
+    what: 'what a learner has counts as if a voter had it',
+  },
+  'admission-not-synced': {
+    workload: 'replicas',
+    what: 'a new replica says that it takes part before its disk knows',
+  },
 } as const;
 export type Plant = keyof typeof plants;
 

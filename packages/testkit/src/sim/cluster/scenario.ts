@@ -52,6 +52,8 @@ export interface Scenario {
   readonly nodeCount: number;
   /** Others follow it: nodes of several groups in one world have different ids. */
   readonly firstNodeId: number;
+  /** The group begins with its first node, and an operator brings the others in and out. */
+  readonly changesReplicas: boolean;
   readonly scale: 'tiny' | 'default';
   readonly core: Partial<RaftCoreConfig>;
   readonly driver: Partial<RaftDriverConfig>;
@@ -205,6 +207,7 @@ export function drawScenario(seed: number, random: Prng): Scenario {
     seed,
     nodeCount: random.pick([3, 3, 3, 5, 5]),
     firstNodeId: 0,
+    changesReplicas: false,
     scale: tiny ? 'tiny' : 'default',
     core: {
       electionTimeoutMinMs: unitMs,
@@ -266,6 +269,34 @@ export function drawScenario(seed: number, random: Prng): Scenario {
   if (!isContested && links.chance(0.06)) return narrow(scenario, unitMs, links);
   if (ownRetention) return forgetting(scenario, unitMs, retention);
   return isContested ? contested(scenario, unitMs, random) : scenario;
+}
+
+/**
+ * The same machines and troubles for a group whose replicas change. It is a group of one or two at times, which cannot be
+ * promised anything when a machine forgets: only the operator takes disks away.
+ */
+export function withReplicaChanges(scenario: Scenario): Scenario {
+  const forgets: readonly FaultKind[] = [...copyFaultKinds, ...flushFaultKinds, ...stateFaultKinds];
+  const unitMs = scenario.core.electionTimeoutMinMs!;
+  const { network } = scenario;
+  return {
+    ...scenario,
+    changesReplicas: true,
+    nodeCount: 7,
+    flushDiskType: 'SYNC_FLUSH',
+    faults: scenario.faults.filter((kind) => !forgets.includes(kind)),
+    leaderStays: false,
+    compactEveryMs: scenario.ownRetention ? scenario.compactEveryMs : Infinity,
+    // Milder, so that most changes are made while faults still come.
+    network: { ...network, loss: Math.min(network.loss, 0.05), bytesPerMs: Infinity },
+    core: { ...scenario.core, maxAppendBytes: Math.max(scenario.core.maxAppendBytes!, 2048) },
+    recordBytesMax: Math.min(scenario.recordBytesMax, 2000),
+    thinkMs: Math.max(scenario.thinkMs, unitMs / 2),
+    huntChance: Math.min(scenario.huntChance, 0.3),
+    faultLengthMaxMs: Math.min(scenario.faultLengthMaxMs, unitMs * 4),
+    safetyMs: unitMs * 120,
+    livenessMs: scenario.livenessMs * 4,
+  };
 }
 
 /** Short logs, and states that are saved often enough for them to lose their beginning. */

@@ -9,7 +9,8 @@ const HELP = `raftmq sim: runs a broker group's replication on simulated machine
 usage: raftmq sim [--seed N | --seeds N [--from S]] [--workload W] [--trace] [--plant NAME] [--json]
 
   --workload W  raft (replication alone), broker (messages, deliveries and their clients on it), groups (two such broker
-                groups of one cluster), or all of them one after the other (default)
+                groups of one cluster), replicas (a group whose replicas come and go),
+                or all of them one after the other (default)
   --seed N      run one seed
   --seeds N     run N seeds (default 100)
   --from S      the first of them; without it, one is made from the date
@@ -23,7 +24,7 @@ ${Object.entries(plants)
 Exit code 0: every invariant held (or the planted mistake was found). 1: not so. 2: wrong usage.
 `;
 
-const WORKLOADS: readonly WorkloadName[] = ['raft', 'broker', 'groups'];
+const WORKLOADS: readonly WorkloadName[] = ['raft', 'broker', 'groups', 'replicas'];
 
 interface SimArguments {
   readonly seeds: readonly number[];
@@ -43,6 +44,7 @@ interface Totals {
   acked: number;
   reads: number;
   installs: number;
+  replicaChanges: number;
 }
 
 /**
@@ -72,6 +74,7 @@ export async function main(argv: readonly string[]): Promise<number> {
     acked: 0,
     reads: 0,
     installs: 0,
+    replicaChanges: 0,
   };
   let failed: RunResult | null = null;
   const runs = parsed.seeds.flatMap((seed) =>
@@ -167,6 +170,7 @@ function add(totals: Totals, result: RunResult): void {
   totals.entries += result.entriesCommitted;
   totals.acked += result.valuesAcked;
   totals.reads += result.readsServed;
+  totals.replicaChanges += result.replicaChanges;
   totals.installs += result.installs;
 }
 
@@ -194,6 +198,7 @@ function summary(
       valuesAcked: totals.acked,
       readsServed: totals.reads,
       statesTakenOver: totals.installs,
+      replicaChanges: totals.replicaChanges,
       elapsedSeconds: Math.round(elapsedMs) / 1000,
     });
   }
@@ -201,7 +206,7 @@ function summary(
   return (
     `${totals.seeds} runs in ${(elapsedMs / 1000).toFixed(1)} s (${perSecond.toFixed(1)}/s): ` +
     `${(totals.virtualMs / 1000).toFixed(0)} virtual seconds, ${totals.steps} events, ${totals.faults} faults, ` +
-    `${totals.entries} entries committed, ${totals.acked} values acknowledged, ${totals.reads} reads, ${totals.installs} states taken over; ` +
+    `${totals.entries} entries committed, ${totals.acked} values acknowledged, ${totals.reads} reads, ${totals.installs} states taken over, ${totals.replicaChanges} changes of replicas; ` +
     (failed === null
       ? 'all invariants held'
       : `seed ${failed.seed} broke ${failed.failure!.invariant}`)

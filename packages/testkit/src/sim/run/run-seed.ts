@@ -4,16 +4,16 @@ import { BrokerLoad } from '../broker/broker-load.js';
 import { drawBrokerScenario } from '../broker/broker-scenario.js';
 import { Cluster } from '../cluster/cluster.js';
 import { type Plant } from '../cluster/plants.js';
-import { drawScenario, type Scenario } from '../cluster/scenario.js';
+import { drawScenario, withReplicaChanges, type Scenario } from '../cluster/scenario.js';
 import { TwoGroups } from '../groups/two-groups.js';
 import { ValueLoad } from '../values/value-load.js';
 import { type Violation, World } from '../world.js';
 
 /**
  * What runs on the simulated machines: replication under a sum of values, the broker with its clients, or two broker groups
- * of one cluster with theirs.
+ * of one cluster with theirs. With `replicas` the members of the group change, under the broker for every fourth seed.
  */
-export type WorkloadName = 'raft' | 'broker' | 'groups';
+export type WorkloadName = 'raft' | 'broker' | 'groups' | 'replicas';
 
 export interface RunOptions {
   readonly seed: number;
@@ -40,6 +40,7 @@ export interface RunResult {
   readonly losses: number;
   /** How often a node took over the state of another one. */
   readonly installs: number;
+  readonly replicaChanges: number;
   readonly valuesAcked: number;
   readonly readsServed: number;
 }
@@ -67,11 +68,20 @@ export async function runSeed(options: RunOptions): Promise<RunResult> {
 
 const runners: Readonly<
   Record<WorkloadName, (options: RunOptions, world: World) => Promise<RunResult>>
-> = { raft: runRaft, broker: runBroker, groups: runGroups };
+> = {
+  raft: runRaft,
+  broker: runBroker,
+  groups: runGroups,
+  replicas: (options, world) => (options.seed % 4 === 3 ? runBroker : runRaft)(options, world),
+};
+
+function adapted({ workload }: RunOptions, scenario: Scenario): Scenario {
+  return workload === 'replicas' ? withReplicaChanges(scenario) : scenario;
+}
 
 function runRaft(options: RunOptions, world: World): Promise<RunResult> {
   const random = createPrng(options.seed);
-  const scenario = drawScenario(options.seed, random.fork('scenario'));
+  const scenario = adapted(options, drawScenario(options.seed, random.fork('scenario')));
   const plant = options.plant ?? null;
   const cluster = new Cluster(
     world,
@@ -85,7 +95,8 @@ function runRaft(options: RunOptions, world: World): Promise<RunResult> {
 
 function runBroker(options: RunOptions, world: World): Promise<RunResult> {
   const random = createPrng(options.seed);
-  const scenario = drawBrokerScenario(options.seed, random.fork('broker scenario'));
+  const drawn = drawBrokerScenario(options.seed, random.fork('broker scenario'));
+  const scenario = { ...drawn, cluster: adapted(options, drawn.cluster) };
   const plant = options.plant ?? null;
   const cluster = new Cluster<BrokerApplication>(
     world,
@@ -136,6 +147,7 @@ async function run(
     entriesCommitted: sum(({ committed }) => committed.lastIndex),
     losses: sum(({ losses }) => losses),
     installs: sum(({ installs }) => installs),
+    replicaChanges: sum(({ operator }) => operator?.changes ?? 0),
     valuesAcked: sum(({ load }) => load.counts.acked),
     readsServed: sum(({ load }) => load.counts.reads),
   };

@@ -1,0 +1,84 @@
+import { silentLogger, type Disk } from '@raftmq/base';
+import {
+  FileHardStateStore,
+  leaveOthers,
+  namedMembers,
+  PeerBook,
+  type LogStorage,
+  type NodeId,
+  type StandingStore,
+} from '@raftmq/raft';
+import { type Plant } from './plants.js';
+import { nodeIds, type Scenario } from './scenario.js';
+
+interface BookContext {
+  readonly disk: Disk;
+  readonly directory: string;
+  readonly log: LogStorage;
+  /** The group has committed something. */
+  readonly hasBegun: () => boolean;
+  readonly onFailure: (error: unknown) => void;
+}
+
+/** What the configuration of one machine says of its place in the group. */
+export class Seat {
+  /** No process starts on it. */
+  isEmpty = false;
+  /** As the settings of these names. */
+  join: boolean;
+  forgetPeers = false;
+  readonly #id: NodeId;
+  readonly #scenario: Scenario;
+  readonly #plant: Plant | null;
+
+  constructor(id: NodeId, scenario: Scenario, plant: Plant | null) {
+    this.#id = id;
+    this.#scenario = scenario;
+    this.#plant = plant;
+    this.join = scenario.changesReplicas && id !== scenario.firstNodeId;
+  }
+
+  /** Those that it takes the group to have begun with. */
+  get voters(): readonly NodeId[] {
+    if (this.join) return [];
+    return this.#scenario.changesReplicas ? [this.#id] : nodeIds(this.#scenario);
+  }
+
+  /** Whether anything happens for which a replica has to know its standing. */
+  get needsBook(): boolean {
+    return this.#scenario.changesReplicas || this.#scenario.faults.includes('old-copy');
+  }
+
+  /** Peers say nothing here that it does not know by itself. */
+  async openBook({ log, hasBegun, ...place }: BookContext): Promise<PeerBook> {
+    const isOther = (id: NodeId): boolean => id !== this.#id;
+    const peers = this.voters.filter(isOther);
+    const { forgetPeers } = this;
+    const book = await PeerBook.open({
+      ...place,
+      logger: silentLogger,
+      mustExist: false,
+      peers,
+      named: namedMembers(log.membership)
+        ?.map(({ id }) => id)
+        .filter(isOther),
+      joins: this.join,
+      forgetPeers,
+      trustCopy: this.#plant === 'copies-trusted',
+      incarnation: () => 'same',
+      session: 'same',
+    });
+    for (const peer of peers) book.answered(peer, true, hasBegun(), () => undefined);
+    if (forgetPeers) {
+      const { term } = await new FileHardStateStore({ ...place, logger: silentLogger }).load();
+      await leaveOthers(log, term, this.#id, book.forgotten);
+    }
+    return book;
+  }
+
+  /** The book as the driver gets it. */
+  standing(book: PeerBook): StandingStore {
+    if (this.#plant !== 'admission-not-synced') return book;
+    return { takesPart: book.takesPart, admitted: async (index) => void book.admitted(index) };
+  }
+}

@@ -1,0 +1,20 @@
+import { expect, it } from '@jest/globals';
+import { baseSeed, expectClean, foundWithin } from './runs.js';
+
+const FRESH_SEEDS = 16;
+
+it(`replicas come and go in fresh seeds (repeat with RAFTMQ_SIM_SEED=${baseSeed})`, async () => {
+  for (let seed = baseSeed; seed < baseSeed + FRESH_SEEDS; seed++)
+    expect((await expectClean('replicas', seed)).replicaChanges).toBeGreaterThanOrEqual(10);
+});
+
+it('a seed gives the same world twice', async () => {
+  expect(await expectClean('replicas', 1)).toEqual(await expectClean('replicas', 1));
+});
+
+it.each([
+  ['learners-counted', 0],
+  ['admission-not-synced', 30],
+] as const)('%s is found from seed %i on', async (plant, fromSeed) => {
+  expect(await foundWithin('replicas', plant, 500, fromSeed)).not.toBeNull();
+});
