@@ -1,3 +1,6 @@
+import { randomBytes } from 'node:crypto';
+import { readdirSync } from 'node:fs';
+import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { AdminClient, Producer, SimpleConsumer, type ReplicaChange } from '@raftmq/client';
 import { eventually, raftmq } from '@raftmq/testkit/internal';
@@ -138,4 +141,30 @@ test('a lost machine gets a successor, and the survivor of a majority becomes a 
   await a.end('SIGKILL');
   expect(await change(c, 'remove', String(a.id))).toEqual([3, 4]);
   await expectAllSent(await works(c, d));
+});
+
+test('replicas are added when the log has lost its beginning, and the entries about members with it', async () => {
+  machines = new Machines(
+    '--segment-size-bytes=64KiB',
+    '--retention-bytes=256KiB',
+    '--checkpoint-interval-ms=200',
+    '--state-flush-interval-ms=200',
+  );
+  const a = await (await machines.broker(0)).start();
+  await works(a);
+  const starts = (): number[] =>
+    readdirSync(join(a.directory, 'commitlog')).map(Number).filter(Number.isInteger);
+  const group = [a];
+  for (const id of [1, 2]) {
+    const newest = Math.max(...starts());
+    const producer = new Producer({ endpoints: a.endpoint, topics: [TOPIC] });
+    await producer.start();
+    await eventually(async () => {
+      await producer.send({ topic: TOPIC, body: randomBytes(16_384) });
+      return Math.min(...starts()) > newest;
+    }, 'the files of the log are others').finally(() => producer.close());
+    group.push(await machines.newcomer(id));
+    await change(a, 'add', group[id]!.line);
+  }
+  await works(...group);
 });
