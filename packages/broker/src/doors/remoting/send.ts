@@ -70,9 +70,12 @@ function noteProducer(
 }
 
 async function store(services: RemotingServices, call: Call): Promise<FrameContent> {
-  const { messaging, disk, probe } = services;
+  const { messaging, disk, probe, ownGroup } = services;
   if (disk.refusal !== null) throw disk.refusal;
   const header = decodeSendHeader(call.request);
+  // At once, and with a code after which clients try another broker group: no leader of this one will take it.
+  if (messaging.metadata.standing(ownGroup) !== 'active' && !isGroupTopic(header.topic))
+    throw new MqError('FORBIDDEN', `broker group ${ownGroup} retires; send to another one`);
   const parts = decodeSendParts(header, call.request.body);
   const sender = senderOf(call, header.producerGroup);
   const topic = isGroupTopic(header.topic)
