@@ -3,7 +3,7 @@
  *
  *   npm run build && node .build/test/conformance/classic/clients.js [--version 5.5.0]... [ROUND]...
  *
- * Rounds: `quickstart`, the release's own Producer and Consumer; `calm`, all scenarios, with TLS and compact headers;
+ * Rounds: `quickstart`, Producer and Consumer of release 5.5.0; `calm`, all scenarios, with TLS and compact headers;
  * `restarted`, the leader is killed half way and comes back a second later; `lost`, it stays away.
  * Ends with exit code 0 only when everything worked.
  */

@@ -13,11 +13,11 @@
       <artifactId>rocketmq-tools</artifactId>
       <version>${rocketmq.version}</version>
     </dependency>
-    <!-- For its quickstart and its benchmark. -->
+    <!-- For its quickstart, which runs with either client: Maven did not find that of 4.9.8. -->
     <dependency>
       <groupId>org.apache.rocketmq</groupId>
       <artifactId>rocketmq-example</artifactId>
-      <version>${rocketmq.version}</version>
+      <version>5.5.0</version>
       <exclusions>
         <exclusion>
           <groupId>*</groupId>

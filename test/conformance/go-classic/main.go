@@ -1,0 +1,94 @@
+// The classic Go client sends, consumes with a retry, and does transactions. Prints OK when exactly what should come has come.
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"strings"
+	"time"
+
+	rocketmq "github.com/apache/rocketmq-client-go/v2"
+	"github.com/apache/rocketmq-client-go/v2/consumer"
+	"github.com/apache/rocketmq-client-go/v2/primitive"
+	"github.com/apache/rocketmq-client-go/v2/producer"
+	"github.com/apache/rocketmq-client-go/v2/rlog"
+)
+
+const topic = "go"
+
+type decider struct{}
+
+func (decider) ExecuteLocalTransaction(message *primitive.Message) primitive.LocalTransactionState {
+	switch string(message.Body) {
+	case "committed":
+		return primitive.CommitMessageState
+	case "rolled back":
+		return primitive.RollbackMessageState
+	}
+	return primitive.UnknowState
+}
+
+func (decider) CheckLocalTransaction(*primitive.MessageExt) primitive.LocalTransactionState {
+	return primitive.CommitMessageState
+}
+
+func must[T any](value T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return value
+}
+
+func main() {
+	rlog.SetLogLevel("error")
+	ctx := context.Background()
+	namesrv := primitive.NamesrvAddr(strings.Split(os.Getenv("NAMESRV_ADDR"), ";"))
+	wanted := map[string]bool{}
+	message := func(body string) *primitive.Message {
+		wanted[body] = true
+		return primitive.NewMessage(topic, []byte(body))
+	}
+
+	sender := must(rocketmq.NewProducer(producer.WithNameServer(namesrv), producer.WithGroupName("plain"), producer.WithInstanceName("plain")))
+	must(0, sender.Start())
+	for i := 0; i < 100; i++ {
+		must(sender.SendSync(ctx, message(fmt.Sprint(i))))
+	}
+	must(sender.SendSync(ctx, message("batch"), message("fails once")))
+	must(sender.SendSync(ctx, message(strings.Repeat("packed", 5000))))
+	must(sender.SendSync(ctx, message("delayed").WithDelayTimeLevel(1)))
+
+	dealer := must(rocketmq.NewTransactionProducer(decider{}, producer.WithNameServer(namesrv), producer.WithGroupName("deals"), producer.WithInstanceName("deals")))
+	must(0, dealer.Start())
+	for _, body := range []string{"committed", "rolled back", "asked about"} {
+		must(dealer.SendMessageInTransaction(ctx, message(body)))
+	}
+	delete(wanted, "rolled back")
+
+	// This client does not start a consumer before the new topic has a route.
+	time.Sleep(3 * time.Second)
+	bodies := make(chan string)
+	reader := must(rocketmq.NewPushConsumer(consumer.WithNameServer(namesrv), consumer.WithGroupName("readers")))
+	must(0, reader.Subscribe(topic, consumer.MessageSelector{}, func(_ context.Context, got ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
+		if string(got[0].Body) == "fails once" && got[0].ReconsumeTimes == 0 {
+			return consumer.ConsumeRetryLater, nil
+		}
+		bodies <- string(got[0].Body)
+		return consumer.ConsumeSuccess, nil
+	}))
+	must(0, reader.Start())
+	count := len(wanted)
+	for len(wanted) > 0 {
+		select {
+		case body := <-bodies:
+			if !wanted[body] {
+				panic("not wanted: " + body)
+			}
+			delete(wanted, body)
+		case <-time.After(time.Minute):
+			panic(fmt.Sprintf("missing: %.20v", wanted))
+		}
+	}
+	fmt.Println("OK", count, "messages came, each once")
+}
