@@ -1,4 +1,4 @@
-import { afterEach, describe, expect, it } from '@jest/globals';
+import { afterEach, describe, expect, it, jest } from '@jest/globals';
 import { MqError } from '@raftmq/base';
 import {
   encodeReceiveDeliveryTimestamp,
@@ -167,6 +167,18 @@ describe('a call with one answer', () => {
     await edge.clock.advance(300);
     expect(await answer).toBe(ok);
     expect(peers.calls.map((made) => made.address)).toEqual(['10.0.0.1:8081', '10.0.0.2:8081']);
+  });
+
+  it('asks who leads when a leader stays silent', async () => {
+    make();
+    edge.follow(1);
+    const suspect = jest.spyOn(edge.directory, 'suspect');
+    peers.answers.set('10.0.0.1:8081', () => new Promise(() => undefined));
+    void unary();
+    await edge.clock.advance(400);
+    expect(suspect).not.toHaveBeenCalled();
+    await edge.clock.advance(200);
+    expect(suspect).toHaveBeenCalledWith('broker-a');
   });
 
   it('moves on when leadership is lost here, and answers locally when it comes here', async () => {

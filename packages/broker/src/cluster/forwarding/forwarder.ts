@@ -41,6 +41,8 @@ interface InFlight {
   readonly cancellation: Cancellation;
   /** Set when another leader is known: the old one has until then to answer. */
   abortAtMs: number | null;
+  /** From then on its silence is a reason to ask who leads. */
+  readonly suspectAtMs: number;
 }
 
 /** Time kept back from the caller's deadline, so that it hears our answer and not its own timeout. */
@@ -51,6 +53,8 @@ const QUICK_PAUSE_MS = 10;
 const QUICK_RETRIES = 5;
 /** A deposed leader still answers truthfully for what it has committed; after this it is given up. */
 const OLD_LEADER_GRACE_MS = 250;
+/** A machine that is gone refuses nothing, and nobody tells us of the new leader of another group. */
+const SUSPECT_AFTER_MS = 500;
 const SCAN_INTERVAL_MS = 50;
 
 /**
@@ -209,7 +213,7 @@ export class Forwarder {
     request: Buffer,
     group: string,
   ): Promise<Buffer | null> {
-    const entry = this.#started(group, address);
+    const entry = this.#started(group, address, SUSPECT_AFTER_MS);
     try {
       const answer = await this.#options.channel(address).unary(call.context.path, request, {
         deadlineMs: call.deadlineMs - DEADLINE_MARGIN_MS,
@@ -232,7 +236,8 @@ export class Forwarder {
     group: string,
     writer: StreamWriter<Buffer>,
   ): Promise<boolean> {
-    const entry = this.#started(group, address);
+    // A long poll is silent by design.
+    const entry = this.#started(group, address, Infinity);
     const { signal } = call.context;
     const giveUp = (): void => entry.cancellation.abort();
     if (signal.aborted) giveUp();
@@ -286,12 +291,13 @@ export class Forwarder {
     return null;
   }
 
-  #started(group: string, address: string): InFlight {
+  #started(group: string, address: string, suspectAfterMs: number): InFlight {
     const entry: InFlight = {
       group,
       address,
       cancellation: new Cancellation(),
       abortAtMs: null,
+      suspectAtMs: this.#options.clock.monotonicMs() + suspectAfterMs,
     };
     this.#inFlight.add(entry);
     this.#cancelScan ??= this.#options.clock.setTimer(SCAN_INTERVAL_MS, () => this.#scan());
@@ -306,6 +312,7 @@ export class Forwarder {
       const leader = this.#options.leaderAddress(entry.group);
       if (leader === null || leader === entry.address) {
         entry.abortAtMs = null;
+        if (nowMs >= entry.suspectAtMs) this.#options.suspect(entry.group);
       } else if (entry.abortAtMs === null) {
         entry.abortAtMs = nowMs + OLD_LEADER_GRACE_MS;
       } else if (nowMs >= entry.abortAtMs) {
