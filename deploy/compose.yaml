@@ -1,4 +1,5 @@
-# A whole cluster on one machine: three NameServers, two broker groups of three replicas, and Prometheus.
+# A whole cluster on one machine: three NameServers, two broker groups of three replicas, Prometheus, and a dashboard at
+# http://localhost:8080/projects/raftmq/dashboards/raftmq.
 #
 #   docker compose -f deploy/compose.yaml up --wait
 #   docker compose -f deploy/compose.yaml exec broker-a-0 raftmq quickstart
@@ -23,15 +24,13 @@ x-namesrv: &namesrv
   <<: *node
   command: namesrv
   mem_limit: 256m
-  healthcheck: &healthcheck
+  healthcheck: &healthcheck # Not by Node.js, whose start takes CPU and memory from the container.
     test:
-      [
-        'CMD',
-        'node',
-        '-e',
-        "fetch('http://127.0.0.1:5557/readyz').then((r) => process.exit(r.ok ? 0 : 1), () => process.exit(1))",
-      ]
-    interval: 10s
+      - CMD
+      - bash
+      - -c
+      - exec 3<>/dev/tcp/127.0.0.1/5557 && printf 'GET /readyz HTTP/1.0\r\n\r\n' >&3 && grep -q '^HTTP/1.. 200' <&3
+    interval: 5s
     timeout: 5s
     start_period: 60s
 
@@ -41,8 +40,8 @@ x-broker: &broker
   healthcheck: *healthcheck
   depends_on: [namesrv-0, namesrv-1, namesrv-2]
 
-x-environment: &environment
-  RAFTMQ_NAMESRV_ADDR: namesrv-0:9876;namesrv-1:9876;namesrv-2:9876
+x-environment: &environment # By this name tools in the container find it, too.
+  NAMESRV_ADDR: namesrv-0:9876;namesrv-1:9876;namesrv-2:9876
   RAFTMQ_ADVERTISED_HOST: ${RAFTMQ_ADVERTISED_HOST:-172.31.81.1}
   RAFTMQ_AUTO_CREATE_TOPIC: ${RAFTMQ_AUTO_CREATE_TOPIC:-true}
 
@@ -100,6 +99,14 @@ services:
     volumes:
       - ./prometheus:/etc/prometheus:ro
       - prometheus:/prometheus
+
+  dashboard:
+    image: persesdev/perses:v0.54.0
+    command: --config=/etc/raftmq/perses.yaml
+    restart: unless-stopped
+    # It asks for no password.
+    ports: ['127.0.0.1:8080:8080']
+    volumes: ['./dashboard:/etc/raftmq:ro']
 
 networks:
   default:

@@ -1,0 +1,2 @@
+kind: Project
+metadata: { name: raftmq }
