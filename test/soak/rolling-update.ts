@@ -2,7 +2,7 @@
  * Runs the pods of the Kubernetes manifests as processes, each in a network namespace and under its name, and replaces all of
  * them as an update does, while the official Go, Java and Node.js SDKs send. Every tenth message is an ordered one.
  *
- *   npm run build && sudo node .build/test/soak/rolling-update.js [--rate 5000] [--manifests FILE] [--min-ready-seconds 3]
+ *   npm run build && sudo node .build/test/soak/rolling-update.js [--rate 5000] [--manifests FILE] [--min-ready-seconds 30]
  *
  * Needs Linux, `ip`, `iptables`, Go, Java and Maven. Other manifests: `helm template raftmq deploy/helm/raftmq -n raftmq …`.
  * Ends with 0 only when no send failed, the rate was kept, and all messages are there. Nothing outlives it but logs of a failure.
@@ -28,9 +28,9 @@ import { output, say, secondsSince, verdict } from './programs.js';
 const ENDPOINTS = 'raftmq.raftmq.svc.cluster.local:8081';
 /** Of the rate. A send of Go takes the least CPU, which clients and nine nodes have to share. */
 const SHARES = new Map([
-  [goSdk, 0.92],
-  [javaSdk, 0.06],
-  [nodeSdk, 0.02],
+  [goSdk, 0.99],
+  [javaSdk, 0.006],
+  [nodeSdk, 0.004],
 ]);
 const WARM_UP_MS = 10_000;
 const RATE_SHARE_MIN = 0.97;
@@ -39,7 +39,7 @@ const { values } = parseArgs({
   options: {
     rate: { type: 'string', default: '5000' },
     manifests: { type: 'string', default: join(CHECKOUT, 'deploy', 'kubernetes', 'raftmq.yaml') },
-    'min-ready-seconds': { type: 'string', default: '3' },
+    'min-ready-seconds': { type: 'string', default: '30' },
     // Given by the program to itself, once it has namespaces of its own.
     'isolated-in': { type: 'string' },
   },

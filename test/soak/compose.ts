@@ -1,0 +1,164 @@
+/**
+ * Runs `deploy/compose.yaml`. The official Node.js SDK sends on the host and in a container, while the leader of one broker
+ * group is killed, and then that of the other is cut off from the network. Then each side receives what the other has sent.
+ *
+ *   npm run build && node .build/test/soak/compose.js [--fault-seconds 10] [--image NAME] [--no-dashboard]
+ *
+ * Needs Linux, Docker with Compose, and the ports of that file. Without `--image` one is built. With `REWRITE=1` the dashboard
+ * for Perses is made anew. Ends with 0 only when no acknowledged message is missing.
+ */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { createInterface } from 'node:readline';
+import { setTimeout as pause } from 'node:timers/promises';
+import { parseArgs } from 'node:util';
+import { AdminClient } from '@raftmq/client';
+import { eventually } from '@raftmq/testkit/internal';
+import { CHECKOUT } from '../checkout.js';
+import { buildImage, composeUp, containerOf, docker, NETWORK } from './docker/containers.js';
+import { checkDashboard } from './docker/dashboard.js';
+import { compareReplicas, output, say, secondsSince, verdict } from './programs.js';
+
+const ENDPOINTS = [8081, 8082, 8083, 8084, 8085, 8086].map((port) => `127.0.0.1:${port}`);
+
+const { values } = parseArgs({
+  options: {
+    'fault-seconds': { type: 'string', default: '10' },
+    image: { type: 'string' },
+    'no-dashboard': { type: 'boolean', default: false },
+  },
+});
+
+/** Where the SDK runs. It sends to the topic of its name. */
+class Side {
+  readonly name: string;
+  readonly acknowledged: string[] = [];
+  readonly #node: readonly [string, ...string[]];
+  readonly #endpoint: string;
+
+  constructor(name: string, node: readonly [string, ...string[]], endpoint: string) {
+    this.name = name;
+    this.#node = node;
+    this.#endpoint = endpoint;
+  }
+
+  /** @returns what ends it */
+  send(): () => Promise<unknown> {
+    const [command, ...args] = this.#program('send.cjs', this.name);
+    const child = spawn(command, [...args, '--senders', '4'], {
+      cwd: CHECKOUT,
+      stdio: ['pipe', 'pipe', 'inherit'],
+    });
+    const ended = once(child, 'close');
+    createInterface(child.stdout).on('line', (line) => this.acknowledged.push(line));
+    return () => {
+      child.stdin.end();
+      return ended;
+    };
+  }
+
+  async goesOn(): Promise<void> {
+    const enough = this.acknowledged.length + 200;
+    await eventually(() => this.acknowledged.length >= enough, `the ${this.name} sends`);
+  }
+
+  async receiveFrom({ name, acknowledged }: Side): Promise<void> {
+    const received = new Set((await output(...this.#program('drain.cjs', name))).split('\n'));
+    const missing = acknowledged.filter((body) => !received.has(body)).length;
+    verdict(
+      missing === 0,
+      `${name} to ${this.name}: ${acknowledged.length} acknowledged, ${missing} missing`,
+    );
+  }
+
+  #program(file: string, topic: string): readonly [string, ...string[]] {
+    return [
+      ...this.#node,
+      `test/conformance/node-sdk/${file}`,
+      '--endpoints',
+      this.#endpoint,
+      '--topic',
+      topic,
+    ];
+  }
+}
+
+/** The service that leads a group, once that is not `former`. */
+function leaderOf(admin: AdminClient, group: string, former = ''): Promise<string> {
+  return eventually(async () => {
+    const status = (await admin.raftStatus().catch(() => [])).find((one) => one.group === group);
+    const leaders = status?.replicas.filter(({ up, role }) => up && role === 'leader');
+    return leaders?.map(({ id }) => `${group}-${id}`).find((service) => service !== former);
+  }, `${group} has a leader`);
+}
+
+async function main(): Promise<void> {
+  const image = values.image ?? (await buildImage());
+  say(
+    `the image has ${(Number(await docker('image', 'inspect', '--format', '{{.Size}}', image)) / 1e6).toFixed(0)} MB`,
+  );
+  const startMs = performance.now();
+  const brokers = ['a', 'b'].flatMap((group) => [0, 1, 2].map((id) => `broker-${group}-${id}`));
+  await composeUp(image, values['no-dashboard'] ? brokers : []);
+  say(`all containers are healthy after ${secondsSince(startMs).toFixed(1)} s`);
+
+  const run = [
+    'run',
+    '--rm',
+    '-i',
+    '--network',
+    NETWORK,
+    '-v',
+    `${CHECKOUT}:/checkout:ro`,
+    '-w',
+    '/checkout',
+  ];
+  const host = new Side('host', [process.execPath], ENDPOINTS[0]!);
+  const container = new Side(
+    'container',
+    ['docker', ...run, '--entrypoint', 'node', image],
+    'broker-a-0:8081',
+  );
+  const admin = new AdminClient({ endpoints: ENDPOINTS.join(';') });
+  for (const { name } of [host, container])
+    await docker('exec', containerOf('broker-a-0'), 'raftmq', 'topic', 'create', name);
+  const stops = [host.send(), container.send()];
+  const bothGoOn = (): Promise<unknown> => Promise.all([host.goesOn(), container.goesOn()]);
+  const without = async (
+    group: string,
+    what: string,
+    away: string[],
+    back: (service: string) => string[],
+  ): Promise<void> => {
+    const leader = await leaderOf(admin, group);
+    await docker(...away, containerOf(leader));
+    const faultMs = performance.now();
+    const [next] = await Promise.all([
+      leaderOf(admin, group, leader),
+      bothGoOn(),
+      pause(Number(values['fault-seconds']) * 1_000),
+    ]);
+    say(
+      `${leader} was ${what} for ${secondsSince(faultMs).toFixed(0)} s: ${next} leads, both sides went on sending`,
+    );
+    await docker(...back(leader), containerOf(leader));
+    await bothGoOn();
+  };
+  await bothGoOn();
+  await without('broker-a', 'killed', ['kill'], () => ['start']);
+  await without('broker-b', 'cut off', ['network', 'disconnect', NETWORK], (name) => [
+    'network',
+    'connect',
+    '--alias',
+    name,
+    NETWORK,
+  ]);
+  await Promise.all(stops.map((stop) => stop()));
+  admin.close();
+
+  await compareReplicas(ENDPOINTS.join(';'));
+  await Promise.all([host.receiveFrom(container), container.receiveFrom(host)]);
+  if (!values['no-dashboard']) await checkDashboard();
+}
+
+void main();
