@@ -84,6 +84,8 @@ async function tryTarget(
     FAULTS.get(name)!.needs.every((one) => means.includes(one)),
   );
   const workloads = options.workloads.filter((one) => target.workloads.includes(one));
+  const clients = options.clients.filter((one) => target.clients.includes(one));
+  if (clients.length === 0) throw new Error(`${target.title} serves none of these clients`);
   if (faults.length === 0)
     throw new Error(`none of these faults can be done here to ${target.title}`);
   if (workloads.length === 0) throw new Error(`${target.title} has none of these workloads`);
@@ -99,7 +101,7 @@ async function tryTarget(
     cutsPower: faults.some((name) => FAULTS.get(name)!.family === 'power'),
     patienceMs: options.patienceMs,
   };
-  const plan = { ...options, target, faults, workloads, historyDirectory, signal, say };
+  const plan = { ...options, target, faults, workloads, clients, historyDirectory, signal, say };
   say(`${target.title}: starting, with logs in ${site.logDirectory}`);
   const events = await target
     .open(site)

@@ -102,6 +102,7 @@ export class Trial {
     const { logDirectory, history, patienceMs } = this.#site;
     const job = {
       client,
+      library: client === 'audit' ? target.clients[0]! : client,
       endpoints: this.#cluster.endpoints,
       prefix: this.#prefix,
       workloads,

@@ -26,6 +26,8 @@ export function apacheSdkPath(): string | null {
 
 const incoming = (view: Apache.MessageView): Incoming => ({
   body: view.body,
+  // Only the receipt handles of Apache RocketMQ tell it: their fifth word is 0 unless it is a retry.
+  queue: /^(?:\d+ ){4}0 (\S+ \d+) /.exec(view.receiptHandle)?.[1] ?? null,
   offset: view.offset ?? 0,
   attempt: view.deliveryAttempt ?? 1,
 });

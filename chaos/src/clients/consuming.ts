@@ -1,11 +1,11 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { PullConsumer, SimpleConsumer } from '@raftmq/client';
+import { PullConsumer } from '@raftmq/client';
 import { type Span, type Workload } from '../history/events.js';
 import { nowMs, until } from '../time.js';
 import { contentOf } from './body.js';
 import { auditGroupOf, nameOf, PAUSE_MS, timed, type Work } from './job.js';
 import { started } from './raftmq-sdk.js';
-import { AWAIT_MS, BATCH_MESSAGES, INVISIBLE_MS, type Incoming } from './sdk.js';
+import { BATCH_MESSAGES, INVISIBLE_MS, type Incoming } from './sdk.js';
 
 /* Consumers go on until their process ends. */
 
@@ -89,34 +89,25 @@ export async function useOffset(work: Work, op: 'commit-offset' | 'read-offset')
 
 /** Reads the topic of a workload from its beginning, in a consumer group that has read nothing yet. */
 export async function audit(
-  { endpoints, prefix, history, patienceMs }: Work,
+  { sdk, prefix, history, patienceMs }: Work,
   workload: Workload,
 ): Promise<never> {
-  const subscriptions = { [nameOf(prefix, workload)]: '*' };
-  const options = {
-    endpoints,
-    group: auditGroupOf(prefix, workload),
-    subscriptions,
-    awaitMs: AWAIT_MS,
-  };
-  const consumer = await until('a consumer to start', patienceMs, () =>
-    started(new SimpleConsumer(options)),
+  const receiver = await until('a consumer to start', patienceMs, () =>
+    sdk.receiver(nameOf(prefix, workload), auditGroupOf(prefix, workload)),
   );
   for (;;) {
-    const [{ fromMs, toMs, error }, views] = await timed(() =>
-      consumer.receive(BATCH_MESSAGES, 2 * INVISIBLE_MS),
-    );
-    if (views === undefined) {
+    const [{ fromMs, toMs, error }, messages] = await timed(() => receiver.receive());
+    if (messages === undefined) {
       process.stderr.write(`${workload}: ${error}\n`);
       await sleep(PAUSE_MS);
       continue;
     }
-    if (views.length === 0) history.add({ op: 'end', workload, fromMs, toMs });
-    for (const { body, broker, queueId, queueOffset: offset } of views) {
-      // Replicas that have host names are shown as `group@id`.
-      const queue = `${broker.name.split('@')[0]}/${queueId}`;
-      history.add({ op: 'stored', workload, id: contentOf(body).id, queue, offset });
+    if (messages.length === 0) history.add({ op: 'end', workload, fromMs, toMs });
+    for (const { body, queue, offset } of messages) {
+      if (queue !== null)
+        history.add({ op: 'stored', workload, id: contentOf(body).id, queue, offset });
+      else process.stderr.write(`${contentOf(body).id} came again, and not from its queue\n`);
     }
-    await timed(() => consumer.ackAll(views));
+    await timed(() => Promise.all(messages.map((message) => message.ack())));
   }
 }

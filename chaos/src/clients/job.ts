@@ -14,6 +14,7 @@ export const DELAY_MS_MAX = 5_000;
 export interface Job {
   /** `audit` reads everything in the end. */
   readonly client: ClientName | 'audit';
+  readonly library: ClientName;
   readonly endpoints: string;
   /** Of the names of topics and consumer groups. */
   readonly prefix: string;

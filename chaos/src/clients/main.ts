@@ -16,7 +16,7 @@ async function main(job: Job): Promise<unknown> {
   const { client, endpoints, workloads } = job;
   const work: Work = {
     ...job,
-    sdk: client === 'apache' ? apacheSdk(endpoints) : raftmqSdk(endpoints),
+    sdk: job.library === 'apache' ? apacheSdk(endpoints) : raftmqSdk(endpoints),
     history: new HistoryWriter(job.historyDirectory, client),
     random: createPrng(job.seed).fork(client),
   };

@@ -4,6 +4,8 @@ import { AWAIT_MS, BATCH_MESSAGES, INVISIBLE_MS, type Incoming, type Sdk } from 
 
 const incoming = (view: MessageView): Incoming => ({
   body: view.body,
+  // Replicas that have host names are shown as `group@id`.
+  queue: `${view.broker.name.split('@')[0]}/${view.queueId}`,
   offset: view.queueOffset,
   attempt: view.deliveryAttempt,
 });

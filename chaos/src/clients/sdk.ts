@@ -19,6 +19,8 @@ export interface Outgoing {
 
 export interface Incoming {
   readonly body: Buffer;
+  /** Null = the library does not tell, or it is a queue for retries. */
+  readonly queue: string | null;
   readonly offset: number;
   readonly attempt: number;
 }

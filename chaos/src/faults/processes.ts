@@ -1,6 +1,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorText } from '@raftmq/base';
+import { type Machine } from '../machines/machine.js';
 import { type Server } from '../targets/target.js';
+import { until } from '../time.js';
 import { shuffled, victimOf, type Blow, type FaultKinds, type Scene } from './fault.js';
 
 async function kill(servers: readonly Server[], downUntil: () => Promise<unknown>): Promise<Blow> {
@@ -73,6 +75,32 @@ export const operatorFaults: FaultKinds = {
         await whole();
       }
       return { detail: brokers.map(({ name }) => name).join(', ') };
+    },
+  },
+  'replace-replica': {
+    what: 'a killed replica is removed and a new one added; every other time the leader is killed meanwhile',
+    needs: ['members', 'files'],
+    async strike(scene: Scene<Machine>) {
+      const { victim, cluster, site, random } = scene;
+      if (cluster.canAdd !== true) return { detail: 'no node id is left', struck: false };
+      const change = (kind: 'add' | 'remove'): Promise<void> =>
+        until(`the group to ${kind} ${victim.name}`, site.patienceMs, () =>
+          cluster.changeMembers!(kind, victim),
+        );
+      await victim.kill();
+      await change('remove');
+      victim.wipe();
+      await victim.start();
+      const leader = random.chance(0.5)
+        ? await until('a leader', site.patienceMs, () => cluster.leader())
+        : null;
+      await Promise.all([
+        change('add'),
+        leader && sleep(random.integer(0, 1_500)).then(() => kill([leader], () => leader.start())),
+      ]);
+      return {
+        detail: victimOf(scene) + (leader === null ? '' : `, and ${leader.name} was killed`),
+      };
     },
   },
   transfer: {

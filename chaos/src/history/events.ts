@@ -102,7 +102,7 @@ export interface NodeState {
   readonly op: 'node';
   readonly atMs: number;
   readonly node: string;
-  readonly state: 'leader' | 'up' | 'paused' | 'down' | 'gone';
+  readonly state: 'leader' | 'up' | 'paused' | 'down';
 }
 
 /** What the run itself saw go wrong. */

@@ -34,7 +34,7 @@ export class Network {
   readonly #random: Prng;
   readonly #faults = new Map<string, LinkFault>();
   readonly #machines = new Set<Machine>();
-  readonly #relays = new Map<Server, readonly Machine[]>();
+  readonly #relays: Server[] = [];
 
   constructor(random: Prng) {
     this.#random = random;
@@ -49,14 +49,6 @@ export class Network {
     this.#machines.add(machine);
   }
 
-  /** Ends the machine for good. */
-  async remove(machine: Machine): Promise<void> {
-    await machine.kill();
-    this.#machines.delete(machine);
-    for (const [relay, ends] of this.#relays)
-      if (ends.includes(machine)) this.#relays.delete(relay.close());
-  }
-
   set(from: { name: string }, to: { name: string }, fault: LinkFault): void {
     this.#faults.set(`${from.name}>${to.name}`, fault);
   }
@@ -68,7 +60,8 @@ export class Network {
   /** Ends all machines. */
   async close(): Promise<void> {
     this.heal();
-    await Promise.all([...this.#machines].map((machine) => this.remove(machine)));
+    await Promise.all([...this.#machines].map((machine) => machine.kill()));
+    for (const relay of this.#relays) relay.close();
   }
 
   async #relay(from: Machine, to: Machine, port: number): Promise<void> {
@@ -79,7 +72,7 @@ export class Network {
       this.#carry(callee, caller, `${to.name}>${from.name}`, port === to.ports[0]);
     });
     await once(relay.listen(0, HOST), 'listening');
-    this.#relays.set(relay, [from, to]);
+    this.#relays.push(relay);
     from.switches.divert(port, (relay.address() as AddressInfo).port);
   }
 

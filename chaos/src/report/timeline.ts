@@ -91,11 +91,11 @@ class Picture {
 
   servers(stretches: readonly Stretch[]): void {
     this.#heading('Servers', STATE_COLORS);
-    const shown = stretches.filter((one) => one.state !== 'gone' && this.#shows(one));
+    const shown = stretches.filter((one) => this.#shows(one));
     for (const node of [...new Set(shown.map((one) => one.node))].sort()) {
       this.#text(LEFT - 8, this.#y + 10, node, 'text-anchor="end"');
       for (const one of shown)
-        if (one.node === node && one.state !== 'gone')
+        if (one.node === node)
           this.#parts.push(this.#bar(one, this.#y, 11, STATE_COLORS[one.state]));
       this.#y += 14;
     }

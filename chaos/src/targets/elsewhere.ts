@@ -1,6 +1,7 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { AdminClient } from '@raftmq/client';
+import { CLIENTS } from '../clients/sdk.js';
 import { WORKLOADS, type NodeState } from '../history/events.js';
 import { nowMs } from '../time.js';
 import { promisesOf, RaftMqCluster } from './raftmq-cluster.js';
@@ -19,6 +20,7 @@ export function targetElsewhere(endpoints: string, group: string, control: strin
     refusalsBind: true,
     means: ['kill', 'stop', 'pause', 'transfer'],
     workloads: WORKLOADS,
+    clients: CLIENTS,
     async open(site) {
       const admin = new AdminClient({ endpoints });
       const groups = await admin.groups().finally(() => admin.close());

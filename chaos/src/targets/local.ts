@@ -1,9 +1,10 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { loopbackPortIsFree, PortAllocator } from '@raftmq/cli';
+import { CLIENTS } from '../clients/sdk.js';
 import { WORKLOADS } from '../history/events.js';
 import { Machine } from '../machines/machine.js';
-import { promisesOf, RaftMqCluster, type Durability } from './raftmq-cluster.js';
+import { promisesOf, RaftMqCluster, type Durability, type Replica } from './raftmq-cluster.js';
 import { type Cluster, type Site, type Target } from './target.js';
 
 const HOST = '127.0.0.1';
@@ -37,6 +38,7 @@ export function localTarget(durability: Durability, replicas: number, settings: 
       'pause',
       'namesrv',
       'transfer',
+      'members',
       'links',
       'flips',
       'disk',
@@ -44,6 +46,7 @@ export function localTarget(durability: Durability, replicas: number, settings: 
       'clock',
     ],
     workloads: WORKLOADS,
+    clients: CLIENTS,
     open: (site) => open(site, replicas, { ...SETTINGS, flushDiskType: durability, ...settings }),
   };
 }
@@ -62,12 +65,12 @@ async function open(site: Site, count: number, settings: Settings): Promise<Clus
   const blocks = [];
   for (let id = 0; id < count; id++) blocks.push(await ports.brokerPorts(0));
   const peers = blocks.map(({ raft, grpc }, id) => `${id}@${HOST}:${raft}@${HOST}:${grpc}`);
-  const replicas = blocks.map(({ raft, grpc, remoting, metrics }, id) => {
+  const replicas: Replica[] = blocks.map(({ raft, grpc, remoting, metrics }, id) => {
     const server = new Machine(site, `broker-${id}`, [raft, grpc], (machine) =>
       command(machine, 'broker', {
         group: GROUP,
-        nodeId: id,
-        peers,
+        nodeId: replicas[id]!.id,
+        ...(replicas.some((one) => one.id >= count) ? { join: true } : { peers }),
         raftPort: raft,
         grpcPort: grpc,
         remotingPort: remoting,
@@ -78,9 +81,9 @@ async function open(site: Site, count: number, settings: Settings): Promise<Clus
         ...settings,
       }),
     );
-    return { id, server, address: `${HOST}:${grpc}` };
+    return { id, server, address: `${HOST}:${grpc}`, raftAddress: `${HOST}:${raft}` };
   });
-  for (const machine of [...nameServers, ...replicas.map(({ server }) => server)])
+  for (const machine of [...nameServers, ...replicas.map(({ server }) => server as Machine)])
     await site.network.attach(machine);
   return new RaftMqCluster(GROUP, replicas, nameServers);
 }

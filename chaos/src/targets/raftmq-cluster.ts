@@ -7,6 +7,7 @@ export type Durability = (typeof DURABILITIES)[number];
 
 /** The default of `flushIntervalMs`, and time for the sync that follows it on a busy machine. */
 const UNFLUSHED_MS = 200 + 800;
+const NODE_ID_MAX = 31;
 const READ_AND_WRITE = 6;
 
 /** As docs/durability.md gives them. */
@@ -15,10 +16,12 @@ export function promisesOf(durability: Durability): Promises {
 }
 
 export interface Replica {
-  readonly id: number;
+  id: number;
   readonly server: Server;
   /** Where clients reach it. */
   readonly address: string;
+  /** Of one that can be added. */
+  readonly raftAddress?: string;
 }
 
 /** A broker group of RaftMQ, wherever it runs, as an operator sees it. */
@@ -94,6 +97,18 @@ export class RaftMqCluster implements Cluster {
       this.#group,
       this.#replicas.find(({ server }) => server === to)!.id,
     );
+  }
+
+  get canAdd(): boolean {
+    return this.#replicas.every(({ id }) => id < NODE_ID_MAX);
+  }
+
+  async changeMembers(kind: 'add' | 'remove', broker: Server): Promise<void> {
+    const replica = this.#replicas.find(({ server }) => server === broker)!;
+    const { id, raftAddress, address } = replica;
+    const name = kind === 'add' ? `${id}@${raftAddress}@${address}` : `${id}`;
+    await this.#admin.changeReplicas({ brokerGroup: this.#group, kind, replicas: [name] });
+    if (kind === 'remove') replica.id = Math.max(...this.#replicas.map((one) => one.id)) + 1;
   }
 
   close(): void {

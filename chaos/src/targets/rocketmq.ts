@@ -1,4 +1,6 @@
+import { once } from 'node:events';
 import { existsSync, readdirSync, writeFileSync } from 'node:fs';
+import { connect } from 'node:net';
 import { join, resolve } from 'node:path';
 import { loopbackPortIsFree, PortAllocator } from '@raftmq/cli';
 import { WORKLOADS } from '../history/events.js';
@@ -56,6 +58,8 @@ export function rocketMqTarget(installation: string, settings: object): Target {
     means: ['kill', 'stop', 'pause', 'namesrv', 'links'],
     // Its proxy has no calls for offsets.
     workloads: WORKLOADS.filter((one) => one !== 'offsets'),
+    // It serves consumers of the official SDKs only.
+    clients: ['apache'],
     open: (site) => open(site, jars, settings),
   };
 }
@@ -207,6 +211,9 @@ class RocketMqCluster implements Cluster {
     this.#goalPosition = null;
     // It ends when it finds no broker at its start.
     await this.#proxy.start();
+    const socket = connect(portOf(this.#proxy), HOST);
+    await once(socket, 'connect');
+    socket.destroy();
   }
 
   close(): void {}

@@ -1,3 +1,4 @@
+import { type ClientName } from '../clients/sdk.js';
 import { type Workload } from '../history/events.js';
 import { type HistoryWriter } from '../history/files.js';
 import { type Promises } from '../judges/rules.js';
@@ -10,6 +11,7 @@ export type Means =
   | 'pause'
   | 'namesrv'
   | 'transfer'
+  | 'members'
   | 'links'
   | 'flips'
   | 'disk'
@@ -57,6 +59,8 @@ export interface Target {
   readonly refusalsBind: boolean;
   readonly means: readonly Means[];
   readonly workloads: readonly Workload[];
+  /** That it serves. The first one does the last reading. */
+  readonly clients: readonly ClientName[];
   open(site: Site): Promise<Cluster>;
 }
 
@@ -74,5 +78,9 @@ export interface Cluster {
   /** @throws Error unless all replicas have the same state */
   checkEqual?(): Promise<void>;
   transfer?(to: Server): Promise<void>;
+  /** False = the group has used up its ids. */
+  readonly canAdd?: boolean;
+  /** May be repeated. A removed broker has a new id from its next start on, and can be added. */
+  changeMembers?(kind: 'add' | 'remove', broker: Server): Promise<void>;
   close(): void;
 }
