@@ -69,7 +69,8 @@ function consumeFromOf({
 }: WireGroup): ConsumeFrom | null {
   if (kind === '' || kind === 'first') return null;
   if (kind === 'last') return { kind };
-  if (kind === 'timestamp' && timestampMs >= 0) return { kind, timestampMs };
+  if (kind === 'timestamp' && Number.isSafeInteger(timestampMs) && timestampMs >= 0)
+    return { kind, timestampMs };
   throw new MqError(
     'BAD_REQUEST',
     `a group begins at "first", "last" or "timestamp" with a time, not at "${kind}"`,

@@ -128,7 +128,7 @@ export class DeadLetterResend {
     const outcomes: ResendOutcome[] = [];
     for (const queueOffset of offsets) {
       try {
-        if (row === null) throw noLetter(group, queueOffset);
+        if (row === null || queueOffset < 0) throw noLetter(group, queueOffset);
         const sent = await this.#resendOne(group, row, queueOffset);
         outcomes.push({ queueOffset, error: null, sent });
       } catch (error) {
