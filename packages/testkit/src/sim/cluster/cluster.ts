@@ -2,6 +2,7 @@ import { type Prng } from '@raftmq/base';
 import { type Entry } from '@raftmq/raft';
 import { type Application } from './application.js';
 import { LeaderStays, SteadyTime } from './calm-invariants.js';
+import { LeaderIsHeard, OneVote } from './election-invariants.js';
 import { CommittedHistory, createInvariants, type Invariant } from './invariants.js';
 import { type Load } from './load.js';
 import { Nemesis } from './nemesis.js';
@@ -82,11 +83,16 @@ export class Cluster<A extends Application = Application> {
     this.operator = scenario.changesReplicas ? new Operator(this, random.fork('operator')) : null;
     this.#invariants = [
       ...createInvariants(world, this.nodes, this.committed, lost),
+      // A successor has the id of another machine, and an only voter needs nobody's answer.
+      ...(scenario.changesReplicas
+        ? []
+        : [new OneVote(world), new LeaderIsHeard(world, scenario.core.leaseMs!)]),
       new SteadyTime(world, scenario.faultLengthMaxMs * 2),
       ...(scenario.leaderStays ? [new LeaderStays(world, scenario.safetyMs)] : []),
       ...(this.operator === null ? [] : [this.operator]),
     ];
     network.onSend = (message) => {
+      if (message.kind === 'vote-response' && message.granted) this.nemesis.voted(message);
       for (const invariant of this.#invariants)
         invariant.sent?.(message, this.nodes[message.from - scenario.firstNodeId]!);
     };

@@ -102,7 +102,7 @@ export class CommittedHistory {
   }
 }
 
-/** At most one leader per term, judged by who speaks as leader and who says it leads. */
+/** At most one leader per term, judged by who speaks as leader, who is followed, and who says it leads. */
 class ElectionSafety implements Invariant {
   readonly name = 'election-safety';
   readonly #world: World;
@@ -114,6 +114,8 @@ class ElectionSafety implements Invariant {
 
   sent(message: PeerMessage): void {
     if (message.kind === 'append-request') this.#leads(message.from, message.term);
+    if (message.kind === 'append-response' && message.success)
+      this.#leads(message.to, message.term);
   }
 
   roleChanged(node: WatchedNode, status: RoleStatus): void {

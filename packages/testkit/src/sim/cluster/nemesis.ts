@@ -85,6 +85,22 @@ export class Nemesis {
     });
   }
 
+  /** A vote was granted. Candidates are held up and voters start again, so that a second request of a term meets a new process. */
+  voted({ pre, from, to }: { pre: boolean; from: number; to: number }): void {
+    const { voterHuntChance, core } = this.#scenario;
+    if (voterHuntChance === undefined || !this.#random.chance(voterHuntChance)) return;
+    const node = this.#nodes.find(({ id }) => id === (pre ? to : from))!;
+    this.#later(0, () => {
+      this.#injected++;
+      if (pre)
+        return node.disk.stallUntil(
+          this.#world.nowMs + this.#random.next() * core.electionTimeoutMinMs! * 0.4,
+        );
+      node.kill();
+      node.boot();
+    });
+  }
+
   /** No new faults; everything is repaired but the wall clocks, and every node is started. */
   heal(): void {
     this.#running = false;

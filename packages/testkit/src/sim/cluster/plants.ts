@@ -5,6 +5,7 @@ import {
   type LogStorage,
   type RaftCoreConfig,
 } from '@raftmq/raft';
+import { editedPlants } from './edits.js';
 import { WatchedLog } from './watched-log.js';
 
 /** Mistakes that can be planted on purpose, to see that the simulator finds them. */
@@ -45,6 +46,7 @@ export const plants = {
     workload: 'raft',
     what: 'heartbeats wait behind as many messages as a link may take in',
   },
+  ...editedPlants,
   'ack-any-lease': {
     workload: 'broker',
     what: 'an ack counts whoever holds the message by now',

@@ -80,6 +80,8 @@ export interface Scenario {
   readonly huntChance: number;
   /** Longest time a new leader has before it is struck. */
   readonly huntWithinMs: number;
+  /** Share of the votes right after which voter or candidate is struck. */
+  readonly voterHuntChance?: number;
   /** Length of the phase with faults. */
   readonly safetyMs: number;
   /** Once healed, the group must agree within this time. */

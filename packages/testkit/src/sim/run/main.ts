@@ -1,12 +1,15 @@
 import { parseArgs } from 'node:util';
 import { errorText, nearest } from '@raftmq/base';
 import { isPlant, plants, type Plant } from '../cluster/plants.js';
+import { hunt } from './hunt.js';
+import { plantedProgram } from './planted-program.js';
 import { failureReport } from './report.js';
-import { runSeed, type RunResult, type WorkloadName } from './run-seed.js';
+import { type RunResult, type WorkloadName } from './run-seed.js';
 
 const HELP = `raftmq sim: runs a broker group's replication on simulated machines, with faults, and checks its promises
 
 usage: raftmq sim [--seed N | --seeds N [--from S]] [--workload W] [--trace] [--plant NAME] [--json]
+       raftmq sim --plant all [--workload W]
 
   --workload W  raft (replication alone), broker (messages, deliveries and their clients on it), groups (two such broker
                 groups of one cluster), replicas (a group whose replicas come and go),
@@ -15,9 +18,10 @@ usage: raftmq sim [--seed N | --seeds N [--from S]] [--workload W] [--trace] [--
   --seeds N     run N seeds (default 100)
   --from S      the first of them; without it, one is made from the date
   --trace       print every event of the virtual world
-  --plant NAME  plant a mistake on purpose, and expect it to be found:
+  --plant NAME  plant a mistake on purpose, and expect it to be found. With several names, separated by commas, or
+                all: a table with the first seed that finds each (by default of 2000 seeds from 0)
 ${Object.entries(plants)
-  .map(([name, { what }]) => `                  ${name.padEnd(20)} ${what}`)
+  .map(([name, { what }]) => `                  ${name.padEnd(24)} ${what}`)
   .join('\n')}
   --json        print the summary as one line of JSON
 
@@ -31,6 +35,8 @@ interface SimArguments {
   readonly workloads: readonly WorkloadName[];
   readonly trace: boolean;
   readonly plant: Plant | null;
+  /** Mistakes to make a table of, instead. */
+  readonly hunted: readonly Plant[];
   readonly json: boolean;
 }
 
@@ -64,6 +70,8 @@ export async function main(argv: readonly string[]): Promise<number> {
     process.stdout.write(HELP);
     return 0;
   }
+  if (parsed.hunted.length > 0) return (await hunt(parsed.hunted, parsed.seeds)) ? 0 : 1;
+  const runSeed = plantedProgram(parsed.plant);
   const startedAtMs = performance.now();
   const totals: Totals = {
     seeds: 0,
@@ -126,23 +134,34 @@ function parse(argv: readonly string[]): SimArguments | null {
   if (values.seed !== undefined && (values.seeds !== undefined || values.from !== undefined)) {
     throw new Error('--seed runs one seed: leave --seeds and --from away');
   }
-  const plant = values.plant ?? null;
-  if (plant !== null && !isPlant(plant))
-    throw new Error(`--plant must be one of ${Object.keys(plants).join(', ')}`);
+  const named = plantsOf(values.plant, values.workload);
+  const plant = named.length === 1 ? named[0]! : null;
+  const hunted = plant === null ? named : [];
   const { trace, json } = values;
   const workloads = workloadsOf(values.workload, plant);
   if (values.seed !== undefined)
-    return { seeds: [whole('--seed', values.seed)], workloads, trace, plant, json };
-  const from =
-    values.from === undefined ? Date.now() % 1_000_000_000 : whole('--from', values.from);
-  const count = values.seeds === undefined ? 100 : whole('--seeds', values.seeds);
+    return { seeds: [whole('--seed', values.seed)], workloads, trace, plant, hunted, json };
+  const usual =
+    hunted.length > 0 ? { from: 0, count: 2000 } : { from: Date.now() % 1_000_000_000, count: 100 };
+  const from = values.from === undefined ? usual.from : whole('--from', values.from);
+  const count = values.seeds === undefined ? usual.count : whole('--seeds', values.seeds);
   return {
     seeds: Array.from({ length: count }, (_, i) => from + i),
     workloads,
     trace,
     plant,
+    hunted,
     json,
   };
+}
+
+function plantsOf(text: string | undefined, workload: string): readonly Plant[] {
+  const all = Object.keys(plants).filter(isPlant);
+  if (text === 'all') return all.filter((one) => ['all', plants[one].workload].includes(workload));
+  return (text?.split(',') ?? []).map((name) => {
+    if (isPlant(name)) return name;
+    throw new Error(`there is no mistake "${name}" to plant; did you mean ${nearest(name, all)}?`);
+  });
 }
 
 /** A mistake in the broker's state is looked for where there is one. */

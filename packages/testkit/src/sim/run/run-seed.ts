@@ -2,6 +2,7 @@ import { createPrng, errorText } from '@raftmq/base';
 import { type BrokerApplication } from '../broker/broker-application.js';
 import { BrokerLoad } from '../broker/broker-load.js';
 import { drawBrokerScenario } from '../broker/broker-scenario.js';
+import { aimed } from '../cluster/aims.js';
 import { Cluster } from '../cluster/cluster.js';
 import { type Plant } from '../cluster/plants.js';
 import { drawScenario, withReplicaChanges, type Scenario } from '../cluster/scenario.js';
@@ -81,7 +82,7 @@ function adapted({ workload }: RunOptions, scenario: Scenario): Scenario {
 
 function runRaft(options: RunOptions, world: World): Promise<RunResult> {
   const random = createPrng(options.seed);
-  const scenario = adapted(options, drawScenario(options.seed, random.fork('scenario')));
+  const scenario = aimed(adapted(options, drawScenario(options.seed, random.fork('scenario'))));
   const plant = options.plant ?? null;
   const cluster = new Cluster(
     world,

@@ -1,0 +1,51 @@
+import { type Scenario } from './scenario.js';
+
+/** Each makes common a moment that chance seldom brings. `unitMs` is the shortest election timeout. */
+const AIMS: readonly ((scenario: Scenario, unitMs: number) => Partial<Scenario>)[] = [
+  // Several candidates in a term, and voters that start again between their requests.
+  ({ network }, unitMs) => ({
+    network: { ...network, latencyMeanMs: unitMs * 0.03, loss: 0, reconnectMs: unitMs * 0.01 },
+    faults: ['kill'],
+    huntChance: 0.7,
+    huntWithinMs: unitMs * 0.02,
+    faultEveryMs: unitMs * 4,
+    faultLengthMaxMs: unitMs * 0.3,
+    voterHuntChance: 0.8,
+    thinkMs: unitMs,
+    // Often all have just started, and the group's time begins anew: see docs/verification.md.
+    wallSkewMaxMs: 0,
+  }),
+  // Reads at a leader that was replaced within its lease.
+  ({ network }, unitMs) => ({
+    network: { ...network, latencyMinMs: 0, latencyMeanMs: unitMs * 0.002, loss: 0 },
+    faults: ['isolate-leader'],
+    clients: 2,
+    thinkMs: unitMs * 0.1,
+    readChance: 0.6,
+  }),
+  // Syncs that fail for entries of several pages, in files that have often just begun.
+  (_, unitMs) => ({
+    faults: ['failed-sync-then-power-cut', 'sync-error'],
+    recordBytesMax: 12_000,
+    segmentSizeBytes: 40_000,
+    thinkMs: unitMs * 0.5,
+  }),
+];
+
+/** Seeds that end with 1 aim at one kind of moment, in turn, with a quick disk and few kinds of faults. Others stay as they are. */
+export function aimed(scenario: Scenario): Scenario {
+  const { seed, core, leaderStays, changesReplicas } = scenario;
+  if (seed % 10 !== 1 || leaderStays || changesReplicas) return scenario;
+  const unitMs = core.electionTimeoutMinMs!;
+  return {
+    ...scenario,
+    nodeCount: 3,
+    flushDiskType: 'SYNC_FLUSH',
+    disk: { ...scenario.disk, writeMaxMs: unitMs * 0.0002, syncMaxMs: unitMs * 0.001 },
+    faultEveryMs: unitMs,
+    faultLengthMaxMs: unitMs * 2,
+    huntChance: 0,
+    burstMax: 1,
+    ...AIMS[Math.floor(seed / 10) % AIMS.length]!(scenario, unitMs),
+  };
+}

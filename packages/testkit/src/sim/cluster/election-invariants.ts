@@ -1,0 +1,54 @@
+import { type NodeId, type PeerMessage } from '@raftmq/raft';
+import { type World } from '../world.js';
+import { type Invariant } from './invariants.js';
+
+/** A node has one vote in a term, however often it starts again (R01). A second one seldom makes two leaders. */
+export class OneVote implements Invariant {
+  readonly name = 'one-vote';
+  readonly #world: World;
+  readonly #votes = new Map<string, NodeId>();
+
+  constructor(world: World) {
+    this.#world = world;
+  }
+
+  sent(message: PeerMessage): void {
+    const isOwn = message.kind === 'vote-request';
+    if (!(isOwn || (message.kind === 'vote-response' && message.granted)) || message.pre) return;
+    const candidate = isOwn ? message.from : message.to;
+    const voter = `n${message.from} in term ${message.term}`;
+    const first = this.#votes.get(voter) ?? candidate;
+    if (first !== candidate)
+      this.#world.violate(this.name, `${voter} votes for n${first} and n${candidate}`);
+    this.#votes.set(voter, candidate);
+  }
+}
+
+/** A leader that nobody answers gives up (R08). Times are of its own clock, which answers echo. */
+export class LeaderIsHeard implements Invariant {
+  readonly name = 'leader-is-heard';
+  readonly #world: World;
+  readonly #leaseMs: number;
+  /** By term and leader: of the first request, or the newest that was answered. */
+  readonly #heardMs = new Map<number, number>();
+
+  constructor(world: World, leaseMs: number) {
+    this.#world = world;
+    this.#leaseMs = leaseMs;
+  }
+
+  sent(message: PeerMessage): void {
+    if (message.kind !== 'append-request' && message.kind !== 'append-response') return;
+    const { kind, from, term, sentAtMs } = message;
+    const key = term * 1024 + (kind === 'append-request' ? from : message.to);
+    const heardMs = this.#heardMs.get(key);
+    if (kind === 'append-response') {
+      if (heardMs !== undefined && sentAtMs > heardMs) this.#heardMs.set(key, sentAtMs);
+    } else if (heardMs === undefined) this.#heardMs.set(key, sentAtMs);
+    else if (sentAtMs - heardMs > 2 * this.#leaseMs)
+      this.#world.violate(
+        this.name,
+        `n${from} leads in term ${term}, unheard for ${(sentAtMs - heardMs).toFixed(0)} ms`,
+      );
+  }
+}

@@ -1,0 +1,11 @@
+import { expect, test } from '@jest/globals';
+import { raftmq } from '@raftmq/testkit/internal';
+
+// `raftmq sim --plant all` has the others too.
+test.each(['votes-twice,vote-forgotten', 'longest-log-wins,tail-not-rewritten'])(
+  'mistakes that are written into the program are found: %s',
+  async (names) => {
+    const { stdout, stderr } = await raftmq(['sim', '--plant', names, '--seeds', '200']);
+    expect(stdout + stderr).toContain('2 of 2 found');
+  },
+);
