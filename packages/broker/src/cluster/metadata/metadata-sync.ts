@@ -136,13 +136,8 @@ export class MetadataSync {
   }
 
   /** One that is away holds nothing up. @throws MqError PRECONDITION_FAILED while a replica runs that could not follow */
-  async needTrimming(): Promise<void> {
-    const others = await this.#featuresOfOthers();
-    if (others.every((features) => features.includes(feature.TRIM))) return;
-    throw new MqError(
-      'PRECONDITION_FAILED',
-      `a replica of broker group ${this.#options.brokerGroup} has an older version, which cannot drop messages of a topic; update it first`,
-    );
+  needTrimming(): Promise<void> {
+    return this.#need(feature.TRIM, 'drop messages of a topic');
   }
 
   /** Why no topic gets fewer queues now; null = they may. */
@@ -158,12 +153,16 @@ export class MetadataSync {
   }
 
   /** @throws MqError PRECONDITION_FAILED while a replica runs that would not keep to fences as a leader */
-  async needMoves(): Promise<void> {
+  needMoves(): Promise<void> {
+    return this.#need(feature.MOVES, 'move message groups');
+  }
+
+  async #need(wanted: string, what: string): Promise<void> {
     const others = await this.#featuresOfOthers();
-    if (others.every((features) => features.includes(feature.MOVES))) return;
+    if (others.every((features) => features.includes(wanted))) return;
     throw new MqError(
       'PRECONDITION_FAILED',
-      `a replica of broker group ${this.#options.brokerGroup} has an older version, which cannot move message groups; update it first`,
+      `a replica of broker group ${this.#options.brokerGroup} has an older version, which cannot ${what}; update it first`,
     );
   }
 

@@ -2,7 +2,7 @@ import { MqError } from '@raftmq/base';
 import {
   checkGroupName,
   groupOfGroupTopic,
-  requestCode,
+  type requestCode,
   retryTopic,
   type StoredHost,
   type Values,
