@@ -18,6 +18,7 @@ import {
 } from '@raftmq/protocol';
 import { RpcChannel } from '@raftmq/rpc';
 import { DevCluster, raftmq } from '@raftmq/testkit/internal';
+import { say } from '../say.js';
 
 const { values } = parseArgs({
   options: {
@@ -41,10 +42,6 @@ const GROUPS = 100;
 const POLL_MS = 20_000;
 const CLIENTS_PER_CONNECTION = 500;
 const TIMEOUT_MS = 60_000;
-
-function print(line: string): void {
-  process.stdout.write(`${line}\n`);
-}
 
 const named = (name: string) => ({ namespace: '', name });
 
@@ -172,31 +169,29 @@ async function main(): Promise<void> {
     await inParallel(topics, 64, (i) =>
       admin.putTopic({ name: `t-${i}`, type: 'NORMAL', queues: QUEUES, permission: 6 }, true),
     );
-    print(`${topics} topics`);
+    say(`${topics} topics`);
     await fillRows(leader.grpc, full.endpoints);
-    print(`${rows} committed offsets`);
+    say(`${rows} committed offsets`);
     await wait(leader.grpc, over.signal);
-    print(`${waiting} lite consumers`);
+    say(`${waiting} lite consumers`);
     const rates: Record<'empty' | 'full', number[]> = { empty: [], full: [] };
     const pausesMs = { empty: 0, full: 0 };
     // The first round warms both up.
     for (let round = 0; round <= rounds; round++) {
       for (const [name, cluster] of [['empty', empty] as const, ['full', full] as const]) {
         const { perSecond, brokers } = await sends(cluster);
-        print(`${name.padEnd(5)} ${perSecond.toFixed(0).padStart(7)}/s  ${brokers}`);
+        say(`${name.padEnd(5)} ${perSecond.toFixed(0).padStart(7)}/s  ${brokers}`);
         if (round === 0) continue;
         rates[name].push(perSecond);
         pausesMs[name] = Math.max(pausesMs[name], Number(/longest pause (\S+)/.exec(brokers)?.[1]));
       }
     }
     const share = (100 * median(rates.full)) / median(rates.empty);
-    print(`the full cluster takes ${share.toFixed(0)} % of the single sends of the empty one`);
-    print(
-      `longest pause of the leader: ${pausesMs.full} ms, of the empty one ${pausesMs.empty} ms`,
-    );
+    say(`the full cluster takes ${share.toFixed(0)} % of the single sends of the empty one`);
+    say(`longest pause of the leader: ${pausesMs.full} ms, of the empty one ${pausesMs.empty} ms`);
     const isKept = share >= SHARE_PERCENT_MIN && pausesMs.full < PAUSE_MS_MAX && refused.size === 0;
     process.exitCode = isKept ? 0 : 1;
-    for (const text of [...refused].slice(0, 5)) print(`refused: ${text}`);
+    for (const text of [...refused].slice(0, 5)) say(`refused: ${text}`);
   } finally {
     over.abort();
     admin.close();

@@ -9,6 +9,7 @@ import { parseArgs } from 'node:util';
 import { AdminClient, Producer, SimpleConsumer } from '@raftmq/client';
 import { DevCluster } from '@raftmq/testkit/internal';
 import { brokerMemory } from './broker-memory.js';
+import { say } from '../say.js';
 
 const { values } = parseArgs({
   options: {
@@ -25,12 +26,8 @@ const messagesEach = Number(values.messages);
 const sends = Number(values.sends);
 const settleSeconds = Number(values['settle-seconds']);
 
-function print(line: string): void {
-  process.stdout.write(`${line}\n`);
-}
-
 async function printMemory(cluster: DevCluster, when: string): Promise<void> {
-  print(`MiB ${when.padEnd(24)} ${await brokerMemory(cluster)}`);
+  say(`MiB ${when.padEnd(24)} ${await brokerMemory(cluster)}`);
 }
 
 function name(i: number): string {
@@ -85,7 +82,7 @@ async function plainTraffic(endpoints: string, producer: Producer): Promise<void
     }
   });
   await consumer.close();
-  print(`${count} plain messages sent and received`);
+  say(`${count} plain messages sent and received`);
 }
 
 async function main(): Promise<void> {
@@ -100,7 +97,7 @@ async function main(): Promise<void> {
     await producer.start();
     await plainTraffic(endpoints, producer);
     await printMemory(cluster, 'before');
-    print(`sends before: ${await sendTimes(producer, sends)}`);
+    say(`sends before: ${await sendTimes(producer, sends)}`);
 
     const startedAtMs = performance.now();
     for (let from = 0; from < topics; from += perClient) {
@@ -119,14 +116,14 @@ async function main(): Promise<void> {
       consumers.push(consumer);
     }
     const seconds = (): string => ((performance.now() - startedAtMs) / 1_000).toFixed(1);
-    print(`${topics} lite topics, ${consumers.length} clients subscribed after ${seconds()} s`);
+    say(`${topics} lite topics, ${consumers.length} clients subscribed after ${seconds()} s`);
     await printMemory(cluster, 'subscribed');
 
     await inParallel(topics * messagesEach, 256, async (i) => {
       const liteTopic = name(i % topics);
       await producer.send({ topic: 'parent', liteTopic, body: liteTopic });
     });
-    print(`${topics * messagesEach} messages sent after ${seconds()} s`);
+    say(`${topics * messagesEach} messages sent after ${seconds()} s`);
     let received = 0;
     let foreign = 0;
     await inParallel(consumers.length, 8, async (i) => {
@@ -140,11 +137,11 @@ async function main(): Promise<void> {
         received += messages.length;
       }
     });
-    print(
+    say(
       `${received} of ${topics * messagesEach} received by their subscribers after ${seconds()} s, ${foreign} by others`,
     );
     await printMemory(cluster, 'with all of them used');
-    print(`sends after: ${await sendTimes(producer, sends)}`);
+    say(`sends after: ${await sendTimes(producer, sends)}`);
     await printMemory(cluster, 'after the sends');
     await new Promise((resolve) => setTimeout(resolve, settleSeconds * 1_000));
     await printMemory(cluster, `${settleSeconds} s later`);

@@ -14,6 +14,7 @@ import { parseArgs } from 'node:util';
 import { Producer, SimpleConsumer, type MessageView } from '@raftmq/client';
 import { DevCluster } from '@raftmq/testkit/internal';
 import { brokerMemory } from './broker-memory.js';
+import { say } from '../say.js';
 
 const TOPIC = 'Timers';
 const BATCH = 250;
@@ -72,7 +73,7 @@ async function lateness(settings: Settings): Promise<boolean> {
       seen.dueMs[i] = dueMs;
       return dueMs;
     });
-    print(`${count} messages wait; the first is due in ${startMs - Date.now()} ms`);
+    say(`${count} messages wait; the first is due in ${startMs - Date.now()} ms`);
     const stop = new AbortController();
     const consumers = Array.from({ length: consumerCount }, () =>
       consume(cluster, seen, stop.signal),
@@ -85,11 +86,11 @@ async function lateness(settings: Settings): Promise<boolean> {
       await cluster.kill(leader);
       await cluster.leader();
       gap = [killedMs, Date.now()];
-      print(`leader ${leader.id} killed; another one was known ${gap[1] - gap[0]} ms later`);
+      say(`leader ${leader.id} killed; another one was known ${gap[1] - gap[0]} ms later`);
     }
     const endMs = (): number => Math.max(startMs + seconds * 1000, seen.lastArrivedMs) + SILENCE_MS;
     while (seen.places.size < count && Date.now() < endMs()) await sleepUntil(Date.now() + 500);
-    print(`load average ${loadavg()[0]!.toFixed(1)} on ${availableParallelism()} cores`);
+    say(`load average ${loadavg()[0]!.toFixed(1)} on ${availableParallelism()} cores`);
     // Whatever comes twice has time to do so.
     await sleepUntil(Date.now() + 5_000);
     stop.abort();
@@ -115,10 +116,10 @@ function report(seen: Seen, count: number, gap: readonly [number, number] | null
     if (gap === null || dueMs < gap[0] - 1_000 || dueMs > gap[1] + 1_000) calm.push(lateMs);
   }
   const missing = count - seen.places.size;
-  print(`late, into the queue:                 ${percentiles(stored)}`);
-  print(`late, into the queue, away from kill: ${percentiles(calm)}`);
-  print(`late, at the consumer:                ${percentiles(arrived)}`);
-  print(
+  say(`late, into the queue:                 ${percentiles(stored)}`);
+  say(`late, into the queue, away from kill: ${percentiles(calm)}`);
+  say(`late, at the consumer:                ${percentiles(arrived)}`);
+  say(
     `early ${early}, missing ${missing}, fired twice ${seen.twice}, delivered again ${seen.redelivered}`,
   );
   return early === 0 && missing === 0 && seen.twice === 0;
@@ -146,7 +147,7 @@ async function memory(settings: Settings): Promise<boolean> {
     await printMemory(cluster, '10,000 wait');
     const startedMs = Date.now();
     await load(cluster, settings.pending - 10_000, (i) => soonMs + 10_000 + i * 7);
-    print(
+    say(
       `${settings.pending - 10_000} more were stored in ${((Date.now() - startedMs) / 1000).toFixed(1)} s`,
     );
     await printMemory(cluster, `${settings.pending} wait, right after`);
@@ -164,7 +165,7 @@ async function memory(settings: Settings): Promise<boolean> {
 }
 
 async function printMemory(cluster: DevCluster, when: string): Promise<void> {
-  print(`MiB ${when.padEnd(44)} ${await brokerMemory(cluster)}`);
+  say(`MiB ${when.padEnd(44)} ${await brokerMemory(cluster)}`);
 }
 
 /** Sends messages whose bodies are their numbers, from 0. */
@@ -212,10 +213,6 @@ async function consume(cluster: DevCluster, seen: Seen, signal: AbortSignal): Pr
   };
   await Promise.all([loop(), loop()]);
   await consumer.close();
-}
-
-function print(line: string): void {
-  process.stdout.write(`${line}\n`);
 }
 
 function sleepUntil(timeMs: number): Promise<void> {

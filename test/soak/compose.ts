@@ -17,7 +17,8 @@ import { eventually } from '@raftmq/testkit/internal';
 import { CHECKOUT } from '../checkout.js';
 import { buildImage, composeUp, containerOf, docker, NETWORK } from './docker/containers.js';
 import { checkDashboard } from './docker/dashboard.js';
-import { compareReplicas, output, say, secondsSince, verdict } from './programs.js';
+import { compareReplicas, output, secondsSince, verdict } from './programs.js';
+import { say } from '../say.js';
 
 const ENDPOINTS = [8081, 8082, 8083, 8084, 8085, 8086].map((port) => `127.0.0.1:${port}`);
 

@@ -14,6 +14,7 @@ import { fork, type ChildProcess } from 'node:child_process';
 import { parseArgs } from 'node:util';
 import { Producer, SimpleConsumer } from '@raftmq/client';
 import { DevCluster } from '@raftmq/testkit/internal';
+import { say } from '../say.js';
 
 const TOPIC = 'OrderSoak';
 const GROUP = 'order-soak';
@@ -28,10 +29,6 @@ const INVISIBLE_MS = 10_000;
 interface Report {
   readonly id: number;
   readonly handed: readonly number[];
-}
-
-function print(line: string): void {
-  process.stdout.write(`${line}\n`);
 }
 
 const { values } = parseArgs({
@@ -240,14 +237,14 @@ async function check(): Promise<void> {
     timers.push(setInterval(() => members!.replaceOne(), restartEveryMs));
     timers.push(
       setInterval(() => {
-        print(
+        say(
           `${seconds()} s: ${checker.done} of ${messages} done, ${checker.again} handed out again, ` +
             `${leaderKills} leader kills, ${members!.killed} consumers killed, ${members!.left} left, ${checker.broken.length} broken`,
         );
       }, 10_000),
     );
     await produce(producer, () => stopped);
-    print(`${seconds()} s: all ${messages} messages sent and acknowledged`);
+    say(`${seconds()} s: all ${messages} messages sent and acknowledged`);
     while (checker.done < messages && checker.broken.length === 0 && !stopped) {
       await new Promise((resolve) => setTimeout(resolve, 200));
     }
@@ -259,12 +256,12 @@ async function check(): Promise<void> {
     await cluster.stop();
   }
   const elapsed = seconds();
-  print(
+  say(
     `${messages} messages of ${groups} groups in ${elapsed} s (${Math.round(messages / Number(elapsed))}/s): ` +
       `${checker.done} done in order, ${checker.handedOut - checker.done} handed out again, ${leaderKills} leader kills, ` +
       `${members?.killed} consumers killed, ${members?.left} left; order broken ${checker.broken.length} times, ${messages - checker.done} lost`,
   );
-  for (const line of checker.broken.slice(0, 10)) print(`  ${line}`);
+  for (const line of checker.broken.slice(0, 10)) say(`  ${line}`);
   process.exitCode = checker.done === messages && checker.broken.length === 0 ? 0 : 1;
 }
 

@@ -15,7 +15,8 @@ import { parseArgs } from 'node:util';
 import { Producer } from '@raftmq/client';
 import { DevCluster } from '@raftmq/testkit/internal';
 import { consumeAll } from './consume-all.js';
-import { compareReplicas, output, RAFTMQ, say, secondsSince, verdict } from './programs.js';
+import { compareReplicas, output, RAFTMQ, secondsSince, verdict } from './programs.js';
+import { say } from '../say.js';
 
 const TOPIC = 'large';
 const SPEED_SHARE_MIN = 0.6;

@@ -10,6 +10,7 @@ import { parseArgs } from 'node:util';
 import { createPrng, type Prng } from '@raftmq/base';
 import { DevCluster, eventually } from '@raftmq/testkit/internal';
 import { metricSum, sendMutatedFrames } from '../integration/mutated-frames.js';
+import { say } from '../say.js';
 
 const ROUNDS = 10;
 const SENDERS = 8;
@@ -34,7 +35,7 @@ async function run(cluster: DevCluster, frames: number, prng: Prng): Promise<boo
     );
     for (const count of made) connections += count;
     heapsMib.push(Math.round((await sum(/heap_size_used_bytes/)) / 2 ** 20));
-    console.log(
+    say(
       `${(frames / ROUNDS) * round} frames, ${connections} connections, heaps ${heapsMib.at(-1)} MiB`,
     );
   }
@@ -43,9 +44,7 @@ async function run(cluster: DevCluster, frames: number, prng: Prng): Promise<boo
     'nothing is held',
   );
   for (const reason of ['malformed', 'too_large', 'hung_up'])
-    console.log(
-      `closed as ${reason}: ${await sum(new RegExp(`remoting_connections_closed.*${reason}`))}`,
-    );
+    say(`closed as ${reason}: ${await sum(new RegExp(`remoting_connections_closed.*${reason}`))}`);
   const faults = {
     'processes that ended': cluster.ready().nodes.filter(({ pid }, i) => pid !== nodes[i]!.pid)
       .length,
@@ -53,7 +52,7 @@ async function run(cluster: DevCluster, frames: number, prng: Prng): Promise<boo
     'connections not counted': connections - (await sum(/remoting_connections_closed/)),
   };
   const growthMib = Math.min(...heapsMib.slice(-3)) - Math.min(...heapsMib.slice(0, 3));
-  console.log({ ...faults, 'growth of the heaps, MiB': growthMib });
+  say(JSON.stringify({ ...faults, 'growth of the heaps, MiB': growthMib }, null, 2));
   return Object.values(faults).every((count) => count === 0) && growthMib <= GROWTH_MIB_MAX;
 }
 
@@ -69,7 +68,7 @@ async function main(): Promise<void> {
   try {
     ok = await run(cluster, Number(values.frames), createPrng(Number(values.seed)));
   } finally {
-    if (!ok) console.log(cluster.output());
+    if (!ok) say(cluster.output());
     await cluster.stop();
   }
   process.exitCode = ok ? 0 : 1;

@@ -13,16 +13,13 @@ import { setTimeout } from 'node:timers/promises';
 import { AdminClient, Producer } from '@raftmq/client';
 import { RpcChannel } from '@raftmq/rpc';
 import { DevCluster, eventually, raftmq } from '@raftmq/testkit/internal';
+import { say } from '../say.js';
 
 const TOPICS = 20_000;
 const CLIENTS = 10_000;
 const AT_ONCE = 200;
 const WINDOWS = 8;
 const NORMAL = { type: 'NORMAL', queues: 8, permission: 6 } as const;
-
-function print(line: string): void {
-  process.stdout.write(`${line}\n`);
-}
 
 async function inBatches(count: number, work: (i: number) => Promise<unknown>): Promise<void> {
   for (let at = 0; at < count; at += AT_ONCE)
@@ -37,7 +34,7 @@ async function faults(cluster: DevCluster, admin: AdminClient, producer: Produce
       '--namesrv',
       cluster.ready().namesrv[0]!,
     ]);
-    print(`$ raftmq ${words}\n${stdout}${stderr}(exit code ${code})`);
+    say(`$ raftmq ${words}\n${stdout}${stderr}(exit code ${code})`);
     assert.equal(code, exitCode);
     assert.match(stdout, expected);
   };
@@ -100,7 +97,7 @@ async function faults(cluster: DevCluster, admin: AdminClient, producer: Produce
       (await readFile(join(first!.dataDir, '../logs/broker-b-0.log'), 'utf8')).includes(' DEBUG '),
     'its log has the new level',
   );
-  print('broker-b is back, and follows the setting and the retention');
+  say('broker-b is back, and follows the setting and the retention');
 }
 
 async function crowd(cluster: DevCluster, admin: AdminClient, producer: Producer): Promise<void> {
@@ -109,7 +106,7 @@ async function crowd(cluster: DevCluster, admin: AdminClient, producer: Producer
   await inBatches(TOPICS, (i) =>
     operations.putTopicRetention(`t-${i}`, { retentionMs: 3_600_000, retentionBytes: 1e9 }),
   );
-  print(`${TOPICS} topics, each with limits`);
+  say(`${TOPICS} topics, each with limits`);
   await inBatches(5 * CLIENTS, () => producer.send({ topic: 'orders', body: 'x' }));
   const channel = new RpcChannel({ address: cluster.endpoints, tls: null });
   const service = channel.service('apache.rocketmq.v2.MessagingService');
@@ -129,7 +126,7 @@ async function crowd(cluster: DevCluster, admin: AdminClient, producer: Producer
   });
   channel.close();
   assert.equal((await operations.clients()).clients.length, CLIENTS + 1);
-  print(`${CLIENTS} clients hold a message each`);
+  say(`${CLIENTS} clients hold a message each`);
   let retentionBytes = (await operations.topicStorage('orders')).sizeBytes;
   const works: Record<string, () => Promise<unknown>> = {
     nothing: () => Promise.resolve(),
@@ -150,7 +147,7 @@ async function crowd(cluster: DevCluster, admin: AdminClient, producer: Producer
       const [[use]] = await Promise.all([admin.measure(1_000), setTimeout(50).then(work)]);
       pauses.push(use!.longestPauseMs.toFixed(1));
     }
-    print(`${name.padEnd(12)} longest pause in each of ${WINDOWS} seconds: ${pauses.join(' ')} ms`);
+    say(`${name.padEnd(12)} longest pause in each of ${WINDOWS} seconds: ${pauses.join(' ')} ms`);
   }
 }
 

@@ -11,7 +11,8 @@ import { parseArgs } from 'node:util';
 import { errorText } from '@raftmq/base';
 import { Producer } from '@raftmq/client';
 import { buildImage, composeUp, docker, containerOf, inspect } from './docker/containers.js';
-import { compareReplicas, produce, say, secondsSince, verdict } from './programs.js';
+import { compareReplicas, produce, secondsSince, verdict } from './programs.js';
+import { say } from '../say.js';
 
 const BROKERS = ['broker-a-0', 'broker-a-1', 'broker-a-2'];
 /** Each has a connection. A few would be held back by TCP, and their load would never reach a broker. */

@@ -4,6 +4,7 @@ import { promisify } from 'node:util';
 import { AdminClient } from '@raftmq/client';
 import { eventually } from '@raftmq/testkit/internal';
 import { CHECKOUT } from '../checkout.js';
+import { say } from '../say.js';
 
 export const RAFTMQ = join(CHECKOUT, 'packages', 'cli', 'bin', 'raftmq.js');
 
@@ -14,10 +15,6 @@ process.on('exit', () => ending.abort());
 export async function output(command: string, ...args: string[]): Promise<string> {
   const options = { cwd: CHECKOUT, maxBuffer: 2 ** 28, signal: ending.signal };
   return (await promisify(execFile)(command, args, options)).stdout.trim();
-}
-
-export function say(line: string): void {
-  process.stdout.write(`${line}\n`);
 }
 
 /** Prints a finding; one that does not hold makes the program end with 1. */

@@ -23,7 +23,8 @@ import { type Sdk } from '../conformance/harness/sdk.js';
 import { consumeAll } from './consume-all.js';
 import { LocalPods } from './kubernetes/local-pods.js';
 import { parseManifests } from './kubernetes/manifests.js';
-import { output, say, secondsSince, verdict } from './programs.js';
+import { output, secondsSince, verdict } from './programs.js';
+import { say } from '../say.js';
 
 const ENDPOINTS = 'raftmq.raftmq.svc.cluster.local:8081';
 /** Of the rate. A send of Go takes the least CPU, which clients and nine nodes have to share. */

@@ -10,6 +10,7 @@
 import { parseArgs } from 'node:util';
 import { DevCluster, eventually } from '@raftmq/testkit/internal';
 import { javaWith, type Java, type Running } from './java.js';
+import { say } from '../../say.js';
 
 const QUICKSTART = 'org.apache.rocketmq.example.quickstart';
 const QUICKSTART_MESSAGES = 1_000;
@@ -36,7 +37,7 @@ async function quickstart(java: Java, namesrv: string): Promise<boolean> {
     }, 'the consumer has all messages');
   } finally {
     consumer.kill();
-    console.log(`  ${sent.length} sent, ${received} received`);
+    say(`  ${sent.length} sent, ${received} received`);
   }
   return received === QUICKSTART_MESSAGES;
 }
@@ -55,12 +56,12 @@ async function scenarios(program: Running, cluster: DevCluster, round: string): 
     else await cluster.kill(leader).then(() => secondHalf('killed'));
   } catch (error) {
     program.kill();
-    console.log(String(error));
+    say(String(error));
   }
   const passed = lines.filter((line) => line.startsWith('OK ')).map((line) => line.slice(3));
   const done = lines.find((line) => line.startsWith('DONE '));
   const ok = done !== undefined && !lines.some((line) => line.startsWith('FAILED '));
-  console.log(
+  say(
     ok
       ? `  ${passed.length} passed: ${passed.sort().join(', ')}\n  ${done.slice(5)}`
       : lines.join('\n'),
@@ -78,7 +79,7 @@ async function main(): Promise<void> {
   for (const version of values.version) {
     const java = javaWith(version);
     for (const round of positionals.length > 0 ? positionals : ROUNDS) {
-      console.log(`Java ${version}, ${round}`);
+      say(`Java ${version}, ${round}`);
       const cluster = await DevCluster.start({ set: round === 'quickstart' ? [] : SETTINGS });
       const namesrv = cluster.ready().namesrv.join(';');
       const options =

@@ -9,6 +9,7 @@ import { join } from 'node:path';
 import { DevCluster } from '@raftmq/testkit/internal';
 import { build } from '../harness/build.js';
 import { CHECKOUT, launch } from './java.js';
+import { say } from '../../say.js';
 
 async function main(): Promise<void> {
   const program = join(CHECKOUT, '.build', 'go-classic');
@@ -18,7 +19,7 @@ async function main(): Promise<void> {
   const cluster = await DevCluster.start({ set: ['transactionCheckFirstMs=3s'] });
   const { lines, ended } = launch(program, [], cluster.ready().namesrv.join(';'));
   await ended.finally(() => cluster.stop());
-  console.log(lines.join('\n'));
+  say(lines.join('\n'));
   process.exitCode = lines.some((line) => line.startsWith('OK ')) ? 0 : 1;
 }
 

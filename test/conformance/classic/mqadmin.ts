@@ -9,6 +9,7 @@
 import { parseArgs } from 'node:util';
 import { DevCluster } from '@raftmq/testkit/internal';
 import { javaWith } from './java.js';
+import { say } from '../../say.js';
 
 async function main(): Promise<void> {
   const { values } = parseArgs({
@@ -21,7 +22,7 @@ async function main(): Promise<void> {
   const java = javaWith(values.version);
   const cluster = values.namesrv === undefined ? await DevCluster.start() : null;
   const { lines, ended } = java(values.namesrv ?? cluster!.ready().namesrv.join(';'), 'Tools');
-  console.log(`mqadmin ${values.version} runs, for about a minute`);
+  say(`mqadmin ${values.version} runs, for about a minute`);
   await ended.finally(() => cluster?.stop());
   const commands = (verdict: string): string[] => [
     ...new Set(
@@ -29,9 +30,9 @@ async function main(): Promise<void> {
     ),
   ];
   const ok = lines.includes('DONE') && commands('FAILED').length === 0;
-  if (values.show || !ok) console.log(lines.join('\n'));
+  if (values.show || !ok) say(lines.join('\n'));
   for (const verdict of ['OK', 'FAILED'])
-    console.log(`${commands(verdict).length} ${verdict} ${commands(verdict).join(' ')}`);
+    say(`${commands(verdict).length} ${verdict} ${commands(verdict).join(' ')}`);
   process.exitCode = ok ? 0 : 1;
 }
 

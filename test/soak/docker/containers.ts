@@ -1,6 +1,7 @@
 import { spawnSync } from 'node:child_process';
 import { CHECKOUT } from '../../checkout.js';
-import { output, say } from '../programs.js';
+import { output } from '../programs.js';
+import { say } from '../../say.js';
 
 /** Not that of `compose.yaml`: its volumes are removed at the end. */
 const PROJECT = 'raftmq-trial';

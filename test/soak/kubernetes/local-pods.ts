@@ -4,9 +4,10 @@ import { closeSync, mkdirSync, openSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { eventually } from '@raftmq/testkit/internal';
-import { output, RAFTMQ, say, secondsSince, verdict } from '../programs.js';
+import { output, RAFTMQ, secondsSince, verdict } from '../programs.js';
 import { environmentOf, podOf, type Manifests, type Pod, type Probe } from './manifests.js';
 import { PodNetwork } from './pod-network.js';
+import { say } from '../../say.js';
 
 /** Names and Services follow pods this late. */
 const PUBLISH_DELAY_MS = 1_000;
