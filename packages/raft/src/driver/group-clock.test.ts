@@ -92,6 +92,14 @@ test('a request that was held up does not set a follower back, and clocks that d
   expect(clock.wallMs()).toBe(START_MS + 20_000);
 });
 
+test('the first word of a leader counts in full: the time may have begun anew with it', () => {
+  clock.heard(START_MS);
+  clock.heard(START_MS - 700, 7);
+  expect(clock.wallMs()).toBe(START_MS - 700);
+  clock.heard(START_MS - 900, 7);
+  expect(clock.wallMs()).toBe(START_MS - 700);
+});
+
 test('is never behind the log, and does not wait there', () => {
   clock.passed(START_MS + HOUR_MS);
   pass(1_000);

@@ -31,6 +31,7 @@ export class GroupClock implements Clock {
   #atMs: number;
   /** Another replica told the group's time. */
   #heardAtMs = -Infinity;
+  #heardTerm = 0;
   /** What this machine's wall clock was ahead of its monotonic one at the last look. */
   #wallLeadMs: number;
   #sleptMs: number;
@@ -77,14 +78,17 @@ export class GroupClock implements Clock {
   /**
    * The group's time, as it was when another replica told it. It is later by now: so what came soonest counts, and only as
    * much of the others as two clocks may have drifted apart.
+   * @param leaderTerm of the leader that told it, 0 for a voter. The first word of a leader counts in full: the group's time may
+   *   have begun anew with it
    */
-  heard(timeMs: number): void {
+  heard(timeMs: number, leaderTerm = 0): void {
     const nowMs = this.#machine.monotonicMs();
     const aheadMs = this.wallMs() - timeMs;
-    const isLate = aheadMs > 0 && aheadMs < LATE_MAX_MS;
+    const isLate = leaderTerm <= this.#heardTerm && aheadMs > 0 && aheadMs < LATE_MAX_MS;
     const driftMs = (nowMs - this.#heardAtMs) * DRIFT_MAX;
     this.#timeMs -= isLate ? Math.min(aheadMs, driftMs) : aheadMs;
     this.#heardAtMs = nowMs;
+    this.#heardTerm = Math.max(this.#heardTerm, leaderTerm);
   }
 
   /** The log has this time already: it goes on from there, and does not stand still until this clock has caught up. */

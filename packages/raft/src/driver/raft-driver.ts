@@ -392,7 +392,8 @@ export class RaftDriver {
     else if (message.kind === 'append-request' || message.kind === 'append-part')
       known = message.term < core.term;
     else return;
-    if (!known && message.wallMs !== 0) this.#options.time?.heard(message.wallMs);
+    if (known || message.wallMs === 0) return;
+    this.#options.time?.heard(message.wallMs, message.kind === 'vote-response' ? 0 : message.term);
   }
 
   /**

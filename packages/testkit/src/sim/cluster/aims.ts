@@ -12,8 +12,6 @@ const AIMS: readonly ((scenario: Scenario, unitMs: number) => Partial<Scenario>)
     faultLengthMaxMs: unitMs * 0.3,
     voterHuntChance: 0.8,
     thinkMs: unitMs,
-    // Often all have just started, and the group's time begins anew: see docs/verification.md.
-    wallSkewMaxMs: 0,
   }),
   // Reads at a leader that was replaced within its lease.
   ({ network }, unitMs) => ({
