@@ -145,6 +145,8 @@ export function select(
     nothing && scan.exhausted !== null ? [...plan.exhausted, scan.exhausted] : plan.exhausted;
   const passedOver = (): boolean =>
     scan.end - state.nextOffset >= request.skipRecordMin ||
+    // An ordered queue has passed a dead letter behind its last batch: other queues may wait until it is finished.
+    (state.openCount === 0 && !state.quiet && scan.end > state.committedOffset) ||
     // The next scan would begin where this one did, and get no further.
     (!scan.remembers && scan.cut && scan.end > plan.newFromOffset);
   return {
