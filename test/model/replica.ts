@@ -1,4 +1,4 @@
-import { defaultsOf, silentLogger } from '@raftmq/base';
+import { defaultsOf, silentLogger, systemClock } from '@raftmq/base';
 import {
   Checkpoints,
   MessagingService,
@@ -72,7 +72,8 @@ export class Replica {
       queueIndex,
       stateStore,
       log: node.log,
-      clock,
+      // The model's time stands still while it waits for a checkpoint, which pauses between its steps.
+      clock: systemClock,
       logger,
       settings: defaultsOf(stateSettings),
       onFatal: unexpectedFatal,
