@@ -29,6 +29,8 @@ export function clientNetwork(
 export interface ClusterShare extends Neighbours {
   readonly network: ClientNetwork;
   readonly administrator: (tools: ClientTools) => Administrator;
+  /** Whether nothing is left to consume at any broker group. */
+  readonly allConsumed: () => boolean;
   /** The next entry of the group's log is applied at `nodes`, for the first time. */
   committed(entry: Entry, results: readonly unknown[], nodes: readonly BrokerNode[]): void;
 }
@@ -172,7 +174,8 @@ export class BrokerLoad implements Load<BrokerApplication> {
     await within(() => transactions.open === 0);
     if (transactions.open > 0) return `${transactions.open} transactions were not decided`;
     this.#administrator!.stop();
-    await within(() => this.#unconsumed() === null);
+    // Another broker group may wait until consumers here have passed over what their filter refuses.
+    await within(() => this.#share?.allConsumed() ?? this.consumed);
     const left = this.#unconsumed();
     if (left !== null) return `${left} was not consumed`;
     for (const consumer of this.#consumers) consumer.stop();
@@ -212,6 +215,10 @@ export class BrokerLoad implements Load<BrokerApplication> {
   }
 
   /** Some message that a group has not consumed; null = there is none. Looks again when the log has grown. */
+  get consumed(): boolean {
+    return this.#unconsumed() === null;
+  }
+
   #unconsumed(): string | null {
     const { referee } = this.watch;
     if (this.#lookedAtIndex === referee.lastIndex) return this.#left;

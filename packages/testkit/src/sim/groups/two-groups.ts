@@ -74,6 +74,7 @@ export class TwoGroups {
           return this.#links.sync(brokerGroup, application, context);
         },
         administrator: (tools) => this.#administratorOf(tools),
+        allConsumed: () => this.groups.every(({ load }) => load.consumed),
         committed: (entry, results, nodes) => {
           const at = nodes.find(({ application }) => application?.appliedIndex === entry.index)!;
           const { table } = at.application!.messaging.cluster;
