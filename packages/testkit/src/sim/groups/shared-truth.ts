@@ -35,6 +35,8 @@ export class SharedTruth {
   /** The newest change at each broker group, by it and the key. */
   readonly #ownChanges = new Map<string, MetadataVersion>();
   readonly #deletions = new Map<string, Deletion[]>();
+  /** Keys by broker group: a change gets its version only when the metadata there is open. */
+  readonly #withoutVersion = new Map<string, string[]>();
   readonly #logEnds = new Map<string, number>();
 
   /** The next entry of a broker group's log, and its metadata behind it. */
@@ -45,11 +47,17 @@ export class SharedTruth {
     table: MetadataTable,
   ): void {
     this.#logEnds.set(brokerGroup, entry.index);
+    const keys = this.#withoutVersion.get(brokerGroup) ?? [];
+    this.#withoutVersion.set(brokerGroup, keys);
     commandsOf(entry).forEach((command, i) => {
       const key = command === null || isMqError(results[i]) ? null : changedKey(command);
-      const record = key === null ? undefined : table.row(key)?.record;
-      if (record !== undefined) this.#changed(brokerGroup, record);
+      if (key !== null) keys.push(key);
     });
+    if (!table.isOpen) return;
+    for (const key of keys.splice(0)) {
+      const record = table.row(key)?.record;
+      if (record !== undefined) this.#changed(brokerGroup, record);
+    }
   }
 
   /** By key, ascending. */
