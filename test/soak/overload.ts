@@ -3,7 +3,7 @@
  *
  *   npm run build && node .build/test/soak/overload.js [--seconds 600] [--memory-mib 512] [--size 65536] [--image NAME]
  *
- * Needs what compose.ts needs. Ends with 0 only when no broker ended, refusals were counted, and afterwards the group refuses
+ * Needs what compose.ts needs. Ends with 0 only when no broker ended, refusals were counted, sends went on, and afterwards the group refuses
  * nothing and carries about what it did before.
  */
 import { setTimeout as pause } from 'node:timers/promises';
@@ -21,6 +21,8 @@ const TOPIC = 'bench';
 const CALM = '20s';
 /** Two runs on one machine differ by as much. */
 const AFTERWARDS_SHARE_MIN = 0.8;
+/** The clients of the flood take their share of the same cores. */
+const MEANWHILE_SHARE_MIN = 0.4;
 const REPORT_INTERVAL_MS = 30_000;
 
 const { values } = parseArgs({
@@ -126,6 +128,11 @@ async function main(): Promise<void> {
     );
   }
   for (const [outcome, count] of await overload) say(`${String(count).padStart(9)} ${outcome}`);
+  const taken = ((await overload).get('taken') ?? 0) / Number(values.seconds);
+  verdict(
+    taken >= MEANWHILE_SHARE_MIN * before,
+    `meanwhile ${taken.toFixed(0)} messages/s, ${Math.round((100 * taken) / before)} % of before`,
+  );
   const refused = await refusals(addresses);
   verdict(refused > 0, `the brokers counted ${refused} refusals`);
 

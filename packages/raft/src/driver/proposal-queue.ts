@@ -61,6 +61,11 @@ export class ProposalQueue {
     return this.#bytes;
   }
 
+  /** Whether the next entry would get no larger by waiting. */
+  get fillsEntry(): boolean {
+    return this.#bytes >= this.#limits.batchBytesMax;
+  }
+
   /**
    * Adds a proposal behind the others.
    * @returns false when a limit is reached; the proposal is then not kept

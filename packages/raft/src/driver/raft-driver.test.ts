@@ -484,6 +484,18 @@ describe('RaftDriver: roles, reads and time', () => {
     expect(follower.driver.probe.campaigns).toBeGreaterThan(0);
   });
 
+  it.each([
+    [5, 4],
+    [40, 16],
+  ])('of %i proposals that fill entries seals %i while the disk is busy', async (count, sealed) => {
+    const group = new Group(1, { batchBytesMax: 4096 });
+    const { driver, log } = await group.startAndElect();
+    log.disk.open = false;
+    for (let i = 0; i < count; i++) driver.propose(new TestProposal(4000));
+    await group.settle();
+    expect(driver.status().queuedProposals).toBe(count - sealed);
+  });
+
   it('applies a long log in slices, with the event loop in between', async () => {
     const group = new Group(1, { applySliceBytes: 4096, batchBytesMax: 4096 });
     const { driver, machine } = await group.startAndElect();

@@ -29,7 +29,7 @@ import { type RaftDriverOptions, type RaftStatus } from './raft-driver-options.j
 import { ReadRequests } from './read-requests.js';
 import { Recovery } from './recovery.js';
 import { loopScheduler, type Scheduler } from './scheduler.js';
-import { raftDriverConfig, type RaftDriverConfig } from './settings.js';
+import { raftDriverConfig, UNSYNCED_ENTRIES_MAX, type RaftDriverConfig } from './settings.js';
 import { Transfer } from './transfer.js';
 import { WaitingEntries } from './waiting-entries.js';
 
@@ -471,7 +471,8 @@ export class RaftDriver {
       this.#queue.size > 0 &&
       this.#role.writable &&
       core.canPropose &&
-      this.#disk.appendsInFlight < this.#config.maxUnsyncedEntries &&
+      this.#disk.appendsInFlight <
+        (this.#queue.fillsEntry ? UNSYNCED_ENTRIES_MAX : this.#config.maxUnsyncedEntries) &&
       this.#tailHasRoom() &&
       core.leaseValid(nowMs)
     );

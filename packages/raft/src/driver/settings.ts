@@ -1,5 +1,11 @@
 import { bytes, count, ms, type SettingsOf } from '@raftmq/base';
 
+/**
+ * Full entries whose disk write may be under way. A write and its sync take two turns of the event loop, in which busy clients
+ * bring many entries' worth: with one at a time, the more came in the less would be stored.
+ */
+export const UNSYNCED_ENTRIES_MAX = 16;
+
 /** Settings of one replica's driver; the algorithm's own times are in the core's table. */
 export const raftDriverSettings = {
   tickMs: ms({
@@ -11,8 +17,8 @@ export const raftDriverSettings = {
   maxUnsyncedEntries: count({
     default: 1,
     min: 1,
-    max: 16,
-    doc: 'Own entries whose disk write may be under way when the next one is sealed. 1 makes a batch of what arrived during the last write.',
+    max: UNSYNCED_ENTRIES_MAX,
+    doc: 'Own entries whose disk write may be under way when one is sealed that is not full. 1 makes a batch of what arrived during the last write.',
   }),
   batchBytesMax: bytes({
     default: 1024 * 1024,
