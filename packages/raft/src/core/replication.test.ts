@@ -3,7 +3,6 @@ import { createPrng } from '@raftmq/base';
 import { raftCoreConfig } from './config.js';
 import { ENTRY_HEADER_SIZE_BYTES, entryType, sealEntry } from './entry.js';
 import { RaftCore } from './raft-core.js';
-import { APPEND_ENTRIES_MAX } from './replication.js';
 import { Cluster, type NodeSetup } from './testing/cluster.js';
 import { MemoryLog } from './testing/memory-log.js';
 import { type Input, type Message, type NodeId } from './types.js';
@@ -80,8 +79,8 @@ describe('fast back-up (R16)', () => {
   });
 });
 
-test('a request carries no more entries than a receiver takes, however small they are', () => {
-  const count = APPEND_ENTRIES_MAX + 100;
+test('a follower far behind is fed a few entries a step, however small they are', () => {
+  const count = 200;
   const entries = Array.from({ length: count }, (_, i) =>
     sealEntry(Buffer.alloc(ENTRY_HEADER_SIZE_BYTES), {
       index: i + 1,
@@ -141,8 +140,9 @@ test('a request carries no more entries than a receiver takes, however small the
     },
   });
   step(answer(count, false));
-  const sizes = step(answer(0, true)).map((message) =>
-    message.kind === 'append-request' ? message.entries.length : 0,
-  );
-  expect(sizes).toEqual([APPEND_ENTRIES_MAX, 101]);
+  const sizes = (matchIndex: number): number[] =>
+    step(answer(matchIndex, true)).map((message) =>
+      message.kind === 'append-request' ? message.entries.length : 0,
+    );
+  expect([sizes(0), sizes(128)]).toEqual([[128], [73]]);
 });

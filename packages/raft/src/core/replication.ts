@@ -7,20 +7,23 @@ import { type AppendRequest, type AppendResponse } from './types.js';
 
 const NO_ENTRIES: readonly Entry[] = [];
 
-/** Entries in one request, at most, however small they are: a receiver refuses more. */
-export const APPEND_ENTRIES_MAX = 65_536;
+/** What is read for a follower that catches up, in one step: clients wait meanwhile. Its answers ask for more. */
+const STEP_ENTRIES_MAX = 128;
+const STEP_BYTES_MAX = 2 * 1024 * 1024;
 
 /** Sends what the follower's window has room for; nothing when there is nothing new. */
 export function replicateTo(replica: Replica, leader: LeaderState, progress: Progress): void {
   const { log } = replica;
   noticeCompaction(replica, progress);
   if (progress.state === 'probe') return probe(replica, leader, progress);
-  const lastIndex = log.lastIndex;
+  const lastIndex = Math.min(log.lastIndex, progress.nextIndex + STEP_ENTRIES_MAX - 1);
+  const endBytes = progress.link.sentBytes + STEP_BYTES_MAX;
   while (progress.nextIndex <= lastIndex && progress.hasRoom) {
     if (progress.cut !== null) {
       sendPart(replica, leader, progress, progress.cut);
       continue;
     }
+    if (progress.link.sentBytes >= endBytes) break;
     const entries = readFrom(replica, progress);
     const sizeBytes = sizeBytesOf(entries);
     if (sizeBytes > progress.link.requestBytesMax) progress.cut = { entry: entries[0]!, offset: 0 };
@@ -99,7 +102,7 @@ function probe(replica: Replica, leader: LeaderState, progress: Progress): void 
 }
 
 function readFrom({ log, config }: Replica, { nextIndex, link }: Progress): readonly Entry[] {
-  const throughIndex = Math.min(log.lastIndex, nextIndex + APPEND_ENTRIES_MAX - 1);
+  const throughIndex = Math.min(log.lastIndex, nextIndex + STEP_ENTRIES_MAX - 1);
   return log.read(nextIndex, throughIndex, Math.min(config.maxAppendBytes, link.requestBytesMax));
 }
 

@@ -1,6 +1,5 @@
 import { assert, isMqError, MqError, writeInt64 } from '@raftmq/base';
 import { ENTRY_SIZE_BYTES_MAX, readEntry, type Entry } from '../core/entry.js';
-import { APPEND_ENTRIES_MAX } from '../core/replication.js';
 import {
   type Admission,
   type AppendPart,
@@ -22,6 +21,9 @@ import {
   sealFrame,
   type BodyPart,
 } from './frame.js';
+
+/** Entries in one request, at most, however small they are. */
+const APPEND_ENTRIES_MAX = 65_536;
 
 const NONE: readonly BodyPart[] = [];
 
