@@ -27,8 +27,13 @@ export const systemClock: Clock = {
   wallMs: () => Date.now(),
   ...(process.platform === 'linux' ? { sleptMs: () => uptime() * 1_000 - performance.now() } : {}),
   setTimer(delayMs, fire) {
-    const timer = setTimeout(fire, delayMs);
+    // Node.js looks at no socket as long as some timer is due: long work that pauses so briefly would let nobody else in.
+    let immediate: NodeJS.Immediate | undefined;
+    const timer = setTimeout(delayMs > 1 ? fire : () => (immediate = setImmediate(fire)), delayMs);
     timer.unref();
-    return () => clearTimeout(timer);
+    return () => {
+      clearTimeout(timer);
+      clearImmediate(immediate);
+    };
   },
 };
