@@ -1,7 +1,13 @@
-import { type BrokerRegistration } from '@raftmq/protocol';
+import { type BrokerRegistration, type RouteTopic } from '@raftmq/protocol';
 import { type GroupAddresses } from './addresses.js';
 import { joinHostPort } from '../node-settings.js';
-import { READABLE, type Messaging, type Metadata } from '../../messaging.js';
+import {
+  READABLE,
+  type Messaging,
+  type Metadata,
+  type Standing,
+  type TopicConfig,
+} from '../../messaging.js';
 import { type BrokerSettings } from '../settings.js';
 
 export interface RegistrationSource {
@@ -56,8 +62,13 @@ export class TopicLists {
   }
 }
 
+/** Its topics may be many: they are made as they are read. */
+export type Registration = Omit<BrokerRegistration, 'topics'> & {
+  readonly topics: Iterable<RouteTopic>;
+};
+
 /** What this replica tells NameServers about itself now. */
-export function brokerRegistration(source: RegistrationSource): BrokerRegistration {
+export function brokerRegistration(source: RegistrationSource): Registration {
   const { settings, addresses, messaging, lists, knownVersion } = source;
   const { metadata } = messaging;
   const { cluster, group, nodeId } = settings;
@@ -66,7 +77,6 @@ export function brokerRegistration(source: RegistrationSource): BrokerRegistrati
   const topicsVersion = lists.versionOf(metadata);
   const changed = knownVersion === null ? null : lists.changedSince(knownVersion, metadata);
   const topics = changed?.flatMap((name) => metadata.topic(name) ?? []) ?? [...metadata.topics()];
-  const standing = metadata.standing(group);
   return {
     cluster,
     group,
@@ -79,15 +89,26 @@ export function brokerRegistration(source: RegistrationSource): BrokerRegistrati
     term,
     leaderId: leaderId ?? -1,
     topicsVersion,
-    topics: (standing === 'left' ? [] : topics).map(({ name, type, queues, permission }) => ({
-      name,
-      type,
-      readQueues: metadata.readQueues(name),
-      writeQueues: queues,
-      permission: standing === 'active' ? permission : permission & READABLE,
-    })),
+    topics: routeTopics(topics, metadata, metadata.standing(group)),
     topicsUnchanged: changed !== null,
     changedSinceVersion: knownVersion ?? 0,
     changedTopics: changed ?? [],
   };
+}
+
+function* routeTopics(
+  topics: readonly TopicConfig[],
+  metadata: Metadata,
+  standing: Standing,
+): Iterable<RouteTopic> {
+  if (standing === 'left') return;
+  for (const { name, type, queues, permission } of topics)
+    yield {
+      name,
+      type,
+      // It may have been changed or deleted since; the next registration tells of that.
+      readQueues: Math.max(queues, metadata.readQueues(name)),
+      writeQueues: queues,
+      permission: standing === 'active' ? permission : permission & READABLE,
+    };
 }

@@ -1,33 +1,46 @@
-import { LogGate, type CancelTimer, type Clock, errorText, type Logger } from '@raftmq/base';
-import { type BrokerRegistration, NAMESRV_SERVICE, type RegistrationAck } from '@raftmq/protocol';
-import { RpcChannel, type RpcService, type RpcStream } from '@raftmq/rpc';
+import {
+  LogGate,
+  type CancelTimer,
+  type Clock,
+  errorText,
+  inTurns,
+  type Logger,
+  pauseOn,
+  type Steps,
+} from '@raftmq/base';
+import { NAMESRV_SERVICE, type RegistrationAck, type RouteTopic } from '@raftmq/protocol';
+import { loadService, RpcChannel, type RpcStream } from '@raftmq/rpc';
+import { type Registration } from './broker-registration.js';
 
 export interface NameserverLinkOptions {
   readonly address: string;
   /** @param knownVersion of the topics that the NameServer has, null = none */
-  readonly registration: (knownVersion: number | null) => BrokerRegistration;
+  readonly registration: (knownVersion: number | null) => Registration;
   readonly logger: Logger;
   readonly clock: Clock;
   readonly intervalMs: number;
 }
 
-type RegisterStream = RpcStream<RegistrationAck, BrokerRegistration>;
+type RegisterStream = RpcStream<Buffer, Buffer>;
 
 const RETRY_MIN_MS = 100;
 const RETRY_MAX_MS = 5_000;
 const KEEPALIVE_MS = 10_000;
+const TOPICS_PER_STEP = 64;
 const LOG_INTERVAL_MS = 30_000;
 
 /** The Register stream to one NameServer, opened again whenever it breaks. */
 export class NameserverLink {
   readonly #options: NameserverLinkOptions;
   readonly #channel: RpcChannel;
-  readonly #service: RpcService;
+  readonly #method = loadService(NAMESRV_SERVICE).get('Register')!;
   readonly #gate = new LogGate(LOG_INTERVAL_MS);
   #stream: RegisterStream | null = null;
   /** Topics version that the NameServer has from this stream. */
   #ackedVersion: number | null = null;
   #sentUnchanged = false;
+  #isDue = false;
+  #isSending = false;
   #registered = false;
   #retryMs = RETRY_MIN_MS;
   #cancelTimer: CancelTimer = () => undefined;
@@ -43,7 +56,6 @@ export class NameserverLink {
       reconnectMinMs: RETRY_MIN_MS,
       reconnectMaxMs: RETRY_MAX_MS,
     });
-    this.#service = this.#channel.service(NAMESRV_SERVICE);
   }
 
   get address(): string {
@@ -57,11 +69,11 @@ export class NameserverLink {
 
   start(): void {
     if (this.#closed) return;
-    const stream: RegisterStream = this.#service.bidi('Register', { deadlineMs: null });
+    const stream = this.#channel.bidi(this.#method.path, { deadlineMs: null });
     this.#stream = stream;
     this.#ackedVersion = null;
     stream.listen({
-      message: (ack) => this.#acked(ack),
+      message: (ack) => this.#acked(this.#method.response.decode(ack) as RegistrationAck),
       ended: () => stream.end(),
       closed: (failure) => this.#lost(stream, failure),
     });
@@ -70,13 +82,8 @@ export class NameserverLink {
 
   /** Registers now; without a stream, as soon as there is one. The next registration follows after the interval. */
   send(): void {
-    const stream = this.#stream;
-    if (stream === null || stream.closed) return;
-    const registration = this.#options.registration(this.#ackedVersion);
-    this.#sentUnchanged = registration.topicsUnchanged;
-    stream.write(registration);
-    this.#cancelTimer();
-    this.#cancelTimer = this.#options.clock.setTimer(this.#options.intervalMs, () => this.send());
+    this.#isDue = true;
+    if (!this.#isSending) void this.#sendWhileDue();
   }
 
   close(): void {
@@ -85,6 +92,35 @@ export class NameserverLink {
     this.#cancelTimer();
     this.#stream?.end();
     this.#channel.close();
+  }
+
+  async #sendWhileDue(): Promise<void> {
+    const { clock, intervalMs } = this.#options;
+    this.#isSending = true;
+    while (this.#isDue && this.#stream?.closed === false) {
+      const stream = this.#stream;
+      this.#isDue = false;
+      this.#cancelTimer();
+      this.#cancelTimer = clock.setTimer(intervalMs, () => this.send());
+      const registration = this.#options.registration(this.#ackedVersion);
+      const bytes = await inTurns(this.#encode(registration), pauseOn(clock));
+      this.#sentUnchanged = registration.topicsUnchanged;
+      if (!stream.closed) stream.write(bytes);
+    }
+    this.#isSending = false;
+  }
+
+  /** Protobuf messages that follow each other are read as one, with their lists joined. */
+  *#encode(registration: Registration): Steps<Buffer> {
+    const { request } = this.#method;
+    const parts: Buffer[] = [];
+    const topics: RouteTopic[] = [];
+    for (const topic of registration.topics) {
+      if (topics.push(topic) < TOPICS_PER_STEP) continue;
+      parts.push(request.encode({ topics: topics.splice(0) }));
+      yield;
+    }
+    return Buffer.concat([...parts, request.encode({ ...registration, topics })]);
   }
 
   #acked({ topicsVersion, refused }: RegistrationAck): void {

@@ -175,3 +175,17 @@ test('close ends the streams', async () => {
   await until(() => nameservers.every(({ closed }) => closed === 1), 'both streams closed');
   expect(client.registeredCount).toBe(0);
 });
+
+test('the event loop turns while a long list is written, and a change meanwhile comes behind it', async () => {
+  const many = Array.from({ length: 5_000 }, (_, i) => ({ ...topics[0]!, name: `t${i}` }));
+  let isRead = false;
+  Object.defineProperty(many.at(-1), 'name', { get: () => ((isRead = true), 'last') });
+  const first = (now = { ...now, topics: many });
+  start();
+  await new Promise((resolve) => setImmediate(resolve));
+  expect(isRead).toBe(false);
+  now = { ...now, topicsVersion: 8, topics };
+  client.changed();
+  await until(() => nameservers[0]!.received.length === 2, 'both arrived');
+  expect(nameservers[0]!.received).toEqual([first, now]);
+});

@@ -1,5 +1,5 @@
 import { type Clock, type Logger, systemClock } from '@raftmq/base';
-import { type BrokerRegistration } from '@raftmq/protocol';
+import { type Registration } from './broker-registration.js';
 import { NameserverLink } from './nameserver-link.js';
 
 export interface RegistrationClientOptions {
@@ -9,7 +9,7 @@ export interface RegistrationClientOptions {
    * What this replica is and knows now. Called before each sending.
    * @param knownVersion of the topics that the NameServer has, null = none
    */
-  readonly registration: (knownVersion: number | null) => BrokerRegistration;
+  readonly registration: (knownVersion: number | null) => Registration;
   readonly logger: Logger;
   readonly clock?: Clock;
   /** Pause between two registrations without a change. Default 30 s. */
