@@ -1,7 +1,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
-import { loopbackPortIsFree, PortAllocator, type BrokerPorts } from '@raftmq/cli';
+import { loopbackPortIsFree, PortAllocator, V8_THREADS, type BrokerPorts } from '@raftmq/cli';
 import { type DevCluster, eventually, RAFTMQ } from '@raftmq/testkit/internal';
 
 export interface AddedGroup {
@@ -38,7 +38,7 @@ export async function addGroup(
       'namesrv-addr': cluster.ready().namesrv[0],
     };
     const args = Object.entries(flags).flatMap(([flag, value]) => [`--${flag}`, String(value)]);
-    return spawn(process.execPath, [RAFTMQ, 'broker', ...args], {
+    return spawn(process.execPath, [V8_THREADS, RAFTMQ, 'broker', ...args], {
       stdio: ['pipe', 'ignore', 'ignore'],
       env: { RAFTMQ_STOP_WITH_PARENT: '1' },
     });

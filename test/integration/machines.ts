@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { loopbackPortIsFree, PortAllocator, type BrokerPorts } from '@raftmq/cli';
+import { loopbackPortIsFree, PortAllocator, V8_THREADS, type BrokerPorts } from '@raftmq/cli';
 import { AdminClient } from '@raftmq/client';
 import { eventually } from '@raftmq/testkit/internal';
 
@@ -34,7 +34,7 @@ export class Machine {
 
   /** Resolves when the process listens, or has ended. */
   async start(...flags: readonly string[]): Promise<this> {
-    const child = spawn(process.execPath, [RAFTMQ, ...this.#words, ...flags]);
+    const child = spawn(process.execPath, [V8_THREADS, RAFTMQ, ...this.#words, ...flags]);
     this.#child = child;
     this.output = '';
     for (const stream of [child.stdout, child.stderr])

@@ -1,1 +1,2 @@
 export { loopbackPortIsFree, PortAllocator, type BrokerPorts } from './dev/ports.js';
+export { V8_THREADS } from './dev/node-process.js';

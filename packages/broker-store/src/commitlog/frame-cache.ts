@@ -5,8 +5,8 @@ import { LogPages } from './log-pages.js';
 
 /** What one entry costs at most beside its frame: the object, the Buffer's own object, the slot. */
 const ENTRY_OVERHEAD_BYTES = 256;
-/** Enough for what is being replicated and applied. */
-const WHOLE_ENTRIES_MAX = 32;
+/** Enough for what is being replicated and applied; a busy leader makes about 25 between two minor collections. */
+const WHOLE_ENTRIES_MAX = 8;
 
 /**
  * The newest entries of the log, without gaps.

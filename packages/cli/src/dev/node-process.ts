@@ -1,5 +1,6 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { closeSync, fstatSync, mkdirSync, openSync, readSync } from 'node:fs';
+import { availableParallelism } from 'node:os';
 import { dirname } from 'node:path';
 import { assert } from '@raftmq/base';
 import { type NodePlan } from './plan.js';
@@ -22,6 +23,9 @@ const MALLOC_SETTINGS = {
   MALLOC_MMAP_THRESHOLD_: String(128 * 1024),
   MALLOC_TRIM_THRESHOLD_: String(4 * 1024 * 1024),
 };
+
+/** V8 collects and compiles on four threads beside the main one: with fewer cores they push it aside. */
+export const V8_THREADS = `--v8-pool-size=${Math.min(4, Math.max(1, availableParallelism() - 1))}`;
 
 /**
  * One child process of the development cluster. Started and stopped by the supervisor, which also decides about
@@ -68,7 +72,7 @@ export class NodeProcess {
     const log = openSync(this.plan.logFile, 'a');
     this.#logFromBytes = fstatSync(log).size;
     try {
-      const child = spawn(process.execPath, [this.#launcher, ...this.plan.args], {
+      const child = spawn(process.execPath, [V8_THREADS, this.#launcher, ...this.plan.args], {
         // Its own process group: Ctrl-C reaches the supervisor alone, which then stops the nodes in order. The pipe
         // on stdin closes when the supervisor dies, and the launcher ends the node then.
         detached: true,

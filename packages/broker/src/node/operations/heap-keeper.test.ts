@@ -5,6 +5,7 @@ const MIB = 1024 * 1024;
 
 let usedMib: number;
 let totalMib: number;
+let busyMs: number;
 let growth: number[];
 let collections: number;
 let keeper: HeapKeeper;
@@ -12,10 +13,12 @@ let keeper: HeapKeeper;
 beforeEach(() => {
   usedMib = 10;
   totalMib = 20;
+  busyMs = 0;
   growth = [];
   collections = 0;
   keeper = new HeapKeeper({
     statistics: () => ({ usedBytes: usedMib * MIB, totalBytes: totalMib * MIB }),
+    busyMs: () => busyMs,
     setGrowthPercent: (percent) => growth.push(percent),
     collect: () => {
       collections++;
@@ -30,13 +33,13 @@ function look(mib: number): void {
   keeper.look();
 }
 
-test('a small heap may grow to a multiple of itself, a large one as V8 thinks best', () => {
+test('a small heap may grow to a multiple of itself, a large one by a part', () => {
   look(20);
   look(30);
-  look(65);
-  look(90);
+  look(104);
+  look(900);
   look(40);
-  expect(growth).toEqual([300, 0, 300]);
+  expect(growth).toEqual([300, 50, 30, 300]);
 });
 
 describe('what a burst took is given back', () => {
@@ -65,6 +68,12 @@ describe('what a burst took is given back', () => {
   test('not while something is allocated or was just collected', () => {
     totalMib = 100;
     for (const mib of [20, 40, 60, 30, 50, 70, 35]) look(mib);
+    expect(collections).toBe(0);
+  });
+
+  test('not while the process works, however alike the heap looks', () => {
+    totalMib = 100;
+    for (; busyMs < 9_000; look(30)) busyMs += 1_000;
     expect(collections).toBe(0);
   });
 

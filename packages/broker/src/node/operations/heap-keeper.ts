@@ -7,10 +7,17 @@ const LOOK_INTERVAL_MS = 5_000;
 const SMALL_HEAP_BYTES = 64 * MIB;
 /** How much a heap may grow, buffers outside it included, before it is collected. */
 const GENEROUS_PERCENT = 300;
-/** What V8 thinks best. */
-const DEFAULT_PERCENT = 0;
+/**
+ * What a larger one may grow by. Below 64 MiB: when buffers alone have grown by that much, V8 collects in a hurry, some
+ * milliseconds for each new buffer, and the process stands nearly still until it is through.
+ */
+const ROOM_BYTES = 52 * MIB;
+/** The time to go through a very large heap has to be worth it. */
+const LEAST_PERCENT = 30;
 /** A process that allocates no more than this between two looks is quiet. */
 const QUIET_BYTES = 4 * MIB;
+/** And works no longer than this: under load, too, two looks may find the heap alike. */
+const QUIET_BUSY_MS = 250;
 const QUIET_LOOKS = 2;
 /** Memory that may stay taken while it is quiet, beyond what the last collection left in use. */
 const SPARE_BYTES = 16 * MIB;
@@ -29,7 +36,6 @@ export interface Heap {
     /** Outside the heap, and held by it. */
     readonly buffersBytes: number;
   };
-  /** 0 = what V8 thinks best. */
   setGrowthPercent(percent: number): void;
   /** Collects all garbage, at once: some 20 ms for a heap of 20 MiB. */
   collect(): void;
@@ -38,6 +44,8 @@ export interface Heap {
 /** What a keeper needs of it. */
 interface KeptHeap extends Pick<Heap, 'setGrowthPercent' | 'collect'> {
   statistics(): Pick<ReturnType<Heap['statistics']>, 'usedBytes' | 'totalBytes'>;
+  /** How long the event loop has worked so far. */
+  busyMs(): number;
 }
 
 /**
@@ -45,15 +53,16 @@ interface KeptHeap extends Pick<Heap, 'setGrowthPercent' | 'collect'> {
  *
  * Under load a broker's heap is 10 to 25 MiB, and batches pass beside it in buffers of 100 KiB and more: V8 counts both and
  * went through the heap three times a second, a fifth of a follower's CPU. So a small heap may grow to a multiple of itself
- * before it is collected. One that has become large, of a million timers say, is collected as V8 thinks best: garbage is
- * a part of it and not a multiple.
+ * before it is collected. One that has become large, of a million timers say, gets a fixed room. Left to V8, a heap of 70 MiB got
+ * 10 MiB of room, which passing buffers filled in less than a second.
  *
  * When nothing is allocated nothing is collected either, and what a burst took stays taken: after two quiet looks the
  * keeper collects once.
  */
 export class HeapKeeper {
   readonly #heap: KeptHeap;
-  #growthPercent = DEFAULT_PERCENT;
+  #growthPercent = 0;
+  #busyMs = 0;
   #usedBytes: number;
   #keptBytes = 0;
   #quietLooks = 0;
@@ -68,7 +77,10 @@ export class HeapKeeper {
     // V8 makes objects old at once where most from the same line of code lived long. Calls that wait for 20 s teach it that of
     // all calls: those of a millisecond then keep their messages alive, and every minor collection has to copy them.
     setFlagsFromString('--no-allocation-site-pretenuring');
-    const keeper = new HeapKeeper(v8Heap());
+    const keeper = new HeapKeeper({
+      ...v8Heap(),
+      busyMs: () => performance.eventLoopUtilization().active,
+    });
     keeper.look();
     setInterval(() => keeper.look(), LOOK_INTERVAL_MS).unref();
   }
@@ -79,7 +91,12 @@ export class HeapKeeper {
     // Less than before: V8 collected, so something had been allocated.
     const grownBytes = usedBytes - this.#usedBytes;
     this.#usedBytes = usedBytes;
-    this.#quietLooks = grownBytes >= 0 && grownBytes <= QUIET_BYTES ? this.#quietLooks + 1 : 0;
+    const busyMs = this.#heap.busyMs() - this.#busyMs;
+    this.#busyMs += busyMs;
+    this.#quietLooks =
+      busyMs <= QUIET_BUSY_MS && grownBytes >= 0 && grownBytes <= QUIET_BYTES
+        ? this.#quietLooks + 1
+        : 0;
     if (this.#quietLooks < QUIET_LOOKS || usedBytes > COLLECTED_BYTES_MAX) return;
     if (totalBytes - this.#keptBytes <= SPARE_BYTES) return;
     this.#heap.collect();
@@ -90,7 +107,8 @@ export class HeapKeeper {
   }
 
   #setGrowth(usedBytes: number): void {
-    const percent = usedBytes <= SMALL_HEAP_BYTES ? GENEROUS_PERCENT : DEFAULT_PERCENT;
+    const forRoom = Math.max(LEAST_PERCENT, Math.round((100 * ROOM_BYTES) / usedBytes));
+    const percent = usedBytes <= SMALL_HEAP_BYTES ? GENEROUS_PERCENT : forRoom;
     if (percent === this.#growthPercent) return;
     this.#growthPercent = percent;
     this.#heap.setGrowthPercent(percent);
