@@ -71,6 +71,7 @@ export interface BrokerOptions {
 
 /** Part of the clean stop that open calls get to finish. */
 const CLOSE_GRACE_MS = 1_000;
+const SUCCESSOR_WAIT_MS = 250;
 /** Of all connections: those from one address, which may be that of a load balancer, leave room for others. */
 const ONE_ADDRESS_SHARE = 0.75;
 
@@ -203,6 +204,7 @@ export class Broker {
       lifecycle: this.#lifecycle,
       onFatal: this.#options.onFatal,
       changed: () => {
+        if (this.#serves) this.#services.leaderWatch.look();
         this.#registration?.changed();
         this.#registerOnce();
         this.#metadataSync?.changed();
@@ -579,5 +581,8 @@ export class Broker {
     );
     await Promise.race([done, tooLate]);
     cancel();
+    // Calls that wait for the successor are passed on to it, not refused.
+    if (driver.role.leaderId === null)
+      await this.#services.leaderWatch.changed(this.#clock.monotonicMs() + SUCCESSOR_WAIT_MS);
   }
 }

@@ -37,6 +37,7 @@ export interface EdgeOptions {
 /** The handlers' services, and the ways out that they use. */
 export interface Edge extends EdgeServices {
   readonly peers: PeerCalls;
+  readonly leaderWatch: LeaderWatch;
   readonly disk: DiskWatermark;
   readonly classic: ClassicFinder;
   readonly channel: (address: string) => RpcChannel;
@@ -110,6 +111,7 @@ export function openEdge(options: EdgeOptions): Edge {
   const lostClients = new LostClients({ registry, messaging, role, peers, clock });
   return {
     peers,
+    leaderWatch: watch,
     channel: (address) => channels.to(address),
     nameservers,
     ownGroup: settings.group,

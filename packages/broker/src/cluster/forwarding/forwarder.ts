@@ -123,20 +123,27 @@ export class Forwarder {
    * @param local writes to `writer`; the same promise as in `unary`: it rejects with HA_NOT_AVAILABLE only before its
    *   first write
    */
-  async stream(
+  stream(
     call: EdgeCall,
     request: Buffer,
     group: string,
     writer: StreamWriter<Buffer>,
     local: () => Promise<void>,
   ): Promise<void> {
-    if (this.#leads(group)) {
-      try {
-        return await local();
-      } catch (error) {
-        if (!isNotAvailable(error)) throw error;
-      }
-    }
+    if (!this.#leads(group)) return this.#holdStream(call, request, group, writer, local);
+    return local().catch((error: unknown) => {
+      if (!isNotAvailable(error)) throw error;
+      return this.#holdStream(call, request, group, writer, local);
+    });
+  }
+
+  async #holdStream(
+    call: EdgeCall,
+    request: Buffer,
+    group: string,
+    writer: StreamWriter<Buffer>,
+    local: () => Promise<void>,
+  ): Promise<void> {
     if (this.#draining) throw this.#noLeader(group);
     await this.#hold(
       call,
@@ -158,7 +165,7 @@ export class Forwarder {
     remote: (address: string) => Promise<T | null>,
     hasMoved?: () => boolean,
   ): Promise<T> {
-    const { clock, watch, holdMs, inFlightMax } = this.#options;
+    const { clock, self, watch, holdMs, inFlightMax } = this.#options;
     if (this.inFlight >= inFlightMax) {
       this.counts.refused++;
       throw new MqError(
@@ -170,12 +177,15 @@ export class Forwarder {
     const untilMs = clock.monotonicMs() + Math.min(holdMs, Math.max(0, leftMs));
     for (let attempt = 0; ; attempt++) {
       if (attempt > 0) this.counts.retries++;
+      const { term, leaderId } = self.role;
       const result = await this.#try(call, group, local, remote);
       if (result !== null) return result;
       const nowMs = clock.monotonicMs();
       if (nowMs >= untilMs || this.#draining || hasMoved?.() === true)
         throw this.#lost.has(call) ? outcomeUnknown(group) : this.#noLeader(group);
       if (attempt === 0) this.counts.held++;
+      // The change that it would wait for came before the refusal.
+      if (self.role.term !== term || self.role.leaderId !== leaderId) continue;
       // A move takes a few round trips.
       const pauseMs =
         hasMoved !== undefined && attempt < QUICK_RETRIES ? QUICK_PAUSE_MS : RETRY_PAUSE_MS;

@@ -10,7 +10,7 @@ const POLL_INTERVAL_MS = 10;
 
 /**
  * Lets many requests wait for a change of leadership at the price of one timer, which runs only while someone waits.
- * The role is polled: a change is seen at most 10 ms late.
+ * A change that nobody tells it of is seen at most 10 ms late.
  */
 export class LeaderWatch {
   readonly #clock: Clock;
@@ -30,17 +30,20 @@ export class LeaderWatch {
     return this.#waiters.length;
   }
 
-  /** Names the present state of leadership; differs after every change that matters to a waiting request. */
-  get version(): string {
-    return this.#print();
-  }
-
   /** Resolves at the next change of role, term, leader or writability, or when the monotonic clock reaches `untilMs`. */
   changed(untilMs: number): Promise<void> {
     if (this.#waiters.length === 0) this.#seen = this.#print();
     const promise = new Promise<void>((resolve) => this.#waiters.push({ untilMs, resolve }));
     this.#arm();
     return promise;
+  }
+
+  /** The role may have changed. */
+  look(): void {
+    const now = this.#print();
+    if (now === this.#seen) return;
+    this.#seen = now;
+    this.#wake(() => true);
   }
 
   /** Wakes everyone: after a close they find out by themselves. */
@@ -61,11 +64,9 @@ export class LeaderWatch {
 
   #poll(): void {
     this.#cancelTimer = null;
-    const now = this.#print();
-    const changed = now !== this.#seen;
-    this.#seen = now;
+    this.look();
     const nowMs = this.#clock.monotonicMs();
-    this.#wake((waiter) => changed || nowMs >= waiter.untilMs);
+    this.#wake((waiter) => nowMs >= waiter.untilMs);
     if (this.#waiters.length > 0) this.#arm();
   }
 

@@ -164,3 +164,18 @@ describe('leaders', () => {
     ]).toEqual([true, true, false]);
   });
 });
+
+it('a leader that hung up is tried for a moment more, but not in a later term', async () => {
+  make();
+  const leaderIn = (term: number, leaderId: number | null): string | null => {
+    edge.messaging.role = { role: 'follower', term, leaderId, writable: false };
+    return edge.directory.leaderAddress('broker-a');
+  };
+  const address = leaderIn(5, 0);
+  expect(address).not.toBeNull();
+  expect(leaderIn(5, null)).toBe(address);
+  await edge.clock.advance(200);
+  expect(leaderIn(5, null)).toBeNull();
+  leaderIn(5, 0);
+  expect(leaderIn(6, null)).toBeNull();
+});

@@ -65,6 +65,7 @@ const UNKNOWN_TOPIC_CACHE_MS = 250;
 const GROUP_REFRESH_PAUSE_MS = 200;
 /** Brokers register at a NameServer within seconds of its start; one that does not is down. */
 const MISSING_KEPT_MS = 30_000;
+const LOST_LEADER_KEPT_MS = 200;
 const LOG_INTERVAL_MS = 60_000;
 
 /** Which groups there are, who leads them, and which topics they have: this group from its own state, others by asking. */
@@ -78,6 +79,8 @@ export class GroupDirectory {
   readonly #missingSinceMs = new Map<string, number>();
   readonly #gate = new LogGate(LOG_INTERVAL_MS);
   #lastLeaderId: number | null = null;
+  #followed: RoleStatus | null = null;
+  #followedAtMs = 0;
 
   constructor(options: GroupDirectoryOptions) {
     this.#options = options;
@@ -85,12 +88,23 @@ export class GroupDirectory {
 
   /** gRPC address of a group's leader, for this replica; null while none is known. */
   leaderAddress(group: string): string | null {
-    if (group === this.#options.ownGroup) {
-      const { leaderId } = this.#options.role();
-      return addressOf(this.#options.ownPeers(), leaderId);
-    }
+    if (group === this.#options.ownGroup)
+      return addressOf(this.#options.ownPeers(), this.#ownLeaderId());
     const other = this.#others.get(group);
     return other === undefined ? null : addressOf(other.replicas, other.leaderId);
+  }
+
+  /** A leader that hung up may still lead: it has removed this replica, which hears of that in a moment, and has clients till then. */
+  #ownLeaderId(): number | null {
+    const role = this.#options.role();
+    const nowMs = this.#options.clock.monotonicMs();
+    if (role.leaderId !== null) {
+      this.#followed = role.role === 'follower' ? role : null;
+      this.#followedAtMs = nowMs;
+      return role.leaderId;
+    }
+    if (this.#followed?.term !== role.term) return null;
+    return nowMs - this.#followedAtMs < LOST_LEADER_KEPT_MS ? this.#followed.leaderId : null;
   }
 
   /** A call to this group's leader failed: asks for its present leader, in the background. */

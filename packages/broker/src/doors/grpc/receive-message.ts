@@ -1,4 +1,4 @@
-import { isMqError, MqError } from '@raftmq/base';
+import { MqError } from '@raftmq/base';
 import {
   consumeLimits,
   decodeReceiveMessageRequest,
@@ -20,6 +20,7 @@ import { type RawMethod, type StreamWriter } from '@raftmq/rpc';
 import { READABLE, type DeliveredMessage } from '../../messaging.js';
 import { AnswerReturns, PassingWriter } from './answer-returns.js';
 import { type EdgeCall } from '../../cluster/forwarding/edge-call.js';
+import { isNotAvailable } from '../../cluster/forwarding/forwarder.js';
 import { groupWithTopic } from './find-topic.js';
 import { lookAround } from './look-around.js';
 import { streamMethod } from './pipeline.js';
@@ -79,8 +80,11 @@ export function receiveMessage(services: EdgeServices): RawMethod {
   );
 }
 
-/** Receives from one broker group, here or at another replica. */
-async function receiveFrom(
+/**
+ * Receives from one broker group, here or at another replica. Tens of thousands may wait in it: a function that awaits would
+ * keep half a kilobyte for each.
+ */
+function receiveFrom(
   services: EdgeServices,
   call: EdgeCall,
   request: ReceiveMessageRequest,
@@ -92,19 +96,23 @@ async function receiveFrom(
   const returns = new AnswerReturns(services, call, request, group);
   const passing = new PassingWriter(writer);
   let code: number = statusCode.OK;
-  try {
-    await services.forwarder.stream(call, bytes, group, passing, async () => {
-      code = await deliver(services, call, request, checked, writer, returns);
+  const here = (): Promise<void> =>
+    poll(services, call, checked).then(async (messages) => {
+      code = await deliver(services, call, request, checked.topic, messages, writer, returns);
     });
-    if (passing.handles.length > 0) returns.settle(passing.handles, passing.sent, writer);
-  } catch (error) {
-    // Where it is not known what the call was given, "nothing" would hide that.
-    if (!services.draining() || !isMqError(error) || error.code !== 'HA_NOT_AVAILABLE') throw error;
-    // An empty answer is polled again at once, over a new connection: this process is going away.
-    writeFailure(writer, NO_MESSAGE, services.clock.wallMs());
-    code = NO_MESSAGE.code;
-  }
-  return code;
+  return services.forwarder.stream(call, bytes, group, passing, here).then(
+    () => {
+      if (passing.handles.length > 0) returns.settle(passing.handles, passing.sent, writer);
+      return code;
+    },
+    (error: unknown) => {
+      // Where it is not known what the call was given, "nothing" would hide that.
+      if (!services.draining() || !isNotAvailable(error)) throw error;
+      // An empty answer is polled again at once, over a new connection: this process is going away.
+      writeFailure(writer, NO_MESSAGE, services.clock.wallMs());
+      return NO_MESSAGE.code;
+    },
+  );
 }
 
 /** Where else there may be messages for a call whose client does not poll all broker groups at once. */
@@ -178,18 +186,15 @@ async function targetGroup(
   return groupWithTopic(services, topic, (group) => (group.topic.permission & READABLE) !== 0);
 }
 
-async function deliver(
+function poll(
   services: EdgeServices,
   call: EdgeCall,
-  request: ReceiveMessageRequest,
   checked: CheckedReceive,
-  writer: StreamWriter<Buffer>,
-  returns: AnswerReturns,
-): Promise<number> {
-  const { messaging, clock, probe } = services;
+): Promise<readonly DeliveredMessage[]> {
+  const { messaging, clock } = services;
   const pollingMs = Math.min(checked.pollingMs, timeToWaitMs(services, call));
   services.subscriptions.used(call.clientId, checked.group, checked.topic, checked.filter.key);
-  const messages = await messaging.consumers.receive({
+  return messaging.consumers.receive({
     group: checked.group,
     topic: checked.topic,
     queueId: null,
@@ -203,6 +208,17 @@ async function deliver(
     ageMs: clock.monotonicMs() - call.madeAtMs,
     signal: call.context.signal,
   });
+}
+
+async function deliver(
+  { clock, probe }: EdgeServices,
+  call: EdgeCall,
+  request: ReceiveMessageRequest,
+  topic: string,
+  messages: readonly DeliveredMessage[],
+  writer: StreamWriter<Buffer>,
+  returns: AnswerReturns,
+): Promise<number> {
   if (messages.length === 0) {
     writeFailure(writer, NO_MESSAGE, clock.wallMs());
     return NO_MESSAGE.code;
@@ -218,7 +234,7 @@ async function deliver(
   let sizeBytes = 0;
   for (let i = 0; i < written; i++) sizeBytes += storedBodySizeBytes(messages[i]!.record);
   returns.settle(handles, written, writer);
-  probe.received(checked.topic, written, sizeBytes);
+  probe.received(topic, written, sizeBytes);
   return statusCode.OK;
 }
 
