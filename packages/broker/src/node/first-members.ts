@@ -1,4 +1,4 @@
-import { MqError, type Logger } from '@raftmq/base';
+import { errorText, MqError, type Logger } from '@raftmq/base';
 import { NameserverClient } from '@raftmq/protocol';
 import {
   imposeMembers,
@@ -37,7 +37,13 @@ export async function joinsGroup({ settings, logger }: Start): Promise<boolean> 
   const { join, peers, namesrvAddr: addresses, cluster, group, nodeId } = settings;
   if (join || peers.length > 1 || addresses.length === 0) return join;
   const nameservers = new NameserverClient({ addresses, timeoutMs: NAMESERVER_TIMEOUT_MS });
-  const groups = await nameservers.cluster().catch(() => []);
+  const groups = await nameservers.cluster().catch((error: unknown) => {
+    logger.info(
+      { error: errorText(error) },
+      'no NameServer says whether this group runs already: it begins with this replica',
+    );
+    return [];
+  });
   nameservers.close();
   const running = groups.find((one) => one.cluster === cluster && one.group === group);
   if (running?.replicas.some((replica) => replica.nodeId !== nodeId) !== true) return false;

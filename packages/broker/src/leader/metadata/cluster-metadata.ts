@@ -15,6 +15,7 @@ import {
 } from '../../state/tables/metadata-table.js';
 import { type Tables } from '../../state/tables/tables.js';
 import { type RecordsProposer } from '../common/proposals.js';
+import { newRecord } from '../homes/home-records.js';
 
 export interface ClusterMetadataOptions {
   readonly tables: Tables;
@@ -77,8 +78,7 @@ export class ClusterMetadata {
         'PRECONDITION_FAILED',
         'this broker group has not joined its cluster yet; see "raftmq doctor"',
       );
-    const version = { counter: table.clock + 1, brokerGroup: table.brokerGroup };
-    await this.merge([{ key, version, deletion: null, value }], 0);
+    await this.merge([newRecord(table, key, value)], 0);
     if (table.value(key)?.toString('hex') !== value?.toString('hex'))
       throw new MqError(
         'PRECONDITION_FAILED',

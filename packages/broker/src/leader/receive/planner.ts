@@ -198,7 +198,6 @@ export class Planner {
     lock: QueueLock,
     so: LookSoFar,
   ): QueuePlan {
-    const request = this.#request(call, topic, group, lock, so);
     const { fifo } = group.config;
     const row = group.deliveries.get(call.topic, lock.queueId, fifo);
     const epoch = deliveryEpoch(topic, group, row);
@@ -207,6 +206,7 @@ export class Planner {
     lock.epoch = epoch;
     const state = row?.state ?? null;
     const shareable = !fifo && state?.kind !== 'ordered' && !lock.lite;
+    const request = this.#request(call, topic, group, lock, so);
     const selection = select(request, state, lock.scanFrom);
     return { lock, topic, group, epoch, shareable, openEnd: so.openEnd, selection };
   }
@@ -220,6 +220,7 @@ export class Planner {
   ): SelectRequest {
     const { tables, queueIndex, clock, settings, homes } = this.#options;
     const { filter, attemptId } = call.request;
+    const { committedOffset } = group.deliveries.progress(call.topic, lock.queueId);
     // The index has no tags of lite topics: records are asked instead.
     const askRecords = lock.lite && filter.tagHashes !== null;
     return {
@@ -232,7 +233,7 @@ export class Planner {
       recordAtHand: so.recordAtHand,
       openEnd: so.openEnd,
       skipRecordMin:
-        isLeaving(topic, lock) || homes.isAwaited(topic, lock.queueId, lock.scanFrom)
+        isLeaving(topic, lock) || homes.isAwaited(topic, lock.queueId, committedOffset)
           ? 1
           : SKIP_RECORD_MIN,
       effort: so.effort,
