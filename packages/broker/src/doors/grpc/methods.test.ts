@@ -679,6 +679,22 @@ describe('routes', () => {
     expect(spread).toEqual(['fresh']);
   });
 
+  it('asks the leader about a topic that NameServers know sooner than this follower', async () => {
+    const fresh = { name: 'fresh', type: 'NORMAL', readQueues: 1, writeQueues: 1, permission: 6 };
+    const replicas = [{ nodeId: 0, grpcAddress: '10.1.0.0:80' }];
+    edge.registry.close();
+    edge = new EdgeFixture({
+      lookup: () => Promise.resolve([{ group: 'broker-b', leaderId: 0, replicas, topic: fresh }]),
+    });
+    edge.messaging.role = { role: 'follower', term: 1, leaderId: 1, writable: false };
+    edge.services.forwarder.unary = (_call, _request, _group, atLeader) => {
+      edge.addTopic({ name: 'fresh', queues: 1 });
+      return atLeader();
+    };
+    const { queues } = await route('fresh');
+    expect(queues.map(({ brokerName }) => brokerName)).toEqual(['broker-a', 'broker-b']);
+  });
+
   it('resolves the namespace of the header, and echoes the spelling of the client', async () => {
     edge.addTopic({ name: 'ns%orders' });
     const method = queryRoute(edge.services);

@@ -22,9 +22,16 @@ export function queryRoute(services: EdgeServices): RawMethod {
     const { topic } = decodeQueryRouteRequest(request);
     const name = topicOf(topic, call);
     const groups = await services.directory.groupsOf(name);
-    if (groups.length > 0) return answer(services, call, topic, groups);
+    const { role, metadata } = services.messaging;
+    // A follower hears of a commit later than the NameServers do: its route would lack its own broker group.
+    const mayLag =
+      role.role === 'follower' &&
+      role.leaderId !== null &&
+      metadata.topic(name) === null &&
+      metadata.clusterTopic(name) === null;
+    if (groups.length > 0 && !mayLag) return answer(services, call, topic, groups);
     return services.forwarder.unary(call, request, services.ownGroup, async () => {
-      await createOnDemand(services, name, 'NORMAL');
+      if (groups.length === 0) await createOnDemand(services, name, 'NORMAL');
       const created = await services.directory.groupsOf(name);
       if (created.length === 0) throw topicNotFound(name);
       return answer(services, call, topic, created);
