@@ -1,54 +1,32 @@
-import { setImmediate } from 'node:timers/promises';
 import {
-  createMetricsRegistry,
   errorText,
-  exposeMetrics,
-  inTurns,
   Lifecycle,
   nodeDisk,
-  ObservabilityServer,
   systemClock,
   type Clock,
   type DiskUsage,
   type Logger,
 } from '@raftmq/base';
-import { parseDelayLevels } from '@raftmq/protocol';
 import { GroupClock, type RoleStatus } from '@raftmq/raft';
-import { Health, HEALTH_SERVICE, newSignpost, RpcServer } from '@raftmq/rpc';
-import { adminMethods } from '../doors/admin/admin-service.js';
-import { type AdminSource } from '../doors/admin/admin-source.js';
 import { GroupAddresses } from '../cluster/nameservers/addresses.js';
 import { brokerRegistration, TopicLists } from '../cluster/nameservers/broker-registration.js';
 import { configuredPeers, joinHostPort, type Peer } from '../cluster/node-settings.js';
 import { openEdge, type Edge } from './edge.js';
 import { LiveSettings } from '../cluster/live-settings.js';
-import { PEER_SERVICE } from '../cluster/peers/peer-calls.js';
-import { ReplicaChanges } from '../doors/admin/replica-changes.js';
-import { messagingServiceMethods } from '../doors/grpc/methods.js';
-import { peerHandlers } from '../doors/grpc/peer-service.js';
-import { MESSAGING_SERVICE } from '../doors/grpc/pipeline.js';
-import { type EdgeServices } from '../doors/grpc/services.js';
 import { MessagingService } from '../leader/messaging-service.js';
 import { DiskWatermark } from './operations/disk-watermark.js';
 import { v8Heap } from './operations/heap-keeper.js';
 import { memoryLimit, MemoryWatermark } from './operations/memory-watermark.js';
-import { brokerMetrics } from './metrics/metrics.js';
-import { type MetricsSource } from './metrics/metrics-source.js';
-import { operatorMethods } from './operator-methods.js';
-import { Readiness, type UnreadyReason } from './operations/readiness.js';
-import { ConsumerProgress, queueStats } from './metrics/replica-stats.js';
+import { type UnreadyReason } from './operations/readiness.js';
 import { RetentionLoop } from './operations/retention-loop.js';
 import { findWaiting } from './operations/waiting-messages.js';
-import { MessageQueries } from '../leader/query/message-queries.js';
-import { MessageTraces } from '../leader/query/message-trace.js';
 import { RegistrationClient } from '../cluster/nameservers/registration-client.js';
 import { type MetadataSync } from '../cluster/metadata/metadata-sync.js';
 import { openMetadataSync } from './open-metadata-sync.js';
 import { openReplica, type Replica } from './replica.js';
+import { Servers } from './servers.js';
 import { checkBrokerSettings, type BrokerSettings } from '../cluster/settings.js';
 import { endTelemetry, pushGroupSettings } from '../doors/grpc/telemetry.js';
-import { QueueOwners } from '../cluster/classic/queue-owners.js';
-import { RemotingDoor } from '../doors/remoting/door.js';
 
 export interface BrokerOptions {
   readonly settings: BrokerSettings;
@@ -69,13 +47,9 @@ export interface BrokerOptions {
   readonly diskUsage?: (path: string) => Promise<DiskUsage>;
 }
 
-/** Part of the clean stop that open calls get to finish. */
-const CLOSE_GRACE_MS = 1_000;
 const SUCCESSOR_WAIT_MS = 250;
-/** Of all connections: those from one address, which may be that of a load balancer, leave room for others. */
-const ONE_ADDRESS_SHARE = 0.75;
 
-/** One replica of a broker group, serving. The only place where its parts are put together. */
+/** One replica of a broker group, serving. Its parts are put together here, in order. */
 export class Broker {
   readonly #settings: BrokerSettings;
   readonly #live: LiveSettings;
@@ -91,13 +65,11 @@ export class Broker {
   readonly #startedAtMs: number;
   #serves = false;
   #draining = false;
-  #unready!: () => readonly UnreadyReason[];
   #stopping: Promise<void> | null = null;
 
   #replica!: Replica;
   #messaging!: MessagingService;
-  #server!: RpcServer;
-  #observability!: ObservabilityServer;
+  #servers!: Servers;
   #services!: Edge;
   #registration: RegistrationClient | null = null;
   #metadataSync: MetadataSync | null = null;
@@ -116,7 +88,7 @@ export class Broker {
     this.#addresses = new GroupAddresses(
       settings,
       this.#peers,
-      () => this.#server?.port ?? settings.grpcPort,
+      () => this.#servers?.grpcPort ?? settings.grpcPort,
     );
     this.#startedAtMs = this.#clock.wallMs();
     this.#warnOfPorts();
@@ -139,11 +111,11 @@ export class Broker {
   }
 
   get grpcPort(): number {
-    return this.#server.port;
+    return this.#servers.grpcPort;
   }
 
   get metricsPort(): number {
-    return this.#observability.port;
+    return this.#servers.metricsPort;
   }
 
   get role(): RoleStatus {
@@ -152,11 +124,11 @@ export class Broker {
 
   /** What `/readyz` says. */
   get isReady(): boolean {
-    return this.#unready().length === 0;
+    return this.#servers.readiness.reasons().length === 0;
   }
 
   #isUnready(why: UnreadyReason['reason']): boolean {
-    return this.#unready().some(({ reason }) => reason === why);
+    return this.#servers.readiness.reasons().some(({ reason }) => reason === why);
   }
 
   /** What clients are told to connect to. */
@@ -260,7 +232,26 @@ export class Broker {
       pushGroupSettings(services.registry, groups);
       metadataSync.changed();
     });
-    await this.#openServers(services, disk, memory);
+    this.#servers = new Servers({
+      settings,
+      live: this.#live,
+      logger: this.#logger,
+      clock: this.#clock,
+      groupClock: this.#groupClock,
+      lifecycle: this.#lifecycle,
+      addresses: this.#addresses,
+      startedAtMs: this.#startedAtMs,
+      replica: this.#replica,
+      messaging: this.#messaging,
+      services,
+      metadataSync,
+      disk,
+      memory,
+      anyMetricsPort: this.#options.anyMetricsPort ?? false,
+      draining: () => this.#draining,
+      unregistered: () => this.#registration?.unregistered ?? [],
+    });
+    await this.#servers.open();
     await this.#replica.driver.start();
     this.#startLoops();
     this.#serves = true;
@@ -285,225 +276,6 @@ export class Broker {
     });
     this.#lifecycle.opened('messaging', () => messaging.stop());
     return messaging;
-  }
-
-  async #openServers(services: Edge, disk: DiskWatermark, memory: MemoryWatermark): Promise<void> {
-    const settings = this.#settings;
-    const { tlsCertFile, tlsKeyFile, dataDir } = settings;
-    const progress = new ConsumerProgress(
-      { ...this.#replica, queueIndex: this.#messaging.queues },
-      services.subscriptions,
-    );
-    const admin = this.#adminSource(progress);
-    const remoting = this.#remotingDoor(services, admin);
-    const server = new RpcServer({
-      host: settings.host,
-      port: settings.grpcPort,
-      tls:
-        tlsCertFile === ''
-          ? { selfSignedDirectory: `${dataDir}/tls` }
-          : { certificateFile: tlsCertFile, keyFile: tlsKeyFile },
-      directions: () => this.#directions(),
-      remoting: remoting.handler,
-      logger: this.#logger,
-      limits: {
-        receiveBytesMax: settings.receiveFrameBytesMax,
-        connectionsMax: settings.connectionsMax,
-        connectionsPerAddressMax: Math.ceil(settings.connectionsMax * ONE_ADDRESS_SHARE),
-        partialBytesMax: memory.shareBytes,
-        pendingBytesMax: memory.shareBytes,
-      },
-    });
-    this.#server = server;
-    for (const method of messagingServiceMethods(services)) server.register(method);
-    for (const method of adminMethods(services, admin)) server.register(method);
-    server.registerProto(PEER_SERVICE, { ...peerHandlers(services), ...remoting.peerHandlers() });
-    const readiness = this.#readiness(disk);
-    const ready = (): boolean => readiness.reasons().length === 0;
-    this.#unready = () => readiness.reasons();
-    const health = new Health({ ready, serviceName: MESSAGING_SERVICE, clock: this.#clock });
-    server.registerProto(HEALTH_SERVICE, health.handlers);
-    const registry = createMetricsRegistry();
-    const metrics = this.#metrics(services, disk, memory, progress, ready);
-    exposeMetrics(registry, [...brokerMetrics(metrics), ...server.remotingMetrics()]);
-    const forOperators = operatorMethods({
-      settings: this.#live,
-      messaging: this.#messaging,
-      services,
-      metrics,
-      readiness,
-      replica: this.#replica,
-      groupClock: this.#groupClock,
-      unregistered: () => this.#registration?.unregistered ?? [],
-    });
-    for (const method of forOperators) server.register(method);
-    this.#observability = new ObservabilityServer({
-      host: settings.metricsHost === '' ? settings.host : settings.metricsHost,
-      port: settings.metricsPort,
-      orNext: this.#options.anyMetricsPort ?? false,
-      registry,
-      notReady: () => readiness.reasons().map(({ reason, detail }) => `${reason}: ${detail}`),
-      stranger: newSignpost(() => this.#directions(), this.#logger),
-      logger: this.#logger,
-    });
-    await server.start();
-    this.#lifecycle.opened('gRPC server', () => server.close(CLOSE_GRACE_MS));
-    const { remotingPort } = this.#addresses;
-    if (remotingPort !== null) await server.listenAt(remotingPort);
-    this.#lifecycle.opened('health checks', () => health.close());
-    await this.#observability.start();
-    this.#lifecycle.opened('metrics server', () => this.#observability.close());
-  }
-
-  #remotingDoor(edge: Edge, admin: AdminSource): RemotingDoor {
-    return new RemotingDoor({
-      ...edge,
-      admin,
-      startedAtMs: this.#startedAtMs,
-      settings: this.#settings,
-      messaging: this.#messaging,
-      stored: this.#querySource().messages,
-      owners: new QueueOwners(this.#clock, edge.peers),
-      storeHost: this.#addresses.storeHost,
-      delayLevelsMs: parseDelayLevels(this.#settings.messageDelayLevel),
-      directions: () => this.#directions(),
-    });
-  }
-
-  /** What somebody reads who looks for something at a port that does not have it. */
-  #directions(): string {
-    const nameservers = this.#settings.namesrvAddr.join(';');
-    return [
-      `You reached a RaftMQ broker. RocketMQ clients (version 5, gRPC) need the endpoints ${this.grpcAddress}.`,
-      `Metrics and health checks are at its HTTP port ${this.metricsPort}.`,
-      ...(nameservers === '' ? [] : [`NameServers are at ${nameservers}.`]),
-    ].join(' ');
-  }
-
-  #readiness(disk: DiskWatermark): Readiness {
-    const { driver } = this.#replica;
-    return new Readiness({
-      role: () => this.#messaging.role,
-      recovery: () => driver.status().recovery,
-      isVoter: () => this.#addresses.voters.includes(this.#settings.nodeId),
-      missing: () => {
-        const { peersConnected } = driver.status();
-        const ids = this.#addresses.voters;
-        return ids.filter((id) => id !== this.#settings.nodeId && !peersConnected.includes(id));
-      },
-      installedBytes: () => driver.status().installedBytes,
-      installObstacle: () => driver.status().installObstacle,
-      commitIndex: () => driver.status().commitIndex,
-      appliedIndex: () => driver.status().appliedIndex,
-      joinsAfter: () => this.#metadataSync!.waitsFor,
-      diskRefusing: () => disk.refusing,
-      draining: () => this.#draining,
-      lagEntriesMax: this.#settings.readyLagEntriesMax,
-    });
-  }
-
-  #metrics(
-    services: EdgeServices,
-    disk: DiskWatermark,
-    memory: MemoryWatermark,
-    progress: ConsumerProgress,
-    ready: () => boolean,
-  ): MetricsSource {
-    const { driver, state, log, messageIndex } = this.#replica;
-    return {
-      cluster: this.#settings.cluster,
-      group: this.#settings.group,
-      nodeId: this.#settings.nodeId,
-      edge: services.probe,
-      hasTopic: (topic) => state.tables.topics.has(topic),
-      rpc: this.#server.probe,
-      door: () => this.#server.doorProbe,
-      certificateExpiresAtMs: () => this.#server.certificateExpiresAtMs,
-      clientConnections: this.#server.connectionProbe,
-      connections: () => this.#server.connections,
-      registry: services.registry,
-      subscriptions: services.subscriptions,
-      forwarder: services.forwarder,
-      disk,
-      memory,
-      clock: this.#groupClock,
-      raft: driver.probe,
-      raftStatus: () => driver.status(),
-      state: state.probe,
-      messaging: this.#messaging.probe,
-      waitingPolls: () => this.#messaging.waitingPolls,
-      consumerLag: () => (this.#messaging.role.writable ? progress.lag() : Promise.resolve([])),
-      transactions: this.#messaging.transactions,
-      lite: () => state.tables.lite.stats(),
-      timers: {
-        probe: this.#messaging.timers.probe,
-        pending: () => state.tables.timers.pending,
-        loaded: () => this.#messaging.timers.loaded,
-        loadedBytes: () => this.#messaging.timers.loadedBytes,
-      },
-      metadata: state.tables.metadata,
-      metadataProbe: this.#metadataSync!.probe,
-      rememberedSends: () => this.#messaging.rememberedSends,
-      log,
-      messageIndex,
-      ready,
-    };
-  }
-
-  #adminSource(progress: ConsumerProgress): AdminSource {
-    const { driver, state } = this.#replica;
-    const queueIndex = this.#messaging.queues;
-    const { cluster, group, nodeId } = this.#settings;
-    return {
-      cluster,
-      group,
-      nodeId,
-      voters: () => this.#addresses.voters,
-      changes: new ReplicaChanges({
-        settings: this.#settings,
-        driver,
-        transport: this.#replica.transport,
-        removed: () => this.#replica.log.membership?.removed ?? [],
-        addresses: this.#addresses,
-        grpcPort: () => this.#server.port,
-        peers: this.#services.peers,
-        channel: this.#services.channel,
-        clock: this.#groupClock,
-      }),
-      replicas: () =>
-        this.#addresses.forClients().map(({ nodeId: id, host, port }) => ({
-          nodeId: id,
-          grpcAddress: joinHostPort(host, port),
-          raftAddress: this.#addresses.raft(id),
-        })),
-      messaging: this.#messaging,
-      raft: {
-        status: () => driver.status(),
-        get appliedIndex() {
-          return state.appliedIndex;
-        },
-        digest: () => inTurns(state.digestSteps(), () => setImmediate()),
-        transferLeadership: (target) => driver.transferLeadership(target),
-      },
-      queueStats: (topic) =>
-        queueStats(state.tables, queueIndex, topic, this.#messaging.metadata.readQueues(topic)),
-      deadLetterResend: this.#messaging.deadLetterResend,
-      groupProgress: (name) => progress.of(name),
-      queries: this.#querySource(),
-      moves: this.#messaging.moves,
-      needMoves: () => this.#metadataSync!.needMoves(),
-      metadataExchange: this.#metadataSync!.exchange,
-      copies: { state: this.#replica.stateSource, log: this.#replica.log },
-    };
-  }
-
-  #querySource(): { messages: MessageQueries; traces: MessageTraces } {
-    const { state, log, messageIndex } = this.#replica;
-    const queueIndex = this.#messaging.queues;
-    const { tables } = state;
-    const source = { tables, queueIndex, log, messageIndex, settings: this.#settings };
-    const messages = new MessageQueries(source);
-    return { messages, traces: new MessageTraces(source, messages) };
   }
 
   #startLoops(): void {

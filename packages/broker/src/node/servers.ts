@@ -1,0 +1,316 @@
+import { setImmediate } from 'node:timers/promises';
+import {
+  createMetricsRegistry,
+  exposeMetrics,
+  inTurns,
+  type Lifecycle,
+  ObservabilityServer,
+  type Clock,
+  type Logger,
+} from '@raftmq/base';
+import { parseDelayLevels } from '@raftmq/protocol';
+import { type GroupClock } from '@raftmq/raft';
+import { Health, HEALTH_SERVICE, newSignpost, RpcServer } from '@raftmq/rpc';
+import { adminMethods } from '../doors/admin/admin-service.js';
+import { type AdminSource } from '../doors/admin/admin-source.js';
+import { type GroupAddresses } from '../cluster/nameservers/addresses.js';
+import { joinHostPort } from '../cluster/node-settings.js';
+import { type Edge } from './edge.js';
+import { type LiveSettings } from '../cluster/live-settings.js';
+import { PEER_SERVICE } from '../cluster/peers/peer-calls.js';
+import { ReplicaChanges } from '../doors/admin/replica-changes.js';
+import { messagingServiceMethods } from '../doors/grpc/methods.js';
+import { peerHandlers } from '../doors/grpc/peer-service.js';
+import { MESSAGING_SERVICE } from '../doors/grpc/pipeline.js';
+import { type EdgeServices } from '../doors/grpc/services.js';
+import { type MessagingService } from '../leader/messaging-service.js';
+import { type DiskWatermark } from './operations/disk-watermark.js';
+import { type MemoryWatermark } from './operations/memory-watermark.js';
+import { brokerMetrics } from './metrics/metrics.js';
+import { type MetricsSource } from './metrics/metrics-source.js';
+import { operatorMethods } from './operator-methods.js';
+import { Readiness } from './operations/readiness.js';
+import { ConsumerProgress, queueStats } from './metrics/replica-stats.js';
+import { MessageQueries } from '../leader/query/message-queries.js';
+import { MessageTraces } from '../leader/query/message-trace.js';
+import { type MetadataSync } from '../cluster/metadata/metadata-sync.js';
+import { type Replica } from './replica.js';
+import { type BrokerSettings } from '../cluster/settings.js';
+import { QueueOwners } from '../cluster/classic/queue-owners.js';
+import { RemotingDoor } from '../doors/remoting/door.js';
+
+/** Part of the clean stop that open calls get to finish. */
+const CLOSE_GRACE_MS = 1_000;
+/** Of all connections: those from one address, which may be that of a load balancer, leave room for others. */
+const ONE_ADDRESS_SHARE = 0.75;
+
+/** What a broker has opened before it listens. */
+interface ServedParts {
+  readonly settings: BrokerSettings;
+  readonly live: LiveSettings;
+  readonly logger: Logger;
+  readonly clock: Clock;
+  readonly groupClock: GroupClock;
+  readonly lifecycle: Lifecycle;
+  readonly addresses: GroupAddresses;
+  readonly startedAtMs: number;
+  readonly replica: Replica;
+  readonly messaging: MessagingService;
+  readonly services: Edge;
+  readonly metadataSync: MetadataSync;
+  readonly disk: DiskWatermark;
+  readonly memory: MemoryWatermark;
+  readonly anyMetricsPort: boolean;
+  readonly draining: () => boolean;
+  /** NameServers that do not know this replica. */
+  readonly unregistered: () => readonly string[];
+}
+
+/** The ports of a broker, and what answers at them: clients of both protocols, operators, metrics and health checks. */
+export class Servers {
+  readonly readiness: Readiness;
+  readonly #parts: ServedParts;
+  #server!: RpcServer;
+  #observability!: ObservabilityServer;
+
+  constructor(parts: ServedParts) {
+    this.#parts = parts;
+    this.readiness = this.#readiness(parts.disk);
+  }
+
+  get grpcPort(): number {
+    return this.#server?.port ?? this.#parts.settings.grpcPort;
+  }
+
+  get metricsPort(): number {
+    return this.#observability.port;
+  }
+
+  /** Begins to listen; the lifecycle closes what was opened. */
+  async open(): Promise<void> {
+    const { settings, services, disk, memory } = this.#parts;
+    const { tlsCertFile, tlsKeyFile, dataDir } = settings;
+    const progress = new ConsumerProgress(
+      { ...this.#parts.replica, queueIndex: this.#parts.messaging.queues },
+      services.subscriptions,
+    );
+    const admin = this.#adminSource(progress);
+    const remoting = this.#remotingDoor(services, admin);
+    const server = new RpcServer({
+      host: settings.host,
+      port: settings.grpcPort,
+      tls:
+        tlsCertFile === ''
+          ? { selfSignedDirectory: `${dataDir}/tls` }
+          : { certificateFile: tlsCertFile, keyFile: tlsKeyFile },
+      directions: () => this.#directions(),
+      remoting: remoting.handler,
+      logger: this.#parts.logger,
+      limits: {
+        receiveBytesMax: settings.receiveFrameBytesMax,
+        connectionsMax: settings.connectionsMax,
+        connectionsPerAddressMax: Math.ceil(settings.connectionsMax * ONE_ADDRESS_SHARE),
+        partialBytesMax: memory.shareBytes,
+        pendingBytesMax: memory.shareBytes,
+      },
+    });
+    this.#server = server;
+    for (const method of messagingServiceMethods(services)) server.register(method);
+    for (const method of adminMethods(services, admin)) server.register(method);
+    server.registerProto(PEER_SERVICE, { ...peerHandlers(services), ...remoting.peerHandlers() });
+    const { readiness } = this;
+    const ready = (): boolean => readiness.reasons().length === 0;
+    const health = new Health({ ready, serviceName: MESSAGING_SERVICE, clock: this.#parts.clock });
+    server.registerProto(HEALTH_SERVICE, health.handlers);
+    const registry = createMetricsRegistry();
+    const metrics = this.#metrics(services, disk, memory, progress, ready);
+    exposeMetrics(registry, [...brokerMetrics(metrics), ...server.remotingMetrics()]);
+    const forOperators = operatorMethods({
+      settings: this.#parts.live,
+      messaging: this.#parts.messaging,
+      services,
+      metrics,
+      readiness,
+      replica: this.#parts.replica,
+      groupClock: this.#parts.groupClock,
+      unregistered: this.#parts.unregistered,
+    });
+    for (const method of forOperators) server.register(method);
+    this.#observability = new ObservabilityServer({
+      host: settings.metricsHost === '' ? settings.host : settings.metricsHost,
+      port: settings.metricsPort,
+      orNext: this.#parts.anyMetricsPort,
+      registry,
+      notReady: () => readiness.reasons().map(({ reason, detail }) => `${reason}: ${detail}`),
+      stranger: newSignpost(() => this.#directions(), this.#parts.logger),
+      logger: this.#parts.logger,
+    });
+    await server.start();
+    this.#parts.lifecycle.opened('gRPC server', () => server.close(CLOSE_GRACE_MS));
+    const { remotingPort } = this.#parts.addresses;
+    if (remotingPort !== null) await server.listenAt(remotingPort);
+    this.#parts.lifecycle.opened('health checks', () => health.close());
+    await this.#observability.start();
+    this.#parts.lifecycle.opened('metrics server', () => this.#observability.close());
+  }
+
+  #remotingDoor(edge: Edge, admin: AdminSource): RemotingDoor {
+    return new RemotingDoor({
+      ...edge,
+      admin,
+      startedAtMs: this.#parts.startedAtMs,
+      settings: this.#parts.settings,
+      messaging: this.#parts.messaging,
+      stored: this.#querySource().messages,
+      owners: new QueueOwners(this.#parts.clock, edge.peers),
+      storeHost: this.#parts.addresses.storeHost,
+      delayLevelsMs: parseDelayLevels(this.#parts.settings.messageDelayLevel),
+      directions: () => this.#directions(),
+    });
+  }
+
+  /** What somebody reads who looks for something at a port that does not have it. */
+  #directions(): string {
+    const { host, port } = this.#parts.addresses.own;
+    const nameservers = this.#parts.settings.namesrvAddr.join(';');
+    return [
+      `You reached a RaftMQ broker. RocketMQ clients (version 5, gRPC) need the endpoints ${joinHostPort(host, port)}.`,
+      `Metrics and health checks are at its HTTP port ${this.metricsPort}.`,
+      ...(nameservers === '' ? [] : [`NameServers are at ${nameservers}.`]),
+    ].join(' ');
+  }
+
+  #readiness(disk: DiskWatermark): Readiness {
+    const { driver } = this.#parts.replica;
+    return new Readiness({
+      role: () => this.#parts.messaging.role,
+      recovery: () => driver.status().recovery,
+      isVoter: () => this.#parts.addresses.voters.includes(this.#parts.settings.nodeId),
+      missing: () => {
+        const { peersConnected } = driver.status();
+        const ids = this.#parts.addresses.voters;
+        return ids.filter(
+          (id) => id !== this.#parts.settings.nodeId && !peersConnected.includes(id),
+        );
+      },
+      installedBytes: () => driver.status().installedBytes,
+      installObstacle: () => driver.status().installObstacle,
+      commitIndex: () => driver.status().commitIndex,
+      appliedIndex: () => driver.status().appliedIndex,
+      joinsAfter: () => this.#parts.metadataSync.waitsFor,
+      diskRefusing: () => disk.refusing,
+      draining: this.#parts.draining,
+      lagEntriesMax: this.#parts.settings.readyLagEntriesMax,
+    });
+  }
+
+  #metrics(
+    services: EdgeServices,
+    disk: DiskWatermark,
+    memory: MemoryWatermark,
+    progress: ConsumerProgress,
+    ready: () => boolean,
+  ): MetricsSource {
+    const { driver, state, log, messageIndex } = this.#parts.replica;
+    return {
+      cluster: this.#parts.settings.cluster,
+      group: this.#parts.settings.group,
+      nodeId: this.#parts.settings.nodeId,
+      edge: services.probe,
+      hasTopic: (topic) => state.tables.topics.has(topic),
+      rpc: this.#server.probe,
+      door: () => this.#server.doorProbe,
+      certificateExpiresAtMs: () => this.#server.certificateExpiresAtMs,
+      clientConnections: this.#server.connectionProbe,
+      connections: () => this.#server.connections,
+      registry: services.registry,
+      subscriptions: services.subscriptions,
+      forwarder: services.forwarder,
+      disk,
+      memory,
+      clock: this.#parts.groupClock,
+      raft: driver.probe,
+      raftStatus: () => driver.status(),
+      state: state.probe,
+      messaging: this.#parts.messaging.probe,
+      waitingPolls: () => this.#parts.messaging.waitingPolls,
+      consumerLag: () =>
+        this.#parts.messaging.role.writable ? progress.lag() : Promise.resolve([]),
+      transactions: this.#parts.messaging.transactions,
+      lite: () => state.tables.lite.stats(),
+      timers: {
+        probe: this.#parts.messaging.timers.probe,
+        pending: () => state.tables.timers.pending,
+        loaded: () => this.#parts.messaging.timers.loaded,
+        loadedBytes: () => this.#parts.messaging.timers.loadedBytes,
+      },
+      metadata: state.tables.metadata,
+      metadataProbe: this.#parts.metadataSync.probe,
+      rememberedSends: () => this.#parts.messaging.rememberedSends,
+      log,
+      messageIndex,
+      ready,
+    };
+  }
+
+  #adminSource(progress: ConsumerProgress): AdminSource {
+    const { driver, state } = this.#parts.replica;
+    const queueIndex = this.#parts.messaging.queues;
+    const { cluster, group, nodeId } = this.#parts.settings;
+    return {
+      cluster,
+      group,
+      nodeId,
+      voters: () => this.#parts.addresses.voters,
+      changes: new ReplicaChanges({
+        settings: this.#parts.settings,
+        driver,
+        transport: this.#parts.replica.transport,
+        removed: () => this.#parts.replica.log.membership?.removed ?? [],
+        addresses: this.#parts.addresses,
+        grpcPort: () => this.#server.port,
+        peers: this.#parts.services.peers,
+        channel: this.#parts.services.channel,
+        clock: this.#parts.groupClock,
+      }),
+      replicas: () =>
+        this.#parts.addresses.forClients().map(({ nodeId: id, host, port }) => ({
+          nodeId: id,
+          grpcAddress: joinHostPort(host, port),
+          raftAddress: this.#parts.addresses.raft(id),
+        })),
+      messaging: this.#parts.messaging,
+      raft: {
+        status: () => driver.status(),
+        get appliedIndex() {
+          return state.appliedIndex;
+        },
+        digest: () => inTurns(state.digestSteps(), () => setImmediate()),
+        transferLeadership: (target) => driver.transferLeadership(target),
+      },
+      queueStats: (topic) =>
+        queueStats(
+          state.tables,
+          queueIndex,
+          topic,
+          this.#parts.messaging.metadata.readQueues(topic),
+        ),
+      deadLetterResend: this.#parts.messaging.deadLetterResend,
+      groupProgress: (name) => progress.of(name),
+      queries: this.#querySource(),
+      moves: this.#parts.messaging.moves,
+      needMoves: () => this.#parts.metadataSync.needMoves(),
+      metadataExchange: this.#parts.metadataSync.exchange,
+      copies: { state: this.#parts.replica.stateSource, log: this.#parts.replica.log },
+    };
+  }
+
+  #querySource(): { messages: MessageQueries; traces: MessageTraces } {
+    const { state, log, messageIndex } = this.#parts.replica;
+    const queueIndex = this.#parts.messaging.queues;
+    const { tables } = state;
+    const source = { tables, queueIndex, log, messageIndex, settings: this.#parts.settings };
+    const messages = new MessageQueries(source);
+    return { messages, traces: new MessageTraces(source, messages) };
+  }
+}
