@@ -9,6 +9,7 @@ import {
   type Logger,
 } from '@raftmq/base';
 import { Broker } from './node/broker.js';
+import { telemetryCommandCodec } from './cluster/clients/telemetry-command.js';
 import { HeapKeeper } from './node/operations/heap-keeper.js';
 import { brokerSettings, checkBrokerSettings, type BrokerSettings } from './cluster/settings.js';
 
@@ -59,6 +60,8 @@ async function run(settings: BrokerSettings, anyMetricsPort: boolean): Promise<n
   process.on('unhandledRejection', dieOf('unhandled rejection'));
   const signalled = stopSignal();
   HeapKeeper.start();
+  // Takes a tenth of a second, which else all clients wait when the first of them opens its stream.
+  telemetryCommandCodec();
   const onFatal = dieOf('the replica cannot go on');
   let ports: Pick<BrokerSettings, 'grpcPort' | 'metricsPort'> | null = null;
   let wasReady = false;
