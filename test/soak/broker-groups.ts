@@ -2,7 +2,7 @@
  * A broker group joins under load, then the first one retires and is stopped. Each change begins with a backlog, so that newer
  * messages could overtake.
  *
- *   npm run build && node .build/test/soak/broker-groups.js [--rate 300] [--replicas 3]
+ *   npm run build && node .build/test/soak/broker-groups.js [--rate 500] [--replicas 3]
  *
  * Ends with 0 when no send failed, nothing was lost or out of order, and the p99 of sends at most doubled. A change lasts from its
  * command until clients have new routes. Sends are not timed while processes start or stop, which share this machine with the load.
@@ -38,7 +38,7 @@ async function hasShare({ endpoints }: AddedGroup): Promise<boolean> {
 async function main(): Promise<boolean> {
   const { values } = parseArgs({
     options: {
-      rate: { type: 'string', default: '300' },
+      rate: { type: 'string', default: '500' },
       replicas: { type: 'string', default: '3' },
     },
   });

@@ -2,12 +2,12 @@
  * A broker group goes from one replica to three, to five and back to three; then a follower is killed and gets
  * a successor at another address. Clients send and consume all the time, and no other broker is restarted.
  *
- *   npm run build && node .build/test/soak/replicas.js [--rate 1000] [--seconds 10] [--flush SYNC_FLUSH] [--leader]
+ *   npm run build && node .build/test/soak/replicas.js [--rate 500] [--seconds 30] [--flush SYNC_FLUSH]
  *
- * With `--leader` the leader is one of the two that are removed, so that sends wait for a hand-over too.
- * Each change is timed from its beginning for `--seconds`, or until it is done, and compared with the slowest of the calm times
- * between the changes. Ends with exit code 0 only when no send failed, nothing was lost or out of order, the p99 of sends at most
- * doubled, and the replicas are equal in the end.
+ * The leader is one of the two that are removed, so that sends wait for a hand-over too.
+ * Each change is timed from its beginning for `--seconds`, by default until all clients have new routes, and compared with the
+ * slowest of the calm times between the changes. Ends with exit code 0 only when no send failed, nothing was lost or out of order,
+ * the p99 of sends at most doubled, and the replicas are equal in the end.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
@@ -18,12 +18,12 @@ import { judge, SteadyLoad } from './steady-load.js';
 
 const { values } = parseArgs({
   options: {
-    rate: { type: 'string', default: '1000' },
-    seconds: { type: 'string', default: '10' },
-    leader: { type: 'boolean', default: false },
+    rate: { type: 'string', default: '500' },
+    seconds: { type: 'string', default: '30' },
     flush: { type: 'string', default: 'SYNC_FLUSH' },
   },
 });
+const CALM_MS = 15_000;
 const PHASE_MS = Number(values.seconds) * 1_000;
 
 async function run(machines: Machines): Promise<boolean> {
@@ -35,7 +35,7 @@ async function run(machines: Machines): Promise<boolean> {
   const endpoints = all.map(({ endpoint }) => endpoint).join(';');
   const load = await SteadyLoad.start({ endpoints, messagesPerSecond: Number(values.rate) });
   const admin = new AdminClient({ endpoints });
-  const calm = (name: string): Promise<void> => load.phase(name, () => pause(PHASE_MS));
+  const calm = (name: string): Promise<void> => load.phase(name, () => pause(CALM_MS));
   const change = (name: string, kind: ReplicaChange['kind'], replicas: string[]): Promise<void> =>
     load.phase(name, async () => {
       const [over, startedAtMs] = [pause(PHASE_MS), performance.now()];
@@ -47,14 +47,14 @@ async function run(machines: Machines): Promise<boolean> {
   const leaderId = async (): Promise<number> => (await admin.raftStatus())[0]!.leader;
 
   // Until the code is compiled.
-  await pause(PHASE_MS);
+  await pause(CALM_MS);
   await calm('calm, 1');
   await change('1 to 3', 'add', [all[1]!.line, all[2]!.line]);
   await calm('calm, 3');
   await change('3 to 5', 'add', [all[3]!.line, all[4]!.line]);
   await calm('calm, 5');
   const oldLeader = await leaderId();
-  const leaving = [1, values.leader ? 0 : 2].map((step) => (oldLeader + step) % all.length);
+  const leaving = [1, 0].map((step) => (oldLeader + step) % all.length);
   await change('5 to 3', 'remove', leaving.map(String));
   await Promise.all(leaving.map((id) => all[id]!.end()));
 
