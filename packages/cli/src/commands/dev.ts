@@ -6,7 +6,7 @@ import { errorText, makeDirectories } from '@raftmq/base';
 import { type Command, type CommandContext } from '../command.js';
 import { type ClusterPlan, type DevOptions, planCluster } from '../dev/plan.js';
 import { loopbackPortIsFree, PortAllocator } from '../dev/ports.js';
-import { clusterServes } from '../dev/readiness.js';
+import { clusterServes, entriesToApply } from '../dev/readiness.js';
 import { clearReadyFile } from '../dev/ready-file.js';
 import { ClusterStartError, Supervisor } from '../dev/supervisor.js';
 import { LAUNCHER } from '../launcher.js';
@@ -124,6 +124,7 @@ async function runCluster(
     restart: !options.flag('no-restart'),
     output,
     serves: clusterServes,
+    entriesToApply,
   });
   let exitCode = 0;
   try {

@@ -1,5 +1,6 @@
 import { get } from 'node:http';
 import { connect, constants } from 'node:http2';
+import { text } from 'node:stream/consumers';
 import { type ClusterPlan, type NodePlan } from './plan.js';
 
 /** What a NameServer knows of one broker group. */
@@ -21,8 +22,17 @@ export async function clusterServes(plan: ClusterPlan): Promise<boolean> {
   const sights = await askNameServer(plan.namesrv.grpc);
   if (sights === null || !plan.brokers.every((broker) => isRegistered(broker, sights)))
     return false;
-  const ready = await Promise.all(plan.brokers.map((broker) => isReady(broker)));
-  return ready.every(Boolean);
+  const ready = await Promise.all(plan.brokers.map((broker) => whyUnready(broker)));
+  return ready.every((reasons) => reasons === null);
+}
+
+/** How many entries of their logs the brokers have yet to apply, as far as they tell. */
+export async function entriesToApply(plan: ClusterPlan): Promise<number> {
+  const all = await Promise.all(plan.brokers.map(whyUnready));
+  return all.reduce(
+    (sum, reasons) => sum + Number(/catching-up: (\d+)/.exec(reasons ?? '')?.[1] ?? 0),
+    0,
+  );
 }
 
 function isRegistered(broker: NodePlan, sights: readonly GroupSight[]): boolean {
@@ -30,18 +40,21 @@ function isRegistered(broker: NodePlan, sights: readonly GroupSight[]): boolean 
   return sight !== undefined && sight.leaderId >= 0 && sight.nodeIds.includes(broker.id);
 }
 
-function isReady(broker: NodePlan): Promise<boolean> {
+/** @returns null when it is ready; '' when it does not answer */
+function whyUnready(broker: NodePlan): Promise<string | null> {
   return new Promise((resolve) => {
     const request = get(
       `http://${broker.metrics}/readyz`,
       { agent: false, timeout: PROBE_TIMEOUT_MS },
       (response) => {
-        response.resume();
-        resolve(response.statusCode === 200);
+        text(response).then(
+          (body) => resolve(response.statusCode === 200 ? null : body),
+          () => resolve(''),
+        );
       },
     );
     request.once('timeout', () => request.destroy(new Error('timeout')));
-    request.once('error', () => resolve(false));
+    request.once('error', () => resolve(''));
   });
 }
 

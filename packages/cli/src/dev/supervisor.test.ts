@@ -75,6 +75,7 @@ async function makeSupervisor(
       [join(directory, 'namesrv'), ...cluster.brokers.map((broker) => broker.dataDir)].every(
         (nodeDirectory) => existsSync(join(nodeDirectory, 'up')),
       ),
+    entriesToApply: () => Promise.resolve(0),
     ...changes,
     timing: { probeMs: 5, restartDelayMs: 5, stopDeadlineMs: 5_000, ...changes.timing },
   });
@@ -208,6 +209,17 @@ describe('Supervisor', () => {
       timing: { startDeadlineMs: 50 },
     });
     await expect(cluster.start(never)).rejects.toThrow('did not serve within 50 ms');
+  });
+
+  test('waits as long as brokers get on with their logs, and no longer', async () => {
+    let entries = 30;
+    const cluster = await makeSupervisor({
+      serves: () => Promise.resolve(false),
+      entriesToApply: () => Promise.resolve(Math.max(2, entries--)),
+      timing: { startDeadlineMs: 50, progressMs: 0 },
+    });
+    await expect(cluster.start(never)).rejects.toThrow('did not serve');
+    expect(notes.at(-1)).toBe('the brokers read their logs: 2 entries are left');
   });
 
   test('kills a node that does not stop in time', async () => {

@@ -17,6 +17,8 @@ export interface SupervisorOptions {
   readonly output: Output;
   /** Whether the cluster serves now; asked again until it does. */
   readonly serves: (plan: ClusterPlan) => Promise<boolean>;
+  /** A start may take as long as these get fewer. */
+  readonly entriesToApply: (plan: ClusterPlan) => Promise<number>;
   readonly timing?: Partial<SupervisorTiming>;
 }
 
@@ -24,7 +26,9 @@ export interface SupervisorOptions {
 interface SupervisorTiming {
   /** Between two questions whether the cluster serves. */
   readonly probeMs: number;
-  /** Longest time from start to serving. */
+  /** Between two words on a start that takes long. */
+  readonly progressMs: number;
+  /** Longest time from start to serving, or from one progress to the next. */
   readonly startDeadlineMs: number;
   /** From the end of a node to its next start. */
   readonly restartDelayMs: number;
@@ -36,6 +40,7 @@ interface SupervisorTiming {
 
 const DEFAULT_TIMING: SupervisorTiming = {
   probeMs: 40,
+  progressMs: 5_000,
   startDeadlineMs: 30_000,
   restartDelayMs: 1_000,
   restartDelayMaxMs: 30_000,
@@ -97,7 +102,9 @@ export class Supervisor {
   async start(signal: AbortSignal): Promise<void> {
     assert(this.#state === 'idle', 'a supervisor starts once');
     this.#state = 'starting';
-    const endsAt = performance.now() + this.#timing.startDeadlineMs;
+    let movedAtMs = performance.now();
+    let askedAtMs = movedAtMs;
+    let entriesBefore = Infinity;
     for (const node of this.nodes) node.start();
     while (!signal.aborted) {
       if (this.#startFailure !== null) throw this.#startFailure;
@@ -107,7 +114,17 @@ export class Supervisor {
         this.#writeReadyFile();
         return;
       }
-      if (performance.now() > endsAt) {
+      const nowMs = performance.now();
+      if (nowMs - askedAtMs >= this.#timing.progressMs) {
+        askedAtMs = nowMs;
+        const entries = await this.#options.entriesToApply(this.#options.plan);
+        if (entries > 0 && entries < entriesBefore) {
+          movedAtMs = nowMs;
+          this.#options.output.note(`the brokers read their logs: ${entries} entries are left`);
+        }
+        entriesBefore = entries;
+      }
+      if (nowMs - movedAtMs > this.#timing.startDeadlineMs) {
         throw new ClusterStartError(
           `the cluster did not serve within ${this.#timing.startDeadlineMs} ms\n` +
             this.nodes.map((node) => this.#tail(node)).join('\n'),

@@ -55,7 +55,11 @@ export class Readiness {
     const lag = Math.max(0, commitIndex() - appliedIndex());
     const led = status.role === 'leader' ? status.writable : status.leaderId !== null;
     if (!led) {
-      reasons.push({ reason: 'no-leader', detail: `no leader is known in term ${status.term}` });
+      const detail =
+        status.role === 'leader'
+          ? 'this replica is elected, and serves when it has applied its log'
+          : `no leader is known in term ${status.term}`;
+      reasons.push({ reason: 'no-leader', detail });
     } else if (lag === 0 && commitIndex() > 0) {
       this.#caughtUp = true;
     }
@@ -86,7 +90,7 @@ export class Readiness {
     }
     if (!this.#caughtUp) {
       const detail =
-        commitIndex() > 0 && led
+        commitIndex() > 0 && (led || lag > 0)
           ? `${lag} committed entries are not applied yet since the start`
           : 'no leader has told yet since the start what is committed';
       reasons.push({ reason: 'catching-up', detail });
