@@ -11,7 +11,7 @@ import { parseArgs } from 'node:util';
 import { errorText } from '@raftmq/base';
 import { Producer } from '@raftmq/client';
 import { buildImage, composeUp, docker, containerOf, inspect } from './docker/containers.js';
-import { compareReplicas, produce, secondsSince, verdict } from './programs.js';
+import { bench, compareReplicas, secondsSince, verdict } from './programs.js';
 import { say } from '../say.js';
 
 const BROKERS = ['broker-a-0', 'broker-a-1', 'broker-a-2'];
@@ -108,8 +108,8 @@ async function main(): Promise<void> {
     topic: TOPIC,
     size: values.size,
   };
-  await produce({ ...load, duration: '10s' });
-  const before = (await produce({ ...load, duration: CALM })).messagesPerSecond;
+  await bench('produce', { ...load, duration: '10s' });
+  const before = (await bench('produce', { ...load, duration: CALM })).messagesPerSecond;
   const rate = Math.ceil(2 * before);
   say(
     `it carries ${before} messages/s of ${values.size} bytes; now ${rate}/s for ${values.seconds} s`,
@@ -137,7 +137,7 @@ async function main(): Promise<void> {
   verdict(refused > 0, `the brokers counted ${refused} refusals`);
 
   await compareReplicas(load.endpoints);
-  const { failed, messagesPerSecond } = await produce({ ...load, duration: CALM });
+  const { failed, messagesPerSecond } = await bench('produce', { ...load, duration: CALM });
   verdict(
     failed === 0 && messagesPerSecond >= AFTERWARDS_SHARE_MIN * before,
     `afterwards ${messagesPerSecond} messages/s, ${Math.round((100 * messagesPerSecond) / before)} % of before; ${failed} failed`,

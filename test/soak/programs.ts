@@ -27,13 +27,22 @@ export function secondsSince(startMs: number): number {
   return (performance.now() - startMs) / 1_000;
 }
 
-/** What `raftmq bench produce` finds with these flags; those that failed include what it could not even begin. */
-export async function produce(
+/** The last line of `raftmq bench … --json`. */
+export interface BenchResult {
+  readonly ok: number;
+  readonly failed: number;
+  readonly messagesPerSecond: number;
+  readonly latencyMs: { readonly p50: number; readonly p99: number };
+}
+
+/** What `raftmq bench` finds with these flags. */
+export async function bench(
+  command: 'produce' | 'consume' | 'pull',
   flags: Readonly<Record<string, string | number>>,
-): Promise<{ ok: number; failed: number; messagesPerSecond: number }> {
+): Promise<BenchResult> {
   const args = Object.entries(flags).map(([name, value]) => `--${name}=${value}`);
   return JSON.parse(
-    await output(process.execPath, RAFTMQ, 'bench', 'produce', '--json', ...args),
+    await output(process.execPath, RAFTMQ, 'bench', command, '--json', ...args),
   ) as never;
 }
 

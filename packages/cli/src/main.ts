@@ -248,6 +248,10 @@ const COMMANDS: Readonly<Record<string, { readonly summary: string; readonly loa
     summary: 'receive and acknowledge as fast as possible',
     load: async () => (await import('./commands/bench.js')).benchConsumeCommand,
   },
+  'bench pull': {
+    summary: 'read by offset as fast as possible',
+    load: async () => (await import('./commands/bench.js')).benchPullCommand,
+  },
   'bench pipe': {
     summary: 'send and receive, with latency from send to receive',
     load: async () => (await import('./commands/bench.js')).benchPipeCommand,

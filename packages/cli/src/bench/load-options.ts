@@ -21,6 +21,13 @@ export const SEND_OPTIONS: OptionTable = {
   },
 };
 
+/** Flags of benchmarks that read a backlog. */
+export const READ_OPTIONS: OptionTable = {
+  topic: { value: 'NAME', doc: 'topic; created when it is missing', default: 'bench' },
+  group: { value: 'NAME', doc: 'consumer group', default: 'bench' },
+  count: { value: 'N', doc: 'end early after so many messages; 0 = do not', default: '0' },
+};
+
 /** What a benchmark was asked for. */
 export interface LoadOptions {
   readonly durationMs: number;

@@ -8,10 +8,9 @@ import {
   statusCode,
 } from '@raftmq/protocol';
 import { type BrokerTarget } from '@raftmq/client';
-import { type BenchTarget } from './target.js';
+import { FAILURE_PAUSE_MS, type BenchTarget } from './target.js';
 
 const INVISIBLE_MS = 60_000;
-const FAILURE_PAUSE_MS = 50;
 /** Largest batch that servers hand out. */
 export const RECEIVE_BATCH_MAX = 32;
 
@@ -66,7 +65,8 @@ export class BenchReceiver {
       if (!isOk(answer.status)) throw statusToError(answer.status);
       return { broker, messages: answer.messages };
     } catch (error) {
-      if (!signal.aborted) core.routes.refresh(topic);
+      if (signal.aborted) throw error;
+      core.routes.refresh(topic);
       await pause();
       throw error;
     }

@@ -8,10 +8,7 @@ import {
 } from '@raftmq/client/internal';
 import { decodeSendMessageResponse, decodeStatusResponse } from '@raftmq/protocol';
 import { type SendTemplate } from './send-template.js';
-import { type BenchTarget } from './target.js';
-
-/** Pause after a failure: a dead server must not be asked in a busy loop. */
-const FAILURE_PAUSE_MS = 50;
+import { FAILURE_PAUSE_MS, type BenchTarget } from './target.js';
 
 /** Sends requests of one template, round robin over the brokers of the topic, at the preferred address of each. */
 export class BenchSender {

@@ -10,6 +10,8 @@ import { type ParsedOptions } from '../command.js';
 import { tlsOf } from '../connection.js';
 import { type Output } from '../output.js';
 
+/** Pause after a failure: a dead server must not be asked in a busy loop. */
+export const FAILURE_PAUSE_MS = 50;
 const ROUTE_WAIT_MS = 10_000;
 const ROUTE_POLL_MS = 100;
 /** Under overload answers take long; they are latency, not failures. */

@@ -1,20 +1,22 @@
 import { setMaxListeners } from 'node:events';
 import { errorText } from '@raftmq/base';
 import { MessageIdGenerator } from '@raftmq/client/internal';
-import { type ReceivedMessage } from '@raftmq/protocol';
+import { consumeLimits, type ReceivedMessage } from '@raftmq/protocol';
 import {
   LOAD_OPTIONS,
   readLoadOptions,
+  READ_OPTIONS,
   SEND_OPTIONS,
   type LoadOptions,
 } from '../bench/load-options.js';
 import { runLoad } from '../bench/pacer.js';
 import { Progress } from '../bench/progress.js';
+import { pullsOf } from '../bench/puller.js';
 import { BenchReceiver, RECEIVE_BATCH_MAX } from '../bench/receiver.js';
 import { LoadRecorder, printResult } from '../bench/recorder.js';
 import { SendTemplate, STAMP_BYTES } from '../bench/send-template.js';
 import { BenchSender } from '../bench/sender.js';
-import { openTarget } from '../bench/target.js';
+import { openTarget, type BenchTarget } from '../bench/target.js';
 import { type Command, type CommandContext } from '../command.js';
 
 const ID_PREFIX_LENGTH = 26;
@@ -83,8 +85,7 @@ export const benchConsumeCommand: Command = {
     'Receives and acknowledges as fast as possible; latency is that of receive and acknowledge.',
   positionals: [],
   options: {
-    topic: { value: 'NAME', doc: 'topic; created when it is missing', default: 'bench' },
-    group: { value: 'NAME', doc: 'consumer group', default: 'bench' },
+    ...READ_OPTIONS,
     concurrency: { value: 'N', doc: 'polls under way at the same time', default: '8' },
     batch: { value: 'N', doc: `messages in one poll, 1 .. ${RECEIVE_BATCH_MAX}`, default: '32' },
     ...LOAD_OPTIONS,
@@ -94,48 +95,95 @@ export const benchConsumeCommand: Command = {
   ],
   endsBySignal: true,
   measures: true,
-  run: async ({ options, output, signal }) => {
-    options.choice('protocol', ['grpc']);
-    const durationMs = options.durationMs('duration', 100, 24 * 3_600_000);
-    const concurrency = options.integer('concurrency', 1, 1_000);
-    const batch = options.integer('batch', 1, RECEIVE_BATCH_MAX);
-    const group = options.text('group');
-    const target = await openTarget(options, output, options.text('topic'), group);
-    const receiver = new BenchReceiver(target, group, batch, POLL_MS);
-    const recorder = new LoadRecorder(0);
-    const over = new AbortController();
-    // Every poll under way listens to it.
-    setMaxListeners(concurrency + 1, over.signal);
-    const end = (): void => over.abort();
-    signal.addEventListener('abort', end, { once: true });
-    const timer = setTimeout(end, durationMs);
-    const progress = new Progress(options, output, recorder);
-    let bodyBytes = 0;
-    const work = async (): Promise<void> => {
-      while (!over.signal.aborted) {
-        const beginMs = performance.now();
-        try {
-          const received = await receiver.receive(over.signal);
-          if (received.messages.length === 0) continue;
-          const acked = await receiver.ack(received);
-          recorder.succeeded(acked, performance.now() - beginMs);
-          for (const message of received.messages) bodyBytes += message.body.length;
-          const refused = received.messages.length - acked;
-          if (refused > 0) recorder.failedWith(refused, 'not acknowledged');
-        } catch (error) {
-          if (!over.signal.aborted) recorder.failedWith(1, errorText(error));
-        }
-      }
-    };
-    await Promise.all(Array.from({ length: concurrency }, work));
-    clearTimeout(timer);
-    signal.removeEventListener('abort', end);
-    const elapsedMs = await progress.stop();
-    await target.core.stop();
-    recorder.sizeBytes = recorder.ok === 0 ? 0 : bodyBytes / recorder.ok;
-    return printResult(output, recorder, elapsedMs, options.flag('json'));
+  run: (context) => {
+    const concurrency = context.options.integer('concurrency', 1, 1_000);
+    const batch = context.options.integer('batch', 1, RECEIVE_BATCH_MAX);
+    return runReads(context, (target, group) => {
+      const receiver = new BenchReceiver(target, group, batch, POLL_MS);
+      return new Array<Read>(concurrency).fill(async (signal) => {
+        const received = await receiver.receive(signal);
+        const { messages } = received;
+        return { messages, refused: messages.length - (await receiver.ack(received)) };
+      });
+    });
   },
 };
+
+/** `raftmq bench pull`. */
+export const benchPullCommand: Command = {
+  name: 'bench pull',
+  summary: 'Reads all queues from their first messages on, by offset, and acknowledges nothing.',
+  positionals: [],
+  options: {
+    ...READ_OPTIONS,
+    batch: {
+      value: 'N',
+      doc: `messages in one pull, 1 .. ${consumeLimits.pullBatchSizeMax}`,
+      default: '512',
+    },
+    ...LOAD_OPTIONS,
+  },
+  endsBySignal: true,
+  measures: true,
+  run: (context) => {
+    const batch = context.options.integer('batch', 1, consumeLimits.pullBatchSizeMax);
+    return runReads(context, (target, group) =>
+      pullsOf(target, group, batch, POLL_MS).map((pull) => async (signal) => ({
+        messages: await pull(signal),
+        refused: 0,
+      })),
+    );
+  },
+};
+
+/** Gets some messages; of `refused` among them the acknowledgement was not taken. */
+type Read = (
+  signal: AbortSignal,
+) => Promise<{ messages: readonly ReceivedMessage[]; refused: number }>;
+
+/** Repeats each of the reads, all at the same time. */
+async function runReads(
+  { options, output, signal }: CommandContext,
+  readsOf: (target: BenchTarget, group: string) => readonly Read[],
+): Promise<number> {
+  options.choice('protocol', ['grpc']);
+  const durationMs = options.durationMs('duration', 100, 24 * 3_600_000);
+  const count = options.integer('count', 0, 1e12);
+  const group = options.text('group');
+  const target = await openTarget(options, output, options.text('topic'), group);
+  const reads = readsOf(target, group);
+  const recorder = new LoadRecorder(0);
+  const over = new AbortController();
+  // Every poll under way listens to it.
+  setMaxListeners(reads.length + 1, over.signal);
+  const end = (): void => over.abort();
+  signal.addEventListener('abort', end, { once: true });
+  const timer = setTimeout(end, durationMs);
+  const progress = new Progress(options, output, recorder);
+  let bodyBytes = 0;
+  const work = async (read: Read): Promise<void> => {
+    while (!over.signal.aborted) {
+      const beginMs = performance.now();
+      try {
+        const { messages, refused } = await read(over.signal);
+        if (messages.length === 0) continue;
+        recorder.succeeded(messages.length - refused, performance.now() - beginMs);
+        for (const message of messages) bodyBytes += message.body.length;
+        if (refused > 0) recorder.failedWith(refused, 'not acknowledged');
+        if (count > 0 && recorder.ok >= count) end();
+      } catch (error) {
+        if (!over.signal.aborted) recorder.failedWith(1, errorText(error));
+      }
+    }
+  };
+  await Promise.all(reads.map(work));
+  clearTimeout(timer);
+  signal.removeEventListener('abort', end);
+  const elapsedMs = await progress.stop();
+  await target.core.stop();
+  recorder.sizeBytes = recorder.ok === 0 ? 0 : bodyBytes / recorder.ok;
+  return printResult(output, recorder, elapsedMs, options.flag('json'));
+}
 
 /** How long to wait for the last messages after the last send. */
 const TAIL_MS = 10_000;

@@ -1,0 +1,18 @@
+import { expect, test } from '@jest/globals';
+import { DevCluster } from '@raftmq/testkit/internal';
+
+test('bench pull and bench consume get what bench produce sent, and end with it', async () => {
+  const cluster = await DevCluster.start({ replicas: 1 });
+  const bench = async (...words: string[]): Promise<{ ok: number }> =>
+    JSON.parse(await cluster.admin('bench', ...words, '--json')) as { ok: number };
+  try {
+    const { ok } = await bench('produce', '--batch=20', '--rate=4000', '--duration=300ms');
+    for (const how of ['pull', 'consume'])
+      expect(await bench(how, '--batch=7', `--count=${ok}`, '--duration=1h')).toMatchObject({
+        ok,
+        failed: 0,
+      });
+  } finally {
+    await cluster.stop();
+  }
+});
