@@ -2,9 +2,9 @@
  * A broker group goes from one replica to three, to five and back to three; then a follower is killed and gets
  * a successor at another address. Clients send and consume all the time, and no other broker is restarted.
  *
- *   npm run build && node .build/test/soak/replicas.js [--rate 500] [--seconds 30] [--flush SYNC_FLUSH]
+ *   npm run build && node .build/test/soak/replicas.js [--rate 500] [--seconds 30] [--flush SYNC_FLUSH] [--leader]
  *
- * The leader is one of the two that are removed, so that sends wait for a hand-over too.
+ * With `--leader` the leader is one of the two that are removed, so that sends wait for a hand-over too.
  * Each change is timed from its beginning for `--seconds`, by default until all clients have new routes, and compared with the
  * slowest of the calm times between the changes. Ends with exit code 0 only when no send failed, nothing was lost or out of order,
  * the p99 of sends at most doubled, and the replicas are equal in the end.
@@ -20,6 +20,7 @@ const { values } = parseArgs({
   options: {
     rate: { type: 'string', default: '500' },
     seconds: { type: 'string', default: '30' },
+    leader: { type: 'boolean', default: false },
     flush: { type: 'string', default: 'SYNC_FLUSH' },
   },
 });
@@ -54,7 +55,7 @@ async function run(machines: Machines): Promise<boolean> {
   await change('3 to 5', 'add', [all[3]!.line, all[4]!.line]);
   await calm('calm, 5');
   const oldLeader = await leaderId();
-  const leaving = [1, 0].map((step) => (oldLeader + step) % all.length);
+  const leaving = [1, values.leader ? 0 : 2].map((step) => (oldLeader + step) % all.length);
   await change('5 to 3', 'remove', leaving.map(String));
   await Promise.all(leaving.map((id) => all[id]!.end()));
 

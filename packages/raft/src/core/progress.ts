@@ -51,6 +51,8 @@ export class Progress {
   /** A learner catches up in rounds: each is over when it holds the entry that was the last when the round began (R13). */
   roundEndIndex = 0;
   roundBeganMs = -Infinity;
+  /** A newcomer that has not answered yet gets more when the log has grown to here. */
+  feedAtIndex = 0;
   /** What may be under way on the link to it. */
   readonly link: LinkWindow;
   /** The entry at `nextIndex`, while it is being sent in parts. */

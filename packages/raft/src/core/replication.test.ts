@@ -79,7 +79,10 @@ describe('fast back-up (R16)', () => {
   });
 });
 
-test('a follower far behind is fed a few entries a step, however small they are', () => {
+test.each([
+  ['a voter with each answer', 0, [64]],
+  ['a newcomer when it has stored the last ones', 1, []],
+])('far behind, a few entries a step are given to %s', (_, recovery, meanwhile) => {
   const count = 200;
   const entries = Array.from({ length: count }, (_, i) =>
     sealEntry(Buffer.alloc(ENTRY_HEADER_SIZE_BYTES), {
@@ -135,14 +138,14 @@ test('a follower far behind is fed a few entries a step, however small they are'
       sentBytes: null,
       sentAtMs: 5_000,
       readRound: 0,
-      recovery: 0,
+      recovery,
       forgetful: false,
     },
   });
   step(answer(count, false));
   const sizes = (matchIndex: number): number[] =>
-    step(answer(matchIndex, true)).map((message) =>
-      message.kind === 'append-request' ? message.entries.length : 0,
+    step(answer(matchIndex, true)).flatMap((message) =>
+      message.kind === 'append-request' && message.to === 1 ? message.entries.length : [],
     );
-  expect([sizes(0), sizes(128)]).toEqual([[128], [73]]);
+  expect([sizes(0), sizes(0), sizes(64)]).toEqual([[64], meanwhile, [64]]);
 });

@@ -8,15 +8,19 @@ import { type AppendRequest, type AppendResponse } from './types.js';
 const NO_ENTRIES: readonly Entry[] = [];
 
 /** What is read for a follower that catches up, in one step: clients wait meanwhile. Its answers ask for more. */
-const STEP_ENTRIES_MAX = 128;
+const STEP_ENTRIES_MAX = 64;
 const STEP_BYTES_MAX = 2 * 1024 * 1024;
+/** However far away it is, a newcomer gets so many entries for each new one. */
+const CATCH_UP_FACTOR = 4;
 
 /** Sends what the follower's window has room for; nothing when there is nothing new. */
 export function replicateTo(replica: Replica, leader: LeaderState, progress: Progress): void {
   const { log } = replica;
   noticeCompaction(replica, progress);
   if (progress.state === 'probe') return probe(replica, leader, progress);
-  const lastIndex = Math.min(log.lastIndex, progress.nextIndex + STEP_ENTRIES_MAX - 1);
+  if (waitsItsTurn(progress, log.lastIndex)) return;
+  const fromIndex = progress.nextIndex;
+  const lastIndex = Math.min(log.lastIndex, fromIndex + STEP_ENTRIES_MAX - 1);
   const endBytes = progress.link.sentBytes + STEP_BYTES_MAX;
   while (progress.nextIndex <= lastIndex && progress.hasRoom) {
     if (progress.cut !== null) {
@@ -29,8 +33,16 @@ export function replicateTo(replica: Replica, leader: LeaderState, progress: Pro
     if (sizeBytes > progress.link.requestBytesMax) progress.cut = { entry: entries[0]!, offset: 0 };
     else sendEntries(replica, leader, progress, entries, sizeBytes);
   }
+  progress.feedAtIndex = log.lastIndex + (progress.nextIndex - fromIndex) / CATCH_UP_FACTOR;
   // The answer comes as soon as all of it has arrived, whatever the follower's disk does.
   if (!progress.link.hasRoom && !progress.link.isAsked) sendHeartbeat(replica, leader, progress);
+}
+
+/** No commit waits for a newcomer: while it is far behind it is fed step by step, and clients have the time in between. */
+function waitsItsTurn(progress: Progress, lastIndex: number): boolean {
+  if (progress.isVoter && progress.counts) return false;
+  const isFarBehind = lastIndex - progress.nextIndex >= STEP_ENTRIES_MAX;
+  return isFarBehind && progress.inflightAppends > 0 && lastIndex < progress.feedAtIndex;
 }
 
 /** The leader appended one entry: followers that are up to date share one array, the others take their turn. */
