@@ -52,7 +52,7 @@ export function varintSizeBytes(value: number): number {
 /** Writes a non-negative safe integer as a protobuf varint; returns the offset behind it. */
 export function writeVarint(buffer: Buffer, value: number, at: number): number {
   while (value >= 0x80) {
-    buffer[at++] = (value % 0x80) | 0x80;
+    buffer[at++] = (value & 0x7f) | 0x80;
     value = Math.floor(value / 0x80);
   }
   buffer[at++] = value;

@@ -190,11 +190,15 @@ export function encodeReceiveMessagePart(
  * Encodes a PullMessageResponse that carries one message. It is nobody's: there is no receipt handle, no attempt and no
  * invisible time.
  */
-export function encodePullMessagePart(record: Buffer, topicResource: Buffer | null): Buffer {
+export function encodePullMessagePart(
+  record: Buffer,
+  topicResource: Buffer | null,
+  digest: BodyDigestName = 'MD5',
+): Buffer {
   ranges.scan(storedProperties(record));
   const writer = new WireWriter(record.length + 288 + ranges.userCount * 12);
   const shown: Delivery = { record, receiptHandle: '', deliveryAttempt: 0, invisibleMs: 0 };
-  writeMessage(writer, 2, shown, topicResource, null);
+  writeMessage(writer, 2, shown, topicResource, null, digest);
   return writer.finish();
 }
 

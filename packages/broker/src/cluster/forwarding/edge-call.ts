@@ -1,5 +1,5 @@
 import { MqError, type Clock } from '@raftmq/base';
-import { parseClientLanguage, type ClientLanguage } from '@raftmq/protocol';
+import { parseClientLanguage, type BodyDigestName, type ClientLanguage } from '@raftmq/protocol';
 import { type CallContext } from '@raftmq/rpc';
 
 /** Header that counts how often a request was passed on between replicas. */
@@ -113,4 +113,9 @@ export function requireOwnGroup(call: EdgeCall, ownGroup: string): void {
 /** Whether the caller is the official Node.js SDK, whose needs differ in several places. */
 export function isNodeSdk(call: Pick<EdgeCall, 'language'>): boolean {
   return call.language === 'NODE_JS';
+}
+
+/** The cheapest sum of a body that the caller is known to read. */
+export function digestFor(call: Pick<EdgeCall, 'language'>): BodyDigestName {
+  return call.language === 'RAFTMQ' ? 'CRC32' : 'MD5';
 }

@@ -19,7 +19,7 @@ import {
 import { type RawMethod, type StreamWriter } from '@raftmq/rpc';
 import { type PullResult } from '../../messaging.js';
 import { requireTopic } from './consume-target.js';
-import { type EdgeCall } from '../../cluster/forwarding/edge-call.js';
+import { digestFor, type EdgeCall } from '../../cluster/forwarding/edge-call.js';
 import { groupOfQueue } from './offset-target.js';
 import { streamMethod } from './pipeline.js';
 import { groupOf, topicOf, type EdgeServices } from './services.js';
@@ -108,7 +108,8 @@ async function pullHere(
     if (writer.closed) return status.code;
     sizeBytes += storedBodySizeBytes(record);
     // One frame per message: clients of several languages refuse frames above 4 MiB, which a body alone may reach.
-    if (!writer.write(encodePullMessagePart(record, resource))) await writer.drained();
+    if (!writer.write(encodePullMessagePart(record, resource, digestFor(call))))
+      await writer.drained();
   }
   writer.write(encodePullNextOffset(result.nextOffset));
   if (result.records.length > 0) probe.received(checked.topic, result.records.length, sizeBytes);

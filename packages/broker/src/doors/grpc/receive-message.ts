@@ -19,7 +19,7 @@ import {
 import { type RawMethod, type StreamWriter } from '@raftmq/rpc';
 import { READABLE, type DeliveredMessage } from '../../messaging.js';
 import { AnswerReturns, PassingWriter } from './answer-returns.js';
-import { type EdgeCall } from '../../cluster/forwarding/edge-call.js';
+import { digestFor, type EdgeCall } from '../../cluster/forwarding/edge-call.js';
 import { isNotAvailable } from '../../cluster/forwarding/forwarder.js';
 import { groupWithTopic } from './find-topic.js';
 import { lookAround } from './look-around.js';
@@ -227,7 +227,7 @@ async function deliver(
   const written = await writeMessages(
     messages,
     encodeTopicResource(request.topic),
-    call.language === 'RAFTMQ' ? 'CRC32' : 'MD5',
+    digestFor(call),
     writer,
     clock.wallMs(),
   );

@@ -110,7 +110,7 @@ export class Puller {
       const missing = candidates.filter((_, i) => records[i] === null);
       if (missing.length > 0) {
         const read = await Promise.all(missing.map((c) => log.readRecord(c.position, c.sizeBytes)));
-        missing.forEach((candidate, i) => (records[candidates.indexOf(candidate)] = read[i]!));
+        for (let i = 0, next = 0; i < records.length; i++) records[i] ??= read[next++]!;
       }
       const nowMs = clock.wallMs();
       const mayLeave = (record: Buffer): boolean =>
