@@ -1,0 +1,75 @@
+import { type LoadName, type Measured, type Measurements } from './loads.js';
+
+/** By the title of the system. */
+type Results = readonly (readonly [title: string, found: Measurements])[];
+
+const RATES: readonly (readonly [LoadName, string])[] = [
+  ['batches', 'send 1 KiB, 16 batches of 100 under way'],
+  ['small', 'send 128 B, 16 batches of 500 under way'],
+  ['single', 'send 1 KiB, 256 single ones under way'],
+  ['consume', 'consume 1 KiB, each acknowledged'],
+  ['pull', 'read 1 KiB by offset'],
+];
+
+const rounded = (value: number): string =>
+  value.toLocaleString('en-US', { maximumSignificantDigits: 3 });
+
+/** In Markdown; the best of each row is bold. */
+export function table(results: Results): string {
+  const row = (
+    label: string,
+    name: LoadName,
+    valueOf: (one: Measured) => number,
+    best = Math.min,
+  ): string[] => {
+    const all = results.map(([, found]) => found[name]);
+    const bestValue = best(...all.flatMap((one) => (one === undefined ? [] : valueOf(one))));
+    const cell = (one: Measured | undefined): string => {
+      if (one === undefined) return '';
+      const mark = valueOf(one) === bestValue ? '**' : '';
+      return `${mark}${rounded(valueOf(one))}${mark}${one.failed > 0 ? ` (${one.failed} failed)` : ''}`;
+    };
+    return [label, ...all.map(cell)];
+  };
+  return [
+    ['', ...results.map(([title]) => title)],
+    ['---', ...results.map(() => '--:')],
+    ...RATES.map(([name, label]) =>
+      row(`${label}: messages/s`, name, (one) => one.messagesPerSecond, Math.max),
+    ),
+    row('500 sends/s: p50, ms', 'light', (one) => one.latencyMs.p50),
+    row('500 sends/s: p99, ms', 'light', (one) => one.latencyMs.p99),
+    row('500 sends/s: CPU of all servers, µs a message', 'light', (one) => one.cpuUs),
+    row('batches of 1 KiB: CPU of all servers, µs a message', 'batches', (one) => one.cpuUs),
+    row('then memory of all servers, without files, MB', 'batches', (one) => one.memoryMb),
+  ]
+    .map((cells) => `| ${cells.join(' | ')} |`)
+    .join('\n');
+}
+
+/** The rates as bars, in SVG; each load has its own scale. */
+export function picture(results: Results): string {
+  const parts: string[] = [];
+  let y = 0;
+  for (const [name, label] of RATES) {
+    const bars = results
+      .flatMap(([title, { [name]: one }]) =>
+        one === undefined ? [] : { title, rate: one.messagesPerSecond },
+      )
+      .sort((a, b) => b.rate - a.rate);
+    parts.push(`<text x="12" y="${(y += 32)}" font-weight="bold">${label}</text>`);
+    for (const { title, rate } of bars) {
+      const width = Math.round((420 * rate) / bars[0]!.rate);
+      parts.push(
+        `<text x="190" y="${(y += 20)}" text-anchor="end">${title}</text>`,
+        `<rect x="200" y="${y - 12}" width="${width}" height="15" fill="${title.startsWith('RaftMQ') ? '#1f6feb' : '#aab2bb'}"/>`,
+        `<text x="${206 + width}" y="${y}">${rounded(rate)}/s</text>`,
+      );
+    }
+  }
+  return `<svg xmlns="http://www.w3.org/2000/svg" width="720" height="${y + 20}" font-family="sans-serif" font-size="13">
+<rect width="100%" height="100%" fill="white"/>
+${parts.join('\n')}
+</svg>
+`;
+}

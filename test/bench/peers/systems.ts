@@ -1,0 +1,190 @@
+/** The brokers that are compared. Each runs in namespaces and a working directory of its own, which end with it. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { openSync, readFileSync, writeFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
+import { RAFTMQ } from '../../soak/programs.js';
+import { classPath, HOME, JARS, type JavaClient, NATS_VERSION, RABBIT_VERSION } from './install.js';
+
+export interface System {
+  readonly title: string;
+  /** null = `raftmq bench`. */
+  readonly client: JavaClient | null;
+  /** Where the client goes first. */
+  readonly address: string;
+  /** `consume` acknowledges each message, `pull` none. */
+  readonly reads: readonly ('consume' | 'pull')[];
+  start(): Promise<unknown>;
+}
+
+const IDS = [0, 1, 2];
+const HOST = '127.0.0.1';
+const START_MS_MAX = 180_000;
+
+/** Starts a program that writes to `NAME.log`, and waits until it has said that, or else has ended well. */
+async function launch(
+  name: string,
+  words: readonly string[],
+  ready: RegExp | null,
+  variables = {},
+): Promise<void> {
+  const log = openSync(`${name}.log`, 'a');
+  const env = { ...process.env, HOME: process.cwd(), ...variables };
+  const child = spawn(words[0]!, words.slice(1), { env, stdio: ['ignore', log, log] });
+  await once(child, 'spawn');
+  for (const endMs = performance.now() + START_MS_MAX; ; await pause(200)) {
+    const said = readFileSync(`${name}.log`, 'utf8');
+    if (ready?.test(said) ?? child.exitCode === 0) return;
+    if (child.exitCode !== null || performance.now() > endMs)
+      throw new Error(`${name} did not start:\n${said.slice(-2_000)}`);
+  }
+}
+
+/** @returns the path of a file of `name = value` lines */
+function settingsFile(name: string, settings: object): string {
+  const lines = Object.entries(settings).map((pair) => `${pair.join(' = ')}\n`);
+  writeFileSync(`${name}.conf`, lines.join(''));
+  return resolve(`${name}.conf`);
+}
+
+export function java(client: JavaClient, ...words: string[]): string[] {
+  const opened = ['java.nio', 'sun.nio.ch', 'java.lang', 'jdk.internal.misc', 'jdk.internal.ref'];
+  return [
+    ...['java', '-Xmx1g', '-cp', classPath(client)],
+    ...opened.map((name) => `--add-opens=java.base/${name}=ALL-UNNAMED`),
+    ...['user.home', 'rocketmq.home.dir'].map((name) => `-D${name}=${process.cwd()}`),
+    ...words,
+  ];
+}
+
+async function kafka(id: number): Promise<void> {
+  const name = `kafka-${id}`;
+  const file = settingsFile(name, {
+    'process.roles': 'broker,controller',
+    'node.id': id,
+    'controller.quorum.voters': IDS.map((one) => `${one}@${HOST}:${9190 + one}`).join(),
+    'controller.listener.names': 'CONTROLLER',
+    listeners: `PLAINTEXT://${HOST}:${9090 + id},CONTROLLER://${HOST}:${9190 + id}`,
+    'log.dirs': resolve(name),
+    'offsets.topic.num.partitions': 1,
+    'group.initial.rebalance.delay.ms': 0,
+  });
+  const format = ['format', '-t', 'cmFmdG1xLWJlbmNoLXBlZQ', '-c', file];
+  await launch(name, java('Kafka', 'kafka.tools.StorageTool', ...format), null);
+  // It keeps no log: its client waits for it.
+  await launch(name, java('Kafka', 'kafka.Kafka', file), /^/);
+}
+
+async function nats(id: number): Promise<void> {
+  const routes = JSON.stringify(IDS.map((one) => `nats://${HOST}:${6222 + one}`));
+  const file = settingsFile(`nats-${id}`, {
+    server_name: `"${4222 + id}"`,
+    listen: `${HOST}:${4222 + id}`,
+    jetstream: `{ store_dir: nats-${id}, sync_interval: always }`,
+    cluster: `{ name: peers, listen: ${HOST}:${6222 + id}, routes: ${routes} }`,
+  });
+  await launch(`nats-${id}`, [join(HOME, 'nats-server'), '-c', file], /metadata leader/);
+  // Until the leader knows how much room each has.
+  await pause(3_000);
+}
+
+async function rabbit(): Promise<void> {
+  const PATH = `${HOME}/rabbitmq/bin:${HOME}/rabbitmq/lib/rabbitmq/sbin:${process.env['PATH']}`;
+  for (const id of IDS) {
+    const name = `rabbit-${id}`;
+    const variables = {
+      PATH,
+      RABBITMQ_NODENAME: `${name}@localhost`,
+      RABBITMQ_NODE_PORT: 5672 + id,
+      RABBITMQ_MNESIA_BASE: resolve(name),
+      RABBITMQ_LOG_BASE: resolve(name),
+      RABBITMQ_ENABLED_PLUGINS_FILE: resolve('plugins'),
+    };
+    await launch(name, ['rabbitmq-server'], /completed with/, variables);
+    if (id > 0)
+      await launch(name, ['rabbitmqctl', 'join_cluster', 'rabbit-0@localhost'], null, variables);
+  }
+}
+
+/** A master and two slaves: with DLedger it would answer before it has synced. */
+async function rocketMq(): Promise<void> {
+  await launch(
+    'namesrv',
+    java('Classic', 'org.apache.rocketmq.namesrv.NamesrvStartup'),
+    /boot success/,
+  );
+  for (const id of IDS) {
+    const name = `broker-${id}`;
+    const file = settingsFile(name, {
+      brokerName: 'broker-a',
+      brokerId: id,
+      brokerRole: id === 0 ? 'SYNC_MASTER' : 'SLAVE',
+      flushDiskType: 'SYNC_FLUSH',
+      totalReplicas: 3,
+      inSyncReplicas: 2,
+      namesrvAddr: `${HOST}:9876`,
+      brokerIP1: HOST,
+      brokerIP2: HOST,
+      listenPort: 10911 + 10 * id,
+      haListenPort: 10912 + 10 * id,
+      storePathRootDir: resolve(name),
+      waitTimeMillsInSendQueue: 10_000,
+      maxTransferCountOnMessageInMemory: 512,
+      maxTransferBytesOnMessageInMemory: 1024 * 1024,
+    });
+    await launch(
+      name,
+      java('Classic', 'org.apache.rocketmq.broker.BrokerStartup', '-c', file),
+      /boot success/,
+    );
+  }
+}
+
+const raftMq = (): Promise<void> =>
+  launch('raftmq', [process.execPath, RAFTMQ, 'dev'], /Ctrl-C stops/);
+
+export const SYSTEMS: Readonly<Record<string, System>> = {
+  raftmq: {
+    title: 'RaftMQ',
+    client: null,
+    address: `${HOST}:8081`,
+    reads: ['consume', 'pull'],
+    start: raftMq,
+  },
+  'raftmq-classic': {
+    title: 'RaftMQ, classic client',
+    client: 'Classic',
+    address: `${HOST}:9876`,
+    reads: ['pull'],
+    start: raftMq,
+  },
+  rocketmq: {
+    title: `Apache RocketMQ ${JARS.Classic}`,
+    client: 'Classic',
+    address: `${HOST}:9876`,
+    reads: ['pull'],
+    start: rocketMq,
+  },
+  kafka: {
+    title: `Kafka ${JARS.Kafka}`,
+    client: 'Kafka',
+    address: `${HOST}:9090`,
+    reads: ['pull'],
+    start: () => Promise.all(IDS.map(kafka)),
+  },
+  nats: {
+    title: `NATS JetStream ${NATS_VERSION}`,
+    client: 'Nats',
+    address: `${HOST}:4222`,
+    reads: ['consume'],
+    start: () => Promise.all(IDS.map(nats)),
+  },
+  rabbitmq: {
+    title: `RabbitMQ ${RABBIT_VERSION}`,
+    client: 'Rabbit',
+    address: `${HOST}:5672`,
+    reads: ['consume'],
+    start: rabbit,
+  },
+};
