@@ -10,16 +10,20 @@ type Flags = Readonly<Record<string, string>>;
 
 const HOST = '127.0.0.1';
 
-/** A broker in this process, on any ports; what would end a process of its own fails the test. */
-export function startBroker(flags: Flags, clock = systemClock): Promise<Broker> {
+/** A broker in this process, on any ports; what would end a process of its own fails the test, by default. */
+export function startBroker(
+  flags: Flags,
+  clock = systemClock,
+  onFatal = (error: unknown): void => {
+    throw error;
+  },
+): Promise<Broker> {
   const common = { host: HOST, grpcPort: '0', metricsPort: '0', segmentSizeBytes: '16MiB' };
   return Broker.start({
     settings: loadConfig(brokerSettings, { flags: { ...common, ...flags } }),
     logger: silentLogger,
     clock,
-    onFatal: (error) => {
-      throw error;
-    },
+    onFatal,
   });
 }
 

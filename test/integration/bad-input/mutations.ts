@@ -43,3 +43,16 @@ export function damaged(bytes: Buffer, random: Prng): Buffer {
       ]);
   }
 }
+
+const RANGE_BYTES = 40;
+
+/** What is left of a file that is struck at `at`; null = it is gone. They may change `bytes`. */
+export const FILE_DAMAGES = {
+  flipped: (bytes, at) => bytes.fill(bytes[at]! ^ (1 << (at % 7)), at, at + 1),
+  zeroed: (bytes, at) => bytes.fill(0, at, Math.min(bytes.length, at + RANGE_BYTES)),
+  doubled: (bytes, at) => Buffer.concat([bytes.subarray(0, at + RANGE_BYTES), bytes.subarray(at)]),
+  swapped: (bytes, at) =>
+    Buffer.concat([bytes.subarray(0, at >> 1), bytes.subarray(at), bytes.subarray(at >> 1, at)]),
+  truncated: (bytes, at) => bytes.subarray(0, at),
+  deleted: () => null,
+} satisfies Record<string, (bytes: Buffer, at: number) => Buffer | null>;

@@ -1,4 +1,4 @@
-import { assert, type Clock, type Disk, type Logger, type MqError } from '@raftmq/base';
+import { assert, isMqError, type Clock, type Disk, type Logger, type MqError } from '@raftmq/base';
 import { membershipThrough, type Entry, type Membership } from '@raftmq/raft';
 import { type CommitLogReader, type LogBase, type LogByPosition } from '../ports.js';
 import { ColdReader } from './cold-reader.js';
@@ -35,6 +35,8 @@ export interface CommitLogOptions {
   readonly mustExist?: boolean;
   /** Called once, when a write or sync failed, also in the background: the process must stop. */
   readonly onFailure?: (error: MqError) => void;
+  /** The read of a record is about to fail with LOG_CORRUPTED. */
+  readonly onDamage?: (error: MqError) => void;
 }
 
 /** What the log takes on disk, and how full the disk is. */
@@ -252,7 +254,13 @@ export class CommitLog implements CommitLogReader, LogByPosition {
     if (position < this.firstPosition || position + sizeBytes > this.endPosition) return null;
     for (;;) {
       const epoch = this.#epoch;
-      const entry = await this.#cold.load(position);
+      let entry: Entry | null;
+      try {
+        entry = await this.#cold.load(position);
+      } catch (error) {
+        if (isMqError(error) && error.code === 'LOG_CORRUPTED') this.#options.onDamage?.(error);
+        throw error;
+      }
       if (entry !== null) return recordOf(entry, position, sizeBytes);
       if (epoch === this.#epoch || position + sizeBytes > this.endPosition) return null;
       const hot = this.cachedRecord(position, sizeBytes);
@@ -465,10 +473,11 @@ export class CommitLog implements CommitLogReader, LogByPosition {
       for (const segment of segments) {
         await segment.sidecarWork;
         await segment.retire();
-        await disk.unlink(segment.path);
-        await disk.syncDirectory(directory);
+        // The index first: one without its segment tells the next start that a file was lost.
         if (await disk.exists(sidecarPath(segment.path)))
           await disk.unlink(sidecarPath(segment.path));
+        await disk.unlink(segment.path);
+        await disk.syncDirectory(directory);
       }
     });
     return this.#compaction;

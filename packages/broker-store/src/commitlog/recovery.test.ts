@@ -231,8 +231,10 @@ describe('files of the directory', () => {
     );
     restore();
     expect(frames(await openedEntries())).toEqual(frames(entries));
-    // Without the first one the log begins later, as after retention.
     fs.rmSync(fixture.segment(0));
+    await expect(fixture.open()).rejects.toMatchObject(refused('retention has not deleted it'));
+    // Without its index too the log begins later, as after retention.
+    fs.rmSync(`${fixture.segment(0)}.idx`);
     const log = await fixture.open();
     expect(log.firstPosition).toBe(starts[1]);
     expect(log.termAt(log.firstIndex - 1)).toBe(1);

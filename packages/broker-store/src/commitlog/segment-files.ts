@@ -28,7 +28,10 @@ export interface FoundSegment {
   readonly mark: DurableMark;
 }
 
-/** Gives the names of segment files, ascending; removes leftovers and moves strangers to `quarantine/`. */
+/**
+ * Gives the names of segment files, ascending; removes leftovers and moves strangers to `quarantine/`.
+ * @throws MqError LOG_CORRUPTED when the log has lost its beginning otherwise than by retention
+ */
 export async function sortOutFiles({
   disk,
   directory,
@@ -42,6 +45,13 @@ export async function sortOutFiles({
     const sidecarOf = /^(\d{20})\.idx$/.exec(name)?.[1];
     if (segments.includes(name) || name === 'quarantine') continue;
     if (sidecarOf !== undefined && segments.includes(sidecarOf)) continue;
+    if (sidecarOf !== undefined && sidecarOf < (segments[0] ?? '')) {
+      throw new MqError(
+        'LOG_CORRUPTED',
+        `${directory}/${sidecarOf} is missing, and retention has not deleted it. Put it back, or in a group of several replicas ` +
+          `start this one with an empty data directory. To go on without its messages, delete ${name} too.`,
+      );
+    }
     changed = true;
     if (sidecarOf !== undefined || /^\d{20}\.idx\.tmp$/.test(name)) {
       await disk.unlink(path);

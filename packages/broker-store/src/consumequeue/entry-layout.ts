@@ -5,60 +5,105 @@ import { crc32, MqError, readInt64, writeInt32, writeInt64 } from '@raftmq/base'
  *
  *   offset size field
  *        0    4 magic 0x524d5143 ("RMQC")
- *        4    4 format version (1)
+ *        4    4 format version (2)
  *        8    8 first queue offset in this file
  *       16    4 CRC-32 of the 16 bytes above
- *       20   12 reserved, 0
+ *       20    4 so many entries at the beginning were never written: their messages were gone from the log
+ *       24    8 reserved, 0
  *       32      entries, 20 bytes each, offset by offset
  *
  *   entry:  0    8 position of the message in the CommitLog
  *           8    4 size of the message in bytes
- *          12    8 hash of its tag (Java's String.hashCode, sign-extended), 0 without a tag
- *
- * The entry is the classic consume queue's, so tools that know it can read it.
+ *          12    4 sum of the other fields and the queue offset
+ *          16    4 hash of its tag (Java's String.hashCode), 0 without a tag
  */
 export const QUEUE_FILE_HEADER_SIZE_BYTES = 32;
 export const QUEUE_ENTRY_SIZE_BYTES = 20;
 const MAGIC = 0x524d5143;
-const FORMAT_VERSION = 1;
+const FORMAT_VERSION = 2;
+/** Odd, so that a change of any one word changes the sum. */
+const SUM_FACTOR = 0x9e3779b1;
+
+function mixed(sum: number, word: number): number {
+  const product = Math.imul(sum ^ word, SUM_FACTOR);
+  return product ^ (product >>> 15);
+}
+
+function sumOf(
+  offset: number,
+  high: number,
+  low: number,
+  sizeBytes: number,
+  tagHash: number,
+): number {
+  return mixed(mixed(mixed(mixed(mixed(MAGIC, offset), high), low), sizeBytes), tagHash);
+}
+
+/**
+ * The first offset whose entry is not what was written; -1 = none.
+ * @param bytes entries back to back, from `fromOffset` on
+ * @param writtenFrom asked only where there are zeros: the first offset that was written to their file
+ */
+export function firstDamaged(bytes: Buffer, fromOffset: number, writtenFrom: () => number): number {
+  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+  let holeEnd: number | undefined;
+  for (let at = 0, offset = fromOffset; at < bytes.length; at += QUEUE_ENTRY_SIZE_BYTES, offset++) {
+    const high = view.getInt32(at);
+    const low = view.getInt32(at + 4);
+    const sum = sumOf(offset, high, low, view.getInt32(at + 8), view.getInt32(at + 16));
+    if (sum === view.getInt32(at + 12)) continue;
+    if ((high | low) !== 0 || offset >= (holeEnd ??= writtenFrom())) return offset;
+  }
+  return -1;
+}
 
 export function writeQueueEntry(
   target: Buffer,
   at: number,
+  offset: number,
   position: number,
   sizeBytes: number,
   tagHash: number,
 ): void {
   writeInt64(target, position, at);
   writeInt32(target, sizeBytes, at + 8);
-  writeInt32(target, tagHash < 0 ? -1 : 0, at + 12);
+  writeInt32(
+    target,
+    sumOf(offset, Math.floor(position / 2 ** 32), position | 0, sizeBytes, tagHash),
+    at + 12,
+  );
   writeInt32(target, tagHash, at + 16);
 }
 
-export function queueFileHeader(fromOffset: number): Buffer {
+export function queueFileHeader(fromOffset: number, unwritten: number): Buffer {
   const header = Buffer.alloc(QUEUE_FILE_HEADER_SIZE_BYTES);
   header.writeUInt32BE(MAGIC, 0);
   header.writeUInt32BE(FORMAT_VERSION, 4);
   writeInt64(header, fromOffset, 8);
   header.writeUInt32BE(crc32(header.subarray(0, 16)), 16);
+  header.writeUInt32BE(unwritten, 20);
   return header;
 }
 
+export function unwrittenEntries(header: Buffer): number {
+  return header.readUInt32BE(20);
+}
+
 /**
- * Whether the header belongs to a file that starts at `fromOffset`.
+ * Whether the header belongs to a file that starts at `fromOffset`. One of an older format is made again.
  * @throws MqError VERSION_UNSUPPORTED when a newer version wrote it
  */
 export function isQueueFileHeader(header: Buffer, fromOffset: number): boolean {
   if (header.length < QUEUE_FILE_HEADER_SIZE_BYTES || header.readUInt32BE(0) !== MAGIC)
     return false;
   if (header.readUInt32BE(16) !== crc32(header.subarray(0, 16))) return false;
-  if (header.readUInt32BE(4) !== FORMAT_VERSION) {
+  if (header.readUInt32BE(4) > FORMAT_VERSION) {
     throw new MqError(
       'VERSION_UNSUPPORTED',
       `queue file format ${header.readUInt32BE(4)}: written by another version of RaftMQ`,
     );
   }
-  return readInt64(header, 8) === fromOffset;
+  return header.readUInt32BE(4) === FORMAT_VERSION && readInt64(header, 8) === fromOffset;
 }
 
 /** Reads `count` entries that lie back to back in `bytes` into the arrays, from slot `slot` on. */

@@ -4,6 +4,7 @@ import {
   appendFileSync,
   mkdtempSync,
   readdirSync,
+  readFileSync,
   rmSync,
   truncateSync,
   writeFileSync,
@@ -120,6 +121,29 @@ describe('FileQueueIndex', () => {
     await again.truncate('T', 0, 25);
     expectEntries(again, 'T', 0, 0, 25);
     await again.close();
+  });
+
+  test('notices any flipped bit of an entry, zeros, and an entry in the place of another', async () => {
+    const index = await open();
+    fill(index, 'T', 0, 2, 8);
+    await index.flush();
+    await index.flush();
+    const path = join(directory, topicDirectory('T'), '0', '0'.repeat(20));
+    const good = readFileSync(path);
+    const at = 32 + 2 * 20;
+    const flipped = Array.from({ length: 160 }, (_, bit) => {
+      const bytes = Buffer.from(good);
+      bytes[at + (bit >> 3)]! ^= 1 << (bit & 7);
+      return bytes;
+    });
+    const replaced = [0, good.subarray(at + 20)].map((by) =>
+      Buffer.from(good).fill(by, at, at + 20),
+    );
+    for (const bytes of [...flipped, ...replaced]) {
+      writeFileSync(path, bytes, { flag: 'r+' });
+      expect(() => index.read('T', 0, 0, 8)).toThrow('offset 2 is damaged');
+    }
+    await index.close();
   });
 
   test('refuses a gap', async () => {

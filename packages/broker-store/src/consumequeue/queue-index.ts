@@ -10,6 +10,8 @@ export interface FileQueueIndexOptions {
   readonly entriesPerFile?: number;
   /** Files kept open at a time. */
   readonly openFilesMax?: number;
+  /** A read is about to throw LOG_CORRUPTED. A file that is emptied here is not used at the next start. */
+  readonly onDamage?: QueueFiles['onDamage'];
 }
 
 const EMPTY_SLICE: QueueSlice = {
@@ -32,7 +34,7 @@ export class FileQueueIndex implements QueueIndex {
   #flushing: Promise<void> = Promise.resolve();
 
   private constructor(options: FileQueueIndexOptions) {
-    this.#files = new OpenFiles(options.disk, options.openFilesMax ?? 128);
+    this.#files = new OpenFiles(options.disk, options.openFilesMax ?? 128, options.onDamage);
     this.#directory = options.directory;
     this.#entriesPerFile = options.entriesPerFile ?? 300_000;
   }
@@ -214,10 +216,12 @@ function topicOfDirectory(name: string): string | null {
 /** Keeps the most recently used files open. */
 class OpenFiles implements QueueFiles {
   readonly disk: Disk;
+  readonly onDamage: QueueFiles['onDamage'];
   readonly #max: number;
   readonly #open = new Map<string, DiskFile>();
 
-  constructor(disk: Disk, max: number) {
+  constructor(disk: Disk, max: number, onDamage: QueueFiles['onDamage']) {
+    this.onDamage = onDamage;
     this.disk = disk;
     this.#max = max;
   }

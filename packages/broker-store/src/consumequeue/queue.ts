@@ -1,18 +1,21 @@
-import { assert, type Disk, type DiskFile } from '@raftmq/base';
+import { assert, MqError, type Disk, type DiskFile } from '@raftmq/base';
 import { type QueueSlice } from '../ports.js';
 import {
   countTagHashes,
+  firstDamaged,
   QUEUE_ENTRY_SIZE_BYTES as ENTRY,
   QUEUE_FILE_HEADER_SIZE_BYTES as HEADER,
   isQueueFileHeader,
   queueFileHeader,
   readQueueEntries,
+  unwrittenEntries,
   writeQueueEntry,
 } from './entry-layout.js';
 
 /** Files of the queues, opened for reading on demand; bounds how many stay open. */
 export interface QueueFiles {
   readonly disk: Disk;
+  readonly onDamage: ((path: string, error: MqError) => void) | undefined;
   /** The open file, to be used before the next call only. */
   openSync(path: string): DiskFile;
   forget(path: string): Promise<void>;
@@ -89,7 +92,7 @@ export class Queue {
       this.#tail.copy(grown, 0, 0, at);
       this.#tail = grown;
     }
-    writeQueueEntry(this.#tail, at, position, sizeBytes, tagHash);
+    writeQueueEntry(this.#tail, at, this.maxOffset, position, sizeBytes, tagHash);
     this.maxOffset++;
   }
 
@@ -129,10 +132,22 @@ export class Queue {
     const fileFrom = this.#starts[this.#fileIndexOf(offset)]!;
     const fileEnd = Math.min(fileFrom + this.#entriesPerFile, this.#tailFrom);
     const sizeBytes = Math.min(countMax, fileEnd - offset) * ENTRY;
-    const file = this.#files.openSync(this.#path(fileFrom));
+    const path = this.#path(fileFrom);
+    const file = this.#files.openSync(path);
     const bytes = file.readSync(HEADER + (offset - fileFrom) * ENTRY, sizeBytes);
     assert(bytes.length === sizeBytes, 'the queue file holds the entries it should');
-    return bytes;
+    const damaged = firstDamaged(
+      bytes,
+      offset,
+      () => fileFrom + unwrittenEntries(file.readSync(0, HEADER)),
+    );
+    if (damaged < 0) return bytes;
+    const error = new MqError(
+      'LOG_CORRUPTED',
+      `${path}: the entry of offset ${damaged} is damaged. Start the broker again: it makes the file anew from the log.`,
+    );
+    this.#files.onDamage?.(path, error);
+    throw error;
   }
 
   /** Moves the tail as of this call into the files and syncs them. One at a time per queue. */
@@ -153,7 +168,7 @@ export class Queue {
       const at = (offset - this.#tailFrom) * ENTRY;
       const file = await this.#files.disk.open(this.#path(fileFrom), { create: true });
       try {
-        if (!known) await file.write([queueFileHeader(fileFrom)], 0);
+        if (!known) await file.write([queueFileHeader(fileFrom, offset - fileFrom)], 0);
         await file.write(
           [this.#tail.subarray(at, at + run * ENTRY)],
           HEADER + (offset - fileFrom) * ENTRY,
@@ -195,7 +210,8 @@ export class Queue {
     }
     this.minOffset = low;
     const dropped: number[] = [];
-    while (this.#starts.length > 1 && this.#starts[1]! <= low) dropped.push(this.#starts.shift()!);
+    // The entry before stays: by it the next start sees that no file is missing.
+    while (this.#starts.length > 1 && this.#starts[1]! < low) dropped.push(this.#starts.shift()!);
     return dropped;
   }
 

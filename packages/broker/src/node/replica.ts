@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import { writeFileSync } from 'node:fs';
+import { truncateSync, writeFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import {
   createPrng,
@@ -115,6 +115,10 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
     clock,
     mustExist,
     onFailure: onFatal,
+    // While it leads, consumers wait for what the others could give them.
+    onDamage: (error): void => {
+      if (!book.isAlone) onFatal(error);
+    },
   });
   lifecycle.opened('commit log', async () => {
     await log.close();
@@ -134,7 +138,14 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
   const identity: Identity =
     known ?? (await createIdentity(nodeDisk, dataDir, expected, clock.wallMs(), beginning));
 
-  const queueIndex = await FileQueueIndex.open({ disk: nodeDisk, directory: `${dataDir}/queues` });
+  const queueIndex = await FileQueueIndex.open({
+    disk: nodeDisk,
+    directory: `${dataDir}/queues`,
+    onDamage: (path, error) => {
+      truncateSync(path);
+      onFatal(error);
+    },
+  });
   lifecycle.opened('queue index', () => queueIndex.close());
   const hasPeers = !book.isAlone;
   const stateStore = await openStateStore({ disk: nodeDisk, dataDir, hasPeers, logger });

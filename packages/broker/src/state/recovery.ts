@@ -10,7 +10,7 @@ import { Tables } from './tables/tables.js';
 export interface RecoveryOptions {
   readonly stateStore: StateStore;
   readonly queueIndex: QueueIndex;
-  readonly log: Pick<CommitLogReader, keyof LogStorage>;
+  readonly log: Pick<CommitLogReader, keyof LogStorage | 'firstPosition'>;
   readonly logger: Logger;
   /** Empty; filled from the end of the log. Null, or left out = nothing is remembered. */
   readonly recentSends?: RecentSends | null;
@@ -100,13 +100,17 @@ async function fillShortQueues(
   { log, logger, queueIndex }: RecoveryOptions,
   appliedIndex: number,
 ): Promise<void> {
-  const short = shortQueues(tables, queueIndex);
+  const short = new Set([
+    ...shortQueues(tables, queueIndex),
+    ...headlessQueues(tables, queueIndex, log),
+  ]);
   if (short.size === 0) return;
   logger.warn(
     { queues: [...short] },
     'queue files are shorter than the state says; filling them from the log',
   );
   await refillQueues(short, tables, log, queueIndex, appliedIndex);
+  if (log.firstIndex > 1 && log.lastIndex >= appliedIndex) goOnBehindGone(tables, queueIndex);
   const left = shortQueues(tables, queueIndex);
   if (left.size > 0)
     logger.error(
@@ -133,6 +137,19 @@ function shortQueues(tables: Tables, queueIndex: QueueIndex): Set<string> {
     }
   }
   return short;
+}
+
+/** Those whose first file may be missing: nothing shows that the messages before their beginning are gone from the log. */
+function* headlessQueues(
+  tables: Tables,
+  queueIndex: QueueIndex,
+  log: RecoveryOptions['log'],
+): Iterable<string> {
+  for (const [name, queueId] of queueIndex.queues()) {
+    if (queueIndex.minOffset(name, queueId) === 0) continue;
+    const [position = -1] = queueIndex.read(name, queueId, 0, 1).positions;
+    if (position >= log.firstPosition) yield tables.topics.get(name)!.queues[queueId]!.key;
+  }
 }
 
 /** Reads the log through `throughIndex` once and appends the messages of `short` again. */

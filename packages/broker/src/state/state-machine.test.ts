@@ -314,6 +314,19 @@ describe('the state machine', () => {
     expect(contents(again.queueIndex)).not.toBe('[]');
   });
 
+  test('a queue that has lost its first file is filled again from the log', async () => {
+    const load = await Load.start(7);
+    const topic = { name: 'T', type: 'NORMAL' as const, queues: 1, permission: 6 };
+    load.command({ kind: 'put-topic', topic, ifMissing: false });
+    load.propose(...load.messages('T', 0, 3));
+    await load.leader.checkpoints.save();
+    const { queueIndex, stateStore } = load.leader;
+    queueIndex.entries.get('T/0')!.shift();
+    queueIndex.starts.set('T/0', 1);
+    await open(load.node.log, load.clock, queueIndex, stateStore);
+    expect(queueIndex.read('T', 0, 0, 9)).toMatchObject({ fromOffset: 0, count: 3 });
+  });
+
   test('queue files that reach beyond the rows are cut back, those of unknown topics removed', async () => {
     const load = await Load.start(7);
     const config = { name: 'T', type: 'NORMAL' as const, queues: 1, permission: 6 };

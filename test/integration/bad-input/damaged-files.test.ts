@@ -1,0 +1,138 @@
+import { cpSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join, relative } from 'node:path';
+import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { createPrng, errorText, isMqError, systemClock } from '@raftmq/base';
+import { type Broker } from '@raftmq/broker';
+import { AdminClient, Producer, SimpleConsumer } from '@raftmq/client';
+import { DevCluster, eventually } from '@raftmq/testkit/internal';
+import { filesBelow } from '../../../chaos/src/machines/power-cut.js';
+import { startBroker } from '../local-group.js';
+import { FILE_DAMAGES } from './mutations.js';
+
+/* Whatever happens to a file: consumers get every message as it was sent, or somebody is told why not. `DAMAGE_ROUNDS=20` tries more. */
+
+const ROUNDS = Number(process.env['DAMAGE_ROUNDS'] ?? 1);
+const SEGMENT = '64KiB';
+/** They fill two files of the log, and begin a third. */
+const BODIES = Array.from({ length: 30 }, (_, i) => `${i} `.padEnd(5_000, '.'));
+const root = mkdtempSync(join(tmpdir(), 'raftmq-damage-'));
+const [whole, dataDir] = [join(root, 'whole'), join(root, 'data')];
+const random = createPrng(1);
+
+async function fill(endpoints: string): Promise<void> {
+  const admin = new AdminClient({ endpoints });
+  await admin.putTopic({ name: 'orders', type: 'NORMAL', queues: 1, permission: 6 }, false);
+  admin.close();
+  const producer = new Producer({ endpoints });
+  await producer.start();
+  for (const body of BODIES) await producer.send({ topic: 'orders', tag: 't', keys: ['k'], body });
+  await producer.close();
+}
+
+/** @returns the numbers of the messages, as far as there are any; -1 for one that was not sent */
+async function drain(endpoints: string, group = 'readers'): Promise<number[]> {
+  const consumer = new SimpleConsumer({
+    endpoints,
+    group,
+    subscriptions: { orders: 't' },
+    awaitMs: 1_000,
+  });
+  const numbers: number[] = [];
+  try {
+    await consumer.start();
+    while (numbers.length < BODIES.length) {
+      const messages = await consumer.receive(32, 600_000);
+      if (messages.length === 0) break;
+      numbers.push(...messages.map(({ body }) => BODIES.indexOf(body.toString())));
+    }
+    return numbers;
+  } finally {
+    await consumer.close();
+  }
+}
+
+/** Starts a broker for this work. @throws what its start or the work fails with, or what would end its process */
+async function withBroker<T>(
+  directory: string,
+  work: (endpoints: string) => Promise<T>,
+): Promise<T> {
+  const fatal: unknown[] = [];
+  const flags = { dataDir: directory, segmentSizeBytes: SEGMENT };
+  const broker: Broker = await startBroker(flags, systemClock, (error) => void fatal.push(error));
+  try {
+    await eventually(() => broker.role.writable || fatal.length > 0, 'it takes writes');
+    if (fatal.length > 0) throw fatal[0];
+    return await work(broker.grpcAddress);
+  } catch (error) {
+    throw fatal[0] ?? error;
+  } finally {
+    await broker.stop();
+  }
+}
+
+beforeAll(() => withBroker(whole, fill));
+afterAll(() => rmSync(root, { recursive: true, force: true }));
+
+const ALL = BODIES.map((_, i) => i);
+
+test.each<[string, RegExp, 'survived' | 'survived or refused']>([
+  ['queues', /^queues/, 'survived'],
+  ['the index of keys', /^index/, 'survived'],
+  ['indexes of the log', /\.idx$/, 'survived'],
+  ['the log', /^commitlog.\d+$/, 'survived or refused'],
+  ['the state', /^state.(?!LOG|OPTIONS)/, 'survived or refused'],
+  ['votes and peers', /^raft/, 'survived or refused'],
+  ['the other files', /^(?!queues|index|commitlog|state|raft)/, 'survived or refused'],
+])('in a group of one, damage to %s (%p) is %s', async (_, pattern, outcome) => {
+  const names = filesBelow(whole)
+    .filter((path) => statSync(path).size > 0)
+    .map((path) => relative(whole, path))
+    .filter((name) => pattern.test(name));
+  const wrong: string[] = [];
+  for (let round = 0; round < ROUNDS; round++) {
+    for (const [how, damage] of Object.entries(FILE_DAMAGES)) {
+      rmSync(dataDir, { recursive: true, force: true });
+      cpSync(whole, dataDir, { recursive: true });
+      const path = join(dataDir, random.pick(names));
+      const at = random.integer(0, statSync(path).size - 1);
+      const bytes = damage(readFileSync(path), at);
+      if (bytes === null) rmSync(path);
+      else writeFileSync(path, bytes);
+      try {
+        // A damaged queue is made anew at the next start.
+        const numbers = await withBroker(dataDir, drain).catch(() =>
+          withBroker(dataDir, (address) => drain(address, 'others')),
+        );
+        if (numbers.join() !== ALL.join()) wrong.push(`${path} ${how} at ${at}: ${numbers.join()}`);
+      } catch (error) {
+        if (outcome === 'survived' || !isMqError(error) || !error.message.includes(dataDir))
+          wrong.push(`${path} ${how} at ${at}: ${errorText(error)}`);
+      }
+    }
+  }
+  expect(wrong).toEqual([]);
+});
+
+test('a leader that meets damage in an old file of its log ends, and another replica has the message', async () => {
+  const cluster = await DevCluster.start({
+    autoRestart: false,
+    set: [`segmentSizeBytes=${SEGMENT}`, 'cacheBytes=64KiB'],
+  });
+  try {
+    await fill(cluster.endpoints);
+    const leader = await cluster.leader();
+    const path = join(leader.dataDir, 'commitlog', '0'.repeat(20));
+    writeFileSync(path, FILE_DAMAGES.flipped(readFileSync(path), 20_000), { flag: 'r+' });
+    let attempt = 0;
+    await eventually(
+      async () =>
+        (await drain(cluster.endpoints, `readers-${attempt++}`).catch(() => [])).join() ===
+        ALL.join(),
+      'all messages come',
+    );
+    expect((await cluster.leader()).id).not.toBe(leader.id);
+  } finally {
+    await cluster.stop();
+  }
+});
