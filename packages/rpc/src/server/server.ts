@@ -12,6 +12,7 @@ import { CallRunner, type RpcServerProbe } from './call-runner.js';
 import { type TlsSource } from '../certificate.js';
 import { Connections } from './connections.js';
 import { FrontDoor, type FrontDoorProbe } from './front-door.js';
+import { affordableConnections } from './open-files.js';
 import { type ConnectionProbe, LIGHT_FRAMES_MAX } from '../http2/frames/limits.js';
 import { loadService } from '../load.js';
 import { protoMethod } from '../proto-method.js';
@@ -157,7 +158,7 @@ export class RpcServer {
     this.#door = new FrontDoor({
       host: options.host,
       port: options.port,
-      connectionsMax: limits.connectionsMax,
+      connectionsMax: affordableConnections(limits.connectionsMax, logger),
       connectionsPerAddressMax: limits.connectionsPerAddressMax,
       peekTimeoutMs: limits.peekTimeoutMs,
       plain: (socket, client) => this.#connections.add(socket, client),
