@@ -166,6 +166,11 @@ export interface Proposal {
    * for it any more. Not promised: a replica that stops, or waits for too many, does not call it.
    */
   committedLate?(results: readonly unknown[], from: number): void;
+  /**
+   * With `brokerRole` ASYNC, at most once and before its outcome: the leader's own log has it, and whoever accepts that another
+   * leader may not can be answered.
+   */
+  storedByLeader?(): void;
 }
 
 /** Whether this replica may have forgotten the end of its log (R23). Survives restarts. */

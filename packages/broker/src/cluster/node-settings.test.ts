@@ -47,7 +47,6 @@ describe('peers', () => {
 
 describe('cross-field checks', () => {
   it.each([
-    [{ brokerRole: 'ASYNC' }, 'SYNC_DOUBLE_WRITE'],
     [{ tlsCertFile: 'x.pem' }, 'together'],
     [{ diskWarnPercent: '95' }, 'diskRefusePercent'],
     [{ grpcPort: '5', metricsPort: '5' }, 'must differ'],

@@ -144,12 +144,6 @@ export const nodeSettings = {
     doc: 'PEM certificate for the gRPC port, read again within 10 s when it or its key changes. Empty = a self-signed one, made at first start.',
   }),
   tlsKeyFile: text({ default: '', doc: 'PEM private key that belongs to tlsCertFile.' }),
-  brokerRole: choice({
-    default: 'SYNC_DOUBLE_WRITE',
-    of: ['SYNC_DOUBLE_WRITE', 'ASYNC'],
-    scope: 'cluster',
-    doc: 'What an acknowledgement waits for: SYNC_DOUBLE_WRITE = a majority of the replicas. ASYNC is not offered yet.',
-  }),
   autoCreateTopic: flag({
     default: false,
     scope: 'cluster',
@@ -415,12 +409,6 @@ export function routeAddressOf(pattern: string, group: string): { host: string; 
  */
 export function checkNodeSettings(settings: NodeSettings): void {
   configuredPeers(settings);
-  if (settings.brokerRole === 'ASYNC') {
-    throw new MqError(
-      'CONFIG_INVALID',
-      'setting "brokerRole" is ASYNC, which this version does not offer; use SYNC_DOUBLE_WRITE: a majority of the replicas holds a message before it is acknowledged',
-    );
-  }
   if ((settings.tlsCertFile === '') !== (settings.tlsKeyFile === '')) {
     throw new MqError(
       'CONFIG_INVALID',

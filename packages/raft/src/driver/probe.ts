@@ -34,6 +34,9 @@ export interface RaftProbe {
   leadershipLost: number;
   /** Changes of the known leader. */
   leaderChanges: number;
+  /** Records that were acknowledged before a majority had them, and those of them that this process saw replaced. */
+  earlyRecords: number;
+  earlyRecordsLost: number;
   messagesReceived: number;
   messagesSent: number;
   rejectedNotLeader: number;
@@ -68,6 +71,8 @@ export function createRaftProbe(): RaftProbe {
     electionsByAll: 0,
     leadershipLost: 0,
     leaderChanges: 0,
+    earlyRecords: 0,
+    earlyRecordsLost: 0,
     messagesReceived: 0,
     messagesSent: 0,
     rejectedNotLeader: 0,

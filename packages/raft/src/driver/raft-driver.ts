@@ -20,6 +20,7 @@ import {
 } from '../ports.js';
 import { Applier } from './applier.js';
 import { DiskWork } from './disk-work.js';
+import { EarlyAcks } from './early-acks.js';
 import { Installation } from './installation.js';
 import { type LeaderChange, LeaderHistory } from './leader-history.js';
 import { MemberWatch } from './member-watch.js';
@@ -58,6 +59,7 @@ export class RaftDriver {
   readonly #scheduler: Scheduler;
   readonly #queue: ProposalQueue;
   readonly #waiting = new WaitingEntries();
+  readonly #early: EarlyAcks | null;
   readonly #reads: ReadRequests;
   readonly #transfer = new Transfer();
   readonly #applier: Applier;
@@ -91,6 +93,7 @@ export class RaftDriver {
     this.#transport = options.transport;
     this.#scheduler = options.scheduler ?? loopScheduler;
     this.#queue = new ProposalQueue(config);
+    this.#early = config.brokerRole === 'ASYNC' ? new EarlyAcks(options, config, probe) : null;
     this.#history = new LeaderHistory(options);
     this.#reads = new ReadRequests(config.readsMax, config.proposalTimeoutMs);
     const { applySliceBytes, applySliceMs } = config;
@@ -241,6 +244,11 @@ export class RaftDriver {
     return done;
   }
 
+  /** Whether proposals hear {@link Proposal.storedByLeader}. */
+  get acknowledgesEarly(): boolean {
+    return this.#early !== null;
+  }
+
   /** The last ones since the start, oldest first. */
   get leaderChanges(): readonly LeaderChange[] {
     return this.#history.changes;
@@ -381,6 +389,7 @@ export class RaftDriver {
     if (sendNow.length > 0) this.#send(sendNow);
     for (const result of reads) this.#reads.answered(result);
     this.#apply();
+    this.#early?.stepped(core);
     this.#installation?.stepped(core, effects);
     if (reads.length > 0) this.#reads.applied(this.#applier.appliedIndex);
   }
@@ -496,6 +505,7 @@ export class RaftDriver {
       storeTimestampMs: Math.max(log.lastStoreTimestampMs, this.#clock.wallMs()),
     });
     this.#waiting.add(entry, proposals, nowMs);
+    this.#early?.sealed(entry, proposals, nowMs);
     const probe = this.probe;
     probe.sealedEntries++;
     probe.sealedBytes += entry.frame.length;

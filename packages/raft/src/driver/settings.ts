@@ -1,4 +1,4 @@
-import { bytes, count, ms, type SettingsOf } from '@raftmq/base';
+import { bytes, choice, count, ms, type SettingsOf } from '@raftmq/base';
 
 /**
  * Full entries whose disk write may be under way. A write and its sync take two turns of the event loop, in which busy clients
@@ -8,6 +8,18 @@ export const UNSYNCED_ENTRIES_MAX = 16;
 
 /** Settings of one replica's driver; the algorithm's own times are in the core's table. */
 export const raftDriverSettings = {
+  brokerRole: choice({
+    default: 'SYNC_DOUBLE_WRITE',
+    of: ['SYNC_DOUBLE_WRITE', 'ASYNC'],
+    scope: 'cluster',
+    doc: 'What the acknowledgement of a send waits for: SYNC_DOUBLE_WRITE = a majority of the replicas; ASYNC = the leader alone, so that a leader that fails may take acknowledged messages with it.',
+  }),
+  asyncLagMaxMs: ms({
+    default: 1_000,
+    min: 1,
+    max: 10_000,
+    doc: 'With brokerRole ASYNC: sends wait while the majority is further behind than this. A leader that fails loses the messages of so long a time at most.',
+  }),
   tickMs: ms({
     default: 20,
     min: 1,
@@ -98,7 +110,7 @@ export type RaftDriverConfig = SettingsOf<typeof raftDriverSettings>;
 
 /** The defaults of the table, with `overrides` laid over them. Values are not checked: the caller's loader did. */
 export function raftDriverConfig(overrides: Partial<RaftDriverConfig> = {}): RaftDriverConfig {
-  const config: Record<string, number> = {};
+  const config: Record<string, unknown> = {};
   for (const [name, entry] of Object.entries(raftDriverSettings)) config[name] = entry.default;
   return { ...config, ...overrides } as RaftDriverConfig;
 }

@@ -129,11 +129,12 @@ function groupConfig({ name, fifo, maxAttempts, consumeEnabled = true }: GroupCo
 function brokerConfig({ settings, messaging }: RemotingServices): FrameContent {
   const { namesrvAddr, flushDiskType, messageDelayLevel, defaultMessageRequestMode } = settings;
   const leads = messaging.role.writable;
+  const master = settings.brokerRole === 'ASYNC' ? 'ASYNC_MASTER' : 'SYNC_MASTER';
   return settingsAnswer({
     brokerClusterName: settings.cluster,
     brokerName: settings.group,
     brokerId: leads ? 0 : settings.nodeId + 1,
-    brokerRole: leads ? 'SYNC_MASTER' : 'SLAVE',
+    brokerRole: leads ? master : 'SLAVE',
     autoCreateTopicEnable: settings.autoCreateTopic,
     autoCreateSubscriptionGroup: settings.autoCreateGroup,
     fileReservedTime: Math.round(settings.retentionMs / 3_600_000),

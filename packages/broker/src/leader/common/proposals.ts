@@ -15,6 +15,8 @@ import { type Tables } from '../../state/tables/tables.js';
 
 /** What takes proposals: the Raft driver, or a test's stand-in. */
 export interface Proposer {
+  /** It calls {@link Proposal.storedByLeader}. */
+  readonly acknowledgesEarly?: boolean;
   propose(proposal: Proposal): void;
 }
 

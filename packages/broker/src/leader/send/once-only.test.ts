@@ -236,6 +236,27 @@ describe('a message under way', () => {
     expect(onceOnly.open).toBe(0);
   });
 
+  test('is waited for though its first sender has an early answer', async () => {
+    const held: Proposal[] = [];
+    await lead({ acknowledgesEarly: true, propose: (proposal) => void held.push(proposal) });
+    const first = send([message('a')]);
+    const proposal = held[0]!;
+    proposal.write(Buffer.alloc(proposal.sizeBytes), 0, {
+      index: 9,
+      term: 1,
+      position: 0,
+      storeTimestampMs: 1,
+    });
+    proposal.storedByLeader!();
+    expect(offsetsOf(await first, 1)).toEqual([0]);
+    await settle();
+    const again = codeOf(send([message('a')]));
+    await settle();
+    expect(held).toHaveLength(1);
+    proposal.rejected('lost');
+    expect(await again).toBe('HA_NOT_AVAILABLE');
+  });
+
   test('with another body or sender is not', async () => {
     node.hold = true;
     const sent = [message('a', 'one'), message('a', 'two')].map((m) => send([m]));

@@ -51,7 +51,10 @@ export interface SendCall {
 }
 
 interface OpenCall extends SendCall {
+  /** Settles with the commit: until then the call is under way. */
   readonly result: Promise<SendResult>;
+  /** What its sender waits for: the same, or earlier with asynchronous replication. */
+  readonly answer: Promise<SendResult>;
 }
 
 /** A place that may hold a message: in a call under way, or in the log. */
@@ -99,7 +102,7 @@ export class OnceOnly {
   /** @throws MqError of the proposal, which may be that of an earlier call with the same messages */
   send(call: SendCall): Promise<SendResult> {
     const { recent } = this.#options;
-    if (recent === null) return this.#propose(call).result;
+    if (recent === null) return this.#propose(call).answer;
     const hashes = this.#hash(call, recent);
     const isKnown = this.#isKnown(hashes, call.messages.length, recent);
     return isKnown ? this.#sendAgain(call, recent) : this.#store(call, hashes);
@@ -204,7 +207,7 @@ export class OnceOnly {
         table = this.#growUnderWay();
       table.add(hashes[2 * i]!, hashes[2 * i + 1]!, number, i, 0);
     }
-    return open.result;
+    return open.answer;
   }
 
   #growUnderWay(): IdTable {
@@ -218,11 +221,15 @@ export class OnceOnly {
   #propose(call: SendCall): OpenCall {
     const { proposer, offsets } = this.#options;
     const { topic, queueId, messages, prepared } = call;
+    let proposal!: SendProposal;
     const result = new Promise<SendResult>((resolve, reject) => {
       const { messageGroup } = messages[0]!;
-      proposer.propose(new SendProposal(prepared, queueId, messageGroup, offsets, resolve, reject));
+      proposal = new SendProposal(prepared, queueId, messageGroup, offsets, resolve, reject);
     });
-    return { topic, queueId, messages, prepared, result };
+    const answer =
+      proposer.acknowledgesEarly === true ? Promise.race([result, proposal.stored()]) : result;
+    proposer.propose(proposal);
+    return { topic, queueId, messages, prepared, result, answer };
   }
 
   #hash({ messages, topic }: SendCall, recent: RecentSends): Uint32Array {
@@ -253,6 +260,7 @@ export class OnceOnly {
 class SendProposal implements Proposal {
   readonly sizeBytes: number;
   readonly recordCount: number;
+  storedByLeader?: () => void;
   readonly #messages: readonly PreparedMessage[];
   readonly #messageGroup: string | null;
   readonly #offsets: NextOffsets;
@@ -315,11 +323,18 @@ class SendProposal implements Proposal {
       result === this.#firstQueueOffset,
       'a message is applied at the offset it was sealed with',
     );
-    this.#resolve({
-      queueId: this.#queueId,
-      firstQueueOffset: this.#firstQueueOffset,
-      outcomes: null,
+    this.#resolve(this.#place());
+  }
+
+  /** Resolves when the leader's own log has it; never, when its outcome comes first. */
+  stored(): Promise<SendResult> {
+    return new Promise((resolve) => {
+      this.storedByLeader = () => resolve(this.#place());
     });
+  }
+
+  #place(): SendResult {
+    return { queueId: this.#queueId, firstQueueOffset: this.#firstQueueOffset, outcomes: null };
   }
 
   rejected(reason: RejectReason): void {

@@ -143,6 +143,18 @@ export function raftMetrics({ raft, raftStatus, group }: MetricsSource): ProbedM
       labels,
     ),
     counter(
+      'raftmq_raft_early_acks_total',
+      'Messages that were acknowledged before a majority had them (brokerRole ASYNC).',
+      one(() => raft.earlyRecords),
+      labels,
+    ),
+    counter(
+      'raftmq_raft_early_acks_lost_total',
+      'Among them those that the next leader did not have. A leader that was killed cannot count its own.',
+      one(() => raft.earlyRecordsLost),
+      labels,
+    ),
+    counter(
       'raftmq_raft_campaigns_total',
       'Times this replica asked for pre-votes.',
       one(() => raft.campaigns),
