@@ -9,3 +9,8 @@ test.each(['votes-twice,vote-forgotten', 'longest-log-wins,tail-not-rewritten'])
     expect(stdout + stderr).toContain('2 of 2 found');
   },
 );
+
+test('every mistake still fits the code that it is written into', async () => {
+  const { stdout, stderr } = await raftmq(['sim', '--plant', 'all', '--seeds', '0']);
+  expect(stdout + stderr).toMatch(/^0 of \d+ found/m);
+});

@@ -189,12 +189,17 @@ export class Consumer extends SimClient {
   }
 
   async #ack(deliveries: readonly SeenDelivery[]): Promise<void> {
-    const { watch } = this.tools;
+    const { watch, world } = this.tools;
     const { config, topic } = this.#group;
     const attempt = (): ReturnType<typeof this.call<unknown>> =>
       this.call({
         label: `ack ${this.name}`,
         run: async (messaging) => {
+          messaging.receipts.ack(config.name, topic, [edited(deliveries[0]!)]).then(
+            ([error]) =>
+              error ?? world.report('receipt-genuine', `an edited handle of ${this.name} counts`),
+            () => undefined,
+          );
           const answers = await messaging.receipts.ack(
             config.name,
             topic,
@@ -261,4 +266,11 @@ export class Consumer extends SimClient {
 
 function targetOf(delivery: SeenDelivery): AckTarget {
   return { messageId: delivery.messageId, receiptHandle: delivery.receiptHandle };
+}
+
+/** With another number of the attempt in its handle (docs/formats/receipt-handle.md). */
+function edited({ messageId, receiptHandle }: SeenDelivery): AckTarget {
+  const bytes = Buffer.from(receiptHandle, 'base64url');
+  bytes[bytes.length - 9]!++;
+  return { messageId, receiptHandle: bytes.toString('base64url') };
 }

@@ -1,7 +1,9 @@
 import { type Scenario } from './scenario.js';
 
-/** Each makes common a moment that chance seldom brings. `unitMs` is the shortest election timeout. */
-const AIMS: readonly ((scenario: Scenario, unitMs: number) => Partial<Scenario>)[] = [
+/** Makes common a moment that chance seldom brings. `unitMs` is the shortest election timeout. */
+type Aim = (scenario: Scenario, unitMs: number) => Partial<Scenario>;
+
+const AIMS: readonly Aim[] = [
   // Several candidates in a term, and voters that start again between their requests.
   ({ network }, unitMs) => ({
     network: { ...network, latencyMeanMs: unitMs * 0.03, loss: 0, reconnectMs: unitMs * 0.01 },
@@ -30,10 +32,24 @@ const AIMS: readonly ((scenario: Scenario, unitMs: number) => Partial<Scenario>)
   }),
 ];
 
-/** Seeds that end with 1 aim at one kind of moment, in turn, with a quick disk and few kinds of faults. Others stay as they are. */
+/** What other seeds do not have at all, by the rest of a seed's division by 50. */
+const RARE_AIMS: Readonly<Record<number, Aim>> = {
+  15: () => ({ faults: ['bit-rot'], segmentSizeBytes: 200_000 }),
+  // Files that go by their age while clocks jump.
+  35: ({ recordBytesMax }, unitMs) => ({
+    faults: ['wall-jump', 'clock-glitch', 'transfer'],
+    retentionMs: unitMs * 10,
+    compactEveryMs: unitMs / 2,
+    checkpointChance: 0.3,
+    segmentSizeBytes: 6 * Math.max(600, recordBytesMax),
+  }),
+};
+
+/** Those seeds, and in turn all that end with 1, aim at one kind of moment, with a quick disk and few kinds of faults. Others stay as they are. */
 export function aimed(scenario: Scenario): Scenario {
   const { seed, core, leaderStays, changesReplicas } = scenario;
-  if (seed % 10 !== 1 || leaderStays || changesReplicas) return scenario;
+  const aim = seed % 10 === 1 ? AIMS[Math.floor(seed / 10) % AIMS.length] : RARE_AIMS[seed % 50];
+  if (aim === undefined || leaderStays || changesReplicas) return scenario;
   const unitMs = core.electionTimeoutMinMs!;
   return {
     ...scenario,
@@ -44,6 +60,6 @@ export function aimed(scenario: Scenario): Scenario {
     faultLengthMaxMs: unitMs * 2,
     huntChance: 0,
     burstMax: 1,
-    ...AIMS[Math.floor(seed / 10) % AIMS.length]!(scenario, unitMs),
+    ...aim(scenario, unitMs),
   };
 }

@@ -81,3 +81,31 @@ export class LeaderStays implements Invariant {
       this.#world.violate(this.name, `n${node.id} leads in term ${term}, after ${this.#term}`);
   }
 }
+
+/** No entry goes by its age before that time has really passed, whatever wall clocks do (R29). */
+export class KeptLongEnough implements Invariant {
+  readonly name = 'kept-long-enough';
+  readonly #world: World;
+  readonly #retentionMs: number;
+  /** By index, when there first was such an entry. */
+  readonly #bornMs: number[] = [];
+
+  constructor(world: World, retentionMs: number) {
+    this.#world = world;
+    this.#retentionMs = retentionMs;
+  }
+
+  appended(_node: WatchedNode, { index }: Entry): void {
+    this.#bornMs[index] ??= this.#world.nowMs;
+  }
+
+  expired({ id }: WatchedNode, throughIndex: number): void {
+    const ageMs = this.#world.nowMs - this.#bornMs[throughIndex]!;
+    // The clock that stamped it and the one that judges it may have drifted apart since the start.
+    if (ageMs + this.#world.nowMs * 2 * PACE + ROUNDING_MS < this.#retentionMs)
+      this.#world.report(
+        this.name,
+        `n${id} deletes entry ${throughIndex} after ${ageMs.toFixed(0)} of ${this.#retentionMs} ms`,
+      );
+  }
+}

@@ -1,7 +1,8 @@
 import { type Prng } from '@raftmq/base';
 import { type Entry } from '@raftmq/raft';
+import { BackedByMajority } from './answer-invariants.js';
 import { type Application } from './application.js';
-import { LeaderStays, SteadyTime } from './calm-invariants.js';
+import { KeptLongEnough, LeaderStays, SteadyTime } from './calm-invariants.js';
 import { LeaderIsHeard, OneVote } from './election-invariants.js';
 import { CommittedHistory, createInvariants, type Invariant } from './invariants.js';
 import { type Load } from './load.js';
@@ -86,7 +87,14 @@ export class Cluster<A extends Application = Application> {
       // A successor has the id of another machine, and an only voter needs nobody's answer.
       ...(scenario.changesReplicas
         ? []
-        : [new OneVote(world), new LeaderIsHeard(world, scenario.core.leaseMs!)]),
+        : [
+            new OneVote(world),
+            new LeaderIsHeard(world, scenario.core.leaseMs!),
+            new BackedByMajority(world, scenario),
+          ]),
+      ...(scenario.retentionMs === undefined
+        ? []
+        : [new KeptLongEnough(world, scenario.retentionMs)]),
       new SteadyTime(world, scenario.faultLengthMaxMs * 2),
       ...(scenario.leaderStays ? [new LeaderStays(world, scenario.safetyMs)] : []),
       ...(this.operator === null ? [] : [this.operator]),

@@ -7,10 +7,12 @@ export type Edit = readonly [file: string, from: string, to: string];
 const core = (name: string): string => `raft/src/core/${name}.ts`;
 const log = (name: string): string => `broker-store/src/commitlog/${name}.ts`;
 const DRIVER = 'raft/src/driver/raft-driver.ts';
+const EARLY = 'raft/src/driver/early-acks.ts';
 const VOTES = 'raft/src/log/file-hard-state-store.ts';
 const SLOTS = 'raft/src/log/two-slot-file.ts';
 
 const plant = (what: string, ...edits: Edit[]) => ({ workload: 'raft', what, edits }) as const;
+const inBroker = (what: string, ...edits: Edit[]) => ({ workload: 'broker', what, edits }) as const;
 
 /** Mistakes for which brokers have no switch: the simulator writes them into a copy of its own program. */
 export const editedPlants = {
@@ -110,10 +112,10 @@ export const editedPlants = {
     'let answered = 1',
     'let answered = Infinity',
   ]),
-  'read-round-reused': plant('one answered round confirms all reads of a term', [
+  'read-round-reused': plant('a read is confirmed by the round before its own', [
     core('leader'),
     '>= reads.round',
-    '>= 1',
+    '>= Math.max(1, reads.round - 1)',
   ]),
   'reads-before-noop': plant('a new leader serves reads before it has committed an entry', [
     core('leader'),
@@ -125,6 +127,26 @@ export const editedPlants = {
     'run(this.#committedThrough)',
     'run(Math.max(this.#committedThrough, this.#core.durableIndex))',
   ]),
+  'early-ack-unsynced': plant('with ASYNC, a leader acknowledges before its own disk has it', [
+    EARLY,
+    '|| next.index > core.durableIndex',
+    '',
+  ]),
+  'lag-unbounded': plant('with ASYNC, a leader acknowledges however far the others are behind', [
+    EARLY,
+    '>= this.#lagMaxMs',
+    '>= Infinity',
+  ]),
+  'lease-unchecked': plant(
+    'with ASYNC, the lease is looked at before a write, and not when it is acknowledged',
+    [EARLY, '!core.leaseValid(nowMs)', 'core.role !== "leader"'],
+    [
+      core('raft-core'),
+      'input.kind !== "propose"',
+      'input.kind !== "propose" && input.kind !== "synced"',
+    ],
+    [DRIVER, 'gapMs <= this.#config.stallMs', 'true'],
+  ),
   'lost-disk-votes': plant('a replica that knows that it lost its memory votes', [
     core('vote'),
     '|| replica.lostDisk',
@@ -172,5 +194,35 @@ export const editedPlants = {
     log('log-writer'),
     'await this.#removeFiles(...;',
     '',
+  ]),
+  'damage-skipped': plant(
+    'a damaged entry in the middle of the log is taken for a torn end',
+    [log('recovery'), 'scanned.end < mark.durableEnd', 'false'],
+    [log('recovery'), 'scanned.end < mark.batchEnd', 'false'],
+  ),
+  'retention-by-wall-clock': plant('files of the log are as old as the clock of the machine says', [
+    log('retention'),
+    'Math.min(nowWallMs - lastMs, uptimeMs + beforeMs)',
+    'request.machineWallMs - lastMs',
+  ]),
+  'applied-index-apart': inBroker('the applied index is saved in another batch than its rows', [
+    'broker-store/src/state-store/kv-state-store.ts',
+    'return this.#kv.write({ puts: [meta, ...;',
+    'await this.#kv.write({ puts, deletes }); return this.#kv.write({ puts: [meta], deletes: [] });',
+  ]),
+  'offsets-off-log': inBroker('the leader keeps committed offsets to itself', [
+    'broker/src/leader/offsets/group-offsets.ts',
+    'const committed = await proposer.command(',
+    'const { tables } = this.#options; const committed = ((command) => applyCommand({ tables, nowMs: tables.appliedAtMs }, command, null))(',
+  ]),
+  'timer-clocks-mixed': inBroker('delivery times are compared with the monotonic clock', [
+    'broker/src/leader/timers/timer-service.ts',
+    'this.#claimBatch(nowMs)',
+    'this.#claimBatch(clock.monotonicMs())',
+  ]),
+  'receipts-unsigned': inBroker('a receipt handle is believed without its signature', [
+    'protocol/src/handles/receipt-handle.ts',
+    'wrong === 0',
+    'true',
   ]),
 };

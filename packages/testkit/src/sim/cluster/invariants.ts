@@ -49,6 +49,11 @@ export interface Invariant {
   installed?(node: WatchedNode, index: number, digest: string): void;
   /** A client was told that its value, in this entry, is stored; once for all values of an entry. */
   acked?(node: WatchedNode, entry: Entry): void;
+  /** As `acked`, before the entry is committed: with asynchronous replication. */
+  ackedEarly?(node: WatchedNode, entry: Entry): void;
+  readServed?(node: WatchedNode, askedMs: number): void;
+  /** Its log has deleted entries for their age. */
+  expired?(node: WatchedNode, throughIndex: number): void;
   /** A process has opened its log; the node's chain is still that of the process before. */
   opened?(node: WatchedNode, log: OpenedLog): void;
   /** A process came up with the log and applied index it recovered. */

@@ -1,6 +1,7 @@
 import { type Prng } from '@raftmq/base';
 import { type DiskError } from '../disk.js';
 import { type SimNetwork, type LinkMode } from '../network.js';
+import { planRot } from './bit-rot.js';
 import { type SimNode } from './node.js';
 import { type FaultKind, type Scenario } from './scenario.js';
 import { type World } from '../world.js';
@@ -170,6 +171,9 @@ export class Nemesis {
         return;
       case 'power-cut-behind':
         return this.#loseBehind(lengthMs, (node) => node.powerCut());
+      case 'bit-rot':
+        if (victim.serving) this.#later(lengthMs, planRot(victim, this.#random));
+        return;
       case 'old-copy':
         return this.#restoreOldCopy(lengthMs);
       case 'clean-restart':

@@ -1,4 +1,4 @@
-import { errorText, silentLogger, type Disk, type Prng } from '@raftmq/base';
+import { errorText, isMqError, silentLogger, type Clock, type Disk, type Prng } from '@raftmq/base';
 import { type CommitLog, InstallInbox, SavedStateSource } from '@raftmq/broker-store';
 import {
   BootManifest,
@@ -67,6 +67,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
   #driver: RaftDriver | null = null;
   #log: CommitLog | null = null;
   #application: A | null = null;
+  #clocks: readonly [group: Clock, machine: Clock] | null = null;
   #firstLogIndex = 1;
   #manifest: BootManifest | null = null;
   #book: PeerBook | null = null;
@@ -206,15 +207,27 @@ export class SimNode<A extends Application = Application> implements WatchedNode
     return this.#book?.takesPart ?? this.#takesPart;
   }
 
-  /** Starts a process, unless one runs. It serves some virtual time later. */
-  boot(): void {
+  get invariants(): readonly Invariant[] {
+    return this.#around.invariants();
+  }
+
+  /**
+   * Starts a process, unless one runs. It serves some virtual time later.
+   * @param repair its log is damaged: called when the process has refused it, before the next one starts
+   */
+  boot(repair?: () => void): void {
     if (this.#life !== null || this.seat.isEmpty) return;
     const life: Life = { node: this.id, alive: true, pausedUntilMs: 0 };
     this.#life = life;
     this.#stopping = false;
     this.#around.world.note(this.id, 'boot');
     this.#start(life).catch((error: unknown) => {
-      if (life.alive) this.#failed('restart', error);
+      if (!life.alive) return;
+      if (repair === undefined || !isMqError(error) || error.code !== 'LOG_CORRUPTED')
+        return this.#failed('restart', error);
+      this.#die('refuses its damaged log', true);
+      repair();
+      this.boot();
     });
   }
 
@@ -319,9 +332,27 @@ export class SimNode<A extends Application = Application> implements WatchedNode
     if (this.#log === null || this.#source === null || this.#stopping) return;
     const keepFromIndex = ruthless ? Infinity : this.#source.keepFromIndex;
     const throughIndex = Math.min(index, keepFromIndex - 1);
-    this.#log.compactThrough(throughIndex).catch((error: unknown) => {
-      this.#failed('compaction', error);
+    const { retentionMs } = this.#around.scenario;
+    const done =
+      retentionMs === undefined
+        ? this.#log.compactThrough(throughIndex)
+        : this.#expire(this.#log, throughIndex, retentionMs);
+    done.catch((error: unknown) => this.#failed('compaction', error));
+  }
+
+  async #expire(log: CommitLog, throughIndex: number, maxAgeMs: number): Promise<void> {
+    const [group, machine] = this.#clocks!;
+    const reason = await log.retain({
+      maxAgeMs,
+      maxTotalBytes: 0,
+      nowWallMs: group.wallMs(),
+      machineWallMs: machine.wallMs(),
+      nowMonotonicMs: group.monotonicMs(),
+      keepFromIndex: throughIndex + 1,
+      isNeeded: async () => false,
     });
+    if (reason === null) return;
+    for (const invariant of this.invariants) invariant.expired?.(this, log.firstIndex - 1);
   }
 
   async #start(life: Life): Promise<void> {
@@ -331,6 +362,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
     const logger = silentLogger;
     const groupClock = new GroupClock(machineClock, logger);
     const clock = plant === 'time-jumps' ? machineClock : groupClock;
+    this.#clocks = [clock, machineClock];
     this.hasFollowed = false;
     const manifest = this.#acknowledgesUnsynced ? await this.#openManifest(disk) : null;
     const installDirectory = `${this.#directory}/install`;
@@ -370,10 +402,10 @@ export class SimNode<A extends Application = Application> implements WatchedNode
           onFailure: (error) => this.#failed('no-crash', error),
         })
       : null;
-    for (const invariant of this.#around.invariants()) invariant.opened?.(this, log);
+    for (const invariant of this.invariants) invariant.opened?.(this, log);
     this.chain.rebuild(log, this.#around.committed.sumAt(log.firstIndex - 1));
     this.#power.seen();
-    for (const invariant of this.#around.invariants()) invariant.booted?.(this);
+    for (const invariant of this.invariants) invariant.booted?.(this);
     this.#log = log;
     this.#manifest = manifest;
     this.#book = book;
@@ -419,6 +451,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
       scheduler: { defer: (run) => void world.schedule(0, life, 'turn end', run) },
       testOnlyBugs: {
         commitsOldTerms: plant === 'commit-old-term',
+        changesMembersEarly: plant === 'members-before-noop',
         countsLearners: plant === 'learners-counted',
       },
     });
@@ -437,7 +470,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
 
   #tookOver(index: number, digest: string): void {
     this.#around.world.note(this.id, `has the state of entry ${index} from another node`);
-    for (const invariant of this.#around.invariants()) invariant.installed?.(this, index, digest);
+    for (const invariant of this.invariants) invariant.installed?.(this, index, digest);
   }
 
   #openManifest(disk: Disk): Promise<BootManifest> {
@@ -456,7 +489,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
   #applied(entry: Entry, results: readonly unknown[], digest: string): void {
     this.#book?.goneOn();
     const first = entry.index === this.#around.committed.lastIndex + 1;
-    for (const invariant of this.#around.invariants()) invariant.applied?.(this, entry, digest);
+    for (const invariant of this.invariants) invariant.applied?.(this, entry, digest);
     if (first) this.#around.onCommitted(entry, results);
   }
 
@@ -468,7 +501,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
       this.id,
       `${status.role} term=${status.term} leader=${status.leaderId ?? '-'}${status.writable ? ' writable' : ''}`,
     );
-    for (const invariant of this.#around.invariants()) invariant.roleChanged?.(this, status);
+    for (const invariant of this.invariants) invariant.roleChanged?.(this, status);
     if (elected) this.#around.onElected(this);
   }
 

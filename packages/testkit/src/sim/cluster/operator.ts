@@ -43,6 +43,8 @@ export class Operator implements Invariant {
   readonly #strikeChance: number;
   readonly #spares: SimNode[];
   #subject: SimNode;
+  /** By term, the index of its first entry. */
+  readonly #firstIndexes: number[] = [];
   #term = 0;
   #appliedIndex = 0;
   #admissionIndex = 0;
@@ -79,9 +81,15 @@ export class Operator implements Invariant {
   }
 
   appended(node: WatchedNode, entry: Entry): void {
+    this.#firstIndexes[entry.term] ??= entry.index;
     if (entry.type !== entryType.membership || entry.index <= this.#appliedIndex) return;
     this.#strike(node);
     if (node.role.role !== 'leader') return;
+    if (this.#group.nodes[node.id]!.driver!.status().commitIndex < this.#firstIndexes[entry.term]!)
+      this.#group.world.violate(
+        'own-term-first',
+        `n${node.id} changes the members before it has committed in term ${entry.term}`,
+      );
     const { members, before } = membershipAfter(null, entry)!;
     for (const { id, voter } of members) {
       const was = before?.members.find((member) => member.id === id);

@@ -115,6 +115,10 @@ export const plants = {
     workload: 'replicas',
     what: 'what a learner has counts as if a voter had it',
   },
+  'members-before-noop': {
+    workload: 'replicas',
+    what: 'a new leader changes the members before it has committed an entry',
+  },
   'admission-not-synced': {
     workload: 'replicas',
     what: 'a new replica says that it takes part before its disk knows',

@@ -36,6 +36,8 @@ const linkFaultKinds = ['narrow-link'] as const;
 /** Drawn where the leader has to stay: it can do without one follower. */
 const calmFaultKinds = ['stall-follower'] as const;
 export type FaultKind =
+  // Only where a seed aims at it.
+  | 'bit-rot'
   | (typeof faultKinds)[number]
   | (typeof diskFaultKinds)[number]
   | (typeof failedSyncKinds)[number]
@@ -93,6 +95,8 @@ export interface Scenario {
   readonly recordBytesMax: number;
   readonly checkpointChance: number;
   readonly compactEveryMs: number;
+  /** Files of the log go only when they are this old. */
+  readonly retentionMs?: number;
   /** Each log loses its beginning by itself, whatever others lack: those get a state instead (R14, R15). */
   readonly ownRetention: boolean;
   readonly readChance: number;
@@ -241,6 +245,9 @@ export function drawScenario(seed: number, random: Prng): Scenario {
       noQuorumPendingMax: random.pick([4, 1000]),
       applySliceBytes: random.pick([512, 65_536]),
       proposalTimeoutMs,
+      // Values hear of their early acknowledgement, and wait for the commit all the same.
+      brokerRole: seed % 2 === 0 ? 'SYNC_DOUBLE_WRITE' : 'ASYNC',
+      asyncLagMaxMs: unitMs * (seed % 4 === 1 ? 0.3 : 3),
     },
     network,
     disk: drawDisk(unitMs, random),

@@ -1,5 +1,5 @@
 import { type Prng } from '@raftmq/base';
-import { type Entry, type Proposal, type RejectReason } from '@raftmq/raft';
+import { type Entry, type Proposal, type RejectReason, type SealContext } from '@raftmq/raft';
 import { type HistoryFault, ValueHistory } from '../../model/value-history.js';
 import {
   HashHost,
@@ -200,11 +200,13 @@ export class ValueLoad implements Load<HashStateMachine> {
 
   #read(node: HashNode): void {
     const { life } = node;
+    const askedMs = this.#world.nowMs;
     const { ackedIndexMax: mustSee, losses } = this.history;
     node.driver!.readIndex().then(
       (index) => {
         if (life === null || !life.alive) return;
         this.#reads++;
+        for (const invariant of node.invariants) invariant.readServed?.(node, askedMs);
         const applied = node.application?.appliedIndex ?? index;
         if (losses !== this.history.losses) return;
         if (index >= mustSee && applied >= index) return;
@@ -229,6 +231,7 @@ class ValueProposal implements Proposal {
   readonly #node: HashNode;
   readonly #values: readonly number[];
   readonly #recordBytes: number;
+  #index = 0;
 
   constructor(workload: ValueLoad, node: HashNode, values: readonly number[], recordBytes: number) {
     this.#workload = workload;
@@ -239,9 +242,15 @@ class ValueProposal implements Proposal {
     this.recordCount = values.length;
   }
 
-  write(frame: Buffer, at: number): number {
+  write(frame: Buffer, at: number, { index }: SealContext): number {
+    this.#index = index;
     for (const value of this.#values) at = writeValueRecord(frame, at, this.#recordBytes, value);
     return at;
+  }
+
+  storedByLeader(): void {
+    const [entry] = this.#node.read(this.#index, this.#index);
+    for (const invariant of this.#node.invariants) invariant.ackedEarly?.(this.#node, entry!);
   }
 
   committed(results: readonly unknown[], from: number): void {

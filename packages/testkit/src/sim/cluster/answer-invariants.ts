@@ -1,0 +1,80 @@
+import { type Entry, type NodeId, type PeerMessage } from '@raftmq/raft';
+import { type World } from '../world.js';
+import { type Invariant, type WatchedNode } from './invariants.js';
+import { type Scenario } from './scenario.js';
+
+/** The monotonic clocks of the nodes are off by up to 1 %. */
+const PACE = 1.011;
+
+interface Answers {
+  lastMs: number;
+  term: number;
+  /** The highest in that term. */
+  matchIndex: number;
+}
+
+/**
+ * What a leader says without a commit is backed by what most followers have said to it: a read by answers given after it was asked
+ * (R10), an early acknowledgement by answers within the lease, to all entries but the youngest. For groups whose members stay.
+ */
+export class BackedByMajority implements Invariant {
+  readonly name = 'backed-by-majority';
+  readonly #world: World;
+  readonly #scenario: Scenario;
+  /** By leader and follower. */
+  readonly #answers = new Map<NodeId, Map<NodeId, Answers>>();
+  /** By term and index, of entries with records. */
+  readonly #sealedMs = new Map<number, number>();
+
+  constructor(world: World, scenario: Scenario) {
+    this.#world = world;
+    this.#scenario = scenario;
+  }
+
+  sent(message: PeerMessage): void {
+    if (message.kind !== 'append-response') return;
+    const { from, to, term, success } = message;
+    if (!this.#answers.has(to)) this.#answers.set(to, new Map());
+    const answers = this.#answers.get(to)!;
+    const known = answers.get(from) ?? { lastMs: 0, term, matchIndex: 0 };
+    answers.set(from, known);
+    known.lastMs = this.#world.nowMs;
+    if (!success || term < known.term) return;
+    known.matchIndex = Math.max(term === known.term ? known.matchIndex : 0, message.matchIndex);
+    known.term = term;
+  }
+
+  appended({ role }: WatchedNode, { term, index, recordCount }: Entry): void {
+    if (role.role === 'leader' && recordCount > 0)
+      this.#sealedMs.set(keyOf(term, index), this.#world.nowMs);
+  }
+
+  readServed({ id }: WatchedNode, askedMs: number): void {
+    if (this.#ofMost(id, 'lastMs') < askedMs)
+      this.#world.report(
+        this.name,
+        `n${id} serves a read, and no majority answered since it was asked`,
+      );
+  }
+
+  ackedEarly({ id, durable }: WatchedNode, entry: Entry): void {
+    const { nowMs } = this.#world;
+    const { core, driver } = this.#scenario;
+    const wrong = (how: string): void =>
+      this.#world.violate(this.name, `n${id} acknowledges entry ${entry.index} ${how}`);
+    if (!durable.holds(entry)) wrong('before its own disk has it');
+    if (nowMs - this.#ofMost(id, 'lastMs') > core.leaseMs! * PACE) wrong('after its lease');
+    const lacking = this.#ofMost(id, 'matchIndex') + 1;
+    const lagMs = nowMs - (this.#sealedMs.get(keyOf(entry.term, lacking)) ?? nowMs);
+    if (lagMs > driver.asyncLagMaxMs! * PACE)
+      wrong(`while most lack entry ${lacking}, which is ${lagMs.toFixed(0)} ms old`);
+  }
+
+  /** What so many followers have reached that they are a majority with their leader. */
+  #ofMost(leader: NodeId, field: keyof Answers): number {
+    const values = [...(this.#answers.get(leader)?.values() ?? [])].map((one) => one[field]);
+    return [Infinity, ...values.sort((a, b) => b - a)][this.#scenario.nodeCount >> 1] ?? -Infinity;
+  }
+}
+
+const keyOf = (term: number, index: number): number => index * 0x10_0000 + term;
