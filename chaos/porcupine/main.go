@@ -1,0 +1,84 @@
+// A second opinion on the history of a chaos run (docs/chaos.md): Porcupine searches for an order of the calls that explains every answer.
+//
+//	go run -C chaos/porcupine . "$PWD"/raftmq-chaos/*/SYNC_FLUSH/history
+//
+// It knows of no promise that allows a loss. Exit code 0: all is linearizable. 1: not so, or not decided in time. 2: wrong usage.
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/anishathalye/porcupine"
+)
+
+// For one queue, or the offset.
+const searchTimeMax = 2 * time.Minute
+
+// As docs/formats/chaos-history.md has it.
+type event struct {
+	Op, ID, Workload, Queue, Outcome string
+	FromMs, ToMs                     float64
+	DueMs                            *float64
+	Offset                           int
+}
+
+func main() {
+	if len(os.Args) < 2 {
+		fmt.Fprintln(os.Stderr, "usage: go run . HISTORY_DIRECTORY ...")
+		os.Exit(2)
+	}
+	code := 0
+	for _, directory := range os.Args[1:] {
+		events, err := read(directory)
+		if err != nil {
+			fmt.Fprintln(os.Stderr, err)
+			os.Exit(2)
+		}
+		objects := objectsOf(events)
+		calls, good := 0, 0
+		for _, name := range slices.Sorted(maps.Keys(objects)) {
+			result := porcupine.CheckOperationsTimeout(model, objects[name], searchTimeMax)
+			fmt.Printf("%-8s%7d calls  %s\n", result, len(objects[name]), name)
+			calls += len(objects[name])
+			if result == porcupine.Ok {
+				good++
+			}
+		}
+		fmt.Printf("%s: %d of %d linearizable, %d calls\n", directory, good, len(objects), calls)
+		if good == 0 || good < len(objects) {
+			code = 1
+		}
+	}
+	os.Exit(code)
+}
+
+func read(directory string) ([]event, error) {
+	paths, _ := filepath.Glob(filepath.Join(directory, "*.jsonl"))
+	if len(paths) == 0 {
+		return nil, fmt.Errorf("%s has no *.jsonl: name the directory history/ of a run, by its whole path", directory)
+	}
+	var events []event
+	for _, path := range paths {
+		file, err := os.Open(path)
+		if err != nil {
+			return nil, err
+		}
+		defer file.Close()
+		for decoder := json.NewDecoder(file); decoder.More(); {
+			var one event
+			if err := decoder.Decode(&one); err != nil {
+				return nil, fmt.Errorf("%s: %w", path, err)
+			}
+			if one.Op != "delivery" && one.Op != "ack" {
+				events = append(events, one)
+			}
+		}
+	}
+	return events, nil
+}
