@@ -8,12 +8,14 @@ import { FAMILIES, FAULTS } from './faults/catalogue.js';
 import { WORKLOADS, type Workload } from './history/events.js';
 import { targetElsewhere } from './targets/elsewhere.js';
 import { localTarget } from './targets/local.js';
-import { DURABILITIES } from './targets/raftmq-cluster.js';
+import { DURABILITIES, type Durability } from './targets/raftmq-cluster.js';
 import { rocketMqTarget } from './targets/rocketmq.js';
 import { type Target } from './targets/target.js';
 
 /** The judges hold a history in memory. */
 export const MESSAGES_MAX = 1_000_000;
+
+const MODES = Object.keys(DURABILITIES) as Durability[];
 
 export const HELP = `raftmq chaos: breaks a cluster of real processes while real clients use it, and judges what they were told
 
@@ -24,11 +26,12 @@ usage: raftmq chaos [--time T | --rounds N] [--mix FAULTS] [FLAG ...]
   --mix LIST        faults or families of them, as below, separated by commas (default all)
   --workloads LIST  ${WORKLOADS.join(', ')} (default all)
   --clients LIST    raftmq (@raftmq/client), apache (the official SDK, rocketmq-client-nodejs) (default all)
-  --durability LIST ${DURABILITIES.join(', ')} (default all: the first gets three quarters of the time)
+  --durability LIST ${MODES.join(', ')}: the flushDiskType, behind ASYNC+
+                    with brokerRole ASYNC (default all: the first gets three quarters of the time)
   --replicas N      3 or 5 (default 3)
   --set NAME=VALUE  a setting of the brokers; may be repeated. The judges are not told
   --rate N          messages a second (default 200)
-  --hold T          a fault lasts between half of this and all of it (default 5s)
+  --hold T          a fault lasts between half of this and all of it (default 5s); below 1s the next comes sooner too
   --patience T      longest wait for the cluster to come back, and for a missing message (default 150s)
   --seed N          decides the order of faults and their victims; timing cannot be repeated
   --out DIRECTORY   for report.html, summary.json, histories and logs (default raftmq-chaos/ and the time)
@@ -165,7 +168,7 @@ function targetsOf(
     refuse('does not go with --rocketmq', 'durability', 'replicas');
     return [rocketMqTarget(values.rocketmq, Object.fromEntries(settings))];
   }
-  return listOf('durability', values.durability ?? 'all', DURABILITIES).map((durability) =>
+  return listOf('durability', values.durability ?? 'all', MODES).map((durability) =>
     localTarget(durability, replicas, Object.fromEntries(settings)),
   );
 }
@@ -192,5 +195,5 @@ function number(flag: string, text: string, kind: typeof count, min: number, max
 }
 
 function quoted(word: string): string {
-  return /^[\w,=./-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`;
+  return /^[\w,=./+-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`;
 }

@@ -23,6 +23,10 @@ const TOPIC_TYPES: Partial<Record<Workload, TopicType>> = {
   delay: 'DELAY',
 };
 const WATCH_EVERY_MS = 500;
+/** Between two faults. */
+const CALM_MS_MAX = 1_000;
+/** A timer that is so late was not held up by work: the machine was suspended. */
+const STANDSTILL_MS_MIN = 5_000;
 
 export interface TrialPlan {
   readonly target: Target;
@@ -67,6 +71,7 @@ export class Trial {
     try {
       await this.#begin();
       void this.#watchLeader();
+      void this.#watchItself();
       await this.#strikeAll().catch((error: unknown) => this.#trouble('stuck', error));
       await Promise.all(this.#processes.map((one) => one.stopSending()));
       await this.#audit();
@@ -84,7 +89,12 @@ export class Trial {
 
   async #begin(): Promise<void> {
     const cluster = this.#cluster;
-    await this.#whole();
+    const trouble = await until(
+      'all replicas',
+      this.#site.patienceMs,
+      async () => only(this.#read(), 'trouble')[0] ?? (await this.#startAndCheck()),
+    );
+    if (trouble !== undefined) throw new Error(trouble.text);
     for (const workload of this.#plan.workloads) {
       const name = nameOf(this.#prefix, workload);
       await until(`topic ${name}`, this.#site.patienceMs, async () => {
@@ -119,31 +129,40 @@ export class Trial {
     const { faults, timeMs, rounds, seed, signal } = this.#plan;
     const random = createPrng(seed);
     const endMs = nowMs() + timeMs;
+    const calmMs = Math.min(CALM_MS_MAX, this.#plan.holdMs);
     for (let round = 0; round < rounds; round++) {
       for (const kind of shuffled(faults, random)) {
-        await sleep(random.integer(300, 1_000));
+        await sleep(random.integer(Math.round(0.3 * calmMs), calmMs));
         if (nowMs() > endMs || signal.aborted) return;
         await this.#strike(kind, random.fork(`${round} ${kind}`));
+        // As its error message advises.
+        for (const broker of this.#cluster.brokers)
+          if (broker.metDamage === true)
+            await this.#strike('wipe-disk', random.fork('advised'), broker);
       }
     }
   }
 
-  async #strike(kind: string, random: Prng): Promise<void> {
+  async #strike(kind: string, random: Prng, victim?: Server): Promise<void> {
     const { history, network } = this.#site;
     const scene = await this.#scene(random);
+    const fault = FAULTS.get(kind)!;
+    const { term = 0 } = this.#cluster;
     const fromMs = nowMs();
 
     let blow: Blow = { detail: 'it did not come to its end' };
     try {
-      blow = await FAULTS.get(kind)!.strike(scene);
+      blow = await fault.strike({ ...scene, victim: victim ?? scene.victim });
     } finally {
       const toMs = nowMs();
       network.heal();
       await this.#whole()
         .then(() => this.#served())
-        .finally(() =>
-          history.add({ op: 'fault', kind, struck: true, ...blow, fromMs, toMs, wholeMs: nowMs() }),
-        );
+        .finally(() => {
+          const failovers = fault.isOrderly === true ? 0 : (this.#cluster.term ?? 0) - term;
+          const times = { fromMs, toMs, wholeMs: nowMs() };
+          history.add({ op: 'fault', kind, struck: true, ...blow, ...times, failovers });
+        });
     }
     this.#plan.say(
       `${String(this.#acknowledged).padStart(7)} acknowledged  ${kind}: ${blow.detail}${blow.struck === false ? ' (no effect)' : ''}`,
@@ -172,11 +191,13 @@ export class Trial {
   }
 
   #whole(): Promise<void> {
+    return until('all replicas', this.#site.patienceMs, () => this.#startAndCheck());
+  }
+
+  async #startAndCheck(): Promise<undefined> {
     const cluster = this.#cluster;
-    return until('all replicas', this.#site.patienceMs, async () => {
-      for (const server of [...cluster.nameServers, ...cluster.brokers]) await server.start();
-      await cluster.checkWhole();
-    });
+    for (const server of [...cluster.nameServers, ...cluster.brokers]) await server.start();
+    await cluster.checkWhole();
   }
 
   async #served(): Promise<void> {
@@ -207,6 +228,16 @@ export class Trial {
       if (leader !== null)
         this.#site.history.add({ op: 'node', atMs, node: leader.name, state: 'leader' });
       await sleep(WATCH_EVERY_MS);
+    }
+  }
+
+  async #watchItself(): Promise<void> {
+    while (!this.#isOver) {
+      const fromMs = nowMs();
+      await sleep(WATCH_EVERY_MS);
+      const toMs = nowMs();
+      if (toMs - fromMs > STANDSTILL_MS_MIN)
+        this.#site.history.add({ op: 'standstill', fromMs, toMs });
     }
   }
 

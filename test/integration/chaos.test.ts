@@ -52,7 +52,9 @@ describe('a round of faults under all workloads', () => {
   });
 
   const broken = (history: readonly Event[]) =>
-    judge(history, { blackoutLossMs: 0, notPromised: [] }).findings.map(({ rule }) => rule);
+    judge(history, { blackoutLossMs: 0, failoverLossMs: 0, notPromised: [] }).findings.map(
+      ({ rule }) => rule,
+    );
 
   /** The first and the last acknowledged message of a queue. */
   function ends(): [Stored, Stored] {
@@ -98,5 +100,15 @@ test('a misspelt fault starts nothing', () => {
   expect(chaos('--mix', 'kill-leder')).toMatchObject({
     status: 2,
     stderr: expect.stringContaining('did you mean "kill-leader"'),
+  });
+});
+
+test('brokers that do not start end the run with their last words', () => {
+  const out = mkdtempSync(join(tmpdir(), 'raftmq-chaos-'));
+  const { status, stderr } = chaos('--set', 'cacheBytes=1', '--out', out);
+  rmSync(out, { recursive: true });
+  expect({ status, stderr }).toEqual({
+    status: 1,
+    stderr: expect.stringMatching(/broker-\d ended with 2: /),
   });
 });

@@ -28,6 +28,8 @@ export interface Blow {
 export interface FaultKind<S extends Server = Server> {
   readonly what: string;
   readonly needs: readonly Means[];
+  /** Leaders hand over: no durability may lose anything by it. */
+  readonly isOrderly?: true;
   /** Afterwards the run heals all links, and starts what is down. */
   strike(scene: Scene<S>): Promise<Blow>;
 }

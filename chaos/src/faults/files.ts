@@ -29,6 +29,7 @@ function damaging(
       const path = pickFile(victim.dataDirectory, random);
       const how = damage(path, random.integer(0, statSync(path).size - 1));
       const detail = `${victimOf(scene)}, ${relative(victim.dataDirectory, path)} ${how}`;
+      victim.damagedFiles.push(path);
       victim.mayGiveUp = true;
       await victim.start();
       await until(`${detail}, to come back or give up`, site.patienceMs, () =>
@@ -61,9 +62,10 @@ export const fileFaults: FaultKinds<Machine> = {
     what: 'a killed broker comes back with an empty disk',
     needs: ['files'],
     async strike(scene) {
+      const why = scene.victim.metDamage ? ', which had met an earlier damage of its files' : '';
       await scene.victim.kill();
       scene.victim.wipe();
-      return { detail: victimOf(scene) };
+      return { detail: victimOf(scene) + why };
     },
   },
 };

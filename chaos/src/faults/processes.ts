@@ -68,6 +68,7 @@ export const operatorFaults: FaultKinds = {
   'rolling-restart': {
     what: 'each broker is stopped and started, one after the other',
     needs: ['stop'],
+    isOrderly: true,
     async strike({ cluster, random, whole }) {
       const brokers = shuffled(cluster.brokers, random);
       for (const broker of brokers) {
@@ -106,6 +107,7 @@ export const operatorFaults: FaultKinds = {
   transfer: {
     what: 'the leader hands over',
     needs: ['transfer'],
+    isOrderly: true,
     strike: ({ cluster, followers: [to] }) =>
       cluster.transfer!(to).then(
         () => ({ detail: `to ${to.name}` }),

@@ -91,11 +91,18 @@ export interface Fault extends Span {
   readonly struck: boolean;
   /** When all replicas were ready again, and all clients served. */
   readonly wholeMs: number;
+  /** Terms that began until then; 0 where leaders hand over in good order. */
+  readonly failovers: number;
 }
 
 /** Most machines lost their power, between these two times. */
 interface Blackout extends Span {
   readonly op: 'blackout';
+}
+
+/** The run itself did not run. No rule is excused by it, but a gap around it says nothing of the cluster. */
+interface Standstill extends Span {
+  readonly op: 'standstill';
 }
 
 export interface NodeState {
@@ -114,7 +121,17 @@ interface Trouble {
 }
 
 export type Event =
-  Send | Delivery | Ack | Stored | End | OffsetCall | Fault | Blackout | NodeState | Trouble;
+  | Send
+  | Delivery
+  | Ack
+  | Stored
+  | End
+  | OffsetCall
+  | Fault
+  | Blackout
+  | Standstill
+  | NodeState
+  | Trouble;
 
 /** The events of these kinds, in the order that they had. */
 export function only<Op extends Event['op']>(

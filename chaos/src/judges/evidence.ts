@@ -7,6 +7,7 @@ import {
   type Span,
   type Stored,
 } from '../history/events.js';
+import { lostWithLeaders } from './failovers.js';
 import { type Finding, type Promises, type Rule } from './rules.js';
 
 /** All that was written down of one message. */
@@ -27,6 +28,8 @@ export class Evidence {
   /** In the order in which they came. */
   readonly deliveries: readonly Delivery[];
   readonly findings: Finding[] = [];
+  /** See {@link lostWithLeaders}. */
+  readonly failoverLosses: ReadonlyMap<Span, number> = new Map();
   readonly #promises: Promises;
   readonly #blackouts: readonly Span[];
 
@@ -46,6 +49,14 @@ export class Evidence {
       if (!places.some(({ queue, offset }) => queue === stored.queue && offset === stored.offset))
         places.push(stored);
     }
+    const undone = [...this.lives.values()].flatMap(({ send, places }) =>
+      send?.outcome === 'ok' &&
+      !places.some(({ offset }) => offset === send.offset) &&
+      this.binds(send)
+        ? [send]
+        : [],
+    );
+    this.failoverLosses = lostWithLeaders(undone, only(events, 'fault'), promises.failoverLossMs);
   }
 
   /** The power cut that may have undone what this call was told. */
@@ -58,7 +69,7 @@ export class Evidence {
 
   /** Whether what this call was told holds for ever. */
   binds(call: Span): boolean {
-    return this.blackoutAfter(call) === undefined;
+    return this.blackoutAfter(call) === undefined && !this.failoverLosses.has(call);
   }
 
   find(rule: Rule, atMs: number | null, text: string, excused = false): void {

@@ -4,6 +4,7 @@ import { describe, expect, test } from '@jest/globals';
 import {
   type Delivery,
   type Event,
+  type Fault,
   type OffsetCall,
   type Send,
   type Stored,
@@ -12,7 +13,7 @@ import { gapsMs } from './gaps.js';
 import { judge } from './judge.js';
 import { type Promises, type Rule } from './rules.js';
 
-const STRICT: Promises = { blackoutLossMs: 0, notPromised: [] };
+const STRICT: Promises = { blackoutLossMs: 0, failoverLossMs: 0, notPromised: [] };
 const at = (fromMs: number) => ({ client: 'c', outcome: 'ok', fromMs, toMs: fromMs + 10 }) as const;
 const message = (n: number) => ({ workload: 'queue', id: `m${n}`, offset: n }) as const;
 
@@ -120,16 +121,43 @@ describe('a power cut of most machines', () => {
   });
 });
 
+const fault: Fault = {
+  op: 'fault',
+  kind: 'k',
+  detail: '',
+  struck: true,
+  fromMs: 1_500,
+  toMs: 2_000,
+  wholeMs: 4_500,
+  failovers: 1,
+};
+
+describe('with asynchronous replication a leader that fails', () => {
+  const lax = { ...STRICT, failoverLossMs: 1_000 };
+
+  test('excuses one stretch of sends', () => {
+    expect(broken([send(1), send(2), fault], lax)).toEqual([]);
+    expect(judge([send(1), send(2), fault], lax).failoverLoss).toEqual({
+      count: 2,
+      longestMs: 990,
+    });
+    expect(broken([send(1), send(3), { ...fault, failovers: 2 }], lax)).toEqual([]);
+    expect(broken([send(2), fault])).toEqual(['lost']);
+  });
+
+  test.each<[string, Event[]]>([
+    ['a longer stretch', [send(1), send(3), fault]],
+    ['an older send', [send(1, at(400)), fault]],
+    ['a later send', [send(5), fault]],
+    ['what a consumer saw', [send(2), delivery(2), fault]],
+    ['a transaction', [send(2, { dueMs: 2_000, decision: 'commit' }), fault]],
+    ['a handover', [send(2), { ...fault, failovers: 0 }]],
+  ])('does not excuse %s', (_, events) => {
+    expect(broken(events, lax)).toEqual(['lost']);
+  });
+});
+
 test('a gap reaches from one acknowledged send to the next', () => {
-  const fault: Event = {
-    op: 'fault',
-    kind: 'k',
-    detail: '',
-    struck: true,
-    fromMs: 1_500,
-    toMs: 2_000,
-    wholeMs: 4_500,
-  };
   const sends = [send(0), send(1), send(2, { outcome: 'unknown' }), send(4), send(5), send(20)];
   expect([...gapsMs([...sends, fault], 'c').values()]).toEqual([3_000]);
 });

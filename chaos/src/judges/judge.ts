@@ -11,6 +11,8 @@ export interface Verdict {
   readonly sends: { ok: number; refused: number; unknown: number; unknownStored: number };
   /** How long before its power cut the oldest lost message was acknowledged, of those that may be lost. */
   readonly oldestLossMs: number;
+  /** Messages that were lost with a leader as the promise allows, and the longest stretch of them. */
+  readonly failoverLoss: { count: number; longestMs: number };
 }
 
 /** Judges a history. Knows nothing but the events: no code of a broker or a client is behind it. */
@@ -18,12 +20,18 @@ export function judge(events: readonly Event[], promises: Promises): Verdict {
   const evidence = new Evidence(events, promises);
   const sends = { ok: 0, refused: 0, unknown: 0, unknownStored: 0 };
   let oldestLossMs = 0;
+  const failoverLoss = { count: 0, longestMs: 0 };
   for (const life of evidence.lives.values()) {
     judgeMessage(evidence, life);
     const { send, places } = life;
     if (send === null) continue;
     sends[send.outcome]++;
     if (send.outcome === 'unknown' && places.length > 0) sends.unknownStored++;
+    const afterMs = evidence.failoverLosses.get(send);
+    if (afterMs !== undefined && places.length + life.deliveries.length === 0) {
+      failoverLoss.count++;
+      failoverLoss.longestMs = Math.max(failoverLoss.longestMs, Math.round(afterMs));
+    }
     if (send.outcome === 'ok' && send.decision !== 'rollback' && places.length === 0)
       oldestLossMs = Math.max(
         oldestLossMs,
@@ -35,7 +43,12 @@ export function judge(events: readonly Event[], promises: Promises): Verdict {
   judgeOffsets(evidence, only(events, 'commit-offset', 'read-offset'));
   judgeProgress(evidence, events);
   for (const { rule, atMs, text } of only(events, 'trouble')) evidence.find(rule, atMs, text);
-  return { findings: evidence.findings, sends, oldestLossMs: Math.round(oldestLossMs) };
+  return {
+    findings: evidence.findings,
+    sends,
+    oldestLossMs: Math.round(oldestLossMs),
+    failoverLoss,
+  };
 }
 
 /** Who refuses everything breaks no other rule. */

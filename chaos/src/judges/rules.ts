@@ -19,6 +19,8 @@ export type Rule = keyof typeof RULES;
 export interface Promises {
   /** What was answered so shortly before most machines lost their power may be undone; 0 = nothing. */
   readonly blackoutLossMs: number;
+  /** A leader that fails may take with it the sends of so long a time, which no consumer has seen; 0 = none. */
+  readonly failoverLossMs: number;
   readonly notPromised: readonly Rule[];
 }
 

@@ -20,6 +20,10 @@ export class Machine implements Server {
   readonly switches: Switches;
   /** It was given a reason to end with code 1. */
   mayGiveUp = false;
+  /** Paths of files that a fault has damaged. A process that ends with one of them in its last words had a reason. */
+  readonly damagedFiles: string[] = [];
+  /** It has met such damage while it ran, and was started again at once. */
+  metDamage = false;
   readonly #site: Site;
   readonly #command: (machine: Machine) => readonly string[];
   readonly #logFile: string;
@@ -77,10 +81,7 @@ export class Machine implements Server {
         this.#note('down');
         // A JVM that was asked to stop ends with 143.
         const asked = this.#isEnding && ['SIGKILL', 'SIGTERM', 0, 143].includes(signal ?? code!);
-        if (!asked && !(this.mayGiveUp && code === 1)) {
-          const text = `${this.name} ended with ${signal ?? code}: ${this.lastWords}`;
-          this.#site.history.add({ op: 'trouble', atMs: nowMs(), rule: 'crashed', text });
-        }
+        if (!asked && !(this.mayGiveUp && code === 1)) this.#endedByItself(signal ?? code);
         resolve();
       });
     });
@@ -106,6 +107,8 @@ export class Machine implements Server {
   /** Empties its disk, while it is down. */
   wipe(): void {
     rmSync(this.dataDirectory, { recursive: true, force: true });
+    this.damagedFiles.length = 0;
+    this.metDamage = false;
     this.forgetWrites();
   }
 
@@ -120,6 +123,19 @@ export class Machine implements Server {
   /** While it is down: its files are on the disk as they are. */
   forgetWrites(): void {
     for (const journal of this.#journals.splice(0)) rmSync(journal, { force: true });
+  }
+
+  #endedByItself(how: string | number | null): void {
+    const { lastWords } = this;
+    if (how === 1 && this.damagedFiles.some((path) => lastWords.includes(path))) {
+      this.metDamage = true;
+      // So it says that it does not start.
+      if (lastWords.startsWith('raftmq broker: ')) this.wipe();
+      if (!this.#isEnding) void this.start();
+      return;
+    }
+    const text = `${this.name} ended with ${how}: ${lastWords}`;
+    this.#site.history.add({ op: 'trouble', atMs: nowMs(), rule: 'crashed', text });
   }
 
   #end(signal: NodeJS.Signals): Promise<void> {

@@ -5,6 +5,8 @@ import { RULES, type Promises, type Rule } from '../judges/rules.js';
 import { type TrialPlan } from '../trial.js';
 
 const EXAMPLES_MAX = 5;
+/** A gap begins before its fault, and ends after it. */
+const NEAR_MS = 2_000;
 
 interface FaultRow {
   /** `all` in the last row. */
@@ -38,6 +40,8 @@ export interface Summary extends Omit<Verdict, 'findings'> {
   readonly impossible: readonly string[];
   /** Kinds whose turn did not come, or that had no effect. */
   readonly missed: readonly string[];
+  /** Faults that are in no row, as the run itself stood still around them. */
+  readonly uncounted: number;
 }
 
 /** From the first send to the end of the last. */
@@ -57,7 +61,14 @@ export function summarize(
 ): Summary {
   const { target, clients, workloads } = plan;
   const { fromMs, toMs } = spanOf(events);
-  const struck = only(events, 'fault').filter((fault) => fault.struck);
+  const standstills = only(events, 'standstill');
+  const effective = only(events, 'fault').filter((fault) => fault.struck);
+  const struck = effective.filter(
+    (fault) =>
+      !standstills.some(
+        (still) => still.fromMs < fault.wholeMs + NEAR_MS && still.toMs > fault.fromMs - NEAR_MS,
+      ),
+  );
   const failed = only(events, 'send').filter(({ outcome }) => outcome !== 'ok');
   const gaps = clients.map((client) => [client, gapsMs(events, client)] as const);
   const rowOf = (kind: string, faults: readonly Fault[]): FaultRow => ({
@@ -94,6 +105,7 @@ export function summarize(
       return { rule, broken: broken.length, allowed: all.length - broken.length, examples };
     }),
     faults: [...rows.filter(({ count }) => count > 0), rowOf('all', struck)],
+    uncounted: effective.length - struck.length,
     impossible: asked.filter((kind) => !plan.faults.includes(kind)),
     missed: rows.filter(({ count }) => count === 0).map(({ kind }) => kind),
   };

@@ -12,22 +12,37 @@ export function escaped(text: string): string {
   return text.replace(/[&<>"]/g, (sign) => `&#${sign.charCodeAt(0)};`).replace(/[^ -~]/g, '?');
 }
 
+/** What was lost, beside what the promise allows. */
+function losses({ rules, promises, failoverLoss, oldestLossMs }: Summary): string[] {
+  const { broken, allowed } = rules.find(({ rule }) => rule === 'lost')!;
+  const room = [];
+  if (promises.blackoutLossMs > 0)
+    room.push(
+      `It allows those acknowledged in the last ${figure(promises.blackoutLossMs)} ms before most machines lose power: ${figure(allowed - failoverLoss.count)} were, at most ${oldestLossMs} ms before.`,
+    );
+  if (promises.failoverLossMs > 0)
+    room.push(
+      `It allows those of ${figure(promises.failoverLossMs)} ms for each leader that fails: ${figure(failoverLoss.count)} were, in stretches of up to ${failoverLoss.longestMs} ms.`,
+    );
+  if (room.length === 0) return [`Lost: ${figure(broken + allowed)}. The promise allows none.`];
+  return [
+    `Lost: ${figure(broken + allowed)}, of them ${figure(broken)} against the promise.`,
+    ...room,
+  ];
+}
+
 /** What happened, in sentences. */
 export function sentences(summary: Summary): string[] {
-  const { sends, faults, rules, promises, impossible, missed } = summary;
-  const { broken, allowed } = rules.find(({ rule }) => rule === 'lost')!;
-  const room =
-    promises.blackoutLossMs === 0
-      ? 'none.'
-      : `those acknowledged in the last ${figure(promises.blackoutLossMs)} ms before most machines lose power.`;
-  const within =
-    allowed === 0
-      ? ''
-      : ` ${figure(allowed)} are of that kind, the oldest ${summary.oldestLossMs} ms before.`;
+  const { sends, faults, impossible, missed, uncounted } = summary;
   return [
     `${figure(faults.at(-1)!.count)} faults of ${faults.length - 1} kinds in ${clockText(summary.durationMs)} minutes, under the workloads ${summary.workloads.join(', ')}.`,
     `Sends: ${figure(sends.ok)} acknowledged, ${figure(sends.refused)} refused, ${figure(sends.unknown)} left open (${figure(sends.unknownStored)} of those were stored).`,
-    `Lost: ${figure(broken + allowed)}. The promise allows ${room}${within}`,
+    ...losses(summary),
+    ...(uncounted > 0
+      ? [
+          `${uncounted} more faults were judged and not counted: the run itself stood still around them.`,
+        ]
+      : []),
     ...(impossible.length > 0 ? [`Not possible here: ${impossible.join(', ')}.`] : []),
     ...(missed.length > 0 ? [`Not reached, or without effect: ${missed.join(', ')}.`] : []),
   ];

@@ -15,7 +15,7 @@ export function targetElsewhere(endpoints: string, group: string, control: strin
   return {
     name: 'cluster',
     title: `RaftMQ, ${group} at ${endpoints}`,
-    // No power is cut, so it is the same with either durability.
+    // No power is cut, so it is the same with either flushDiskType. A loss by brokerRole ASYNC is a failure.
     promises: promisesOf('SYNC_FLUSH'),
     refusalsBind: true,
     means: ['kill', 'stop', 'pause', 'transfer'],

@@ -4,7 +4,13 @@ import { loopbackPortIsFree, PortAllocator } from '@raftmq/cli';
 import { CLIENTS } from '../clients/sdk.js';
 import { WORKLOADS } from '../history/events.js';
 import { Machine } from '../machines/machine.js';
-import { promisesOf, RaftMqCluster, type Durability, type Replica } from './raftmq-cluster.js';
+import {
+  DURABILITIES,
+  promisesOf,
+  RaftMqCluster,
+  type Durability,
+  type Replica,
+} from './raftmq-cluster.js';
 import { type Cluster, type Site, type Target } from './target.js';
 
 const HOST = '127.0.0.1';
@@ -29,7 +35,7 @@ type Settings = Readonly<Record<string, unknown>>;
 export function localTarget(durability: Durability, replicas: number, settings: Settings): Target {
   return {
     name: durability,
-    title: `RaftMQ, ${replicas} replicas, ${durability}`,
+    title: `RaftMQ, ${replicas} replicas, ${Object.values(DURABILITIES[durability]).join(' and ')}`,
     promises: promisesOf(durability),
     refusalsBind: true,
     means: [
@@ -47,7 +53,7 @@ export function localTarget(durability: Durability, replicas: number, settings: 
     ],
     workloads: WORKLOADS,
     clients: CLIENTS,
-    open: (site) => open(site, replicas, { ...SETTINGS, flushDiskType: durability, ...settings }),
+    open: (site) => open(site, replicas, { ...SETTINGS, ...DURABILITIES[durability], ...settings }),
   };
 }
 

@@ -2,17 +2,30 @@ import { AdminClient, type RaftGroupStatus } from '@raftmq/client';
 import { type Promises } from '../judges/rules.js';
 import { ATTEMPTS_MAX, QUEUES, type Cluster, type Server, type TopicType } from './target.js';
 
-export const DURABILITIES = ['SYNC_FLUSH', 'ASYNC_FLUSH'] as const;
-export type Durability = (typeof DURABILITIES)[number];
+/** The settings behind each. The first is the default of brokers. */
+export const DURABILITIES = {
+  SYNC_FLUSH: { brokerRole: 'SYNC_DOUBLE_WRITE', flushDiskType: 'SYNC_FLUSH' },
+  ASYNC_FLUSH: { brokerRole: 'SYNC_DOUBLE_WRITE', flushDiskType: 'ASYNC_FLUSH' },
+  'ASYNC+SYNC_FLUSH': { brokerRole: 'ASYNC', flushDiskType: 'SYNC_FLUSH' },
+  'ASYNC+ASYNC_FLUSH': { brokerRole: 'ASYNC', flushDiskType: 'ASYNC_FLUSH' },
+} as const;
+export type Durability = keyof typeof DURABILITIES;
 
 /** The default of `flushIntervalMs`, and time for the sync that follows it on a busy machine. */
 const UNFLUSHED_MS = 200 + 800;
+/** The default of `asyncLagMaxMs`. */
+const UNREPLICATED_MS = 1_000;
 const NODE_ID_MAX = 31;
 const READ_AND_WRITE = 6;
 
 /** As docs/durability.md gives them. */
 export function promisesOf(durability: Durability): Promises {
-  return { blackoutLossMs: durability === 'ASYNC_FLUSH' ? UNFLUSHED_MS : 0, notPromised: [] };
+  const { brokerRole, flushDiskType } = DURABILITIES[durability];
+  return {
+    blackoutLossMs: flushDiskType === 'ASYNC_FLUSH' ? UNFLUSHED_MS : 0,
+    failoverLossMs: brokerRole === 'ASYNC' ? UNREPLICATED_MS : 0,
+    notPromised: [],
+  };
 }
 
 export interface Replica {
@@ -27,6 +40,7 @@ export interface Replica {
 /** A broker group of RaftMQ, wherever it runs, as an operator sees it. */
 export class RaftMqCluster implements Cluster {
   readonly nameServers: readonly Server[];
+  term = 0;
   readonly #group: string;
   readonly #replicas: readonly Replica[];
   readonly #admin: AdminClient;
@@ -119,6 +133,7 @@ export class RaftMqCluster implements Cluster {
     const status = (await this.#admin.raftStatus()).find(({ group }) => group === this.#group);
     if (status === undefined)
       throw new Error(`there is no broker group ${this.#group} at ${this.endpoints}`);
+    this.term = Math.max(this.term, status.term);
     return status;
   }
 }

@@ -52,7 +52,7 @@ export function rocketMqTarget(installation: string, settings: object): Target {
     name: 'rocketmq',
     title: `Apache RocketMQ ${version}, 3 replicas, DLedger`,
     // At least once.
-    promises: { blackoutLossMs: 0, notPromised: ['duplicated', 'repeated'] },
+    promises: { blackoutLossMs: 0, failoverLossMs: 0, notPromised: ['duplicated', 'repeated'] },
     refusalsBind: false,
     // It writes through mapped memory, which the shim does not see.
     means: ['kill', 'stop', 'pause', 'namesrv', 'links'],

@@ -21,6 +21,8 @@ export type Means =
 /** A broker or a NameServer. */
 export interface Server {
   readonly name: string;
+  /** It has said that its files are damaged. */
+  readonly metDamage?: boolean;
   /** Does nothing when it runs; does not wait until it serves. */
   start(): Promise<void>;
   /** As kill -9. */
@@ -70,6 +72,8 @@ export interface Cluster {
   readonly endpoints: string;
   readonly brokers: readonly Server[];
   readonly nameServers: readonly Server[];
+  /** The highest that a replica was seen in. */
+  readonly term?: number;
   createTopic(name: string, type: TopicType): Promise<void>;
   createGroup(name: string, fifo: boolean): Promise<void>;
   leader(): Promise<Server | null>;

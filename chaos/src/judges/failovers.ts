@@ -1,0 +1,30 @@
+import { type Fault, type Send } from '../history/events.js';
+
+/**
+ * Those of the undone sends that asynchronous replication may lose: for each leader that a fault has cost, the sends of one stretch
+ * of `lossMs`, which begins no earlier than that before the fault.
+ * @returns for each, how long after the first one of its stretch it was acknowledged, at least
+ */
+export function lostWithLeaders(
+  undone: readonly Send[],
+  faults: readonly Fault[],
+  lossMs: number,
+): Map<Send, number> {
+  const excused = new Map<Send, number>();
+  if (lossMs === 0) return excused;
+  // Delayed messages and transactions wait for a majority in every mode.
+  const sends = undone.filter(({ dueMs }) => dueMs === undefined).sort((a, b) => a.toMs - b.toMs);
+  for (const fault of faults) {
+    const near = sends.filter(
+      ({ fromMs, toMs }) => toMs >= fault.fromMs - lossMs && fromMs <= fault.wholeMs,
+    );
+    for (let i = 0; i < fault.failovers; i++) {
+      const left = near.filter((send) => !excused.has(send));
+      for (const send of left) {
+        const afterMs = Math.max(0, send.fromMs - left[0]!.toMs);
+        if (afterMs <= lossMs) excused.set(send, afterMs);
+      }
+    }
+  }
+  return excused;
+}
