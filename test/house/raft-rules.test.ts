@@ -2,7 +2,7 @@ import { expect, test } from '@jest/globals';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
-/* docs/raft-rules.md names the file that keeps each rule and the test that fails without it: they are there. */
+/* docs/raft-rules.md names the file that keeps each rule and the test that fails without it: they are there. So are those of docs/bad-input.md. */
 
 const RULES = 32;
 const docs = join(__dirname, '..', '..', 'docs');
@@ -17,6 +17,11 @@ const links = (text: string): { name: string; path: string }[] =>
     path: join(docs, path!),
   }));
 
+function isMissing({ name, path }: { name: string; path: string }): boolean {
+  if (!existsSync(path)) return true;
+  return !path.endsWith(`/${name}`) && !readFileSync(path, 'utf8').includes(name);
+}
+
 test('every rule is on the page once', () => {
   const names = Array.from({ length: RULES }, (_, i) => `R${String(i + 1).padStart(2, '0')}`);
   expect(rows.map(([name]) => name).sort()).toEqual(names);
@@ -28,11 +33,12 @@ test('the files and tests that the page names exist', () => {
     const [kept, tests] = [links(cells[2]!), links(cells[3] ?? '')];
     if (built && (kept.length === 0 || tests.length === 0)) return [`${cells[0]}: no file or test`];
     return [...kept, ...tests]
-      .filter(({ name, path }) => {
-        if (!existsSync(path)) return true;
-        return !path.endsWith(`/${name}`) && !readFileSync(path, 'utf8').includes(name);
-      })
+      .filter(isMissing)
       .map(({ name, path }) => `${cells[0]}: ${name} in ${path}`);
   });
   expect(wrong).toEqual([]);
+});
+
+test('the tests that the page on bad input names exist', () => {
+  expect(links(readFileSync(join(docs, 'bad-input.md'), 'utf8')).filter(isMissing)).toEqual([]);
 });
