@@ -100,6 +100,13 @@ describe('FileHardStateStore', () => {
     }
   });
 
+  it('reads the other slot when one ends within its sum', async () => {
+    await saved({ term: 5, votedFor: 2 });
+    const path = join(directory, 'vote-b');
+    writeFileSync(path, readFileSync(path).subarray(0, -3));
+    expect(await loadOnce()).toEqual({ term: 5, votedFor: 2 });
+  });
+
   it('takes the finished slot after a crash between the two writes, and makes the slots equal', async () => {
     await saved({ term: 4, votedFor: 1 });
     const before = readFileSync(join(directory, 'vote-b'));

@@ -184,7 +184,8 @@ export class TwoSlotFile {
 
   #decode(path: string, bytes: Buffer): Slot | null {
     const sumAt = this.#slotSizeBytes - 4;
-    if (bytes.length <= sumAt || bytes.readUInt32BE(0) !== this.#format.magic) return null;
+    if (bytes.length < this.#slotSizeBytes || bytes.readUInt32BE(0) !== this.#format.magic)
+      return null;
     if (bytes.readUInt32BE(sumAt) !== crc32(bytes.subarray(0, sumAt))) return null;
     if (bytes.readUInt32BE(4) !== this.#format.formatVersion) {
       throw new MqError(
