@@ -248,23 +248,33 @@ export class Trial {
     this.#startClient('audit');
     const allDueMs = nowMs() + (workloads.includes('delay') ? DELAY_MS_MAX : 0);
     const unread = new Set(workloads);
-    let missing = Infinity;
-    for (let newsMs = nowMs(), saidMs = newsMs; nowMs() - newsMs < this.#site.patienceMs;) {
-      // Judging a long history takes a while, and consumers need the machine too.
-      await sleep(500 + this.#reader.events.length / 200);
-      for (const event of only(this.#read(), 'end')) {
-        if (event.toMs > allDueMs) unread.delete(event.workload);
+    const found = new Set<string>();
+    let state = '';
+    for (
+      let newsMs = nowMs(), saidMs = newsMs, judgingMs = 0;
+      nowMs() - newsMs < this.#site.patienceMs;
+    ) {
+      await sleep(WATCH_EVERY_MS + 5 * judgingMs);
+      for (const event of only(this.#read(), 'stored', 'end')) {
+        if (event.op === 'stored') found.add(event.id);
+        else if (event.toMs > allDueMs) unread.delete(event.workload);
       }
-      const { findings } = judge(this.#reader.events, target.promises);
-      const left = findings.filter(
-        ({ rule, allowed }) => !allowed && (rule === 'lost' || rule === 'undelivered'),
-      ).length;
-      if (left === 0 && unread.size === 0) return;
-      if (left !== missing) newsMs = nowMs();
-      missing = left;
+      const before = state;
+      state = `${found.size} messages read`;
+      // Late and seldom: a long history takes seconds, in which this process relays nothing between the brokers.
+      if (unread.size === 0) {
+        const fromMs = nowMs();
+        const missing = judge(this.#reader.events, target.promises).findings.filter(
+          ({ rule, allowed }) => !allowed && (rule === 'lost' || rule === 'undelivered'),
+        ).length;
+        if (missing === 0) return;
+        judgingMs = nowMs() - fromMs;
+        state = `waiting for ${missing} messages`;
+      }
+      if (state !== before) newsMs = nowMs();
       if (nowMs() - saidMs < 10_000) continue;
       saidMs = nowMs();
-      say(`waiting for ${missing} messages`);
+      say(state);
     }
     if (unread.size > 0) this.#trouble('stuck', `not read to the end: ${[...unread].join(', ')}`);
   }
