@@ -6,6 +6,9 @@
  * Needs what compose.ts needs. Ends with 0 only when no broker ended, refusals were counted, sends went on, and afterwards the group refuses
  * nothing and carries about what it did before.
  */
+import { once } from 'node:events';
+import { get, type IncomingMessage } from 'node:http';
+import { text as textOf } from 'node:stream/consumers';
 import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { errorText } from '@raftmq/base';
@@ -21,7 +24,7 @@ const TOPIC = 'bench';
 const CALM = '20s';
 /** Two runs on one machine differ by as much. */
 const AFTERWARDS_SHARE_MIN = 0.8;
-/** The clients of the flood take their share of the same cores. */
+/** What is refused has to be read, too. */
 const MEANWHILE_SHARE_MIN = 0.4;
 const REPORT_INTERVAL_MS = 30_000;
 
@@ -67,7 +70,11 @@ async function flood(
 async function refusals(addresses: readonly string[]): Promise<number> {
   let count = 0;
   for (const address of addresses) {
-    const text = await (await fetch(`http://${address}:5557/metrics`)).text();
+    const [response] = (await once(
+      get(`http://${address}:5557/metrics`, { agent: false }),
+      'response',
+    )) as [IncomingMessage];
+    const text = await textOf(response);
     for (const [, value] of text.matchAll(
       /^raftmq_rpc_(?:calls_refused_total.*|requests_total\S*code="TOO_MANY_REQUESTS"\S*) (\d+)/gm,
     ))
@@ -149,4 +156,6 @@ async function main(): Promise<void> {
     );
 }
 
-void main();
+// Node.js ends with 0 when it waits for something that can never come.
+process.once('beforeExit', () => verdict(false, 'the program did not come to its end'));
+void main().then(() => process.exit());
