@@ -1,5 +1,6 @@
 import { AdminClient, type RaftGroupStatus } from '@raftmq/client';
 import { type Promises } from '../judges/rules.js';
+import { checkListens } from './listens.js';
 import { ATTEMPTS_MAX, QUEUES, type Cluster, type Server, type TopicType } from './target.js';
 
 /** The settings behind each. The first is the default of brokers. */
@@ -81,6 +82,8 @@ export class RaftMqCluster implements Cluster {
   }
 
   async checkWhole(): Promise<void> {
+    // A status costs every replica a digest: not worth asking for while one of them starts.
+    for (const { address } of this.#replicas) await checkListens(address);
     const { replicas } = await this.#status();
     const committed = replicas.find(({ role }) => role === 'leader')?.commitIndex;
     const goalIndex = this.#goalIndex ?? committed;

@@ -1,10 +1,9 @@
-import { once } from 'node:events';
 import { existsSync, readdirSync, writeFileSync } from 'node:fs';
-import { connect } from 'node:net';
 import { join, resolve } from 'node:path';
 import { loopbackPortIsFree, PortAllocator } from '@raftmq/cli';
 import { WORKLOADS } from '../history/events.js';
 import { Machine } from '../machines/machine.js';
+import { checkListens } from './listens.js';
 import { callRocketMq } from './rocketmq-call.js';
 import {
   ATTEMPTS_MAX,
@@ -211,9 +210,7 @@ class RocketMqCluster implements Cluster {
     this.#goalPosition = null;
     // It ends when it finds no broker at its start.
     await this.#proxy.start();
-    const socket = connect(portOf(this.#proxy), HOST);
-    await once(socket, 'connect');
-    socket.destroy();
+    await checkListens(this.endpoints);
   }
 
   close(): void {}

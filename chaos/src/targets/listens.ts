@@ -1,0 +1,13 @@
+import { once } from 'node:events';
+import { connect } from 'node:net';
+
+const CONNECT_MS_MAX = 3_000;
+
+/** @throws Error unless somebody takes connections at `host:port` */
+export async function checkListens(address: string): Promise<void> {
+  const [, host, port] = /^\[?(.*?)\]?:(\d+)$/.exec(address)!;
+  const socket = connect(Number(port), host);
+  await once(socket, 'connect', { signal: AbortSignal.timeout(CONNECT_MS_MAX) }).finally(() =>
+    socket.destroy(),
+  );
+}
