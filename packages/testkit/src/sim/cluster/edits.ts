@@ -138,13 +138,9 @@ export const editedPlants = {
     '>= Infinity',
   ]),
   'lease-unchecked': plant(
-    'with ASYNC, the lease is looked at before a write, and not when it is acknowledged',
+    'a timer looks at the lease, and nothing that a leader sends or acknowledges does',
     [EARLY, '!core.leaseValid(nowMs)', 'core.role !== "leader"'],
-    [
-      core('raft-core'),
-      'input.kind !== "propose"',
-      'input.kind !== "propose" && input.kind !== "synced"',
-    ],
+    [core('raft-core'), 'input.kind !== "propose"', 'input.kind === "tick"'],
     [DRIVER, 'gapMs <= this.#config.stallMs', 'true'],
   ),
   'lost-disk-votes': plant('a replica that knows that it lost its memory votes', [
