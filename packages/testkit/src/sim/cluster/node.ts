@@ -204,7 +204,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
 
   /** It votes, and is counted; as of the end of the last process while none runs. */
   get takesPart(): boolean {
-    return this.#book?.takesPart ?? this.#takesPart;
+    return this.seat.isStandingSaved && (this.#book?.takesPart ?? this.#takesPart);
   }
 
   get invariants(): readonly Invariant[] {

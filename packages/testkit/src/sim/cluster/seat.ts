@@ -22,6 +22,8 @@ interface BookContext {
 
 /** What the configuration of one machine says of its place in the group. */
 export class Seat {
+  /** False while a new replica takes part, and would not know that after a crash. */
+  isStandingSaved = true;
   /** No process starts on it. */
   isEmpty = false;
   /** As the settings of these names. */
@@ -68,7 +70,10 @@ export class Seat {
       incarnation: () => 'same',
       session: 'same',
     });
-    for (const peer of peers) book.answered(peer, true, hasBegun(), () => undefined);
+    const tookPart = book.takesPart;
+    for (const peer of peers)
+      book.answered(peer, true, hasBegun(), () => (this.isStandingSaved = true));
+    this.isStandingSaved = book.takesPart === tookPart;
     if (forgetPeers) {
       const { term } = await new FileHardStateStore({ ...place, logger: silentLogger }).load();
       await leaveOthers(log, term, this.#id, book.forgotten);
