@@ -24,6 +24,8 @@ const TOPIC = 'bench';
 const CALM = '20s';
 /** Two runs on one machine differ by as much. */
 const AFTERWARDS_SHARE_MIN = 0.8;
+/** With more, something else had slowed it before, and the flood was too small. */
+const AFTERWARDS_SHARE_MAX = 1.5;
 /** What is refused has to be read, too. */
 const MEANWHILE_SHARE_MIN = 0.4;
 const REPORT_INTERVAL_MS = 30_000;
@@ -146,7 +148,9 @@ async function main(): Promise<void> {
   await compareReplicas(load.endpoints);
   const { failed, messagesPerSecond } = await bench('produce', { ...load, duration: CALM });
   verdict(
-    failed === 0 && messagesPerSecond >= AFTERWARDS_SHARE_MIN * before,
+    failed === 0 &&
+      messagesPerSecond >= AFTERWARDS_SHARE_MIN * before &&
+      messagesPerSecond <= AFTERWARDS_SHARE_MAX * before,
     `afterwards ${messagesPerSecond} messages/s, ${Math.round((100 * messagesPerSecond) / before)} % of before; ${failed} failed`,
   );
   if (await allRun())
