@@ -74,7 +74,9 @@ test('the example for Jest works', async () => {
   const { file, code } = examplesOf('testing.md')[1]!;
   writeFileSync(join(folder, file!), code);
   const jest = join(root, 'node_modules', 'jest', 'bin', 'jest.js');
-  await run(process.execPath, [jest, '--rootDir', folder, file!], { cwd: folder });
+  // Its default of 5 s is too little for a busy machine.
+  const flags = ['--rootDir', folder, '--testTimeout=120000'];
+  await run(process.execPath, [jest, ...flags, file!], { cwd: folder });
 });
 
 test('the program of the README works', async () => {
