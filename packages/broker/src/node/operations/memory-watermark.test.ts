@@ -48,6 +48,24 @@ test('sends that wait for their answer have an eighth of the memory', () => {
   expect([memory.refused, memory.requestBytes]).toEqual([1, 9 * MIB]);
 });
 
+test('under twice the load that it can carry, what is taken is answered soon; later a burst fits again', async () => {
+  // 20 MiB/s are answered: a full share would wait for 3.2 s.
+  for (let step = 0; step < 200; step++) {
+    try {
+      memory.enter(MIB);
+      memory.enter(MIB);
+    } catch (error) {
+      expect(error).toMatchObject({ code: 'TOO_MANY_REQUESTS' });
+    }
+    await clock.advance(50);
+    memory.leave(MIB);
+  }
+  expect(memory.requestBytes / MIB).toBeGreaterThan(5);
+  expect(memory.requestBytes / MIB).toBeLessThanOrEqual(10);
+  await clock.advance(1_200);
+  for (let i = 0; i < 50; i++) memory.enter(MIB);
+});
+
 test('a process that takes too much refuses sends until it has room, and says so once', async () => {
   [residentMib, buffersMib] = [420, 300];
   await clock.advance(200);

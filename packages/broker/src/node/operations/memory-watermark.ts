@@ -15,6 +15,14 @@ const HELD_SHARE = 0.25;
 /** For each thing that clients can fill. */
 const CLIENTS_SHARE = 1 / 8;
 const CLIENTS_BYTES_MAX = 512 * 1024 * 1024;
+/** For this long behind a refusal, more comes than can be done. */
+const OVERLOAD_MS = 1_000;
+/**
+ * Meanwhile no more sends wait than are answered in this time. A queue that is full all the time adds no speed, and at its end
+ * work is done for callers who have given up (Maurer, "Fail at Scale", ACM Queue 13(8), 2015).
+ */
+const OVERLOAD_WAIT_MS = 500;
+const OVERLOAD_BYTES_MIN = 4 * 1024 * 1024;
 /** Garbage is collected at most for this share of the time. */
 const COLLECT_SHARE = 0.05;
 const COLLECT_INTERVAL_MS = 1_000;
@@ -51,7 +59,13 @@ export class MemoryWatermark {
   refused = 0;
   readonly #options: MemoryWatermarkOptions;
   #requestBytes = 0;
+  /** Bytes of sends answered in about the last OVERLOAD_WAIT_MS: a sum that fades. */
+  #answeredBytes = 0;
+  #lookedAtMs = 0;
+  #waitingBytesMax = Infinity;
   #full = false;
+  /** One for all: to make an error costs more than the rest of a refusal. */
+  #refusal: MqError | null = null;
   /** Refusals when the log last spoke of them; null = all is well. */
   #toldRefused: number | null = null;
   #refusedAtMs = 0;
@@ -84,7 +98,8 @@ export class MemoryWatermark {
   /** Takes in a send of so many bytes; {@link leave} when it is answered. @throws MqError TOO_MANY_REQUESTS */
   enter(sizeBytes: number): void {
     const requestBytes = this.#requestBytes + sizeBytes;
-    if (this.#full || requestBytes > this.shareBytes) throw this.#refuse();
+    const isLate = this.#requestBytes >= this.#waitingBytesMax;
+    if (this.#full || isLate || requestBytes > this.shareBytes) throw this.#refuse();
     this.#requestBytes = requestBytes;
   }
 
@@ -95,6 +110,7 @@ export class MemoryWatermark {
 
   leave(sizeBytes: number): void {
     this.#requestBytes -= sizeBytes;
+    this.#answeredBytes += sizeBytes;
   }
 
   #refuse(): MqError {
@@ -111,14 +127,19 @@ export class MemoryWatermark {
       };
       logger.warn(fields, 'memory is short: sends are refused until there is room again');
     }
-    return new MqError(
+    return (this.#refusal ??= new MqError(
       'TOO_MANY_REQUESTS',
-      `this broker has ${limitMib} MiB of memory, and no room for more at once: send slower, or give it more; sends are taken again by themselves`,
-    );
+      `this broker has ${limitMib} MiB of memory, and no room for more at once: send slower, or give it more memory and CPU; sends are taken again by themselves`,
+    ));
   }
 
   #look(): void {
     const nowMs = this.#options.clock.monotonicMs();
+    this.#answeredBytes *= Math.exp((this.#lookedAtMs - nowMs) / OVERLOAD_WAIT_MS);
+    this.#lookedAtMs = nowMs;
+    this.#waitingBytesMax = this.hasRefused(OVERLOAD_MS)
+      ? Math.max(OVERLOAD_BYTES_MIN, this.#answeredBytes)
+      : Infinity;
     this.#full = this.#isFull() && !this.#hasRoomAfterCollecting(nowMs);
     if (this.#toldRefused === null || nowMs - this.#refusedAtMs < QUIET_MS) return;
     const refused = this.refused - this.#toldRefused;
