@@ -81,7 +81,7 @@ class RocksDbEngine implements KvEngine {
   ): Promise<readonly KvPair[]> {
     const pairs: KvPair[] = [];
     // The iterator reads ahead by its capacity, whatever the size of the values.
-    const capacity = Math.min(countMax, bytesMax === Infinity ? 256 : 32);
+    const capacity = Math.min(countMax, bytesMax === Infinity ? 1_024 : 32);
     let bytesLeft = bytesMax;
     const bounds = { gte: from, lt: before };
     for await (const pair of this.#db.iterator(bounds, { capacity, limit: countMax })) {

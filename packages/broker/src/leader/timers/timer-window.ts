@@ -1,6 +1,7 @@
 import { assert, Heap, type HeapItem } from '@raftmq/base';
 import { type ColdRows } from '../../state/tables/cold-rows.js';
 import {
+  RECORD_SIZE_BYTES_MAX,
   timerKey,
   timerKeyFrom,
   timerOfKey,
@@ -13,8 +14,8 @@ import {
 const AHEAD_MS = 5_000;
 /** The next ones are loaded when the end of what is loaded is as near as this. */
 const PREFETCH_MS = 2_500;
-/** No waiting message is larger: a body, its properties and the fixed fields. */
-const RECORD_SIZE_BYTES_MAX = 4 * 1024 * 1024 + 64 * 1024;
+/** Timers of one read: they enter memory in one go. */
+const LOAD_COUNT_MAX = 1_024;
 const EMPTY = Buffer.alloc(0);
 
 /** A timer in memory. It is in no heap while it is being fired or recalled. */
@@ -169,13 +170,15 @@ export class TimerWindow {
   }
 
   async #load(beforeMs: number): Promise<void> {
-    const { cold, countMax, bytesMax } = this.#options;
+    const { cold, timers, countMax, bytesMax } = this.#options;
     const epoch = this.#epoch;
     this.#loading = true;
     this.#floor = null;
     this.#over.clear();
-    const countLeft = countMax - this.#heap.size;
+    const countLeft = Math.min(countMax - this.#heap.size, LOAD_COUNT_MAX);
     let bytesLeft = bytesMax - this.#bytes;
+    // A store that has to watch the sizes reads only a few rows in each turn of the event loop.
+    if (countLeft * timers.recordBytesMax <= bytesLeft) bytesLeft = Infinity;
     const from = timerKey(this.#end.dueMs, this.#end.id);
     try {
       const rows = await cold.range(from, timerKeyFrom(beforeMs), countLeft, bytesLeft);

@@ -52,7 +52,6 @@ export const putTimerKind: CommandKind<PutTimer> = {
     writeInt64(record, topic.epoch, 20);
     const { timers } = tables;
     const id = ++timers.lastId;
-    timers.pending++;
     tables.changed(timers);
     tables.cold.put(timerKey(dueMs, id), record);
     timers.put({ dueMs, id, record });

@@ -2,6 +2,9 @@ import { assert } from '@raftmq/base';
 import { BinaryWriter } from '../common/binary.js';
 import { openRow, rowVersion } from '../common/row-format.js';
 
+/** No waiting message is ever larger: a body, its properties and the fixed fields. */
+export const RECORD_SIZE_BYTES_MAX = 4 * 1024 * 1024 + 64 * 1024;
+
 /** What a timer is known by. */
 export interface TimerName {
   /** Not delivered before; Unix milliseconds, from 0. */
@@ -52,18 +55,22 @@ export class TimersRow {
   lastId = 0;
   /** Latest due time of any timer that fired: one with a later due time that is gone was recalled. */
   firedThroughMs = 0;
+  /** No waiting message is larger: so many of them can be read at once without looking at each. */
+  recordBytesMax = 0;
   /** What happened since someone took it away; null = nothing. */
   news: { readonly put: PutTimerNews[]; readonly over: number[] } | null = null;
 
-  /** Remembers for those who serve clients that a timer was put. */
+  /** A timer waits. */
   put(timer: PutTimerNews): void {
+    this.pending++;
+    this.recordBytesMax = Math.max(this.recordBytesMax, timer.record.length);
     (this.news ??= { put: [], over: [] }).put.push(timer);
   }
 
   /** A timer does not wait any more. */
   over(id: number): void {
     assert(this.pending > 0, 'there is a timer to end');
-    this.pending--;
+    if (--this.pending === 0) this.recordBytesMax = 0;
     (this.news ??= { put: [], over: [] }).over.push(id);
   }
 
@@ -73,6 +80,7 @@ export class TimersRow {
     writer.varint(this.pending);
     writer.varint(this.lastId);
     writer.varint(this.firedThroughMs);
+    if (this.pending > 0) writer.varint(this.recordBytesMax);
     return writer.finish();
   }
 
@@ -81,6 +89,9 @@ export class TimersRow {
     this.pending = reader.varint();
     this.lastId = reader.varint();
     this.firedThroughMs = reader.varint();
+    // Older rows end here.
+    if (this.pending > 0)
+      this.recordBytesMax = reader.remainingBytes > 0 ? reader.varint() : RECORD_SIZE_BYTES_MAX;
     reader.finish();
   }
 }
