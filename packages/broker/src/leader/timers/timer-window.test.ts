@@ -42,7 +42,7 @@ beforeEach(() => {
 /** As apply does it; the window hears of it unless told otherwise. */
 function put(dueMs: number, heard = true): PutTimerNews {
   const timer = { dueMs, id: ++timers.lastId, record: Buffer.alloc(100, 1) };
-  timers.pending++;
+  timers.put(timer);
   cold.put(timerKey(dueMs, timer.id), timer.record);
   if (heard) window.put(timer);
   return timer;
