@@ -1,7 +1,7 @@
 import { assert } from '@raftmq/base';
 import { type BinaryReader } from '../common/binary.js';
 import {
-  type FrozenDelivery,
+  DeliverySnapshot,
   type SavedLease,
   type SavedSlot,
   type Tenure,
@@ -61,6 +61,8 @@ export class ConcurrentDelivery implements DeliveryState {
   /** Walks over the keys of #open as the first ones go away, which makes the committed offset cheap. */
   #cursor: Iterator<number> | null = null;
   #firstOpen = -1;
+  /** One that has not made its copy yet. */
+  #snapshot: DeliverySnapshot | null = null;
 
   constructor(nextOffset = 0, epoch = 0) {
     this.#nextOffset = nextOffset;
@@ -146,6 +148,7 @@ export class ConcurrentDelivery implements DeliveryState {
           if (!run.dropped && nextAttempt(before) > maxAttempts) continue;
           this.#leave(before.lease);
           if (run.dropped) {
+            this.#snapshot?.keepSlot(offset);
             this.#open.delete(offset);
             continue;
           }
@@ -169,6 +172,7 @@ export class ConcurrentDelivery implements DeliveryState {
     // Its handle is older than the delivery that holds it now.
     if (leaseId < slot.lease.firstId) return 'stale';
     const { lease } = slot;
+    this.#snapshot?.keepTenure(lease);
     if (lease.openCount > 1 && !lease.tenure.known) lease.tenure = { ...lease.tenure, known: true };
     this.#close(offset, slot);
     return 'done';
@@ -238,6 +242,7 @@ export class ConcurrentDelivery implements DeliveryState {
       const lease = this.#leases.get(id);
       if (lease?.tenure.autoRenew !== true) continue;
       const { tenure } = lease;
+      this.#snapshot?.keepTenure(lease);
       lease.tenure = {
         visibleAtMs,
         autoRenew: !release,
@@ -280,22 +285,19 @@ export class ConcurrentDelivery implements DeliveryState {
     return this.#due.peek()?.dueMs ?? Infinity;
   }
 
-  /** The state as it is now, to be written by `writeFrozen`: what changes later does not show in it. */
-  freeze(): FrozenDelivery {
-    const { size } = this.#open;
-    const offsets = new Array<number>(size);
-    const slots = new Array<Slot>(size);
-    const tenures = new Array<Tenure>(size);
-    let i = 0;
-    for (const [offset, slot] of this.#open) {
-      offsets[i] = offset;
-      slots[i] = slot;
-      tenures[i++] = slot.lease.tenure;
+  /** @param isLazy false = it is copied within this call */
+  snapshot(isLazy: boolean): DeliverySnapshot {
+    const parts = [this.epoch, this.#nextOffset, this.#open] as const;
+    if (isLazy) {
+      this.#snapshot?.copy();
+      return (this.#snapshot = new DeliverySnapshot(...parts, () => (this.#snapshot = null)));
     }
-    return { epoch: this.epoch, nextOffset: this.#nextOffset, offsets, slots, tenures };
+    const snapshot = new DeliverySnapshot(...parts);
+    snapshot.copy();
+    return snapshot;
   }
 
-  /** Reads what `writeFrozen` wrote. */
+  /** Reads what `writeSnapshot` wrote. */
   static read(reader: BinaryReader): ConcurrentDelivery {
     const epoch = reader.varint();
     const state = new ConcurrentDelivery(reader.varint(), epoch);
@@ -330,6 +332,7 @@ export class ConcurrentDelivery implements DeliveryState {
       this.#leases = new Map();
       this.#due = new DueQueue();
     }
+    this.#snapshot?.keepSlot(offset);
     this.#open.set(offset, slot);
     slot.lease.offsets.push(offset);
   }
@@ -343,6 +346,7 @@ export class ConcurrentDelivery implements DeliveryState {
   }
 
   #close(offset: number, slot: Slot): void {
+    this.#snapshot?.keepSlot(offset);
     this.#open.delete(offset);
     this.#leave(slot.lease);
     if (this.#open.size > 0) return;

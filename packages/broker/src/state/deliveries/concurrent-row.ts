@@ -11,7 +11,7 @@ export interface Tenure {
   readonly attemptId: string | null;
 }
 
-/** What a row says of a lease, beside its {@link Tenure}. */
+/** What a row says of a lease. */
 export interface SavedLease {
   readonly id: number;
   /** Receipt handles from this id on belong to the same delivery: the first one, and those of later changes. */
@@ -20,6 +20,7 @@ export interface SavedLease {
   readonly grantedAtMs: number;
   /** The next delivery does not count as one more attempt. */
   readonly suspended: boolean;
+  readonly tenure: Tenure;
 }
 
 /** Shared by offsets of one lease with the same attempt and the same first delivery. */
@@ -31,12 +32,80 @@ export interface SavedSlot {
 }
 
 /** A delivery without order at some moment; parallel lists over its open offsets, ascending. */
-export interface FrozenDelivery {
+interface FrozenDelivery {
   readonly epoch: number;
   readonly nextOffset: number;
   readonly offsets: readonly number[];
   readonly slots: readonly SavedSlot[];
   readonly tenures: readonly Tenure[];
+}
+
+/**
+ * A delivery as it is now, at no cost now: copy on write. Until the copy is made, the delivery tells of each slot and tenure
+ * before it changes.
+ */
+export class DeliverySnapshot {
+  readonly #epoch: number;
+  readonly #nextOffset: number;
+  readonly #open: ReadonlyMap<number, SavedSlot>;
+  readonly #slotsBefore = new Map<number, SavedSlot>();
+  readonly #tenuresBefore = new Map<SavedLease, Tenure>();
+  readonly #copied: () => void;
+  #frozen: FrozenDelivery | null = null;
+
+  /**
+   * @param open ascending, and goes on changing
+   * @param copied called when it has to be told no more
+   */
+  constructor(
+    epoch: number,
+    nextOffset: number,
+    open: ReadonlyMap<number, SavedSlot>,
+    copied = (): void => undefined,
+  ) {
+    this.#epoch = epoch;
+    this.#nextOffset = nextOffset;
+    this.#open = open;
+    this.#copied = copied;
+  }
+
+  keepSlot(offset: number): void {
+    if (offset < this.#nextOffset && !this.#slotsBefore.has(offset))
+      this.#slotsBefore.set(offset, this.#open.get(offset)!);
+  }
+
+  keepTenure(lease: SavedLease): void {
+    if (!this.#tenuresBefore.has(lease)) this.#tenuresBefore.set(lease, lease.tenure);
+  }
+
+  /** Takes a millisecond or two for a queue at its limit. */
+  copy(): FrozenDelivery {
+    if (this.#frozen !== null) return this.#frozen;
+    const offsets: number[] = [];
+    const slots: SavedSlot[] = [];
+    const tenures: Tenure[] = [];
+    const add = (offset: number, slot = this.#slotsBefore.get(offset)!): void => {
+      offsets.push(offset);
+      slots.push(slot);
+      tenures.push(this.#tenuresBefore.get(slot.lease) ?? slot.lease.tenure);
+    };
+    const changed = [...this.#slotsBefore.keys()].sort((a, b) => a - b);
+    let at = 0;
+    for (const [offset, slot] of this.#open) {
+      if (offset >= this.#nextOffset) break;
+      while (at < changed.length && changed[at]! <= offset) add(changed[at++]!);
+      if (offsets.at(-1) !== offset) add(offset, slot);
+    }
+    while (at < changed.length) add(changed[at++]!);
+    this.#copied();
+    return (this.#frozen = {
+      epoch: this.#epoch,
+      nextOffset: this.#nextOffset,
+      offsets,
+      slots,
+      tenures,
+    });
+  }
 }
 
 /** Open offsets, leases or runs in one step: about a tenth of a millisecond. */
@@ -50,7 +119,8 @@ const STEP = 128;
  *          grantedAtMs, visibleAtMs, renewals
  *   run:   gap to the end of the run before, count, number of its lease, attempt, grantedAtMs - firstAtMs
  */
-export function* writeFrozen(writer: BinaryWriter, frozen: FrozenDelivery): Steps<void> {
+export function* writeSnapshot(writer: BinaryWriter, snapshot: DeliverySnapshot): Steps<void> {
+  const frozen = snapshot.copy();
   const { offsets, slots, tenures } = frozen;
   const numbers = new Map<SavedLease, number>();
   /** Where each lease is named first, and where each run begins: places in the lists. */

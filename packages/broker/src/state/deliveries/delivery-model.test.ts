@@ -195,7 +195,7 @@ class World {
   restore(): void {
     const row = writeDeliveryRow(this.delivery);
     if (this.begun !== null) expect(atOnce(this.begun.steps)).toEqual(this.begun.row);
-    this.begun = { steps: deliveryRowSteps(this.delivery), row };
+    this.begun = { steps: deliveryRowSteps(this.delivery, this.prng.chance(0.8)), row };
     if (this.prng.chance(0.5)) return;
     const restored = readDeliveryRow(row, 'row');
     expect(writeDeliveryRow(restored)).toEqual(row);

@@ -30,8 +30,8 @@ export class DeliveryRow {
   }
 
   /** See `deliveryRowSteps`. */
-  encodeSteps(): Steps<Buffer> {
-    return deliveryRowSteps(this.state);
+  encodeSteps(isLazy = false): Steps<Buffer> {
+    return deliveryRowSteps(this.state, isLazy);
   }
 }
 

@@ -1,7 +1,7 @@
 import { atOnce, MqError, type Steps } from '@raftmq/base';
 import { BinaryReader, BinaryWriter } from '../common/binary.js';
 import { ConcurrentDelivery } from './concurrent-delivery.js';
-import { writeFrozen } from './concurrent-row.js';
+import { writeSnapshot } from './concurrent-row.js';
 import { OrderedDelivery } from './ordered-delivery.js';
 
 /** Either way of delivery. */
@@ -17,13 +17,16 @@ export function writeDeliveryRow(delivery: Delivery): Buffer {
   return atOnce(deliveryRowSteps(delivery));
 }
 
-/** The same in steps: the row is of the moment of this call, whatever changes before the last one. */
-export function deliveryRowSteps(delivery: Delivery): Steps<Buffer> {
+/**
+ * The same in steps: the row is of the moment of this call, whatever changes before the last one.
+ * @param isLazy the call itself costs nothing, and changes cost more until the first step: for steps that are sure to run
+ */
+export function deliveryRowSteps(delivery: Delivery, isLazy = false): Steps<Buffer> {
   const writer = new BinaryWriter();
   writer.byte(ROW_VERSION);
   writer.byte(delivery.kind === 'ordered' ? 1 : 0);
   if (delivery.kind === 'concurrent')
-    return finished(writer, writeFrozen(writer, delivery.freeze()));
+    return finished(writer, writeSnapshot(writer, delivery.snapshot(isLazy)));
   // One batch at most is out.
   delivery.write(writer);
   return finished(writer);

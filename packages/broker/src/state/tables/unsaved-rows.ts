@@ -53,7 +53,7 @@ export class UnsavedRows {
   *encodeAhead(): Steps<void> {
     let left = this.unencodedCount;
     for (const row of this.#unencoded()) {
-      this.#encode(row);
+      this.#encode(row, false);
       if (--left <= 0) return;
       if (left % ROWS_PER_STEP === 0 || isLarge(row)) yield;
     }
@@ -61,7 +61,7 @@ export class UnsavedRows {
 
   /** All of them as of this call, whatever changes before the last step; they count as saved from here on. */
   take(): Steps<RowChanges> {
-    for (const row of this.#unencoded()) this.#encode(row);
+    for (const row of this.#unencoded()) this.#encode(row, true);
     const steps = encodeLater({ puts: this.#puts, deletes: this.#deletes }, this.#later);
     this.#liteGroups.clear();
     this.#liteChanged = 0;
@@ -86,12 +86,12 @@ export class UnsavedRows {
     }
   }
 
-  #encode(row: SavedRow): void {
+  #encode(row: SavedRow, isLazy: boolean): void {
     const { key } = row;
     if (this.#deletes.has(key)) return;
     // It may have been taken before; or a row that is gone was, in front of the one that was made anew under its key.
     this.#later.delete(key);
-    if (isLarge(row)) this.#later.set(key, row.encodeSteps());
+    if (isLarge(row)) this.#later.set(key, row.encodeSteps(isLazy));
     else this.#puts.set(key, row.encode());
   }
 }
