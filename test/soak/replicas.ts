@@ -6,7 +6,7 @@
  *
  * With `--leader` the leader is one of the two that are removed, so that sends wait for a hand-over too.
  * Each change is timed from its beginning for `--seconds`, by default until all clients have new routes, and compared with the
- * slowest of the calm times between the changes. Ends with exit code 0 only when no send failed, nothing was lost or out of order,
+ * middle one of the three calm times between the changes. Ends with exit code 0 only when no send failed, nothing was lost or out of order,
  * the p99 of sends at most doubled, and the replicas are equal in the end.
  */
 import { setTimeout as pause } from 'node:timers/promises';

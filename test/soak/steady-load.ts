@@ -182,14 +182,15 @@ function summarize(name: string, { durationMs, latenciesMs }: Phase): PhaseRepor
 
 /**
  * Prints a report.
- * @param calm names of phases in which nothing was done to the cluster; the slowest of them is the yardstick
- * @returns whether no send failed, nothing was lost or out of order, and no phase has more than twice the p99 of the yardstick
+ * @param calm names of phases in which nothing was done to the cluster; the middle one is the yardstick, of two the slower
+ * @returns whether no send failed, nothing was lost or out of order, and no other phase has more than twice the p99 of the yardstick
  */
 export function judge(report: LoadReport, ...calm: readonly [string, ...string[]]): boolean {
   const { phases, acknowledged, failures, lost, outOfOrder, repeated } = report;
-  const calmMs = Math.max(...calm.map((name) => phases.find((one) => one.name === name)!.p99Ms));
+  const calmP99sMs = calm.map((name) => phases.find((one) => one.name === name)!.p99Ms);
+  const calmMs = calmP99sMs.sort((a, b) => a - b)[calm.length >> 1]!;
   const width = Math.max(...phases.map(({ name }) => name.length));
-  const isFast = phases.every(({ p99Ms }) => p99Ms <= 2 * calmMs);
+  const isFast = phases.every(({ name, p99Ms }) => calm.includes(name) || p99Ms <= 2 * calmMs);
   const passed = isFast && failures.length + lost + outOfOrder === 0;
   const lines = [
     ...phases.map(
