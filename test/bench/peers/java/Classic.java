@@ -59,7 +59,8 @@ public class Classic extends Load {
         try {
           for (long offset = 0; !over.get(); ) {
             long next = consumer.pull(queue, "*", offset, 512).getNextBeginOffset();
-            if (next == offset) return;
+            // Apache RocketMQ fills its queues behind the answers to sends.
+            if (next == offset) Thread.sleep(20);
             got.accept((int) (next - offset));
             offset = next;
           }
