@@ -1,3 +1,4 @@
+import { parentPort, workerData } from 'node:worker_threads';
 import {
   createLogger,
   errorText,
@@ -10,6 +11,7 @@ import {
 } from '@raftmq/base';
 import { Broker } from './node/broker.js';
 import { telemetryCommandCodec } from './cluster/clients/telemetry-command.js';
+import { runOnThreads, settingsOfGroups, type ReplicaOrder } from './node/group-threads.js';
 import { HeapKeeper } from './node/operations/heap-keeper.js';
 import { brokerSettings, checkBrokerSettings, type BrokerSettings } from './cluster/settings.js';
 
@@ -17,37 +19,46 @@ const EXIT_FAILED = 1;
 const EXIT_USAGE = 2;
 const EXIT_ASSERTION = 70;
 /** fdatasync and RocksDB share these threads; with the runtime's 4 a slow checkpoint would hold up the log. */
-const THREADS = '8';
+const THREADS_PER_GROUP = 8;
 const READY_LOOK_MS = 20;
 
 /**
  * Runs one replica of a broker group in the foreground until SIGTERM, SIGINT or SIGHUP, which stop it cleanly; a later
  * signal ends the process at once. Prints one JSON line on stdout when `/readyz` answers 200 for the first time:
- * `{"ready":true,"grpcPort":8081,"metricsPort":5557,"pid":1}`.
+ * `{"ready":true,"grpcPort":8081,"metricsPort":5557,"pid":1}`. With the setting `groups`, all that for each of them.
  * @param argv the words behind `raftmq broker`
  * @returns the exit code: 0 stopped, removed from its group, or printed, 1 cannot serve, 2 wrong usage. A failed disk ends the process with 1, a
  *   failed assertion with 70.
  */
 export async function main(argv: readonly string[]): Promise<number> {
-  // Takes effect because nothing has used the thread pool yet.
-  process.env['UV_THREADPOOL_SIZE'] ??= THREADS;
   let command: CommandLine<typeof brokerSettings>;
+  let groups: readonly BrokerSettings[];
   try {
     command = readCommandLine('raftmq broker', brokerSettings, argv, process.env);
-    if (command.kind === 'run') checkBrokerSettings(command.settings);
+    if (command.kind === 'print') {
+      process.stdout.write(command.text);
+      return 0;
+    }
+    checkBrokerSettings(command.settings);
+    groups = settingsOfGroups(command.settings);
   } catch (error) {
     if (!isMqError(error)) throw error;
     process.stderr.write(`raftmq broker: ${error.message}\n`);
     return EXIT_USAGE;
   }
-  if (command.kind === 'print') {
-    process.stdout.write(command.text);
-    return 0;
-  }
-  return run(command.settings, !command.given.has('metricsPort'));
+  // Takes effect because nothing has used the thread pool yet.
+  process.env['UV_THREADPOOL_SIZE'] ??= String(THREADS_PER_GROUP * groups.length);
+  const anyMetricsPort = !command.given.has('metricsPort');
+  const orders = groups.map((settings) => ({ settings, anyMetricsPort }));
+  return orders.length === 1
+    ? run(orders[0]!, stopSignal())
+    : runOnThreads(__filename, orders, stopSignal());
 }
 
-async function run(settings: BrokerSettings, anyMetricsPort: boolean): Promise<number> {
+async function run(
+  { settings, anyMetricsPort }: ReplicaOrder,
+  signalled: Promise<string>,
+): Promise<number> {
   const { group, nodeId, logLevel, logFormat } = settings;
   const logger = createLogger({
     level: logLevel,
@@ -58,7 +69,6 @@ async function run(settings: BrokerSettings, anyMetricsPort: boolean): Promise<n
   const dieOf = (what: string) => (error: unknown) => die(logger, what, error);
   process.on('uncaughtException', dieOf('uncaught exception'));
   process.on('unhandledRejection', dieOf('unhandled rejection'));
-  const signalled = stopSignal();
   HeapKeeper.start();
   // Takes a tenth of a second, which else all clients wait when the first of them opens its stream.
   telemetryCommandCodec();
@@ -122,6 +132,10 @@ function die(logger: Logger, what: string, error: unknown): void {
   process.exit(assertion ? EXIT_ASSERTION : EXIT_FAILED);
 }
 
-if (process.argv[1] === __filename) {
+const order = (workerData as { readonly replica?: ReplicaOrder } | null | undefined)?.replica;
+if (process.argv[1] === __filename && order !== undefined) {
+  const signalled = new Promise<string>((resolve) => parentPort!.once('message', resolve));
+  void run(order, signalled).then((code) => process.exit(code));
+} else if (process.argv[1] === __filename) {
   void main(process.argv.slice(2)).then((code) => process.exit(code));
 }

@@ -27,6 +27,14 @@ export const nodeSettings = {
     scope: 'cluster',
     doc: 'Name of the broker group: what clients see as the broker name. Its replicas share one log.',
   }),
+  groups: count({
+    default: 1,
+    min: 1,
+    max: 64,
+    doc:
+      'Broker groups that this process has a replica of, each on a thread of its own: broker-a, broker-a2, broker-a3 and so on, ' +
+      'after group. Each has all ports 100 above the one before, in peers too, and a folder of its name in dataDir.',
+  }),
   nodeId: count({
     default: 0,
     min: 0,

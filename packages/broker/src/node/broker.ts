@@ -196,8 +196,8 @@ export class Broker {
     await disk.start();
     this.#lifecycle.opened('disk watermark', () => disk.close());
     const memory = new MemoryWatermark({
-      limitBytes: memoryLimit(settings.memoryLimitBytes),
-      residentBytes: () => process.memoryUsage.rss(),
+      limitBytes: memoryLimit(settings.memoryLimitBytes) / settings.groups,
+      residentBytes: () => process.memoryUsage.rss() / settings.groups,
       heap: v8Heap(),
       clock: this.#clock,
       logger: this.#logger,

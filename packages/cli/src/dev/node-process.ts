@@ -81,6 +81,8 @@ export class NodeProcess {
           ...MALLOC_SETTINGS,
           ...this.#variables,
           RAFTMQ_STOP_WITH_PARENT: '1',
+          // It was meant for `raftmq dev`, which has a process for each replica.
+          RAFTMQ_GROUPS: undefined,
         },
       });
       this.#child = child;

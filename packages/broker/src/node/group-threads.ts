@@ -1,0 +1,89 @@
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { Worker } from 'node:worker_threads';
+import { MqError } from '@raftmq/base';
+import { configuredPeers, memberAddress } from '../cluster/node-settings.js';
+import { type BrokerSettings } from '../cluster/settings.js';
+
+const PORT_STEP = 100;
+const PORT_MAX = 65_535;
+
+/** What one replica runs with. */
+export interface ReplicaOrder {
+  readonly settings: BrokerSettings;
+  /** Nobody chose the metrics port: the next free one does as well. */
+  readonly anyMetricsPort: boolean;
+}
+
+/**
+ * The settings of each replica of this process; see the setting `groups`.
+ * @throws MqError CONFIG_INVALID when the groups could not find each other, have no ports, or would overlook their data
+ */
+export function settingsOfGroups(settings: BrokerSettings): readonly BrokerSettings[] {
+  const { groups, group, dataDir } = settings;
+  const invalid = (why: string): MqError =>
+    new MqError('CONFIG_INVALID', `setting "groups" is ${groups}, ${why}`);
+  const hasLog = (directory: string): boolean => existsSync(join(directory, 'commitlog'));
+  const folder = join(dataDir, group);
+  if (groups === 1) {
+    if (hasLog(dataDir) || !hasLog(folder)) return [settings];
+    throw invalid(
+      `and ${dataDir} has a folder for each group: set it as before, or dataDir to ${folder}`,
+    );
+  }
+  if (hasLog(dataDir))
+    throw invalid(
+      `and ${dataDir} has the data of one group: move all that is in it into ${folder}`,
+    );
+  if (settings.namesrvAddr.length === 0)
+    throw invalid('and broker groups find each other through NameServers: set "namesrvAddr"');
+  return Array.from({ length: groups }, (_, index) => {
+    const shift = (port: number): number => {
+      const shifted = port === 0 ? 0 : port + index * PORT_STEP;
+      if (shifted <= PORT_MAX) return shifted;
+      throw invalid(`and the port ${port} would become ${shifted}: choose a lower one`);
+    };
+    const name = index === 0 ? group : `${group}${index + 1}`;
+    return {
+      ...settings,
+      group: name,
+      dataDir: join(dataDir, name),
+      grpcPort: shift(settings.grpcPort),
+      advertisedPort: shift(settings.advertisedPort),
+      remotingPort: shift(settings.remotingPort),
+      raftPort: shift(settings.raftPort),
+      metricsPort: shift(settings.metricsPort),
+      peers: configuredPeers(settings).map((peer) => {
+        const ports = { raftPort: shift(peer.raftPort), grpcPort: shift(peer.grpcPort) };
+        return `${peer.nodeId}@${memberAddress({ ...peer, ...ports })}`;
+      }),
+    };
+  });
+}
+
+/**
+ * Runs `program` once for each order, on threads that share nothing. Each finds its order as `workerData.replica`, and stops at its
+ * first message. When one fails the others stop too: whoever watches the process starts it again.
+ * @returns the highest exit code
+ */
+export async function runOnThreads(
+  program: string,
+  orders: readonly ReplicaOrder[],
+  signalled: Promise<string>,
+): Promise<number> {
+  // Their output is piped into these.
+  for (const stream of [process.stdout, process.stderr]) stream.setMaxListeners(0);
+  const threads = orders.map((replica) => new Worker(program, { workerData: { replica } }));
+  const stopAll = (signal: string): void => threads.forEach((one) => one.postMessage(signal));
+  void signalled.then(stopAll);
+  const ends = threads.map(async (thread, index) => {
+    const { group } = orders[index]!.settings;
+    thread.on('error', ({ message }) =>
+      process.stderr.write(`raftmq broker: ${group}: ${message}\n`),
+    );
+    const code = await new Promise<number>((resolve) => thread.once('exit', resolve));
+    if (code !== 0) stopAll(`${group} has failed`);
+    return code;
+  });
+  return Math.max(...(await Promise.all(ends)));
+}
