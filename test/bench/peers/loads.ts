@@ -64,7 +64,7 @@ function javaClient(client: JavaClient, address: string, seconds: number): Clien
 }
 
 /** What these processes have used so far. Memory is without mapped files, which the system takes back at will. */
-function useOf(pids: readonly string[]): { cpuUs: number; memoryMb: number } {
+export function useOf(pids: readonly string[]): { cpuUs: number; memoryMb: number } {
   const use = { cpuUs: 0, memoryMb: 0 };
   for (const pid of readdirSync('/proc').filter((name) => pids.includes(name))) {
     const stat = readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ')[1]!.split(' ');

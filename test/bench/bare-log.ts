@@ -1,0 +1,74 @@
+/** The least that a replicated log in Node.js can do: bytes go to three files, and are answered when two have synced them. */
+import { fork, type ChildProcess } from 'node:child_process';
+import { once } from 'node:events';
+import { open } from 'node:fs/promises';
+import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
+import { join } from 'node:path';
+import { createInterface } from 'node:readline';
+import { setTimeout as pause } from 'node:timers/promises';
+
+const HOST = '127.0.0.1';
+
+/** An answer is a line with the number of bytes that are safe. */
+function link(port: number, answered: (safeBytes: number) => void): Socket {
+  const socket = connect({ host: HOST, port, noDelay: true });
+  createInterface(socket)
+    .on('line', (line) => answered(Number(line)))
+    .on('error', () => undefined);
+  return socket;
+}
+
+async function replica(path: string, followerPorts: readonly number[]): Promise<void> {
+  const file = await open(path, 'w');
+  const server = createServer({ noDelay: true }).listen(0, HOST, () =>
+    process.send!((server.address() as AddressInfo).port),
+  );
+  const [socket] = (await once(server, 'connection')) as [Socket];
+  const safe = [0, ...followerPorts.map(() => 0)];
+  const note = (who: number, safeBytes: number): void => {
+    safe[who] = safeBytes;
+    socket.write(`${[...safe].sort((a, b) => a - b)[safe.length >> 1]}\n`);
+  };
+  const followers = followerPorts.map((port, i) => link(port, (bytes) => note(i + 1, bytes)));
+  const waiting: Buffer[] = [];
+  socket.on('data', (chunk: Buffer) => {
+    waiting.push(chunk);
+    for (const follower of followers) follower.write(chunk);
+  });
+  for (;;) {
+    if (waiting.length === 0) await once(socket, 'data');
+    const { bytesWritten } = await file.writev(waiting.splice(0));
+    await file.datasync();
+    note(0, safe[0]! + bytesWritten);
+  }
+}
+
+/** @returns batches a second, with `concurrency` of them under way */
+export async function bareLogRate(
+  directory: string,
+  batchBytes: number,
+  concurrency: number,
+  seconds: number,
+): Promise<number> {
+  const children: ChildProcess[] = [];
+  const start = async (...followerPorts: number[]): Promise<number> => {
+    const path = join(directory, `bare-${children.length}`);
+    children.push(fork(__filename, [path, ...followerPorts.map(String)], { stdio: 'ignore' }));
+    return (await once(children.at(-1)!, 'message'))[0] as number;
+  };
+  const batch = Buffer.alloc(batchBytes, 'x');
+  let [sent, done] = [0, 0];
+  const refill = (safeBytes: number): void => {
+    for (done = Math.floor(safeBytes / batchBytes); sent < done + concurrency; sent++)
+      socket.write(batch);
+  };
+  const socket = link(await start(await start(), await start()), refill);
+  refill(0);
+  await pause(seconds * 1_000);
+  socket.destroy();
+  await Promise.all(children.map((child) => (child.kill(), once(child, 'exit'))));
+  return done / seconds;
+}
+
+if (process.argv[1] === __filename)
+  void replica(process.argv[2]!, process.argv.slice(3).map(Number));

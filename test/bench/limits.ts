@@ -1,0 +1,99 @@
+/**
+ * RaftMQ beside what the machine allows, in one run of three minutes, on Linux; docs/performance.md explains the lines.
+ *
+ *   npm run build && node .build/test/bench/limits.js
+ */
+import { mkdtemp, open, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
+import { DevCluster, eventually } from '@raftmq/testkit/internal';
+import { Machines } from '../integration/machines.js';
+import { say } from '../say.js';
+import { bench } from '../soak/programs.js';
+import { bareLogRate } from './bare-log.js';
+import { brokerMemory } from './broker-memory.js';
+import { useOf } from './peers/loads.js';
+
+const SECONDS = 5;
+const LOAD = { topic: 'bench', duration: `${SECONDS}s` };
+const BATCHES = { ...LOAD, size: 1024, batch: 100, concurrency: 16 };
+
+/** @returns the result of a load in words, with the CPU time of these processes */
+async function timed(pids: readonly number[], load: Parameters<typeof bench>[1]): Promise<string> {
+  const before = pids.map(cpuUs);
+  const { ok, messagesPerSecond, failed, latencyMs } = await bench('produce', load);
+  const rate = `${messagesPerSecond.toFixed(0)}/s, ${failed} failed, p50 ${latencyMs.p50} ms, p99 ${latencyMs.p99} ms`;
+  const costs = pids.map((pid, i) => ((cpuUs(pid) - before[i]!) / ok).toFixed(1));
+  return `${rate}; ${costs.join(', ')} µs of CPU a message`;
+}
+
+function cpuUs(pid: number): number {
+  return useOf([String(pid)]).cpuUs;
+}
+
+async function syncP99Ms(directory: string): Promise<number> {
+  const file = await open(join(directory, 'synced'), 'w');
+  const timesMs = new Float64Array(1_000);
+  for (let i = 0; i < timesMs.length; i++, await pause(2)) {
+    await file.write(Buffer.alloc(BATCHES.size));
+    const startMs = performance.now();
+    await file.datasync();
+    timesMs[i] = performance.now() - startMs;
+  }
+  await file.close();
+  return timesMs.sort()[0.99 * timesMs.length]!;
+}
+
+async function threeReplicas(cluster: DevCluster, directory: string): Promise<void> {
+  const { endpoints } = cluster;
+  const pids = [...new Set([await cluster.leader(), ...cluster.brokers()].map(({ pid }) => pid))];
+  await pause(15_000);
+  const before = pids.map(cpuUs);
+  await pause(10_000);
+  const percents = pids.map((pid, i) => (cpuUs(pid) - before[i]!) / 1e5);
+  say(
+    `idle, the leader first: ${percents.join(', ')} % of a core; MiB ${await brokerMemory(cluster)}`,
+  );
+  await bench('produce', { ...LOAD, endpoints, concurrency: 4, duration: '10s' });
+  say(`little load: ${await timed(pids, { ...LOAD, endpoints, rate: 500 })}`);
+  say(`  fdatasync alone: p99 ${(await syncP99Ms(directory)).toFixed(1)} ms`);
+  await bench('produce', { ...BATCHES, endpoints });
+  for (const concurrency of [4, 16, 64, 256]) {
+    say(
+      `${concurrency} batches under way: ${await timed(pids, { ...BATCHES, endpoints, concurrency })}`,
+    );
+    const bare = await bareLogRate(directory, BATCHES.batch * BATCHES.size, concurrency, 2);
+    say(`  a bare log: ${bare * BATCHES.batch}/s`);
+  }
+  say(`afterwards: MiB ${await brokerMemory(cluster)}`);
+}
+
+/** Groups of one replica, so that the cores are theirs. */
+async function threads(machines: Machines, groups: number): Promise<void> {
+  await machines.startNameserver();
+  const machine = await (await machines.broker(0)).start(`--groups=${groups}`);
+  await eventually(() => machine.output.match(/"ready":true/g)?.length === groups, 'all are ready');
+  const pid = Number(/"pid":(\d+)/.exec(machine.output)![1]);
+  const load = {
+    ...BATCHES,
+    endpoints: machine.endpoint,
+    concurrency: groups * BATCHES.concurrency,
+  };
+  await bench('produce', { ...load, duration: `${groups * SECONDS}s` });
+  say(`--groups ${groups}: ${await timed([pid], load)}`);
+}
+
+async function main(): Promise<void> {
+  const directory = await mkdtemp(join(tmpdir(), 'raftmq-limits-'));
+  const cluster = await DevCluster.start();
+  await threeReplicas(cluster, directory).finally(() =>
+    Promise.all([cluster.stop(), rm(directory, { recursive: true })]),
+  );
+  for (const groups of [1, 2]) {
+    const machines = new Machines();
+    await threads(machines, groups).finally(() => machines.close());
+  }
+}
+
+void main();
