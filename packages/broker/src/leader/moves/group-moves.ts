@@ -59,6 +59,12 @@ export class GroupMoves {
     const { metadata } = this.#options.tables;
     const { brokerGroup } = metadata;
     this.#need();
+    const heirs = this.#heirs();
+    // Who has not heard of its return takes message groups from it without asking. So it comes back as the home of none.
+    if (this.#options.homes.standing() === 'left' && heirs.length > 0) {
+      const progress = await this.#change((topic) => this.#handOver(topic, heirs));
+      if (progress.topicsMoving > 0) return { standing: 'left', ...progress, remains: [] };
+    }
     await this.#become('active');
     // Nobody would wait for its fences.
     if (isGone(metadata, brokerGroup))
@@ -82,7 +88,7 @@ export class GroupMoves {
     const { homes, tables, cluster } = this.#options;
     const { brokerGroup } = tables.metadata;
     this.#need();
-    const heirs = homes.brokerGroups.filter((name) => name !== brokerGroup && homes.isActive(name));
+    const heirs = this.#heirs();
     if (heirs.length === 0) {
       // The last two may have begun at the same moment.
       if (homes.standing() === 'retiring') await this.#become('active');
@@ -96,6 +102,15 @@ export class GroupMoves {
     if (homes.standing() === 'active') await this.#become('retiring');
     const since = tables.metadata.row(standingKey(brokerGroup));
     await cluster.settle();
+    // A topic may have been made just before it stopped being active.
+    const late = await this.#inTurns(this.#survey((topic) => this.#handOver(topic, heirs)));
+    if (late.waiting.length > 0)
+      return {
+        standing: homes.standing(),
+        topicsMoving: late.waiting.length,
+        awaited: [],
+        remains: [],
+      };
     const all = await this.#inTurns(remainsOf(this.#options, readers));
     const remains = all
       .filter(({ kind }) => !abandon.includes(kind))
@@ -105,6 +120,13 @@ export class GroupMoves {
     if (since === tables.metadata.row(standingKey(brokerGroup)) && homes.standing() !== 'active')
       await this.#become(remains.length === 0 ? 'left' : 'retiring');
     return { standing: homes.standing(), ...progress, remains };
+  }
+
+  #heirs(): readonly string[] {
+    const { homes, tables } = this.#options;
+    return homes.brokerGroups.filter(
+      (name) => name !== tables.metadata.brokerGroup && homes.isActive(name),
+    );
   }
 
   #handOver(name: string, heirs: readonly string[]): readonly MetadataRecord[] {
