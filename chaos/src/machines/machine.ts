@@ -57,7 +57,9 @@ export class Machine implements Server {
 
   /** The last line of its log. */
   get lastWords(): string {
-    return readFileSync(this.#logFile, 'utf8').trimEnd().split('\n').at(-1)!.slice(0, 500);
+    const lines = readFileSync(this.#logFile, 'utf8').split('\n');
+    // The lines of a stack are indented.
+    return (lines.findLast((line) => /^\S/.test(line)) ?? '').slice(0, 500);
   }
 
   async start(): Promise<void> {
