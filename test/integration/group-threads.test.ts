@@ -42,7 +42,7 @@ test('two broker groups in one process keep their messages over a kill, and stop
   await consumer.start();
   const offsets: number[] = [];
   await eventually(async () => {
-    for (const message of await consumer.receive(32, 60_000)) offsets.push(message.queueOffset!);
+    for (const message of await consumer.receive(32, 60_000)) offsets.push(message.queueOffset);
     return offsets.length === 20;
   }, 'all messages come');
   await consumer.close();
