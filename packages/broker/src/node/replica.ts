@@ -103,6 +103,7 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
     given.onFatal(error);
   };
   const options: ReplicaOptions = { ...given, onFatal };
+  lifecycle.opened('lag of the clock', clock.keepLag(manifest, onFatal));
 
   const installDirectory = `${dataDir}/install`;
   const inbox = await InstallInbox.open({ disk: nodeDisk, directory: installDirectory, logger });

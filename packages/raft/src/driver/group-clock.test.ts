@@ -7,11 +7,15 @@ const START_MS = 1_700_000_000_000;
 let passedMs: number;
 let wallErrorMs: number;
 let sleptMs: number;
+let timer: () => void;
 const machine: Clock = {
   monotonicMs: () => 500 + passedMs,
   wallMs: () => Math.floor(START_MS + passedMs + wallErrorMs),
   sleptMs: () => 70_000 + sleptMs,
-  setTimer: () => () => undefined,
+  setTimer: (_, fire) => {
+    timer = fire;
+    return () => undefined;
+  },
 };
 let clock: GroupClock;
 
@@ -106,4 +110,26 @@ test('is never behind the log, and does not wait there', () => {
   expect(clock.wallMs()).toBeGreaterThanOrEqual(START_MS + HOUR_MS + 1_000 * (1 - SLEW_MAX) - 1);
   clock.passed(START_MS);
   expect(clock.wallMs()).toBeGreaterThan(START_MS + HOUR_MS);
+});
+
+test.each([
+  [430, 430],
+  [10, 0],
+  [-430, 0],
+  [HOUR_MS, 0],
+])('after a process that was %i ms behind, the next begins %i ms behind', (beforeMs, afterMs) => {
+  const store = {
+    lagMs: 0,
+    saveLag(lagMs: number): Promise<void> {
+      this.lagMs = lagMs;
+      return Promise.resolve();
+    },
+  };
+  clock.keepLag(store, () => undefined);
+  clock.heard(START_MS - beforeMs, 1);
+  timer();
+  passedMs += 3_000;
+  const next = new GroupClock(machine, silentLogger);
+  next.keepLag(store, () => undefined);
+  expect(next.differenceMs).toBe(afterMs);
 });

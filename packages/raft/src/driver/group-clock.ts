@@ -12,6 +12,15 @@ const LOG_INTERVAL_MS = 10_000;
 const LATE_MAX_MS = 5_000;
 /** More than two monotonic clocks ever differ in their pace. */
 const DRIFT_MAX = 0.05;
+const LAG_INTERVAL_MS = 1_000;
+/** A smaller change of the lag is not worth a write. */
+const LAG_STEP_MS = 25;
+
+/** Keeps, from one process to the next, what the group's time is behind the wall clock of the machine. */
+export interface LagStore {
+  readonly lagMs: number;
+  saveLag(lagMs: number): Promise<void>;
+}
 
 /**
  * A clock whose wall time is the time of the broker group: it never jumps, whatever this machine's wall clock does
@@ -20,8 +29,8 @@ const DRIFT_MAX = 0.05;
  *   the leader   goes on by its monotonic clock, and comes closer to its wall clock by at most 0.1 %
  *   a follower   has the time that its leader's requests tell, so that it can go on from there when it is elected
  *
- * A process that has heard neither a leader nor a voter that had begins with its wall clock, but not before the last entry
- * of its log.
+ * A process that has heard neither a leader nor a voter that had begins with its wall clock, less the lag that the
+ * process before it had, but not before the last entry of its log.
  */
 export class GroupClock implements Clock {
   readonly #machine: Clock;
@@ -89,6 +98,26 @@ export class GroupClock implements Clock {
     this.#timeMs -= isLate ? Math.min(aheadMs, driftMs) : aheadMs;
     this.#heardAtMs = nowMs;
     this.#heardTerm = Math.max(this.#heardTerm, leaderTerm);
+  }
+
+  /**
+   * Goes on as far behind the wall clock as the process before was, and keeps that for the next: else the group's time would
+   * jump ahead when all replicas start anew. A lag of 5 s or more is a wrong clock, and is not kept. Called once, at the start.
+   * @returns ends the keeping
+   */
+  keepLag(store: LagStore, onFailure: (error: unknown) => void): CancelTimer {
+    this.#timeMs -= store.lagMs;
+    let isSaving = false;
+    const look = (): void => {
+      cancel = this.setTimer(LAG_INTERVAL_MS, look);
+      const behindMs = Math.round(this.differenceMs);
+      const lagMs = behindMs >= LAG_STEP_MS && behindMs < LATE_MAX_MS ? behindMs : 0;
+      if (isSaving || Math.abs(lagMs - store.lagMs) < LAG_STEP_MS) return;
+      isSaving = true;
+      store.saveLag(lagMs).then(() => (isSaving = false), onFailure);
+    };
+    let cancel = this.setTimer(LAG_INTERVAL_MS, look);
+    return () => cancel();
   }
 
   /** The log has this time already: it goes on from there, and does not stand still until this clock has caught up. */

@@ -144,3 +144,13 @@ describe('what was forgotten', () => {
     expect(await run({}, 'kill')).toEqual(['unknown', true]);
   });
 });
+
+it('keeps the lag of the clock through runs that do not change it', async () => {
+  const first = await open();
+  await first.saveLag(430);
+  await first.close();
+  await run({}, 'clean');
+  const third = await open();
+  expect(third.lagMs).toBe(430);
+  await third.close();
+});

@@ -9,7 +9,8 @@ import { TwoSlotFile, type TwoSlotFormat } from './two-slot-file.js';
  *        0    1 flags: 1 stopped cleanly, 2 acknowledged before its disk had it, 4 may have forgotten the end of its log
  *        1    1 size of the boot id
  *        2   64 boot id of the machine during that run; size 0 = not known
- *       66    6 reserved, 0
+ *       66    2 ms that the group's time was behind the wall clock of the machine
+ *       68    4 reserved, 0
  *
  * Beside them `disk-failed`, a text for people, while the last process ended because its disk failed.
  */
@@ -28,6 +29,7 @@ const CLEAN = 1;
 const UNSYNCED = 2;
 const FORGETFUL = 4;
 const BOOT_ID_SIZE_BYTES_MAX = 64;
+const LAG_OFFSET = 66;
 const MARKER_NAME = 'disk-failed';
 
 /**
@@ -49,6 +51,7 @@ interface Run {
   readonly unsynced: boolean;
   readonly forgetful: boolean;
   readonly bootId: string;
+  readonly lagMs: number;
 }
 
 export interface BootManifestOptions {
@@ -78,6 +81,7 @@ export class BootManifest implements MemoryStore {
   #lastRun: LastRun = 'none';
   #unsynced = false;
   #forgetful = false;
+  #lagMs = 0;
   #isFlushed = false;
   #hasFailed = false;
 
@@ -116,6 +120,16 @@ export class BootManifest implements MemoryStore {
     return this.#save(false);
   }
 
+  /** What the group's time was behind the wall clock when that was last saved, also by the run before. */
+  get lagMs(): number {
+    return this.#lagMs;
+  }
+
+  saveLag(lagMs: number): Promise<void> {
+    this.#lagMs = lagMs;
+    return this.#save(false);
+  }
+
   /** Everything that was acknowledged is on disk, and nothing will be any more: a clean stop, unless its disk failed. */
   flushed(): void {
     this.#isFlushed = true;
@@ -145,6 +159,7 @@ export class BootManifest implements MemoryStore {
     const marker = `${directory}/${MARKER_NAME}`;
     const hasMarker = await disk.exists(marker);
     this.#lastRun = judge(last, hasMarker, this.#options);
+    this.#lagMs = last?.lagMs ?? 0;
     const forgets =
       this.#lastRun === 'power-cut' ||
       this.#lastRun === 'disk-failed' ||
@@ -181,7 +196,7 @@ export class BootManifest implements MemoryStore {
   #save(clean: boolean): Promise<void> {
     const bootId = this.#options.bootId ?? '';
     const [unsynced, forgetful] = [this.#unsynced, this.#forgetful];
-    return this.#slots.save(encode({ clean, unsynced, forgetful, bootId }));
+    return this.#slots.save(encode({ clean, unsynced, forgetful, bootId, lagMs: this.#lagMs }));
   }
 }
 
@@ -197,11 +212,12 @@ function judge(
   return last.bootId !== '' && last.bootId === bootId ? 'same-boot' : 'power-cut';
 }
 
-function encode({ clean, unsynced, forgetful, bootId }: Run): Buffer {
+function encode({ clean, unsynced, forgetful, bootId, lagMs }: Run): Buffer {
   const payload = Buffer.alloc(FORMAT.payloadSizeBytes);
   payload[0] = (clean ? CLEAN : 0) | (unsynced ? UNSYNCED : 0) | (forgetful ? FORGETFUL : 0);
   assert(Buffer.byteLength(bootId) <= BOOT_ID_SIZE_BYTES_MAX, 'boot ids are short');
   payload[1] = payload.write(bootId, 2);
+  payload.writeUInt16BE(lagMs, LAG_OFFSET);
   return payload;
 }
 
@@ -212,5 +228,6 @@ function decode(payload: Buffer): Run {
     unsynced: (flags & UNSYNCED) !== 0,
     forgetful: (flags & FORGETFUL) !== 0,
     bootId: payload.toString('utf8', 2, 2 + payload[1]!),
+    lagMs: payload.readUInt16BE(LAG_OFFSET),
   };
 }
