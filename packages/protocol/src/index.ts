@@ -34,6 +34,7 @@ export {
   type LiteSubscriptionRequest,
 } from './grpc/lite-subscription.js';
 export {
+  AnswerRoom,
   encodePullMessagePart,
   encodeReceiveMessagePart,
   encodeRecoverOrphanedTransaction,
@@ -220,6 +221,7 @@ export {
   topicNotFound,
 } from './model/names.js';
 export {
+  leaseOfHandle,
   peekReceiptHandle,
   RECEIPT_SECRET_SIZE_BYTES,
   ReceiptHandles,

@@ -160,6 +160,35 @@ function find(cursor: PropertyCursor): KnownName | null {
 
 const ranges = new PropertyRanges();
 
+const SLAB_SIZE_BYTES_MAX = 64 * 1024;
+const NO_BYTES = Buffer.alloc(0);
+
+/**
+ * Memory for the messages of one answer, many at a time: Node's own pool is used up after five of 1 KiB. It is not shared
+ * with other answers, which one that nobody reads would keep alive.
+ */
+export class AnswerRoom {
+  #messagesLeft: number;
+  #slab = NO_BYTES;
+  #usedBytes = 0;
+
+  constructor(messages: number) {
+    this.#messagesLeft = messages;
+  }
+
+  take(sizeBytes: number): Buffer {
+    if (this.#usedBytes + sizeBytes > this.#slab.length) {
+      // No slab is given up for a large message among small ones.
+      if (sizeBytes > SLAB_SIZE_BYTES_MAX / 8) return Buffer.allocUnsafe(sizeBytes);
+      const count = Math.min(this.#messagesLeft, Math.floor(SLAB_SIZE_BYTES_MAX / sizeBytes));
+      this.#slab = Buffer.allocUnsafe(sizeBytes * Math.max(1, count));
+      this.#usedBytes = 0;
+    }
+    this.#messagesLeft--;
+    return this.#slab.subarray(this.#usedBytes, (this.#usedBytes += sizeBytes));
+  }
+}
+
 /** The bytes of a topic's Resource as {@link encodeReceiveMessagePart} wants them. */
 export function encodeTopicResource(topic: Resource): Buffer {
   return encodeResource(topic);
@@ -177,10 +206,11 @@ export function encodeReceiveMessagePart(
   delivery: Delivery,
   topicResource: Buffer | null,
   digest: BodyDigestName = 'MD5',
+  room = new AnswerRoom(1),
 ): Buffer {
   ranges.scan(storedProperties(delivery.record));
   const writer = new WireWriter(
-    delivery.record.length + delivery.receiptHandle.length + 288 + ranges.userCount * 12,
+    room.take(delivery.record.length + delivery.receiptHandle.length + 288 + ranges.userCount * 12),
   );
   writeMessage(writer, 2, delivery, topicResource, null, digest);
   return writer.finish();
@@ -194,9 +224,10 @@ export function encodePullMessagePart(
   record: Buffer,
   topicResource: Buffer | null,
   digest: BodyDigestName = 'MD5',
+  room = new AnswerRoom(1),
 ): Buffer {
   ranges.scan(storedProperties(record));
-  const writer = new WireWriter(record.length + 288 + ranges.userCount * 12);
+  const writer = new WireWriter(room.take(record.length + 288 + ranges.userCount * 12));
   const shown: Delivery = { record, receiptHandle: '', deliveryAttempt: 0, invisibleMs: 0 };
   writeMessage(writer, 2, shown, topicResource, null, digest);
   return writer.finish();
@@ -315,8 +346,8 @@ function writeSenderFields(
   writer.int(6, deliveredType(flags));
   writer.int(5, (flags & sysFlag.COMPRESSED) === 0 ? bodyEncoding.IDENTITY : bodyEncoding.GZIP);
   const digestMark = writer.size;
-  const sum = digest === 'MD5' ? hash('md5', body, 'hex') : crc32(body).toString(16);
-  writer.text(2, sum.toUpperCase());
+  if (digest === 'MD5') writer.text(2, hash('md5', body, 'hex').toUpperCase());
+  else writer.hexText(2, crc32(body));
   writer.int(1, digestType[digest]);
   writer.message(4, digestMark);
   writeSlot(writer, 3, slot.MESSAGE_ID, record);

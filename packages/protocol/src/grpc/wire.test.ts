@@ -175,3 +175,30 @@ test('defaults are not written', () => {
   present.message(2, present.size);
   expect(present.finish().toString('hex')).toBe('12001801');
 });
+
+test('a usual text is read as any other, whatever was read before', () => {
+  const texts = [
+    '',
+    'a-1',
+    'a-1',
+    'b-1',
+    'é1',
+    'é1',
+    'Ã©1',
+    'x'.repeat(48),
+    'x'.repeat(200),
+    'a-1',
+  ];
+  const writer = new WireWriter(0);
+  for (const text of texts.toReversed()) writer.presentText(1, text);
+  const reader = new WireReader(writer.finish());
+  expect(texts.map(() => [reader.tag(), reader.usualText()][1])).toEqual(texts);
+  expect(() => hex('03 61 2d').usualText()).toThrow('longer than its message');
+  expect(() => hex('').usualText()).toThrow('cut off');
+});
+
+test.each([0, 9, 10, 0x0abc_def0, 0xffff_ffff])('%i as hexadecimal text', (value) => {
+  const writer = new WireWriter(0);
+  writer.hexText(1, value);
+  expect(writer.finish().toString('latin1', 2)).toBe(value.toString(16).toUpperCase());
+});

@@ -11,6 +11,10 @@ const wireType = { VARINT: 0, FIXED64: 1, LENGTH: 2, FIXED32: 5 } as const;
 const TWO_32 = 0x1_0000_0000;
 /** The largest time a JavaScript date can hold; longer ones are cut to it, so that range checks see them. */
 const TIME_MS_MAX = 8.64e15;
+/** A text up to this length is copied or compared by a loop, which beats the call into the runtime. */
+const SHORT_TEXT_LENGTH = 48;
+/** Short ASCII texts that were read lately, by their length and last byte. */
+const usualTexts = new Array<string>(256).fill('');
 
 /**
  * Reads one protobuf message from a Buffer. Nested messages are read by the same reader between `enter` and `leave`;
@@ -116,6 +120,27 @@ export class WireReader {
     return text;
   }
 
+  /** As {@link text}, for what message after message says alike: topics, tags, hosts. */
+  usualText(code?: ErrorCode): string {
+    const buffer = this.#buffer;
+    const start = this.#at + 1;
+    const size = buffer[this.#at] ?? 0;
+    if (size > SHORT_TEXT_LENGTH || start + size > this.#end) return this.text(code);
+    const slot = (size * 31 + buffer[start + size - 1]!) & 0xff;
+    const usual = usualTexts[slot]!;
+    let same = 0;
+    if (usual.length === size) {
+      while (same < size && buffer[start + same] === usual.charCodeAt(same)) same++;
+      if (same === size) {
+        this.#at = start + size;
+        return usual;
+      }
+    }
+    const text = this.text(code);
+    if (text.length === size) usualTexts[slot] = text;
+    return text;
+  }
+
   /** A google.protobuf.Timestamp or Duration in milliseconds; parts of a millisecond are cut off. */
   timeMs(): number {
     const outer = this.enter();
@@ -168,6 +193,11 @@ export class WireReader {
   #varint(): void {
     const buffer = this.#buffer;
     const end = this.#end;
+    if (this.#at < end && buffer[this.#at]! < 0x80) {
+      this.#low = buffer[this.#at++]!;
+      this.#high = 0;
+      return;
+    }
     let low = 0;
     let high = 0;
     for (let shift = 0; shift < 70; shift += 7) {
@@ -197,8 +227,6 @@ export class WireReader {
   }
 }
 
-/** A text up to this length is copied by a loop, which beats the call into the runtime. */
-const SHORT_TEXT_LENGTH = 48;
 const SHORT_COPY_BYTES = 48;
 
 /**
@@ -210,10 +238,10 @@ export class WireWriter {
   #buffer: Buffer;
   #at: number;
 
-  /** @param sizeHint expected size in bytes; the writer grows when it was too low */
-  constructor(sizeHint: number) {
-    this.#buffer = Buffer.allocUnsafe(sizeHint);
-    this.#at = sizeHint;
+  /** @param room the expected size in bytes, or so many bytes to write to; the writer grows when that is too little */
+  constructor(room: number | Buffer) {
+    this.#buffer = typeof room === 'number' ? Buffer.allocUnsafe(room) : room;
+    this.#at = this.#buffer.length;
   }
 
   /** Bytes written so far; hand it to {@link message} to close a nested message that starts here. */
@@ -259,6 +287,18 @@ export class WireWriter {
     this.message(field, mark);
   }
 
+  /** A number of 32 bits as a text of hexadecimal digits, in upper case and without leading zeros. */
+  hexText(field: number, value: number): void {
+    const mark = this.size;
+    this.#reserve(8);
+    do {
+      const digit = value & 15;
+      this.#buffer[--this.#at] = digit + (digit < 10 ? 0x30 : 0x37);
+      value >>>= 4;
+    } while (value !== 0);
+    this.message(field, mark);
+  }
+
   /** Length-delimited bytes, also when empty. */
   bytes(field: number, value: Buffer): void {
     this.range(field, value, 0, value.length);
@@ -276,8 +316,10 @@ export class WireWriter {
     const size = end - start;
     this.#reserve(size);
     const at = (this.#at -= size);
-    if (size > SHORT_COPY_BYTES) from.copy(this.#buffer, at, start, end);
-    else for (let i = 0; i < size; i++) this.#buffer[at + i] = from[start + i]!;
+    const buffer = this.#buffer;
+    if (size <= SHORT_COPY_BYTES) for (let i = 0; i < size; i++) buffer[at + i] = from[start + i]!;
+    else if (size === from.length) buffer.set(from, at);
+    else from.copy(buffer, at, start, end);
   }
 
   /** A google.protobuf.Timestamp or Duration. */

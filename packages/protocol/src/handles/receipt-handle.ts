@@ -45,16 +45,60 @@ interface ClaimedReceipt extends ReceiptHandle {
   readonly brokerGroup: string;
 }
 
-/** Makes the handles of one lease. */
+const BASE64URL = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_';
+/** By character code; -1 for others. */
+const DIGITS = Int8Array.from({ length: 128 }, (_, code) =>
+  BASE64URL.indexOf(String.fromCharCode(code)),
+);
+/** That of the handle at hand. */
+const suffix = Buffer.alloc(SUFFIX_SIZE_BYTES);
+
+/** Whose a lease is. */
+interface LeaseName {
+  readonly group: string;
+  readonly topic: string;
+  readonly queueId: number;
+  readonly leaseId: number;
+}
+
+/** Makes and checks the handles of one lease. */
 class ReceiptLease {
+  readonly #name: LeaseName;
   readonly #prefix: string;
   readonly #sip: SipHash;
-  readonly #suffix = Buffer.alloc(SUFFIX_SIZE_BYTES);
 
   /** Use {@link ReceiptHandles.lease}. */
-  constructor(prefix: string, sip: SipHash) {
+  constructor(name: LeaseName, prefix: string, sip: SipHash) {
+    this.#name = name;
     this.#prefix = prefix;
     this.#sip = sip;
+  }
+
+  /** Whether a handle claims to be of this lease. */
+  isClaimed(text: string, group: string, topic: string): boolean {
+    const name = this.#name;
+    return group === name.group && topic === name.topic && leaseOfHandle(text) === this.#prefix;
+  }
+
+  /** @param text claims to be of this lease @returns null unless it is genuine */
+  check(text: string): ReceiptHandle | null {
+    for (let at = 0, from = this.#prefix.length; at < SUFFIX_SIZE_BYTES;) {
+      let bits = 0;
+      for (let i = 0; i < 4; i++) bits = (bits << 6) | (DIGITS[text.charCodeAt(from++)] ?? -1);
+      if (bits < 0) return null;
+      suffix[at++] = bits >> 16;
+      suffix[at++] = bits >> 8;
+      suffix[at++] = bits;
+    }
+    const queueOffset = readUint56(suffix, 0);
+    if (!Number.isSafeInteger(queueOffset)) return null;
+    const attempt = suffix.readUIntBE(7, 3);
+    const sip = this.#sip;
+    sip.hash(queueOffset >>> 0, Math.floor(queueOffset / TWO_32), attempt, 0);
+    // No early exit: the time taken tells nothing about how much of the tag was right.
+    const wrong = (suffix.readInt32BE(10) ^ sip.high) | (suffix.readInt32BE(14) ^ sip.low);
+    const { queueId, leaseId } = this.#name;
+    return wrong === 0 ? { queueId, queueOffset, leaseId, attempt } : null;
   }
 
   /**
@@ -67,7 +111,6 @@ class ReceiptLease {
     assert(Number.isSafeInteger(queueOffset), 'a queue offset is a safe integer');
     assert(queueOffset >= 0, 'a queue offset is not negative');
     assert(attempt >= 1 && attempt <= ATTEMPT_MAX, 'an attempt is counted from 1 and fits 24 bits');
-    const suffix = this.#suffix;
     writeUint56(suffix, queueOffset, 0);
     suffix.writeUIntBE(attempt, 7, 3);
     this.#sip.hash(queueOffset >>> 0, Math.floor(queueOffset / TWO_32), attempt, 0);
@@ -77,21 +120,17 @@ class ReceiptLease {
   }
 }
 
-/** Keys of so many leases are remembered: the acks of a batch come together. */
-const KEYS_MAX = 1024;
+/** So many leases are remembered, for their acknowledgements. */
+const LEASES_MAX = 1024;
 
 /** Makes and checks the receipt handles of one broker group. All replicas have the same secret, from the log. */
 export class ReceiptHandles {
   readonly #secret: Buffer;
   readonly #brokerGroup: Buffer;
-  readonly #keys = new Map<string, SipHash>();
-  /** The key used last: the handles of one lease come one after another. */
-  #last: {
-    readonly prefix: string;
-    readonly group: string;
-    readonly topic: string;
-    readonly sip: SipHash;
-  } | null = null;
+  /** By the text that their handles begin with. */
+  readonly #leases = new Map<string, ReceiptLease>();
+  /** The handles of one lease come one after another. */
+  #last: ReceiptLease | undefined;
 
   /**
    * @param secret 32 bytes (asserted); kept
@@ -131,7 +170,15 @@ export class ReceiptHandles {
     this.#brokerGroup.copy(prefix, 2);
     prefix.writeUInt32BE(queueId, used - 11);
     writeUint56(prefix, leaseId, used - 7);
-    return new ReceiptLease(prefix.toString('base64url'), this.#derive(prefix, group, topic));
+    const text = prefix.toString('base64url');
+    const lease = new ReceiptLease(
+      { group, topic, queueId, leaseId },
+      text,
+      this.#derive(prefix, group, topic),
+    );
+    if (this.#leases.size >= LEASES_MAX) this.#leases.clear();
+    this.#leases.set(text, lease);
+    return lease;
   }
 
   /**
@@ -140,50 +187,19 @@ export class ReceiptHandles {
    * @returns null for anything that this broker group did not make for this group and topic
    */
   parse(text: string, group: string, topic: string): ReceiptHandle | null {
-    const bytes = decode(text);
-    const claimed = bytes === null ? null : read(bytes);
-    if (bytes === null || claimed === null) return null;
-    const nameEnd = 2 + bytes[1]!;
-    if (!bytes.subarray(2, nameEnd).equals(this.#brokerGroup)) return null;
-    const sip = this.#keyOf(text, bytes, group, topic);
-    const { queueId, queueOffset, leaseId, attempt } = claimed;
-    sip.hash(queueOffset >>> 0, Math.floor(queueOffset / TWO_32), attempt, 0);
-    const tagAt = bytes.length - 8;
-    // No early exit: the time taken tells nothing about how much of the tag was right.
-    const wrong =
-      (bytes.readUInt32BE(tagAt) ^ sip.high) | (bytes.readUInt32BE(tagAt + 4) ^ sip.low);
-    return wrong === 0 ? { queueId, queueOffset, leaseId, attempt } : null;
+    if (this.#last?.isClaimed(text, group, topic) !== true)
+      this.#last = this.#leaseOf(text, group, topic);
+    return this.#last?.check(text) ?? null;
   }
 
-  #keyOf(text: string, bytes: Buffer, group: string, topic: string): SipHash {
-    const last = this.#last;
-    if (
-      last !== null &&
-      text.length === last.prefix.length + SUFFIX_LENGTH &&
-      text.startsWith(last.prefix) &&
-      group === last.group &&
-      topic === last.topic
-    )
-      return last.sip;
-    const prefix = text.slice(0, -SUFFIX_LENGTH);
-    const sip = this.#rememberedKey(prefix, bytes, group, topic);
-    this.#last = { prefix, group, topic, sip };
-    return sip;
-  }
-
-  #rememberedKey(prefix: string, bytes: Buffer, group: string, topic: string): SipHash {
-    const name = `${prefix}\0${group}\0${topic}`;
-    const known = this.#keys.get(name);
-    if (known !== undefined) return known;
-    const sip = this.#derive(bytes.subarray(0, bytes.length - SUFFIX_SIZE_BYTES), group, topic);
-    if (this.#keys.size >= KEYS_MAX) {
-      for (const oldest of this.#keys.keys()) {
-        this.#keys.delete(oldest);
-        break;
-      }
-    }
-    this.#keys.set(name, sip);
-    return sip;
+  #leaseOf(text: string, group: string, topic: string): ReceiptLease | undefined {
+    const known = this.#leases.get(leaseOfHandle(text));
+    if (known?.isClaimed(text, group, topic) === true) return known;
+    const claimed = peekReceiptHandle(text);
+    if (claimed === null) return undefined;
+    const lease = this.lease(group, topic, claimed.queueId, claimed.leaseId);
+    // That of another broker group begins differently.
+    return lease.isClaimed(text, group, topic) ? lease : undefined;
   }
 
   /** Names have no NUL, so the parts cannot run into each other. */
@@ -204,6 +220,11 @@ export class ReceiptHandles {
 export function peekReceiptHandle(text: string): ClaimedReceipt | null {
   const bytes = decode(text);
   return bytes === null ? null : read(bytes);
+}
+
+/** The part of a handle that all of its lease have in common: broker group, queue and lease. */
+export function leaseOfHandle(text: string): string {
+  return text.slice(0, -SUFFIX_LENGTH);
 }
 
 function decode(text: string): Buffer | null {

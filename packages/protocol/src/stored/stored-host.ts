@@ -52,11 +52,23 @@ function ipv6Bytes(text: string): number[] {
   return all.flatMap((group) => [group >>> 8, group & 0xff]);
 }
 
+/** The messages of a batch have one host: what was read and written last. */
+let lastRead: { readonly text: string; readonly host: StoredHost | null } = {
+  text: '',
+  host: null,
+};
+let lastWritten = { ip: 0, port: 0, text: '0.0.0.0:0' };
+
 /**
  * Reads an IPv4 address with a port, only when it is written exactly as {@link formatStoredHost} would write it.
  * Cheap for host names, which is what most clients send.
  */
 export function canonicalIpv4Host(text: string): StoredHost | null {
+  if (text !== lastRead.text) lastRead = { text, host: readIpv4Host(text) };
+  return lastRead.host;
+}
+
+function readIpv4Host(text: string): StoredHost | null {
   const first = text.charCodeAt(0);
   if (!(first >= 0x30 && first <= 0x39) || text.length > 21) return null;
   const match = /^(\d{1,3})\.(\d{1,3})\.(\d{1,3})\.(\d{1,3}):(\d{1,5})$/.exec(text);
@@ -70,8 +82,17 @@ export function canonicalIpv4Host(text: string): StoredHost | null {
 
 /** Writes the address that starts at `bytes[at]` as `1.2.3.4:10911` or `[0:0:0:0:0:0:0:1]:10911`. */
 export function formatStoredHost(bytes: Buffer, at: number, ipv6: boolean): string {
-  if (!ipv6)
-    return `${bytes[at]}.${bytes[at + 1]}.${bytes[at + 2]}.${bytes[at + 3]}:${bytes.readUInt32BE(at + 4)}`;
+  if (!ipv6) {
+    const ip = bytes.readInt32BE(at);
+    const port = bytes.readUInt32BE(at + 4);
+    if (ip !== lastWritten.ip || port !== lastWritten.port)
+      lastWritten = {
+        ip,
+        port,
+        text: `${bytes[at]}.${bytes[at + 1]}.${bytes[at + 2]}.${bytes[at + 3]}:${port}`,
+      };
+    return lastWritten.text;
+  }
   const groups: string[] = [];
   for (let i = 0; i < 16; i += 2) groups.push(bytes.readUInt16BE(at + i).toString(16));
   return `[${groups.join(':')}]:${bytes.readUInt32BE(at + 16)}`;

@@ -44,6 +44,8 @@ export const sysFlag = {
 /** Everything but body, topic and properties, with two IPv4 hosts. */
 const FIXED_SIZE_BYTES = 91;
 const TOPIC_SIZE_BYTES_MAX = 127;
+/** So few are written sooner by a loop than by the runtime. */
+const LOOP_BYTES_MAX = 24;
 
 /** A message ready to be written: all that can be known before its batch is sealed. Holds a view of the body. */
 export interface PreparedMessage {
@@ -176,7 +178,8 @@ export function writeStoredMessage(
   to = writeInt32(target, prepared.reconsumeTimes, to);
   to = writeInt64(target, prepared.sender, to);
   to = writeInt32(target, prepared.body.length, to);
-  to += prepared.body.copy(target, to);
+  target.set(prepared.body, to);
+  to += prepared.body.length;
   target[to++] = prepared.topicSizeBytes;
   to += writeText(target, to, prepared.topic, prepared.topicSizeBytes);
   to = target.writeInt16BE(prepared.propertiesSizeBytes, to);
@@ -214,7 +217,10 @@ function copySmall(from: Buffer, target: Buffer, at: number): number {
 
 function writeText(target: Buffer, at: number, text: string, sizeBytes: number): number {
   // Equal sizes mean ASCII only: the one-byte writer is faster and gives the same bytes.
-  return target.write(text, at, sizeBytes, sizeBytes === text.length ? 'latin1' : 'utf8');
+  if (sizeBytes !== text.length) return target.write(text, at, sizeBytes, 'utf8');
+  if (sizeBytes > LOOP_BYTES_MAX) return target.write(text, at, sizeBytes, 'latin1');
+  for (let i = 0; i < sizeBytes; i++) target[at + i] = text.charCodeAt(i);
+  return sizeBytes;
 }
 
 /** Id and tag come first, so that a reader finds them soon. */

@@ -11,7 +11,7 @@ import {
 } from '@raftmq/protocol';
 import { type RawMethod } from '@raftmq/rpc';
 import { type EdgeCall } from '../../cluster/forwarding/edge-call.js';
-import { groupOfHandle, namesOwnGroup, requireTopic } from './consume-target.js';
+import { groupOfHandle, nameOwnGroup, requireTopic } from './consume-target.js';
 import { unaryMethod } from './pipeline.js';
 import { groupOf, topicOf, type EdgeServices } from './services.js';
 
@@ -58,8 +58,7 @@ async function byGroup(
   topic: string,
 ): Promise<Map<string, AckEntry[]>> {
   // Almost always: every handle names this group, which takes no waiting to find out.
-  if (entries.every(({ receiptHandle }) => namesOwnGroup(services, receiptHandle)))
-    return new Map([[services.ownGroup, [...entries]]]);
+  if (nameOwnGroup(services, entries)) return new Map([[services.ownGroup, [...entries]]]);
   const groups = new Map<string, AckEntry[]>();
   for (const entry of entries) {
     const group = await groupOfHandle(services, entry.receiptHandle, topic);

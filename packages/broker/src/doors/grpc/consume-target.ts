@@ -1,4 +1,4 @@
-import { peekReceiptHandle, topicNotFound } from '@raftmq/protocol';
+import { type AckEntry, leaseOfHandle, peekReceiptHandle, topicNotFound } from '@raftmq/protocol';
 import { groupWithTopic } from './find-topic.js';
 import { type EdgeServices } from './services.js';
 
@@ -17,9 +17,16 @@ export async function groupOfHandle(
   return named !== null && services.directory.knows(named) ? named : fallback;
 }
 
-/** Whether a receipt handle says that this broker group made it; it may still be forged. */
-export function namesOwnGroup(services: EdgeServices, handle: string): boolean {
-  return peekReceiptHandle(handle)?.brokerGroup === services.ownGroup;
+/** Whether all receipt handles say that this broker group made them; they may still be forged. */
+export function nameOwnGroup(services: EdgeServices, entries: readonly AckEntry[]): boolean {
+  let before: string | null = null;
+  for (const { receiptHandle } of entries) {
+    const lease = leaseOfHandle(receiptHandle);
+    if (lease !== before && peekReceiptHandle(receiptHandle)?.brokerGroup !== services.ownGroup)
+      return false;
+    before = lease;
+  }
+  return true;
 }
 
 /** @throws MqError TOPIC_NOT_FOUND, at the leader */

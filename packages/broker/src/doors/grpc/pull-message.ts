@@ -1,5 +1,6 @@
 import { MqError } from '@raftmq/base';
 import {
+  AnswerRoom,
   consumeLimits,
   decodePullMessageRequest,
   encodePullMessagePart,
@@ -103,12 +104,14 @@ async function pullHere(
   const status = statusOfPull(request, result, call.language);
   writer.write(encodeStatusResponse(status));
   const resource = encodeTopicResource(request.topic);
+  const digest = digestFor(call);
+  const room = new AnswerRoom(result.records.length);
   let sizeBytes = 0;
   for (const record of result.records) {
     if (writer.closed) return status.code;
     sizeBytes += storedBodySizeBytes(record);
     // One frame per message: clients of several languages refuse frames above 4 MiB, which a body alone may reach.
-    if (!writer.write(encodePullMessagePart(record, resource, digestFor(call))))
+    if (!writer.write(encodePullMessagePart(record, resource, digest, room)))
       await writer.drained();
   }
   writer.write(encodePullNextOffset(result.nextOffset));

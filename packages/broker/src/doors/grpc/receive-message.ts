@@ -3,6 +3,7 @@ import {
   consumeLimits,
   decodeReceiveMessageRequest,
   encodeReceiveDeliveryTimestamp,
+  AnswerRoom,
   encodeReceiveMessagePart,
   encodeReceiveMessageRequest,
   encodeStatusResponse,
@@ -247,10 +248,11 @@ async function writeMessages(
   nowMs: number,
 ): Promise<number> {
   writer.write(encodeStatusResponse(OK_STATUS));
+  const room = new AnswerRoom(messages.length);
   for (let i = 0; i < messages.length; i++) {
     if (writer.closed) return i;
     // One frame per message: clients of several languages refuse frames above 4 MiB, which a body alone may reach.
-    if (!writer.write(encodeReceiveMessagePart(messages[i]!, topic, digest)))
+    if (!writer.write(encodeReceiveMessagePart(messages[i]!, topic, digest, room)))
       await writer.drained();
   }
   writer.write(encodeReceiveDeliveryTimestamp(nowMs));

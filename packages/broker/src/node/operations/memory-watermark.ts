@@ -153,7 +153,8 @@ export class MemoryWatermark {
     const { usedBytes, limitBytes, buffersBytes } = heap.statistics();
     if (usedBytes > mark * limitBytes) return true;
     const heldBytes = usedBytes + buffersBytes;
-    return residentBytes() > mark * this.limitBytes && heldBytes > HELD_SHARE * this.limitBytes;
+    // In this order: the second reads a file.
+    return heldBytes > HELD_SHARE * this.limitBytes && residentBytes() > mark * this.limitBytes;
   }
 
   /** Garbage counts as long as nobody collects it, and while sends are refused there is little reason to. */
