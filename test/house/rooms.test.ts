@@ -23,7 +23,7 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
   ],
   namesrv: ['.'],
   broker: ['.', 'state', 'leader', 'cluster', 'doors', 'node'],
-  client: ['.', 'consumer', 'producer', 'admin', 'mirror'],
+  client: ['.', 'consumer', 'producer', 'admin', 'mirror', 'migration'],
   cli: ['.', 'dev', 'bench', 'commands'],
   testkit: ['embedded', 'model', 'sim', 'suites', 'fixtures'],
 };

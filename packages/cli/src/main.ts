@@ -220,6 +220,10 @@ const COMMANDS: Readonly<Record<string, { readonly summary: string; readonly loa
     summary: 'keep a standby cluster supplied with messages and offsets',
     load: async () => (await import('./commands/mirror.js')).mirrorCommand,
   },
+  migrate: {
+    summary: 'copy a running Apache RocketMQ, and say when it is safe to switch',
+    load: async () => (await import('./commands/migrate.js')).migrateCommand,
+  },
   backup: {
     summary: 'copy a running cluster into a folder',
     load: async () => (await import('./commands/backup.js')).backupCommand,

@@ -5,3 +5,4 @@ export { messagingPath } from './messaging-rpc.js';
 export { defaultConsumerSettings, defaultProducerSettings } from './settings.js';
 export { callFailure, isOk, isTransportFailure, statusToError } from './status-error.js';
 export { Mirror, type MirrorStatus } from './mirror/mirror.js';
+export { Migration } from './migration/migration.js';

@@ -31,3 +31,4 @@ export {
   type Frame,
   type FrameContent,
 } from './remoting/frame.js';
+export { RemotingClient } from './remoting/client.js';

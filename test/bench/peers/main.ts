@@ -5,19 +5,17 @@
  *
  * Needs Linux with `unshare` and `ip`, Java 17, Maven, Go and micromamba. `--write` puts table and picture into the docs.
  */
-import { execFileSync } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { availableParallelism, tmpdir } from 'node:os';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { CHECKOUT } from '../../checkout.js';
 import { say } from '../../say.js';
 import { install } from './install.js';
+import { runIsolated, workIsolated } from './isolated.js';
 import { measure, type Measurements } from './loads.js';
 import { picture, table } from './report.js';
 import { SYSTEMS } from './systems.js';
-
-const RESULT_FILE = 'measured.json';
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
@@ -29,21 +27,6 @@ const { values, positionals } = parseArgs({
   },
 });
 
-/** No port of it is open to the machine, and no process outlives it. */
-function measureIsolated(name: string): Measurements {
-  const cwd = mkdtempSync(join(tmpdir(), 'raftmq-peers-'));
-  const namespaces = ['--map-root-user', '--net', '--uts', '--pid', '--mount-proc', '--kill-child'];
-  try {
-    execFileSync('unshare', [...namespaces, ...process.argv, '--isolated', name], {
-      cwd,
-      stdio: 'inherit',
-    });
-    return JSON.parse(readFileSync(join(cwd, RESULT_FILE), 'utf8')) as Measurements;
-  } finally {
-    rmSync(cwd, { recursive: true });
-  }
-}
-
 function compare(names: readonly string[]): void {
   if (!names.every((name) => name in SYSTEMS))
     throw new Error(`the systems are ${Object.keys(SYSTEMS).join(', ')}`);
@@ -51,7 +34,9 @@ function compare(names: readonly string[]): void {
     say(`installing what ${client}.java needs`);
     install(client);
   }
-  const results = names.map((name) => [SYSTEMS[name]!.title, measureIsolated(name)] as const);
+  const results = names.map(
+    (name) => [SYSTEMS[name]!.title, runIsolated<Measurements>('--isolated', name)] as const,
+  );
   const day = new Date().toISOString().slice(0, 10);
   const text = `${table(results)}\n\nOne run on ${day}: ${availableParallelism()} cores for servers and client together, ${values.seconds} s a load.`;
   say(text);
@@ -69,11 +54,4 @@ function compare(names: readonly string[]): void {
 
 if (values.isolated === undefined)
   compare(positionals.length > 0 ? positionals : Object.keys(SYSTEMS));
-else {
-  process.on('SIGINT', () => process.exit(1));
-  execFileSync('sh', ['-ec', 'ip link set lo up; hostname localhost']);
-  void measure(SYSTEMS[values.isolated]!, Number(values.seconds)).then((found) => {
-    writeFileSync(RESULT_FILE, JSON.stringify(found));
-    process.exit();
-  });
-}
+else workIsolated(() => measure(SYSTEMS[values.isolated!]!, Number(values.seconds)));

@@ -108,30 +108,35 @@ async function rabbit(): Promise<void> {
 }
 
 /** A master and two slaves: with DLedger it would answer before it has synced. */
-async function rocketMq(): Promise<void> {
+const SYNC_GROUP = IDS.map((brokerId) => ({
+  brokerName: 'broker-a',
+  brokerId,
+  brokerRole: brokerId === 0 ? 'SYNC_MASTER' : 'SLAVE',
+  flushDiskType: 'SYNC_FLUSH',
+  totalReplicas: 3,
+  inSyncReplicas: 2,
+  waitTimeMillsInSendQueue: 10_000,
+  maxTransferCountOnMessageInMemory: 512,
+  maxTransferBytesOnMessageInMemory: 1024 * 1024,
+}));
+
+/** A NameServer at port 9876, and a broker for each of these settings. */
+export async function rocketMq(brokers: readonly object[]): Promise<void> {
   await launch(
     'namesrv',
     java('Classic', 'org.apache.rocketmq.namesrv.NamesrvStartup'),
     /boot success/,
   );
-  for (const id of IDS) {
+  for (const [id, settings] of brokers.entries()) {
     const name = `broker-${id}`;
     const file = settingsFile(name, {
-      brokerName: 'broker-a',
-      brokerId: id,
-      brokerRole: id === 0 ? 'SYNC_MASTER' : 'SLAVE',
-      flushDiskType: 'SYNC_FLUSH',
-      totalReplicas: 3,
-      inSyncReplicas: 2,
       namesrvAddr: `${HOST}:9876`,
       brokerIP1: HOST,
       brokerIP2: HOST,
       listenPort: 10911 + 10 * id,
       haListenPort: 10912 + 10 * id,
       storePathRootDir: resolve(name),
-      waitTimeMillsInSendQueue: 10_000,
-      maxTransferCountOnMessageInMemory: 512,
-      maxTransferBytesOnMessageInMemory: 1024 * 1024,
+      ...settings,
     });
     await launch(
       name,
@@ -164,7 +169,7 @@ export const SYSTEMS: Readonly<Record<string, System>> = {
     client: 'Classic',
     address: `${HOST}:9876`,
     reads: ['pull'],
-    start: rocketMq,
+    start: () => rocketMq(SYNC_GROUP),
   },
   kafka: {
     title: `Kafka ${JARS.Kafka}`,

@@ -40,18 +40,28 @@ export function launch(command: string, args: readonly string[], namesrv: string
 export type Java = (namesrv: string, ...words: string[]) => Running;
 
 /** Fetches the jars of a RocketMQ release, and compiles our scenarios with them. */
-export function javaWith(version: string): Java {
-  const cwd = join(CHECKOUT, '.build', `java-classic-${version}`);
+export function javaWith(
+  version: string,
+  sources = [`Version${version[0]}.java`, 'Tools.java'],
+  folder = 'java-classic',
+): Java {
+  const cwd = join(CHECKOUT, '.build', `${folder}-${version}`);
   mkdirSync(cwd, { recursive: true });
-  cpSync(join(CHECKOUT, 'test', 'conformance', 'java-classic'), cwd, { recursive: true });
+  cpSync(join(CHECKOUT, 'test', 'conformance', folder), cwd, { recursive: true });
   const path = `${cwd}:${cwd}/lib/*`;
   const goal = 'org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies';
   const failure =
     build('mvn', ['-q', '-B', goal, `-Drocketmq.version=${version}`, '-DoutputDirectory=lib'], {
       cwd,
-    }) ??
-    build('javac', ['-proc:none', '-cp', path, `Version${version[0]}.java`, 'Tools.java'], { cwd });
+    }) ?? build('javac', ['-proc:none', '-cp', path, ...sources], { cwd });
   if (failure !== null) throw new Error(failure);
+  return builtJava(version, folder);
+}
+
+/** As {@link javaWith} has left it. */
+export function builtJava(version: string, folder = 'java-classic'): Java {
+  const cwd = join(CHECKOUT, '.build', `${folder}-${version}`);
+  const path = `${cwd}:${cwd}/lib/*`;
   const options = [
     '-Xmx512m',
     '-XX:+UseSerialGC',

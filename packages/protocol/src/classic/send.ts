@@ -34,6 +34,9 @@ export interface SendPart {
   readonly properties: Map<string, string>;
 }
 
+/** Ours: a message of a batch with a time of birth of its own, in Unix milliseconds. It is not stored as a property. */
+export const BORN_AT_PROPERTY = '__RAFTMQ_BORN_MS';
+
 const INT32_MAX = 0x7fff_ffff;
 /** Of a message in a batch: size, two unused numbers, flag, size of the body. */
 const PART_HEAD_BYTES = 20;
@@ -65,6 +68,22 @@ export function parseProperties(text: string): Map<string, string> {
     if (at > 0 && at < piece.length - 1) properties.set(piece.slice(0, at), piece.slice(at + 1));
   }
   return properties;
+}
+
+/** The other way round. */
+export function formatProperties(properties: ReadonlyMap<string, string>): string {
+  return Array.from(properties, ([name, value]) => name + NAME_END + value + VALUE_END).join('');
+}
+
+/** One message of the body of a batch. */
+export function encodeSendPart({ flag, body, properties }: SendPart): Buffer {
+  const text = Buffer.from(formatProperties(properties));
+  const part = Buffer.concat([Buffer.alloc(PART_HEAD_BYTES), body, Buffer.alloc(2), text]);
+  part.writeUInt32BE(part.length);
+  part.writeInt32BE(flag, 12);
+  part.writeUInt32BE(body.length, 16);
+  part.writeUInt16BE(text.length, PART_HEAD_BYTES + body.length);
+  return part;
 }
 
 /** The messages of a send: at least one. @throws MqError MESSAGE_CORRUPTED, PAYLOAD_TOO_LARGE, and for a body's size */
@@ -110,6 +129,7 @@ const NOT_PASSED_ON: ReadonlySet<string> = new Set([
   propertyName.TIMER_OUT_MS,
   propertyName.CHOSEN_QUEUE,
   propertyName.LITE_TOPIC,
+  BORN_AT_PROPERTY,
   'POP_CK',
   'WAIT',
 ]);
@@ -134,6 +154,7 @@ export function classicMessage(
   const userProperties: string[] = [];
   for (const [name, value] of properties)
     if (!NOT_PASSED_ON.has(name)) userProperties.push(name, value);
+  const bornAtMs = Number(properties.get(BORN_AT_PROPERTY));
   const isPacked = (header.sysFlag & sysFlag.COMPRESSED) !== 0;
   return {
     messageId,
@@ -147,7 +168,8 @@ export function classicMessage(
     userProperties,
     messageGroup: null,
     traceContext: null,
-    bornTimestampMs: header.bornTimestampMs,
+    bornTimestampMs:
+      Number.isSafeInteger(bornAtMs) && bornAtMs >= 0 ? bornAtMs : header.bornTimestampMs,
     bornHost,
     gzip: isPacked,
     // Old clients name no kind, and mean zlib.

@@ -1,0 +1,68 @@
+import { checkGroupName, checkTopicName, groupOfGroupTopic } from '@raftmq/protocol';
+import { type ClassicBroker } from './classic-broker.js';
+
+export interface TopicEntry {
+  readonly topicName: string;
+  readonly readQueueNums: number;
+  readonly writeQueueNums: number;
+  readonly attributes?: Readonly<Record<string, string>>;
+}
+
+export interface GroupEntry {
+  readonly groupName: string;
+  readonly retryMaxTimes: number;
+}
+
+/** What a broker has, by name. */
+export interface Catalogue {
+  /** With those of the system. */
+  readonly allTopics: ReadonlyMap<string, TopicEntry>;
+  /** Those of users, and the retries and dead letters of their groups. */
+  readonly topics: ReadonlyMap<string, TopicEntry>;
+  readonly groups: ReadonlyMap<string, GroupEntry>;
+}
+
+/** Of RocketMQ and its proxy, beside the names that RaftMQ reserves too. */
+const SYSTEM_NAME = /^(RMQ_SYS_|rmq_sys_|(CID_)?DefaultHeartBeatSyncerTopic$|SCHEDULE_CONSUMER$)/;
+const RESERVED_LENGTH_MAX = 64;
+
+export async function readCatalogue(broker: ClassicBroker): Promise<Catalogue> {
+  // Topics first: the group of a retry topic is known then.
+  const { topicConfigTable } = await broker.json<{ topicConfigTable: Record<string, TopicEntry> }>(
+    'GET_ALL_TOPIC_CONFIG',
+  );
+  const { subscriptionGroupTable } = await broker.json<{
+    subscriptionGroupTable: Record<string, GroupEntry>;
+  }>('GET_ALL_SUBSCRIPTIONGROUP_CONFIG');
+  const groups = new Map(
+    Object.entries(subscriptionGroupTable).filter(([name]) => isOfUsers(name, checkGroupName)),
+  );
+  const ofBroker = [broker.name, broker.cluster, `${broker.cluster}_REPLY_TOPIC`];
+  const all = Object.entries(topicConfigTable);
+  const topics = all.filter(([name]) => {
+    const group = groupOfGroupTopic(name);
+    return group === null
+      ? isOfUsers(name, checkTopicName) && !ofBroker.includes(name)
+      : groups.has(group);
+  });
+  return { allTopics: new Map(all), topics: new Map(topics), groups };
+}
+
+/** Queues that may have messages; 0 without the topic. */
+export function queuesOf(topic: TopicEntry | undefined): number {
+  return Math.max(topic?.readQueueNums ?? 0, topic?.writeQueueNums ?? 0);
+}
+
+export function typeOf({ attributes }: TopicEntry): string {
+  return attributes?.['message.type'] ?? 'UNSPECIFIED';
+}
+
+/** A name that is only too long counts: the new cluster says what is wrong with it. */
+function isOfUsers(name: string, check: (name: string) => void): boolean {
+  try {
+    check(name.slice(0, RESERVED_LENGTH_MAX));
+    return !SYSTEM_NAME.test(name);
+  } catch {
+    return false;
+  }
+}

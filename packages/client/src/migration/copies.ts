@@ -1,0 +1,102 @@
+import {
+  BORN_AT_PROPERTY,
+  deadLetterTopic,
+  encodeSendPart,
+  formatProperties,
+  propertyName,
+  sysFlag,
+  TTL_PROPERTY,
+  type SendPart,
+  type StoredMessage,
+} from '@raftmq/protocol';
+import { type ClassicBroker } from './classic-broker.js';
+
+/** The user property of a copy: `offset/topic/message id` of its original. */
+const MIGRATED_PROPERTY = 'raftmq-migrated';
+const BATCH_SIZE_BYTES_MAX = 1024 * 1024;
+/** So no retry becomes a dead letter on its way. */
+const RETRIES_MAX = 0x7fff_ffff;
+/** What lies in its queue has waited already. */
+const WAITS = [
+  propertyName.DELAY_LEVEL,
+  propertyName.TIMER_DELAY_MS,
+  propertyName.TIMER_DELAY_SEC,
+  propertyName.TIMER_DELIVER_MS,
+];
+
+/** Where the original of a copy lies in its queue; null for other messages, also when they took over the properties of one. */
+export function originalOffset(message: StoredMessage): number | null {
+  const mark = message.properties.get(MIGRATED_PROPERTY) ?? '';
+  const offset = parseInt(mark);
+  // An original without an id gets one.
+  return [message.messageId, ''].some((id) => mark === `${offset}/${message.topic}/${id}`)
+    ? offset
+    : null;
+}
+
+/** Stores messages of one queue in the same queue of `to`. When it fails, what is stored has no gap: one send at a time. */
+export async function sendCopies(
+  to: ClassicBroker,
+  messages: readonly StoredMessage[],
+): Promise<void> {
+  for (const batch of batchesOf(messages)) {
+    const first = batch[0]!;
+    const parts = batch.map(copyOf);
+    // The largest body has no room for the head of a batch.
+    const isBatch = batch.length > 1;
+    const header = {
+      producerGroup: 'raftmq-migrate',
+      topic: first.topic,
+      queueId: first.queueId,
+      sysFlag: packingOf(first),
+      bornTimestamp: first.bornTimestampMs,
+      flag: parts[0]!.flag,
+      properties: isBatch ? '' : formatProperties(parts[0]!.properties),
+      reconsumeTimes: first.reconsumeTimes,
+      maxReconsumeTimes: RETRIES_MAX,
+      batch: isBatch,
+    };
+    await to.call('SEND_MESSAGE', header, {
+      body: isBatch ? Buffer.concat(parts.map(encodeSendPart)) : first.body,
+    });
+  }
+}
+
+/** Neighbours that are alike in what the header of a batch says for all. */
+function batchesOf(messages: readonly StoredMessage[]): StoredMessage[][] {
+  const batches: StoredMessage[][] = [];
+  let sizeBytes = Infinity;
+  for (const [i, message] of messages.entries()) {
+    const before = messages[i - 1] ?? message;
+    const ownBytes = message.body.length + Buffer.byteLength(formatProperties(message.properties));
+    const isAlike =
+      packingOf(before) === packingOf(message) && before.reconsumeTimes === message.reconsumeTimes;
+    if (!isAlike || sizeBytes + ownBytes > BATCH_SIZE_BYTES_MAX) {
+      batches.push([]);
+      sizeBytes = 0;
+    }
+    batches.at(-1)!.push(message);
+    sizeBytes += ownBytes;
+  }
+  return batches;
+}
+
+function packingOf(message: StoredMessage): number {
+  return message.sysFlag & (sysFlag.COMPRESSED | sysFlag.PACKING_MASK);
+}
+
+function copyOf(message: StoredMessage): SendPart {
+  const { topic, queueOffset, messageId, flag = 0, body } = message;
+  const properties = new Map(message.properties);
+  for (const name of WAITS) properties.delete(name);
+  // A copy that has expired could not be read back, to go on behind it.
+  properties.delete(TTL_PROPERTY);
+  properties.set(MIGRATED_PROPERTY, `${queueOffset}/${topic}/${messageId}`);
+  properties.set(BORN_AT_PROPERTY, String(message.bornTimestampMs));
+  const failedIn = properties.get(propertyName.RETRY_TOPIC);
+  if (failedIn !== undefined && topic.startsWith(deadLetterTopic(''))) {
+    properties.set(propertyName.DLQ_ORIGIN_TOPIC, failedIn);
+    properties.set(propertyName.DLQ_ORIGIN_MESSAGE_ID, messageId);
+  }
+  return { flag, body, properties };
+}

@@ -1,0 +1,71 @@
+import { answerCode, retryTopic } from '@raftmq/protocol';
+import { queuesOf, type Catalogue } from './catalogue.js';
+import { type ClassicBroker, type Queue } from './classic-broker.js';
+
+const LEVELS_TOPIC = 'SCHEDULE_TOPIC_XXXX';
+const HALVES = { topic: 'RMQ_SYS_TRANS_HALF_TOPIC', queueId: 0 };
+const HALVES_GROUP = 'CID_RMQ_SYS_TRANS';
+
+/** Messages that a broker has acknowledged, and that are in no queue which is copied: a sentence for each kind. */
+export async function unfinishedAt(broker: ClassicBroker, catalogue: Catalogue): Promise<string[]> {
+  const { table } = await broker.json<{ table: Record<string, string> }>('GET_BROKER_RUNTIME_INFO');
+  const figure = (name: string): number => Math.max(0, parseInt(table[name] ?? '0'));
+  let delayed = figure('timerCongestNum') + figure('timerOffsetBehind');
+  for (let queueId = 0; queueId < queuesOf(catalogue.allTopics.get(LEVELS_TOPIC)); queueId++)
+    delayed += await countFrom(
+      broker,
+      { topic: LEVELS_TOPIC, queueId },
+      figure(`scheduleMessageOffset_${queueId + 1}`),
+    );
+  const counts = {
+    'delayed messages, retries or leases that are not due yet': delayed,
+    // Version 4 does not list the topic of the halves before its first check.
+    'transactions that it has not seen to their end': catalogue.allTopics.has(LEVELS_TOPIC)
+      ? await backlogOf(broker, HALVES_GROUP, HALVES)
+      : 0,
+    'retries of POP or version 5 consumers, which have to be consumed there': await popRetries(
+      broker,
+      catalogue,
+    ),
+    'bytes of messages that are in no queue yet': figure('dispatchBehindBytes'),
+  };
+  return Object.entries(counts).flatMap(([what, count]) =>
+    count > 0 ? `${broker.name} has ${count} ${what}` : [],
+  );
+}
+
+/** Whether a member of the group is connected to the broker itself; those behind a proxy are not seen. */
+export async function hasMembers(broker: ClassicBroker, consumerGroup: string): Promise<boolean> {
+  const { code, body } = await broker.call(
+    'GET_CONSUMER_CONNECTION_LIST',
+    { consumerGroup },
+    { accepted: [answerCode.CONSUMER_NOT_ONLINE] },
+  );
+  return code === answerCode.SUCCESS && body.includes('"clientAddr"');
+}
+
+/** They lie in `%RETRY%group_topic` or `%RETRY%group+topic`, for which RaftMQ has no use. */
+async function popRetries(
+  broker: ClassicBroker,
+  { allTopics, topics, groups }: Catalogue,
+): Promise<number> {
+  let count = 0;
+  for (const [topic, entry] of allTopics) {
+    if (topics.has(topic)) continue;
+    const group = [...groups.keys()].find(
+      (name) =>
+        topic.startsWith(retryTopic(name)) && topics.has(topic.slice(retryTopic(name).length + 1)),
+    );
+    for (let queueId = 0; group !== undefined && queueId < queuesOf(entry); queueId++)
+      count += await backlogOf(broker, group, { topic, queueId });
+  }
+  return count;
+}
+
+async function backlogOf(broker: ClassicBroker, group: string, queue: Queue): Promise<number> {
+  return countFrom(broker, queue, (await broker.committedOffset(group, queue)) ?? 0);
+}
+
+async function countFrom(broker: ClassicBroker, queue: Queue, offset: number): Promise<number> {
+  return Math.max(0, (await broker.offset('GET_MAX_OFFSET', queue)) - offset);
+}
