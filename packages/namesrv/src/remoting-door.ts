@@ -2,12 +2,14 @@ import { isMqError, type Clock } from '@raftmq/base';
 import {
   failureAnswer,
   jsonAnswer,
+  PARKED_TRANSACTIONS_TOPIC,
   requestCode,
   retryTopic,
   settingsAnswer,
   SUCCESS,
   TEMPLATE_QUEUES,
   topicNotFound,
+  TRACE_TOPIC,
   unsupportedAnswer,
   Values,
   type GroupRoute,
@@ -57,6 +59,8 @@ function answer(
       return jsonAnswer({ topicList: table.topicNames(null) });
     case requestCode.GET_TOPICS_BY_CLUSTER:
       return jsonAnswer({ topicList: table.topicNames(fields.text('cluster')) });
+    case requestCode.GET_SYSTEM_TOPIC_LIST_FROM_NS:
+      return jsonAnswer({ topicList: [TRACE_TOPIC, PARKED_TRANSACTIONS_TOPIC] });
     case requestCode.DELETE_TOPIC_IN_NAMESRV:
       // Tools delete it at the brokers first, whose next registration takes it out of the routes.
       return SUCCESS;

@@ -28,6 +28,9 @@ public class Tools {
     expect("clusterList", "broker-a +0 .*true");
     expect("brokerStatus" + b, "putTps +: \\d");
     expect("getBrokerConfig" + b, "brokerName += +broker-a");
+    expect("updateBrokerConfig -k fileReservedTime -v 99" + b, "success");
+    expect("getBrokerConfig" + b, "fileReservedTime += +99");
+    expect("haStatus" + b, "#InSyncSlaveNum\\s+2");
     expect("getNamesrvConfig", "listenPort += +\\d+");
     expect("updateTopic -r 2 -w 2" + t + c, "success");
     expect("topicList", name);

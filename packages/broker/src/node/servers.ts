@@ -158,6 +158,7 @@ export class Servers {
     return new RemotingDoor({
       ...edge,
       admin,
+      live: this.#parts.live,
       startedAtMs: this.#parts.startedAtMs,
       settings: this.#parts.settings,
       messaging: this.#parts.messaging,

@@ -15,6 +15,7 @@ import {
 } from '@raftmq/rpc';
 import { type ClassicFinder } from '../../cluster/classic/classic-finder.js';
 import { type QueueOwners } from '../../cluster/classic/queue-owners.js';
+import { type LiveSettings } from '../../cluster/live-settings.js';
 import { type BrokerSettings } from '../../cluster/settings.js';
 import { type MessagingService } from '../../leader/messaging-service.js';
 import { type MessageQueries } from '../../leader/query/message-queries.js';
@@ -27,6 +28,7 @@ import { type EdgeServices } from '../grpc/services.js';
 /** What the classic door works with. */
 export interface RemotingServices extends EdgeServices {
   readonly settings: BrokerSettings;
+  readonly live: Pick<LiveSettings, 'recordOf'>;
   readonly messaging: MessagingService;
   readonly admin: AdminSource;
   readonly disk: EdgeServices['disk'] & { readonly usedPercent: number };

@@ -36,6 +36,7 @@ import { retryMethods } from './retries.js';
 import { sendMethods } from './send.js';
 import { configMethods } from './tool-config.js';
 import { insightMethods } from './tool-insight.js';
+import { statusMethods } from './tool-status.js';
 
 const METHODS: Methods = {
   ...sendMethods,
@@ -45,6 +46,7 @@ const METHODS: Methods = {
   ...clientMethods,
   ...configMethods,
   ...insightMethods,
+  ...statusMethods,
 };
 /** Classic requests name no deadline, and clients wait for 30 s at most. */
 const TIMEOUT_MS = 28_000;

@@ -1,3 +1,4 @@
+import { MqError } from '@raftmq/base';
 import {
   jsonAnswer,
   noGroup,
@@ -14,6 +15,18 @@ import { READ_WRITE, type GroupConfig, type TopicConfig } from '../../messaging.
 import { checkTopic, MAX_ATTEMPTS_MAX, needNoMembers } from '../admin/admin-service.js';
 import { groupBehaviour } from '../grpc/services.js';
 import { openGroupTopic, type Call, type Methods, type RemotingServices } from './call.js';
+
+const HOUR_MS = 3_600_000;
+const SETTING_BYTES_MAX = 1_024;
+/** Settings that change while a broker runs, by RocketMQ's names. */
+const OUR_NAMES = new Map<string, keyof RemotingServices['settings']>([
+  ['autoCreateTopicEnable', 'autoCreateTopic'],
+  ['autoCreateSubscriptionGroup', 'autoCreateGroup'],
+  ['defaultTopicQueueNums', 'autoCreateTopicQueues'],
+  ['transactionTimeOut', 'transactionCheckFirstMs'],
+  ['transactionCheckInterval', 'transactionCheckIntervalMs'],
+  ['transactionCheckMax', 'transactionCheckMax'],
+]);
 
 /** Tools that make, change, show and delete topics and groups. Deleting what is not there succeeds: they ask every broker group. */
 export const configMethods: Methods = {
@@ -56,6 +69,7 @@ export const configMethods: Methods = {
       jsonAnswer({ subscriptionGroupTable: byName(messaging.metadata.groups(), groupConfig) }),
   },
   GET_BROKER_CONFIG: { here: brokerConfig },
+  UPDATE_BROKER_CONFIG: { atLeader: putSetting },
 };
 
 /** @throws MqError TOPIC_NOT_FOUND */
@@ -112,7 +126,8 @@ function topicConfig(
     readQueueNums: messaging.metadata.readQueues(name),
     writeQueueNums: queues,
     perm: permission,
-    attributes: { 'message.type': type },
+    // The Dashboard lists no topic of type MIXED.
+    attributes: { 'message.type': type === 'MIXED' ? 'UNSPECIFIED' : type },
   };
 }
 
@@ -135,9 +150,8 @@ function brokerConfig({ settings, messaging }: RemotingServices): FrameContent {
     brokerName: settings.group,
     brokerId: leads ? 0 : settings.nodeId + 1,
     brokerRole: leads ? master : 'SLAVE',
-    autoCreateTopicEnable: settings.autoCreateTopic,
-    autoCreateSubscriptionGroup: settings.autoCreateGroup,
-    fileReservedTime: Math.round(settings.retentionMs / 3_600_000),
+    ...Object.fromEntries([...OUR_NAMES].map(([theirs, ours]) => [theirs, settings[ours]])),
+    fileReservedTime: Math.round(settings.retentionMs / HOUR_MS),
     maxMessageSize: protocolLimits.bodySizeBytesMax,
     enablePropertyFilter: true,
     msgTraceTopicName: TRACE_TOPIC,
@@ -146,4 +160,21 @@ function brokerConfig({ settings, messaging }: RemotingServices): FrameContent {
     messageDelayLevel,
     defaultMessageRequestMode,
   });
+}
+
+/** For the whole cluster; by RocketMQ's name or by ours. */
+async function putSetting(
+  { live, messaging }: RemotingServices,
+  { request: { body } }: Call,
+): Promise<FrameContent> {
+  const [, name, value = ''] =
+    /^(\w+)=(.+)\n?$/.exec(body.length > SETTING_BYTES_MAX ? '' : body.toString()) ?? [];
+  if (name === undefined)
+    throw new MqError('BAD_REQUEST', 'change one setting at a time, as name=value');
+  const record =
+    name === 'fileReservedTime'
+      ? live.recordOf('retentionMs', String(HOUR_MS * new Values({ [name]: value }).integer(name)))
+      : live.recordOf(OUR_NAMES.get(name) ?? name, value);
+  await messaging.cluster.put(...record);
+  return SUCCESS;
 }

@@ -7,7 +7,7 @@ import {
   recordForClassic,
   SUCCESS,
 } from '@raftmq/protocol';
-import { encodeFrame, REMOTING_VERSION, type FrameContent } from '@raftmq/rpc';
+import { encodeFrame, type FrameContent } from '@raftmq/rpc';
 import { type ClassicClient } from '../../cluster/classic/classic-clients.js';
 import { recordOf } from '../../leader/query/found-message.js';
 import { type ResetTarget } from '../../messaging.js';
@@ -17,12 +17,6 @@ import { recordAt } from './retries.js';
 import { namedTopic } from './tool-config.js';
 
 const RELAY_TIMEOUT_MS = 10_000;
-/** Rates are measured when somebody asks, for so long. */
-const RATE_MS = 500;
-/** Queues and locks of RocketMQ's threads. There are none here, and `mqadmin clusterList` fails without these figures. */
-const NO_THREADS = ['send', 'pull', 'ack']
-  .flatMap((pool) => [`${pool}ThreadPoolQueueSize`, `${pool}ThreadPoolQueueHeadWaitTimeMills`])
-  .concat('pageCacheLockTimeMills', 'timerReadBehind', 'timerOffsetBehind');
 
 /** Tools that look at queues, groups, clients and messages, and move groups. */
 export const insightMethods: Methods = {
@@ -45,7 +39,12 @@ export const insightMethods: Methods = {
   GET_ALL_PRODUCER_INFO: { here: allProducers },
   GET_CONSUMER_RUNNING_INFO: { here: (services, call) => relay(services, call, call.request) },
   CONSUME_MESSAGE_DIRECTLY: { atLeader: consumeDirectly },
-  GET_BROKER_RUNTIME_INFO: { here: runtimeInfo },
+  QUERY_TOPICS_BY_CONSUMER: {
+    async atLeader({ admin }, { fields }) {
+      const queues = await admin.groupProgress(fields.group('group'));
+      return jsonAnswer({ topicList: [...new Set(queues.map(({ topic }) => topic))] });
+    },
+  },
 };
 
 type QueueRow = readonly [topic: string, queueId: number, value: unknown];
@@ -234,42 +233,4 @@ async function consumeDirectly(services: RemotingServices, call: Call): Promise<
     fields: { ...fields, brokerName: services.ownGroup },
     body: await recordAt(services, place.position),
   });
-}
-
-async function runtimeInfo({
-  probe,
-  clock,
-  messaging,
-  disk,
-  startedAtMs,
-}: RemotingServices): Promise<FrameContent> {
-  const { timers } = messaging;
-  const counts = (): number[] => [
-    probe.messagesIn,
-    probe.messagesOut,
-    timers.probe.put,
-    timers.probe.fired,
-  ];
-  const [before, sinceMs] = [counts(), clock.monotonicMs()];
-  await new Promise<void>((resolve) => clock.setTimer(RATE_MS, resolve));
-  const [put, got, delayed, due] = counts().map((count, i) =>
-    ((1_000 * (count - before[i]!)) / (clock.monotonicMs() - sinceMs)).toFixed(1),
-  );
-  const { fields: table } = fieldsAnswer({
-    ...Object.fromEntries(NO_THREADS.map((name) => [name, 0])),
-    brokerVersion: REMOTING_VERSION,
-    brokerVersionDesc: 'RaftMQ',
-    brokerActive: messaging.role.writable,
-    bootTimestamp: startedAtMs,
-    putTps: put!,
-    getTransferredTps: got!,
-    getTransferedTps: got!,
-    timerEnqueueTps: delayed!,
-    timerDequeueTps: due!,
-    timerCongestNum: timers.pending,
-    putMessageTimesTotal: probe.messagesIn,
-    putMessageSizeTotal: probe.messagesInBytes,
-    commitLogDiskRatio: disk.usedPercent / 100,
-  });
-  return jsonAnswer({ table });
 }

@@ -1,0 +1,111 @@
+/**
+ * The official Dashboard 2.1.0 in a browser, against three replicas. Needs Java 17, Maven, Chromium and the port 8082.
+ *
+ *   npm run build && node .build/test/conformance/classic/dashboard.js CLASSPATH [--browser /usr/bin/chromium]
+ *
+ * Maven Central has no Dashboard: CLASSPATH names its classes and jars, built from its sources, with its pages in `public/`.
+ */
+import { join } from 'node:path';
+import { parseArgs } from 'node:util';
+import { chromium, type Page } from 'playwright-core';
+import { DevCluster, eventually } from '@raftmq/testkit/internal';
+import { say } from '../../say.js';
+import { CHECKOUT, javaWith, launch, type Running } from './java.js';
+
+/** Its pages ask this address, wherever they came from. */
+const HOME = 'http://localhost:8082/#/';
+const PATIENCE_MS = 60_000;
+
+function hear({ lines }: Running, text: string): Promise<unknown> {
+  return eventually(() => lines.some((line) => line.includes(text)), text, 5 * PATIENCE_MS);
+}
+
+async function visit(page: Page, application: Running): Promise<void> {
+  const open = async (name: string): Promise<void> => {
+    await page.goto('about:blank');
+    await page.goto(HOME + name);
+  };
+  const sees = async (what: string, hasText: RegExp): Promise<void> => {
+    await page.locator('tr', { hasText }).first().waitFor();
+    say(`OK ${what}`);
+  };
+  const press = (name: RegExp): Promise<void> => page.getByRole('button', { name }).first().click();
+  const search = async (name: string): Promise<void> => {
+    await open(name);
+    await page.getByRole('combobox').first().click();
+    await page.getByTitle('shop', { exact: true }).click();
+    await press(/search/i);
+  };
+  await open('cluster');
+  await sees('cluster', /^broker-a0.*RaftMQ/);
+  await open('topic');
+  await page.getByLabel('UNSPECIFIED').check();
+  await sees('topics', /^shop/);
+  await press(/status/i);
+  await sees('queues of a topic', /shop.*queueId/);
+  await open('consumer');
+  await sees('consumers', /^shop1V5.*CLUSTERING/);
+  await press(/detail/i);
+  await sees('progress of a group', /^broker-a\d.*@/);
+  await search('message');
+  await sees('messages', /key0/);
+  await search('dlqMessage');
+  await sees('dead letters', /key1/);
+  await press(/^resend/i);
+  await hear(application, 'AGAIN');
+  say('OK a dead letter is sent again');
+}
+
+async function main(): Promise<void> {
+  const { values, positionals } = parseArgs({
+    allowPositionals: true,
+    options: { browser: { type: 'string', default: '/usr/bin/chromium' } },
+  });
+  if (positionals.length !== 1) throw new Error('name the class path of the Dashboard');
+  const java = javaWith('5.5.0', ['Watched.java']);
+  const browser = await chromium.launch({ executablePath: values.browser });
+  const page = await browser.newPage();
+  page.setDefaultTimeout(PATIENCE_MS);
+  const cluster = await DevCluster.start();
+  const namesrv = cluster.ready().namesrv.join(';');
+  const home = join(CHECKOUT, '.build', 'dashboard');
+  const application = java(namesrv, 'Watched');
+  const dashboard = launch(
+    'java',
+    [
+      ...[
+        '-XX:TieredStopAtLevel=1',
+        `-Duser.home=${home}`,
+        '-cp',
+        positionals[0]!,
+        'org.apache.rocketmq.dashboard.App',
+      ],
+      ...[
+        '--server.address=127.0.0.1',
+        '--rocketmq.config.isVIPChannel=false',
+        `--rocketmq.config.namesrvAddrs=${namesrv}`,
+        `--rocketmq.config.dataPath=${home}`,
+      ],
+    ],
+    namesrv,
+  );
+  try {
+    await hear(application, 'READY');
+    await hear(dashboard, 'Started App');
+    await visit(page, application);
+  } catch (error) {
+    say(
+      [...application.lines, ...dashboard.lines]
+        .filter((line) => /ERROR|Exception/.test(line))
+        .join('\n'),
+    );
+    say(await page.innerText('body'));
+    throw error;
+  } finally {
+    application.kill();
+    dashboard.kill();
+    await Promise.all([browser.close(), cluster.stop()]);
+  }
+}
+
+void main();
