@@ -1,3 +1,4 @@
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import type * as RocksDbNative from 'rocksdb-native';
 import { type RocksDb } from 'rocksdb-native';
 import { MqError, errorText } from '@raftmq/base';
@@ -8,7 +9,10 @@ const WRITE_BUFFER_SIZE_BYTES = 4 * 1024 * 1024;
 const BACKGROUND_JOBS = 1;
 const OPEN_FILES_MAX = 64;
 /** What RocksDB says of files that are damaged, cut, or gone; its codes do not tell. */
-const DAMAGED = /corrupt|checksum mismatch|no such file|existing log file/i;
+const DAMAGED =
+  /corrupt|checksum mismatch|no such file|existing log file|CURRENT file|truncated block/i;
+/** Says what was found while the directory was open. RocksDB would open it again, and fail at the same block. */
+const MARKER_NAME = 'DAMAGED';
 
 /** Only when it is needed: the library may want something that the system lacks, and that has to be said. */
 function loadLibrary(): typeof RocksDbNative.default {
@@ -32,6 +36,8 @@ function loadLibrary(): typeof RocksDbNative.default {
  * another reason
  */
 export async function openRocksDb(path: string): Promise<KvEngine> {
+  const marker = `${path}/${MARKER_NAME}`;
+  if (existsSync(marker)) throw damaged(path, readFileSync(marker, 'utf8'));
   const RocksDB = loadLibrary();
   const db = new RocksDB(path, {
     writeBufferSize: WRITE_BUFFER_SIZE_BYTES,
@@ -45,32 +51,47 @@ export async function openRocksDb(path: string): Promise<KvEngine> {
     await db.ready();
   } catch (error) {
     const reason = errorText(error);
-    const isDamaged = DAMAGED.test(reason);
-    throw new MqError(
-      isDamaged ? 'LOG_CORRUPTED' : 'DISK_FAILED',
-      `RocksDB cannot open ${path}: ${reason}${isDamaged ? '. Remove the directory: the state is made anew from the log' : ''}`,
-      { cause: error },
-    );
+    if (DAMAGED.test(reason)) throw damaged(path, reason);
+    throw new MqError('DISK_FAILED', `RocksDB cannot open ${path}: ${reason}`, { cause: error });
   }
-  return new RocksDbEngine(db);
+  return new RocksDbEngine(db, path);
+}
+
+function damaged(path: string, reason: string): MqError {
+  return new MqError(
+    'LOG_CORRUPTED',
+    `RocksDB finds ${path} damaged: ${reason}. Remove the directory: the state is made anew from the log. A replica with peers does that by itself at its next start`,
+  );
+}
+
+/** The binding says only "Batch was not applied", and keeps what RocksDB said inside. */
+function reasonOf(error: unknown): string {
+  const { cause, errors } = error as { readonly cause?: unknown; readonly errors?: unknown[] };
+  return errorText(cause ?? errors?.find(Boolean) ?? error);
 }
 
 class RocksDbEngine implements KvEngine {
   readonly #db: RocksDb;
+  readonly #path: string;
 
-  constructor(db: RocksDb) {
+  constructor(db: RocksDb, path: string) {
     this.#db = db;
+    this.#path = path;
   }
 
   get(key: Buffer): Promise<Buffer | null> {
-    return this.#db.get(key);
+    return this.#db.get(key).catch((error: unknown) => this.#fail(error));
   }
 
-  scan(prefix: Buffer): AsyncIterable<KvPair> {
+  async *scan(prefix: Buffer): AsyncIterable<KvPair> {
     const end = prefixEnd(prefix);
-    return this.#db.iterator(end === null ? { gte: prefix } : { gte: prefix, lt: end }, {
-      capacity: 256,
-    });
+    try {
+      yield* this.#db.iterator(end === null ? { gte: prefix } : { gte: prefix, lt: end }, {
+        capacity: 256,
+      });
+    } catch (error) {
+      this.#fail(error);
+    }
   }
 
   async range(
@@ -84,10 +105,14 @@ class RocksDbEngine implements KvEngine {
     const capacity = Math.min(countMax, bytesMax === Infinity ? 1_024 : 32);
     let bytesLeft = bytesMax;
     const bounds = { gte: from, lt: before };
-    for await (const pair of this.#db.iterator(bounds, { capacity, limit: countMax })) {
-      bytesLeft -= pair.value.length;
-      if (bytesLeft < 0 && pairs.length > 0) break;
-      pairs.push(pair);
+    try {
+      for await (const pair of this.#db.iterator(bounds, { capacity, limit: countMax })) {
+        bytesLeft -= pair.value.length;
+        if (bytesLeft < 0 && pairs.length > 0) break;
+        pairs.push(pair);
+      }
+    } catch (error) {
+      this.#fail(error);
     }
     return pairs;
   }
@@ -99,24 +124,43 @@ class RocksDbEngine implements KvEngine {
       for (const key of batch.deletes) writes.tryDelete(key);
       await writes.flush();
     } catch (error) {
-      throw new MqError('DISK_FAILED', `RocksDB refused a write: ${errorText(error)}`, {
-        cause: error,
-      });
+      throw (
+        this.#noteDamage(error) ??
+        new MqError('DISK_FAILED', `RocksDB refused a write to ${this.#path}: ${reasonOf(error)}`, {
+          cause: error,
+        })
+      );
     } finally {
       writes.destroy();
     }
   }
 
   snapshot(): KvSnapshot {
-    return new RocksDbEngine(this.#db.snapshot());
+    return new RocksDbEngine(this.#db.snapshot(), this.#path);
   }
 
   flush(): Promise<void> {
-    return this.#db.flush();
+    return this.#db.flush().catch((error: unknown) => this.#fail(error));
   }
 
   close(): Promise<void> {
     return this.#db.close();
+  }
+
+  #fail(error: unknown): never {
+    throw this.#noteDamage(error) ?? error;
+  }
+
+  /** @returns null for other failures */
+  #noteDamage(error: unknown): MqError | null {
+    const reason = reasonOf(error);
+    if (!DAMAGED.test(reason)) return null;
+    try {
+      writeFileSync(`${this.#path}/${MARKER_NAME}`, reason);
+    } catch {
+      // The next process meets the damage again.
+    }
+    return damaged(this.#path, reason);
   }
 }
 

@@ -1,0 +1,53 @@
+import { randomBytes } from 'node:crypto';
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, expect, test } from '@jest/globals';
+import { type KvEngine } from '../ports.js';
+import { openRocksDb } from './rocksdb-engine.js';
+
+const KEY = Buffer.from('k');
+let path: string;
+afterEach(() => rmSync(path, { recursive: true }));
+
+async function writeTable(engine: KvEngine): Promise<void> {
+  await engine.write({ puts: [{ key: KEY, value: randomBytes(1_000) }], deletes: [] });
+  await engine.flush();
+}
+
+const ways: Record<string, (engine: KvEngine) => Promise<unknown>> = {
+  get: (engine) => engine.get(KEY),
+  range: (engine) => engine.range(KEY, Buffer.from('z'), 1),
+  scan: (engine) => engine.scan(KEY)[Symbol.asyncIterator]().next(),
+  async compaction(engine) {
+    await expect(
+      (async (): Promise<void> => {
+        for (let i = 0; i < 100; i++) await writeTable(engine);
+      })(),
+    ).rejects.toThrow();
+    // All writes fail from then on.
+    await writeTable(engine);
+  },
+};
+
+test.each(Object.keys(ways))(
+  'damage that a %s meets is named, and known at the next start',
+  async (way) => {
+    path = mkdtempSync(join(tmpdir(), 'raftmq-rocksdb-'));
+    const first = await openRocksDb(path);
+    await writeTable(first);
+    await first.close();
+    const table = join(
+      path,
+      readdirSync(path).find((name) => name.endsWith('.sst'))!,
+    );
+    const bytes = readFileSync(table);
+    bytes[100]! ^= 1;
+    writeFileSync(table, bytes);
+    const named = { code: 'LOG_CORRUPTED', message: expect.stringContaining(table) };
+    const second = await openRocksDb(path);
+    await expect(ways[way]!(second)).rejects.toMatchObject(named);
+    await second.close().catch(() => undefined);
+    await expect(openRocksDb(path)).rejects.toMatchObject(named);
+  },
+);
