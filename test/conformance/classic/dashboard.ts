@@ -45,13 +45,20 @@ async function visit(page: Page, application: Running): Promise<void> {
   await sees('queues of a topic', /shop.*queueId/);
   await open('consumer');
   await sees('consumers', /^shop1V5.*CLUSTERING/);
-  await press(/detail/i);
+  await page
+    .locator('tr', { hasText: /^shop1/ })
+    .getByRole('button', { name: /detail/i })
+    .click();
   await sees('progress of a group', /^broker-a\d.*@/);
+  // Its searches go back some hours, and cut both ends down to their midnight. Just after the next one, that is today.
+  await page.clock.setSystemTime(new Date().setHours(24, 30));
   await search('message');
   await sees('messages', /key0/);
   await search('dlqMessage');
   await sees('dead letters', /key1/);
-  await press(/^resend/i);
+  // The button of the row sends a request that the Dashboard's own server refuses.
+  await page.getByRole('checkbox').last().check();
+  await press(/batchResend/i);
   await hear(application, 'AGAIN');
   say('OK a dead letter is sent again');
 }
