@@ -1,3 +1,4 @@
+export { adoptSocket } from './adopted-socket.js';
 export { assert, assertSafeInteger, AssertionFailure } from './assert.js';
 export { crc32, readInt64, varintSizeBytes, writeInt32, writeInt64, writeVarint } from './bytes.js';
 export { systemClock, type CancelTimer, type Clock } from './clock.js';

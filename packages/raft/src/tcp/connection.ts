@@ -1,5 +1,12 @@
 import { connect, type Socket } from 'node:net';
-import { errorText, isMqError, MqError, type CancelTimer, type Clock } from '@raftmq/base';
+import {
+  adoptSocket,
+  errorText,
+  isMqError,
+  MqError,
+  type CancelTimer,
+  type Clock,
+} from '@raftmq/base';
 import {
   ControlReader,
   frameKind,
@@ -34,6 +41,8 @@ const LINGER_MS = 200;
 const SILENT_CHECKS_MAX = 3;
 /** Parts of a body below this size are joined with the head: a copy costs less than a buffer of its own in a system call. */
 const JOIN_BELOW_BYTES = 4096;
+/** For heads, and what follows them in the same read. One for all connections: nothing of it is kept. */
+const CHUNK = Buffer.allocUnsafeSlow(64 * 1024);
 const ALIVE = sealFrame(newFrame(frameKind.alive, 0, 0));
 
 /**
@@ -51,12 +60,16 @@ export class Connection {
   #heard = false;
   #silentChecks = 0;
   #cancelTimer: CancelTimer = () => undefined;
+  /** What the next read goes to. */
+  #target: Buffer = CHUNK;
 
-  constructor(socket: Socket, options: ConnectionOptions) {
-    this.#socket = socket;
+  /** @param given a socket that connects, or one that was accepted and is paused: entries come over those */
+  constructor(given: Socket, options: ConnectionOptions) {
     this.#options = options;
     this.#decoder = new FrameDecoder((kind, control, body) => this.#frame(kind, control, body));
-    socket.on('data', (chunk) => this.#data(chunk));
+    const adopted = given.isPaused() ? this.#adopt(given) : null;
+    const socket = (this.#socket = adopted ?? given);
+    if (adopted === null) socket.on('data', (chunk) => this.#read(chunk, chunk.length)).resume();
     socket.on('error', (error) => this.#end(this.#reason ?? error));
     socket.on('end', () => this.#end(this.#reason));
     socket.on('close', () => this.#end(this.#reason));
@@ -126,10 +139,23 @@ export class Connection {
     this.#socket.destroy();
   }
 
-  #data(chunk: Buffer): void {
+  /** Large bodies are read to where they stay. */
+  #adopt(accepted: Socket): Socket | null {
+    const adopted = adoptSocket(
+      accepted,
+      () => (this.#target = this.#decoder.room ?? CHUNK),
+      (sizeBytes) => (this.#read(this.#target === CHUNK ? CHUNK : null, sizeBytes), true),
+    );
+    // The server counts its connections by the sockets that it gave out.
+    return adopted?.once('close', () => accepted.destroy()) ?? null;
+  }
+
+  /** @param chunk null = the bytes are in the decoder's room */
+  #read(chunk: Buffer | null, sizeBytes: number): void {
     this.#heard = true;
     try {
-      this.#decoder.push(chunk);
+      if (chunk === null) this.#decoder.filled(sizeBytes);
+      else this.#decoder.push(chunk.subarray(0, sizeBytes));
     } catch (error) {
       if (!isMqError(error)) throw error;
       this.fail(error);

@@ -21,7 +21,7 @@ const NO_BODY = Buffer.alloc(0);
  *   prefix (16) ──► control part, sum checked ──► body ──► prefix …
  *
  * The head is gathered in one small Buffer that lives as long as the decoder. The body gets a Buffer of its own, made
- * when its size is known and vouched for by the head's sum, and every byte is copied into it once.
+ * when its size is known and vouched for by the head's sum, and every byte is copied into it once, or read straight into it.
  */
 export class FrameDecoder {
   readonly #take: TakeFrame;
@@ -55,6 +55,20 @@ export class FrameDecoder {
     while (at < chunk.length && !this.#ended) {
       at = this.#body === null ? this.#fillHead(chunk, at) : this.#fillBody(chunk, at, this.#body);
     }
+  }
+
+  /** What the body under way still lacks; null between bodies. Whoever reads into it tells {@link filled}. */
+  get room(): Buffer | null {
+    return this.#body?.subarray(this.#bodyFill) ?? null;
+  }
+
+  /** So many bytes were put at the beginning of {@link room}. @throws whatever taking a frame throws */
+  filled(sizeBytes: number): void {
+    const body = this.#body;
+    if (body === null) return;
+    this.#bodyFill += sizeBytes;
+    assert(this.#bodyFill <= body.length, 'a body is filled to its size');
+    if (this.#bodyFill === body.length) this.#emit(body);
   }
 
   #fillHead(chunk: Buffer, at: number): number {
@@ -95,9 +109,7 @@ export class FrameDecoder {
 
   #fillBody(chunk: Buffer, at: number, body: Buffer): number {
     const end = Math.min(chunk.length, at + body.length - this.#bodyFill);
-    this.#bodyFill += chunk.copy(body, this.#bodyFill, at, end);
-    assert(this.#bodyFill <= body.length, 'a body is filled to its size');
-    if (this.#bodyFill === body.length) this.#emit(body);
+    this.filled(chunk.copy(body, this.#bodyFill, at, end));
     return end;
   }
 

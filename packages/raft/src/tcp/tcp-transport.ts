@@ -108,7 +108,7 @@ export class TcpTransport implements Transport {
       },
       received: (message) => this.#received(message),
     });
-    this.#server = createServer({ noDelay: true }, (socket) => {
+    this.#server = createServer({ noDelay: true, pauseOnConnect: true }, (socket) => {
       const { remoteAddress, remotePort } = socket;
       const connection = new Connection(socket, { clock, keepaliveMs });
       this.#acceptor.accept(connection, `${remoteAddress ?? '?'}:${remotePort ?? 0}`);

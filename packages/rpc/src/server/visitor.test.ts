@@ -8,7 +8,11 @@ import { RpcChannel } from '../client/channel.js';
 
 test('where sockets cannot be adopted, they are read as they are', async () => {
   const adoptSocket = jest.fn(() => null);
-  jest.doMock('./adopted-socket', () => ({ adoptSocket }));
+  jest.resetModules();
+  jest.doMock('@raftmq/base', () => ({
+    ...jest.requireActual<object>('@raftmq/base'),
+    adoptSocket,
+  }));
   const { RpcServer } = await import('./server.js');
   const directory = mkdtempSync(join(tmpdir(), 'raftmq-rpc-'));
   const server = new RpcServer({
@@ -37,7 +41,8 @@ test('a connection with more to read waits for its next turn when this one is lo
   const socket = new Socket();
   const resume = jest.spyOn(socket, 'resume');
   let read: (sizeBytes: number) => boolean = () => true;
-  jest.doMock('./adopted-socket', () => ({
+  jest.doMock('@raftmq/base', () => ({
+    ...jest.requireActual<object>('@raftmq/base'),
     adoptSocket: (_accepted: Socket, _buffer: Buffer, received: typeof read) => {
       read = received;
       return socket;

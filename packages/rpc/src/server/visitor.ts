@@ -1,5 +1,5 @@
 import { type Socket } from 'node:net';
-import { adoptSocket } from './adopted-socket.js';
+import { adoptSocket } from '@raftmq/base';
 import { readProxyHeader } from './proxy-header.js';
 
 /** Gets the bytes of a connection; they are valid during the call only. */

@@ -13,12 +13,13 @@ interface WithHandle {
  * Node.js has this for sockets that connect (`onread`), and no public way to it for sockets that were accepted: the handle
  * moves to a new socket. Where there is no such handle, the caller reads as usual.
  * @param accepted paused; of no use afterwards
+ * @param buffer or what gives it, before each read
  * @param received gets the number of bytes; false = no more of them
  * @returns null when it cannot be done, or bytes were read from it before
  */
 export function adoptSocket(
   accepted: Socket,
-  buffer: Buffer,
+  buffer: Buffer | (() => Buffer),
   received: (sizeBytes: number) => boolean,
 ): Socket | null {
   if (accepted.readableLength > 0) return null;
