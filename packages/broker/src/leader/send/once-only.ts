@@ -201,10 +201,12 @@ export class OnceOnly {
     const number = this.#nextCall;
     this.#nextCall = number === 0xffff_ffff ? 1 : number + 1;
     this.#open.add([[number, open]], open.result);
-    for (let i = 0; i < call.messages.length; i++) {
+    for (let i = 0, lookedAt = 0; i < call.messages.length; i++) {
       let table = this.#underWay;
-      if (table.isFull && this.#open.get(table.oldestStamp) !== undefined)
-        table = this.#growUnderWay();
+      if (table.isFull && table.oldestStamp !== lookedAt) {
+        if (this.#open.get(table.oldestStamp) === undefined) lookedAt = table.oldestStamp;
+        else table = this.#growUnderWay();
+      }
       table.add(hashes[2 * i]!, hashes[2 * i + 1]!, number, i, 0);
     }
     return open.answer;

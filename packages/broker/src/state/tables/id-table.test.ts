@@ -52,6 +52,20 @@ describe('IdTable', () => {
     }
   });
 
+  test('finds what came while nobody looked, also when that went round several times', () => {
+    const table = new IdTable(64);
+    let added = 0;
+    for (const count of [10, 1, 63, 64, 65, 1_000, 5]) {
+      for (const end = added + count; added < end; added++)
+        table.add(added, added % 7, 0, 0, added);
+      const found = Array.from({ length: added }, (_, i) => table.newest(i, i % 7))
+        .filter((number) => number !== 0)
+        .map((number) => table.value(number));
+      const held = Math.min(added, 64);
+      expect(found).toEqual(Array.from({ length: held }, (_, i) => added - held + i));
+    }
+  });
+
   test('is copied in order', () => {
     const table = new IdTable(4);
     for (let i = 1; i <= 6; i++) table.add(1, 5, Math.floor(i / 7), i % 1000, i);

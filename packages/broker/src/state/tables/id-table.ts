@@ -25,6 +25,8 @@ const CHAIN_MAX = 64;
  *
  * Nothing is ever taken out. A new entry overwrites the oldest, and a chain ends where it would lead to an entry that
  * was overwritten, which the numbers tell. So an insertion costs three writes, and a removal nothing.
+ * Entries are put into their chains by the next lookup, all in one go: the processor then waits for many places in memory at
+ * once, and a follower, which looks nothing up, never does.
  * Source: the hash chains of LZ77 compressors, such as zlib's deflate.
  */
 export class IdTable {
@@ -36,6 +38,8 @@ export class IdTable {
   /** Number of the next entry, modulo 2^32; 0 is no number. */
   #next = 1;
   #size = 0;
+  /** The newest so many entries are in no chain yet. */
+  #unlinked = 0;
 
   /** @param capacity a power of two */
   constructor(capacity: number) {
@@ -88,15 +92,18 @@ export class IdTable {
     slots[at + EXTRA] = extra;
     slots[at + VALUE_LOW] = value;
     slots[at + VALUE_HIGH] = value / 0x1_0000_0000;
-    this.#link(at, number);
     this.#next = (number + 1) >>> 0;
     if (this.#size <= this.#slotMask) this.#size++;
+    if (this.#unlinked < this.#size) this.#unlinked++;
     // Once in 2^32 entries, 0 is passed over: its slot holds an entry that cannot be found.
-    if (this.#next === 0) this.#next = 1;
+    if (this.#next !== 0) return;
+    this.#link();
+    this.#next = 1;
   }
 
   /** Number of the newest entry with this hash, 0 without one. Valid until the next `add`. */
   newest(high: number, low: number): number {
+    if (this.#unlinked > 0) this.#link();
     const chain = low & this.#headMask;
     if ((this.#marks[chain]! & markOf(high)) === 0) return 0;
     return this.#walk(this.#heads[chain]!, high, low);
@@ -137,14 +144,21 @@ export class IdTable {
     return (number & this.#slotMask) * SLOT_WORDS;
   }
 
-  #link(at: number, number: number): void {
-    const chain = this.#slots[at + LOW]! & this.#headMask;
-    const mark = markOf(this.#slots[at + HIGH]!);
-    const newest = this.#heads[chain]!;
-    const isEmpty = newest === 0 || (number - newest) >>> 0 > this.#size;
-    this.#marks[chain] = isEmpty ? mark : this.#marks[chain]! | mark;
-    this.#slots[at + EARLIER] = newest;
-    this.#heads[chain] = number;
+  #link(): void {
+    const slots = this.#slots;
+    const heads = this.#heads;
+    const marks = this.#marks;
+    for (let left = this.#unlinked; left > 0; left--) {
+      const number = (this.#next - left) >>> 0;
+      const at = this.#slotOf(number);
+      const chain = slots[at + LOW]! & this.#headMask;
+      const newest = heads[chain]!;
+      const isEmpty = newest === 0 || (this.#next - newest) >>> 0 > this.#size;
+      marks[chain] = (marks[chain]! & (Number(isEmpty) - 1)) | markOf(slots[at + HIGH]!);
+      slots[at + EARLIER] = newest;
+      heads[chain] = number;
+    }
+    this.#unlinked = 0;
   }
 
   #walk(number: number, high: number, low: number): number {
