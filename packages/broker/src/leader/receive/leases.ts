@@ -178,7 +178,9 @@ function deliverRecord(call: ReceiveCall, plan: LoadedPlan): ProposedRecord {
   }
   const fresh = selection.fresh.filter(({ offset }) => records.has(offset));
   // New offsets without a record lie below endOffset: they need no run.
-  const freshOffsets = new Set(selection.fresh.map(({ offset }) => offset));
+  const freshOffsets = new Set(
+    again.length === 0 ? [] : selection.fresh.map(({ offset }) => offset),
+  );
   const { clientId, autoRenew, invisibleMs, attemptId } = call.request;
   return {
     command: {

@@ -7,7 +7,7 @@ import { groupGone, isPaused } from '../metadata/group-behaviour.js';
 import { type MessagingProbe } from '../common/probe.js';
 import { type ReadableQueues } from '../../state/kept-queues.js';
 import { scanQueue, type Candidate } from './selection.js';
-import { isExpired, type RecordLog } from './selected-records.js';
+import { isExpired, readRecords, type RecordLog } from './selected-records.js';
 import { WaitingCall, type WaitingCaller } from './waiting-calls.js';
 
 export interface PullerOptions {
@@ -106,12 +106,8 @@ export class Puller {
   ): Promise<void> {
     const { log, clock, polls, probe, logger } = this.#options;
     try {
-      const records = candidates.map((c) => log.cachedRecord(c.position, c.sizeBytes));
-      const missing = candidates.filter((_, i) => records[i] === null);
-      if (missing.length > 0) {
-        const read = await Promise.all(missing.map((c) => log.readRecord(c.position, c.sizeBytes)));
-        for (let i = 0, next = 0; i < records.length; i++) records[i] ??= read[next++]!;
-      }
+      const read = readRecords(log, candidates);
+      const records = Array.isArray(read) ? read : await read;
       const nowMs = clock.wallMs();
       const mayLeave = (record: Buffer): boolean =>
         passesFilter(call.request.filter, record) && !isExpired(record, call.topic, nowMs, probe);

@@ -47,9 +47,7 @@ export class SelectedRecords {
 
   /** Has these at hand from now on, and forgets those read before. */
   async read(candidates: readonly Candidate[]): Promise<void> {
-    const read = await Promise.all(
-      candidates.map(({ position, sizeBytes }) => this.#log.readRecord(position, sizeBytes)),
-    );
+    const read = await readRecords(this.#log, candidates);
     this.#read.clear();
     for (let i = 0; i < candidates.length; i++) this.#read.set(candidates[i]!.position, read[i]!);
   }
@@ -91,6 +89,35 @@ export class SelectedRecords {
     if (lite !== null && storedLiteTopic(record) !== lite) return false;
     return !isExpired(record, topic, nowMs, this.#probe);
   }
+}
+
+/**
+ * The records of these candidates, in their order; null = the log no longer holds it. Those that lie back to back are of one
+ * entry, and are read as one.
+ * @returns a promise only when the disk is needed
+ */
+export function readRecords(
+  log: RecordLog,
+  candidates: readonly Candidate[],
+): (Buffer | null)[] | Promise<(Buffer | null)[]> {
+  const records = new Array<Buffer | null>(candidates.length).fill(null);
+  const reads: Promise<void>[] = [];
+  for (let end = 0; end < candidates.length;) {
+    const from = end;
+    const { position } = candidates[from]!;
+    let sizeBytes = 0;
+    while (candidates[end]?.position === position + sizeBytes)
+      sizeBytes += candidates[end++]!.sizeBytes;
+    const through = end - 1;
+    const cut = (run: Buffer | null): void => {
+      for (let i = from, at = 0; run !== null && i <= through; i++)
+        records[i] = from === through ? run : run.subarray(at, (at += candidates[i]!.sizeBytes));
+    };
+    const cached = log.cachedRecord(position, sizeBytes);
+    if (cached === null) reads.push(log.readRecord(position, sizeBytes).then(cut));
+    else cut(cached);
+  }
+  return reads.length === 0 ? records : Promise.all(reads).then(() => records);
 }
 
 /**

@@ -45,12 +45,15 @@ class ForgetfulLog implements RecordLog {
   }
 
   async readRecord(position: number, sizeBytes: number): Promise<Buffer | null> {
-    this.reads++;
-    this.readsAtOnceMax = Math.max(this.readsAtOnceMax, ++this.readsAtOnce);
-    this.beforeRead();
+    const run = this.#log.cachedRecord(position, sizeBytes)!;
+    // Records that lie back to back come in one read, and each of them counts.
+    let records = 0;
+    for (let at = 0; at < sizeBytes; at += run.readUInt32BE(at), records++) this.beforeRead();
+    this.reads += records;
+    this.readsAtOnceMax = Math.max(this.readsAtOnceMax, (this.readsAtOnce += records));
     await Promise.resolve();
-    this.readsAtOnce--;
-    return this.#log.cachedRecord(position, sizeBytes);
+    this.readsAtOnce -= records;
+    return run;
   }
 }
 

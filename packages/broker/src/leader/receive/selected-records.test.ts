@@ -1,0 +1,48 @@
+import { expect, test } from '@jest/globals';
+import { readRecords, type RecordLog } from './selected-records.js';
+
+const BYTES = Buffer.from('aabbb--cd--eeff');
+const candidates = [
+  [0, 2],
+  [2, 3],
+  [7, 1],
+  [8, 1],
+  [11, 2],
+  [13, 2],
+].map(([position, sizeBytes], offset) => ({ offset, position: position!, sizeBytes: sizeBytes! }));
+
+/** Holds what lies from `firstPosition` on, and has in memory what lies from `cachedFrom` on. */
+function logOf(firstPosition: number, cachedFrom: number, reads: number[][]): RecordLog {
+  const from = (first: number, position: number, sizeBytes: number): Buffer | null =>
+    position < first ? null : BYTES.subarray(position, position + sizeBytes);
+  return {
+    cachedRecord: (position, sizeBytes) => from(cachedFrom, position, sizeBytes),
+    readRecord(position, sizeBytes) {
+      reads.push([position, sizeBytes]);
+      return Promise.resolve(from(firstPosition, position, sizeBytes));
+    },
+  };
+}
+
+test('records that lie back to back are read as one; those that are gone are null', async () => {
+  const reads: number[][] = [];
+  const records = await readRecords(logOf(7, 11, reads), candidates);
+  expect(records.map((record) => record?.toString() ?? null)).toEqual([
+    null,
+    null,
+    'c',
+    'd',
+    'ee',
+    'ff',
+  ]);
+  expect(reads).toEqual([
+    [0, 5],
+    [7, 2],
+  ]);
+});
+
+test('what is in memory is there at once', () => {
+  expect(readRecords(logOf(0, 0, []), candidates)).toEqual(
+    ['aa', 'bbb', 'c', 'd', 'ee', 'ff'].map((text) => Buffer.from(text)),
+  );
+});
