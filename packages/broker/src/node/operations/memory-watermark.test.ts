@@ -117,3 +117,15 @@ test('the limit is that of the container, where there is one', () => {
     constrained.mockRestore();
   }
 });
+
+test('without sends it seldom looks, and the first one is judged by how things stand then', async () => {
+  await clock.advance(1_000);
+  const timers = jest.spyOn(clock, 'setTimer');
+  await clock.advance(10_000);
+  expect(timers).toHaveBeenCalledTimes(5);
+  [residentMib, buffersMib] = [450, 300];
+  expect(() => memory.enter(1)).toThrow(/512 MiB of memory/);
+  [residentMib, buffersMib] = [100, 10];
+  await clock.advance(100);
+  memory.enter(1);
+});

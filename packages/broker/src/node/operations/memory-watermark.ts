@@ -3,6 +3,8 @@ import { type CancelTimer, type Clock, type Logger, MqError } from '@raftmq/base
 import { type Heap } from './heap-keeper.js';
 
 const LOOK_INTERVAL_MS = 100;
+/** While no send comes, and little is held: waking up is most of what an idle broker costs. */
+const REST_INTERVAL_MS = 2_000;
 /** Share of the limit that the process may take before sends are refused; the rest is for bursts between two looks. */
 const REFUSE_SHARE = 0.8;
 /** It has to fall this far below before they are taken again. */
@@ -71,6 +73,9 @@ export class MemoryWatermark {
   #refusedAtMs = 0;
   #collectAfterMs = 0;
   #cancel: CancelTimer | null = null;
+  /** No send has come since the last look; and the next look is far away. */
+  #quiet = false;
+  #resting = false;
 
   constructor(options: MemoryWatermarkOptions) {
     this.#options = options;
@@ -79,8 +84,11 @@ export class MemoryWatermark {
   }
 
   start(): void {
-    this.#cancel = this.#options.clock.setTimer(LOOK_INTERVAL_MS, () => {
+    const intervalMs = this.#resting ? REST_INTERVAL_MS : LOOK_INTERVAL_MS;
+    this.#cancel = this.#options.clock.setTimer(intervalMs, () => {
       this.#look();
+      this.#resting = this.#quiet && !this.#full && this.#holdsLittle();
+      this.#quiet = true;
       this.start();
     });
   }
@@ -88,6 +96,7 @@ export class MemoryWatermark {
   close(): void {
     this.#cancel?.();
     this.#cancel = null;
+    this.#resting = false;
   }
 
   /** Bytes of sends that wait for their answer. */
@@ -97,6 +106,12 @@ export class MemoryWatermark {
 
   /** Takes in a send of so many bytes; {@link leave} when it is answered. @throws MqError TOO_MANY_REQUESTS */
   enter(sizeBytes: number): void {
+    this.#quiet = false;
+    if (this.#resting) {
+      this.close();
+      this.#look();
+      this.start();
+    }
     const requestBytes = this.#requestBytes + sizeBytes;
     const isLate = this.#requestBytes >= this.#waitingBytesMax;
     if (this.#full || isLate || requestBytes > this.shareBytes) throw this.#refuse();
@@ -150,11 +165,15 @@ export class MemoryWatermark {
   #isFull(): boolean {
     const { residentBytes, heap } = this.#options;
     const mark = this.#full ? REFUSE_SHARE - HYSTERESIS_SHARE : REFUSE_SHARE;
-    const { usedBytes, limitBytes, buffersBytes } = heap.statistics();
+    const statistics = heap.statistics();
+    const { usedBytes, limitBytes } = statistics;
     if (usedBytes > mark * limitBytes) return true;
-    const heldBytes = usedBytes + buffersBytes;
     // In this order: the second reads a file.
-    return heldBytes > HELD_SHARE * this.limitBytes && residentBytes() > mark * this.limitBytes;
+    return !this.#holdsLittle(statistics) && residentBytes() > mark * this.limitBytes;
+  }
+
+  #holdsLittle({ usedBytes, buffersBytes } = this.#options.heap.statistics()): boolean {
+    return usedBytes + buffersBytes <= HELD_SHARE * this.limitBytes;
   }
 
   /** Garbage counts as long as nobody collects it, and while sends are refused there is little reason to. */
