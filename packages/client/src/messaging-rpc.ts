@@ -133,17 +133,20 @@ export class MessagingRpc {
     pollMs: number,
     signal?: AbortSignal,
   ): Promise<ReceiveAnswer> {
-    const { receiveMessage } = messagingPath;
-    return this.#stream(addresses, receiveMessage, request, pollMs, signal, () => {
-      const messages: ReceivedMessage[] = [];
-      const answer = { status: NO_STATUS, messages };
-      const add = (frame: Buffer): void => {
-        const part = decodeReceiveMessageResponse(frame);
-        if (part.message !== null) messages.push(part.message);
-        if (part.status !== null) answer.status = part.status;
-      };
-      return { answer, add };
-    });
+    const messages: ReceivedMessage[] = [];
+    let status = NO_STATUS;
+    for (const frame of await this.#stream(
+      addresses,
+      messagingPath.receiveMessage,
+      request,
+      pollMs,
+      signal,
+    )) {
+      const part = decodeReceiveMessageResponse(frame);
+      if (part.message !== null) messages.push(part.message);
+      status = part.status ?? status;
+    }
+    return { status, messages };
   }
 
   /** Pulls at the first address that takes the call; as {@link receive}. */
@@ -153,44 +156,43 @@ export class MessagingRpc {
     pollMs: number,
     signal?: AbortSignal,
   ): Promise<PullAnswer> {
-    return this.#stream(addresses, messagingPath.pullMessage, request, pollMs, signal, () => {
-      const messages: ReceivedMessage[] = [];
-      const answer = { status: NO_STATUS, messages, nextOffset: null as number | null };
-      const add = (frame: Buffer): void => {
-        const part = decodePullMessageResponse(frame);
-        if (part.message !== null) messages.push(part.message);
-        if (part.status !== null) answer.status = part.status;
-        if (part.nextOffset !== null) answer.nextOffset = part.nextOffset;
-      };
-      return { answer, add };
-    });
+    const messages: ReceivedMessage[] = [];
+    let status = NO_STATUS;
+    let nextOffset: number | null = null;
+    for (const frame of await this.#stream(
+      addresses,
+      messagingPath.pullMessage,
+      request,
+      pollMs,
+      signal,
+    )) {
+      const part = decodePullMessageResponse(frame);
+      if (part.message !== null) messages.push(part.message);
+      status = part.status ?? status;
+      nextOffset = part.nextOffset ?? nextOffset;
+    }
+    return { status, messages, nextOffset };
   }
 
-  /**
-   * A call with a stream of answers, at the first address that takes it.
-   * @param begin called at each attempt: what was received before a failure does not count
-   */
-  async #stream<T>(
+  /** All answers of a call, from the first address that takes it: what was received before a failure does not count. */
+  async #stream(
     addresses: readonly string[],
     path: string,
     request: Buffer,
     pollMs: number,
     signal: AbortSignal | undefined,
-    begin: () => { readonly answer: T; readonly add: (frame: Buffer) => void },
-  ): Promise<T> {
+  ): Promise<Buffer[]> {
     let failure: unknown = null;
     for (const address of this.pool.preferred(addresses)) {
       try {
-        const { answer, add } = begin();
         const nowMs = Date.now();
-        const stream = this.pool.channel(address).serverStream(path, request, {
+        const frames = await this.pool.channel(address).allAnswers(path, request, {
           deadlineMs: nowMs + pollMs + this.#options.requestTimeoutMs,
           headers: this.#headers.at(nowMs),
           ...(signal === undefined ? {} : { signal }),
         });
-        for await (const frame of stream) add(frame);
         this.pool.restore(address);
-        return answer;
+        return frames;
       } catch (error) {
         failure = error;
         if (signal?.aborted === true || !isTransportFailure(error)) break;

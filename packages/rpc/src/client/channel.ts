@@ -113,6 +113,19 @@ export class RpcChannel {
     return answers;
   }
 
+  /** As {@link serverStream}, for answers that are of use only when all of them have come. */
+  allAnswers(path: string, request: Buffer, settings: CallSettings): Promise<Buffer[]> {
+    return new Promise((resolve, reject) => {
+      const answers: Buffer[] = [];
+      const call = this.#begin(path, settings, {
+        message: (answer) => void answers.push(answer),
+        closed: (failure) => (failure === null ? resolve(answers) : reject(failure)),
+      });
+      call.write(request);
+      call.end();
+    });
+  }
+
   /** Messages in both directions. */
   bidi(path: string, settings: CallSettings): RpcStream<Buffer, Buffer> {
     try {

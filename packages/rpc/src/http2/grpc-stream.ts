@@ -23,6 +23,9 @@ export interface StreamOwner extends SenderOwner, MessageMemory {
   remove(stream: GrpcStream): void;
 }
 
+/** Small messages that come together share their memory up to this size: one that is kept keeps the others alive. */
+const SHARED_COPY_BYTES_MAX = 32 * 1024;
+
 /** Why incoming bytes wait; bits. */
 const hold = { NO_LISTENER: 1, PAUSED: 2, UNPACKING: 4 } as const;
 
@@ -167,6 +170,10 @@ export abstract class GrpcStream extends MessageSender implements RpcStream<Buff
   #parse(chunk: Buffer, from: number, end: number): number {
     const { messageBytesMax } = this.connection;
     let at = from;
+    // The one copy of whole messages, and where they stand in the chunk.
+    let copy = chunk;
+    let copyFrom = from;
+    let copyEnd = from;
     while (at < end) {
       if (this.deaf) return end;
       if (this.#holds !== 0) return at;
@@ -174,10 +181,17 @@ export abstract class GrpcStream extends MessageSender implements RpcStream<Buff
         const size = chunk.readUInt32BE(at + 1);
         const next = at + MESSAGE_PREFIX_BYTES + size;
         if (next <= end && size <= messageBytesMax) {
-          // The one copy of it.
-          const message = Buffer.allocUnsafe(size);
-          chunk.copy(message, 0, at + MESSAGE_PREFIX_BYTES, next);
-          this.#message(chunk[at]!, message);
+          if (next > copyEnd) {
+            copyFrom = at + MESSAGE_PREFIX_BYTES;
+            copyEnd = endOfMessages(chunk, next, Math.min(end, at + SHARED_COPY_BYTES_MAX));
+            copy = Buffer.allocUnsafe(copyEnd - copyFrom);
+            chunk.copy(copy, 0, copyFrom, copyEnd);
+          }
+          const isAlone = size === copy.length;
+          this.#message(
+            chunk[at]!,
+            isAlone ? copy : copy.subarray(next - size - copyFrom, next - copyFrom),
+          );
           at = next;
           continue;
         }
@@ -262,6 +276,17 @@ export abstract class GrpcStream extends MessageSender implements RpcStream<Buff
     if (this.#held !== null) this.connection.consumed(this.#held.end - this.#held.from);
     this.#held = null;
   }
+}
+
+/** Where the whole messages in `chunk[from, end)` end. */
+function endOfMessages(chunk: Buffer, from: number, end: number): number {
+  let at = from;
+  while (at + MESSAGE_PREFIX_BYTES <= end) {
+    const next = at + MESSAGE_PREFIX_BYTES + chunk.readUInt32BE(at + 1);
+    if (next > end) break;
+    at = next;
+  }
+  return at;
 }
 
 /**

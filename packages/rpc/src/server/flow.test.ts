@@ -204,15 +204,15 @@ test('a writer is told to wait, and when to go on', async () => {
   stream.listen(listener);
   let written = 1;
   while (stream.write(Buffer.alloc(1000))) written++;
-  expect(written).toBe(16);
-  expect([stream.pending, stream.pendingBytes]).toEqual([16, 16_000]);
+  expect(written).toBe(256);
+  expect([stream.pending, stream.pendingBytes]).toEqual([256, 256_000]);
   let drained = false;
   void stream.drained().then(() => (drained = true));
   await settle(peer);
   expect(drained).toBe(false);
   peer.send(update(1, 1005));
   await peer.until('room', () => drained);
-  expect([stream.pending, stream.pendingBytes]).toEqual([15, 15_000]);
+  expect([stream.pending, stream.pendingBytes]).toEqual([255, 255_000]);
   void stream.drained().then(() => undefined);
   peer.send(rawFrame(RST_STREAM, 0, 1, uint32(8)));
   await peer.until('the end', () => heard.length === 1);

@@ -64,7 +64,7 @@ export const CONTROL_BYTES_MAX = 4 * 1024 * 1024;
 /** What a client may leave unread while all clients together leave too much. */
 export const FAIR_PENDING_BYTES = 1024 * 1024;
 /** Messages of a stream that may wait before its writer is asked to. */
-export const STREAM_MESSAGES_HIGH = 16;
+export const STREAM_MESSAGES_HIGH = 256;
 export const STREAM_BYTES_HIGH = 256 * 1024;
 /** How long a peer may take to answer that it knows we are leaving, and to hang up after our last word. */
 export const DRAIN_PING_MS = 1_000;
