@@ -25,7 +25,11 @@ export {
   type ChangeInvisibleRequest,
   type ForwardToDeadLetterRequest,
 } from './grpc/consumer-calls.js';
-export { decodeOffsetMessageId, encodeOffsetMessageId } from './stored/offset-message-id.js';
+export {
+  decodeOffsetMessageId,
+  encodeOffsetMessageId,
+  encodeOffsetMessageIds,
+} from './stored/offset-message-id.js';
 export {
   decodeSyncLiteSubscriptionRequest,
   encodeSyncLiteSubscriptionRequest,

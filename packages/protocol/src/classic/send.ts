@@ -63,9 +63,12 @@ export function decodeSendHeader({ code, fields }: Pick<Frame, 'code' | 'fields'
 /** Reads properties as classic clients do: one without a name or a value is none, and the last of equal names wins. */
 export function parseProperties(text: string): Map<string, string> {
   const properties = new Map<string, string>();
-  for (const piece of text.split(VALUE_END)) {
-    const at = piece.indexOf(NAME_END);
-    if (at > 0 && at < piece.length - 1) properties.set(piece.slice(0, at), piece.slice(at + 1));
+  for (let from = 0, at = text.indexOf(NAME_END); at >= 0; at = text.indexOf(NAME_END, from)) {
+    let end = text.indexOf(VALUE_END, from);
+    for (; end >= 0 && end < at; end = text.indexOf(VALUE_END, from)) from = end + 1;
+    if (end < 0) end = text.length;
+    if (at > from && at < end - 1) properties.set(text.slice(from, at), text.slice(at + 1, end));
+    from = end + 1;
   }
   return properties;
 }

@@ -1,6 +1,9 @@
 import { readInt64, writeInt64 } from '@raftmq/base';
 import { formatStoredHost, type StoredHost } from './stored-host.js';
 
+const HEX_DIGITS = Buffer.from('0123456789ABCDEF');
+const COMMA = 0x2c;
+
 /**
  * RocketMQ's own id of a stored message ("offset message id"), in upper-case hex: where it lies.
  *
@@ -9,10 +12,27 @@ import { formatStoredHost, type StoredHost } from './stored-host.js';
  *        8    8 position in that broker's commit log
  */
 export function encodeOffsetMessageId(storeHost: StoredHost, position: number): string {
-  const bytes = Buffer.alloc(storeHost.bytes.length + 8);
-  storeHost.bytes.copy(bytes);
-  writeInt64(bytes, position, storeHost.bytes.length);
-  return bytes.toString('hex').toUpperCase();
+  return encodeOffsetMessageIds(storeHost, [position]);
+}
+
+/** The ids of the messages of a batch, with commas between them. */
+export function encodeOffsetMessageIds(
+  { bytes: host }: StoredHost,
+  positions: readonly number[],
+): string {
+  const id = Buffer.allocUnsafe(host.length + 8);
+  id.set(host);
+  const text = Buffer.allocUnsafe(positions.length * (2 * id.length + 1));
+  let at = 0;
+  for (const position of positions) {
+    writeInt64(id, position, host.length);
+    for (let i = 0; i < id.length; i++) {
+      text[at++] = HEX_DIGITS[id[i]! >> 4]!;
+      text[at++] = HEX_DIGITS[id[i]! & 15]!;
+    }
+    text[at++] = COMMA;
+  }
+  return text.toString('latin1', 0, at - 1);
 }
 
 /** What an offset message id says; null for a text that is none. */

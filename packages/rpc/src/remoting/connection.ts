@@ -45,6 +45,8 @@ const SYSTEM_ERROR = 1;
 const SYSTEM_BUSY = 2;
 /** Answers without a body go out beyond the limits too, up to this much. */
 const SPARE_BYTES = 1024 * 1024;
+/** Smaller frames are copied together sooner than each is handed to the socket. */
+const JOIN_BELOW_BYTES = 2048;
 /** Requests to the other side that wait for their answers. */
 const QUESTIONS_MAX = 4_096;
 
@@ -191,7 +193,8 @@ export class RemotingConnection {
     this.#outbox = [];
     if (this.#closed || frames.length === 0) return;
     const sizeBytes = frames.reduce((sum, frame) => sum + frame.length, 0);
-    const last = frames.pop()!;
+    const isSmall = frames.length > 1 && sizeBytes < frames.length * JOIN_BELOW_BYTES;
+    const last = isSmall ? Buffer.concat(frames.splice(0), sizeBytes) : frames.pop()!;
     this.#socket.cork();
     for (const frame of frames) this.#socket.write(frame);
     this.#socket.write(last, () => this.#countPending(-sizeBytes));

@@ -26,6 +26,7 @@ export const REMOTING_VERSION = 479;
 const LANGUAGES =
   'JAVA CPP DOTNET PYTHON DELPHI ERLANG RUBY OTHER HTTP GO PHP OMS RUST NODE_JS'.split(' ');
 
+const JSON_END = `,"serializeTypeCurrentRPC":"JSON","version":${REMOTING_VERSION}}`;
 const NO_BODY = Buffer.alloc(0);
 
 /** What a request or an answer says. */
@@ -173,19 +174,11 @@ export function bodySizeBytes({ body = NO_BODY }: FrameContent): number {
 }
 
 function jsonHeader(
-  { code, fields = {}, remark }: FrameContent,
+  { code, fields = {}, remark = '' }: FrameContent,
   { flag, opaque }: Envelope,
 ): string {
-  return JSON.stringify({
-    code,
-    extFields: fields,
-    flag,
-    language: 'JAVA',
-    opaque,
-    remark: remark === '' ? undefined : remark,
-    serializeTypeCurrentRPC: 'JSON',
-    version: REMOTING_VERSION,
-  });
+  const said = remark === '' ? '' : `,"remark":${JSON.stringify(remark)}`;
+  return `{"code":${code},"extFields":${JSON.stringify(fields)},"flag":${flag},"language":"JAVA","opaque":${opaque}${said}${JSON_END}`;
 }
 
 function compactHeader(

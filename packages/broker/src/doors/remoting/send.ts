@@ -7,6 +7,7 @@ import {
   delayOfLevel,
   deliveryDelayMs,
   encodeOffsetMessageId,
+  encodeOffsetMessageIds,
   fieldsAnswer,
   formatStoredHost,
   isGroupTopic,
@@ -194,14 +195,14 @@ function sendAnswer(
   if (outcome !== undefined && outcome.error !== null) throw outcome.error as Error;
   // What waits has no place in a queue yet.
   const waits = (first.messageType ?? first.delayMs ?? first.deliveryTimestampMs) !== undefined;
-  const ids = messages.map((_, i) => {
-    const position = waits
-      ? 0
-      : stored.positionOf(topic, queueId, outcomes?.[i]!.offset ?? firstQueueOffset + i);
-    return encodeOffsetMessageId(storeHost, position ?? 0);
-  });
+  let known: readonly (number | undefined)[] = [];
+  if (!waits)
+    known =
+      outcomes?.map(({ offset }) => stored.positionsOf(topic, queueId, offset, 1)[0]) ??
+      stored.positionsOf(topic, queueId, firstQueueOffset, messages.length);
+  const positions = messages.map((_, i) => known[i] ?? 0);
   const fields: Record<string, string> = {
-    msgId: ids.join(','),
+    msgId: encodeOffsetMessageIds(storeHost, positions),
     queueId: String(queueId),
     queueOffset: String(firstQueueOffset),
     transactionId: first.messageId,

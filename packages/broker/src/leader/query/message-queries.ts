@@ -163,10 +163,13 @@ export class MessageQueries {
     return found?.state === 'VISIBLE' ? Buffer.from(recordOf(found)) : null;
   }
 
-  /** Where a message lies in the log; null when the queue does not have it. */
-  positionOf(topic: string, queueId: number, offset: number): number | null {
-    const slice = this.#source.queueIndex.read(topic, queueId, offset, 1);
-    return slice.count === 1 && slice.fromOffset === offset ? slice.positions[0]! : null;
+  /** Where so many messages from an offset on lie in the log; fewer when the queue does not have them. */
+  positionsOf(topic: string, queueId: number, offset: number, count: number): number[] {
+    const slice = this.#source.queueIndex.read(topic, queueId, offset, count);
+    const positions: number[] = [];
+    for (let i = 0; slice.fromOffset === offset && i < slice.count; i++)
+      positions.push(slice.positions[i]!);
+    return positions;
   }
 
   /** The first offset of a queue, and the next to be written. */
@@ -181,7 +184,7 @@ export class MessageQueries {
   /** Whether the queue has lost no message to retention, and has none but in the last `sizeBytes` of the log. */
   isYoung(topic: string, queueId: number, sizeBytes: number): boolean {
     const { queueIndex, log } = this.#source;
-    const first = this.positionOf(topic, queueId, 0) ?? log.endPosition;
+    const first = this.positionsOf(topic, queueId, 0, 1)[0] ?? log.endPosition;
     return queueIndex.minOffset(topic, queueId) === 0 && log.endPosition - first <= sizeBytes;
   }
 
