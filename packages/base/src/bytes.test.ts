@@ -32,6 +32,18 @@ describe('64-bit integers', () => {
   );
 });
 
+test('a varint has a byte for every seven bits, on both sides of each power of two', () => {
+  const buffer = Buffer.alloc(8);
+  for (let bits = 1; bits <= 53; bits++) {
+    for (const value of [2 ** (bits - 1), 2 ** bits - 1]) {
+      const end = writeVarint(buffer, value, 0);
+      expect([end, varintSizeBytes(value)]).toEqual([Math.ceil(bits / 7), end]);
+      const digits = [...buffer.subarray(0, end)].map((byte, i) => (byte & 0x7f) * 128 ** i);
+      expect(digits.reduce((sum, digit) => sum + digit)).toBe(value);
+    }
+  }
+});
+
 test('varints have the bytes that protobuf says', () => {
   const cases: [number, string][] = [
     [0, '00'],

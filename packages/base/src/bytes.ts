@@ -41,20 +41,15 @@ export function writeInt32(buffer: Buffer, value: number, at: number): number {
 
 /** Bytes that {@link writeVarint} needs for `value` (0 .. 2^53-1). */
 export function varintSizeBytes(value: number): number {
-  let size = 1;
-  while (value >= 0x80) {
-    value = Math.floor(value / 0x80);
-    size++;
-  }
-  return size;
+  const bits = value < TWO_32 ? 32 - Math.clz32(value | 1) : 64 - Math.clz32(value / TWO_32);
+  return ((bits + 6) / 7) | 0;
 }
 
 /** Writes a non-negative safe integer as a protobuf varint; returns the offset behind it. */
 export function writeVarint(buffer: Buffer, value: number, at: number): number {
-  while (value >= 0x80) {
-    buffer[at++] = (value & 0x7f) | 0x80;
-    value = Math.floor(value / 0x80);
-  }
-  buffer[at++] = value;
+  for (; value >= TWO_32; value = Math.floor(value / 0x80)) buffer[at++] = (value & 0x7f) | 0x80;
+  let low = value >>> 0;
+  for (; low >= 0x80; low >>>= 7) buffer[at++] = low | 0x80;
+  buffer[at++] = low;
   return at;
 }

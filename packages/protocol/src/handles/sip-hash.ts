@@ -63,6 +63,11 @@ function compress(v: Int32Array, low: number, high: number): void {
   v[1]! ^= high;
 }
 
+/** 1 when adding `addend` to something gave `sum` by an overflow of 32 bits, else 0. */
+function carry(sum: number, addend: number): number {
+  return Number(sum >>> 0 < addend >>> 0);
+}
+
 function rounds(v: Int32Array, count: number): void {
   let l0 = v[0]!;
   let h0 = v[1]!;
@@ -75,9 +80,8 @@ function rounds(v: Int32Array, count: number): void {
   let low = 0;
   for (let i = 0; i < count; i++) {
     // v0 += v1; v1 = rotl(v1, 13) ^ v0; v0 = rotl(v0, 32)
-    low = (l0 >>> 0) + (l1 >>> 0);
-    h0 = (h0 + h1 + (low > 0xffff_ffff ? 1 : 0)) | 0;
-    l0 = low | 0;
+    l0 = (l0 + l1) | 0;
+    h0 = (h0 + h1 + carry(l0, l1)) | 0;
     low = (l1 << 13) | (h1 >>> 19);
     h1 = ((h1 << 13) | (l1 >>> 19)) ^ h0;
     l1 = low ^ l0;
@@ -85,23 +89,20 @@ function rounds(v: Int32Array, count: number): void {
     l0 = h0;
     h0 = low;
     // v2 += v3; v3 = rotl(v3, 16) ^ v2
-    low = (l2 >>> 0) + (l3 >>> 0);
-    h2 = (h2 + h3 + (low > 0xffff_ffff ? 1 : 0)) | 0;
-    l2 = low | 0;
+    l2 = (l2 + l3) | 0;
+    h2 = (h2 + h3 + carry(l2, l3)) | 0;
     low = (l3 << 16) | (h3 >>> 16);
     h3 = ((h3 << 16) | (l3 >>> 16)) ^ h2;
     l3 = low ^ l2;
     // v0 += v3; v3 = rotl(v3, 21) ^ v0
-    low = (l0 >>> 0) + (l3 >>> 0);
-    h0 = (h0 + h3 + (low > 0xffff_ffff ? 1 : 0)) | 0;
-    l0 = low | 0;
+    l0 = (l0 + l3) | 0;
+    h0 = (h0 + h3 + carry(l0, l3)) | 0;
     low = (l3 << 21) | (h3 >>> 11);
     h3 = ((h3 << 21) | (l3 >>> 11)) ^ h0;
     l3 = low ^ l0;
     // v2 += v1; v1 = rotl(v1, 17) ^ v2; v2 = rotl(v2, 32)
-    low = (l2 >>> 0) + (l1 >>> 0);
-    h2 = (h2 + h1 + (low > 0xffff_ffff ? 1 : 0)) | 0;
-    l2 = low | 0;
+    l2 = (l2 + l1) | 0;
+    h2 = (h2 + h1 + carry(l2, l1)) | 0;
     low = (l1 << 17) | (h1 >>> 15);
     h1 = ((h1 << 17) | (l1 >>> 15)) ^ h2;
     l1 = low ^ l2;
