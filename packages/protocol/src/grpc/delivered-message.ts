@@ -1,5 +1,5 @@
 import { hash } from 'node:crypto';
-import { crc32 } from '@raftmq/base';
+import { bodyCrc } from '../model/body-digest.js';
 import { bodyEncoding, digestType, type Resource } from '../model/message.js';
 import { messageType, type MessageType } from '../model/topic.js';
 import { splitFullName } from '../model/names.js';
@@ -12,6 +12,7 @@ import {
 } from '../stored/properties.js';
 import { encodeResource } from './shared.js';
 import {
+  storedBodyCrc,
   storedBornHost,
   storedBornTimestampMs,
   storedProperties,
@@ -24,7 +25,7 @@ import {
 } from '../stored/stored-fields.js';
 import { sysFlag } from '../stored/stored-message.js';
 import { WireWriter } from './wire.js';
-import { bodyForGrpc } from '../stored/repack.js';
+import { bodyForGrpc, isRepackedForGrpc } from '../stored/repack.js';
 
 /** One delivery of a stored message. */
 interface Delivery {
@@ -38,7 +39,7 @@ interface Delivery {
 }
 
 /** How a receiver learns whether a body came through whole. */
-export type BodyDigestName = 'MD5' | 'CRC32';
+export type BodyDigestName = 'MD5' | 'STORED_CRC32';
 
 /** Where the properties that are no user properties go. */
 const slot = {
@@ -199,7 +200,7 @@ export function encodeTopicResource(topic: Resource): Buffer {
  *
  * @param topicResource the topic as the receiver spelled it, from {@link encodeTopicResource}; null takes the record's
  *   own topic, split into namespace and name
- * @param digest MD5 is what every official SDK reads; CRC32 costs a tenth of it, for those who are known to read it
+ * @param digest MD5 is what every official SDK reads; the stored sum costs nothing, for those who are known to read it
  * @returns a Buffer of its own
  */
 export function encodeReceiveMessagePart(
@@ -347,7 +348,7 @@ function writeSenderFields(
   writer.int(5, (flags & sysFlag.COMPRESSED) === 0 ? bodyEncoding.IDENTITY : bodyEncoding.GZIP);
   const digestMark = writer.size;
   if (digest === 'MD5') writer.text(2, hash('md5', body, 'hex').toUpperCase());
-  else writer.hexText(2, crc32(body));
+  else writer.hexText(2, isRepackedForGrpc(record) ? bodyCrc(body) : storedBodyCrc(record));
   writer.int(1, digestType[digest]);
   writer.message(4, digestMark);
   writeSlot(writer, 3, slot.MESSAGE_ID, record);

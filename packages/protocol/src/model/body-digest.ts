@@ -2,6 +2,11 @@ import { hash } from 'node:crypto';
 import { crc32 } from '@raftmq/base';
 import { type BodyDigest, digestType } from './message.js';
 
+/** The sum of a body in a stored message. */
+export function bodyCrc(body: Buffer): number {
+  return crc32(body) & 0x7fffffff;
+}
+
 /**
  * Whether a body is what its digest says. MD5 and SHA1 are hex in either case; a CRC32 may be decimal (Node.js client),
  * or hex with or without leading zeros (all others).
@@ -20,6 +25,8 @@ export function bodyMatchesDigest(body: Buffer, digest: BodyDigest): boolean {
       if (/^\d{1,10}$/.test(checksum) && Number(checksum) === sum) return true;
       return /^[0-9a-fA-F]{1,8}$/.test(checksum) && parseInt(checksum, 16) === sum;
     }
+    case digestType.STORED_CRC32:
+      return parseInt(checksum, 16) === bodyCrc(body);
     default:
       return false;
   }

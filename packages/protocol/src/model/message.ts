@@ -34,7 +34,14 @@ export interface PublishMessage {
 }
 
 /** Numbers of the wire enum DigestType. */
-export const digestType = { UNSPECIFIED: 0, CRC32: 1, MD5: 2, SHA1: 3 } as const;
+export const digestType = {
+  UNSPECIFIED: 0,
+  CRC32: 1,
+  MD5: 2,
+  SHA1: 3,
+  /** Ours, for our own client alone: the lower 31 bits of CRC32 in hex, as a stored message has them. */
+  STORED_CRC32: 100,
+} as const;
 
 /** Numbers of the wire enum Encoding. */
 export const bodyEncoding = { UNSPECIFIED: 0, IDENTITY: 1, GZIP: 2 } as const;

@@ -1,5 +1,6 @@
 import { deflateSync, inflateSync, unzipSync } from 'node:zlib';
 import { crc32 } from '@raftmq/base';
+import { bodyCrc } from '../model/body-digest.js';
 import { protocolLimits } from '../model/limits.js';
 import {
   storedBody,
@@ -19,11 +20,15 @@ const UNPACKING = { maxOutputLength: 4 * protocolLimits.bodySizeBytesMax };
 const GZIP_HEAD = Buffer.from('1f8b08000000000000ff', 'hex');
 const PACKING_BITS = sysFlag.COMPRESSED | sysFlag.PACKING_MASK;
 
+/** Whether consumers of version 5 get other bytes than those of the stored body. */
+export function isRepackedForGrpc(record: Buffer): boolean {
+  return (storedSysFlag(record) & PACKING_BITS) === (sysFlag.COMPRESSED | sysFlag.PACKING_ZLIB);
+}
+
 /** The body of a record for consumers of version 5; a view, unless it was packed with zlib. */
 export function bodyForGrpc(record: Buffer): Buffer {
   const body = storedBody(record);
-  if ((storedSysFlag(record) & PACKING_BITS) !== (sysFlag.COMPRESSED | sysFlag.PACKING_ZLIB))
-    return body;
+  if (!isRepackedForGrpc(record)) return body;
   try {
     // Both wrap the same stream; only their checksums differ.
     const plain = inflateSync(body, UNPACKING);
@@ -55,7 +60,7 @@ export function recordForClassic(record: Buffer): Buffer {
     record.subarray(bodyAt + storedBodySizeBytes(record)),
   ]);
   copy.writeInt32BE(copy.length, 0);
-  copy.writeInt32BE(crc32(body) & 0x7fffffff, 8);
+  copy.writeInt32BE(bodyCrc(body), 8);
   copy.writeInt32BE(newFlags, 36);
   copy.writeInt32BE(body.length, bodyAt - 4);
   return copy;

@@ -1,4 +1,5 @@
-import { assert, crc32, MqError, writeInt32, writeInt64 } from '@raftmq/base';
+import { assert, MqError, writeInt32, writeInt64 } from '@raftmq/base';
+import { bodyCrc } from '../model/body-digest.js';
 import { type PublishMessage } from '../model/message.js';
 import {
   KEY_SEPARATOR,
@@ -135,7 +136,7 @@ export function prepareStoredMessage(
       topicSizeBytes +
       propertiesSizeBytes,
     body: message.body,
-    bodyCrc: crc32(message.body) & 0x7fffffff,
+    bodyCrc: bodyCrc(message.body),
     topic,
     topicSizeBytes,
     properties,

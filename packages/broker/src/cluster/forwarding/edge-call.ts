@@ -117,5 +117,5 @@ export function isNodeSdk(call: Pick<EdgeCall, 'language'>): boolean {
 
 /** The cheapest sum of a body that the caller is known to read. */
 export function digestFor(call: Pick<EdgeCall, 'language'>): BodyDigestName {
-  return call.language === 'RAFTMQ' ? 'CRC32' : 'MD5';
+  return call.language === 'RAFTMQ' ? 'STORED_CRC32' : 'MD5';
 }

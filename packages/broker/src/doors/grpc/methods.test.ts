@@ -380,7 +380,7 @@ describe('ReceiveMessage', () => {
       expect(bodyMatchesDigest(body, bodyDigest!)).toBe(true);
       types.push(bodyDigest!.type);
     }
-    expect(types).toEqual([2, 2, 1]);
+    expect(types).toEqual([2, 2, 100]);
   });
 
   it('answers MESSAGE_NOT_FOUND and a time when there is nothing', async () => {
