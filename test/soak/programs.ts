@@ -42,7 +42,7 @@ export async function bench(
 ): Promise<BenchResult> {
   const args = Object.entries(flags).map(([name, value]) => `--${name}=${value}`);
   return JSON.parse(
-    await output(process.execPath, RAFTMQ, 'bench', command, '--json', ...args),
+    await output(process.execPath, RAFTMQ, 'bench', command, '--json', '--watch=nothing', ...args),
   ) as never;
 }
 

@@ -6,6 +6,11 @@ export const LOAD_OPTIONS: OptionTable = {
   ...CLIENT_OPTIONS,
   protocol: { value: 'NAME', doc: 'grpc', default: 'grpc' },
   duration: { value: 'TIME', doc: 'how long, such as 30s', default: '30s' },
+  watch: {
+    value: 'WHAT',
+    doc: 'brokers = ask them for their CPU and pauses, which wakes them every millisecond; or nothing',
+    default: 'brokers',
+  },
   json: { doc: 'print the result as one line of JSON at the end' },
 };
 

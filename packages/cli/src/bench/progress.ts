@@ -30,6 +30,7 @@ export class Progress {
   #over = false;
 
   constructor(options: ParsedOptions, output: Output, recorder: LoadRecorder) {
+    const watches = options.choice('watch', ['brokers', 'nothing']) === 'brokers';
     this.#output = output;
     this.#recorder = recorder;
     this.#admin = new AdminClient({ endpoints: options.text('endpoints'), tls: tlsOf(options) });
@@ -38,7 +39,7 @@ export class Progress {
       output.note(recorder.progress(nowMs - this.#startMs, nowMs - this.#lastMs));
       this.#lastMs = nowMs;
     }, SLICE_MS);
-    this.#watching = this.#watch();
+    this.#watching = watches ? this.#watch() : Promise.resolve();
   }
 
   /** Ends it. @returns milliseconds from the start to this call */

@@ -4,6 +4,7 @@ import {
   encodeAckMessageRequest,
   encodeReceiveMessageRequest,
   filterType,
+  peekStatusCode,
   type ReceivedMessage,
   statusCode,
 } from '@raftmq/protocol';
@@ -82,9 +83,8 @@ export class BenchReceiver {
       entries: messages,
     });
     const bytes = await core.rpc.unary(broker.addresses, messagingPath.ackMessage, request);
-    const answer = decodeAckMessageResponse(bytes);
-    if (isOk(answer.status)) return messages.length;
-    return answer.entries.filter((entry) => isOk(entry.status)).length;
+    if (peekStatusCode(bytes) === statusCode.OK) return messages.length;
+    return decodeAckMessageResponse(bytes).entries.filter((entry) => isOk(entry.status)).length;
   }
 }
 
