@@ -6,6 +6,7 @@ import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setTimeout as pause } from 'node:timers/promises';
+import { useOf } from './peers/loads.js';
 
 const HOST = '127.0.0.1';
 
@@ -43,13 +44,22 @@ async function replica(path: string, followerPorts: readonly number[]): Promise<
   }
 }
 
-/** @returns batches a second, with `concurrency` of them under way */
-export async function bareLogRate(
+/** What a bare log did with a load. */
+interface BareResult {
+  readonly batchesPerSecond: number;
+  /** Of its three processes together. */
+  readonly cpuUsPerBatch: number;
+}
+
+/** Either so many batches are under way, or one is sent every so often. */
+type BareLoad = { readonly concurrency: number } | { readonly intervalMs: number };
+
+export async function bareLog(
   directory: string,
   batchBytes: number,
-  concurrency: number,
+  load: BareLoad,
   seconds: number,
-): Promise<number> {
+): Promise<BareResult> {
   const children: ChildProcess[] = [];
   const start = async (...followerPorts: number[]): Promise<number> => {
     const path = join(directory, `bare-${children.length}`);
@@ -57,17 +67,26 @@ export async function bareLogRate(
     return (await once(children.at(-1)!, 'message'))[0] as number;
   };
   const batch = Buffer.alloc(batchBytes, 'x');
+  const concurrency = 'concurrency' in load ? load.concurrency : 0;
   let [sent, done] = [0, 0];
   const refill = (safeBytes: number): void => {
     for (done = Math.floor(safeBytes / batchBytes); sent < done + concurrency; sent++)
       socket.write(batch);
   };
   const socket = link(await start(await start(), await start()), refill);
+  const pids = children.map(({ pid }) => String(pid));
+  const before = useOf(pids);
+  const pace =
+    'intervalMs' in load
+      ? setInterval(() => (sent++, socket.write(batch)), load.intervalMs)
+      : undefined;
   refill(0);
   await pause(seconds * 1_000);
+  clearInterval(pace);
   socket.destroy();
+  const cpuUs = useOf(pids).cpuUs - before.cpuUs;
   await Promise.all(children.map((child) => (child.kill(), once(child, 'exit'))));
-  return done / seconds;
+  return { batchesPerSecond: done / seconds, cpuUsPerBatch: cpuUs / done };
 }
 
 if (process.argv[1] === __filename)

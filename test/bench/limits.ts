@@ -11,7 +11,7 @@ import { DevCluster, eventually } from '@raftmq/testkit/internal';
 import { Machines } from '../integration/machines.js';
 import { say } from '../say.js';
 import { bench } from '../soak/programs.js';
-import { bareLogRate } from './bare-log.js';
+import { bareLog } from './bare-log.js';
 import { brokerMemory } from './broker-memory.js';
 import { useOf } from './peers/loads.js';
 
@@ -55,17 +55,26 @@ async function threeReplicas(cluster: DevCluster, directory: string): Promise<vo
   say(
     `idle, the leader first: ${percents.join(', ')} % of a core; MiB ${await brokerMemory(cluster)}`,
   );
+  const beats = await bareLog(directory, 1, { intervalMs: 200 }, 10);
+  const beatPercent = (beats.cpuUsPerBatch * beats.batchesPerSecond) / 3e4;
+  say(`  a bare log, a byte for each heartbeat: ${beatPercent.toFixed(1)} % a process`);
   await bench('produce', { ...LOAD, endpoints, concurrency: 4, duration: '10s' });
   say(`little load: ${await timed(pids, { ...LOAD, endpoints, rate: 500 })}`);
+  const light = await bareLog(directory, BATCHES.size, { intervalMs: 2 }, SECONDS);
+  say(`  a bare log: ${light.cpuUsPerBatch.toFixed(0)} µs a message in all three`);
   say(`  fdatasync alone: p99 ${(await syncP99Ms(directory)).toFixed(1)} ms`);
   await bench('produce', { ...BATCHES, endpoints });
   for (const concurrency of [4, 16, 64, 256]) {
     say(
       `${concurrency} batches under way: ${await timed(pids, { ...BATCHES, endpoints, concurrency })}`,
     );
-    const bare = await bareLogRate(directory, BATCHES.batch * BATCHES.size, concurrency, 2);
-    say(`  a bare log: ${bare * BATCHES.batch}/s`);
+    const bare = await bareLog(directory, BATCHES.batch * BATCHES.size, { concurrency }, 2);
+    say(`  a bare log: ${bare.batchesPerSecond * BATCHES.batch}/s`);
   }
+  const small = { ...BATCHES, endpoints, size: 128, batch: 500 };
+  say(`batches of 128 B: ${await timed(pids, small)}`);
+  const bare = await bareLog(directory, small.batch * small.size, small, 2);
+  say(`  a bare log: ${bare.batchesPerSecond * small.batch}/s`);
   say(`afterwards: MiB ${await brokerMemory(cluster)}`);
 }
 

@@ -25,8 +25,9 @@ export function install(client: JavaClient): void {
   const folder = join(HOME, client);
   const goal = 'org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies';
   const wanted = [`-P${client}`, `-Dpeer.version=${JARS[client]}`, `-DoutputDirectory=${folder}`];
-  if (!existsSync(folder)) run('mvn', '-q', '-B', '-f', SOURCES, goal, ...wanted);
-  const sources = ['Load', client].map((name) => join(SOURCES, `${name}.java`));
+  run('mvn', '-q', '-B', '-f', SOURCES, goal, ...wanted);
+  const names = ['Load', client, ...(client === 'Classic' ? ['Pulls'] : [])];
+  const sources = names.map((name) => join(SOURCES, `${name}.java`));
   run('javac', '-proc:none', '-cp', classPath(client), '-d', folder, ...sources);
   if (client === 'Nats' && !existsSync(join(HOME, 'nats-server')))
     run('go', 'install', `github.com/nats-io/nats-server/v2@v${NATS_VERSION}`);

@@ -44,7 +44,7 @@ function ownClient(endpoints: string, seconds: number): Client {
   };
 }
 
-function javaClient(client: JavaClient, address: string, seconds: number): Client {
+export function javaClient(client: JavaClient, address: string, seconds: number): Client {
   const child = spawn('java', java(client, client, address).slice(1), {
     stdio: ['pipe', 'pipe', 'inherit'],
   });
@@ -63,22 +63,36 @@ function javaClient(client: JavaClient, address: string, seconds: number): Clien
   };
 }
 
-/** What these processes have used so far. Memory is without mapped files, which the system takes back at will. */
-export function useOf(pids: readonly string[]): { cpuUs: number; memoryMb: number } {
-  const use = { cpuUs: 0, memoryMb: 0 };
+interface Use {
+  cpuUs: number;
+  /** Without mapped files, which the system takes back at will; and with them. */
+  memoryMb: number;
+  residentMb: number;
+}
+
+/** What these processes have used so far. */
+export function useOf(pids: readonly string[]): Use {
+  const use = { cpuUs: 0, memoryMb: 0, residentMb: 0 };
   for (const pid of readdirSync('/proc').filter((name) => pids.includes(name))) {
     const stat = readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ')[1]!.split(' ');
     use.cpuUs += (Number(stat[11]) + Number(stat[12])) * TICK_US;
-    const anonymousKib = /RssAnon:\s*(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1];
-    use.memoryMb += (Number(anonymousKib ?? 0) * 1024) / 1e6;
+    const status = readFileSync(`/proc/${pid}/status`, 'utf8');
+    const mb = (line: RegExp): number => (Number(line.exec(status)?.[1] ?? 0) * 1024) / 1e6;
+    use.memoryMb += mb(/RssAnon:\s*(\d+)/);
+    use.residentMb += mb(/VmRSS:\s*(\d+)/);
   }
   return use;
 }
 
-/** Starts a system, and puts all loads on it twice: the first time for its compilers. For the first process of a namespace. */
-export async function measure(system: System, seconds: number): Promise<Measurements> {
+/** For the first process of a namespace. @returns the processes of the system */
+export async function started(system: System): Promise<string[]> {
   await system.start();
-  const servers = readdirSync('/proc').filter((name) => Number(name) > process.pid);
+  return readdirSync('/proc').filter((name) => Number(name) > process.pid);
+}
+
+/** Starts a system, and puts all loads on it twice: the first time for its compilers. */
+export async function measure(system: System, seconds: number): Promise<Measurements> {
+  const servers = await started(system);
   const { address } = system;
   const client =
     system.client === null

@@ -5,7 +5,7 @@
  *
  * Needs Linux with `unshare` and `ip`, Java 17, Maven, Go and micromamba. `--write` puts table and picture into the docs.
  */
-import { readFileSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
@@ -14,7 +14,7 @@ import { say } from '../../say.js';
 import { install } from './install.js';
 import { runIsolated, workIsolated } from './isolated.js';
 import { measure, type Measurements } from './loads.js';
-import { picture, table } from './report.js';
+import { picture, putInto, table } from './report.js';
 import { SYSTEMS } from './systems.js';
 
 const { values, positionals } = parseArgs({
@@ -42,14 +42,7 @@ function compare(names: readonly string[]): void {
   say(text);
   if (!values.write) return;
   writeFileSync(join(CHECKOUT, 'docs', 'performance.svg'), picture(results));
-  for (const page of ['README.md', 'docs/performance.md'].map((path) => join(CHECKOUT, path)))
-    writeFileSync(
-      page,
-      readFileSync(page, 'utf8').replace(
-        /(?<=<!-- peers -->).*(?=<!-- \/peers -->)/s,
-        `\n\n${text}\n\n`,
-      ),
-    );
+  for (const page of ['README.md', 'docs/performance.md']) putInto(page, 'peers', text);
 }
 
 if (values.isolated === undefined)

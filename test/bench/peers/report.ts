@@ -1,3 +1,6 @@
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { CHECKOUT } from '../../checkout.js';
 import { type LoadName, type Measured, type Measurements } from './loads.js';
 
 /** By the title of the system. */
@@ -11,8 +14,15 @@ const RATES: readonly (readonly [LoadName, string])[] = [
   ['pull', 'read 1 KiB by offset'],
 ];
 
-const rounded = (value: number): string =>
+export const rounded = (value: number): string =>
   value.toLocaleString('en-US', { maximumSignificantDigits: 3 });
+
+/** Replaces what stands between `<!-- mark -->` and `<!-- /mark -->` on a page of the checkout. */
+export function putInto(page: string, mark: string, text: string): void {
+  const path = join(CHECKOUT, page);
+  const between = new RegExp(`(?<=<!-- ${mark} -->).*(?=<!-- /${mark} -->)`, 's');
+  writeFileSync(path, readFileSync(path, 'utf8').replace(between, `\n\n${text}\n\n`));
+}
 
 /** In Markdown; the best of each row is bold. */
 export function table(results: Results): string {

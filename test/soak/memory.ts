@@ -1,0 +1,57 @@
+/**
+ * Whether the memory of brokers stays flat: batches are sent as fast as they are answered, and a group consumes what it can, so
+ * that its backlog grows to all that retention leaves. Needs Linux, and 20 GB of disk.
+ *
+ *   npm run build && node .build/test/soak/memory.js [--minutes 60]
+ */
+import { parseArgs } from 'node:util';
+import { DevCluster } from '@raftmq/testkit/internal';
+import { useOf } from '../bench/peers/loads.js';
+import { say } from '../say.js';
+import { bench, verdict } from './programs.js';
+
+const MEMORY_MB_MAX = 300;
+const PARTS = 6;
+/** By so much the most of the last part may be above that of the second: the first one fills the caches. */
+const GROWTH_MAX = 1.1;
+
+async function run(cluster: DevCluster, minutes: number): Promise<void> {
+  const { endpoints } = cluster;
+  const pids = [...new Set([await cluster.leader(), ...cluster.brokers()].map(({ pid }) => pid))];
+  const load = { endpoints, topic: 'bench', duration: `${(60 * minutes) / PARTS}s` };
+  await bench('produce', { ...load, duration: '1s' });
+  const peaks: number[] = [];
+  for (let part = 1; part <= PARTS; part++) {
+    let mostMb = pids.map(() => 0);
+    const watch = setInterval(() => {
+      mostMb = pids.map((pid, i) => Math.max(mostMb[i]!, useOf([String(pid)]).residentMb));
+    }, 1_000);
+    const [sent, consumed] = await Promise.all([
+      bench('produce', { ...load, batch: 100, concurrency: 16 }),
+      bench('consume', load),
+    ]).finally(() => clearInterval(watch));
+    const rates = [sent, consumed].map(
+      (one) => `${one.messagesPerSecond.toFixed(0)}/s (${one.failed} failed)`,
+    );
+    say(
+      `part ${part}: sent ${rates[0]}, consumed ${rates[1]}; at most ${mostMb.map(Math.round).join(', ')} MB`,
+    );
+    peaks.push(Math.round(Math.max(...mostMb)));
+  }
+  verdict(Math.max(...peaks) < MEMORY_MB_MAX, `a broker took ${Math.max(...peaks)} MB at most`);
+  verdict(
+    peaks.at(-1)! <= GROWTH_MAX * peaks[1]!,
+    `${peaks[1]} MB in the second part, ${peaks.at(-1)} in the last`,
+  );
+}
+
+async function main(): Promise<void> {
+  const { values } = parseArgs({ options: { minutes: { type: 'string', default: '60' } } });
+  const cluster = await DevCluster.start({
+    set: [`retentionBytes=${4 * 1024 ** 3}`],
+    autoRestart: false,
+  });
+  await run(cluster, Number(values.minutes)).finally(() => cluster.stop());
+}
+
+void main();
