@@ -43,7 +43,7 @@ export interface CommitLogReader extends LogStorage {
   readonly base: LogBase;
   /** The record at `position` when memory has it (recently appended), else null. A view: do not write to it. */
   cachedRecord(position: number, sizeBytes: number): Buffer | null;
-  /** The record at `position`, from memory or disk; null when it is no longer held. */
+  /** The record at `position`, or several that lie back to back, from memory or disk; null when it is no longer held. */
   readRecord(position: number, sizeBytes: number): Promise<Buffer | null>;
   /**
    * Resolves when everything appended before this call would survive a power cut, also with ASYNC_FLUSH.

@@ -1,5 +1,6 @@
+import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from '@jest/globals';
-import { createPrng } from '@raftmq/base';
+import { createPrng, nodeDisk } from '@raftmq/base';
 import { ENTRY_HEADER_SIZE_BYTES, entryEnd } from '@raftmq/raft';
 import { makeEntries, makeEntriesBehind } from '../testing/entries.js';
 import { eventually, frames, LogFixture, readAll } from './testing/log-fixture.js';
@@ -151,6 +152,28 @@ describe('CommitLog', () => {
     await log.compactThrough(200);
     expect(log.firstIndex).toBeGreaterThan(1);
     expect(await log.readRecord(entries[3]!.position + 56, 100)).toBeNull();
+    await log.close();
+  });
+
+  it('reads a part of a large entry by itself once it has seen all of it, and still finds damage', async () => {
+    const entries = makeEntries({ count: 6, payloadBytes: 200_001 });
+    const log = await fixture.open({ cacheBytes: '65536', segmentSizeBytes: '4000000' });
+    await log.append(entries);
+    const { position, frame } = entries[0]!;
+    const read = (at: number, sizeBytes: number) => log.readRecord(position + at, sizeBytes);
+    const parts = [
+      [56, 9_000],
+      [8_248, 8_192],
+      [20_000, 50_000],
+      [frame.length - 9_000, 9_000],
+    ] as const;
+    for (const [at, sizeBytes] of parts)
+      expect((await read(at, sizeBytes))!.equals(frame.subarray(at, at + sizeBytes))).toBe(true);
+    const file = await nodeDisk.open(join(fixture.directory, '0'.repeat(20)), { create: false });
+    await file.write([Buffer.of(frame[100_000]! ^ 1)], 3 * 4096 + position + 100_000);
+    await file.close();
+    expect((await read(20_000, 50_000))!.equals(frame.subarray(20_000, 70_000))).toBe(true);
+    await expect(read(95_000, 9_000)).rejects.toMatchObject({ code: 'LOG_CORRUPTED' });
     await log.close();
   });
 

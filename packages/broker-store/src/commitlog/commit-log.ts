@@ -254,14 +254,14 @@ export class CommitLog implements CommitLogReader, LogByPosition {
     if (position < this.firstPosition || position + sizeBytes > this.endPosition) return null;
     for (;;) {
       const epoch = this.#epoch;
-      let entry: Entry | null;
+      let record: Buffer | null;
       try {
-        entry = await this.#cold.load(position);
+        record = await this.#cold.records(position, sizeBytes);
       } catch (error) {
         if (isMqError(error) && error.code === 'LOG_CORRUPTED') this.#options.onDamage?.(error);
         throw error;
       }
-      if (entry !== null) return recordOf(entry, position, sizeBytes);
+      if (record !== null) return record;
       if (epoch === this.#epoch || position + sizeBytes > this.endPosition) return null;
       const hot = this.cachedRecord(position, sizeBytes);
       if (hot !== null) return hot;

@@ -123,12 +123,13 @@ export function readEntryHeader(bytes: Buffer, at = 0): EntryHeader | null {
 /**
  * Reads one whole frame: header, length and payload sum.
  * @param frame exactly one frame, or more bytes that start with one; the entry holds a view of it
+ * @param sumOf gives the CRC-32 of the payload
  * @returns null when the frame is torn or damaged
  */
-export function readEntry(frame: Buffer): Entry | null {
+export function readEntry(frame: Buffer, sumOf: (payload: Buffer) => number = crc32): Entry | null {
   const header = readEntryHeader(frame);
   if (header === null || frame.length < header.sizeBytes) return null;
   const whole = frame.length === header.sizeBytes ? frame : frame.subarray(0, header.sizeBytes);
-  if (crc32(whole.subarray(ENTRY_HEADER_SIZE_BYTES)) !== header.payloadCrc) return null;
+  if (sumOf(whole.subarray(ENTRY_HEADER_SIZE_BYTES)) !== header.payloadCrc) return null;
   return entryOf(header, whole);
 }

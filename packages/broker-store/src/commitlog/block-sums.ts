@@ -1,0 +1,40 @@
+import { crc32 } from '@raftmq/base';
+
+export const BLOCK_SIZE_BYTES = 8 * 1024;
+
+/**
+ * The checksum of an entry's payload as it stands at the end of each block. Once the last one has matched the entry's own, any
+ * run of blocks can be checked by itself: the sum before it, carried on over its bytes, has to be the sum behind it.
+ */
+export class BlockSums {
+  /** Of nothing, of one block, of two … */
+  readonly #sums: Uint32Array;
+  readonly #sizeBytes: number;
+
+  /** @param sizeBytes of the payload */
+  constructor(sizeBytes: number) {
+    this.#sizeBytes = sizeBytes;
+    this.#sums = new Uint32Array(Math.ceil(sizeBytes / BLOCK_SIZE_BYTES) + 1);
+  }
+
+  /** Fills them in. @returns the CRC-32 of all of it */
+  take(payload: Buffer): number {
+    const sums = this.#sums;
+    for (let block = 1, at = 0; block < sums.length; block++)
+      sums[block] = crc32(payload.subarray(at, (at += BLOCK_SIZE_BYTES)), sums[block - 1]);
+    return sums.at(-1)!;
+  }
+
+  /** The blocks that hold these bytes of the payload, as a range of its bytes; null when it does not have them. */
+  around(at: number, sizeBytes: number): { readonly from: number; readonly end: number } | null {
+    if (at < 0 || at + sizeBytes > this.#sizeBytes) return null;
+    const end = Math.ceil((at + sizeBytes) / BLOCK_SIZE_BYTES) * BLOCK_SIZE_BYTES;
+    return { from: at - (at % BLOCK_SIZE_BYTES), end: Math.min(end, this.#sizeBytes) };
+  }
+
+  /** Whether `bytes` are those of a range that {@link around} gave. */
+  match(bytes: Buffer, from: number, end: number): boolean {
+    const sum = crc32(bytes, this.#sums[from / BLOCK_SIZE_BYTES]);
+    return bytes.length === end - from && sum === this.#sums[Math.ceil(end / BLOCK_SIZE_BYTES)];
+  }
+}
