@@ -1,6 +1,7 @@
 import { assert, crc32, type Disk, type DiskFile, type Steps } from '@raftmq/base';
 import { type QueueIndex, type QueueSlice } from '../ports.js';
 import { Queue, scanQueueDirectory, type QueueFiles } from './queue.js';
+import { ReadAhead } from './read-ahead.js';
 
 export interface FileQueueIndexOptions {
   readonly disk: Disk;
@@ -216,6 +217,7 @@ function topicOfDirectory(name: string): string | null {
 /** Keeps the most recently used files open. */
 class OpenFiles implements QueueFiles {
   readonly disk: Disk;
+  readonly readAhead = new ReadAhead();
   readonly onDamage: QueueFiles['onDamage'];
   readonly #max: number;
   readonly #open = new Map<string, DiskFile>();

@@ -11,10 +11,12 @@ import {
   unwrittenEntries,
   writeQueueEntry,
 } from './entry-layout.js';
+import { type ReadAhead } from './read-ahead.js';
 
 /** Files of the queues, opened for reading on demand; bounds how many stay open. */
 export interface QueueFiles {
   readonly disk: Disk;
+  readonly readAhead: ReadAhead;
   readonly onDamage: ((path: string, error: MqError) => void) | undefined;
   /** The open file, to be used before the next call only. */
   openSync(path: string): DiskFile;
@@ -22,6 +24,8 @@ export interface QueueFiles {
 }
 
 const TAIL_ENTRIES_MIN = 64;
+/** So many entries are read from a file for who asks for fewer. */
+const READ_AHEAD_ENTRIES = 256;
 
 /**
  * The index of one queue.
@@ -79,6 +83,7 @@ export class Queue {
   /** Lets an empty queue begin at `offset`: what came before is no longer in the log. */
   startAt(offset: number): void {
     assert(this.empty, 'only an empty queue can choose where it begins');
+    this.#files.readAhead.forget(this);
     this.minOffset = offset;
     this.maxOffset = offset;
     this.#flushedEnd = offset;
@@ -132,16 +137,20 @@ export class Queue {
     const fileFrom = this.#starts[this.#fileIndexOf(offset)]!;
     const fileEnd = Math.min(fileFrom + this.#entriesPerFile, this.#tailFrom);
     const sizeBytes = Math.min(countMax, fileEnd - offset) * ENTRY;
-    const path = this.#path(fileFrom);
-    const file = this.#files.openSync(path);
-    const bytes = file.readSync(HEADER + (offset - fileFrom) * ENTRY, sizeBytes);
+    const { readAhead } = this.#files;
+    const read = (at: number, lengthBytes: number): Buffer =>
+      this.#files.openSync(this.#path(fileFrom)).readSync(at, lengthBytes);
+    let bytes = readAhead.find(this, offset * ENTRY, sizeBytes);
+    if (bytes === null) {
+      const aheadBytes = Math.min(READ_AHEAD_ENTRIES, fileEnd - offset) * ENTRY;
+      bytes = read(HEADER + (offset - fileFrom) * ENTRY, Math.max(sizeBytes, aheadBytes));
+      if (sizeBytes < aheadBytes) readAhead.keep(this, offset * ENTRY, bytes);
+      bytes = bytes.subarray(0, sizeBytes);
+    }
     assert(bytes.length === sizeBytes, 'the queue file holds the entries it should');
-    const damaged = firstDamaged(
-      bytes,
-      offset,
-      () => fileFrom + unwrittenEntries(file.readSync(0, HEADER)),
-    );
+    const damaged = firstDamaged(bytes, offset, () => fileFrom + unwrittenEntries(read(0, HEADER)));
     if (damaged < 0) return bytes;
+    const path = this.#path(fileFrom);
     const error = new MqError(
       'LOG_CORRUPTED',
       `${path}: the entry of offset ${damaged} is damaged. Start the broker again: it makes the file anew from the log.`,
@@ -192,6 +201,7 @@ export class Queue {
     while (this.#starts.length > 0 && this.#starts[this.#starts.length - 1]! >= endOffset) {
       await this.#remove(this.#starts.pop()!);
     }
+    this.#files.readAhead.forget(this);
     this.maxOffset = Math.min(this.maxOffset, endOffset);
     this.#flushedEnd = this.maxOffset;
     this.#tail = Buffer.alloc(0);
