@@ -15,6 +15,10 @@ export const FRAME_BYTES_MAX = 16 * 1024 * 1024;
 /** Has room for 32 KiB of properties, of which JSON may write each byte as six. */
 const HEADER_BYTES_MAX = 256 * 1024;
 const COMPACT_FIXED_BYTES = 21;
+/** A piece of a text keeps all of it alive. */
+const SHARED_TEXT_BYTES_MAX = 512;
+/** So few are written sooner by a loop than by the runtime. */
+const LOOP_LENGTH_MAX = 48;
 
 /** Bits of {@link Frame.flag}. */
 export const frameFlag = { ANSWER: 1, ONE_WAY: 2 } as const;
@@ -119,13 +123,20 @@ function decodeCompact(bytes: Buffer, bodyAt: number): Frame | null {
   let at = remarkEnd + 4;
   if (at > bodyAt || at + bytes.readUInt32BE(remarkEnd) !== bodyAt) return null;
   const fields: Record<string, string> = {};
+  // Mostly a byte is a character: then all texts are cut out of one.
+  const whole = bodyAt <= SHARED_TEXT_BYTES_MAX ? bytes.toString('latin1', 0, bodyAt) : '';
+  const text = (from: number, end: number): string => {
+    let bits = whole === '' ? 0x80 : 0;
+    for (let i = from; i < end && bits < 0x80; i++) bits |= bytes[i]!;
+    return bits < 0x80 ? whole.slice(from, end) : bytes.toString('utf8', from, end);
+  };
   while (at < bodyAt) {
     if (at + 2 > bodyAt) return null;
     const nameEnd = at + 2 + bytes.readUInt16BE(at);
     if (nameEnd + 4 > bodyAt) return null;
     const end = nameEnd + 4 + bytes.readUInt32BE(nameEnd);
     if (end > bodyAt) return null;
-    fields[bytes.toString('utf8', at + 2, nameEnd)] = bytes.toString('utf8', nameEnd + 4, end);
+    fields[text(at + 2, nameEnd)] = text(nameEnd + 4, end);
     at = end;
   }
   return {
@@ -134,7 +145,7 @@ function decodeCompact(bytes: Buffer, bodyAt: number): Frame | null {
     version: bytes.readInt16BE(11),
     opaque: bytes.readInt32BE(13),
     flag: bytes.readInt32BE(17),
-    remark: bytes.toString('utf8', 25, remarkEnd),
+    remark: text(25, remarkEnd),
     fields,
     body: bytes.subarray(bodyAt),
     compact: true,
@@ -185,23 +196,29 @@ function compactHeader(
   { code, fields = {}, remark = '' }: FrameContent,
   { flag, opaque }: Envelope,
 ): Buffer {
-  let fieldsBytes = 0;
-  for (const name in fields)
-    fieldsBytes += 6 + Buffer.byteLength(name) + Buffer.byteLength(fields[name]!);
-  const header = Buffer.allocUnsafe(COMPACT_FIXED_BYTES + Buffer.byteLength(remark) + fieldsBytes);
+  let length = remark.length;
+  for (const name in fields) length += 2 + name.length + fields[name]!.length;
+  // A character takes three bytes at most.
+  const header = Buffer.allocUnsafe(COMPACT_FIXED_BYTES + 3 * length);
   header.writeUInt16BE(code & 0xffff, 0);
   header[2] = 0;
   header.writeInt16BE(REMOTING_VERSION, 3);
   header.writeInt32BE(opaque, 5);
   header.writeInt32BE(flag, 9);
-  let at = header.writeUInt32BE(fieldsBytes, writeSized(header, 13, 4, remark));
+  const fieldsAt = writeSized(header, 13, 4, remark) + 4;
+  let at = fieldsAt;
   for (const name in fields)
     at = writeSized(header, writeSized(header, at, 2, name), 4, fields[name]!);
-  return header;
+  header.writeUInt32BE(at - fieldsAt, fieldsAt - 4);
+  return header.subarray(0, at);
 }
 
 /** Writes a text behind its size. @returns where it ends */
 function writeSized(target: Buffer, at: number, sizeFieldBytes: number, text: string): number {
-  const sizeBytes = target.write(text, at + sizeFieldBytes);
+  const from = at + sizeFieldBytes;
+  let bits = text.length > LOOP_LENGTH_MAX ? 0x80 : 0;
+  for (let i = 0; i < text.length && bits < 0x80; i++)
+    bits |= target[from + i] = text.charCodeAt(i);
+  const sizeBytes = bits < 0x80 ? text.length : target.write(text, from);
   return target.writeUIntBE(sizeBytes, at, sizeFieldBytes) + sizeBytes;
 }
