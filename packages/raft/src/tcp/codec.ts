@@ -238,15 +238,21 @@ function readVoteResponse(reader: ControlReader): VoteResponse {
 }
 
 function readAppendRequest(reader: ControlReader, body: Buffer): AppendRequest {
-  const { entryCount, ...head } = readFromLeader(reader);
-  const { prevIndex, prevTerm, term } = head;
-  const entries = readEntries(body, entryCount, prevIndex, prevTerm, term);
-  return { kind: 'append-request', ...head, wallMs: readTime(reader), entries };
+  const [request, entryCount] = readFromLeader(reader);
+  request.entries = readEntries(
+    body,
+    entryCount,
+    request.prevIndex,
+    request.prevTerm,
+    request.term,
+  );
+  request.wallMs = readTime(reader);
+  return request;
 }
 
 /** The sum of the entry is checked when all of it is there. */
 function readAppendPart(reader: ControlReader, frame: Buffer): AppendPart {
-  const { entryCount, ...head } = readFromLeader(reader);
+  const [head, entryCount] = readFromLeader(reader);
   const offset = reader.uint32();
   const entrySizeBytes = reader.uint32();
   const wallMs = readTime(reader);
@@ -254,12 +260,13 @@ function readAppendPart(reader: ControlReader, frame: Buffer): AppendPart {
     throw malformed('a part of no entry');
   if (frame.length === 0 || offset + frame.length > entrySizeBytes)
     throw malformed('a part that does not lie in its entry');
-  return { kind: 'append-part', ...head, wallMs, entries: [{ offset, entrySizeBytes, frame }] };
+  return { ...head, kind: 'append-part', wallMs, entries: [{ offset, entrySizeBytes, frame }] };
 }
 
+/** @returns a request that still lacks its entries and its time */
 function readFromLeader(
   reader: ControlReader,
-): Omit<AppendRequest, 'kind' | 'entries' | 'wallMs'> & { readonly entryCount: number } {
+): [request: { -readonly [K in keyof AppendRequest]: AppendRequest[K] }, entryCount: number] {
   const from = reader.uint32();
   const to = reader.uint32();
   const term = reader.number();
@@ -273,8 +280,24 @@ function readFromLeader(
   const needsInstall = (flags & NEEDS_INSTALL) !== 0;
   // An older leader does not count what it sends.
   const sentBytes = reader.ended ? 0 : reader.number();
-  const route = { from, to, term, prevIndex, prevTerm, commitIndex };
-  return { ...route, sentAtMs, readRound, entryCount, needsInstall, sentBytes };
+  return [
+    {
+      kind: 'append-request',
+      from,
+      to,
+      term,
+      prevIndex,
+      prevTerm,
+      commitIndex,
+      sentAtMs,
+      readRound,
+      needsInstall,
+      sentBytes,
+      wallMs: 0,
+      entries: [],
+    },
+    entryCount,
+  ];
 }
 
 /** The group's time, which older versions do not tell. */

@@ -158,10 +158,8 @@ export class RemotingDoor {
     }
     if (connection === null) return method.atLeader(services, call);
     const more = method.before?.(services, call, connection);
-    if (more !== undefined) {
-      const fields = { ...call.request.fields, ...(await more) };
-      call = { ...call, request: { ...call.request, fields }, fields: new Values(fields) };
-    }
+    // The request is this call's own.
+    if (more !== undefined) Object.assign(call.request.fields, await more);
     try {
       if (services.messaging.role.writable) return await method.atLeader(services, call);
     } catch (error) {

@@ -137,7 +137,7 @@ async function pop(services: RemotingServices, call: Call): Promise<FrameContent
   });
   return records.length === 0
     ? { ...answer, code: answerCode.POLLING_TIMEOUT }
-    : { ...answer, body: handOut(services, topic, records) };
+    : { body: handOut(services, topic, records), ...answer };
 }
 
 function targetOf(fields: Values): AckTarget {

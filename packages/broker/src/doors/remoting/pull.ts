@@ -133,7 +133,9 @@ async function pull(services: RemotingServices, call: Call): Promise<FrameConten
     });
   }
   const { records, nextOffset, misplaced } = await consumers.pull({
-    ...queue,
+    group,
+    topic,
+    queueId: queue.queueId,
     offset,
     filter,
     signal,
@@ -157,15 +159,14 @@ function pullAnswer(
   nextBeginOffset: number,
   body: Buffer[],
 ): FrameContent {
-  return {
-    ...fieldsAnswer({
-      suggestWhichBrokerId: 0,
-      nextBeginOffset,
-      ...stored.rangeOf(topic, queueId),
-    }),
-    code,
-    body,
+  const { minOffset, maxOffset } = stored.rangeOf(topic, queueId);
+  const fields = {
+    suggestWhichBrokerId: '0',
+    nextBeginOffset: String(nextBeginOffset),
+    minOffset: String(minOffset),
+    maxOffset: String(maxOffset),
   };
+  return { code, fields, body };
 }
 
 async function committedOffset(services: RemotingServices, call: Call): Promise<FrameContent> {

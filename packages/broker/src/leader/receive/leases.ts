@@ -11,7 +11,8 @@ import { type LoadedRecords } from './selected-records.js';
 import { type ReceiveCall } from './waiting-calls.js';
 
 /** What a call takes from one queue, with its records: what will be asked of the log. */
-export interface LoadedPlan extends QueuePlan, LoadedRecords {}
+export interface LoadedPlan
+  extends Pick<QueuePlan, 'lock' | 'selection' | 'epoch'>, LoadedRecords {}
 
 /** A call with what it is to be given. */
 export interface LoadedCall {

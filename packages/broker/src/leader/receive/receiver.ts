@@ -262,7 +262,8 @@ export class Receiver implements ReceiveServer {
         filter: call.request.filter,
         nowMs: Math.max(clock.wallMs(), tables.appliedAtMs),
       };
-      loaded.push({ ...plan, ...(await records.load(selection, wanted)) });
+      const { records: found, dropped } = await records.load(selection, wanted);
+      loaded.push({ lock, selection, epoch: plan.epoch, records: found, dropped });
     }
     return { call, plans: loaded };
   }

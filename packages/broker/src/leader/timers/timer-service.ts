@@ -215,7 +215,7 @@ export class TimerService {
       return { prepared: prepareStoredMessage(message, topic, options), dueMs };
     }
     const brokerProperties = [propertyName.TIMER_DELIVER_MS, String(deliveryTimestampMs)];
-    const prepared = prepareStoredMessage(message, topic, { ...options, brokerProperties });
+    const prepared = prepareStoredMessage(message, topic, { brokerProperties, ...options });
     const nowMs = clock.wallMs();
     const dueMs = nowMs + deliveryDelayMs(message, deliveryTimestampMs, nowMs);
     // By the clock more may be due already, but the entry may get the time of the one before it.
