@@ -24,6 +24,6 @@ USER node
 WORKDIR /var/lib/raftmq
 VOLUME /var/lib/raftmq
 # Clients, NameServer, replicas, metrics.
-EXPOSE 8081 9876 10911 10912 5557
+EXPOSE 8081 9876 10909 10911 10912 5557
 ENTRYPOINT ["raftmq"]
 CMD ["--help"]

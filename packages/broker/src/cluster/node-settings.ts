@@ -122,11 +122,15 @@ export const nodeSettings = {
       'Port that classic clients are sent to; both it and grpcPort speak both protocols. ' +
       '0 = 10911 where the gRPC port is 8081 and advertisedPort is not set; elsewhere they are sent where v5 clients are.',
   }),
+  vipChannel: flag({
+    default: true,
+    doc: 'Where classic clients have a port of their own, the port 2 below it is opened too: clients before 4.5.1 and the Dashboard go there.',
+  }),
   defaultMessageRequestMode: choice({
     default: 'PULL',
     of: ['PULL', 'POP'],
     scope: 'cluster',
-    doc: 'How classic push consumers with clientRebalance=false read: PULL = each its own queues, POP = all of them all queues, as v5 consumers do.',
+    doc: 'How classic push consumers with clientRebalance=false read: PULL = each its own queues, POP = all of them all queues, as v5 consumers do. "mqadmin setConsumeMode" chooses for one group in one topic.',
   }),
   raftPort: count({
     default: 10_912,

@@ -2,6 +2,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { Worker } from 'node:worker_threads';
 import { MqError } from '@raftmq/base';
+import { GroupAddresses } from '../cluster/nameservers/addresses.js';
 import { configuredPeers, memberAddress } from '../cluster/node-settings.js';
 import { type BrokerSettings } from '../cluster/settings.js';
 
@@ -37,6 +38,7 @@ export function settingsOfGroups(settings: BrokerSettings): readonly BrokerSetti
     );
   if (settings.namesrvAddr.length === 0)
     throw invalid('and broker groups find each other through NameServers: set "namesrvAddr"');
+  const first = new GroupAddresses(settings, configuredPeers(settings), () => settings.grpcPort);
   return Array.from({ length: groups }, (_, index) => {
     const shift = (port: number): number => {
       const shifted = port === 0 ? 0 : port + index * PORT_STEP;
@@ -50,7 +52,7 @@ export function settingsOfGroups(settings: BrokerSettings): readonly BrokerSetti
       dataDir: join(dataDir, name),
       grpcPort: shift(settings.grpcPort),
       advertisedPort: shift(settings.advertisedPort),
-      remotingPort: shift(settings.remotingPort),
+      remotingPort: shift(first.remotingPort ?? settings.remotingPort),
       raftPort: shift(settings.raftPort),
       metricsPort: shift(settings.metricsPort),
       peers: configuredPeers(settings).map((peer) => {

@@ -1,9 +1,11 @@
 import { setImmediate } from 'node:timers/promises';
 import {
   createMetricsRegistry,
+  errorText,
   exposeMetrics,
   inTurns,
   type Lifecycle,
+  MqError,
   ObservabilityServer,
   type Clock,
   type Logger,
@@ -147,8 +149,14 @@ export class Servers {
     });
     await server.start();
     this.#parts.lifecycle.opened('gRPC server', () => server.close(CLOSE_GRACE_MS));
-    const { remotingPort } = this.#parts.addresses;
+    const { remotingPort, vipPort } = this.#parts.addresses;
     if (remotingPort !== null) await server.listenAt(remotingPort);
+    if (vipPort !== null)
+      await server.listenAt(vipPort).catch((error: unknown) => {
+        const hint =
+          'it is the VIP port, 2 below remotingPort, which vipChannel=false leaves closed';
+        throw new MqError('CONFIG_INVALID', `${errorText(error)}; ${hint}`, { cause: error });
+      });
     this.#parts.lifecycle.opened('health checks', () => health.close());
     await this.#observability.start();
     this.#parts.lifecycle.opened('metrics server', () => this.#observability.close());

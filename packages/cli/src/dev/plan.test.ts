@@ -60,11 +60,25 @@ describe('planCluster', () => {
     ]);
   });
 
+  test('keeps the VIP port of each broker free', async () => {
+    const ports = new PortAllocator(
+      (port) => Promise.resolve(port !== 10_909),
+      () => 0,
+    );
+    expect((await ports.brokerPorts(8081)).remoting).toBe(10_921);
+    const draws = [10, 2, 0, 12, 20, 30];
+    const any = new PortAllocator(
+      () => Promise.resolve(true),
+      () => (draws.shift()! + 0.5) / 17_000,
+    );
+    expect(await any.brokerPorts(0)).toMatchObject({ remoting: 15_002, raft: 15_012 });
+  });
+
   test('with port 0 takes any ports, none twice', async () => {
     let draw = 0;
     const ports = new PortAllocator(
       () => Promise.resolve(true),
-      () => (draw++ % 40) / 20_000,
+      () => (draw++ % 60) / 20_000,
     );
     const plan = await planCluster({ ...options, grpcPort: 0, namesrvPort: 0 }, ports);
     const all = [plan.namesrv, ...plan.brokers].flatMap((node) => [node.grpc, node.metrics]);

@@ -1,9 +1,11 @@
 import { createServer } from 'node:net';
 import { MqError } from '@raftmq/base';
+import { brokerDefaults } from '@raftmq/protocol';
 
 /** The ports of one broker of a development cluster. */
 export interface BrokerPorts {
   readonly grpc: number;
+  /** Its VIP port is kept free, too. */
   readonly remoting: number;
   readonly raft: number;
   readonly metrics: number;
@@ -43,7 +45,7 @@ export class PortAllocator {
     if (grpcBase === 0) {
       return {
         grpc: await this.any(),
-        remoting: await this.any(),
+        remoting: await this.any(withVipPort),
         raft: await this.any(),
         metrics: await this.any(),
       };
@@ -55,7 +57,8 @@ export class PortAllocator {
         raft: RAFT_BASE + block * CLASSIC_STRIDE,
         metrics: METRICS_BASE + block,
       };
-      if (await this.#take([ports.grpc, ports.remoting, ports.raft, ports.metrics])) return ports;
+      if (await this.#take([ports.grpc, ...withVipPort(ports.remoting), ports.raft, ports.metrics]))
+        return ports;
     }
     throw new MqError(
       'CONFIG_INVALID',
@@ -77,11 +80,11 @@ export class PortAllocator {
     return any ? this.any() : this.next(METRICS_BASE);
   }
 
-  /** Any free port. */
-  async any(): Promise<number> {
+  /** Any free port. @param needed all that have to be free with it */
+  async any(needed = (port: number): number[] => [port]): Promise<number> {
     for (let attempt = 0; attempt < BLOCKS_MAX; attempt++) {
       const port = ANY_FROM + Math.floor(this.#random() * (ANY_THROUGH - ANY_FROM + 1));
-      if (await this.#take([port])) return port;
+      if (await this.#take(needed(port))) return port;
     }
     throw new MqError('CONFIG_INVALID', 'no free port was found; end other programs that listen');
   }
@@ -93,6 +96,10 @@ export class PortAllocator {
     for (const port of ports) this.#taken.add(port);
     return true;
   }
+}
+
+function withVipPort(remoting: number): number[] {
+  return [remoting, remoting - brokerDefaults.vipPortBelow];
 }
 
 /** Whether `port` of the loopback address can be listened on now. */

@@ -113,6 +113,8 @@ export const settingsDefaults = {
 export const brokerDefaults = {
   grpcPort: 8081,
   remotingPort: 10_911,
+  /** How far the VIP port lies below the classic one. */
+  vipPortBelow: 2,
   inboundFrameSizeBytesMax: 130 * MIB,
   queuesPerTopic: 8,
 } as const;

@@ -38,3 +38,13 @@ test('a group of one has its own address alone', () => {
   const mapped = addressesOf({ host: '127.0.0.1', advertisedPort: '30081' });
   expect(shown(mapped)).toEqual(['127.0.0.1:30081']);
 });
+
+test.each<[Record<string, string>, number | null]>([
+  [{}, 10_909],
+  [{ remotingPort: '7000' }, 6_998],
+  [{ remotingPort: '8083' }, null],
+  [{ advertisedPort: '443' }, null],
+  [{ vipChannel: 'false' }, null],
+])('with %j the VIP port is %s', (flags, port) => {
+  expect(addressesOf(flags).vipPort).toBe(port);
+});

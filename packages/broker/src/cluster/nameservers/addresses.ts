@@ -88,6 +88,13 @@ export class GroupAddresses {
     return isUsual ? brokerDefaults.remotingPort : null;
   }
 
+  /** The port that classic clients with `vipChannelEnabled` work out for themselves; null = it is not opened for them. */
+  get vipPort(): number | null {
+    const { vipChannel, grpcPort } = this.#settings;
+    const port = (this.remotingPort ?? 0) - brokerDefaults.vipPortBelow;
+    return vipChannel && port > 0 && port !== grpcPort ? port : null;
+  }
+
   /** Where classic clients reach this replica, for stored messages: these have no room for the name of a host. */
   get storeHost(): StoredHost {
     return parseStoredHost(storeAddress(this.host, this.remotingPort ?? this.own.port));
