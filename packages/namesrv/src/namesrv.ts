@@ -10,6 +10,7 @@ import {
 } from '@raftmq/base';
 import { Health, HEALTH_SERVICE, newSignpost, RpcServer, type RpcStream } from '@raftmq/rpc';
 import { NAMESRV_SERVICE, type BrokerRegistration, type RegistrationAck } from '@raftmq/protocol';
+import { KvConfig } from './kv-config.js';
 import { namesrvMetrics, NamesrvProbe } from './probe.js';
 import { RouteTable } from './route-table.js';
 import { namesrvHandlers } from './service.js';
@@ -43,11 +44,13 @@ export class Namesrv {
     anyMetricsPort = false,
     clock: Clock = systemClock,
   ) {
-    this.#config = config;
+    // Tools change it in place.
+    this.#config = { ...config };
     this.#clock = clock;
     this.#logger = logger;
     this.#lifecycle = new Lifecycle(logger);
-    this.#table = new RouteTable({ groupsMax: config.groupsMax, topicsMax: config.topicsMax });
+    this.#table = new RouteTable(this.#config);
+    const kv = new KvConfig();
     this.#server = new RpcServer({
       host: config.host,
       port: config.port,
@@ -58,7 +61,9 @@ export class Namesrv {
         table: this.#table,
         clock,
         probe: this.probe,
-        config,
+        config: this.#config,
+        kv,
+        logger,
         directions: () => this.#directions(),
       }),
       logger,
@@ -78,7 +83,7 @@ export class Namesrv {
     });
     this.#server.registerProto(HEALTH_SERVICE, this.#health.handlers);
     const registry = createMetricsRegistry();
-    exposeMetrics(registry, namesrvMetrics(probe, this.#table, this.#server));
+    exposeMetrics(registry, namesrvMetrics(probe, this.#table, kv, this.#server));
     this.#observability = new ObservabilityServer({
       host: config.host,
       port: config.metricsPort,

@@ -1,5 +1,6 @@
 import { type ProbedMetric } from '@raftmq/base';
 import { type RpcServer } from '@raftmq/rpc';
+import { type KvConfig } from './kv-config.js';
 import { type RouteTable } from './route-table.js';
 
 /** Counters of a NameServer: plain fields, read at scrape. */
@@ -15,6 +16,7 @@ export class NamesrvProbe {
 export function namesrvMetrics(
   probe: NamesrvProbe,
   table: RouteTable,
+  kv: KvConfig,
   server: RpcServer,
 ): ProbedMetric[] {
   const counter = (name: string, help: string, read: () => number): ProbedMetric => ({
@@ -58,6 +60,11 @@ export function namesrvMetrics(
     gauge('raftmq_namesrv_groups', 'Broker groups known.', () => table.groupCount),
     gauge('raftmq_namesrv_replicas', 'Replicas known.', () => table.replicaCount),
     gauge('raftmq_namesrv_topics', 'Topics known, counted per group.', () => table.topicCount),
+    gauge(
+      'raftmq_namesrv_kv_used_ratio',
+      'Share of the room for keys and values of mqadmin that is used.',
+      () => kv.usedShare,
+    ),
     gauge('raftmq_namesrv_connections', 'Open connections.', () => server.connections),
     ...server.remotingMetrics(),
   ];

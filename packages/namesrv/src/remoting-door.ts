@@ -1,10 +1,13 @@
-import { isMqError, type Clock } from '@raftmq/base';
+import { isMqError, type Clock, type Logger } from '@raftmq/base';
 import {
+  answerCode,
   failureAnswer,
+  fieldsAnswer,
   jsonAnswer,
   PARKED_TRANSACTIONS_TOPIC,
   requestCode,
   retryTopic,
+  settingIn,
   settingsAnswer,
   SUCCESS,
   TEMPLATE_QUEUES,
@@ -15,21 +18,33 @@ import {
   type GroupRoute,
 } from '@raftmq/protocol';
 import { type Frame, type FrameContent, type RemotingHandler } from '@raftmq/rpc';
+import { type KvConfig } from './kv-config.js';
 import { type NamesrvProbe } from './probe.js';
 import { type RouteTable } from './route-table.js';
-import { type NamesrvConfig } from './settings.js';
+import { changeSetting, type NamesrvConfig } from './settings.js';
 
 interface DoorParts {
   readonly table: RouteTable;
   readonly clock: Clock;
   readonly probe: NamesrvProbe;
   readonly config: NamesrvConfig;
+  readonly kv: KvConfig;
+  readonly logger: Logger;
   readonly directions: () => string;
 }
 
 /** A producer sends along the route of this name when its own topic has none. */
 const TEMPLATE_TOPIC = 'TBW102';
 const READ_WRITE = 6;
+const WRITABLE = 2;
+/** The namespace of `mqadmin updateOrderConf`: by topic, the queues that producers use, as `broker-a:4;broker-b:4`. */
+const ORDER_NAMESPACE = 'ORDER_TOPIC_CONFIG';
+/** RocketMQ's name of `scanIntervalMs`. */
+const SCAN_INTERVAL = 'scanNotActiveBrokerInterval';
+const NO_ENTRY: FrameContent = {
+  code: answerCode.QUERY_NOT_FOUND,
+  remark: 'this NameServer has no such entry; it keeps them only while it runs',
+};
 
 /** What classic clients and tools ask a NameServer. */
 export function remotingDoor(parts: DoorParts): RemotingHandler {
@@ -43,15 +58,13 @@ export function remotingDoor(parts: DoorParts): RemotingHandler {
   };
 }
 
-function answer(
-  { table, clock, probe, config, directions }: DoorParts,
-  request: Frame,
-): FrameContent {
+function answer(parts: DoorParts, request: Frame): FrameContent {
+  const { table, clock, probe, config, kv, logger, directions } = parts;
   const fields = new Values(request.fields);
   switch (request.code) {
     case requestCode.GET_ROUTEINFO_BY_TOPIC:
       probe.topicQueries++;
-      return routeAnswer(routeOf(table, fields.text('topic'), clock.monotonicMs()));
+      return routeAnswer(parts, fields.text('topic'));
     case requestCode.GET_BROKER_CLUSTER_INFO:
       probe.clusterQueries++;
       return clusterAnswer(table.cluster(clock.monotonicMs()));
@@ -59,24 +72,57 @@ function answer(
       return jsonAnswer({ topicList: table.topicNames(null) });
     case requestCode.GET_TOPICS_BY_CLUSTER:
       return jsonAnswer({ topicList: table.topicNames(fields.text('cluster')) });
-    case requestCode.GET_SYSTEM_TOPIC_LIST_FROM_NS:
-      return jsonAnswer({ topicList: [TRACE_TOPIC, PARKED_TRANSACTIONS_TOPIC] });
+    case requestCode.GET_SYSTEM_TOPIC_LIST_FROM_NS: {
+      const groups = table.cluster(clock.monotonicMs()).map(({ group }) => group);
+      return jsonAnswer({ topicList: [TRACE_TOPIC, PARKED_TRANSACTIONS_TOPIC, ...groups] });
+    }
     case requestCode.DELETE_TOPIC_IN_NAMESRV:
       // Tools delete it at the brokers first, whose next registration takes it out of the routes.
       return SUCCESS;
-    case requestCode.DELETE_KV_CONFIG:
-      // None is kept. Tools delete that of a topic with it.
+    case requestCode.PUT_KV_CONFIG:
+      kv.set(fields.label('namespace'), fields.label('key'), fields.text('value'));
       return SUCCESS;
+    case requestCode.DELETE_KV_CONFIG:
+      kv.set(fields.text('namespace'), fields.text('key'), undefined);
+      return SUCCESS;
+    case requestCode.GET_KV_CONFIG: {
+      const value = kv.namespace(fields.text('namespace'))?.get(fields.text('key'));
+      return value === undefined ? NO_ENTRY : fieldsAnswer({ value });
+    }
+    case requestCode.GET_KVLIST_BY_NAMESPACE: {
+      const entries = kv.namespace(fields.text('namespace'));
+      return entries === undefined ? NO_ENTRY : jsonAnswer({ table: Object.fromEntries(entries) });
+    }
+    case requestCode.WIPE_WRITE_PERM_OF_BROKER:
+      return fieldsAnswer({ wipeTopicCount: wipe(parts, fields.label('brokerName'), true) });
+    case requestCode.ADD_WRITE_PERM_OF_BROKER:
+      return fieldsAnswer({ addTopicCount: wipe(parts, fields.label('brokerName'), false) });
     case requestCode.GET_NAMESRV_CONFIG:
-      return settingsAnswer({ ...config, listenPort: config.port });
+      return settingsAnswer({
+        ...config,
+        listenPort: config.port,
+        [SCAN_INTERVAL]: config.scanIntervalMs,
+      });
+    case requestCode.UPDATE_NAMESRV_CONFIG: {
+      const { name, value } = settingIn(request.body);
+      changeSetting(config, name === SCAN_INTERVAL ? 'scanIntervalMs' : name, value);
+      logger.info({ setting: name, value }, 'a setting changed, until the next start');
+      return SUCCESS;
+    }
     default:
       return unsupportedAnswer(request.code, directions());
   }
 }
 
+function wipe({ table, logger }: DoorParts, group: string, isWiped: boolean): number {
+  logger.info({ group, isWritable: !isWiped }, 'routes for classic producers were changed by hand');
+  return table.setWiped(group, isWiped);
+}
+
 /**
  * Some names have a route without being a topic. The template: the broker then makes the topic, or says how to. Replies, which
- * are not stored. And a retry topic before its first use, as a client that finds no route asks again only after 30 s.
+ * are not stored. The name of a broker group, which `mqadmin clusterRT` sends to.
+ * And a retry topic before its first use, as a client that finds no route asks again only after 30 s.
  */
 function routeOf(table: RouteTable, name: string, nowMs: number): GroupRoute[] {
   const routes = table.topicRoute(name, nowMs);
@@ -84,7 +130,9 @@ function routeOf(table: RouteTable, name: string, nowMs: number): GroupRoute[] {
   const all = table.cluster(nowMs);
   const isOneCluster = all.every(({ cluster }) => cluster === all[0]!.cluster);
   const isEverywhere = name === TEMPLATE_TOPIC || (isOneCluster && name.startsWith(retryTopic('')));
-  const groups = all.filter(({ cluster }) => isEverywhere || name === `${cluster}_REPLY_TOPIC`);
+  const groups = all.filter(
+    ({ cluster, group }) => isEverywhere || name === group || name === `${cluster}_REPLY_TOPIC`,
+  );
   if (groups.length === 0) throw topicNotFound(name);
   const queues = name === TEMPLATE_TOPIC ? TEMPLATE_QUEUES : 1;
   const topic = {
@@ -97,16 +145,20 @@ function routeOf(table: RouteTable, name: string, nowMs: number): GroupRoute[] {
   return groups.map((group) => ({ ...group, topic }));
 }
 
-function routeAnswer(groups: readonly GroupRoute[]): FrameContent {
+function routeAnswer({ table, clock, config, kv }: DoorParts, name: string): FrameContent {
+  const groups = routeOf(table, name, clock.monotonicMs());
   return jsonAnswer({
     brokerDatas: groups.map(brokerData),
     filterServerTable: {},
-    queueDatas: groups.map(({ group, topic }) => ({
-      brokerName: group,
-      perm: topic!.permission,
-      readQueueNums: topic!.readQueues,
+    orderTopicConf: config.orderMessageEnable
+      ? kv.namespace(ORDER_NAMESPACE)?.get(name)
+      : undefined,
+    queueDatas: groups.map((route) => ({
+      brokerName: route.group,
+      perm: route.topic!.permission & ~(table.isWiped(route) ? WRITABLE : 0),
+      readQueueNums: route.topic!.readQueues,
       topicSysFlag: 0,
-      writeQueueNums: topic!.writeQueues,
+      writeQueueNums: route.topic!.writeQueues,
     })),
   });
 }

@@ -28,6 +28,8 @@ interface GroupRecord {
   topicsVersion: number;
   topics: ReadonlyMap<string, RouteTopic>;
   readonly replicas: Map<number, ReplicaRecord>;
+  /** An operator wants no classic producers there. */
+  isWiped: boolean;
 }
 
 /**
@@ -137,6 +139,21 @@ export class RouteTable {
     return [...new Set(groups.flatMap(({ topics }) => [...topics.keys()]))];
   }
 
+  /**
+   * Notes whether classic producers are to keep away from the broker groups of a name, for as long as these are known.
+   * @returns how many topics they have
+   */
+  setWiped(name: string, isWiped: boolean): number {
+    const groups = this.#sorted().filter(({ group }) => group === name);
+    for (const group of groups) group.isWiped = isWiped;
+    return groups.reduce((sum, { topics }) => sum + topics.size, 0);
+  }
+
+  /** See {@link setWiped}. */
+  isWiped({ cluster, group }: GroupRoute): boolean {
+    return this.#groups.get(`${cluster}\n${group}`)?.isWiped ?? false;
+  }
+
   #sorted(): GroupRecord[] {
     return [...this.#groups.entries()]
       .sort(([a], [b]) => (a < b ? -1 : 1))
@@ -166,6 +183,7 @@ function newGroup({ cluster, group }: BrokerRegistration): GroupRecord {
     topicsVersion: -1,
     topics: new Map(),
     replicas: new Map(),
+    isWiped: false,
   };
 }
 

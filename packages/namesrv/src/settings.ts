@@ -1,4 +1,4 @@
-import { count, logSettings, ms, text, type SettingsOf } from '@raftmq/base';
+import { count, flag, logSettings, MqError, ms, text, type SettingsOf } from '@raftmq/base';
 
 /** All settings of a NameServer. */
 export const namesrvSettings = {
@@ -45,6 +45,10 @@ export const namesrvSettings = {
     max: 1_000_000,
     doc: 'Open connections; more are closed at once.',
   }),
+  orderMessageEnable: flag({
+    default: false,
+    doc: 'Routes for classic clients carry what "mqadmin updateOrderConf" has set for their topic.',
+  }),
   stopTimeoutMs: ms({
     default: 3_000,
     min: 0,
@@ -55,3 +59,27 @@ export const namesrvSettings = {
 } as const;
 
 export type NamesrvConfig = SettingsOf<typeof namesrvSettings>;
+
+/** Settings that are read each time they are used. */
+const LIVE_SETTINGS = [
+  'brokerExpiryMs',
+  'scanIntervalMs',
+  'groupsMax',
+  'topicsMax',
+  'orderMessageEnable',
+] as const;
+
+/** Changes a setting in place. @param text as behind its flag. @throws MqError BAD_REQUEST */
+export function changeSetting(config: NamesrvConfig, name: string, text: string): void {
+  const live = LIVE_SETTINGS.find((one) => one === name);
+  if (live === undefined)
+    throw new MqError(
+      'BAD_REQUEST',
+      `${name} is none of the settings that change while a NameServer runs: ${LIVE_SETTINGS.join(', ')}`,
+    );
+  try {
+    Object.assign(config, { [live]: namesrvSettings[live].parse(text) });
+  } catch (error) {
+    throw new MqError('BAD_REQUEST', `setting ${name} ${(error as Error).message}`);
+  }
+}

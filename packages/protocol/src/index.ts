@@ -282,6 +282,7 @@ export { encodeTransactionCheck } from './classic/transaction-check.js';
 export {
   fieldsAnswer,
   jsonAnswer,
+  settingIn,
   settingsAnswer,
   TEMPLATE_QUEUES,
   TOOLS_GROUP,

@@ -13,6 +13,7 @@ export const TEMPLATE_QUEUES = 8;
 /** Parsing holds up everything else. A heartbeat with 5,000 subscriptions fits. */
 const JSON_BODY_BYTES_MAX = 1024 * 1024;
 const LABEL_LENGTH_MAX = 255;
+const SETTING_BYTES_MAX = 1_024;
 
 /**
  * The fields of a classic header, or the members of an object in a JSON body. Every method throws MqError BAD_REQUEST, with
@@ -121,6 +122,15 @@ export function fieldsAnswer(
   const fields: Record<string, string> = {};
   for (const name in values) fields[name] = String(values[name]);
   return { code: answerCode.SUCCESS, fields };
+}
+
+/** The body of a request that changes a setting. @throws MqError BAD_REQUEST */
+export function settingIn(body: Buffer): { name: string; value: string } {
+  const [, name, value] =
+    /^(\w+)=(.+)\n?$/.exec(body.length > SETTING_BYTES_MAX ? '' : body.toString()) ?? [];
+  if (name === undefined || value === undefined)
+    throw new MqError('BAD_REQUEST', 'change one setting at a time, as name=value');
+  return { name, value };
 }
 
 /** Success, with lines of `name=value`. */
