@@ -39,6 +39,7 @@ export {
   type ProbedMetric,
   type Sample,
 } from './observability/metrics.js';
+export { Meter, type MeterWindow } from './observability/meter.js';
 export { DurationHistogram } from './observability/duration-histogram.js';
 export { ObservabilityServer } from './observability/observability-server.js';
 export { measureProcess, type ProcessUse } from './observability/process-use.js';

@@ -5,9 +5,12 @@ const BOUNDS_MS = [1, 2, 5, 10, 20, 50, 100, 200, 500, 1_000, 5_000, 60_000] as 
 export class DurationHistogram {
   readonly #counts = new Array<number>(BOUNDS_MS.length + 1).fill(0);
   #sumMs = 0;
+  /** The longest one. Only read by others. */
+  maxMs = 0;
 
   add(durationMs: number): void {
     this.#sumMs += durationMs;
+    if (durationMs > this.maxMs) this.maxMs = durationMs;
     let bucket = 0;
     while (bucket < BOUNDS_MS.length && durationMs > BOUNDS_MS[bucket]!) bucket++;
     this.#counts[bucket]!++;

@@ -1,4 +1,5 @@
-import { DurationHistogram } from '@raftmq/base';
+import { DurationHistogram, type Clock } from '@raftmq/base';
+import { Traffic } from './traffic.js';
 
 /** Calls of one method by the code they were answered with. */
 export interface MethodProbe {
@@ -11,10 +12,7 @@ export interface MethodProbe {
 /** Counters of the front door: plain fields, read when metrics are scraped. */
 export class EdgeProbe {
   readonly methods = new Map<string, MethodProbe>();
-  messagesIn = 0;
-  messagesInBytes = 0;
-  messagesOut = 0;
-  messagesOutBytes = 0;
+  readonly traffic: Traffic;
   /** Messages taken in and handed out, by topic; only topics that exist get a row. */
   readonly inByTopic = new Map<string, number>();
   readonly outByTopic = new Map<string, number>();
@@ -26,6 +24,10 @@ export class EdgeProbe {
   /** Settings that nobody asked for, because a group changed. */
   settingsPushed = 0;
   telemetryRefused = 0;
+
+  constructor(clock: Pick<Clock, 'wallMs'>) {
+    this.traffic = new Traffic(clock);
+  }
 
   method(name: string): MethodProbe {
     let probe = this.methods.get(name);
@@ -41,18 +43,18 @@ export class EdgeProbe {
     for (const counts of [this.inByTopic, this.outByTopic]) {
       for (const topic of counts.keys()) if (!exists(topic)) counts.delete(topic);
     }
+    this.traffic.keepTopics(exists);
   }
 
   sent(topic: string, count: number, sizeBytes: number): void {
-    this.messagesIn += count;
-    this.messagesInBytes += sizeBytes;
+    this.traffic.countSent(topic, count, sizeBytes);
     this.inByTopic.set(topic, (this.inByTopic.get(topic) ?? 0) + count);
   }
 
-  received(topic: string, count: number, sizeBytes: number): void {
-    this.messagesOut += count;
-    this.messagesOutBytes += sizeBytes;
-    this.outByTopic.set(topic, (this.outByTopic.get(topic) ?? 0) + count);
+  /** @param count 0 = the call found nothing */
+  received(topic: string, group: string, count: number, sizeBytes: number): void {
+    this.traffic.countReceived(topic, group, count, sizeBytes);
+    if (count > 0) this.outByTopic.set(topic, (this.outByTopic.get(topic) ?? 0) + count);
   }
 }
 

@@ -135,7 +135,7 @@ export function openEdge(options: EdgeOptions): Edge {
     subscriptions,
     clock,
     logger,
-    probe: new EdgeProbe(),
+    probe: new EdgeProbe(clock),
     draining,
     disk,
     memory,

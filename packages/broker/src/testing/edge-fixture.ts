@@ -134,7 +134,7 @@ export interface EdgeFixtureOptions {
 export class EdgeFixture {
   readonly clock: FakeClock;
   readonly messaging = new FakeMessaging();
-  readonly probe = new EdgeProbe();
+  readonly probe = new EdgeProbe({ wallMs: () => this.clock.wallMs() });
   readonly directory: GroupDirectory;
   readonly forwarder: Forwarder;
   readonly registry: ClientRegistry;

@@ -201,7 +201,7 @@ describe('SendMessage', () => {
     const mixed = await send([half, message({ messageId: 'm2' })]);
     expect(mixed.status.code).toBe(statusCode.MESSAGE_PROPERTY_CONFLICT_WITH_TYPE);
     expect(edge.messaging.sent).toEqual([]);
-    expect(edge.probe.messagesIn).toBe(0);
+    expect(edge.probe.traffic.sent.messages).toBe(0);
   });
 
   it('refuses a topic that is closed for writing, and everything while the disk is full', async () => {
@@ -356,7 +356,7 @@ describe('ReceiveMessage', () => {
       queueOffset: 3,
       tag: 'a',
     });
-    expect(edge.probe.messagesOut).toBe(2);
+    expect(edge.probe.traffic.received.messages).toBe(2);
   });
 
   it('notes what the group receives with', async () => {

@@ -115,7 +115,7 @@ async function pullHere(
       await writer.drained();
   }
   writer.write(encodePullNextOffset(result.nextOffset));
-  if (result.records.length > 0) probe.received(checked.topic, result.records.length, sizeBytes);
+  probe.received(checked.topic, checked.group, result.records.length, sizeBytes);
   return status.code;
 }
 

@@ -99,7 +99,7 @@ function receiveFrom(
   let code: number = statusCode.OK;
   const here = (): Promise<void> =>
     poll(services, call, checked).then(async (messages) => {
-      code = await deliver(services, call, request, checked.topic, messages, writer, returns);
+      code = await deliver(services, call, request, checked, messages, writer, returns);
     });
   return services.forwarder.stream(call, bytes, group, passing, here).then(
     () => {
@@ -215,12 +215,13 @@ async function deliver(
   { clock, probe }: EdgeServices,
   call: EdgeCall,
   request: ReceiveMessageRequest,
-  topic: string,
+  { topic, group }: { readonly topic: string; readonly group: string },
   messages: readonly DeliveredMessage[],
   writer: StreamWriter<Buffer>,
   returns: AnswerReturns,
 ): Promise<number> {
   if (messages.length === 0) {
+    probe.received(topic, group, 0, 0);
     writeFailure(writer, NO_MESSAGE, clock.wallMs());
     return NO_MESSAGE.code;
   }
@@ -235,7 +236,7 @@ async function deliver(
   let sizeBytes = 0;
   for (let i = 0; i < written; i++) sizeBytes += storedBodySizeBytes(messages[i]!.record);
   returns.settle(handles, written, writer);
-  probe.received(topic, written, sizeBytes);
+  probe.received(topic, group, written, sizeBytes);
   return statusCode.OK;
 }
 

@@ -31,7 +31,8 @@ export interface RemotingServices extends EdgeServices {
   readonly live: Pick<LiveSettings, 'recordOf'>;
   readonly messaging: MessagingService;
   readonly admin: AdminSource;
-  readonly disk: EdgeServices['disk'] & { readonly usedPercent: number };
+  readonly disk: EdgeServices['disk'] &
+    Readonly<Record<'usedPercent' | 'freeBytes' | 'totalBytes', number>>;
   readonly startedAtMs: number;
   readonly stored: MessageQueries;
   readonly classic: ClassicFinder;

@@ -12,6 +12,7 @@ import {
   Values,
 } from '@raftmq/protocol';
 import { type FrameContent } from '@raftmq/rpc';
+import { chosenMode } from '../../leader/metadata/request-modes.js';
 import { READABLE, type AckTarget } from '../../messaging.js';
 import { groupBehaviour } from '../grpc/services.js';
 import { consumedQueue, type Call, type Methods, type RemotingServices } from './call.js';
@@ -49,13 +50,15 @@ export const popMethods: Methods = {
 };
 
 async function assignment(
-  { directory, classic, settings }: RemotingServices,
+  { directory, classic, settings, messaging }: RemotingServices,
   { request }: Call,
 ): Promise<FrameContent> {
   const body = Values.ofJson(request.body);
   const topic = body.topic();
   const isShared = body.text('messageModel', '') !== 'BROADCASTING';
-  const mode = isShared && !isGroupTopic(topic) ? settings.defaultMessageRequestMode : 'PULL';
+  const chosen = chosenMode(messaging.cluster.table, body.group(), topic);
+  const mode =
+    isShared && !isGroupTopic(topic) ? (chosen ?? settings.defaultMessageRequestMode) : 'PULL';
   const groups = (await directory.groupsOf(topic))
     .filter((one) => (one.topic.permission & READABLE) !== 0)
     .sort((a, b) => (a.group < b.group ? -1 : 1));
@@ -135,9 +138,10 @@ async function pop(services: RemotingServices, call: Call): Promise<FrameContent
     restNum: 0,
     startOffsetInfo: '0 0 0',
   });
+  const body = handOut(services, { topic, group }, records);
   return records.length === 0
     ? { ...answer, code: answerCode.POLLING_TIMEOUT }
-    : { body: handOut(services, topic, records), ...answer };
+    : { body, ...answer };
 }
 
 function targetOf(fields: Values): AckTarget {

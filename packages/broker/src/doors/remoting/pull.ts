@@ -68,15 +68,15 @@ export function pollingMs({ clock }: RemotingServices, call: Call, askedMs: numb
 /** Counts stored messages as handed out. @returns them as classic clients read them */
 export function handOut(
   { probe }: RemotingServices,
-  topic: string,
+  { topic, group }: Omit<GroupQueue, 'queueId'>,
   records: readonly Buffer[],
 ): Buffer[] {
-  if (records.length > 0)
-    probe.received(
-      topic,
-      records.length,
-      records.reduce((sum, record) => sum + storedBodySizeBytes(record), 0),
-    );
+  probe.received(
+    topic,
+    group,
+    records.length,
+    records.reduce((sum, record) => sum + storedBodySizeBytes(record), 0),
+  );
   return records.map(recordForClassic);
 }
 
@@ -149,7 +149,8 @@ async function pull(services: RemotingServices, call: Call): Promise<FrameConten
   if (misplaced !== null) code = answerCode.PULL_OFFSET_MOVED;
   else if (nextOffset === offset) code = answerCode.PULL_NOT_FOUND;
   else if (records.length === 0) code = answerCode.PULL_RETRY_IMMEDIATELY;
-  return pullAnswer(services, queue, code, nextOffset, handOut(services, topic, records));
+  if (misplaced === null) services.probe.traffic.notePull(queue, nextOffset);
+  return pullAnswer(services, queue, code, nextOffset, handOut(services, queue, records));
 }
 
 function pullAnswer(

@@ -83,6 +83,7 @@ async function sendBack(services: RemotingServices, call: Call): Promise<FrameCo
   const { outcomes } = await messaging.sends.send(topic, [{ ...copy, delayMs }], sender);
   if (outcomes !== null && outcomes[0]!.error !== null) throw outcomes[0]!.error as Error;
   if (isDead) messaging.probe.deadLetters++;
+  services.probe.traffic.countSentBack(properties.get(propertyName.RETRY_TOPIC)!, group);
   return SUCCESS;
 }
 

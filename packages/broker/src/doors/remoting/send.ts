@@ -107,11 +107,13 @@ function createTopic(
   services: RemotingServices,
   { topic: name, queues }: SendHeader,
 ): Promise<void> {
-  if (name !== TRACE_TOPIC)
+  // `mqadmin clusterRT` sends to the name of each broker group.
+  const here = name === services.ownGroup;
+  if (name !== TRACE_TOPIC && !here)
     return createOnDemand(services, name, 'MIXED', Math.max(1, Math.min(queues, TEMPLATE_QUEUES)));
   return services.messaging.metadata.putTopic(
     { name, type: 'NORMAL', queues: 1, permission: READ_WRITE },
-    { onDemand: true },
+    { onDemand: true, here },
   );
 }
 

@@ -1,23 +1,25 @@
 import { MqError } from '@raftmq/base';
 import {
+  isGroupTopic,
   jsonAnswer,
   noGroup,
   noTopic,
   protocolLimits,
   retryTopic,
+  settingIn,
   settingsAnswer,
   SUCCESS,
   TRACE_TOPIC,
   Values,
 } from '@raftmq/protocol';
 import { type FrameContent } from '@raftmq/rpc';
+import { modeRecord } from '../../leader/metadata/request-modes.js';
 import { READ_WRITE, type GroupConfig, type TopicConfig } from '../../messaging.js';
 import { checkTopic, MAX_ATTEMPTS_MAX, needNoMembers } from '../admin/admin-service.js';
 import { groupBehaviour } from '../grpc/services.js';
 import { openGroupTopic, type Call, type Methods, type RemotingServices } from './call.js';
 
 const HOUR_MS = 3_600_000;
-const SETTING_BYTES_MAX = 1_024;
 /** Settings that change while a broker runs, by RocketMQ's names. */
 const OUR_NAMES = new Map<string, keyof RemotingServices['settings']>([
   ['autoCreateTopicEnable', 'autoCreateTopic'],
@@ -32,8 +34,10 @@ const OUR_NAMES = new Map<string, keyof RemotingServices['settings']>([
 export const configMethods: Methods = {
   UPDATE_AND_CREATE_TOPIC: { atLeader: putTopic },
   DELETE_TOPIC_IN_BROKER: {
-    async atLeader({ messaging: { metadata } }, { fields }) {
-      if (metadata.topic(fields.topic()) !== null) await metadata.deleteTopic(fields.topic());
+    async atLeader({ messaging: { metadata }, probe }, { fields }) {
+      const name = fields.topic();
+      if (metadata.topic(name) !== null) await metadata.deleteTopic(name);
+      probe.keepTopics((topic) => topic !== name);
       return SUCCESS;
     },
   },
@@ -68,6 +72,7 @@ export const configMethods: Methods = {
     atLeader: ({ messaging }) =>
       jsonAnswer({ subscriptionGroupTable: byName(messaging.metadata.groups(), groupConfig) }),
   },
+  SET_MESSAGE_REQUEST_MODE: { atLeader: putMode },
   GET_BROKER_CONFIG: { here: brokerConfig },
   UPDATE_BROKER_CONFIG: { atLeader: putSetting },
 };
@@ -107,6 +112,23 @@ async function putGroup(services: RemotingServices, { request }: Call): Promise<
   });
   // Tools find a group by its retry topic.
   await openGroupTopic(services, old.name, retryTopic(old.name));
+  return SUCCESS;
+}
+
+async function putMode({ messaging }: RemotingServices, { request }: Call): Promise<FrameContent> {
+  const body = Values.ofJson(request.body);
+  const [group, topic, mode] = [body.group(), body.topic(), body.word('mode', ['PULL', 'POP'])];
+  if (mode !== 'PULL' && mode !== 'POP')
+    throw new MqError('BAD_REQUEST', 'the mode is PULL or POP');
+  if (isGroupTopic(topic))
+    throw new MqError(
+      'FORBIDDEN',
+      'retries and dead letters are always pulled; name the topic itself',
+    );
+  const { metadata, cluster } = messaging;
+  if (metadata.topic(topic) === null && metadata.clusterTopic(topic) === null) throw noTopic(topic);
+  if (metadata.group(group) === null) await metadata.createGroup(group);
+  await cluster.put(...modeRecord(group, topic, mode));
   return SUCCESS;
 }
 
@@ -167,10 +189,7 @@ async function putSetting(
   { live, messaging }: RemotingServices,
   { request: { body } }: Call,
 ): Promise<FrameContent> {
-  const [, name, value = ''] =
-    /^(\w+)=(.+)\n?$/.exec(body.length > SETTING_BYTES_MAX ? '' : body.toString()) ?? [];
-  if (name === undefined)
-    throw new MqError('BAD_REQUEST', 'change one setting at a time, as name=value');
+  const { name, value } = settingIn(body);
   const record =
     name === 'fileReservedTime'
       ? live.recordOf('retentionMs', String(HOUR_MS * new Values({ [name]: value }).integer(name)))

@@ -11,10 +11,12 @@ import { encodeFrame, type FrameContent } from '@raftmq/rpc';
 import { type ClassicClient } from '../../cluster/classic/classic-clients.js';
 import { recordOf } from '../../leader/query/found-message.js';
 import { type ResetTarget } from '../../messaging.js';
+import { MINUTE } from '../traffic.js';
 import { type Call, type Methods, type RemotingServices } from './call.js';
 import { classicFilter } from './pull.js';
 import { recordAt } from './retries.js';
 import { namedTopic } from './tool-config.js';
+import { rateOf } from './tool-status.js';
 
 const RELAY_TIMEOUT_MS = 10_000;
 
@@ -53,12 +55,17 @@ type QueueRow = readonly [topic: string, queueId: number, value: unknown];
 function offsetTable(
   { ownGroup: brokerName }: RemotingServices,
   rows: readonly QueueRow[],
+  rates: Readonly<Record<string, number>> = {},
 ): FrameContent {
   const members = rows.map(
     ([topic, queueId, value]) =>
       `${JSON.stringify({ brokerName, queueId, topic })}:${JSON.stringify(value)}`,
   );
-  return { ...SUCCESS, body: Buffer.from(`{"offsetTable":{${members.join(',')}}}`) };
+  const head = Object.entries(rates).map(([name, rate]) => `"${name}":${rate},`);
+  return {
+    ...SUCCESS,
+    body: Buffer.from(`{${head.join('')}"offsetTable":{${members.join(',')}}}`),
+  };
 }
 
 async function topicStats(services: RemotingServices, call: Call): Promise<FrameContent> {
@@ -68,13 +75,18 @@ async function topicStats(services: RemotingServices, call: Call): Promise<Frame
     const lastUpdateTimestamp = await services.stored.storedAtMs(name, queueId, maxOffset - 1);
     rows.push([name, queueId, { minOffset, maxOffset, lastUpdateTimestamp }]);
   }
-  return offsetTable(services, rows);
+  const sent = services.probe.traffic.topic(name)?.sent;
+  return offsetTable(services, rows, {
+    topicPutTps: rateOf(sent, MINUTE, services.clock.wallMs()),
+  });
 }
 
 async function consumeStats(services: RemotingServices, { fields }: Call): Promise<FrameContent> {
   const topics = `${fields.text('topic', '')};${fields.text('topicList', '')}`
     .split(';')
     .filter((name) => name !== '');
+  const group = fields.group();
+  const { traffic } = services.probe;
   const rows: QueueRow[] = [];
   for (const {
     topic,
@@ -82,21 +94,25 @@ async function consumeStats(services: RemotingServices, { fields }: Call): Promi
     committedOffset,
     maxOffset,
     inFlight,
-  } of await services.admin.groupProgress(fields.group())) {
+  } of await services.admin.groupProgress(group)) {
     if (topics.length > 0 && !topics.includes(topic)) continue;
     const lastTimestamp = await services.stored.storedAtMs(topic, queueId, committedOffset - 1);
+    const pulledTo = Math.min(traffic.reader(topic, group)?.pulledTo.get(queueId) ?? 0, maxOffset);
     rows.push([
       topic,
       queueId,
       {
         brokerOffset: maxOffset,
         consumerOffset: committedOffset,
-        pullOffset: committedOffset + inFlight,
+        pullOffset: Math.max(committedOffset + inFlight, pulledTo),
         lastTimestamp,
       },
     ]);
   }
-  return offsetTable(services, rows);
+  let consumeTps = 0;
+  for (const topic of new Set(rows.map(([name]) => name)))
+    consumeTps += rateOf(traffic.reader(topic, group)?.received, MINUTE, services.clock.wallMs());
+  return offsetTable(services, rows, { consumeTps });
 }
 
 async function resetOffset(services: RemotingServices, { fields }: Call): Promise<FrameContent> {
@@ -104,13 +120,16 @@ async function resetOffset(services: RemotingServices, { fields }: Call): Promis
   const [queueId, offset] = [fields.integer('queueId', -1), fields.integer('offset', -1)];
   let target: ResetTarget = timestampMs < 0 ? { kind: 'end' } : { kind: 'timestamp', timestampMs };
   if (queueId >= 0 && offset >= 0) target = { kind: 'offset', offset };
+  const group = fields.group('group');
   const queues = await services.messaging.consumers.resetOffset(
-    fields.group('group'),
+    group,
     topic,
     queueId < 0 ? null : queueId,
     target,
     false,
   );
+  for (const one of queues)
+    services.probe.traffic.notePull({ group, topic, queueId: one.queueId }, null);
   return offsetTable(
     services,
     queues.map((queue) => [topic, queue.queueId, queue.after]),
@@ -196,7 +215,13 @@ function allProducers({ classic }: RemotingServices): FrameContent {
     if (!groups.has(group)) groups.set(group, []);
     groups
       .get(group)!
-      .push({ clientId, remoteIP: address, language, version, lastUpdateTimestamp: seenAtMs });
+      .push({
+        clientId,
+        remoteIP: `/${address}`,
+        language,
+        version,
+        lastUpdateTimestamp: seenAtMs,
+      });
   }
   return jsonAnswer({ data: Object.fromEntries(groups) });
 }

@@ -88,6 +88,7 @@ const QUEUES_PER_TURN = 16;
 export class MessageQueries {
   readonly #source: QuerySource;
   #running = 0;
+  #first: { readonly position: number; readonly atMs: number } | null = null;
   #reading: Promise<unknown> = Promise.resolve();
 
   constructor(source: QuerySource) {
@@ -195,6 +196,17 @@ export class MessageQueries {
     if (slice.count === 0 || slice.fromOffset !== offset) return 0;
     const record = await log.readRecord(slice.positions[0]!, slice.sizesBytes[0]!);
     return record === null ? 0 : storedStoreTimestampMs(record);
+  }
+
+  /** The positions of the log, and when its first entry was stored, Unix milliseconds; null while it has none. */
+  async extent(): Promise<{ firstPosition: number; endPosition: number; firstMs: number | null }> {
+    const { log } = this.#source;
+    const { firstPosition, endPosition } = log;
+    if (this.#first?.position !== firstPosition && firstPosition < endPosition) {
+      const entry = await log.entryAt(firstPosition);
+      this.#first = entry && { position: firstPosition, atMs: entry.storeTimestampMs };
+    }
+    return { firstPosition, endPosition, firstMs: this.#first?.atMs ?? null };
   }
 
   /** Runs a query; refuses it when too many run. */

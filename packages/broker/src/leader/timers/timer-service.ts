@@ -184,6 +184,7 @@ export class TimerService {
         (ids) => {
           this.#putting -= waiting;
           this.probe.put += waiting;
+          this.probe.putRate.add(this.#options.clock.wallMs(), waiting);
           resolve(ids);
         },
         (error) => {
@@ -317,7 +318,7 @@ export class TimerService {
         this.probe.dropped += dropped;
         for (let i = 0; i < results.length; i++) {
           if (typeof results[i] !== 'number') this.probe.dropped++;
-          else countFired(this.probe, Math.max(0, nowMs - dues[i]!));
+          else countFired(this.probe, Math.max(0, nowMs - dues[i]!), nowMs);
         }
       },
       early: (): void => {

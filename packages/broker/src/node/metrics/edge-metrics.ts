@@ -47,6 +47,11 @@ export function edgeMetrics({
       'Failures that no rule foresaw; each is in the log.',
       () => edge.unexpectedErrors + rpc.foreignErrors,
     ),
+    counter(
+      'raftmq_traffic_unlisted_calls_total',
+      'Calls that the statistics of topics and groups for classic tools had no row for.',
+      () => edge.traffic.unlisted,
+    ),
     gauge('raftmq_rpc_connections', 'Open client connections.', connections),
     gauge(
       'raftmq_tls_certificate_expiry_seconds',
@@ -203,12 +208,12 @@ export function compatibilityMetrics(source: MetricsSource): ProbedMetric[] {
     counter(
       'rocketmq_throughput_in_total',
       'Bytes of bodies taken in.',
-      () => edge.messagesInBytes,
+      () => edge.traffic.sent.sizeBytes,
     ),
     counter(
       'rocketmq_throughput_out_total',
       'Bytes of bodies handed out.',
-      () => edge.messagesOutBytes,
+      () => edge.traffic.received.sizeBytes,
     ),
   ];
 }

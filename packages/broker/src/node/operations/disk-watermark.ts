@@ -32,6 +32,7 @@ export class DiskWatermark {
   readonly #options: DiskWatermarkOptions;
   #usedPercent = 0;
   #freeBytes = 0;
+  #totalBytes = 0;
   #warning = false;
   #cancel: CancelTimer | null = null;
   #closed = false;
@@ -51,6 +52,10 @@ export class DiskWatermark {
 
   get freeBytes(): number {
     return this.#freeBytes;
+  }
+
+  get totalBytes(): number {
+    return this.#totalBytes;
   }
 
   get refusing(): boolean {
@@ -77,6 +82,7 @@ export class DiskWatermark {
     try {
       const { usedBytes, totalBytes, freeBytes } = await usage(path);
       this.#freeBytes = freeBytes;
+      this.#totalBytes = totalBytes;
       this.#usedPercent = totalBytes === 0 ? 0 : (usedBytes / totalBytes) * 100;
       this.#judge();
     } catch (error) {

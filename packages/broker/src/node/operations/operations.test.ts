@@ -20,17 +20,18 @@ const unexpected = (error: unknown): never => {
 };
 
 it('counts by topic go with their topics', () => {
-  const edge = new EdgeProbe();
+  const edge = new EdgeProbe({ wallMs: () => 0 });
   for (const topic of ['kept', 'gone']) {
     edge.sent(topic, 1, 10);
-    edge.received(topic, 1, 10);
+    edge.received(topic, 'group', 1, 10);
   }
   edge.keepTopics((topic) => topic === 'kept');
   expect([...edge.inByTopic, ...edge.outByTopic]).toEqual([
     ['kept', 1],
     ['kept', 1],
   ]);
-  expect(edge.messagesIn).toBe(2);
+  expect(edge.traffic.sent.messages).toBe(2);
+  expect(edge.traffic.topic('gone')).toBeUndefined();
 });
 
 describe('the disk watermark', () => {

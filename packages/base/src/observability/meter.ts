@@ -1,0 +1,79 @@
+/** A stretch of time that ends now. It begins at a multiple of `stepMs`, so it is up to one step shorter than `spanMs`. */
+export interface MeterWindow {
+  readonly spanMs: number;
+  readonly stepMs: number;
+}
+
+/** What a {@link Meter} has counted. */
+interface MeterSums {
+  readonly calls: number;
+  readonly messages: number;
+  readonly sizeBytes: number;
+}
+
+/** A mark is a time, and the three sums before it. */
+const MARK_LENGTH = 4;
+
+/**
+ * Counts, and can tell how much of it came in the last minute, hour or day. It has no timer: the first call of a step notes the
+ * sums, and one note is kept for each step of a window.
+ */
+export class Meter implements MeterSums {
+  calls = 0;
+  messages = 0;
+  sizeBytes = 0;
+  readonly #windows: readonly MeterWindow[];
+  #marks: number[] = [];
+  #firstMs = 0;
+  #nextStepMs = -Infinity;
+
+  /** @param windows those that will be asked for; the step of the first one divides all others */
+  constructor(windows: readonly MeterWindow[]) {
+    this.#windows = windows;
+  }
+
+  /** Counts one call. */
+  add(nowMs: number, messages: number, sizeBytes = 0): void {
+    if (nowMs >= this.#nextStepMs) this.#mark(nowMs);
+    this.calls++;
+    this.messages += messages;
+    this.sizeBytes += sizeBytes;
+  }
+
+  /** What came from a time on, which has to be the beginning of a step within a window. */
+  since(fromMs: number): MeterSums {
+    const marks = this.#marks;
+    let at = 0;
+    while (at < marks.length && marks[at]! < fromMs) at += MARK_LENGTH;
+    return {
+      calls: this.calls - (marks[at + 1] ?? this.calls),
+      messages: this.messages - (marks[at + 2] ?? this.messages),
+      sizeBytes: this.sizeBytes - (marks[at + 3] ?? this.sizeBytes),
+    };
+  }
+
+  /** What came in a window, and the time to divide it by: from the first call on when that is later, one step at least. */
+  within({ spanMs, stepMs }: MeterWindow, nowMs: number): MeterSums & { readonly seconds: number } {
+    const fromMs = Math.ceil((nowMs - spanMs) / stepMs) * stepMs;
+    const seconds = Math.max(stepMs, nowMs - Math.max(fromMs, this.#firstMs)) / 1_000;
+    return { ...this.since(fromMs), seconds };
+  }
+
+  #mark(nowMs: number): void {
+    const { stepMs: shortestMs } = this.#windows[0]!;
+    this.#nextStepMs = (Math.floor(nowMs / shortestMs) + 1) * shortestMs;
+    if (this.calls === 0) this.#firstMs = nowMs;
+    const marks = this.#marks;
+    const isFirstOfStep = (at: number): boolean =>
+      this.#windows.some(
+        ({ spanMs, stepMs }) =>
+          marks[at]! >= nowMs - spanMs &&
+          (marks[at - MARK_LENGTH] ?? -Infinity) < marks[at]! - (marks[at]! % stepMs),
+      );
+    const kept: number[] = [];
+    for (let at = 0; at < marks.length; at += MARK_LENGTH)
+      if (isFirstOfStep(at)) kept.push(...marks.slice(at, at + MARK_LENGTH));
+    kept.push(nowMs, this.calls, this.messages, this.sizeBytes);
+    this.#marks = kept;
+  }
+}
