@@ -108,7 +108,7 @@ async function rabbit(): Promise<void> {
 }
 
 /** A master and two slaves: with DLedger it would answer before it has synced. */
-const SYNC_GROUP = IDS.map((brokerId) => ({
+export const SYNC_GROUP = IDS.map((brokerId) => ({
   brokerName: 'broker-a',
   brokerId,
   brokerRole: brokerId === 0 ? 'SYNC_MASTER' : 'SLAVE',

@@ -61,6 +61,14 @@ async function visit(page: Page, application: Running): Promise<void> {
   await press(/batchResend/i);
   await hear(application, 'AGAIN');
   say('OK a dead letter is sent again');
+  // What its chart of topics is drawn from: messages handed out today, which it collects once a minute.
+  const charted = async (): Promise<boolean> => {
+    await page.waitForTimeout(1_000);
+    const answer = await page.request.get(new URL('/dashboard/topicCurrent.query', HOME).href);
+    return /"shop,[1-9]/.test(await answer.text());
+  };
+  await eventually(charted, 'figures for the chart of topics', 2 * PATIENCE_MS);
+  say('OK figures for the chart of topics');
 }
 
 async function main(): Promise<void> {
@@ -89,7 +97,6 @@ async function main(): Promise<void> {
       ],
       ...[
         '--server.address=127.0.0.1',
-        '--rocketmq.config.isVIPChannel=false',
         `--rocketmq.config.namesrvAddrs=${namesrv}`,
         `--rocketmq.config.dataPath=${home}`,
       ],

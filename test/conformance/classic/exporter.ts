@@ -1,0 +1,98 @@
+/**
+ * The official rocketmq-exporter against three replicas. Needs Java 17 and Maven.
+ *
+ *   npm run build && node .build/test/conformance/classic/exporter.js CLASSPATH
+ *
+ * CLASSPATH names its classes and jars, built from its sources. Ends with exit code 0 only when it exports what a producer and a
+ * consumer have done, and has logged no error.
+ */
+import { join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
+import { loopbackPortIsFree, PortAllocator } from '@raftmq/cli';
+import { DevCluster, eventually } from '@raftmq/testkit/internal';
+import { say } from '../../say.js';
+import { CHECKOUT, javaWith, launch } from './java.js';
+
+const PATIENCE_MS = 300_000;
+const TASKS = [
+  'TopicOffset',
+  'Producer',
+  'ConsumerOffset',
+  'BrokerStatsTopic',
+  'BrokerStats',
+  'BrokerRuntimeStats',
+];
+
+/** After `Watched`, which sends two messages and gives one up. null = any value above 0. */
+const EXPECTED: Readonly<Record<string, number | null>> = {
+  producer_offset: 2,
+  producer_tps: null,
+  producer_message_size: null,
+  consumer_offset: 2,
+  consumer_tps: null,
+  consumer_message_size: null,
+  group_consume_tps: null,
+  group_count: 1,
+  group_diff: 0,
+  send_back_nums: 1,
+  topic_dlq_offset: 1,
+  broker_tps: null,
+  broker_qps: null,
+  brokeruntime_msg_put_total_today_now: 2,
+  brokeruntime_msg_gettotal_today_now: null,
+  brokeruntime_put_tps600: null,
+  brokeruntime_getfound_tps600: null,
+  brokeruntime_commitlog_maxoffset: null,
+  brokeruntime_commitlogdir_capacity_free: null,
+  brokeruntime_earliest_message_timestamp: null,
+  brokeruntime_putmessage_entire_time_max: null,
+};
+
+async function main(): Promise<void> {
+  const classPath = process.argv[2];
+  if (classPath === undefined) throw new Error('name the class path of the exporter');
+  const java = javaWith('5.5.0', ['Watched.java']);
+  const cluster = await DevCluster.start();
+  const namesrv = cluster.ready().namesrv.join(';');
+  const ports = new PortAllocator(loopbackPortIsFree, Math.random);
+  const port = await ports.any();
+  const exporter = launch(
+    'java',
+    [
+      ...['-XX:TieredStopAtLevel=1', `-Duser.home=${join(CHECKOUT, '.build', 'exporter')}`],
+      ...['-cp', classPath, 'org.apache.rocketmq.exporter.RocketMQExporterApplication'],
+      ...['--server.address=127.0.0.1', `--server.port=${port}`],
+      ...[`--grpc.server.port=${await ports.any()}`, `--rocketmq.config.namesrvAddr=${namesrv}`],
+      ...TASKS.map((task) => `--task.collect${task}.cron=0/5 * * * * ?`),
+    ],
+    namesrv,
+  );
+  const running = [exporter];
+  const missing = new Set(Object.keys(EXPECTED));
+  let page = '';
+  const scrape = async (): Promise<boolean> => {
+    await pause(1_000);
+    page = await (await fetch(`http://127.0.0.1:${port}/metrics`)).text();
+    for (const [, name = '', value] of page.matchAll(/^rocketmq_(\w+)\{.*\} (\S+)$/gm)) {
+      const expected = EXPECTED[name];
+      const fits = expected === null ? Number(value) > 0 : Number(value) === expected;
+      if (fits && missing.delete(name)) say(`OK rocketmq_${name} ${value}`);
+    }
+    return missing.size === 0;
+  };
+  try {
+    const isUp = (): boolean => exporter.lines.some((line) => line.includes('Started Rocket'));
+    await eventually(isUp, 'the exporter starts', PATIENCE_MS);
+    running.push(java(namesrv, 'Watched'));
+    await eventually(scrape, 'all figures are exported', PATIENCE_MS / 2);
+    say(`${new Set(page.match(/^rocketmq_\w+/gm)).size} metrics have values`);
+  } finally {
+    const errors = exporter.lines.filter((line) => line.includes('ERROR'));
+    for (const line of [...errors, ...[...missing].map((name) => `FAILED ${name}`)]) say(line);
+    process.exitCode = errors.length + missing.size === 0 ? 0 : 1;
+    for (const one of running) one.kill();
+    await cluster.stop();
+  }
+}
+
+void main();
