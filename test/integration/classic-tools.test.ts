@@ -84,6 +84,9 @@ test('what is sent, pulled, received and sent back is counted by topic and group
     });
   const progress = await broker.ok('GET_CONSUME_STATS', { consumerGroup: topic, topic });
   expect(progress.body.toString()).toMatch(/"consumeTps":0\.\d.*"consumerOffset":1,"pullOffset":2/);
+  await broker.ok('INVOKE_BROKER_TO_RESET_OFFSET', { topic, group: topic, timestamp: 0 });
+  const reset = await broker.ok('GET_CONSUME_STATS', { consumerGroup: topic, topic });
+  expect(reset.body.toString()).toContain('"consumerOffset":0,"pullOffset":0');
   const queues = await broker.ok('GET_TOPIC_STATS_INFO', { topic });
   expect(queues.body.toString()).toMatch(/"topicPutTps":0\.\d/);
   expect(await broker.json('GET_BROKER_RUNTIME_INFO')).toMatchObject({

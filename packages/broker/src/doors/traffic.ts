@@ -75,10 +75,9 @@ export class Traffic {
     this.#openReader(topic, group)?.sentBack.add(this.#clock.wallMs(), 1);
   }
 
-  /** @param offset the next one that the group will pull; null = it begins anew at its committed one */
-  notePull({ topic, group, queueId }: GroupQueue, offset: number | null): void {
-    if (offset === null) this.reader(topic, group)?.pulledTo.delete(queueId);
-    else this.#openReader(topic, group)?.pulledTo.set(queueId, offset);
+  /** @param offset the next one that the group will pull */
+  notePull({ topic, group, queueId }: GroupQueue, offset: number): void {
+    this.#openReader(topic, group)?.pulledTo.set(queueId, offset);
   }
 
   /** Forgets topics, with their readers. */

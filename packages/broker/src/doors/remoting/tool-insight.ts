@@ -97,7 +97,9 @@ async function consumeStats(services: RemotingServices, { fields }: Call): Promi
   } of await services.admin.groupProgress(group)) {
     if (topics.length > 0 && !topics.includes(topic)) continue;
     const lastTimestamp = await services.stored.storedAtMs(topic, queueId, committedOffset - 1);
-    const pulledTo = Math.min(traffic.reader(topic, group)?.pulledTo.get(queueId) ?? 0, maxOffset);
+    const pulledTo = services.messaging.keptOffsets.isUnheard({ group, topic, queueId })
+      ? 0
+      : Math.min(traffic.reader(topic, group)?.pulledTo.get(queueId) ?? 0, maxOffset);
     rows.push([
       topic,
       queueId,
@@ -120,16 +122,13 @@ async function resetOffset(services: RemotingServices, { fields }: Call): Promis
   const [queueId, offset] = [fields.integer('queueId', -1), fields.integer('offset', -1)];
   let target: ResetTarget = timestampMs < 0 ? { kind: 'end' } : { kind: 'timestamp', timestampMs };
   if (queueId >= 0 && offset >= 0) target = { kind: 'offset', offset };
-  const group = fields.group('group');
   const queues = await services.messaging.consumers.resetOffset(
-    group,
+    fields.group('group'),
     topic,
     queueId < 0 ? null : queueId,
     target,
     false,
   );
-  for (const one of queues)
-    services.probe.traffic.notePull({ group, topic, queueId: one.queueId }, null);
   return offsetTable(
     services,
     queues.map((queue) => [topic, queue.queueId, queue.after]),
@@ -213,15 +212,13 @@ function allProducers({ classic }: RemotingServices): FrameContent {
     name: '',
   })) {
     if (!groups.has(group)) groups.set(group, []);
-    groups
-      .get(group)!
-      .push({
-        clientId,
-        remoteIP: `/${address}`,
-        language,
-        version,
-        lastUpdateTimestamp: seenAtMs,
-      });
+    groups.get(group)!.push({
+      clientId,
+      remoteIP: `/${address}`,
+      language,
+      version,
+      lastUpdateTimestamp: seenAtMs,
+    });
   }
   return jsonAnswer({ data: Object.fromEntries(groups) });
 }

@@ -29,6 +29,11 @@ export class KeptOffsets {
       this.#unheard.delete(this.#unheard.values().next().value!);
   }
 
+  /** Whether there was a reset that no member has heard of. */
+  isUnheard(queue: GroupQueue): boolean {
+    return this.#unheard.has(queueKey(queue));
+  }
+
   /** Where a reset has put the group, once; null when there was none. */
   hearReset(queue: GroupQueue): number | null {
     const wasReset = this.#unheard.size > 0 && this.#unheard.delete(queueKey(queue));
@@ -48,7 +53,7 @@ export class KeptOffsets {
     const { groupOffsets, consumers, leadership } = this.#options;
     leadership.need();
     const committed = groupOffsets.committed(queue);
-    if (committed === offset || this.#unheard.has(queueKey(queue))) return;
+    if (committed === offset || this.isUnheard(queue)) return;
     if (committed === null || committed < offset) await consumers.updateOffset(queue, offset);
     else if ((await mayGoBack?.()) === true && groupOffsets.committed(queue) === committed)
       await groupOffsets.goBack(queue, offset);
