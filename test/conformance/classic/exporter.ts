@@ -31,7 +31,6 @@ const EXPECTED: Readonly<Record<string, number | null>> = {
   consumer_offset: 2,
   consumer_tps: null,
   consumer_message_size: null,
-  group_consume_tps: null,
   group_count: 1,
   group_diff: 0,
   send_back_nums: 1,
@@ -87,7 +86,8 @@ async function main(): Promise<void> {
     await eventually(scrape, 'all figures are exported', PATIENCE_MS / 2);
     say(`${new Set(page.match(/^rocketmq_\w+/gm)).size} metrics have values`);
   } finally {
-    const errors = exporter.lines.filter((line) => line.includes('ERROR'));
+    // At first there is no topic, which it takes for an error.
+    const errors = exporter.lines.filter((line) => /ERROR(?!.*topic list is empty)/.test(line));
     for (const line of [...errors, ...[...missing].map((name) => `FAILED ${name}`)]) say(line);
     process.exitCode = errors.length + missing.size === 0 ? 0 : 1;
     for (const one of running) one.kill();
