@@ -1,6 +1,7 @@
 import { connect, type Socket } from 'node:net';
 import {
   decodeStoredMessage,
+  encodeSendPart,
   fieldsAnswer,
   requestCode,
   SUCCESS,
@@ -66,12 +67,9 @@ export function heartbeatOf(
 /** The body of a batch. */
 export function batchOf(bodies: readonly string[]): Buffer {
   return Buffer.concat(
-    bodies.map((body) => {
-      const part = Buffer.alloc(22 + body.length);
-      part.writeInt32BE(part.length);
-      part.writeInt32BE(part.write(body, 20), 16);
-      return part;
-    }),
+    bodies.map((body) =>
+      encodeSendPart({ flag: 0, body: Buffer.from(body), properties: new Map() }),
+    ),
   );
 }
 

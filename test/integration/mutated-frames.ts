@@ -100,8 +100,9 @@ function oddFrame(prng: Prng): Buffer {
     ...FIELDS,
     ...sendFields(NAME, { [prng.pick(PROPERTIES)]: prng.pick(ODD_VALUES) }),
   };
+  const names = Object.keys(fields);
   for (let left = prng.integer(1, 8); left > 0; left--)
-    fields[prng.pick(Object.keys(fields))] = prng.pick(ODD_VALUES);
+    fields[prng.pick(names)] = prng.pick(ODD_VALUES);
   const json = JSON.stringify(BODY, (_, value: unknown) =>
     prng.chance(0.05) ? prng.pick([null, [], {}, -1, 1e30, ...ODD_VALUES]) : value,
   );
@@ -126,9 +127,9 @@ export async function sendMutatedFrames(
     const closed = new Promise((resolve) => client.socket.on('close', resolve));
     for (let left = FRAMES_PER_CONNECTION - 1; left > 0; left--) {
       const frame = oddFrame(prng);
-      const flipped = withOddBytes(prng, Buffer.from(frame));
+      const flipped = prng.chance(0.3) ? withOddBytes(prng, Buffer.from(frame)) : null;
       client.socket.write(
-        prng.chance(0.3) && (decodeFrame(flipped)?.opaque ?? 0) < 0 ? flipped : frame,
+        flipped !== null && (decodeFrame(flipped)?.opaque ?? 0) < 0 ? flipped : frame,
       );
     }
     // The connection has outlived them.
