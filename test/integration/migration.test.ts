@@ -1,6 +1,11 @@
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { silentLogger } from '@raftmq/base';
 import { Migration } from '@raftmq/client/internal';
-import { DevCluster, raftmq } from '@raftmq/testkit/internal';
+import { fieldsAnswer, jsonAnswer, requestCode } from '@raftmq/protocol';
+import { RemotingClient, RpcServer, type Frame, type FrameContent } from '@raftmq/rpc';
+import { DevCluster, eventually, RAFTMQ, raftmq } from '@raftmq/testkit/internal';
 import { batchOf, ClassicClient, heartbeatOf, pullFields } from './classic-client.js';
 
 /* RaftMQ stands in for the old cluster. With Apache RocketMQ: test/conformance/classic/migration.ts. */
@@ -63,6 +68,94 @@ test('the command says when it is safe', async () => {
     '--until-safe',
   ]);
   expect(stdout).toMatch(/waiting until.*\n.*safe to switch/);
+});
+
+test('what is deleted in the new cluster while it runs comes again, and is not called done', async () => {
+  const migration = new Migration({ from: [namesrv(0)], to: [namesrv(1)], except: [] });
+  const offset = async (): Promise<unknown> =>
+    (await fresh.ok('QUERY_CONSUMER_OFFSET', pullFields('orders'))).fields['offset'];
+  await migration.round();
+  expect(await migration.round()).toMatchObject({ copied: 0, offsets: 0, obstacles: new Set() });
+  await fresh.ok('DELETE_SUBSCRIPTIONGROUP', { groupName: 'orders' });
+  expect(await migration.round()).toMatchObject({ copied: 0, offsets: 1, obstacles: new Set() });
+  expect(await offset()).toBe('2');
+  await clusters[1]!.admin('topic', 'purge', 'orders');
+  expect(await migration.round()).toMatchObject({ copied: 5, offsets: 1, obstacles: new Set() });
+  expect(await offset()).toBe('7');
+  // Made anew by somebody else, between two rounds.
+  await fresh.ok('DELETE_TOPIC_IN_BROKER', { topic: 'orders' });
+  await fresh.ok('UPDATE_AND_CREATE_TOPIC', { topic: 'orders', writeQueueNums: 8, perm: 6 });
+  expect(await migration.round()).toMatchObject({ copied: 5, offsets: 1, obstacles: new Set() });
+  expect(await offset()).toBe('2');
+  expect(await migration.round()).toMatchObject({ copied: 0, offsets: 0, obstacles: new Set() });
+  migration.close();
+});
+
+/** Runs `work` with the address of an old cluster that answers some requests in its own way. */
+async function withOddCluster(
+  odd: (request: Frame, usual: () => Promise<Frame>) => Promise<FrameContent>,
+  work: (address: string) => Promise<void>,
+): Promise<void> {
+  const client = new RemotingClient();
+  const address = (): string => `127.0.0.1:${server.port}`;
+  const server: RpcServer = new RpcServer({
+    ...{ host: '127.0.0.1', port: 0, tls: null, logger: silentLogger },
+    async remoting(request) {
+      if (request.code !== requestCode.GET_BROKER_CLUSTER_INFO)
+        return odd(request, () => client.ask(clusters[0]!.endpointOf(0), request, 60_000));
+      const only = { brokerName: 'broker-a', cluster: 'c', brokerAddrs: { 0: address() } };
+      return jsonAnswer({ brokerAddrTable: { only } });
+    },
+  });
+  await server.start();
+  await work(address()).finally(() => (client.close(), server.close(0)));
+}
+
+test('names that cannot be copied and retries of POP consumers are obstacles, unless they are left out', async () => {
+  const added = {
+    [requestCode.GET_ALL_TOPIC_CONFIG]: ['a.b', '%RETRY%orders_orders', '%RETRY%popper+orders'],
+    [requestCode.GET_ALL_SUBSCRIPTIONGROUP_CONFIG]: ['c d', 'popper', 'CID_RMQ_SYS_x'],
+  } as Record<number, string[] | undefined>;
+  await withOddCluster(
+    async ({ code, fields }, usual) => {
+      if (fields['topic']?.startsWith('%RETRY%') === true)
+        return fieldsAnswer({ offset: code === requestCode.GET_MAX_OFFSET ? 3 : 0 });
+      if (added[code] === undefined) return usual();
+      const body = JSON.parse((await usual()).body.toString()) as Record<string, object>;
+      const table = body['topicConfigTable'] ?? body['subscriptionGroupTable']!;
+      for (const name of added[code]) {
+        const entry = { topicName: name, readQueueNums: 1, groupName: name, retryMaxTimes: 1 };
+        Object.assign(table, { [name]: entry });
+      }
+      return jsonAnswer(body);
+    },
+    async (address) => {
+      const obstacles = async (...except: string[]): Promise<string> => {
+        const migration = new Migration({ from: [address], to: [namesrv(1)], except });
+        return [...(await migration.round().finally(() => migration.close())).obstacles].join('\n');
+      };
+      expect(await obstacles()).toMatch(/^.*6 retries of POP.*\n.*--except c d\n.*--except a\.b$/);
+      expect(await obstacles('a.b', 'c d', 'popper')).toMatch(/^.*3 retries of POP.*$/);
+      expect(await obstacles('a.b', 'c d', 'orders')).toBe('');
+    },
+  );
+});
+
+test('Ctrl-C does not wait for the round', async () => {
+  let questions = 0;
+  await withOddCluster(
+    () => new Promise(() => questions++),
+    async (from) => {
+      const args = ['migrate', '--from', from, '--to', namesrv(1), '--until-safe'];
+      const child = spawn(process.execPath, [RAFTMQ, ...args]);
+      let said = '';
+      child.stdout.on('data', (text: Buffer) => (said += text.toString()));
+      await eventually(() => questions > 0, 'it asks');
+      child.kill('SIGINT');
+      // A round that came to its end would have said that the broker does not answer.
+      expect([(await once(child, 'close'))[0], said, questions]).toEqual([1, '', 1]);
+    },
+  );
 });
 
 test('it is not safe with consumers, delayed messages, or messages of others in the new cluster', async () => {

@@ -46,10 +46,12 @@ export const migrateCommand: Command = {
       to: options.required('to').split(';'),
       except: options.list('except'),
     });
+    signal.addEventListener('abort', () => migration.close());
     try {
       for (let said = '', copied = 0, busyAtMs = performance.now(); !signal.aborted;) {
         const beganAtMs = performance.now();
         const round = await migration.round();
+        if (signal.aborted) break;
         copied += round.copied;
         if (round.copied + round.lag + round.offsets + round.obstacles.size > 0)
           busyAtMs = performance.now();

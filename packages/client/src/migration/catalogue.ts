@@ -57,10 +57,11 @@ export function typeOf({ attributes }: TopicEntry): string {
   return attributes?.['message.type'] ?? 'UNSPECIFIED';
 }
 
-/** A name that is only too long counts: the new cluster says what is wrong with it. */
+/** Whether it is not reserved. One that is too long, or has characters that are not allowed, counts: its users have to hear of it. */
 function isOfUsers(name: string, check: (name: string) => void): boolean {
   try {
-    check(name.slice(0, RESERVED_LENGTH_MAX));
+    // No reserved name has this character.
+    check(name.slice(0, RESERVED_LENGTH_MAX).replace(/[^\w%-]/g, '|'));
     return !SYSTEM_NAME.test(name);
   } catch {
     return false;

@@ -1,5 +1,5 @@
-import { isMqError, MqError } from '@raftmq/base';
-import { groupOfGroupTopic } from '@raftmq/protocol';
+import { errorText, isMqError, MqError } from '@raftmq/base';
+import { checkGroupName, checkTopicName, groupOfGroupTopic } from '@raftmq/protocol';
 import { RemotingClient } from '@raftmq/rpc';
 import { queuesOf, readCatalogue, typeOf, type Catalogue, type TopicEntry } from './catalogue.js';
 import { ClassicBroker, type Queue } from './classic-broker.js';
@@ -56,6 +56,7 @@ export class Migration {
     return round;
   }
 
+  /** A round that is under way ends at once, and what it returns says nothing. */
   close(): void {
     this.#client.close();
   }
@@ -94,12 +95,13 @@ export class Migration {
     const isWanted = (name: string): boolean =>
       !this.#options.except.some((left) => left === name || left === groupOfGroupTopic(name));
     // Before the queues: what has ceased to wait is in one of them.
-    for (const sentence of await unfinishedAt(from, old)) round.obstacles.add(sentence);
+    for (const sentence of await unfinishedAt(from, old, isWanted)) round.obstacles.add(sentence);
     const made = await readCatalogue(to);
     const groups = new Set<string>();
     for (const [name, group] of old.groups) {
       if (!isWanted(name)) continue;
       await attempt(round, async () => {
+        needLegal(name, checkGroupName);
         const body = Buffer.from(
           JSON.stringify({ ...group, retryMaxTimes: Math.min(group.retryMaxTimes, RETRIES_MAX) }),
         );
@@ -114,12 +116,15 @@ export class Migration {
     for (const [topic, entry] of old.topics) {
       if (!isWanted(topic)) continue;
       await attempt(round, async () => {
+        const group = groupOfGroupTopic(topic);
+        if (group === null) needLegal(topic, checkTopicName);
+        else needLegal(group, checkGroupName);
         // RaftMQ gives a topic as many queues in each broker group.
         const queues = Math.max(...all.map(({ topics }) => queuesOf(topics.get(topic))));
-        const isNew = await makeTopic(to, entry, queues, made.topics.get(topic));
+        await makeTopic(to, entry, queues, made.topics.get(topic));
         const readers = (await from.readersOf(topic)).filter((name) => groups.has(name));
         for (let queueId = 0; queueId < queuesOf(entry); queueId++) {
-          const copy = this.#copyOf(from, { topic, queueId }, isNew);
+          const copy = this.#copyOf(from, { topic, queueId });
           turns.push(() => takeTurn(round, pair, copy, entry, readers));
         }
       });
@@ -131,20 +136,31 @@ export class Migration {
     await Promise.all(Array.from({ length: QUEUES_AT_ONCE }, work));
   }
 
-  #copyOf({ name }: ClassicBroker, queue: Queue, isNew: boolean): QueueCopy {
+  #copyOf({ name }: ClassicBroker, queue: Queue): QueueCopy {
     const key = `${name}/${queue.topic}/${queue.queueId}`;
-    if (isNew || !this.#copies.has(key)) this.#copies.set(key, new QueueCopy(queue));
+    if (!this.#copies.has(key)) this.#copies.set(key, new QueueCopy(queue));
     return this.#copies.get(key)!;
   }
 }
 
-/** @returns whether anything had to be done */
+/** @throws MqError UNSUPPORTED for a name that RaftMQ does not take */
+function needLegal(name: string, check: (name: string) => void): void {
+  try {
+    check(name);
+  } catch (error) {
+    throw new MqError(
+      'UNSUPPORTED',
+      `${name} cannot be copied (${errorText(error)}): add --except ${name}`,
+    );
+  }
+}
+
 async function makeTopic(
   to: ClassicBroker,
   entry: TopicEntry,
   queues: number,
   made: TopicEntry | undefined,
-): Promise<boolean> {
+): Promise<void> {
   const { topicName: topic } = entry;
   const type = typeOf(made ?? entry);
   if (type === 'LITE' || type === 'PRIORITY')
@@ -152,14 +168,13 @@ async function makeTopic(
       'UNSUPPORTED',
       `topics of type ${type} cannot be copied: add --except ${topic}`,
     );
-  if ((made?.writeQueueNums ?? 0) >= queues) return false;
+  if ((made?.writeQueueNums ?? 0) >= queues) return;
   await to.call('UPDATE_AND_CREATE_TOPIC', {
     topic,
     writeQueueNums: queues,
     perm: READ_WRITE,
     attributes: groupOfGroupTopic(topic) === null ? `+message.type=${type}` : '',
   });
-  return true;
 }
 
 async function takeTurn(

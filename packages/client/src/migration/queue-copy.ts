@@ -20,8 +20,10 @@ export class QueueCopy {
   readonly #queue: Queue;
   /** In the old queue; null before the first turn. */
   #nextOffset: number | null = null;
-  /** By consumer group, its offset in the old queue that was carried over. */
-  readonly #carried = new Map<string, number>();
+  /** Where the copies ended after the last turn: in the new queue, and in the old one. */
+  #copiesEnd = '';
+  /** By consumer group, its offset in the old queue, and that of the copy: the search is done once. */
+  readonly #places = new Map<string, { readonly offset: number; readonly copyOffset: number }>();
 
   constructor(queue: Queue) {
     this.#queue = queue;
@@ -31,9 +33,11 @@ export class QueueCopy {
   async turn({ from, to }: Pair): Promise<{ copied: number; lag: number }> {
     const queue = this.#queue;
     const endOffset = await from.offset('GET_MAX_OFFSET', queue);
-    if (endOffset === this.#nextOffset) return { copied: 0, lag: 0 };
-    // Asked each time: nothing is put behind what somebody else has sent.
-    let offset = await this.#behindLastCopy(to);
+    // Asked each time: copies may have been deleted, and nothing is put behind what somebody else has sent.
+    const [first, end] = await this.#range(to);
+    let offset = first === end ? 0 : (await this.#originalOf(to, end - 1)) + 1;
+    // Whatever has changed there, the copies may lie at other offsets now.
+    if (`${end}/${offset}` !== this.#copiesEnd) this.#places.clear();
     if (endOffset < offset)
       throw this.#mismatch(from, 'has fewer messages in the old cluster than were copied');
     let copied = 0;
@@ -45,12 +49,13 @@ export class QueueCopy {
       offset = nextOffset;
     }
     this.#nextOffset = offset;
+    this.#copiesEnd = `${end + copied}/${offset}`;
     return { copied, lag: Math.max(0, endOffset - offset) };
   }
 
   /**
    * After a turn, moves a consumer group forward to the copy of the first message that it has not consumed.
-   * @returns whether it has moved in the old cluster since the last time, and the copies that it has yet to consume
+   * @returns whether it has moved since the last time, here or there, and the copies that it has yet to consume
    */
   async carry(
     { from, to }: Pair,
@@ -60,18 +65,16 @@ export class QueueCopy {
     const committed = await from.committedOffset(consumerGroup, queue);
     const offset = Math.min(committed ?? 0, this.#nextOffset!);
     const backlog = this.#nextOffset! - offset;
-    if (committed === null || this.#carried.get(consumerGroup) === offset)
-      return { hasMoved: false, backlog };
-    const commitOffset = await this.#firstCopyFrom(to, offset);
-    if (commitOffset > ((await to.committedOffset(consumerGroup, queue)) ?? -1))
+    if (committed === null) return { hasMoved: false, backlog };
+    const known = this.#places.get(consumerGroup);
+    const commitOffset =
+      known?.offset === offset ? known.copyOffset : await this.#firstCopyFrom(to, offset);
+    // Asked each time too: the group may have been deleted.
+    const isBehind = commitOffset > ((await to.committedOffset(consumerGroup, queue)) ?? -1);
+    if (isBehind)
       await to.call('UPDATE_CONSUMER_OFFSET', { consumerGroup, ...queue, commitOffset });
-    this.#carried.set(consumerGroup, offset);
-    return { hasMoved: true, backlog };
-  }
-
-  async #behindLastCopy(to: ClassicBroker): Promise<number> {
-    const [first, end] = await this.#range(to);
-    return first === end ? 0 : (await this.#originalOf(to, end - 1)) + 1;
+    this.#places.set(consumerGroup, { offset, copyOffset: commitOffset });
+    return { hasMoved: isBehind || known?.offset !== offset, backlog };
   }
 
   /** A binary search: offsets differ by what retention took from the old queue. */

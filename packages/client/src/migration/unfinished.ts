@@ -6,8 +6,15 @@ const LEVELS_TOPIC = 'SCHEDULE_TOPIC_XXXX';
 const HALVES = { topic: 'RMQ_SYS_TRANS_HALF_TOPIC', queueId: 0 };
 const HALVES_GROUP = 'CID_RMQ_SYS_TRANS';
 
-/** Messages that a broker has acknowledged, and that are in no queue which is copied: a sentence for each kind. */
-export async function unfinishedAt(broker: ClassicBroker, catalogue: Catalogue): Promise<string[]> {
+/**
+ * Messages that a broker has acknowledged, and that are in no queue which is copied: a sentence for each kind.
+ * @param isWanted false for a topic or a group that stays behind
+ */
+export async function unfinishedAt(
+  broker: ClassicBroker,
+  catalogue: Catalogue,
+  isWanted: (name: string) => boolean,
+): Promise<string[]> {
   const { table } = await broker.json<{ table: Record<string, string> }>('GET_BROKER_RUNTIME_INFO');
   const figure = (name: string): number => Math.max(0, parseInt(table[name] ?? '0'));
   let delayed = figure('timerCongestNum') + figure('timerOffsetBehind');
@@ -26,6 +33,7 @@ export async function unfinishedAt(broker: ClassicBroker, catalogue: Catalogue):
     'retries of POP or version 5 consumers, which have to be consumed there': await popRetries(
       broker,
       catalogue,
+      isWanted,
     ),
     'bytes of messages that are in no queue yet': figure('dispatchBehindBytes'),
   };
@@ -48,14 +56,15 @@ export async function hasMembers(broker: ClassicBroker, consumerGroup: string): 
 async function popRetries(
   broker: ClassicBroker,
   { allTopics, topics, groups }: Catalogue,
+  isWanted: (name: string) => boolean,
 ): Promise<number> {
   let count = 0;
   for (const [topic, entry] of allTopics) {
     if (topics.has(topic)) continue;
-    const group = [...groups.keys()].find(
-      (name) =>
-        topic.startsWith(retryTopic(name)) && topics.has(topic.slice(retryTopic(name).length + 1)),
-    );
+    const group = [...groups.keys()].filter(isWanted).find((name) => {
+      const rest = topic.startsWith(retryTopic(name)) ? topic.slice(retryTopic(name).length) : '';
+      return /^[_+]/.test(rest) && topics.has(rest.slice(1)) && isWanted(rest.slice(1));
+    });
     for (let queueId = 0; group !== undefined && queueId < queuesOf(entry); queueId++)
       count += await backlogOf(broker, group, { topic, queueId });
   }

@@ -20,6 +20,7 @@ interface Link {
 /** Asks servers by the classic protocol, without TLS: one connection to each, made when it is needed. */
 export class RemotingClient {
   readonly #links = new Map<string, Link>();
+  #isClosed = false;
 
   /**
    * @param address `host:port`
@@ -27,6 +28,7 @@ export class RemotingClient {
    * @throws MqError HA_NOT_AVAILABLE when none came; the server may have acted all the same
    */
   async ask(address: string, request: FrameContent, timeoutMs: number): Promise<Frame> {
+    if (this.#isClosed) throw new MqError('HA_NOT_AVAILABLE', 'the client is closed');
     const { socket, connection } = this.#links.get(address) ?? this.#connect(address);
     const answer = await connection.ask(request, timeoutMs);
     if (answer !== null) return answer;
@@ -36,8 +38,9 @@ export class RemotingClient {
     throw new MqError('HA_NOT_AVAILABLE', `${address} does not answer (${why})`);
   }
 
-  /** Ends all connections, and with them what is under way. */
+  /** Ends all connections, and with them what is under way; later questions fail at once. */
   close(): void {
+    this.#isClosed = true;
     for (const { socket } of this.#links.values()) socket.destroy();
   }
 
