@@ -35,6 +35,18 @@ describe('doors between packages open one way', () => {
     expect(packageNames).toEqual(Object.keys(DOORS).sort());
   });
 
+  test('every server stands behind the gate', () => {
+    const serving = packageNames
+      .flatMap(ofPackage)
+      .filter((source) => !isForTests(source))
+      .filter(({ path }) => readFileSync(join(root, path), 'utf8').includes('new RpcServer('));
+    expect(serving.map(({ path }) => path)).toEqual([
+      'packages/protocol/src/access/guarded-server.ts',
+      // It has no methods, and only says where the others are.
+      'packages/rpc/src/server/signpost.ts',
+    ]);
+  });
+
   test.each(packageNames)('%s imports only what it may', (name) => {
     const wrong = ofPackage(name).flatMap((source) =>
       source.imports

@@ -35,6 +35,7 @@ export async function addGroup(
       'remoting-port': remoting,
       'metrics-port': metrics,
       'data-dir': join(cluster.directory, `${name}-${id}`),
+      'cluster-secret-file': cluster.secretFile,
       'namesrv-addr': cluster.ready().namesrv[0],
     };
     const args = Object.entries(flags).flatMap(([flag, value]) => [`--${flag}`, String(value)]);

@@ -21,6 +21,7 @@ afterAll(() => rmSync(folder, { recursive: true, force: true }));
 const OTHER_VALUES = {
   image: { tag: 'next', pullSecrets: [{ name: 'registry' }] },
   spread: 'preferred',
+  clusterSecret: 'proof',
   namesrv: { replicas: 1, settings: { logLevel: 'warn' } },
   broker: {
     groups: ['only'],
@@ -94,8 +95,9 @@ test('the nodes take what the plain manifests give them', () => {
 testWith('helm')('values reach the nodes, and wrong ones are refused', () => {
   expect(settingsIn(render(OTHER_VALUES))).toMatchObject([
     { nodeId: 4, retentionMs: 604_800_000, retentionBytes: 40_000_000_000, autoCreateTopic: true },
-    { logLevel: 'warn' },
+    { logLevel: 'warn', clusterSecretFile: '/run/raftmq/cluster/secret' },
   ]);
+  expect(render(OTHER_VALUES).match(/mountPath: \/run\/raftmq\/cluster|"proof"/g)).toHaveLength(4);
   expect(() => render({ broker: { replicas: 2 } })).toThrow('replicas');
   expect(() => render({ broker: { settings: { nodeId: 1 } } })).toThrow('nodeId');
   expect(() => render({ broker: { groups: ['x'.repeat(50)] } })).toThrow('too long');

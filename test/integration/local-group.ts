@@ -90,11 +90,13 @@ export class LocalGroup {
     return [...this.#brokers.keys()].find((id) => id !== leader)!;
   }
 
-  async start(id: number): Promise<void> {
+  /** @param more settings of this start alone */
+  async start(id: number, more: Flags = {}): Promise<void> {
     const { grpc, raft, metrics } = this.#ports[id]!;
     const peers = this.#ports.map((port, i) => `${i}@${HOST}:${port.raft}@${this.endpointOf(i)}`);
     const broker = await startBroker({
       ...this.#flags,
+      ...more,
       peers: peers.join(';'),
       nodeId: String(id),
       grpcPort: String(grpc),

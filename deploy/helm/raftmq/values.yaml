@@ -10,6 +10,9 @@ image:
 
 clusterDomain: cluster.local
 
+# A Secret whose key `secret` brokers prove themselves with: docs/kubernetes.md. Empty = whoever says that he is a broker is believed.
+clusterSecret: ''
+
 # Pods of one StatefulSet on different nodes: `required`, or `preferred` to try it out with fewer nodes than replicas.
 spread: required
 

@@ -39,9 +39,10 @@ export async function main(argv: readonly string[]): Promise<number> {
     fields: { role: 'namesrv' },
   });
   tellUnknownVariables(process.env, logger);
-  const namesrv = new Namesrv(settings, logger, !given.has('metricsPort'));
   const signalled = stopSignal();
+  let namesrv: Namesrv;
   try {
+    namesrv = new Namesrv(settings, logger, !given.has('metricsPort'));
     await namesrv.start();
   } catch (error) {
     process.stderr.write(`raftmq namesrv: ${errorText(error)}\n`);

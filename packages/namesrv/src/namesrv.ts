@@ -8,12 +8,19 @@ import {
   type Clock,
   type Logger,
 } from '@raftmq/base';
-import { Health, HEALTH_SERVICE, newSignpost, RpcServer, type RpcStream } from '@raftmq/rpc';
-import { NAMESRV_SERVICE, type BrokerRegistration, type RegistrationAck } from '@raftmq/protocol';
+import { Health, newSignpost, protoMethods, type RpcStream } from '@raftmq/rpc';
+import {
+  Gate,
+  GuardedServer,
+  NAMESRV_SERVICE,
+  type BrokerRegistration,
+  type Policy,
+  type RegistrationAck,
+} from '@raftmq/protocol';
 import { KvConfig } from './kv-config.js';
 import { namesrvMetrics, NamesrvProbe } from './probe.js';
 import { RouteTable } from './route-table.js';
-import { namesrvHandlers } from './service.js';
+import { namesrvDoor, namesrvHandlers } from './service.js';
 import { type NamesrvConfig } from './settings.js';
 import { remotingDoor } from './remoting-door.js';
 
@@ -31,18 +38,23 @@ export class Namesrv {
   readonly #lifecycle: Lifecycle;
   readonly #table: RouteTable;
   readonly #streams = new Set<RpcStream<BrokerRegistration, RegistrationAck>>();
-  readonly #server: RpcServer;
+  readonly #server: GuardedServer['rpc'];
   readonly #health: Health;
   readonly #observability: ObservabilityServer;
   #cancelScan: CancelTimer = () => undefined;
   #stopping = false;
 
-  /** @param anyMetricsPort nobody chose the metrics port: the next free one will do */
+  /**
+   * @param anyMetricsPort nobody chose the metrics port: the next free one will do
+   * @param policy decides about every call; left out: all may do everything that is not for brokers only
+   * @throws MqError CONFIG_INVALID
+   */
   constructor(
     config: NamesrvConfig,
     logger: Logger,
     anyMetricsPort = false,
     clock: Clock = systemClock,
+    policy?: Policy,
   ) {
     // Tools change it in place.
     this.#config = { ...config };
@@ -51,7 +63,8 @@ export class Namesrv {
     this.#lifecycle = new Lifecycle(logger);
     this.#table = new RouteTable(this.#config);
     const kv = new KvConfig();
-    this.#server = new RpcServer({
+    const gate = new Gate({ settings: config, policy, clock, logger });
+    const doors = new GuardedServer(gate, {
       host: config.host,
       port: config.port,
       // No broker needs it here; an SDK that was given this address begins with it, and is told where to go.
@@ -73,17 +86,21 @@ export class Namesrv {
         connectionsPerAddressMax: config.connectionsMax,
       },
     });
+    this.#server = doors.rpc;
     const { probe } = this;
     const parts = { table: this.#table, clock, logger, probe, streams: this.#streams };
-    this.#server.registerProto(NAMESRV_SERVICE, namesrvHandlers(parts));
+    doors.open(namesrvDoor, protoMethods(NAMESRV_SERVICE, namesrvHandlers(parts)));
     this.#health = new Health({
       ready: () => !this.#stopping,
       serviceName: NAMESRV_SERVICE,
       clock,
     });
-    this.#server.registerProto(HEALTH_SERVICE, this.#health.handlers);
+    doors.openHealth(this.#health);
     const registry = createMetricsRegistry();
-    exposeMetrics(registry, namesrvMetrics(probe, this.#table, kv, this.#server));
+    exposeMetrics(registry, [
+      ...namesrvMetrics(probe, this.#table, kv, this.#server),
+      ...gate.metrics(),
+    ]);
     this.#observability = new ObservabilityServer({
       host: config.host,
       port: config.metricsPort,

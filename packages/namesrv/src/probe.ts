@@ -1,5 +1,5 @@
 import { type ProbedMetric } from '@raftmq/base';
-import { type RpcServer } from '@raftmq/rpc';
+import { type GuardedServer } from '@raftmq/protocol';
 import { type KvConfig } from './kv-config.js';
 import { type RouteTable } from './route-table.js';
 
@@ -17,7 +17,7 @@ export function namesrvMetrics(
   probe: NamesrvProbe,
   table: RouteTable,
   kv: KvConfig,
-  server: RpcServer,
+  server: GuardedServer['rpc'],
 ): ProbedMetric[] {
   const counter = (name: string, help: string, read: () => number): ProbedMetric => ({
     name,

@@ -1,6 +1,16 @@
-import { type Clock, type Logger } from '@raftmq/base';
-import { type ProtoHandlers, type RpcStream } from '@raftmq/rpc';
-import { type BrokerRegistration, type GroupRoute, type RegistrationAck } from '@raftmq/protocol';
+import { errorText, MqError, type Clock, type Logger } from '@raftmq/base';
+import { loadService, type ProtoHandlers, type RpcStream } from '@raftmq/rpc';
+import {
+  NAMESRV_SERVICE,
+  onCluster,
+  onTopic,
+  type BrokerRegistration,
+  type GroupRoute,
+  type GrpcDoor,
+  type GrpcRequest,
+  type Need,
+  type RegistrationAck,
+} from '@raftmq/protocol';
 import { type NamesrvProbe } from './probe.js';
 import { type RouteTable } from './route-table.js';
 
@@ -11,6 +21,24 @@ interface ServiceParts {
   readonly probe: NamesrvProbe;
   /** The open Register streams: the owner ends them when it closes. */
   readonly streams: Set<RpcStream<BrokerRegistration, RegistrationAck>>;
+}
+
+const NEEDS: Readonly<Record<string, Need<GrpcRequest>>> = {
+  Register: 'broker',
+  GetTopicRoute: ({ bytes }) => [onTopic(topicIn(bytes), 'Pub', 'Sub', 'Get')],
+  GetCluster: () => [onCluster('Get')],
+};
+
+/** The gRPC door of a NameServer. */
+export const namesrvDoor: GrpcDoor = { name: 'namesrv', needOf: (method) => NEEDS[method] };
+
+function topicIn(bytes: Buffer): string {
+  const { request } = loadService(NAMESRV_SERVICE).get('GetTopicRoute')!;
+  try {
+    return (request.decode(bytes) as { topic: string }).topic;
+  } catch (error) {
+    throw new MqError('BAD_REQUEST', `the request is no TopicRouteRequest: ${errorText(error)}`);
+  }
 }
 
 /** The RPCs of a NameServer over its route table. */

@@ -1,4 +1,5 @@
 import { count, flag, logSettings, MqError, ms, text, type SettingsOf } from '@raftmq/base';
+import { accessSettings } from '@raftmq/protocol';
 
 /** All settings of a NameServer. */
 export const namesrvSettings = {
@@ -55,6 +56,7 @@ export const namesrvSettings = {
     max: 60_000,
     doc: 'Time for calls in progress to finish when the process is asked to stop.',
   }),
+  ...accessSettings,
   ...logSettings,
 } as const;
 

@@ -7,7 +7,7 @@ export {
   type StreamListener,
   type StreamWriter,
 } from './call.js';
-export { RpcChannel, RpcService, type CallSettings } from './client/channel.js';
+export { RpcChannel, RpcService, type CallSettings, type CallSigner } from './client/channel.js';
 export { type ClientTls } from './client/root-certificates.js';
 export { type FrontDoorProbe } from './server/front-door.js';
 export { Health, HEALTH_SERVICE } from './server/health.js';
@@ -18,7 +18,8 @@ export {
   type MessageCodec,
   type ProtoMethod,
 } from './load.js';
-export { RpcServer } from './server/server.js';
+export { protoMethods } from './proto-method.js';
+export { RpcServer, type RpcServerOptions } from './server/server.js';
 export { newSignpost } from './server/signpost.js';
 export { type RpcServerProbe } from './server/call-runner.js';
 export { type ConnectionProbe } from './http2/frames/limits.js';

@@ -1,19 +1,33 @@
-import { errorText } from '@raftmq/base';
+import { assert, errorText } from '@raftmq/base';
 import {
   type ProtoHandler,
+  type ProtoHandlers,
   type RawMethod,
   type RpcStream,
   type StreamListener,
   type StreamWriter,
 } from './call.js';
-import { type MessageCodec, type ProtoMethod } from './load.js';
+import { loadService, type MessageCodec, type ProtoMethod } from './load.js';
 import { RpcError } from './status.js';
+
+/**
+ * Methods of a service that work on decoded messages.
+ * @param serviceName in full, such as `raftmq.namesrv.v1.NameServer`
+ */
+export function protoMethods(serviceName: string, handlers: ProtoHandlers): RawMethod[] {
+  const service = loadService(serviceName);
+  return Object.entries(handlers).map(([name, handler]) => {
+    const method = service.get(name);
+    assert(method !== undefined, `${serviceName} has the method ${name}`);
+    return protoMethod(method, handler);
+  });
+}
 
 /**
  * Puts the generic codec around a handler of decoded messages. Bytes that are no such message end the call with
  * INVALID_ARGUMENT; the connection lives on.
  */
-export function protoMethod(method: ProtoMethod, handler: ProtoHandler): RawMethod {
+function protoMethod(method: ProtoMethod, handler: ProtoHandler): RawMethod {
   const { path, request, response } = method;
   if ('unary' in handler) {
     const { unary } = handler;

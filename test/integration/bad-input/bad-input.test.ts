@@ -8,6 +8,7 @@ import { connect as connectTls } from 'node:tls';
 import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
 import { createPrng } from '@raftmq/base';
 import { AdminClient, Producer, SimpleConsumer } from '@raftmq/client';
+import { ClusterSecret } from '@raftmq/protocol';
 import { loadService, type ProtoMethod } from '@raftmq/rpc';
 import { DevCluster, eventually } from '@raftmq/testkit/internal';
 import { frameKind, newFrame, sealFrame } from '../../../packages/raft/src/tcp/frame.js';
@@ -24,9 +25,11 @@ let admin: AdminClient;
 let producer: Producer;
 let consumer: SimpleConsumer;
 let handle: string;
+let secret: ClusterSecret;
 
 beforeAll(async () => {
   cluster = await DevCluster.start({ autoRestart: false });
+  secret = new ClusterSecret(cluster.secretFile);
   const { endpoints } = cluster;
   admin = new AdminClient({ endpoints });
   for (const [name, type] of Object.entries(TOPICS))
@@ -72,7 +75,7 @@ const open = (address: string): ClientHttp2Session =>
 /** @returns the answer, behind its length; null when the call ended without a status */
 function call(
   session: ClientHttp2Session,
-  { path, responseStream }: ProtoMethod,
+  { path, requestStream, responseStream }: ProtoMethod,
   request: Buffer,
 ): Promise<Buffer | null> {
   const timeout = responseStream ? '1S' : '60S';
@@ -82,7 +85,8 @@ function call(
     'content-type': 'application/grpc',
     te: 'trailers',
     'grpc-timeout': timeout,
-    'x-mq-client-id': 'odd',
+    // As a broker, so that what is for brokers only gets its odd requests too.
+    ...secret.signCall(path, { 'x-mq-client-id': 'odd' }, requestStream ? null : request),
   };
   const frame = Buffer.concat([Buffer.alloc(5), request]);
   frame.writeUInt32BE(request.length, 1);

@@ -130,6 +130,9 @@ imagePullPolicy: {{ $image.pullPolicy }}
 args:
   - {{ .component }}
   - --metrics-port=5557
+  {{- if .root.Values.clusterSecret }}
+  - --cluster-secret-file=/run/raftmq/cluster/secret
+  {{- end }}
   {{- range $name, $value := $values.settings }}
   {{- /* Helm would write a large number as 1e+09. */}}
   - {{ printf "--%s=%v" (kebabcase $name) (ternary (int64 $value) $value (kindIs "float64" $value)) | quote }}

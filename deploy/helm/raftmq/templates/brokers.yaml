@@ -4,6 +4,9 @@
 {{- $host := printf (include "raftmq.hostFormat" (dict "root" $ "part" "namesrv")) . }}
 {{- $namesrvs = append $namesrvs (printf "%s:9876" $host) }}
 {{- end }}
+{{- $secrets := dict }}
+{{- with $broker.tlsSecret }}{{ $_ := set $secrets "tls" . }}{{ end }}
+{{- with .Values.clusterSecret }}{{ $_ := set $secrets "cluster" . }}{{ end }}
 {{- $routeAddress := default (printf "%s-{group}.%s:8081" .Release.Name (include "raftmq.domain" .)) $broker.routeAddress }}
 
 {{- range $group := $broker.groups }}
@@ -68,11 +71,15 @@ spec:
             - { name: metrics, containerPort: 5557 }
           volumeMounts:
             - { name: data, mountPath: /var/lib/raftmq }
-      {{- with $broker.tlsSecret }}
-            - { name: tls, mountPath: /run/raftmq/tls, readOnly: true }
+            {{- range $name, $_ := $secrets }}
+            - { name: {{ $name }}, mountPath: /run/raftmq/{{ $name }}, readOnly: true }
+            {{- end }}
+      {{- with $secrets }}
       volumes:
-        - name: tls
-          secret: { secretName: {{ quote . }} }
+        {{- range $name, $secret := . }}
+        - name: {{ $name }}
+          secret: { secretName: {{ quote $secret }} }
+        {{- end }}
       {{- end }}
   volumeClaimTemplates:
     - metadata: { name: data }

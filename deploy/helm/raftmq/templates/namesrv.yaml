@@ -9,3 +9,10 @@
           ports:
             - { name: grpc, containerPort: 9876 }
             - { name: metrics, containerPort: 5557 }
+      {{- with .Values.clusterSecret }}
+          volumeMounts:
+            - { name: cluster, mountPath: /run/raftmq/cluster, readOnly: true }
+      volumes:
+        - name: cluster
+          secret: { secretName: {{ quote . }} }
+      {{- end }}

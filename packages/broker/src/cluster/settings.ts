@@ -1,7 +1,7 @@
 import { commitLogSettings } from '@raftmq/broker-store';
 import { checkRaftCoreConfig, raftCoreSettings, raftDriverSettings } from '@raftmq/raft';
 import { MqError, type SettingsOf } from '@raftmq/base';
-import { parseDelayLevels } from '@raftmq/protocol';
+import { accessSettings, parseDelayLevels } from '@raftmq/protocol';
 import { checkNodeSettings, nodeSettings } from './node-settings.js';
 import { messagingServiceSettings } from '../leader/settings.js';
 import { timerSettings } from '../leader/timers/settings.js';
@@ -11,6 +11,7 @@ import { stateSettings } from '../state/settings.js';
 /** All settings of a broker: its own, and those of the parts that it opens. `--help` prints this table. */
 export const brokerSettings = {
   ...nodeSettings,
+  ...accessSettings,
   ...commitLogSettings,
   ...messagingServiceSettings,
   ...timerSettings,

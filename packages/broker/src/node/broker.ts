@@ -7,6 +7,7 @@ import {
   type DiskUsage,
   type Logger,
 } from '@raftmq/base';
+import { Gate, type Policy } from '@raftmq/protocol';
 import { GroupClock, type RoleStatus } from '@raftmq/raft';
 import { GroupAddresses } from '../cluster/nameservers/addresses.js';
 import { brokerRegistration, TopicLists } from '../cluster/nameservers/broker-registration.js';
@@ -42,6 +43,8 @@ export interface BrokerOptions {
   readonly onInstalled?: () => void;
   /** Called once when the replica was removed from its group, or replaced. It has begun to stop by then. */
   readonly onDismissed?: () => void;
+  /** Decides about every call that comes. Left out: all may do everything that is not for brokers only. */
+  readonly policy?: Policy;
   readonly clock?: Clock;
   /** How full a disk is; the system's answer when left out. */
   readonly diskUsage?: (path: string) => Promise<DiskUsage>;
@@ -59,6 +62,7 @@ export class Broker {
   /** The group's: for everything that the log keeps, and when it is due. */
   readonly #groupClock: GroupClock;
   readonly #options: BrokerOptions;
+  readonly #gate: Gate;
   readonly #lifecycle: Lifecycle;
   readonly #peers: readonly Peer[];
   readonly #addresses: GroupAddresses;
@@ -83,6 +87,7 @@ export class Broker {
     this.#logger = logger;
     this.#clock = options.clock ?? systemClock;
     this.#groupClock = new GroupClock(this.#clock, logger);
+    this.#gate = new Gate({ settings, policy: options.policy, clock: this.#clock, logger });
     this.#lifecycle = new Lifecycle(logger);
     this.#peers = configuredPeers(settings);
     this.#addresses = new GroupAddresses(
@@ -169,6 +174,7 @@ export class Broker {
     });
     this.#replica = await openReplica({
       settings,
+      gate: this.#gate,
       peers: this.#peers,
       addresses: this.#addresses,
       clock: this.#groupClock,
@@ -206,6 +212,7 @@ export class Broker {
     this.#lifecycle.opened('memory watermark', () => memory.close());
     const services = openEdge({
       settings,
+      secret: this.#gate.secret,
       addresses: this.#addresses,
       messaging: this.#messaging,
       disk,
@@ -235,6 +242,7 @@ export class Broker {
     this.#servers = new Servers({
       settings,
       live: this.#live,
+      gate: this.#gate,
       logger: this.#logger,
       clock: this.#clock,
       groupClock: this.#groupClock,
@@ -310,6 +318,7 @@ export class Broker {
     const lists = new TopicLists(this.#replica.state);
     const registration = new RegistrationClient({
       addresses: this.#settings.namesrvAddr,
+      sign: this.#gate.secret?.signCall,
       registration: (knownVersion) =>
         brokerRegistration({
           knownVersion,

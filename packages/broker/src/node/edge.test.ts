@@ -14,6 +14,7 @@ test('a client that calls at another replica by now keeps what it works on', asy
   const lifecycle = new Lifecycle(silentLogger);
   const { registry } = openEdge({
     settings: loadConfig(brokerSettings, { flags: {} }),
+    secret: null,
     addresses: { forPeers: () => [] } as unknown as GroupAddresses,
     messaging,
     disk: {} as DiskWatermark,

@@ -1,5 +1,5 @@
 import { type Clock, type Lifecycle, type Logger } from '@raftmq/base';
-import { NameserverClient } from '@raftmq/protocol';
+import { NameserverClient, type ClusterSecret } from '@raftmq/protocol';
 import { type RoleStatus } from '@raftmq/raft';
 import { type RpcChannel } from '@raftmq/rpc';
 import { type GroupAddresses } from '../cluster/nameservers/addresses.js';
@@ -24,6 +24,7 @@ import { ClassicFinder } from '../cluster/classic/classic-finder.js';
 
 export interface EdgeOptions {
   readonly settings: BrokerSettings;
+  readonly secret: ClusterSecret | null;
   readonly addresses: GroupAddresses;
   readonly messaging: Messaging;
   readonly disk: DiskWatermark;
@@ -52,9 +53,9 @@ export function openEdge(options: EdgeOptions): Edge {
   const { settings, addresses, messaging, disk, memory, clock, logger, lifecycle, draining } =
     options;
   const role = (): RoleStatus => messaging.role;
-  const channels = new PeerChannels();
+  const channels = new PeerChannels(options.secret);
   lifecycle.opened('connections to peers', () => channels.close());
-  const nameservers = openNameservers(settings.namesrvAddr, lifecycle);
+  const nameservers = openNameservers(settings.namesrvAddr, options.secret, lifecycle);
   const directory = new GroupDirectory({
     ownGroup: settings.group,
     role,
@@ -145,12 +146,14 @@ export function openEdge(options: EdgeOptions): Edge {
 /** null without NameServers. */
 function openNameservers(
   namesrvAddr: readonly string[],
+  secret: ClusterSecret | null,
   lifecycle: Lifecycle,
 ): NameserverClient | null {
   if (namesrvAddr.length === 0) return null;
   const client = new NameserverClient({
     addresses: namesrvAddr,
     timeoutMs: ROUTE_QUERY_TIMEOUT_MS,
+    sign: secret?.signCall,
   });
   lifecycle.opened('route queries', () => client.close());
   return client;

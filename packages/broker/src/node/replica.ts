@@ -27,6 +27,7 @@ import {
   type Identity,
   type QueueIndex,
 } from '@raftmq/broker-store';
+import { type Gate } from '@raftmq/protocol';
 import {
   BootManifest,
   type GroupClock,
@@ -49,6 +50,7 @@ import { goOnAlone, joinsGroup, leaveBackedUpGroup, namedPeers } from './first-m
 
 export interface ReplicaOptions {
   readonly settings: BrokerSettings;
+  readonly gate: Gate;
   /** Ascending by id; empty for a group of one. */
   readonly peers: readonly Peer[];
   readonly addresses: GroupAddresses;
@@ -284,7 +286,7 @@ function openTransport(
   book: PeerBook,
   hasLog: (incarnation: string) => boolean,
 ): TcpTransport {
-  const { settings, peers, addresses, logger, clock } = options;
+  const { settings, gate, peers, addresses, logger, clock } = options;
   return new TcpTransport({
     cluster: settings.cluster,
     group: settings.group,
@@ -295,6 +297,10 @@ function openTransport(
     port: settings.raftPort,
     peers: new Map(peers.map((peer) => [peer.nodeId, joinHostPort(peer.raftHost, peer.raftPort)])),
     clientAddress: () => addresses.advertised,
+    guard: {
+      sign: (words) => gate.secret?.sign(words, null) ?? '',
+      refusalOf: (address, signature, words) => gate.refusalOfHello(address, signature, words),
+    },
     listensLater: book.isAlone,
     onDismissed: options.dismissed,
     clientAddressOf: (peer, address) => addresses.learn(peer, address),

@@ -10,9 +10,10 @@ import {
   type Clock,
   type Logger,
 } from '@raftmq/base';
-import { parseDelayLevels } from '@raftmq/protocol';
+import { GuardedServer, parseDelayLevels, type Gate } from '@raftmq/protocol';
 import { type GroupClock } from '@raftmq/raft';
-import { Health, HEALTH_SERVICE, newSignpost, RpcServer } from '@raftmq/rpc';
+import { Health, newSignpost, protoMethods } from '@raftmq/rpc';
+import { adminDoor } from '../doors/admin/admin-method.js';
 import { adminMethods } from '../doors/admin/admin-service.js';
 import { type AdminSource } from '../doors/admin/admin-source.js';
 import { type GroupAddresses } from '../cluster/nameservers/addresses.js';
@@ -22,6 +23,7 @@ import { type LiveSettings } from '../cluster/live-settings.js';
 import { PEER_SERVICE } from '../cluster/peers/peer-calls.js';
 import { ReplicaChanges } from '../doors/admin/replica-changes.js';
 import { messagingServiceMethods } from '../doors/grpc/methods.js';
+import { messagingDoor } from '../doors/grpc/needs.js';
 import { peerHandlers } from '../doors/grpc/peer-service.js';
 import { MESSAGING_SERVICE } from '../doors/grpc/pipeline.js';
 import { type EdgeServices } from '../doors/grpc/services.js';
@@ -50,6 +52,7 @@ const ONE_ADDRESS_SHARE = 0.75;
 interface ServedParts {
   readonly settings: BrokerSettings;
   readonly live: LiveSettings;
+  readonly gate: Gate;
   readonly logger: Logger;
   readonly clock: Clock;
   readonly groupClock: GroupClock;
@@ -72,7 +75,7 @@ interface ServedParts {
 export class Servers {
   readonly readiness: Readiness;
   readonly #parts: ServedParts;
-  #server!: RpcServer;
+  #server!: GuardedServer['rpc'];
   #observability!: ObservabilityServer;
 
   constructor(parts: ServedParts) {
@@ -90,7 +93,7 @@ export class Servers {
 
   /** Begins to listen; the lifecycle closes what was opened. */
   async open(): Promise<void> {
-    const { settings, services, disk, memory } = this.#parts;
+    const { settings, gate, services, disk, memory } = this.#parts;
     const { tlsCertFile, tlsKeyFile, dataDir } = settings;
     const progress = new ConsumerProgress(
       { ...this.#parts.replica, queueIndex: this.#parts.messaging.queues },
@@ -98,7 +101,7 @@ export class Servers {
     );
     const admin = this.#adminSource(progress);
     const remoting = this.#remotingDoor(services, admin);
-    const server = new RpcServer({
+    const doors = new GuardedServer(gate, {
       host: settings.host,
       port: settings.grpcPort,
       tls:
@@ -116,17 +119,24 @@ export class Servers {
         pendingBytesMax: memory.shareBytes,
       },
     });
-    this.#server = server;
-    for (const method of messagingServiceMethods(services)) server.register(method);
-    for (const method of adminMethods(services, admin)) server.register(method);
-    server.registerProto(PEER_SERVICE, { ...peerHandlers(services), ...remoting.peerHandlers() });
+    const server = (this.#server = doors.rpc);
+    doors.open(messagingDoor, messagingServiceMethods(services));
+    doors.open(adminDoor, adminMethods(services, admin));
+    doors.open(
+      { name: 'peer', needOf: () => 'broker' },
+      protoMethods(PEER_SERVICE, { ...peerHandlers(services), ...remoting.peerHandlers() }),
+    );
     const { readiness } = this;
     const ready = (): boolean => readiness.reasons().length === 0;
     const health = new Health({ ready, serviceName: MESSAGING_SERVICE, clock: this.#parts.clock });
-    server.registerProto(HEALTH_SERVICE, health.handlers);
+    doors.openHealth(health);
     const registry = createMetricsRegistry();
     const metrics = this.#metrics(services, disk, memory, progress, ready);
-    exposeMetrics(registry, [...brokerMetrics(metrics), ...server.remotingMetrics()]);
+    exposeMetrics(registry, [
+      ...brokerMetrics(metrics),
+      ...server.remotingMetrics(),
+      ...gate.metrics(),
+    ]);
     const forOperators = operatorMethods({
       settings: this.#parts.live,
       messaging: this.#parts.messaging,
@@ -137,7 +147,7 @@ export class Servers {
       groupClock: this.#parts.groupClock,
       unregistered: this.#parts.unregistered,
     });
-    for (const method of forOperators) server.register(method);
+    doors.open(adminDoor, forOperators);
     this.#observability = new ObservabilityServer({
       host: settings.metricsHost === '' ? settings.host : settings.metricsHost,
       port: settings.metricsPort,

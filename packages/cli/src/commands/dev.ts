@@ -1,10 +1,11 @@
 import { spawn } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { randomBytes } from 'node:crypto';
+import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { errorText, makeDirectories } from '@raftmq/base';
 import { type Command, type CommandContext } from '../command.js';
-import { type ClusterPlan, type DevOptions, planCluster } from '../dev/plan.js';
+import { type ClusterPlan, type DevOptions, planCluster, secretFileIn } from '../dev/plan.js';
 import { loopbackPortIsFree, PortAllocator } from '../dev/ports.js';
 import { clusterServes, entriesToApply } from '../dev/readiness.js';
 import { clearReadyFile } from '../dev/ready-file.js';
@@ -58,6 +59,7 @@ export const devCommand: Command = {
     'Ports that are taken are passed over: each node gets the next free block. The other defaults are',
     '10911 classic remoting, 10912 Raft and 5557 metrics; with --grpc-port 0 they are any ports, too.',
     'Logs are in DIR/logs. `raftmq broker --help` lists the settings for --set.',
+    'A broker of your own joins with --cluster-secret-file DIR/cluster-secret.',
   ],
   endsBySignal: true,
   run: runDev,
@@ -80,7 +82,7 @@ async function runDev(context: CommandContext): Promise<number> {
     : resolve(options.text('data'));
   let keep = !temporary;
   try {
-    makeLogDirectory(dataDir);
+    prepareDirectory(dataDir);
     return await runCluster(context, { ...wanted, dataDir }, readyFile);
   } catch (error) {
     if (!(error instanceof ClusterStartError)) throw error;
@@ -94,10 +96,16 @@ async function runDev(context: CommandContext): Promise<number> {
   }
 }
 
-/** The first thing that the nodes need; tells early that nothing can be written there. */
-function makeLogDirectory(dataDir: string): void {
+/** The first things that the nodes need; tells early that nothing can be written there. */
+function prepareDirectory(dataDir: string): void {
   try {
     makeDirectories(join(dataDir, 'logs'));
+    const secretFile = secretFileIn(dataDir);
+    if (!existsSync(secretFile))
+      writeFileSync(secretFile, `${randomBytes(32).toString('hex')}\n`, {
+        mode: 0o600,
+        flush: true,
+      });
   } catch (error) {
     throw new Error(
       `cannot write to ${dataDir}: ${errorText(error)}; choose another directory with --data`,

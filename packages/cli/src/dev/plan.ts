@@ -63,6 +63,11 @@ export async function planCluster(options: DevOptions, ports: PortAllocator): Pr
   return { namesrv, brokers };
 }
 
+/** Where the nodes find the secret of their cluster. */
+export function secretFileIn(dataDir: string): string {
+  return join(dataDir, 'cluster-secret');
+}
+
 /** `broker-a` … `broker-z`, then `broker-26` and so on. */
 function groupName(index: number): string {
   return `broker-${index < 26 ? String.fromCharCode(97 + index) : index}`;
@@ -79,7 +84,10 @@ function namesrvPlan(options: DevOptions, port: number, metricsPort: number): No
     metrics: `${HOST}:${metricsPort}`,
     dataDir: '',
     logFile: join(options.dataDir, 'logs', 'namesrv.log'),
-    args: ['namesrv', '--host', HOST, '--port', `${port}`, '--metrics-port', `${metricsPort}`],
+    args: [
+      ...['namesrv', '--host', HOST, '--port', `${port}`, '--metrics-port', `${metricsPort}`],
+      ...['--cluster-secret-file', secretFileIn(options.dataDir)],
+    ],
   };
 }
 
@@ -124,6 +132,7 @@ function brokerPlan(options: DevOptions, place: BrokerPlace): NodePlan {
       ...['--raft-port', `${own.raft}`],
       ...['--metrics-port', `${own.metrics}`],
       ...['--namesrv-addr', place.namesrv],
+      ...['--cluster-secret-file', secretFileIn(options.dataDir)],
       ...['--auto-create-topic', 'true'],
       ...place.extra,
     ],

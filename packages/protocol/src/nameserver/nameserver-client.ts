@@ -1,5 +1,5 @@
 import { errorText, MqError } from '@raftmq/base';
-import { RpcChannel, type RpcService } from '@raftmq/rpc';
+import { RpcChannel, type CallSigner, type RpcService } from '@raftmq/rpc';
 import { NAMESRV_SERVICE, type GroupRoute } from './registration-messages.js';
 
 interface NameserverClientOptions {
@@ -7,6 +7,8 @@ interface NameserverClientOptions {
   readonly addresses: readonly string[];
   /** Time for one NameServer to answer, before the next one is asked. Default 3 s. */
   readonly timeoutMs?: number;
+  /** Proves that a broker calls. */
+  readonly sign?: CallSigner | undefined;
 }
 
 interface Asked {
@@ -33,7 +35,7 @@ export class NameserverClient {
     }
     this.#timeoutMs = options.timeoutMs ?? TIMEOUT_MS;
     this.#asked = options.addresses.map((address) => {
-      const channel = new RpcChannel({ address, tls: null });
+      const channel = new RpcChannel({ address, tls: null, sign: options.sign });
       return { address, channel, service: channel.service(NAMESRV_SERVICE) };
     });
   }

@@ -8,9 +8,11 @@ import {
   decodeHello,
   decodeStanding,
   encodeAnswer,
+  helloWords,
   refusalOf,
   type Hello,
   type HelloAnswer,
+  type HelloGuard,
   type Identity,
 } from './hello.js';
 import { type PeerProbe } from './probe.js';
@@ -19,6 +21,7 @@ import { type Roster } from './roster.js';
 export interface AcceptorOptions {
   readonly self: () => Identity;
   readonly roster: Pick<Roster, 'isMember' | 'refusalOf'>;
+  readonly guard?: HelloGuard | undefined;
   readonly probeOf: (peer: NodeId) => PeerProbe;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -69,7 +72,7 @@ export class Acceptor {
     connection.listen({
       frame: (kind, control, body) => {
         if (hello === null) {
-          hello = this.#greet(connection, decodeHello(kind, control));
+          hello = this.#greet(connection, peerAddress, decodeHello(kind, control));
           cancelTimer();
         } else {
           this.#message(connection, hello, kind, control, body);
@@ -94,10 +97,12 @@ export class Acceptor {
     this.#live.delete(peer);
   }
 
-  #greet(connection: Connection, hello: Hello): Hello {
-    const { roster, probeOf } = this.#options;
+  #greet(connection: Connection, peerAddress: string, hello: Hello): Hello {
+    const { roster, guard, probeOf } = this.#options;
     const self = this.#options.self();
-    let refused = refusalOf(hello, self);
+    const words = helloWords(hello, hello.from, hello.to);
+    let refused =
+      guard?.refusalOf(peerAddress, hello.signature, words)?.message ?? refusalOf(hello, self);
     const unwanted = refused === null ? roster.refusalOf(hello) : null;
     refused ??= unwanted?.reason ?? null;
     const live = this.#live.get(hello.from);
@@ -107,8 +112,8 @@ export class Acceptor {
     const { incarnation, session } = self;
     const version = refused === null ? commonVersion(hello) : 0;
     const answer = (known: boolean, hasLog: boolean): void => {
-      const words = { refused: refused ?? '', incarnation, session, version, known, hasLog };
-      connection.send(encodeAnswer({ ...words, forGood: unwanted?.forGood ?? false }), []);
+      const told = { refused: refused ?? '', incarnation, session, version, known, hasLog };
+      connection.send(encodeAnswer({ ...told, forGood: unwanted?.forGood ?? false }), []);
     };
     if (refused !== null) {
       answer(false, false);

@@ -46,6 +46,22 @@ export interface Hello extends Life {
   /** `host:port` that clients reach the caller at; '' = it does not say. */
   readonly clientAddress: string;
   readonly claim: Claim;
+  /** Of {@link helloWords}; '' = none. */
+  readonly signature: string;
+}
+
+/** Tells replicas from those who only say so. */
+export interface HelloGuard {
+  /** @returns '' when there is nothing to sign with */
+  readonly sign: (words: string) => string;
+  /** @param address `host:port` of the caller @returns null = it may come in */
+  readonly refusalOf: (address: string, signature: string, words: string) => Error | null;
+}
+
+/** What is signed: a signature is good for one run of one replica, at one other. */
+export function helloWords(caller: Omit<Identity, 'nodeId'>, from: NodeId, to: NodeId): string {
+  const { cluster, group, incarnation, session, clientAddress } = caller;
+  return JSON.stringify([cluster, group, from, to, incarnation, session, clientAddress]);
 }
 
 /** The callee's only word. */
@@ -73,9 +89,14 @@ export interface Identity extends Life {
 }
 
 /** @returns the first frame of a connection from `self` to `to` */
-export function encodeHello(self: Identity, to: NodeId, claim = NO_CLAIM): Buffer {
+export function encodeHello(self: Identity, to: NodeId, claim = NO_CLAIM, signature = ''): Buffer {
   const texts = [self.cluster, self.group, self.incarnation, self.session, self.clientAddress];
-  const frame = newFrame(frameKind.hello, 28 + textsSizeBytes(texts) + claimSizeBytes(claim), 0);
+  const sizeBytes = 28 + textsSizeBytes(texts) + claimSizeBytes(claim);
+  const frame = newFrame(
+    frameKind.hello,
+    sizeBytes + (signature === '' ? 0 : textSizeBytes(signature)),
+    0,
+  );
   let at = FRAME_PREFIX_SIZE_BYTES;
   at = frame.writeUInt32BE(self.nodeId, at);
   at = frame.writeUInt32BE(to, at);
@@ -84,7 +105,8 @@ export function encodeHello(self: Identity, to: NodeId, claim = NO_CLAIM): Buffe
   at = writeInt64(frame, self.admittedAt, at);
   at = writeInt64(frame, self.starts, at);
   for (const text of texts) at = writeText(frame, text, at);
-  writeClaim(frame, claim, at);
+  at = writeClaim(frame, claim, at);
+  if (signature !== '') writeText(frame, signature, at);
   return sealFrame(frame);
 }
 
@@ -104,8 +126,20 @@ export function decodeHello(kind: number, control: Buffer): Hello {
   const session = reader.text();
   const clientAddress = reader.ended ? '' : reader.text();
   const claim = readClaim(reader);
+  const signature = reader.ended ? '' : reader.text();
   const life = { incarnation, session, admittedAt, starts };
-  return { cluster, group, from, to, versionMin, versionMax, clientAddress, claim, ...life };
+  return {
+    cluster,
+    group,
+    from,
+    to,
+    versionMin,
+    versionMax,
+    clientAddress,
+    claim,
+    signature,
+    ...life,
+  };
 }
 
 /** Why a hello is refused by itself, whoever the members are; null = it is of this group. */
@@ -182,11 +216,11 @@ function claimSizeBytes({ address }: Claim): number {
   return 17 + textSizeBytes(address);
 }
 
-function writeClaim(frame: Buffer, claim: Claim, from: number): void {
+function writeClaim(frame: Buffer, claim: Claim, from: number): number {
   let at = writeInt64(frame, claim.lastTerm, from);
   at = writeInt64(frame, claim.lastIndex, at);
   frame[at++] = claim.hasChanged ? 1 : 0;
-  writeText(frame, claim.address, at);
+  return writeText(frame, claim.address, at);
 }
 
 function readClaim(reader: ControlReader): Claim {

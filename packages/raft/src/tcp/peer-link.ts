@@ -6,8 +6,10 @@ import {
   decodeAnswer,
   encodeHello,
   encodeStanding,
+  helloWords,
   type Claim,
   type HelloAnswer,
+  type HelloGuard,
   type Identity,
 } from './hello.js';
 import { type PeerProbe } from './probe.js';
@@ -15,6 +17,7 @@ import { type PeerProbe } from './probe.js';
 export interface PeerLinkOptions {
   readonly self: () => Identity;
   readonly claim: () => Claim;
+  readonly guard?: HelloGuard | undefined;
   readonly peer: NodeId;
   /** Where the peer is now; null = not known yet. Asked before each attempt. */
   readonly address: () => string | null;
@@ -123,7 +126,7 @@ export class PeerLink {
   }
 
   #dial(): void {
-    const { self, claim, peer, dial, clock, helloTimeoutMs } = this.#options;
+    const { self, claim, guard, peer, dial, clock, helloTimeoutMs } = this.#options;
     const address = this.#options.address();
     if (this.#stopped) return;
     this.#address = address;
@@ -139,7 +142,9 @@ export class PeerLink {
       closed: (failure) => this.#closed(connection, failure),
     });
     this.#told = this.#news();
-    connection.send(encodeHello(self(), peer, claim()), []);
+    const caller = self();
+    const signature = guard?.sign(helloWords(caller, caller.nodeId, peer));
+    connection.send(encodeHello(caller, peer, claim(), signature), []);
   }
 
   #answered(connection: Connection, kind: number, control: Buffer): void {

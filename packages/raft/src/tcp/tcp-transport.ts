@@ -7,7 +7,7 @@ import { type Life } from '../log/peer-record.js';
 import { type GroupView, type Transport, type TransportReceiver } from '../ports.js';
 import { Acceptor } from './acceptor.js';
 import { Connection, dial } from './connection.js';
-import { type Hello, type HelloAnswer, type Identity } from './hello.js';
+import { type Hello, type HelloAnswer, type HelloGuard, type Identity } from './hello.js';
 import { PeerLink } from './peer-link.js';
 import { newPeerProbe, type PeerProbe } from './probe.js';
 import { Roster } from './roster.js';
@@ -29,6 +29,8 @@ export interface TcpTransportOptions {
   readonly clientAddress?: () => string;
   /** A peer told where clients reach it; at each of its connections. */
   readonly clientAddressOf?: (peer: NodeId, address: string) => void;
+  /** Left out: every caller is believed. */
+  readonly guard?: HelloGuard;
   /** A group of one opens no port until `listen` is called. */
   readonly listensLater?: boolean;
   /** Called once: this replica was removed or replaced, has noted that on disk, and talks to nobody any more. */
@@ -94,6 +96,7 @@ export class TcpTransport implements Transport {
     this.#acceptor = new Acceptor({
       self: () => this.#self,
       roster: this.#roster,
+      guard: options.guard,
       probeOf: (peer) => this.#probeOf(peer),
       clock,
       logger,
@@ -245,6 +248,7 @@ export class TcpTransport implements Transport {
     const link = new PeerLink({
       self: () => this.#self,
       peer,
+      guard: this.#options.guard,
       claim: () => this.#roster.claim,
       address: () => this.#roster.addressOf(peer),
       dismissed: (reason) => this.#dismissed(reason),

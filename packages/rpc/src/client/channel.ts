@@ -25,7 +25,16 @@ export interface RpcChannelOptions {
   /** Pauses between attempts to connect. Default 100 ms, growing to 5 s. */
   readonly reconnectMinMs?: number;
   readonly reconnectMaxMs?: number;
+  /** Has the last word on the headers of every call. */
+  readonly sign?: CallSigner | undefined;
 }
+
+/** @param request null for a stream of requests @returns the headers that travel */
+export type CallSigner = (
+  path: string,
+  headers: RequestHeaders,
+  request: Buffer | null,
+) => RequestHeaders;
 
 export interface CallSettings {
   /** Wall-clock time at which the call fails with DEADLINE_EXCEEDED; null = never. */
@@ -57,6 +66,7 @@ export class RpcChannel {
   readonly #limits: ConnectionLimits;
   readonly #reconnectMinMs: number;
   readonly #reconnectMaxMs: number;
+  readonly #sign: CallSigner | undefined;
   readonly #host: string;
   readonly #port: number;
   /** For new calls; one that the server told us to leave ends by itself. */
@@ -69,6 +79,7 @@ export class RpcChannel {
 
   constructor(options: RpcChannelOptions) {
     this.address = options.address;
+    this.#sign = options.sign;
     const { tls } = options;
     this.#tls = tls === null ? null : { verify: tls.verify, roots: new RootCertificates(tls) };
     const colon = options.address.lastIndexOf(':');
@@ -97,7 +108,7 @@ export class RpcChannel {
   /** One request, one answer; bytes on both sides. The answer is a view that stays valid. */
   unary(path: string, request: Buffer, settings: CallSettings): Promise<Buffer> {
     return new Promise((resolve, reject) => {
-      const call = this.#begin(path, settings, new UnaryAnswer(path, resolve, reject));
+      const call = this.#begin(path, request, settings, new UnaryAnswer(path, resolve, reject));
       call.write(request);
       call.end();
     });
@@ -106,7 +117,7 @@ export class RpcChannel {
   /** One request, many answers; ends when the iterator ends, and is cancelled when the loop is left early. */
   serverStream(path: string, request: Buffer, settings: CallSettings): AsyncIterable<Buffer> {
     const answers = new AnswerStream();
-    const call = this.#begin(path, settings, answers);
+    const call = this.#begin(path, request, settings, answers);
     answers.attach(call);
     call.write(request);
     call.end();
@@ -117,7 +128,7 @@ export class RpcChannel {
   allAnswers(path: string, request: Buffer, settings: CallSettings): Promise<Buffer[]> {
     return new Promise((resolve, reject) => {
       const answers: Buffer[] = [];
-      const call = this.#begin(path, settings, {
+      const call = this.#begin(path, request, settings, {
         message: (answer) => void answers.push(answer),
         closed: (failure) => (failure === null ? resolve(answers) : reject(failure)),
       });
@@ -129,7 +140,7 @@ export class RpcChannel {
   /** Messages in both directions. */
   bidi(path: string, settings: CallSettings): RpcStream<Buffer, Buffer> {
     try {
-      return this.#begin(path, settings, null);
+      return this.#begin(path, null, settings, null);
     } catch (error) {
       return new FailedStream(error as Error);
     }
@@ -152,9 +163,11 @@ export class RpcChannel {
 
   #begin(
     path: string,
-    { deadlineMs, headers = NO_HEADERS, signal }: CallSettings,
+    request: Buffer | null,
+    { deadlineMs, headers: given = NO_HEADERS, signal }: CallSettings,
     listener: StreamListener<Buffer> | null,
   ): ClientCall {
+    const headers = this.#sign?.(path, given, request) ?? given;
     checkHeaders(path, headers);
     const deadlineAtMs =
       deadlineMs === null ? Infinity : performance.now() + (deadlineMs - Date.now());

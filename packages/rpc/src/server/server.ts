@@ -1,6 +1,5 @@
 import { type Socket } from 'node:net';
 import {
-  assert,
   systemClock,
   type Clock,
   type Logger,
@@ -14,8 +13,7 @@ import { Connections } from './connections.js';
 import { FrontDoor, type FrontDoorProbe } from './front-door.js';
 import { affordableConnections } from './open-files.js';
 import { type ConnectionProbe, LIGHT_FRAMES_MAX } from '../http2/frames/limits.js';
-import { loadService } from '../load.js';
-import { protoMethod } from '../proto-method.js';
+import { protoMethods } from '../proto-method.js';
 import { type RpcStatus } from '../status.js';
 import { TlsDoor } from './tls-door.js';
 import { type RemotingHandler } from '../remoting/connection.js';
@@ -214,12 +212,7 @@ export class RpcServer {
    * @param serviceName in full, such as `raftmq.namesrv.v1.NameServer`
    */
   registerProto(serviceName: string, handlers: ProtoHandlers): void {
-    const service = loadService(serviceName);
-    for (const [name, handler] of Object.entries(handlers)) {
-      const method = service.get(name);
-      assert(method !== undefined, `${serviceName} has the method ${name}`);
-      this.register(protoMethod(method, handler));
-    }
+    for (const method of protoMethods(serviceName, handlers)) this.register(method);
   }
 
   /**

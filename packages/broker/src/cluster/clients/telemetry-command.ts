@@ -1,4 +1,5 @@
-import { type SettingsMessage } from '@raftmq/protocol';
+import { errorText, MqError } from '@raftmq/base';
+import { type Resource, type ResourceMessage, type SettingsMessage } from '@raftmq/protocol';
 import { loadMessage, type MessageCodec } from '@raftmq/rpc';
 
 /** `apache.rocketmq.v2.TelemetryCommand`, decoded. `command` names the member of the oneof that is present. */
@@ -22,4 +23,20 @@ let codec: MessageCodec<TelemetryCommand> | null = null;
 export function telemetryCommandCodec(): MessageCodec<TelemetryCommand> {
   codec ??= loadMessage<TelemetryCommand>('apache.rocketmq.v2.TelemetryCommand');
   return codec;
+}
+
+/** @throws MqError BAD_REQUEST */
+export function decodeTelemetryCommand(bytes: Buffer): TelemetryCommand {
+  try {
+    return telemetryCommandCodec().decode(bytes);
+  } catch (error) {
+    throw new MqError('BAD_REQUEST', `not a TelemetryCommand: ${errorText(error)}`, {
+      cause: error,
+    });
+  }
+}
+
+/** A topic or a group of Settings; one that is missing has no name. */
+export function resourceOf(message: ResourceMessage | null | undefined): Resource {
+  return { namespace: message?.resourceNamespace ?? '', name: message?.name ?? '' };
 }

@@ -1,15 +1,15 @@
 import { MqError, type Clock } from '@raftmq/base';
-import { parseClientLanguage, type BodyDigestName, type ClientLanguage } from '@raftmq/protocol';
+import {
+  FORWARDED_AGE_HEADER,
+  FORWARDED_GROUP_HEADER,
+  FORWARDED_HEADER,
+  FORWARDED_PEER_HEADER,
+  parseClientLanguage,
+  type BodyDigestName,
+  type ClientLanguage,
+} from '@raftmq/protocol';
 import { type CallContext } from '@raftmq/rpc';
 
-/** Header that counts how often a request was passed on between replicas. */
-export const FORWARDED_HEADER = 'x-raftmq-forwarded';
-/** Header with the address of the client of a request that was passed on. */
-export const FORWARDED_PEER_HEADER = 'x-raftmq-peer';
-/** Header with the time that a request spent at the replica that passed it on, in milliseconds. */
-export const FORWARDED_AGE_HEADER = 'x-raftmq-age-ms';
-/** Header with the broker group that a request was passed on to. */
-export const FORWARDED_GROUP_HEADER = 'x-raftmq-group';
 /** A request travels from the replica that the client knows to the one that can answer, and no further. */
 export const FORWARD_HOPS_MAX = 1;
 
@@ -33,7 +33,7 @@ export interface EdgeCall {
 }
 
 /**
- * Reads the headers that matter.
+ * Reads the headers that matter. Ours can be believed: the gate lets only brokers say that a call was passed on.
  * @param timeoutMaxMs cap of the time left, also used when the caller set no deadline
  */
 export function edgeCall(context: CallContext, clock: Clock, timeoutMaxMs: number): EdgeCall {

@@ -6,17 +6,16 @@ import {
   type CancelTimer,
   type Clock,
 } from '@raftmq/base';
-import { peekStatusCode } from '@raftmq/protocol';
-import { type RoleStatus } from '@raftmq/raft';
-import { isRpcError, rpcErrorToMqError, type RpcChannel, type StreamWriter } from '@raftmq/rpc';
 import {
   FORWARDED_AGE_HEADER,
   FORWARDED_HEADER,
   FORWARDED_GROUP_HEADER,
   FORWARDED_PEER_HEADER,
-  FORWARD_HOPS_MAX,
-  type EdgeCall,
-} from './edge-call.js';
+  peekStatusCode,
+} from '@raftmq/protocol';
+import { type RoleStatus } from '@raftmq/raft';
+import { isRpcError, rpcErrorToMqError, type RpcChannel, type StreamWriter } from '@raftmq/rpc';
+import { FORWARD_HOPS_MAX, type EdgeCall } from './edge-call.js';
 import { type LeaderWatch } from './leader-watch.js';
 
 export interface ForwarderOptions {

@@ -9,13 +9,15 @@ import {
   type Steps,
 } from '@raftmq/base';
 import { NAMESRV_SERVICE, type RegistrationAck, type RouteTopic } from '@raftmq/protocol';
-import { loadService, RpcChannel, type RpcStream } from '@raftmq/rpc';
+import { loadService, RpcChannel, type CallSigner, type RpcStream } from '@raftmq/rpc';
 import { type Registration } from './broker-registration.js';
 
 export interface NameserverLinkOptions {
   readonly address: string;
   /** @param knownVersion of the topics that the NameServer has, null = none */
   readonly registration: (knownVersion: number | null) => Registration;
+  /** Proves that a broker calls. */
+  readonly sign?: CallSigner | undefined;
   readonly logger: Logger;
   readonly clock: Clock;
   readonly intervalMs: number;
@@ -51,6 +53,7 @@ export class NameserverLink {
     this.#channel = new RpcChannel({
       address: options.address,
       tls: null,
+      sign: options.sign,
       keepaliveMs: KEEPALIVE_MS,
       keepaliveTimeoutMs: KEEPALIVE_MS,
       reconnectMinMs: RETRY_MIN_MS,

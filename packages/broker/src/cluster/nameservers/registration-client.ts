@@ -1,4 +1,5 @@
 import { type Clock, type Logger, systemClock } from '@raftmq/base';
+import { type CallSigner } from '@raftmq/rpc';
 import { type Registration } from './broker-registration.js';
 import { NameserverLink } from './nameserver-link.js';
 
@@ -10,6 +11,8 @@ export interface RegistrationClientOptions {
    * @param knownVersion of the topics that the NameServer has, null = none
    */
   readonly registration: (knownVersion: number | null) => Registration;
+  /** Proves that a broker calls. */
+  readonly sign?: CallSigner | undefined;
   readonly logger: Logger;
   readonly clock?: Clock;
   /** Pause between two registrations without a change. Default 30 s. */
@@ -34,6 +37,7 @@ export class RegistrationClient {
         new NameserverLink({
           address,
           registration: options.registration,
+          sign: options.sign,
           logger: options.logger,
           clock: this.#clock,
           intervalMs: options.intervalMs ?? INTERVAL_MS,

@@ -1,4 +1,5 @@
 import { errorText, type Logger } from '@raftmq/base';
+import { type ClusterSecret } from '@raftmq/protocol';
 import { RpcChannel } from '@raftmq/rpc';
 import { joinHostPort } from '../node-settings.js';
 import { type ReplicaAddress } from '../../messaging.js';
@@ -66,13 +67,25 @@ export class PeerCalls {
 /** Connections to other brokers by address, made at first use and kept. The owner closes them. */
 export class PeerChannels {
   readonly #channels = new Map<string, RpcChannel>();
+  readonly #secret: ClusterSecret | null;
+
+  /** @param secret signs every call */
+  constructor(secret: ClusterSecret | null) {
+    this.#secret = secret;
+  }
 
   /** @param address `host:port` of a broker's gRPC port */
   to(address: string): RpcChannel {
     let channel = this.#channels.get(address);
     if (channel === undefined) {
       // A broker that restarts is back within a second: do not let the pauses between attempts grow beyond that.
-      channel = new RpcChannel({ address, tls: null, reconnectMinMs: 50, reconnectMaxMs: 500 });
+      channel = new RpcChannel({
+        address,
+        tls: null,
+        reconnectMinMs: 50,
+        reconnectMaxMs: 500,
+        sign: this.#secret?.signCall,
+      });
       this.#channels.set(address, channel);
     }
     return channel;

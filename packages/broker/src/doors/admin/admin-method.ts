@@ -1,10 +1,11 @@
 import { isMqError, MqError } from '@raftmq/base';
-import { statusCode, statusOf } from '@raftmq/protocol';
+import { statusCode, statusOf, type GrpcDoor } from '@raftmq/protocol';
 import { loadService, RpcError, type ProtoMethod, type RawMethod } from '@raftmq/rpc';
 import { edgeCall, requireOwnGroup, type EdgeCall } from '../../cluster/forwarding/edge-call.js';
 import { reportUnexpected, type EdgeServices } from '../grpc/services.js';
 import { countCall } from '../edge-probe.js';
 import { writeLongAnswer } from './long-answer.js';
+import { ADMIN_NEEDS, type AdminMethod, type Names } from './needs.js';
 
 const SERVICE = 'raftmq.admin.v1.Admin';
 
@@ -14,6 +15,17 @@ interface Result {
 }
 
 export const DONE: Result = { code: statusCode.OK, message: 'OK' };
+
+/** The door of operators. A call that is refused ends with a gRPC status: not all answers have room for a result. */
+export const adminDoor: GrpcDoor = {
+  name: 'admin',
+  needOf(method) {
+    const need = ADMIN_NEEDS[method as AdminMethod];
+    if (typeof need !== 'function') return need;
+    const { request } = loadService(SERVICE).get(method)!;
+    return ({ bytes }) => need(decodeRequest<Names>(request, method, bytes));
+  },
+};
 
 /** What the methods of the service have in common. */
 export interface AdminContext {
@@ -33,7 +45,7 @@ export const inResult = (result: Result, lists: object | void): object => ({ res
 /** A method that the group's leader answers, wherever it is called. */
 export function atLeader<Request extends object>(
   { services, methods }: AdminContext,
-  name: string,
+  name: AdminMethod,
   shape: (result: Result, lists: object | void) => object,
   handle: (request: Request) => Promise<object | void>,
 ): RawMethod {
@@ -67,7 +79,7 @@ export function atLeader<Request extends object>(
 /** A method that the replica which was asked answers for itself. */
 export function here<Request extends object>(
   { services, methods }: AdminContext,
-  name: string,
+  name: AdminMethod,
   handle: (request: Request) => object | Promise<object>,
 ): RawMethod {
   const { path, request: requests, response } = methods.get(name)!;

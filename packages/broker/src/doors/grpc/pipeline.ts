@@ -8,13 +8,14 @@ import {
   type EdgeCall,
 } from '../../cluster/forwarding/edge-call.js';
 import { countCall } from '../edge-probe.js';
+import { type MessagingMethod } from './needs.js';
 import { reportUnexpected, type EdgeServices } from './services.js';
 
 /** The service that clients call. */
 export const MESSAGING_SERVICE = 'apache.rocketmq.v2.MessagingService';
 
 /** Path of a method of the messaging service. */
-export function methodPath(method: string): string {
+export function methodPath(method: MessagingMethod): string {
   return `/${MESSAGING_SERVICE}/${method}`;
 }
 
@@ -24,7 +25,7 @@ export function methodPath(method: string): string {
  */
 export function unaryMethod(
   services: EdgeServices,
-  method: string,
+  method: MessagingMethod,
   handle: (call: EdgeCall, request: Buffer) => Promise<Buffer>,
 ): RawMethod {
   const probe = services.probe.method(method);
@@ -55,7 +56,7 @@ export function unaryMethod(
  */
 export function streamMethod(
   services: EdgeServices,
-  method: string,
+  method: MessagingMethod,
   handle: (call: EdgeCall, request: Buffer, writer: StreamWriter<Buffer>) => Promise<number>,
   fail: (writer: StreamWriter<Buffer>, status: Status, nowMs: number) => void,
 ): RawMethod {

@@ -8,9 +8,9 @@ import {
   messageType,
   statusCode,
   type SendResponse,
+  FORWARDED_HEADER,
 } from '@raftmq/protocol';
 import { RpcError, type RpcChannel } from '@raftmq/rpc';
-import { FORWARDED_HEADER } from '../../cluster/forwarding/edge-call.js';
 import { callContext, callUnary, EdgeFixture } from '../../testing/edge-fixture.js';
 import { testMessage } from '../../testing/service-fixture.js';
 import { sendMessage } from './send-message.js';

@@ -1,4 +1,4 @@
-import { errorText, isMqError, MqError, type CancelTimer } from '@raftmq/base';
+import { isMqError, MqError, type CancelTimer } from '@raftmq/base';
 import {
   ALL_MESSAGES,
   mergeSettings,
@@ -6,8 +6,6 @@ import {
   parseMessageFilter,
   statusOf,
   type ClientLanguage,
-  type ResourceMessage,
-  type Resource,
   type SettingsMessage,
   type Status,
   type SubscriptionEntryMessage,
@@ -35,6 +33,8 @@ import {
 } from '../../cluster/clients/client-registry.js';
 import { fitBackoff } from './node-backoff.js';
 import {
+  decodeTelemetryCommand,
+  resourceOf,
   telemetryCommandCodec,
   type TelemetryCommand,
 } from '../../cluster/clients/telemetry-command.js';
@@ -212,7 +212,7 @@ class TelemetrySession implements ClientStream {
       if (questions.failed(this.#call.clientId, this, error)) return;
       throw error;
     }
-    const command = decode(bytes);
+    const command = decodeTelemetryCommand(bytes);
     const { settings } = command;
     if (command.command !== 'settings' || settings === null || settings === undefined) {
       // Answers to commands that were never sent, or too late, and commands of newer clients.
@@ -234,7 +234,7 @@ class TelemetrySession implements ClientStream {
   #answerTo(settings: SettingsMessage): SettingsMessage {
     const group = settings.subscription?.group;
     const behaviour = group
-      ? groupBehaviour(this.#services, groupOf(resource(group), this.#call))
+      ? groupBehaviour(this.#services, groupOf(resourceOf(group), this.#call))
       : null;
     const { liteSubscriptionsMax } = this.#services.settings;
     const { language } = this.#call;
@@ -284,16 +284,6 @@ class TelemetrySession implements ClientStream {
   }
 }
 
-function decode(bytes: Buffer): TelemetryCommand {
-  try {
-    return telemetryCommandCodec().decode(bytes);
-  } catch (error) {
-    throw new MqError('BAD_REQUEST', `not a TelemetryCommand: ${errorText(error)}`, {
-      cause: error,
-    });
-  }
-}
-
 function differsBeyondWaits(before: SettingsMessage | null, now: SettingsMessage): boolean {
   return (
     before?.subscription?.fifo !== now.subscription?.fifo ||
@@ -315,7 +305,7 @@ function describe(
     return {
       clientType,
       group: null,
-      topics: settings.publishing.topics.map((topic) => topicOf(resource(topic), call)),
+      topics: settings.publishing.topics.map((topic) => topicOf(resourceOf(topic), call)),
       filters: null,
     };
   }
@@ -324,12 +314,12 @@ function describe(
     const topics = new Set<string>();
     const filters = new Map<string, string>();
     for (const { topic, expression } of subscriptions) {
-      const name = topicOf(resource(topic), call);
+      const name = topicOf(resourceOf(topic), call);
       topics.add(name);
       const key = filterKey(expression, call);
       if (key !== null) filters.set(name, key);
     }
-    const groupName = groupOf(resource(group), call);
+    const groupName = groupOf(resourceOf(group), call);
     return { clientType, group: groupName, topics: [...topics], filters };
   }
   throw new MqError('BAD_REQUEST', 'Settings must hold either a publishing or a subscription part');
@@ -355,10 +345,6 @@ function filterKey(
 }
 
 /** A name as the generic codec gives it; an absent one has no name, which no check lets through. */
-function resource(message: ResourceMessage | null | undefined): Resource {
-  return { namespace: message?.resourceNamespace ?? '', name: message?.name ?? '' };
-}
-
 function checkClientProperties(properties: Readonly<Record<string, string>>): void {
   const entries = Object.entries(properties);
   let total = 0;

@@ -10,10 +10,10 @@ import {
   transactionSource,
   type EndTransactionRequest,
   type Status,
+  FORWARDED_HEADER,
 } from '@raftmq/protocol';
 import { RpcError, type RpcChannel } from '@raftmq/rpc';
 import { UNKNOWN_TRANSACTION } from '../../leader/transactions/decisions.js';
-import { FORWARDED_HEADER } from '../../cluster/forwarding/edge-call.js';
 import {
   callContext,
   callUnary,

@@ -2,6 +2,7 @@ import { errorTable, isMqError, MqError } from '@raftmq/base';
 import {
   answerCode,
   failureAnswer,
+  FORWARDED_GROUP_HEADER,
   requestCode,
   statusCode,
   statusOf,
@@ -23,7 +24,7 @@ import {
 import { type ClientSearch } from '../../cluster/classic/classic-clients.js';
 import { type FrameQuestion } from '../../cluster/classic/classic-finder.js';
 import { type QueueClaim } from '../../cluster/classic/queue-owners.js';
-import { edgeCall, FORWARDED_GROUP_HEADER } from '../../cluster/forwarding/edge-call.js';
+import { edgeCall } from '../../cluster/forwarding/edge-call.js';
 import { isNotAvailable } from '../../cluster/forwarding/forwarder.js';
 import { PEER_SERVICE } from '../../cluster/peers/peer-calls.js';
 import { countCall } from '../edge-probe.js';

@@ -1,0 +1,74 @@
+import { onCluster, onGroup, onTopic, type Action, type Need } from '@raftmq/protocol';
+
+/** Each method knows which of these its request has. */
+export interface Names {
+  readonly name: string;
+  readonly topic: string;
+  readonly group: string;
+}
+
+const cluster =
+  (action: Action): Need<Names> =>
+  () => [onCluster(action)];
+const topic =
+  (action: Action): Need<Names> =>
+  (request) => [onTopic(request.topic, action)];
+const group =
+  (action: Action): Need<Names> =>
+  (request) => [onGroup(request.group, action)];
+/** Ids and positions lead to messages of any topic, whichever the request names. */
+const anyTopic =
+  (action: Action): Need<Names> =>
+  () => [onTopic('', action)];
+
+/** The name in a request that holds a whole topic or group. */
+const nameIn = (config: unknown): string => (config as Names | null)?.name ?? '';
+
+/** What each method of `raftmq.admin.v1.Admin` needs. */
+export const ADMIN_NEEDS = {
+  PutTopic: (request) => [onTopic(nameIn(request.topic), 'Create')],
+  DeleteTopic: ({ name }) => [onTopic(name, 'Delete')],
+  ListTopics: ({ name }) => [onTopic(name, name === '' ? 'List' : 'Get')],
+  GetTopicStorage: topic('Get'),
+  PutTopicRetention: topic('Update'),
+  PurgeTopic: topic('Delete'),
+
+  PutGroup: (request) => [onGroup(nameIn(request.group), 'Update')],
+  DeleteGroup: ({ name }) => [onGroup(name, 'Delete')],
+  ListGroups: ({ name }) => [onGroup(name, name === '' ? 'List' : 'Get')],
+  ResetOffset: group('Update'),
+  ListDeadLetters: group('Get'),
+  ResendDeadLetters: group('Update'),
+  PrintStack: group('Get'),
+  VerifyMessage: (request) => [onGroup(request.group, 'Update'), onTopic('', 'Get')],
+
+  QueryMessages: topic('Get'),
+  ListMessages: topic('Get'),
+  GetMessage: anyTopic('Get'),
+  TraceMessage: anyTopic('Get'),
+  ListTransactions: topic('Get'),
+  GetTransaction: anyTopic('Get'),
+  ResumeTransactions: anyTopic('Update'),
+  DecideTransaction: anyTopic('Update'),
+
+  GetHealth: cluster('Get'),
+  GetRaftStatus: cluster('Get'),
+  MeasureProcess: cluster('Get'),
+  ListClients: cluster('Get'),
+  ListSettings: cluster('Get'),
+  ListBrokerGroups: cluster('Get'),
+  PutSetting: cluster('Update'),
+  TransferLeadership: cluster('Update'),
+  ChangeReplicas: cluster('Update'),
+  PrepareMove: cluster('Update'),
+  JoinCluster: cluster('Update'),
+  RetireFromCluster: cluster('Update'),
+  ForgetBrokerGroup: cluster('Update'),
+  // A copy holds everything, also the key of receipt handles.
+  CopyState: cluster('Update'),
+  CopyLog: cluster('Update'),
+  SyncMetadata: 'broker',
+} satisfies Record<string, Need<Names>>;
+
+/** The methods of which it is said what they need: no other can be made. */
+export type AdminMethod = keyof typeof ADMIN_NEEDS;

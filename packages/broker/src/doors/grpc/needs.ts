@@ -1,0 +1,98 @@
+import {
+  decodeAckMessageRequest,
+  decodeChangeInvisibleDurationRequest,
+  decodeEndTransactionRequest,
+  decodeForwardToDeadLetterRequest,
+  decodeGroupOffsetRequest,
+  decodeHeartbeatRequest,
+  decodeNotifyClientTerminationRequest,
+  decodePullMessageRequest,
+  decodeQueryAssignmentRequest,
+  decodeQueryOffsetRequest,
+  decodeQueryRouteRequest,
+  decodeRecallMessageRequest,
+  decodeReceiveMessageRequest,
+  decodeSendMessageRequest,
+  decodeSyncLiteSubscriptionRequest,
+  encodeStatusResponse,
+  onGroup,
+  onTopic,
+  parseClientLanguage,
+  resolveGroup,
+  resolveTopic,
+  statusOf,
+  type Action,
+  type GrpcDoor,
+  type GrpcRequest,
+  type Permission,
+  type Resource,
+} from '@raftmq/protocol';
+import { decodeTelemetryCommand, resourceOf } from '../../cluster/clients/telemetry-command.js';
+
+/** What a request names. */
+interface Named {
+  readonly group?: Resource | null;
+  readonly topic?: Resource;
+}
+
+/** The same actions on the group and the topic of a request, by the names that handlers give them. */
+function on(
+  decode: (bytes: Buffer) => Named,
+  ...actions: Action[]
+): (request: GrpcRequest) => Permission[] {
+  return ({ bytes, context }) => {
+    const { group, topic } = decode(bytes);
+    const namespace = context.header('x-mq-namespace') ?? '';
+    return [
+      ...(group ? [onGroup(resolveGroup(group, namespace), ...actions)] : []),
+      ...(topic ? [onTopic(resolveTopic(topic, namespace), ...actions)] : []),
+    ];
+  };
+}
+
+/** Of one command of the stream: Settings name resources, answers to our questions do not. */
+function telemetry(request: GrpcRequest): Permission[] {
+  const { publishing, subscription } = decodeTelemetryCommand(request.bytes).settings ?? {};
+  const need = (named: Named, action: Action): Permission[] => on(() => named, action)(request);
+  return [
+    ...(publishing?.topics ?? []).map((topic) => need({ topic: resourceOf(topic) }, 'Pub')),
+    ...(subscription ? [need({ group: resourceOf(subscription.group) }, 'Sub')] : []),
+    ...(subscription?.subscriptions ?? []).map(({ topic }) =>
+      need({ topic: resourceOf(topic) }, 'Sub'),
+    ),
+  ].flat();
+}
+
+const NEEDS = {
+  QueryRoute: on(decodeQueryRouteRequest, 'Pub', 'Sub', 'Get'),
+  QueryAssignment: on(decodeQueryAssignmentRequest, 'Sub'),
+  Heartbeat: on(decodeHeartbeatRequest, 'Sub'),
+  Telemetry: telemetry,
+  NotifyClientTermination: on(
+    (bytes) => ({ group: decodeNotifyClientTerminationRequest(bytes) }),
+    'Sub',
+  ),
+  SendMessage: on((bytes) => decodeSendMessageRequest(bytes, { peer: '', nowMs: 0 }), 'Pub'),
+  RecallMessage: on(decodeRecallMessageRequest, 'Pub'),
+  EndTransaction: on(decodeEndTransactionRequest, 'Pub'),
+  ReceiveMessage: on(decodeReceiveMessageRequest, 'Sub'),
+  AckMessage: on(decodeAckMessageRequest, 'Sub'),
+  ChangeInvisibleDuration: on(decodeChangeInvisibleDurationRequest, 'Sub'),
+  ForwardMessageToDeadLetterQueue: on(decodeForwardToDeadLetterRequest, 'Sub'),
+  SyncLiteSubscription: on(decodeSyncLiteSubscriptionRequest, 'Sub'),
+  PullMessage: on(decodePullMessageRequest, 'Sub'),
+  UpdateOffset: on(decodeGroupOffsetRequest, 'Sub', 'Update'),
+  GetOffset: on(decodeGroupOffsetRequest, 'Sub', 'Get'),
+  QueryOffset: on(decodeQueryOffsetRequest, 'Sub', 'Get'),
+};
+
+/** The methods of the messaging service of which it is said what they need: no other can be made. */
+export type MessagingMethod = keyof typeof NEEDS;
+
+/** The door of version 5 clients. Every answer of the service begins with a Status, and that is where they look. */
+export const messagingDoor: GrpcDoor = {
+  name: 'grpc',
+  needOf: (method) => NEEDS[method as MessagingMethod],
+  refusal: (error, context) =>
+    encodeStatusResponse(statusOf(error, parseClientLanguage(context.header('x-mq-language')))),
+};
