@@ -365,6 +365,8 @@ describe('both protocols crossed', () => {
     expect(again).toMatchObject([{ messageId, reconsumeTimes: 1 }]);
     await sendBack(again);
     await commit('fails', 1);
+    const retries = { ...pullFields('fails'), topic: '%RETRY%fails', commitOffset: 1 };
+    await client.ok('UPDATE_CONSUMER_OFFSET', retries);
     expect(await admin.resendDeadLetters('broker-a', 'fails', [0])).toMatchObject([{ sent: true }]);
     expect(await receive('fails', 1)).toMatchObject([{ messageId, queueOffset: 1 }]);
   });

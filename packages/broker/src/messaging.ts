@@ -197,6 +197,8 @@ export interface ReceiveRequest {
    * who listens, also when the older one, held back on its way, comes after it.
    */
   readonly ageMs?: number;
+  /** The caller is a classic member, which is in the member list under its own name and reads `%RETRY%group` itself. */
+  readonly isClassic?: true;
   /** Aborted when the caller is gone: what it would have got stays visible. */
   readonly signal: CancelSignal;
 }
@@ -208,6 +210,8 @@ export interface DeliveredMessage {
   /** From 1. */
   readonly deliveryAttempt: number;
   readonly invisibleMs: number;
+  /** Of a classic retry that failed in another topic of the group than the one asked for. */
+  readonly topic?: string;
 }
 
 export interface AckTarget {

@@ -24,6 +24,8 @@ import { OnceOnly } from './send/once-only.js';
 import { createMessagingProbe, type MessagingProbe } from './common/probe.js';
 import { Puller } from './receive/puller.js';
 import { QueueChoice } from './send/queue-choice.js';
+import { QueueShares } from './receive/queue-shares.js';
+import { LeftRetries } from './receive/left-retries.js';
 import { ReceiptCalls } from './receive/receipt-calls.js';
 import { ReceiptSecret } from './common/receipt-secret.js';
 import { Receiver } from './receive/receiver.js';
@@ -83,6 +85,7 @@ export class MessagingService implements Messaging, StateListener {
   readonly consumers: ConsumerCalls;
   readonly receipts: ReceiptCalls;
   readonly keptOffsets: KeptOffsets;
+  readonly shares: QueueShares;
   /** Dead letters for those who look after them. */
   readonly deadLetterResend: DeadLetterResend;
   readonly #state: BrokerStateMachine;
@@ -195,8 +198,10 @@ export class MessagingService implements Messaging, StateListener {
       unseenMs: settings.renewUnseenMs,
     });
     this.#attempts = new Attempts(shared);
+    const shares = (this.shares = new QueueShares({ ...shared, polls }));
     this.#receiver = new Receiver({
       ...shared,
+      shares,
       queueIndex: queues,
       deadLetters,
       secret,
@@ -219,6 +224,8 @@ export class MessagingService implements Messaging, StateListener {
       secret,
       receiver: this.#receiver,
       puller: new Puller({ ...shared, queueIndex, polls }),
+      shares,
+      leftRetries: new LeftRetries({ ...shared, receiver: this.#receiver }),
       groupOffsets,
       lite: this.#lite,
       renewals: this.#renewals,
@@ -286,6 +293,7 @@ export class MessagingService implements Messaging, StateListener {
       this.#offsets.forgetTopic(topic);
       this.#queueChoice.forgetTopic(topic);
       this.#receiver.forgetTopic(topic);
+      this.shares.forgetTopic(topic);
       this.#polls.failAll(new MqError('TOPIC_NOT_FOUND', `topic ${topic} was deleted`), topic);
     }
     const { groupsChanged } = news;

@@ -173,6 +173,9 @@ export class Servers {
   }
 
   #remotingDoor(edge: Edge, admin: AdminSource): RemotingDoor {
+    const { shares } = this.#parts.messaging;
+    edge.classic.here.watchSharing((group, isSharing) => shares.setClassic(group, isSharing));
+    shares.watch((group) => edge.classic.here.notify(group));
     return new RemotingDoor({
       ...edge,
       admin,
@@ -181,7 +184,7 @@ export class Servers {
       settings: this.#parts.settings,
       messaging: this.#parts.messaging,
       stored: this.#querySource().messages,
-      owners: new QueueOwners(this.#parts.clock, edge.peers),
+      owners: new QueueOwners(this.#parts.clock, edge.peers, shares),
       storeHost: this.#parts.addresses.storeHost,
       delayLevelsMs: parseDelayLevels(this.#parts.settings.messageDelayLevel),
       directions: () => this.#directions(),

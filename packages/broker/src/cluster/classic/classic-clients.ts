@@ -65,6 +65,12 @@ export class ClassicClients {
   readonly #byAddress = new Map<string, Client>();
   readonly #members = new Map<string, Set<Client>>();
   #sizeBytes = 0;
+  #sharing: (group: string, isSharing: boolean) => void = () => undefined;
+
+  /** Who wants to know whether a group has members here that share queues out; it may hear the same twice. */
+  watchSharing(changed: (group: string, isSharing: boolean) => void): void {
+    this.#sharing = changed;
+  }
 
   /** Replaces what is known of a client. @throws MqError TOO_MANY_REQUESTS */
   heartbeat(
@@ -90,7 +96,7 @@ export class ClassicClients {
     for (const group of client.consumers.keys()) {
       if (before.has(group)) continue;
       this.#members.set(group, (this.#members.get(group) ?? new Set<Client>()).add(client));
-      this.#notify(group);
+      this.notify(group);
     }
   }
 
@@ -135,6 +141,16 @@ export class ClassicClients {
     });
   }
 
+  /** The members share the queues out anew. */
+  notify(consumerGroup: string): void {
+    const sharing = [...(this.#members.get(consumerGroup) ?? [])].filter(
+      ({ consumers }) => consumers.get(consumerGroup)!.messageModel !== 'BROADCASTING',
+    );
+    this.#sharing(consumerGroup, sharing.length > 0);
+    for (const { connection } of sharing)
+      connection.tell({ code: requestCode.NOTIFY_CONSUMER_IDS_CHANGED, fields: { consumerGroup } });
+  }
+
   /** The connection is open. */
   #client(connection: RemotingConnection, identity: Identity): Client {
     const known = this.#byAddress.get(connection.peer);
@@ -159,14 +175,6 @@ export class ClassicClients {
     const members = this.#members.get(group)!;
     members.delete(client);
     if (members.size === 0) this.#members.delete(group);
-    else this.#notify(group);
-  }
-
-  /** The members share the queues out anew. */
-  #notify(consumerGroup: string): void {
-    for (const { connection, consumers } of this.#members.get(consumerGroup)!) {
-      if (consumers.get(consumerGroup)!.messageModel === 'BROADCASTING') continue;
-      connection.tell({ code: requestCode.NOTIFY_CONSUMER_IDS_CHANGED, fields: { consumerGroup } });
-    }
+    this.notify(group);
   }
 }

@@ -1,4 +1,5 @@
 import { MqError, type Clock } from '@raftmq/base';
+import { type QueueShares } from '../../leader/receive/queue-shares.js';
 import { type PeerCalls } from '../peers/peer-calls.js';
 
 /** Queues of a group that a client asks for, or gives up. */
@@ -22,10 +23,16 @@ const NOTE_TIMEOUT_MS = 300;
 export class QueueOwners {
   readonly #clock: Clock;
   readonly #peers: Pick<PeerCalls, 'askOthers'>;
+  readonly #shares: Pick<QueueShares, 'locked'>;
   /** By `group/topic/queueId`, oldest first. */
   readonly #locks = new Map<string, { readonly clientId: string; readonly untilMs: number }>();
 
-  constructor(clock: Clock, peers: Pick<PeerCalls, 'askOthers'>) {
+  constructor(
+    clock: Clock,
+    peers: Pick<PeerCalls, 'askOthers'>,
+    shares: Pick<QueueShares, 'locked'>,
+  ) {
+    this.#shares = shares;
     this.#clock = clock;
     this.#peers = peers;
   }
@@ -66,8 +73,11 @@ export class QueueOwners {
     const lock = { clientId, untilMs: this.#clock.monotonicMs() + OWNED_MS };
     for (const queue of queues) {
       const key = `${group}/${queue}`;
-      if (owns || this.#locks.get(key)?.clientId === clientId) this.#locks.delete(key);
+      if (!owns && this.#locks.get(key)?.clientId !== clientId) continue;
+      this.#locks.delete(key);
       if (owns) this.#locks.set(key, lock);
+      const [topic = '', queueId] = queue.split('/');
+      this.#shares.locked({ group, topic, queueId: Number(queueId) }, owns);
     }
   }
 

@@ -10,6 +10,7 @@ import {
   encodeTopicResource,
   OK_STATUS,
   parseMessageFilter,
+  splitFullName,
   statusCode,
   storedBodySizeBytes,
   type BodyDigestName,
@@ -253,8 +254,10 @@ async function writeMessages(
   for (let i = 0; i < messages.length; i++) {
     if (writer.closed) return i;
     // One frame per message: clients of several languages refuse frames above 4 MiB, which a body alone may reach.
-    if (!writer.write(encodeReceiveMessagePart(messages[i]!, topic, digest, room)))
-      await writer.drained();
+    const message = messages[i]!;
+    const own =
+      message.topic === undefined ? topic : encodeTopicResource(splitFullName(message.topic));
+    if (!writer.write(encodeReceiveMessagePart(message, own, digest, room))) await writer.drained();
   }
   writer.write(encodeReceiveDeliveryTimestamp(nowMs));
   return messages.length;

@@ -17,9 +17,9 @@ export const clientMethods: Methods = {
     },
   },
   GET_CONSUMER_LIST_BY_GROUP: {
-    async here({ classic }, { fields }) {
+    async atLeader(services, { fields }) {
       const group = fields.group();
-      const consumerIdList = (await classic.members(group)).map(({ clientId }) => clientId);
+      const consumerIdList = await memberIds(services, group);
       if (consumerIdList.length === 0)
         throw new MqError(
           'PRECONDITION_FAILED',
@@ -43,6 +43,24 @@ export const clientMethods: Methods = {
     },
   },
 };
+
+/**
+ * Among whom classic members share the queues out: themselves, and a stand-in for each member of version 5 that reads all their
+ * topics. Stand-ins are sorted behind real ids, so the one queue of the retry topic stays with a classic member.
+ */
+export async function memberIds(
+  { classic, messaging }: RemotingServices,
+  group: string,
+): Promise<string[]> {
+  const members = await classic.members(group);
+  const topics = new Set(members.flatMap((one) => one.subscriptions.map(({ topic }) => topic)));
+  topics.delete(retryTopic(group));
+  const length = messaging.shares.receivers(group, [...topics]);
+  return [
+    ...members.map(({ clientId }) => clientId),
+    ...Array.from({ length }, (_, i) => `~v5-${i}`),
+  ];
+}
 
 async function heartbeat(
   services: RemotingServices,

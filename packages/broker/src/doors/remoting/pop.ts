@@ -16,6 +16,7 @@ import { chosenMode } from '../../leader/metadata/request-modes.js';
 import { READABLE, type AckTarget } from '../../messaging.js';
 import { groupBehaviour } from '../grpc/services.js';
 import { consumedQueue, type Call, type Methods, type RemotingServices } from './call.js';
+import { memberIds } from './clients.js';
 import { classicFilter, handOut, pollingMs } from './pull.js';
 
 /** Of a POP_CK, the words that clients read; our receipt handle follows them. */
@@ -23,7 +24,7 @@ const HANDLE_AT = 8;
 
 /** Consumers that let the broker share the queues out. POP is what version 5 calls receive: the same leases. */
 export const popMethods: Methods = {
-  QUERY_ASSIGNMENT: { here: assignment },
+  QUERY_ASSIGNMENT: { atLeader: assignment },
   POP_MESSAGE: { atLeader: pop },
   ACK_MESSAGE: {
     async atLeader({ messaging }, { fields }) {
@@ -49,10 +50,8 @@ export const popMethods: Methods = {
   },
 };
 
-async function assignment(
-  { directory, classic, settings, messaging }: RemotingServices,
-  { request }: Call,
-): Promise<FrameContent> {
+async function assignment(services: RemotingServices, { request }: Call): Promise<FrameContent> {
+  const { directory, settings, messaging } = services;
   const body = Values.ofJson(request.body);
   const topic = body.topic();
   const isShared = body.text('messageModel', '') !== 'BROADCASTING';
@@ -67,7 +66,7 @@ async function assignment(
     return ids.map((queueId) => ({ brokerName, queueId, topic }));
   });
   if (isShared && mode === 'PULL') {
-    const members = (await classic.members(body.group())).map(({ clientId }) => clientId).sort();
+    const members = (await memberIds(services, body.group())).sort();
     const place = members.indexOf(body.text('clientId'));
     // It keeps what it has.
     if (place < 0) return jsonAnswer({});
@@ -112,6 +111,7 @@ async function pop(services: RemotingServices, call: Call): Promise<FrameContent
     pollingMs: pollingMs(services, call, fields.integer('pollTime')),
     filter: classicFilter(fields.text('expType', ''), fields.text('exp', '')),
     attemptId: null,
+    isClassic: true,
   });
   const popTime = services.clock.wallMs();
   const records = messages.flatMap(({ record, receiptHandle, deliveryAttempt }) => {

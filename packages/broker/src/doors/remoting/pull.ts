@@ -177,6 +177,9 @@ async function committedOffset(services: RemotingServices, call: Call): Promise<
   // Who asks begins here.
   keptOffsets.hearReset(queue);
   if (offset !== null) return fieldsAnswer({ offset });
+  // Members of version 5 read such a queue from its first message: the client must not choose its end.
+  if (services.messaging.shares.isShared(queue))
+    return fieldsAnswer({ offset: await offsetOf(services, call, { kind: 'beginning' }) });
   if (
     call.fields.flag('setZeroIfNotFound', true) &&
     services.stored.isYoung(queue.topic, queue.queueId, YOUNG_BYTES)
@@ -188,11 +191,13 @@ async function committedOffset(services: RemotingServices, call: Call): Promise<
 async function commitOffset(services: RemotingServices, call: Call): Promise<FrameContent> {
   const queue = await consumedQueue(services, call);
   const offset = call.fields.between('commitOffset', 0, Number.MAX_SAFE_INTEGER);
+  const { keptOffsets, shares } = services.messaging;
+  shares.used(queue);
   // With members of version 5 the group may be ahead of this one, which then does not mean to go back.
-  await services.messaging.keptOffsets.commit(
+  await keptOffsets.commit(
     queue,
     offset,
-    async () => (await services.members.find(queue.group)).length === 0,
+    async () => !shares.isShared(queue) && (await services.members.find(queue.group)).length === 0,
   );
   return SUCCESS;
 }

@@ -26,6 +26,10 @@ export interface MessagingProbe {
   receivesRefused: number;
   /** Read by pull calls, without a lease. */
   messagesPulled: number;
+  /** Times that a member of version 5 joined or left a group with classic members. */
+  sharesChanged: number;
+  /** Sent back by classic members, and handed to those of version 5. */
+  classicRetriesReceived: number;
   offsetUpdates: number;
   /** Times that a group was put somewhere else. */
   offsetResets: number;
@@ -51,6 +55,8 @@ export function createMessagingProbe(): MessagingProbe {
     deliveriesAborted: 0,
     receivesRefused: 0,
     messagesPulled: 0,
+    sharesChanged: 0,
+    classicRetriesReceived: 0,
     offsetUpdates: 0,
     offsetResets: 0,
   };

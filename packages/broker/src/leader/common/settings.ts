@@ -56,6 +56,14 @@ export const messagingSettings = {
     max: 10_000,
     doc: 'How long a receive without polling time waits for a queue that another delivery has locked.',
   }),
+  pulledQueueHoldMs: ms({
+    default: 10_000,
+    min: 100,
+    max: 600_000,
+    doc:
+      'In a group with members of both protocols, a queue goes to those of version 5 when no classic member has pulled or ' +
+      'committed there for so long. Keep it above the 5 s between the commits of classic clients, or messages come twice.',
+  }),
   clientExpiryMs: ms({
     default: settingsDefaults.clientExpiryMs,
     min: 30_000,

@@ -7,6 +7,7 @@ import {
   decodeStoredMessage,
   prepareStoredMessage,
   propertyName,
+  retryTopic,
   type PreparedMessage,
   type StoredHost,
   type StoredMessage,
@@ -210,7 +211,11 @@ export class DeadLetters {
     const { state } = this.#options.tables.delivery(from.group, from.topic, from.queueId) ?? {};
     const history = state?.history(offset) ?? null;
     const attempts = Math.max(history?.attempts ?? 1, cause.attempts);
-    const card = [propertyName.DLQ_ORIGIN_TOPIC, from.topic];
+    const failedIn =
+      from.topic === retryTopic(from.group)
+        ? message.properties.get(propertyName.RETRY_TOPIC)
+        : undefined;
+    const card = [propertyName.DLQ_ORIGIN_TOPIC, failedIn ?? from.topic];
     card.push(propertyName.DLQ_ORIGIN_MESSAGE_ID, message.messageId);
     card.push(deadLetterProperty.REASON, cause.reason);
     card.push(deadLetterProperty.ATTEMPTS, String(attempts));

@@ -107,6 +107,11 @@ export class Attempts {
     for (const resolve of open.over) resolve();
   }
 
+  /** Whether a call of that name is open, or was given something. */
+  knows(key: string | null): boolean {
+    return key !== null && (this.#open.has(key) || this.#find(key) !== null);
+  }
+
   /** The call gets these leases. */
   answered(call: ReceiveCall, leases: PlacedLease[]): void {
     const { attemptKey: key, group, topic, madeAtMs } = call;

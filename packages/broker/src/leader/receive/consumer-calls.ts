@@ -16,7 +16,9 @@ import {
 } from '../../messaging.js';
 import { type GroupOffsets } from '../offsets/group-offsets.js';
 import { type Leadership } from '../common/leadership.js';
+import { type LeftRetries } from './left-retries.js';
 import { type Puller } from './puller.js';
+import { type QueueShares } from './queue-shares.js';
 import { type ReceiptSecret } from '../common/receipt-secret.js';
 import { type Receiver } from './receiver.js';
 import { type Renewals } from './renewals.js';
@@ -31,6 +33,8 @@ export interface ConsumerCallsOptions {
   readonly secret: ReceiptSecret;
   readonly receiver: Receiver;
   readonly puller: Puller;
+  readonly shares: QueueShares;
+  readonly leftRetries: LeftRetries;
   readonly groupOffsets: GroupOffsets;
   readonly lite: LiteService;
   readonly renewals: Renewals;
@@ -70,6 +74,12 @@ export class ConsumerCalls implements ConsumerMessaging {
       await secret.ensure();
       await this.#begin(request.group, request.topic);
     }
+    const { leftRetries } = this.#options;
+    if (leftRetries.mayHaveSome(request)) {
+      const retries = await leftRetries.receive(request, sinceMs);
+      if (retries.length > 0) return retries;
+      leadership.need();
+    }
     if (hasBegun) return receiver.receive(request, sinceMs);
     const messages = await receiver.receive(request, sinceMs);
     // What it got says that it reads the topic; where it found nothing, that has to be remembered.
@@ -99,11 +109,14 @@ export class ConsumerCalls implements ConsumerMessaging {
     if (!leadership.role.writable) return;
     renewals.gone(clientId, group);
     lite.clientGone(clientId, group);
+    this.#options.shares.receiverGone(clientId, group);
   }
 
   clientLost(clientId: string, silenceMs: number): void {
     const { leadership, renewals } = this.#options;
-    if (leadership.role.writable) renewals.lost(clientId, silenceMs);
+    if (!leadership.role.writable) return;
+    renewals.lost(clientId, silenceMs);
+    this.#options.shares.receiverGone(clientId, null);
   }
 
   clientSeen(clientId: string): void {
@@ -119,7 +132,7 @@ export class ConsumerCalls implements ConsumerMessaging {
     assert(request.batchSize > 0, 'a pull call asks for messages');
     if (names.group(request.group) === null) await names.createGroup(request.group);
     leadership.need();
-    return puller.pull(request);
+    return this.#options.shares.pull(request, puller);
   }
 
   async updateOffset(queue: GroupQueue, offset: number): Promise<number> {

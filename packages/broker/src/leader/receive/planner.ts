@@ -14,6 +14,7 @@ import {
   type QueueLock,
   type QueuePlan,
 } from './queue-locks.js';
+import { type QueueShares } from './queue-shares.js';
 import {
   EFFORT_MAX,
   SKIP_RECORD_MIN,
@@ -32,6 +33,7 @@ export interface PlannerOptions {
   readonly settings: MessagingSettings;
   readonly homes: Homes;
   readonly passedOver: PassedOver;
+  readonly shares: QueueShares;
 }
 
 /** How far a look at several queues has come when it reaches the next one. */
@@ -77,6 +79,7 @@ export class Planner {
     const batchSize = call.batchSizeMax;
     const effort = { left: EFFORT_MAX };
     const isLarge = queues.length > QUEUES_OF_SMALL_TOPICS;
+    const heldFor = this.#options.shares.heldFor(call);
     const plans: QueuePlan[] = [];
     let unread: QueuePlan | null = null;
     let together: readonly PlannedCall[] | null = null;
@@ -86,6 +89,11 @@ export class Planner {
     let limitedQueues = 0;
     for (let i = 0; i < queues.length && messages < batchSize && effort.left > 0; i++) {
       const lock = queues[(first + i) % queues.length]!;
+      const heldMs = heldFor?.(lock.queueId) ?? 0;
+      if (heldMs > 0) {
+        lookAgainAtMs = Math.min(lookAgainAtMs, this.#options.clock.wallMs() + heldMs);
+        continue;
+      }
       const restsUntilMs = isLarge ? this.#restsUntil(topic, group, lock) : null;
       if (restsUntilMs !== null) {
         lookAgainAtMs = Math.min(lookAgainAtMs, restsUntilMs);

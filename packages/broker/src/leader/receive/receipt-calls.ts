@@ -1,5 +1,5 @@
 import { MqError } from '@raftmq/base';
-import { type ReceiptHandle } from '@raftmq/protocol';
+import { retryTopic, type ReceiptHandle } from '@raftmq/protocol';
 import { type AckTarget, type ReceiptMessaging } from '../../messaging.js';
 import { type DeliveryOutcome } from '../../state/deliveries/delivery.js';
 import { type ChangeInvisibleResult, type LeasedOffset } from '../../state/commands/index.js';
@@ -35,22 +35,30 @@ export class ReceiptCalls implements ReceiptMessaging {
     const { leadership, secret, proposer, probe } = this.#options;
     leadership.need();
     const answers: (MqError | null)[] = new Array<MqError | null>(targets.length).fill(null);
+    /** By queue id; those of the group's retry topic by its complement. */
     const byQueue = new Map<number, { readonly at: number[]; readonly targets: LeasedOffset[] }>();
     for (let i = 0; i < targets.length; i++) {
-      const receipt = secret.parse(targets[i]!.receiptHandle, group, topic);
+      const { receiptHandle } = targets[i]!;
+      const own = secret.parse(receiptHandle, group, topic);
+      const receipt = own ?? secret.parse(receiptHandle, group, retryTopic(group));
       if (receipt === null) {
         answers[i] = forgedReceipt();
         continue;
       }
-      let queue = byQueue.get(receipt.queueId);
-      if (queue === undefined) byQueue.set(receipt.queueId, (queue = { at: [], targets: [] }));
+      const key = own === null ? ~receipt.queueId : receipt.queueId;
+      let queue = byQueue.get(key);
+      if (queue === undefined) byQueue.set(key, (queue = { at: [], targets: [] }));
       queue.at.push(i);
       queue.targets.push({ offset: receipt.queueOffset, leaseId: receipt.leaseId });
     }
     if (byQueue.size > 0) {
       const records: ProposedRecord[] = [];
-      for (const [queueId, queue] of byQueue) {
-        records.push({ command: { kind: 'ack', group, topic, queueId, targets: queue.targets } });
+      for (const [key, queue] of byQueue) {
+        const from = key < 0 ? retryTopic(group) : topic;
+        const queueId = key < 0 ? ~key : key;
+        records.push({
+          command: { kind: 'ack', group, topic: from, queueId, targets: queue.targets },
+        });
       }
       const results = (await proposer.propose(records)) as readonly (readonly DeliveryOutcome[])[];
       let record = 0;
@@ -69,14 +77,14 @@ export class ReceiptCalls implements ReceiptMessaging {
 
   async changeInvisible(
     group: string,
-    topic: string,
+    named: string,
     target: AckTarget,
     invisibleMs: number,
     suspend: boolean,
   ): Promise<string> {
     const { leadership, secret, proposer, probe } = this.#options;
     leadership.need();
-    const receipt = this.#parse(target, group, topic);
+    const { receipt, topic } = this.#parse(target, group, named);
     const { queueId, queueOffset, leaseId, attempt } = receipt;
     const result = (await proposer.command({
       kind: 'change-invisible',
@@ -99,7 +107,7 @@ export class ReceiptCalls implements ReceiptMessaging {
 
   async forwardToDeadLetterQueue(
     group: string,
-    topic: string,
+    named: string,
     target: AckTarget,
     cause?: DeadLetterCause,
   ): Promise<void> {
@@ -108,7 +116,8 @@ export class ReceiptCalls implements ReceiptMessaging {
     if (!tables.groups.has(group)) {
       throw new MqError('CONSUMER_GROUP_NOT_FOUND', `consumer group ${group} does not exist`);
     }
-    const { queueId, queueOffset, leaseId } = this.#parse(target, group, topic);
+    const { receipt, topic } = this.#parse(target, group, named);
+    const { queueId, queueOffset, leaseId } = receipt;
     const delivery = tables.delivery(group, topic, queueId);
     const outcome = delivery?.state.check(queueOffset, leaseId) ?? 'stale';
     // Moved before, or acknowledged: there is nothing left to do.
@@ -121,9 +130,16 @@ export class ReceiptCalls implements ReceiptMessaging {
     await deadLetters.move({ group, topic, queueId }, [queueOffset], cause);
   }
 
-  #parse(target: AckTarget, group: string, topic: string): ReceiptHandle {
-    const receipt = this.#options.secret.parse(target.receiptHandle, group, topic);
-    if (receipt !== null) return receipt;
+  /** @returns also the topic of the lease: the one named, or the group's retry topic, see `LeftRetries` */
+  #parse(
+    target: AckTarget,
+    group: string,
+    named: string,
+  ): { receipt: ReceiptHandle; topic: string } {
+    for (const topic of [named, retryTopic(group)]) {
+      const receipt = this.#options.secret.parse(target.receiptHandle, group, topic);
+      if (receipt !== null) return { receipt, topic };
+    }
     this.#options.probe.staleReceipts++;
     throw forgedReceipt();
   }

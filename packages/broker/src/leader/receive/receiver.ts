@@ -16,6 +16,7 @@ import { PassedOver } from './passed-over.js';
 import { Planner } from './planner.js';
 import { type PollRegistry } from './poll-registry.js';
 import { QueueLocks, type PlannedCall, type QueuePlan } from './queue-locks.js';
+import { type QueueShares } from './queue-shares.js';
 import { type Renewals } from './renewals.js';
 import { SelectedRecords, type RecordLog } from './selected-records.js';
 import { type RecordAtHand } from './selection.js';
@@ -31,6 +32,7 @@ export interface ReceiverOptions {
   readonly attempts: Attempts;
   readonly renewals: Renewals;
   readonly homes: Homes;
+  readonly shares: QueueShares;
   readonly polls: PollRegistry;
   readonly leadership: Leadership;
   readonly clock: Clock;

@@ -374,6 +374,18 @@ export function deliveryMetrics(source: MetricsSource): ProbedMetric[] {
       labels,
     ),
     counter(
+      'raftmq_shared_group_changes_total',
+      'Times that a member of version 5 joined or left a group with classic members.',
+      one(() => messaging.sharesChanged),
+      labels,
+    ),
+    counter(
+      'raftmq_classic_retries_received_total',
+      'Messages that classic members sent back, handed to members of version 5.',
+      one(() => messaging.classicRetriesReceived),
+      labels,
+    ),
+    counter(
       'raftmq_offset_updates_total',
       'Offsets committed by UpdateOffset.',
       one(() => messaging.offsetUpdates),

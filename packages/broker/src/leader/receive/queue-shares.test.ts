@@ -1,0 +1,127 @@
+import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import { createPrng } from '@raftmq/base';
+import { ALL_MESSAGES, storedBody } from '@raftmq/protocol';
+import { type GroupQueue } from '../../messaging.js';
+import { ServiceFixture } from '../../testing/service-fixture.js';
+import { settle } from '../../testing/single-node.js';
+
+/* What depends on time. Frame by frame: test/integration/both-protocols.test.ts. */
+
+const HOLD_MS = 10_000;
+const QUEUE: GroupQueue = { group: 'g', topic: 'T', queueId: 0 };
+
+let fixture: ServiceFixture;
+beforeEach(async () => {
+  fixture = await ServiceFixture.start({ pulledQueueHoldMs: HOLD_MS });
+  await fixture.service.metadata.putTopic({ name: 'T', type: 'NORMAL', queues: 1, permission: 6 });
+  fixture.service.shares.setClassic('g', true);
+});
+afterEach(() => fixture.service.stop());
+
+async function pull(offset: number, pollingMs = 0): Promise<{ bodies: string[]; next: number }> {
+  const { signal } = new AbortController();
+  const request = { ...QUEUE, offset, batchSize: 4, pollingMs, filter: ALL_MESSAGES, signal };
+  const answer = fixture.service.consumers.pull(request);
+  await settle();
+  await fixture.clock.advance(pollingMs === 0 ? 1 : HOLD_MS / 2);
+  const { records, nextOffset } = await answer;
+  return { bodies: records.map((record) => storedBody(record).toString()), next: nextOffset };
+}
+
+test('a poll that waits gets a queue when classic members have not used it for the hold time', async () => {
+  await fixture.send('a', 'b');
+  await pull(0);
+  await fixture.service.keptOffsets.commit(QUEUE, 1);
+  let got: unknown = null;
+  void fixture.receive({ pollingMs: 3 * HOLD_MS }).then((messages) => (got = messages));
+  await fixture.clock.advance(HOLD_MS - 100);
+  fixture.service.shares.used(QUEUE);
+  await fixture.clock.advance(HOLD_MS - 100);
+  expect(got).toBeNull();
+  await fixture.clock.advance(200);
+  expect(got).toMatchObject([{ body: 'b', attempt: 1 }]);
+});
+
+test('a lock keeps a queue for as long as its owner may consume, and no longer', async () => {
+  await fixture.send('a');
+  fixture.service.shares.locked(QUEUE, true);
+  await fixture.clock.advance(29_000);
+  expect(await fixture.receive()).toEqual([]);
+  await fixture.clock.advance(1_001);
+  expect(await fixture.receive()).toMatchObject([{ body: 'a' }]);
+});
+
+test('in a shared topic a pull comes back within the hold time, to say that it is still there', async () => {
+  await fixture.receive();
+  expect(await pull(0, 20_000)).toEqual({ bodies: [], next: 0 });
+});
+
+test('a lease that does not end holds a classic member up for the hold time only', async () => {
+  await fixture.send('a', 'b', 'c');
+  const [, b] = await fixture.receive({ invisibleMs: 3_600_000 });
+  await fixture.ack('g', b!.handle);
+  for (let i = 0; i < 2; i++) {
+    expect(await pull(0)).toEqual({ bodies: [], next: 0 });
+    await fixture.clock.advance(HOLD_MS / 2);
+  }
+  expect(await pull(0)).toEqual({ bodies: ['a', 'c'], next: 3 });
+});
+
+test('a member that polls no more has no share; one that is classic never had one', async () => {
+  await fixture.receive({ clientId: 'silent' });
+  await fixture.receive({ clientId: 'pop', isClassic: true });
+  expect(fixture.service.shares.receivers('g', ['T', 'elsewhere'])).toBe(1);
+  await fixture.clock.advance(3 * HOLD_MS + 1);
+  expect(fixture.service.shares.receivers('g', ['T'])).toBe(0);
+});
+
+test.each([false, true])(
+  'a queue that changes hands at random: all is consumed, and the offset passes nothing else (in order: %s)',
+  async (fifo) => {
+    const { service, clock, state } = fixture;
+    const COUNT = 300;
+    const random = createPrng(16);
+    await service.metadata.putGroup({ name: 'g', fifo, maxAttempts: 1_000 });
+    await fixture.send(...Array.from({ length: COUNT }, (_, n) => String(n)));
+    const consumed = new Map<number, string>();
+    const consume = (body: string, by: string): void => {
+      if (fifo && body !== '0') expect(consumed.has(Number(body) - 1)).toBe(true);
+      consumed.set(Number(body), by);
+    };
+    let [offset, committed, term] = [0, 0, 1];
+    const pullOn = async (): Promise<void> => {
+      const { bodies, next } = await pull(offset);
+      for (const body of bodies) consume(body, 'classic');
+      offset = next;
+    };
+    const receiveSome = async (): Promise<void> => {
+      const messages = await fixture.receive({ batchSize: 4 });
+      for (const { body, handle } of messages.slice(0, random.pick([1, 4, 4]))) {
+        consume(body, 'v5');
+        await fixture.ack('g', handle);
+      }
+    };
+    const steps = [
+      pullOn,
+      receiveSome,
+      receiveSome,
+      () => service.keptOffsets.commit(QUEUE, offset),
+      () => clock.advance(random.pick([HOLD_MS / 3, HOLD_MS])),
+      async () => {
+        service.shares.setClassic('g', false);
+        service.shares.setClassic('g', true);
+        state.roleChanged({ role: 'follower', term: ++term, leaderId: 1, writable: false });
+        state.roleChanged({ role: 'leader', term: ++term, leaderId: 0, writable: true });
+        await settle();
+      },
+    ];
+    for (let step = 0; step < 5_000 && committed < COUNT; step++) {
+      await random.pick(steps)();
+      const now = (await service.consumers.committedOffset(QUEUE)) ?? 0;
+      expect(now).toBeGreaterThanOrEqual(committed);
+      for (; committed < now; committed++) expect(consumed.has(committed)).toBe(true);
+    }
+    expect(committed).toBe(COUNT);
+    expect(new Set(consumed.values())).toEqual(new Set(['classic', 'v5']));
+  },
+);
