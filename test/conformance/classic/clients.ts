@@ -1,32 +1,46 @@
 /**
  * RocketMQ's classic Java client against three replicas. Needs Java 11 and Maven.
  *
- *   npm run build && node .build/test/conformance/classic/clients.js [--version 5.5.0]... [ROUND]...
+ *   npm run build && node .build/test/conformance/classic/clients.js [--version 5.5.0]... [--example-jar FILE] [ROUND]...
  *
- * Rounds: `quickstart`, Producer and Consumer of release 5.5.0; `calm`, all scenarios, with TLS and compact headers;
- * `restarted`, the leader is killed half way and comes back a second later; `lost`, it stays away.
+ * Rounds: `quickstart`, its Producer and Consumer; `calm`, all scenarios, with TLS and compact headers; `restarted` and
+ * `quickstart-restarted`, the leader is killed half way and comes back a second later; `lost`, it stays away.
+ * Maven Central has the quickstart of 5.5.0, and none of 4.9. For that, name `lib/rocketmq-example-4.9.8.jar` of the release.
  * Ends with exit code 0 only when everything worked.
  */
 import { parseArgs } from 'node:util';
 import { DevCluster, eventually } from '@raftmq/testkit/internal';
-import { javaWith, type Java, type Running } from './java.js';
+import { builtJava, javaWith, type Java, type Running } from './java.js';
 import { say } from '../../say.js';
 
 const QUICKSTART = 'org.apache.rocketmq.example.quickstart';
 const QUICKSTART_MESSAGES = 1_000;
-const ROUNDS = ['quickstart', 'calm', 'restarted', 'lost'];
+const ROUNDS = ['quickstart', 'quickstart-restarted', 'calm', 'restarted', 'lost'];
 const SETTINGS = [
   'transactionCheckFirstMs=3s',
   'transactionCheckIntervalMs=3s',
   'defaultMessageRequestMode=POP',
 ];
 
-async function quickstart(java: Java, namesrv: string): Promise<boolean> {
+/** @param halfWay is done when the producer has sent so far; after it, sends may fail, which the program does not repeat */
+async function quickstart(
+  java: Java,
+  namesrv: string,
+  halfWay?: () => Promise<void>,
+): Promise<boolean> {
   const idsIn = ({ lines }: Running, pattern: RegExp): Set<string> =>
     new Set(lines.flatMap((line) => pattern.exec(line)?.[1] ?? []));
   const producer = java(namesrv, `${QUICKSTART}.Producer`);
+  const sentIds = (): string[] => [...idsIn(producer, /SEND_OK, msgId=(\w+)/)];
+  let sentBefore = 0;
+  if (halfWay !== undefined) {
+    await eventually(() => sentIds().length >= QUICKSTART_MESSAGES / 2, 'a half is sent');
+    await halfWay();
+    sentBefore = sentIds().length;
+    say(`  killed after ${sentBefore}`);
+  }
   await producer.ended;
-  const sent = [...idsIn(producer, /SEND_OK, msgId=(\w+)/)];
+  const sent = sentIds();
   const consumer = java(namesrv, `${QUICKSTART}.Consumer`);
   let received = 0;
   try {
@@ -39,7 +53,7 @@ async function quickstart(java: Java, namesrv: string): Promise<boolean> {
     consumer.kill();
     say(`  ${sent.length} sent, ${received} received`);
   }
-  return received === QUICKSTART_MESSAGES;
+  return halfWay === undefined ? received === QUICKSTART_MESSAGES : received > sentBefore;
 }
 
 async function scenarios(program: Running, cluster: DevCluster, round: string): Promise<boolean> {
@@ -72,23 +86,31 @@ async function scenarios(program: Running, cluster: DevCluster, round: string): 
 async function main(): Promise<void> {
   const { values, positionals } = parseArgs({
     allowPositionals: true,
-    options: { version: { type: 'string', multiple: true, default: ['4.9.8', '5.5.0'] } },
+    options: {
+      version: { type: 'string', multiple: true, default: ['4.9.8', '5.5.0'] },
+      'example-jar': { type: 'string' },
+    },
   });
   if (positionals.some((round) => !ROUNDS.includes(round)))
     throw new Error(`the rounds are ${ROUNDS.join(', ')}`);
   for (const version of values.version) {
     const java = javaWith(version);
+    const examples = version.startsWith('4.')
+      ? builtJava(version, 'java-classic', values['example-jar'])
+      : java;
     for (const round of positionals.length > 0 ? positionals : ROUNDS) {
       say(`Java ${version}, ${round}`);
-      const cluster = await DevCluster.start({ set: round === 'quickstart' ? [] : SETTINGS });
+      const isQuickstart = round.startsWith('quickstart');
+      const cluster = await DevCluster.start({ set: isQuickstart ? [] : SETTINGS });
       const namesrv = cluster.ready().namesrv.join(';');
       const options =
         round === 'calm' ? ['-Dtls.enable=true', '-Drocketmq.serialize.type=ROCKETMQ'] : [];
       try {
-        const ok =
-          round === 'quickstart'
-            ? await quickstart(java, namesrv)
-            : await scenarios(java(namesrv, ...options, `Version${version[0]}`), cluster, round);
+        const leader = await cluster.leader();
+        const kill = round === 'quickstart' ? undefined : () => cluster.kill(leader);
+        const ok = isQuickstart
+          ? await quickstart(examples, namesrv, kill)
+          : await scenarios(java(namesrv, ...options, `Version${version[0]}`), cluster, round);
         if (!ok) process.exitCode = 1;
       } finally {
         await cluster.stop();

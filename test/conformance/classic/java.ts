@@ -1,4 +1,4 @@
-import { cpSync, mkdirSync } from 'node:fs';
+import { accessSync, cpSync, mkdirSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -58,10 +58,11 @@ export function javaWith(
   return builtJava(version, folder);
 }
 
-/** As {@link javaWith} has left it. */
-export function builtJava(version: string, folder = 'java-classic'): Java {
+/** As {@link javaWith} has left it. @param jar its classes go before all others */
+export function builtJava(version: string, folder = 'java-classic', jar?: string): Java {
   const cwd = join(CHECKOUT, '.build', `${folder}-${version}`);
-  const path = `${cwd}:${cwd}/lib/*`;
+  const path = `${jar === undefined ? '' : `${jar}:`}${cwd}:${cwd}/lib/*`;
+  if (jar !== undefined) accessSync(jar);
   const options = [
     '-Xmx512m',
     '-XX:+UseSerialGC',

@@ -56,9 +56,7 @@ public class Run {
 
   private void play(Scenario scenario) {
     try {
-      producer.start();
-      // The first message makes the topic. No subscription asks for it.
-      until("a first send", () -> producer.send(new Message(name, "first", new byte[1])) != null);
+      start(producer);
       until("a route", () -> producer.fetchPublishMessageQueues(name).size() == 4);
       scenario.play(this);
       System.out.println("OK " + name);
@@ -67,6 +65,12 @@ public class Run {
       failure.printStackTrace();
       if (!arrived) halfWay.countDown();
     }
+  }
+
+  /** The first message makes the topic, and the connections, which takes long among so many clients. No subscription asks for it. */
+  void start(DefaultMQProducer sender) throws Exception {
+    sender.start();
+    until("a first send", () -> sender.send(new Message(name, "first", new byte[1])) != null);
   }
 
   interface Step {

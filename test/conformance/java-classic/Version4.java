@@ -5,6 +5,7 @@ import org.apache.rocketmq.client.consumer.listener.*;
 import org.apache.rocketmq.client.producer.*;
 import org.apache.rocketmq.client.utils.MessageUtil;
 import org.apache.rocketmq.common.message.*;
+import org.apache.rocketmq.tools.admin.DefaultMQAdminExt;
 
 /** What classic clients can do since version 4. */
 public class Version4 {
@@ -27,6 +28,9 @@ public class Version4 {
     all.put("rebalance", Version4::rebalance);
     all.put("lite-pull", Version4::litePull);
     all.put("request-reply", Version4::requestReply);
+    all.put("lite-pull-assign", Version4::assign);
+    all.put("reset", Version4::reset);
+    all.put("trace", Version4::trace);
     return all;
   }
 
@@ -137,7 +141,7 @@ public class Version4 {
         return Run.number(message) % 2 == 0 ? LocalTransactionState.COMMIT_MESSAGE : LocalTransactionState.ROLLBACK_MESSAGE;
       }
     });
-    producer.start();
+    run.start(producer);
     run.steps(n -> producer.sendMessageInTransaction(run.message(n), null));
     run.expect(n -> n % 2 == 0);
     run.each("its id is that of its transaction", one -> one.getMsgId().equals(one.getTransactionId()));
@@ -212,6 +216,51 @@ public class Version4 {
     run.got.clear();
     for (MessageQueue queue : consumer.fetchMessageQueues(run.name)) consumer.seek(queue, consumer.offsetForTimestamp(queue, 0L));
     run.expect(n -> true);
+  }
+
+  static void assign(Run run) throws Exception {
+    DefaultLitePullConsumer consumer = new DefaultLitePullConsumer(run.name);
+    consumer.start();
+    MessageQueue queue = run.producer.fetchPublishMessageQueues(run.name).get(1);
+    consumer.assign(List.of(queue));
+    new Thread(() -> {
+      while (true) for (MessageExt one : consumer.poll(100)) if (one.getTags().equals("A")) run.got.add(one);
+    }).start();
+    run.steps(n -> run.producer.send(run.message(n), (queues, message, key) -> queues.get(n % 2), n));
+    run.expect(n -> n % 2 == 1);
+    Run.until("its commit", () -> consumer.committed(queue) >= Run.COUNT / 2);
+  }
+
+  /** A consumer that runs is put back, and gets everything once more. */
+  static void reset(Run run) throws Exception {
+    run.consume();
+    run.steps(n -> run.producer.send(run.message(n)));
+    run.expect(n -> true);
+    DefaultMQAdminExt admin = new DefaultMQAdminExt(30_000);
+    admin.setAdminExtGroup(run.name + "-admin");
+    admin.start();
+    run.got.clear();
+    Run.until("a reset", () -> admin.resetOffsetByTimestamp(run.name, run.name, 1, true).size() == 4);
+    run.expect(n -> true);
+  }
+
+  /** Clients promise no trace, and write it later: that of the last message is looked for, again and again. */
+  static void trace(Run run) throws Exception {
+    DefaultMQProducer producer = new DefaultMQProducer(run.name + "-traced", true, null);
+    run.start(producer);
+    DefaultMQPushConsumer consumer = new DefaultMQPushConsumer(run.name, true, null);
+    consumer.subscribe(run.name, "A");
+    run.consume(consumer, one -> true);
+    run.steps(n -> producer.send(run.message(n)));
+    run.expect(n -> true);
+    Run.until("the trace of a send and its consumption", () -> {
+      String id = producer.send(run.message(0)).getMsgId();
+      Thread.sleep(7_000);
+      StringBuilder traces = new StringBuilder();
+      for (MessageExt one : run.producer.queryMessage("RMQ_SYS_TRACE_TOPIC", id, 32, 0, Long.MAX_VALUE).getMessageList())
+        traces.append(new String(one.getBody()));
+      return List.of("Pub", "SubBefore", "SubAfter").stream().allMatch(kind -> traces.indexOf(kind + "\1") >= 0);
+    });
   }
 
   static void requestReply(Run run) throws Exception {

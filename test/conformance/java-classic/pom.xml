@@ -13,7 +13,7 @@
       <artifactId>rocketmq-tools</artifactId>
       <version>${rocketmq.version}</version>
     </dependency>
-    <!-- For its quickstart, which runs with either client: Maven did not find that of 4.9.8. -->
+    <!-- For its quickstart, which runs with either client: Maven Central has none of 4.9. -->
     <dependency>
       <groupId>org.apache.rocketmq</groupId>
       <artifactId>rocketmq-example</artifactId>

@@ -1,0 +1,237 @@
+/**
+ * RocketMQ's classic Java client on one side, and its v5 SDK for Node.js on the other, against three replicas. Needs Java 11
+ * and Maven.
+ *
+ *   npm run build && node .build/test/conformance/classic/crossed.js [--version 5.5.0]...
+ *
+ * Each kind of message in both directions, with retries. Then a concurrent and an ordered group move from classic members to
+ * those of version 5, and the leader is killed while they have both. Ends with exit code 0 only when everything worked.
+ */
+import assert from 'node:assert/strict';
+import { parseArgs } from 'node:util';
+import { gzipSync } from 'node:zlib';
+import { AdminClient, Producer } from '@raftmq/client';
+import { DevCluster, eventually } from '@raftmq/testkit/internal';
+import { say } from '../../say.js';
+import { javaWith, type Java } from './java.js';
+import {
+  classicSide,
+  contentOf,
+  DELAY_MS,
+  messageOf,
+  v5Side,
+  type Kind,
+  type Seen,
+  type Side,
+} from './sides.js';
+
+const KINDS: readonly Kind[] = ['normal', 'ordered', 'delayed', 'transactional'];
+const MOVING: readonly Kind[] = ['normal', 'ordered'];
+const COUNT = 40;
+const NEVER = 1_000_000;
+
+/** A topic and its group: what was sent, and what came of it. */
+class Stream {
+  readonly name: string;
+  readonly kind: Kind;
+  readonly #sides: readonly Side[];
+  readonly #sent: { readonly id: string; readonly atMs: number }[] = [];
+
+  constructor(name: string, kind: Kind, sides: readonly Side[]) {
+    this.name = name;
+    this.kind = kind;
+    this.#sides = sides;
+  }
+
+  get sentCount(): number {
+    return this.#sent.length;
+  }
+
+  /** Of messages from `from` on, oldest first. */
+  seen(from = 0): Seen[] {
+    const all = this.#sides.flatMap((side) => side.seen());
+    return all
+      .filter(({ topic, n }) => topic === this.name && n >= from)
+      .sort((a, b) => a.atMs - b.atMs);
+  }
+
+  /** @returns the number of the first */
+  async send(by: Pick<Side, 'send'>, count: number): Promise<number> {
+    const from = this.sentCount;
+    for (let n = from; n < from + count; n++) {
+      const atMs = Date.now();
+      this.#sent.push({ id: await by.send(this.name, this.kind, n), atMs });
+    }
+    return from;
+  }
+
+  /** Waits until all is consumed, and looks at each delivery. @returns those that succeeded, from message `from` on */
+  async consumed(from = 0): Promise<Seen[]> {
+    const wanted = [...this.#sent.keys()].filter(
+      (n) => this.kind !== 'transactional' || n % 2 === 0,
+    );
+    await eventually(() => {
+      const done = new Set(this.seen().flatMap(({ n, ok }) => (ok ? [n] : [])));
+      return wanted.every((n) => done.has(n));
+    }, `all of ${this.name} is consumed`);
+    const done = new Set<number>();
+    for (const { n, id, content, atMs, ok } of this.seen()) {
+      const what = `message ${n} of ${this.name}`;
+      assert(wanted.includes(n), `${what} was rolled back`);
+      assert.equal(id, this.#sent[n]!.id, `${what} has another id`);
+      assert.equal(content, contentOf(messageOf(n)), `${what} is not as it was sent`);
+      if (this.kind === 'delayed')
+        assert(atMs >= this.#sent[n]!.atMs + DELAY_MS - 100, `${what} is early`);
+      if (this.kind === 'ordered') assert(n < 4 || done.has(n - 4), `${what} has overtaken`);
+      if (ok) done.add(n);
+    }
+    return this.seen(from).filter(({ ok }) => ok);
+  }
+}
+
+async function oneWay(stream: Stream, from: Pick<Side, 'send'>, to: Side): Promise<void> {
+  await to.join(stream.name, stream.kind, 0);
+  await stream.send(from, COUNT);
+  const got = await stream.consumed();
+  assert.equal(got.length, new Set(got.map(({ n }) => n)).size, `${stream.name}: some came twice`);
+  const retried = got.filter(({ n }) => n % 10 === 3);
+  assert(
+    retried.every(({ attempt }) => attempt === 2),
+    `${stream.name}: a retry is attempt 2`,
+  );
+  say(`  ${stream.name}: ${got.length} came, ${retried.length} of them as a retry`);
+}
+
+/** @param killLeader resolves when every group that moves has called it, and the leader was killed */
+async function move(
+  stream: Stream,
+  classic: Side,
+  v5: Side,
+  killLeader: () => Promise<void>,
+): Promise<void> {
+  const { name, kind } = stream;
+  const countAt = (got: readonly Seen[], { name: side }: Side): number =>
+    got.filter((one) => one.side === side).length;
+  const isShared = (got: readonly Seen[], count: number): boolean =>
+    countAt(got, classic) === count / 2 && countAt(got, v5) === count / 2;
+  const round = async (count: number): Promise<Seen[]> =>
+    stream.consumed(await stream.send(classic, count));
+  const settle = (): Promise<unknown> =>
+    eventually(async () => isShared(await round(8), 8), `each side of ${name} has two queues`);
+
+  await classic.join(name, kind, NEVER);
+  await round(COUNT);
+  await v5.join(name, kind, NEVER);
+  await settle();
+  const steady = await round(5 * COUNT);
+  const story = steady.map(({ side, n }) => `${n}@${side}`).join(' ');
+  assert(isShared(steady, 5 * COUNT), `${name}: each side has to get a half, once: ${story}`);
+  await stream.send(classic, COUNT);
+  await killLeader();
+  await round(COUNT);
+  await settle();
+
+  // Another classic member, which fails with some messages and leaves before they come again.
+  await classic.leave(name);
+  let left = '';
+  if (kind === 'normal') {
+    const from = stream.sentCount;
+    await classic.join(name, kind, from);
+    const failed = await eventually(async () => {
+      await stream.send(classic, 4);
+      return stream.seen(from).find(({ ok }) => !ok);
+    }, 'the classic member fails');
+    await classic.leave(name);
+    const isRetry = ({ side, n, attempt }: Seen): boolean =>
+      side === v5.name && n === failed.n && attempt === 2;
+    await eventually(() => stream.seen(from).some(isRetry), 'the retry comes to version 5');
+    left = ', a retry that was left behind too';
+  }
+  assert.equal(countAt(await round(COUNT), v5), COUNT, `${name}: version 5 has all queues`);
+  const twice = (await stream.consumed()).length - stream.sentCount;
+  say(
+    `  ${name}: all ${stream.sentCount} came${left}; ${twice} twice, none of the ${5 * COUNT} while nothing changed`,
+  );
+}
+
+async function play(java: Java, cluster: DevCluster): Promise<boolean> {
+  const admin = new AdminClient({ endpoints: cluster.endpoints });
+  const names = new Map<string, Kind>([
+    ...KINDS.flatMap((kind) => [
+      [`${kind}-to-v5`, kind] as const,
+      [`${kind}-to-classic`, kind] as const,
+    ]),
+    ...MOVING.map((kind) => [`${kind}-moving`, kind] as const),
+    ['gzip-to-classic', 'normal'],
+  ]);
+  for (const [name, kind] of names) {
+    await admin.putTopic({ name, type: 'MIXED', queues: 4, permission: 6 }, true);
+    await admin.putGroup({ name, fifo: kind === 'ordered', maxAttempts: 5 }, true);
+  }
+  admin.close();
+  const leader = await cluster.leader();
+  const program = java(cluster.ready().namesrv.join(';'), 'Crossed');
+  const classic = classicSide(program);
+  // The official SDK has no way to compress what it sends.
+  const packer = new Producer({ endpoints: cluster.endpoints });
+  const sendPacked: Side['send'] = async (topic, _, n) => {
+    const { own, body, ...rest } = messageOf(n);
+    const messageId = String(n).padStart(34, '0');
+    const original = { messageId, bornTimestampMs: Date.now(), bornHost: 'packer', gzip: true };
+    await packer.send({
+      ...rest,
+      topic,
+      body: gzipSync(body),
+      properties: { n: String(n), own },
+      original,
+    });
+    return messageId;
+  };
+  try {
+    await packer.start();
+    const v5 = await v5Side(cluster.endpointOf((leader.id + 1) % 3), [...names.keys()]);
+    const stream = (name: string): Stream => new Stream(name, names.get(name)!, [classic, v5]);
+    await Promise.all([
+      ...KINDS.map((kind) => oneWay(stream(`${kind}-to-v5`), classic, v5)),
+      ...KINDS.map((kind) => oneWay(stream(`${kind}-to-classic`), v5, classic)),
+      oneWay(stream('gzip-to-classic'), { send: sendPacked }, classic),
+    ]);
+    let waiting = 0;
+    let isKilled = false;
+    const killLeader = async (): Promise<void> => {
+      if (++waiting < MOVING.length)
+        return void (await eventually(() => isKilled, 'the leader is killed'));
+      await cluster.kill(await cluster.leader());
+      isKilled = true;
+    };
+    await Promise.all(
+      MOVING.map((kind) => move(stream(`${kind}-moving`), classic, v5, killLeader)),
+    );
+    return true;
+  } catch (error) {
+    say(`FAILED ${(error as Error).stack}\n${await cluster.admin('raft', 'status')}`);
+    return false;
+  } finally {
+    program.kill();
+    await packer.close();
+  }
+}
+
+async function main(): Promise<void> {
+  const { values } = parseArgs({
+    options: { version: { type: 'string', multiple: true, default: ['4.9.8', '5.5.0'] } },
+  });
+  let ok = true;
+  for (const version of values.version) {
+    const java = javaWith(version, ['Crossed.java']);
+    say(`Java ${version}`);
+    const cluster = await DevCluster.start({
+      set: ['transactionCheckFirstMs=3s', 'transactionCheckIntervalMs=3s'],
+    });
+    ok = (await play(java, cluster).finally(() => cluster.stop())) && ok;
+  }
+  // The SDK's clients would try for ever to reach a cluster that is gone.
+  process.exit(ok ? 0 : 1);
+}
+
+void main();

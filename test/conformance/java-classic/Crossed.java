@@ -1,0 +1,90 @@
+import java.nio.charset.StandardCharsets;
+import java.util.*;
+import java.util.concurrent.*;
+import org.apache.rocketmq.client.consumer.*;
+import org.apache.rocketmq.client.consumer.listener.*;
+import org.apache.rocketmq.client.producer.*;
+import org.apache.rocketmq.common.consumer.ConsumeFromWhere;
+import org.apache.rocketmq.common.message.*;
+
+/** The classic side of crossed.ts: does what each line of its input says, tells what happens, and judges nothing. */
+public class Crossed {
+  static final Map<String, DefaultMQPushConsumer> members = new ConcurrentHashMap<>();
+  static final TransactionMQProducer producer = new TransactionMQProducer("crossed");
+
+  public static void main(String[] args) throws Exception {
+    producer.setTransactionListener(new TransactionListener() {
+      public LocalTransactionState executeLocalTransaction(Message message, Object argument) {
+        return Run.number(message) % 4 < 2 ? decide(message) : LocalTransactionState.UNKNOW;
+      }
+      public LocalTransactionState checkLocalTransaction(MessageExt message) {
+        return decide(message);
+      }
+    });
+    producer.setSendMsgTimeout(30_000);
+    producer.start();
+    for (Scanner input = new Scanner(System.in); input.hasNextLine(); ) {
+      String[] words = input.nextLine().split(" ");
+      new Thread(() -> {
+        try {
+          System.out.println("ANSWER " + words[0] + " " + obey(words));
+        } catch (Throwable failure) {
+          System.out.println("ANSWER " + words[0] + " FAILED " + failure + " " + failure.getCause());
+        }
+      }).start();
+    }
+    Runtime.getRuntime().halt(0);
+  }
+
+  static LocalTransactionState decide(Message message) {
+    return Run.number(message) % 2 == 0 ? LocalTransactionState.COMMIT_MESSAGE : LocalTransactionState.ROLLBACK_MESSAGE;
+  }
+
+  /** The words are a number for the answer, a verb, a name that topic and group have, and what the verb needs. */
+  static String obey(String[] words) throws Exception {
+    String name = words[2];
+    if (words[1].equals("send")) return send(name, words[3], Integer.parseInt(words[4]), Integer.parseInt(words[5]));
+    if (words[1].equals("join")) join(name, words[3].equals("ordered"), Integer.parseInt(words[4]));
+    else members.remove(name).shutdown();
+    return "done";
+  }
+
+  static String send(String topic, String kind, int n, int repeats) throws Exception {
+    Message message = new Message(topic, "tag" + n % 3, ("bödy " + n).repeat(repeats).getBytes(StandardCharsets.UTF_8));
+    message.setKeys(List.of("key" + n, "all"));
+    message.putUserProperty("n", "" + n);
+    message.putUserProperty("own", "ü" + n);
+    Run.until("a route", () -> n > 0 || producer.fetchPublishMessageQueues(topic).size() == 4);
+    if (kind.equals("transactional")) return producer.sendMessageInTransaction(message, null).getMsgId();
+    if (kind.equals("delayed")) message.setDelayTimeLevel(2);
+    String[] id = new String[1];
+    Run.until("a send", () -> (id[0] = producer.send(message, (queues, one, key) -> queues.get(n % 4), n).getMsgId()) != null);
+    return id[0];
+  }
+
+  static void join(String name, boolean isOrdered, int failsFrom) throws Exception {
+    DefaultMQPushConsumer consumer = new DefaultMQPushConsumer(name);
+    consumer.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
+    consumer.setAwaitTerminationMillisWhenShutdown(10_000);
+    consumer.subscribe(name, "*");
+    if (isOrdered) {
+      consumer.registerMessageListener((MessageListenerOrderly) (messages, context) -> tell(messages.get(0), failsFrom)
+          ? ConsumeOrderlyStatus.SUCCESS : ConsumeOrderlyStatus.SUSPEND_CURRENT_QUEUE_A_MOMENT);
+    } else {
+      consumer.registerMessageListener((MessageListenerConcurrently) (messages, context) -> tell(messages.get(0), failsFrom)
+          ? ConsumeConcurrentlyStatus.CONSUME_SUCCESS : ConsumeConcurrentlyStatus.RECONSUME_LATER);
+    }
+    consumer.start();
+    members.put(name, consumer);
+  }
+
+  /** Returns whether it is consumed. */
+  static boolean tell(MessageExt one, int failsFrom) {
+    int n = Run.number(one);
+    boolean ok = n < failsFrom || n % 10 != 3 || one.getReconsumeTimes() > 0;
+    String text = String.join("|", one.getTags(), one.getKeys(), one.getUserProperty("own"), new String(one.getBody(), StandardCharsets.UTF_8));
+    System.out.println(String.join(" ", "GOT", one.getTopic(), "" + n, one.getMsgId(), "" + (one.getReconsumeTimes() + 1), "" + ok,
+        "" + System.currentTimeMillis(), Base64.getEncoder().encodeToString(text.getBytes(StandardCharsets.UTF_8))));
+    return ok;
+  }
+}
