@@ -80,17 +80,19 @@ async function play(
       what,
     );
   const stored = async (topic = TOPIC): Promise<number> =>
-    (await admin.topics(topic))
+    (await admin.topics())
+      .filter((one) => one.topic.name === topic)
       .flatMap(({ queues }) => queues)
       .reduce((sum, one) => sum + one.maxOffset, 0);
 
-  await admin.putTopic({ name: TOPIC, type: 'MIXED', queues: 4, permission: 6 }, true);
+  const producer = start(row.producer);
+  // Only classic clients may name this topic.
+  await until(async () => (await stored()) > 0, 'the first message makes the topic');
   const file = join(cluster.directory, 'expression');
   writeFileSync(file, row.expression ?? '');
   const consumer = start(
     `Consumer ${row.consumer ?? ''} ${row.expression === undefined ? '' : `-e ${file}`}`,
   );
-  const producer = start(row.producer);
   for (const { lines } of [producer, consumer])
     await eventually(() => lines.some((line) => /TPS: *[1-9]/.test(line)), 'a rate is reported');
   const before = await stored();

@@ -44,7 +44,7 @@ public class Crossed {
   static String obey(String[] words) throws Exception {
     String name = words[2];
     if (words[1].equals("send")) return send(name, words[3], Integer.parseInt(words[4]), Integer.parseInt(words[5]));
-    if (words[1].equals("join")) join(name, words[3].equals("ordered"), Integer.parseInt(words[4]));
+    if (words[1].equals("join")) Run.until("a start", () -> join(name, words[3].equals("ordered"), Integer.parseInt(words[4])));
     else members.remove(name).shutdown();
     return "done";
   }
@@ -62,7 +62,8 @@ public class Crossed {
     return id[0];
   }
 
-  static void join(String name, boolean isOrdered, int failsFrom) throws Exception {
+  /** A start fails when a NameServer takes more than 3 s. */
+  static boolean join(String name, boolean isOrdered, int failsFrom) throws Exception {
     DefaultMQPushConsumer consumer = new DefaultMQPushConsumer(name);
     consumer.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
     consumer.setAwaitTerminationMillisWhenShutdown(10_000);
@@ -74,8 +75,14 @@ public class Crossed {
       consumer.registerMessageListener((MessageListenerConcurrently) (messages, context) -> tell(messages.get(0), failsFrom)
           ? ConsumeConcurrentlyStatus.CONSUME_SUCCESS : ConsumeConcurrentlyStatus.RECONSUME_LATER);
     }
-    consumer.start();
+    try {
+      consumer.start();
+    } catch (Exception failure) {
+      consumer.shutdown();
+      throw failure;
+    }
     members.put(name, consumer);
+    return true;
   }
 
   /** Returns whether it is consumed. */
