@@ -52,6 +52,7 @@ async function quickstart(
   } finally {
     consumer.kill();
     say(`  ${sent.length} sent, ${received} received`);
+    if (received === 0) say(consumer.lines.join('\n'));
   }
   return halfWay === undefined ? received === QUICKSTART_MESSAGES : received > sentBefore;
 }
