@@ -135,7 +135,7 @@ async function main(): Promise<void> {
       say(`Java ${version}, ${name}: ${await play(java, cluster, admin, row, programs)}`);
     } catch (error) {
       process.exitCode = 1;
-      const output = programs.flatMap(({ lines }) => lines.slice(-10));
+      const output = programs.flatMap(({ lines }) => [...lines.slice(0, 10), ...lines.slice(-5)]);
       say([`FAILED ${name}: ${String(error)}`, ...output].join('\n'));
     } finally {
       for (const program of programs) program.kill();

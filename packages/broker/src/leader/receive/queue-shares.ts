@@ -51,7 +51,7 @@ const SKIP_MAX = 50_000;
 
 /**
  * Shares the queues of a topic out between the classic members of a group, which pull, and those that receive by lease. A queue
- * is the classic members' while they use it; leases are given from all others. See `docs/adr/0023-groups-of-both-protocols.md`.
+ * is the classic members' while they use it; leases are given from all others. See `docs/adr/0024-groups-of-both-protocols.md`.
  *
  * All of it is memory of one replica. Where that is missing or wrong, messages come twice; none is lost.
  */
