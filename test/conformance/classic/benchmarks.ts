@@ -47,7 +47,7 @@ const ROWS: Readonly<Record<string, Row>> = {
   async: { producer: 'Producer -w 1 -y true' },
   delayed: { producer: 'Producer -w 2 -d true -e 1' },
   batch: {
-    producer: 'BatchProducer -w 2 -b 16 -k true -l 4 -p 64',
+    producer: 'BatchProducer -w 2 -b 16 -k true -l 4',
     consumer: '-f SQL92',
     expression: "TAGS = 'tag1'",
   },
