@@ -42,7 +42,7 @@ export type Java = (namesrv: string, ...words: string[]) => Running;
 /** Fetches the jars of a RocketMQ release, and compiles our scenarios with them. */
 export function javaWith(
   version: string,
-  sources = [`Version${version[0]}.java`, 'Tools.java'],
+  sources = [`Version${version[0]}.java`],
   folder = 'java-classic',
 ): Java {
   const cwd = join(CHECKOUT, '.build', `${folder}-${version}`);
