@@ -7,7 +7,7 @@
  * `--show` prints what they print. Ends with exit code 0 only when each printed what it should, and both printed the same but for
  * the differences that `mqadmin-differences.ts` lists.
  */
-import { DevCluster } from '@raftmq/testkit/internal';
+import { DevCluster, eventually } from '@raftmq/testkit/internal';
 import { install, JARS } from '../../bench/peers/install.js';
 import { runIsolated, workIsolated } from '../../bench/peers/isolated.js';
 import { rocketMq, SYNC_GROUP } from '../../bench/peers/systems.js';
@@ -30,6 +30,13 @@ async function playBoth(): Promise<(readonly string[])[]> {
   process.env['JDK_JAVA_OPTIONS'] = '-XX:TieredStopAtLevel=1';
   await rocketMq(SYNC_GROUP.map((broker) => ({ ...broker, ...ALIKE })));
   const cluster = await DevCluster.start();
+  // A follower's broker id is its node id plus 1: they are RocketMQ's 1 and 2 while the last replica leads.
+  await eventually(async () => {
+    if ((await cluster.leader()).id === 2) return true;
+    // Refused while that one catches up.
+    await cluster.admin('raft', 'transfer', 'broker-a', '--to', '2').catch(() => undefined);
+    return false;
+  }, 'the last replica leads');
   say('mqadmin runs');
   const played = await Promise.all([cluster.ready().namesrv.join(';'), '127.0.0.1:9876'].map(play));
   await cluster.stop();
