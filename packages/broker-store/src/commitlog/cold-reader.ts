@@ -6,7 +6,7 @@ import { logCorrupted } from './scan.js';
 import { type Segment } from './segment.js';
 import { type SegmentList } from './segment-list.js';
 
-/** Smaller entries are always read whole; so are larger ones, which are of one call, and so of one queue. */
+/** Smaller entries are always read whole; so are larger ones, which by default are of one call. */
 const PARTED_BYTES_MIN = 8 * BLOCK_SIZE_BYTES;
 const PARTED_BYTES_MAX = 256 * BLOCK_SIZE_BYTES;
 /** Entries whose parts can be read by themselves, at 1 KiB of memory each at most. */
@@ -41,7 +41,7 @@ export class ColdReader {
    */
   load(position: number): Promise<Entry | null> {
     const segment = this.#segments.ofPosition(position);
-    const index = indexAt(segment, position);
+    const index = segment.indexAt(position);
     const running = this.#loads.get(index);
     if (running !== undefined) return running;
     const loads = this.#loads;
@@ -56,7 +56,7 @@ export class ColdReader {
    */
   async records(position: number, sizeBytes: number): Promise<Buffer | null> {
     const segment = this.#segments.ofPosition(position);
-    const index = indexAt(segment, position);
+    const index = segment.indexAt(position);
     const sums = sizeBytes < BLOCK_SIZE_BYTES ? undefined : this.#sums.get(index);
     const payloadAt = segment.positionOf(index) + ENTRY_HEADER_SIZE_BYTES;
     const range = sums?.around(position - payloadAt, sizeBytes) ?? null;
@@ -98,8 +98,4 @@ export class ColdReader {
       this.#sums.delete(this.#sums.keys().next().value!);
     return entry;
   }
-}
-
-function indexAt(segment: Segment, position: number): number {
-  return segment.firstIndex + segment.positions.findAtOrBefore(position - segment.start);
 }

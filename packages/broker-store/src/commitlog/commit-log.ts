@@ -270,8 +270,7 @@ export class CommitLog implements CommitLogReader, LogByPosition {
 
   indexAt(position: number): number {
     assert(position >= this.firstPosition && position < this.endPosition, 'the byte is in the log');
-    const segment = this.#segments.ofPosition(position);
-    return segment.firstIndex + segment.positions.findAtOrBefore(position - segment.start);
+    return this.#segments.ofPosition(position).indexAt(position);
   }
 
   async entryAt(position: number): Promise<Entry | null> {

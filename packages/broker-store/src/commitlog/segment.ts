@@ -63,6 +63,11 @@ export class Segment implements SegmentOrigin {
     return this.start + this.positions.at(index - this.firstIndex);
   }
 
+  /** Of the entry that holds the byte at `position`. */
+  indexAt(position: number): number {
+    return this.firstIndex + this.positions.findAtOrBefore(position - this.start);
+  }
+
   /** Position behind the entry at `index`. */
   endOf(index: number): number {
     return index === this.lastIndex ? this.end : this.positionOf(index + 1);
