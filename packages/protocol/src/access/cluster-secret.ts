@@ -73,7 +73,7 @@ export class ClusterSecret {
   /** For channels to brokers and NameServers. */
   readonly signCall: CallSigner = (path, headers, request) => {
     const words = callWords(path, (name) => headers[name] ?? null);
-    return { ...headers, [SIGNATURE_HEADER]: this.sign(words, request) };
+    return Object.assign({}, headers, { [SIGNATURE_HEADER]: this.sign(words, request) });
   };
 
   /** A nonce, and the GMAC of words and body by the first secret, as base64url. */
