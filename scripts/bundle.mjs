@@ -37,8 +37,8 @@ export async function bundle(entryPoints) {
     // Our packages are taken from their sources: between modules of one scope a call is a call, and not a look-up
     // among the hundreds of accessors that CommonJS makes of an index.ts.
     conditions: ['source'],
-    // Finds its native library beside itself.
-    external: ['rocksdb-native'],
+    // They find their native libraries beside themselves.
+    external: ['rocksdb-native', '@node-rs/crc32'],
     loader: { '.c': 'copy' },
     logLevel: 'warning',
     write: false,

@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import { crc32, readInt64, varintSizeBytes, writeInt64, writeVarint } from './bytes.js';
+import { readInt64, varintSizeBytes, writeInt64, writeVarint } from './bytes.js';
 import { createPrng } from './prng.js';
 
 describe('64-bit integers', () => {
@@ -59,10 +59,6 @@ test('varints have the bytes that protobuf says', () => {
     expect(buffer.subarray(0, end).toString('hex')).toBe(hex);
     expect(varintSizeBytes(value)).toBe(end);
   }
-});
-
-test('crc32 is the IEEE one', () => {
-  expect(crc32(Buffer.from('Hello')) & 0x7fffffff).toBe(2010220930);
 });
 
 describe('createPrng', () => {

@@ -1,12 +1,6 @@
-import { crc32 as zlibCrc32 } from 'node:zlib';
 import { AssertionFailure } from './assert.js';
 
 const TWO_32 = 0x1_0000_0000;
-
-/** CRC-32 (IEEE) of `bytes`, as an unsigned 32-bit number; `seed` continues an earlier sum. */
-export function crc32(bytes: Buffer, seed = 0): number {
-  return zlibCrc32(bytes, seed);
-}
 
 /**
  * Reads a signed big-endian 64-bit integer as a number.

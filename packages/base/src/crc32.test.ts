@@ -1,0 +1,23 @@
+import { randomBytes } from 'node:crypto';
+import { crc32 as zlibCrc32 } from 'node:zlib';
+import { expect, jest, test } from '@jest/globals';
+import type * as Module from './crc32.js';
+
+test.each(['with', 'without'])(
+  'crc32 is the IEEE one %s the library, at any size and seed',
+  (how) => {
+    jest.resetModules();
+    if (how === 'without')
+      jest.doMock('@node-rs/crc32', () => {
+        throw new Error('not installed');
+      });
+    const { crc32 } = jest.requireActual<typeof Module>('./crc32.js');
+    expect(crc32(Buffer.from('123456789'))).toBe(0xcbf43926);
+    const bytes = randomBytes(70_000);
+    for (const sizeBytes of [0, 511, 512, 513, 69_997])
+      for (const seed of [0, 1, 0xffff_fffe]) {
+        const part = bytes.subarray(3, 3 + sizeBytes);
+        expect(crc32(part, seed)).toBe(zlibCrc32(part, seed));
+      }
+  },
+);
