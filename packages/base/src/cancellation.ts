@@ -9,29 +9,28 @@ export interface CancelSignal {
   removeEventListener(type: 'abort', listener: CancelListener): void;
 }
 
-const NOBODY: readonly CancelListener[] = [];
-
 /**
  * A signal and its controller for what there is one of with every call. In Node.js 20 each `AbortSignal` comes with two
- * maps and hidden classes of its own: about a kilobyte, much of which only a full collection takes away.
+ * maps and hidden classes of its own: about a kilobyte, much of which only a full collection takes away. And it goes
+ * through all its listeners for each that comes or leaves, of which a classic connection may have thousands.
  */
 export class Cancellation implements CancelSignal {
   aborted = false;
-  #listeners = NOBODY;
+  #listeners: Set<CancelListener> | null = null;
 
   addEventListener(_type: 'abort', listener: CancelListener): void {
-    if (!this.aborted) this.#listeners = this.#listeners.concat(listener);
+    if (!this.aborted) (this.#listeners ??= new Set()).add(listener);
   }
 
   removeEventListener(_type: 'abort', listener: CancelListener): void {
-    this.#listeners = this.#listeners.filter((other) => other !== listener);
+    this.#listeners?.delete(listener);
   }
 
   /** Tells those who listen now, in the order in which they came; later calls do nothing. */
   abort(): void {
-    const listeners = this.#listeners;
+    const listeners = this.#listeners ?? [];
     this.aborted = true;
-    this.#listeners = NOBODY;
+    this.#listeners = null;
     for (const listener of listeners) {
       if (typeof listener === 'function') listener();
       else listener.handleEvent();

@@ -3,6 +3,7 @@ import { MqError } from '@raftmq/base';
 import { ByteBudget } from '../http2/message-memory.js';
 import { RemotingConnection } from './connection.js';
 import { FRAME_BYTES_MAX, type Frame, type FrameContent } from './frame.js';
+import { WritePages } from './write-pages.js';
 
 const NOT_SUPPORTED: FrameContent = { code: 3 };
 const LIMITS = {
@@ -53,6 +54,7 @@ export class RemotingClient {
       handler: () => Promise.resolve(NOT_SUPPORTED),
       limits: LIMITS,
       partialMemory: new ByteBudget(FRAME_BYTES_MAX),
+      pages: new WritePages(),
       pendingBytes: 0,
       refused: 0,
       left: () => this.#links.delete(address),

@@ -10,13 +10,14 @@ import {
   type RemotingHost,
 } from './connection.js';
 import { decodeFrame, encodeFrame, frameFlag, type Frame } from './frame.js';
+import { WritePages } from './write-pages.js';
 
 const content = { code: 34, fields: { topic: 'T' }, body: Buffer.from('hi') };
 const request = (opaque: number, flag = 0): Buffer =>
   encodeFrame(content, { opaque, flag, compact: true });
 
 /** A connection, the frames that it wrote, and why it ended. */
-function open(handler: RemotingHandler, reads = true) {
+function open(handler: RemotingHandler, reads = true, pendingBytesMax = 1_000) {
   const written: Frame[] = [];
   const ends: CloseReason[] = [];
   const socket = new Writable({
@@ -27,14 +28,15 @@ function open(handler: RemotingHandler, reads = true) {
   });
   const limits = {
     callsPerConnectionMax: 2,
-    pendingBytesMax: 1_000,
-    pendingBytesPerConnectionMax: 1_000,
+    pendingBytesMax,
+    pendingBytesPerConnectionMax: pendingBytesMax,
     idleMs: 60_000,
   };
   const host: RemotingHost = {
     handler,
     limits,
     partialMemory: new ByteBudget(10_000),
+    pages: new WritePages(),
     pendingBytes: 0,
     refused: 0,
     left: (_, reason) => ends.push(reason),
@@ -57,6 +59,37 @@ test("both headers are written as RocketMQ's codec writes them", () => {
   expect(encodeFrame(content, { opaque: 7, flag: 0, compact: false }).toString('latin1')).toBe(
     '\0\0\0\x80\0\0\0\x7a{"code":34,"extFields":{"topic":"T"},"flag":0,"language":"JAVA","opaque":7,"serializeTypeCurrentRPC":"JSON","version":479}hi',
   );
+});
+
+test('a compact header is not mistaken for the one before it', () => {
+  const all: Record<string, string>[] = [
+    { topic: 'T1', a: 'x'.repeat(200) },
+    { topic: 'T2', a: '' },
+    { topic: 'T22', b: 'Ã©' },
+    // Its bytes are the characters of the one before.
+    { topic: 'T2', b: 'é' },
+    { b: 'é', topic: 'T2' },
+    Object.fromEntries(Array.from({ length: 40 }, (_, i) => [`n${i}`, `v${i}`])),
+    {},
+  ];
+  for (const fields of [...all, ...all]) {
+    const frame = encodeFrame({ code: 11, fields }, { opaque: 1, flag: 0, compact: true });
+    expect(decodeFrame(frame)!.fields).toEqual(fields);
+  }
+});
+
+test('answers that wait for their socket are not overwritten by later ones', async () => {
+  const { connection, written, host } = open(
+    ({ opaque }) => Promise.resolve({ code: 0, body: Buffer.alloc(5_000, opaque) }),
+    false,
+    100_000,
+  );
+  for (let opaque = 1; opaque < 10; opaque++) {
+    connection.received(request(opaque));
+    await setImmediate();
+  }
+  expect(host.pendingBytes).toBeGreaterThan(45_000);
+  expect(written[0]!.body).toEqual(Buffer.alloc(5_000, 1));
 });
 
 test('frames come a byte at a time; a one-way request has no answer', async () => {

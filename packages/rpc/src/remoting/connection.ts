@@ -1,15 +1,16 @@
-import { setMaxListeners } from 'node:events';
 import { type Socket } from 'node:net';
+import { Cancellation, type CancelSignal } from '@raftmq/base';
 import { type ByteBudget } from '../http2/message-memory.js';
 import { FrameReader, type ReadFault } from './frame-reader.js';
 import {
   bodySizeBytes,
-  encodeFrame,
   FRAME_BYTES_MAX,
   frameFlag,
+  frameHead,
   type Frame,
   type FrameContent,
 } from './frame.js';
+import { type WritePages } from './write-pages.js';
 
 /** Answers one request. A rejection is a bug, and ends the connection. */
 export type RemotingHandler = (
@@ -35,6 +36,7 @@ export interface RemotingHost {
   readonly handler: RemotingHandler;
   readonly limits: RemotingLimits;
   readonly partialMemory: ByteBudget;
+  readonly pages: WritePages;
   pendingBytes: number;
   /** Requests that were refused at a limit. */
   refused: number;
@@ -45,8 +47,6 @@ const SYSTEM_ERROR = 1;
 const SYSTEM_BUSY = 2;
 /** Answers without a body go out beyond the limits too, up to this much. */
 const SPARE_BYTES = 1024 * 1024;
-/** Smaller frames are copied together sooner than each is handed to the socket. */
-const JOIN_BELOW_BYTES = 2048;
 /** Requests to the other side that wait for their answers. */
 const QUESTIONS_MAX = 4_096;
 
@@ -57,10 +57,11 @@ export class RemotingConnection {
   readonly #socket: Socket;
   readonly #host: RemotingHost;
   readonly #reader: FrameReader;
-  readonly #ended = new AbortController();
+  readonly #ended = new Cancellation();
   readonly #questions = new Map<number, (answer: Frame | null) => void>();
   readonly #idle: NodeJS.Timeout;
   #outbox: Buffer[] = [];
+  #outboxBytes = 0;
   #pendingBytes = 0;
   #spareBytes = SPARE_BYTES;
   #underWay = 0;
@@ -75,15 +76,13 @@ export class RemotingConnection {
     this.#host = host;
     this.#reader = new FrameReader(host.partialMemory, (frame) => this.#take(frame));
     this.#idle = setTimeout(() => this.#close('idle'), host.limits.idleMs).unref();
-    // Every pull that waits listens.
-    setMaxListeners(0, this.signal);
     socket.on('error', () => this.#close('hung_up'));
     socket.on('close', () => this.#close(this.#draining ? 'stopping' : 'hung_up'));
   }
 
   /** Aborted when the connection has ended. */
-  get signal(): AbortSignal {
-    return this.#ended.signal;
+  get signal(): CancelSignal {
+    return this.#ended;
   }
 
   /** @param bytes valid during the call only */
@@ -128,7 +127,7 @@ export class RemotingConnection {
   #request(request: FrameContent, flag: number): boolean {
     if (this.#closed || this.#isFull()) return false;
     this.#opaque = (this.#opaque + 1) | 0;
-    this.#write(encodeFrame(request, { opaque: this.#opaque, flag, compact: false }));
+    this.#write(frameHead(request, { opaque: this.#opaque, flag, compact: false }), request);
     return true;
   }
 
@@ -160,14 +159,16 @@ export class RemotingConnection {
       answer = this.#busy(
         `${this.#pendingBytes} bytes of answers wait for this client to read them`,
       );
-    let frame = encodeFrame(answer, envelope);
-    if (frame.length > FRAME_BYTES_MAX) {
-      const remark = `the answer has ${frame.length} bytes, and a frame at most ${FRAME_BYTES_MAX}; ask for less`;
-      frame = encodeFrame({ code: SYSTEM_ERROR, remark }, envelope);
+    let head = frameHead(answer, envelope);
+    const sizeBytes = head.length + bodySizeBytes(answer);
+    if (sizeBytes > FRAME_BYTES_MAX) {
+      const remark = `the answer has ${sizeBytes} bytes, and a frame at most ${FRAME_BYTES_MAX}; ask for less`;
+      answer = { code: SYSTEM_ERROR, remark };
+      head = frameHead(answer, envelope);
     }
-    this.#spareBytes = isFull ? this.#spareBytes - frame.length : SPARE_BYTES;
+    this.#spareBytes = isFull ? this.#spareBytes - head.length : SPARE_BYTES;
     if (this.#spareBytes < 0) this.#close('unread');
-    else this.#write(frame);
+    else this.#write(head, answer);
   }
 
   #busy(why: string): FrameContent {
@@ -183,22 +184,30 @@ export class RemotingConnection {
   }
 
   /** The answers of one commit become one write. */
-  #write(frame: Buffer): void {
-    this.#countPending(frame.length);
-    if (this.#outbox.push(frame) === 1) process.nextTick(this.#flush);
+  #write(head: Buffer, content: FrameContent): void {
+    const { body = [] } = content;
+    const sizeBytes = head.length + bodySizeBytes(content);
+    this.#countPending(sizeBytes);
+    this.#outboxBytes += sizeBytes;
+    if (this.#outbox.push(head) === 1) process.nextTick(this.#flush);
+    if (Buffer.isBuffer(body)) this.#outbox.push(body);
+    else for (const part of body) this.#outbox.push(part);
   }
 
   readonly #flush = (): void => {
-    const frames = this.#outbox;
+    const parts = this.#outbox;
+    const sizeBytes = this.#outboxBytes;
     this.#outbox = [];
-    if (this.#closed || frames.length === 0) return;
-    const sizeBytes = frames.reduce((sum, frame) => sum + frame.length, 0);
-    const isSmall = frames.length > 1 && sizeBytes < frames.length * JOIN_BELOW_BYTES;
-    const last = isSmall ? Buffer.concat(frames.splice(0), sizeBytes) : frames.pop()!;
-    this.#socket.cork();
-    for (const frame of frames) this.#socket.write(frame);
-    this.#socket.write(last, () => this.#countPending(-sizeBytes));
-    this.#socket.uncork();
+    this.#outboxBytes = 0;
+    if (this.#closed || sizeBytes === 0) return;
+    const { pages } = this.#host;
+    const page = pages.take(sizeBytes);
+    const bytes = page?.subarray(0, sizeBytes) ?? Buffer.allocUnsafe(sizeBytes);
+    for (let i = 0, at = 0; i < parts.length; at += parts[i++]!.length) bytes.set(parts[i]!, at);
+    this.#socket.write(bytes, () => {
+      if (page !== null) pages.give(page);
+      this.#countPending(-sizeBytes);
+    });
   };
 
   #countPending(sizeBytes: number): void {

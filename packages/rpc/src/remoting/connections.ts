@@ -8,6 +8,7 @@ import {
   type RemotingHost,
   type RemotingLimits,
 } from './connection.js';
+import { WritePages } from './write-pages.js';
 
 const LOG_INTERVAL_MS = 10_000;
 const ORDINARY_ENDS: readonly CloseReason[] = ['hung_up', 'idle', 'stopping'];
@@ -17,6 +18,7 @@ export class RemotingConnections implements RemotingHost {
   readonly handler: RemotingHandler;
   readonly limits: RemotingLimits;
   readonly partialMemory: ByteBudget;
+  readonly pages = new WritePages();
   pendingBytes = 0;
   refused = 0;
   readonly #logger: Logger;

@@ -8,6 +8,9 @@
  *      n header, then the body
  */
 
+import { writeInt32 } from '@raftmq/base';
+import { CompactFields } from './compact-fields.js';
+
 /** Bytes in front of the header. */
 export const FRAME_PREFIX_BYTES = 8;
 /** Of a whole frame: clients hang up on more. */
@@ -15,8 +18,6 @@ export const FRAME_BYTES_MAX = 16 * 1024 * 1024;
 /** Has room for 32 KiB of properties, of which JSON may write each byte as six. */
 const HEADER_BYTES_MAX = 256 * 1024;
 const COMPACT_FIXED_BYTES = 21;
-/** A piece of a text keeps all of it alive. */
-const SHARED_TEXT_BYTES_MAX = 512;
 /** So few are written sooner by a loop than by the runtime. */
 const LOOP_LENGTH_MAX = 48;
 
@@ -30,8 +31,11 @@ export const REMOTING_VERSION = 479;
 const LANGUAGES =
   'JAVA CPP DOTNET PYTHON DELPHI ERLANG RUBY OTHER HTTP GO PHP OMS RUST NODE_JS'.split(' ');
 
+const PREFIX_ROOM = ' '.repeat(FRAME_PREFIX_BYTES);
 const JSON_END = `,"serializeTypeCurrentRPC":"JSON","version":${REMOTING_VERSION}}`;
 const NO_BODY = Buffer.alloc(0);
+/** By the code of the request; a prime number of them. */
+const fieldReaders = Array.from({ length: 17 }, () => new CompactFields());
 
 /** What a request or an answer says. */
 export interface FrameContent {
@@ -120,32 +124,18 @@ function isInt32(value: unknown): value is number {
 function decodeCompact(bytes: Buffer, bodyAt: number): Frame | null {
   if (bodyAt < FRAME_PREFIX_BYTES + COMPACT_FIXED_BYTES) return null;
   const remarkEnd = 25 + bytes.readUInt32BE(21);
-  let at = remarkEnd + 4;
+  const at = remarkEnd + 4;
   if (at > bodyAt || at + bytes.readUInt32BE(remarkEnd) !== bodyAt) return null;
-  const fields: Record<string, string> = {};
-  // Mostly a byte is a character: then all texts are cut out of one.
-  const whole = bodyAt <= SHARED_TEXT_BYTES_MAX ? bytes.toString('latin1', 0, bodyAt) : '';
-  const text = (from: number, end: number): string => {
-    let bits = whole === '' ? 0x80 : 0;
-    for (let i = from; i < end && bits < 0x80; i++) bits |= bytes[i]!;
-    return bits < 0x80 ? whole.slice(from, end) : bytes.toString('utf8', from, end);
-  };
-  while (at < bodyAt) {
-    if (at + 2 > bodyAt) return null;
-    const nameEnd = at + 2 + bytes.readUInt16BE(at);
-    if (nameEnd + 4 > bodyAt) return null;
-    const end = nameEnd + 4 + bytes.readUInt32BE(nameEnd);
-    if (end > bodyAt) return null;
-    fields[text(at + 2, nameEnd)] = text(nameEnd + 4, end);
-    at = end;
-  }
+  const code = bytes.readInt16BE(8);
+  const fields = fieldReaders[(code & 0xffff) % fieldReaders.length]!.read(bytes, at, bodyAt);
+  if (fields === null) return null;
   return {
-    code: bytes.readInt16BE(8),
+    code,
     language: LANGUAGES[bytes[10]!] ?? 'OTHER',
     version: bytes.readInt16BE(11),
     opaque: bytes.readInt32BE(13),
     flag: bytes.readInt32BE(17),
-    remark: text(25, remarkEnd),
+    remark: remarkEnd === 25 ? '' : bytes.toString('utf8', 25, remarkEnd),
     fields,
     body: bytes.subarray(bodyAt),
     compact: true,
@@ -162,21 +152,15 @@ export function encodeFrame(
   content: FrameContent,
   envelope: Envelope = { opaque: 0, flag: 0, compact: false },
 ): Buffer {
-  const header = envelope.compact
-    ? compactHeader(content, envelope)
-    : jsonHeader(content, envelope);
-  const headerBytes = Buffer.byteLength(header);
-  let at = FRAME_PREFIX_BYTES + headerBytes;
-  const frame = Buffer.allocUnsafe(at + bodySizeBytes(content));
-  frame.writeUInt32BE(frame.length - 4, 0);
-  frame[4] = Number(envelope.compact);
-  frame.writeUIntBE(headerBytes, 5, 3);
-  if (typeof header === 'string') frame.write(header, FRAME_PREFIX_BYTES);
-  else header.copy(frame, FRAME_PREFIX_BYTES);
-  const { body = NO_BODY } = content;
-  if (Buffer.isBuffer(body)) body.copy(frame, at);
-  else for (const part of body) at += part.copy(frame, at);
-  return frame;
+  return Buffer.concat([frameHead(content, envelope), content.body ?? NO_BODY].flat());
+}
+
+/** All of a frame that comes before its body. */
+export function frameHead(content: FrameContent, envelope: Envelope): Buffer {
+  const head = envelope.compact ? compactHead(content, envelope) : jsonHead(content, envelope);
+  writeInt32(head, head.length - 4 + bodySizeBytes(content), 0);
+  writeInt32(head, (Number(envelope.compact) << 24) | (head.length - FRAME_PREFIX_BYTES), 4);
+  return head;
 }
 
 /** Of all its parts. */
@@ -184,28 +168,30 @@ export function bodySizeBytes({ body = NO_BODY }: FrameContent): number {
   return Buffer.isBuffer(body) ? body.length : body.reduce((sum, part) => sum + part.length, 0);
 }
 
-function jsonHeader(
+function jsonHead(
   { code, fields = {}, remark = '' }: FrameContent,
   { flag, opaque }: Envelope,
-): string {
+): Buffer {
   const said = remark === '' ? '' : `,"remark":${JSON.stringify(remark)}`;
-  return `{"code":${code},"extFields":${JSON.stringify(fields)},"flag":${flag},"language":"JAVA","opaque":${opaque}${said}${JSON_END}`;
+  return Buffer.from(
+    `${PREFIX_ROOM}{"code":${code},"extFields":${JSON.stringify(fields)},"flag":${flag},"language":"JAVA","opaque":${opaque}${said}${JSON_END}`,
+  );
 }
 
-function compactHeader(
+function compactHead(
   { code, fields = {}, remark = '' }: FrameContent,
   { flag, opaque }: Envelope,
 ): Buffer {
   let length = remark.length;
   for (const name in fields) length += 2 + name.length + fields[name]!.length;
   // A character takes three bytes at most.
-  const header = Buffer.allocUnsafe(COMPACT_FIXED_BYTES + 3 * length);
-  header.writeUInt16BE(code & 0xffff, 0);
-  header[2] = 0;
-  header.writeInt16BE(REMOTING_VERSION, 3);
-  header.writeInt32BE(opaque, 5);
-  header.writeInt32BE(flag, 9);
-  const fieldsAt = writeSized(header, 13, 4, remark) + 4;
+  const header = Buffer.allocUnsafe(FRAME_PREFIX_BYTES + COMPACT_FIXED_BYTES + 3 * length);
+  header.writeUInt16BE(code & 0xffff, 8);
+  header[10] = 0;
+  header.writeInt16BE(REMOTING_VERSION, 11);
+  header.writeInt32BE(opaque, 13);
+  header.writeInt32BE(flag, 17);
+  const fieldsAt = writeSized(header, 21, 4, remark) + 4;
   let at = fieldsAt;
   for (const name in fields)
     at = writeSized(header, writeSized(header, at, 2, name), 4, fields[name]!);
