@@ -82,10 +82,10 @@ export interface TermSink {
 export interface QueueSlice {
   readonly fromOffset: number;
   readonly count: number;
-  readonly positions: Float64Array;
-  readonly sizesBytes: Int32Array;
+  readonly positions: readonly number[];
+  readonly sizesBytes: readonly number[];
   /** Java's String.hashCode of the tag, 0 without one. */
-  readonly tagHashes: Int32Array;
+  readonly tagHashes: readonly number[];
 }
 
 /**

@@ -111,9 +111,9 @@ export function readQueueEntries(
   bytes: Buffer,
   count: number,
   slot: number,
-  positions: Float64Array,
-  sizesBytes: Int32Array,
-  tagHashes: Int32Array,
+  positions: number[],
+  sizesBytes: number[],
+  tagHashes: number[],
 ): void {
   for (let i = 0, at = 0; i < count; i++, at += QUEUE_ENTRY_SIZE_BYTES) {
     positions[slot + i] = readInt64(bytes, at);

@@ -18,9 +18,9 @@ export interface FileQueueIndexOptions {
 const EMPTY_SLICE: QueueSlice = {
   fromOffset: 0,
   count: 0,
-  positions: new Float64Array(0),
-  sizesBytes: new Int32Array(0),
-  tagHashes: new Int32Array(0),
+  positions: [],
+  sizesBytes: [],
+  tagHashes: [],
 };
 
 /** {@link QueueIndex} in files, see `docs/formats/queue-index.md`. */

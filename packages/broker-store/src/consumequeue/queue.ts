@@ -105,9 +105,9 @@ export class Queue {
     assert(fromOffset >= 0, 'queue offsets start at 0');
     const from = Math.max(fromOffset, this.minOffset);
     const count = Math.max(0, Math.min(countMax, this.maxOffset - from));
-    const positions = new Float64Array(count);
-    const sizesBytes = new Int32Array(count);
-    const tagHashes = new Int32Array(count);
+    const positions = new Array<number>(count);
+    const sizesBytes = new Array<number>(count);
+    const tagHashes = new Array<number>(count);
     for (let slot = 0; slot < count;) {
       const bytes = this.#entries(from + slot, count - slot);
       const run = bytes.length / ENTRY;

@@ -15,9 +15,11 @@ export class ReadAhead {
 
   /** A view; null unless one stretch has all of these bytes. */
   find(queue: object, position: number, sizeBytes: number): Buffer | null {
-    for (const stretch of this.#stretches) {
+    for (let i = this.#stretches.length - 1; i >= 0; i--) {
+      const stretch = this.#stretches[i]!;
+      if (stretch.queue !== queue) continue;
       const at = position - stretch.position;
-      if (stretch.queue === queue && at >= 0 && at + sizeBytes <= stretch.bytes.length)
+      if (at >= 0 && at + sizeBytes <= stretch.bytes.length)
         return stretch.bytes.subarray(at, at + sizeBytes);
     }
     return null;

@@ -120,9 +120,9 @@ export class MemoryQueueIndex implements QueueIndex {
     return {
       fromOffset: from,
       count: found.length,
-      positions: Float64Array.from(found, (entry) => entry.position),
-      sizesBytes: Int32Array.from(found, (entry) => entry.sizeBytes),
-      tagHashes: Int32Array.from(found, (entry) => entry.tagHash),
+      positions: found.map((entry) => entry.position),
+      sizesBytes: found.map((entry) => entry.sizeBytes),
+      tagHashes: found.map((entry) => entry.tagHash),
     };
   }
 

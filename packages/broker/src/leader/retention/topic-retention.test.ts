@@ -128,13 +128,13 @@ test('sizes over many blocks are those of a plain sum, and samples come near', (
     countTags: () => 0,
     read: (_, id, fromOffset, countMax) => {
       const count = Math.min(countMax, rows[id]!.endOffset - fromOffset);
-      const positions = new Float64Array(count).map((_zero, i) => (fromOffset + i) * 2 + id);
+      const positions = Array.from({ length: count }, (_, i) => (fromOffset + i) * 2 + id);
       return {
         fromOffset,
         count,
         positions,
-        sizesBytes: new Int32Array(positions.map(sizeAt)),
-        tagHashes: new Int32Array(0),
+        sizesBytes: positions.map(sizeAt),
+        tagHashes: [],
       };
     },
   } satisfies ReadableQueues);

@@ -9,7 +9,7 @@ import { findWaiting } from './waiting-messages.js';
 const queueIndex = {
   read: (_topic: string, _queueId: number, offset: number) => {
     const fromOffset = Math.max(offset, 2);
-    return { fromOffset, count: 1, positions: new Float64Array([fromOffset * 100]) } as never;
+    return { fromOffset, count: 1, positions: [fromOffset * 100] } as never;
   },
 };
 

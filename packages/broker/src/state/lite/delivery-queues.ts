@@ -13,9 +13,9 @@ const SCAN_MAX = 65_536;
 
 const nothing = {
   count: 0,
-  positions: new Float64Array(0),
-  sizesBytes: new Int32Array(0),
-  tagHashes: new Int32Array(0),
+  positions: [],
+  sizesBytes: [],
+  tagHashes: [],
 } as const;
 
 /**
@@ -72,8 +72,8 @@ function one(slice: QueueSlice, i: number): QueueSlice {
   return {
     fromOffset: slice.fromOffset + i,
     count: 1,
-    positions: slice.positions.subarray(i, i + 1),
-    sizesBytes: slice.sizesBytes.subarray(i, i + 1),
-    tagHashes: slice.tagHashes.subarray(i, i + 1),
+    positions: slice.positions.slice(i, i + 1),
+    sizesBytes: slice.sizesBytes.slice(i, i + 1),
+    tagHashes: slice.tagHashes.slice(i, i + 1),
   };
 }
