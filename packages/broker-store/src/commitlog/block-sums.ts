@@ -25,10 +25,17 @@ export class BlockSums {
     return sums.at(-1)!;
   }
 
-  /** The blocks that hold these bytes of the payload, as a range of its bytes; null when it does not have them. */
-  around(at: number, sizeBytes: number): { readonly from: number; readonly end: number } | null {
+  /**
+   * The blocks that hold these bytes of the payload, as a range of its bytes; null when it does not have them.
+   * @param aheadBytes so many behind them too, as far as the payload goes
+   */
+  around(
+    at: number,
+    sizeBytes: number,
+    aheadBytes = 0,
+  ): { readonly from: number; readonly end: number } | null {
     if (at < 0 || at + sizeBytes > this.#sizeBytes) return null;
-    const end = Math.ceil((at + sizeBytes) / BLOCK_SIZE_BYTES) * BLOCK_SIZE_BYTES;
+    const end = Math.ceil((at + sizeBytes + aheadBytes) / BLOCK_SIZE_BYTES) * BLOCK_SIZE_BYTES;
     return { from: at - (at % BLOCK_SIZE_BYTES), end: Math.min(end, this.#sizeBytes) };
   }
 

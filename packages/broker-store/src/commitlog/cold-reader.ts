@@ -1,6 +1,7 @@
+import { type Clock } from '@raftmq/base';
 import { ENTRY_HEADER_SIZE_BYTES, type Entry } from '@raftmq/raft';
 import { BLOCK_SIZE_BYTES, BlockSums } from './block-sums.js';
-import { ColdFrames } from './cold-frames.js';
+import { ColdFrames, type LogBytes } from './cold-frames.js';
 import { decodeAt, recordOf } from './disk-reads.js';
 import { logCorrupted } from './scan.js';
 import { type Segment } from './segment.js';
@@ -11,6 +12,14 @@ const PARTED_BYTES_MIN = 8 * BLOCK_SIZE_BYTES;
 const PARTED_BYTES_MAX = 256 * BLOCK_SIZE_BYTES;
 /** Entries whose parts can be read by themselves, at 1 KiB of memory each at most. */
 const PARTED_ENTRIES_MAX = 4_096;
+/** Who wants less than a block of them gets so much read, as he is likely to ask for the rest next. */
+const READ_AHEAD_BYTES = 2 * BLOCK_SIZE_BYTES;
+/**
+ * Their parts are most likely in the page cache, from where reading costs less than asking a thread to do it. In case they are not,
+ * the event loop gives such reads this share of its time, and so much at a stretch; beyond it threads read.
+ */
+const IN_PLACE_SHARE = 1 / 3;
+const IN_PLACE_STRETCH_MS = 10;
 
 /**
  * Reads older entries from disk, whole and checked, for those who want one record of them. Callers that want the same
@@ -19,19 +28,33 @@ const PARTED_ENTRIES_MAX = 4_096;
  */
 export class ColdReader {
   readonly #segments: SegmentList;
-  readonly #frames: ColdFrames;
+  readonly #frames: ColdFrames<Entry>;
+  readonly #parts: ColdFrames<LogBytes>;
+  readonly #clock: Clock;
   /** By index, in the order in which they were read. */
   readonly #sums = new Map<number, BlockSums>();
   #loads = new Map<number, Promise<Entry | null>>();
+  /** Reads in place have used up their share of the time until then; on the monotonic clock. */
+  #usedUntilMs = -Infinity;
 
-  constructor(segments: SegmentList, bytesMax: number) {
+  constructor(segments: SegmentList, bytesMax: number, clock: Clock) {
+    this.#clock = clock;
     this.#segments = segments;
     this.#frames = new ColdFrames(bytesMax);
+    this.#parts = new ColdFrames(bytesMax);
   }
 
   /** The entry that holds `position`, when a recent read left it in memory. */
   holding(position: number): Entry | undefined {
     return this.#frames.holding(position);
+  }
+
+  /** Some records of one entry, when a recent read left them in memory. @throws MqError LOG_CORRUPTED */
+  cached(position: number, sizeBytes: number): Buffer | null {
+    const part = this.#parts.holding(position, sizeBytes);
+    if (part !== undefined) return cut(part, position, sizeBytes);
+    const entry = this.#frames.holding(position);
+    return entry === undefined ? null : recordOf(entry, position, sizeBytes);
   }
 
   /**
@@ -50,39 +73,52 @@ export class ColdReader {
     return load;
   }
 
-  /**
-   * Some records of one entry; otherwise as {@link load}. Less than a block is read with all that is around it, which the next
-   * call is likely to ask for.
-   */
+  /** Some records of one entry; otherwise as {@link load}. */
   async records(position: number, sizeBytes: number): Promise<Buffer | null> {
     const segment = this.#segments.ofPosition(position);
     const index = segment.indexAt(position);
-    const sums = sizeBytes < BLOCK_SIZE_BYTES ? undefined : this.#sums.get(index);
+    const sums = this.#sums.get(index);
     const payloadAt = segment.positionOf(index) + ENTRY_HEADER_SIZE_BYTES;
-    const range = sums?.around(position - payloadAt, sizeBytes) ?? null;
-    if (range === null) {
+    const isSmall = sizeBytes < BLOCK_SIZE_BYTES;
+    const range = sums?.around(position - payloadAt, sizeBytes, isSmall ? READ_AHEAD_BYTES : 0);
+    const isInPlace = this.#clock.monotonicMs() >= this.#usedUntilMs && segment.file !== null;
+    // A call may want many small ones of an entry: these share one read by a thread.
+    if (range === undefined || range === null || (isSmall && !isInPlace)) {
       const entry = await this.load(position);
       return entry === null ? null : recordOf(entry, position, sizeBytes);
     }
     const loads = this.#loads;
     const from = payloadAt + range.from;
-    const bytes = await segment.readHeld(from, range.end - range.from);
-    if (bytes === null || loads !== this.#loads) return null;
-    if (!sums!.match(bytes, range.from, range.end))
+    const frame = isInPlace
+      ? this.#readInPlace(segment, from, range.end - range.from)
+      : await segment.readHeld(from, range.end - range.from);
+    if (frame === null || loads !== this.#loads) return null;
+    if (!sums!.match(frame, range.from, range.end))
       throw logCorrupted(
         segment.path,
         segment.offsetOf(from),
         index,
         'a part of the entry does not match its sum',
       );
-    return bytes.subarray(position - from, position - from + sizeBytes);
+    const part = { position: from, frame };
+    if (isSmall) this.#parts.admit(part);
+    return cut(part, position, sizeBytes);
   }
 
   /** The tail of the log was cut off: forget everything, also what is being read. */
   clear(): void {
     this.#frames.clear();
+    this.#parts.clear();
     this.#sums.clear();
     this.#loads = new Map();
+  }
+
+  #readInPlace(segment: Segment, position: number, lengthBytes: number): Buffer {
+    const startedMs = this.#clock.monotonicMs();
+    const bytes = segment.file!.readSync(segment.offsetOf(position), lengthBytes);
+    const fromMs = Math.max(this.#usedUntilMs, startedMs - IN_PLACE_STRETCH_MS / IN_PLACE_SHARE);
+    this.#usedUntilMs = fromMs + (this.#clock.monotonicMs() - startedMs) / IN_PLACE_SHARE;
+    return bytes;
   }
 
   async #read(segment: Segment, index: number): Promise<Entry | null> {
@@ -98,4 +134,8 @@ export class ColdReader {
       this.#sums.delete(this.#sums.keys().next().value!);
     return entry;
   }
+}
+
+function cut(part: LogBytes, position: number, sizeBytes: number): Buffer {
+  return part.frame.subarray(position - part.position, position - part.position + sizeBytes);
 }

@@ -163,6 +163,10 @@ describe('CommitLog', () => {
     const read = (at: number, sizeBytes: number) => log.readRecord(position + at, sizeBytes);
     const parts = [
       [56, 9_000],
+      [30_000, 100],
+      [30_100, 12_000],
+      [30_100, 40_000],
+      [frame.length - 100, 100],
       [8_248, 8_192],
       [20_000, 50_000],
       [frame.length - 9_000, 9_000],
@@ -174,6 +178,29 @@ describe('CommitLog', () => {
     await file.close();
     expect((await read(20_000, 50_000))!.equals(frame.subarray(20_000, 70_000))).toBe(true);
     await expect(read(95_000, 9_000)).rejects.toMatchObject({ code: 'LOG_CORRUPTED' });
+    await expect(read(100_000, 10)).rejects.toMatchObject({ code: 'LOG_CORRUPTED' });
+    await log.close();
+  });
+
+  it('leaves the reading of parts to threads for a while after the disk was slow', async () => {
+    const entries = makeEntries({ count: 6, payloadBytes: 200_001 });
+    const disk = new NotingDisk();
+    const log = await fixture.open({ cacheBytes: '65536', segmentSizeBytes: '4000000' }, disk);
+    await log.append(entries);
+    const { position, frame } = entries[0]!;
+    let inPlace = 0;
+    disk.onReadSync = () => {
+      inPlace++;
+      fixture.clock.nowMs += 100;
+    };
+    const counts: number[] = [];
+    for (const pauseMs of [0, 0, 0, 100, 100]) {
+      fixture.clock.nowMs += pauseMs;
+      const bytes = await log.readRecord(position + 9_000, 9_000);
+      expect(bytes!.equals(frame.subarray(9_000, 18_000))).toBe(true);
+      counts.push(inPlace);
+    }
+    expect(counts).toEqual([0, 1, 1, 1, 2]);
     await log.close();
   });
 

@@ -2,7 +2,7 @@ import { assert, isMqError, type Clock, type Disk, type Logger, type MqError } f
 import { membershipThrough, type Entry, type Membership } from '@raftmq/raft';
 import { type CommitLogReader, type LogBase, type LogByPosition } from '../ports.js';
 import { ColdReader } from './cold-reader.js';
-import { readRun, recordOf, storeTimestampOnDisk } from './disk-reads.js';
+import { readRun, storeTimestampOnDisk } from './disk-reads.js';
 import { FrameCache } from './frame-cache.js';
 import { LogWriter, type LogWriterCounters } from './log-writer.js';
 import { BlockCache, PositionIndex } from './position-index.js';
@@ -109,7 +109,7 @@ export class CommitLog implements CommitLogReader, LogByPosition {
     this.#segments = new SegmentList(segments);
     this.#terms = terms;
     this.#hot = new FrameCache(config.cacheBytes, this.lastIndex + 1);
-    this.#cold = new ColdReader(this.#segments, config.cacheBytes * COLD_CACHE_FACTOR);
+    this.#cold = new ColdReader(this.#segments, config.cacheBytes * COLD_CACHE_FACTOR, clock);
     this.#writtenThroughIndex = this.lastIndex;
     this.#guard = new RetentionGuard(this.lastStoreTimestampMs, clock.monotonicMs());
     this.#writer = new LogWriter({
@@ -242,10 +242,7 @@ export class CommitLog implements CommitLogReader, LogByPosition {
 
   cachedRecord(position: number, sizeBytes: number): Buffer | null {
     if (position < this.firstPosition) return null;
-    const recent = this.#hot.record(position, sizeBytes);
-    if (recent !== undefined) return recent;
-    const entry = this.#cold.holding(position);
-    return entry === undefined ? null : recordOf(entry, position, sizeBytes);
+    return this.#hot.record(position, sizeBytes) ?? this.#cold.cached(position, sizeBytes);
   }
 
   async readRecord(position: number, sizeBytes: number): Promise<Buffer | null> {

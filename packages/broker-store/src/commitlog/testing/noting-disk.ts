@@ -10,6 +10,7 @@ export class NotingDisk implements Disk {
   failAt: (note: string) => boolean = () => false;
   /** Error code of the failures. */
   failCode = 'EIO';
+  onReadSync: () => void = () => undefined;
   #gate: Promise<void> | null = null;
   #openGate: () => void = () => undefined;
 
@@ -70,7 +71,10 @@ export class NotingDisk implements Disk {
       path,
       sizeBytes: () => file.sizeBytes(),
       read: (position, lengthBytes) => file.read(position, lengthBytes),
-      readSync: (position, lengthBytes) => file.readSync(position, lengthBytes),
+      readSync: (position, lengthBytes) => {
+        this.onReadSync();
+        return file.readSync(position, lengthBytes);
+      },
       close: () => file.close(),
       write: async (buffers, position) => {
         this.#note(position < 12_288 ? 'mark' : 'write', path);
