@@ -149,9 +149,26 @@ export function storedChosenQueue(record: Buffer): number | null {
 
 /** From when on nobody gets the message any more, Unix milliseconds; Infinity when its sender set no time to live. */
 export function storedExpiryMs(record: Buffer): number {
+  if (!mayHaveTtl(record)) return Infinity;
   const ttl = findProperty(record, ttlName, ttlNameHash);
   const ttlMs = ttl === null ? null : parseTtlMs(ttl);
   return ttlMs === null ? Infinity : storedStoreTimestampMs(record) + ttlMs;
+}
+
+/** For each byte, how far the end of the name of the time to live is at least; 0 for its last. */
+const ttlSkips = new Uint8Array(256).fill(ttlName.length);
+ttlName.forEach((byte, i) => (ttlSkips[byte] = ttlName.length - 1 - i));
+
+/** Asked of every message that leaves, and few have one: looks at about every tenth byte of the properties (Horspool, 1980). */
+function mayHaveTtl(record: Buffer): boolean {
+  const from = propertiesLengthAt(record) + 2;
+  const end = from + record.readUInt16BE(from - 2);
+  for (let at = from + ttlName.length - 1; at < end;) {
+    const skip = ttlSkips[record[at]!]!;
+    if (skip === 0 && record[at + 1] === 1) return true;
+    at += skip || 1;
+  }
+  return false;
 }
 
 /** The client's message id, null when the record has none. */

@@ -7,6 +7,7 @@ import {
   storedBodySizeBytes,
   storedBodyStart,
   storedBornTimestampMs,
+  storedExpiryMs,
   storedMessageId,
   storedPhysicalOffset,
   storedProperty,
@@ -200,4 +201,14 @@ test.each([
   writeStoredMessage(direct, 0, prepared, there);
   expect(target.subarray(7, 7 + waiting.length).equals(direct)).toBe(true);
   expect(target.subarray(7 + waiting.length)).toEqual(Buffer.alloc(13, 0xee));
+});
+
+test('a time to live is found wherever it stands, and only by its own name', () => {
+  const expiryMs = (...userProperties: string[]): number =>
+    storedExpiryMs(record({ ...plain, userProperties })) - placement.storeTimestampMs;
+  for (let length = 1; length < 25; length++) {
+    const before = ['L', 'RAFTMQ_TTL'.repeat(3).slice(0, length)];
+    expect(expiryMs(...before, 'RAFTMQ_TTL', '2s')).toBe(2_000);
+    expect(expiryMs(...before, 'MY_RAFTMQ_TTL', '2s')).toBe(Infinity);
+  }
 });

@@ -77,7 +77,7 @@ export type Method =
         services: RemotingServices,
         call: Call,
         connection: RemotingConnection,
-      ) => Promise<Frame['fields']> | void;
+      ) => Frame['fields'] | Promise<Frame['fields']> | void;
       /** It brings messages, and needs room in memory. */
       readonly stores?: true;
     };
@@ -99,23 +99,25 @@ export function needOwnQueue({ ownGroup }: RemotingServices, { fields }: Call): 
   );
 }
 
-/** The topic that a consumer names. A retry topic has a route before it exists, and is made now. */
-export async function consumedTopic(services: RemotingServices, call: Call): Promise<string> {
+/** The topic that a consumer names. A retry topic has a route before it exists, and is made now: only that needs a promise. */
+export function consumedTopic(services: RemotingServices, call: Call): string | Promise<string> {
   needOwnQueue(services, call);
   const topic = call.fields.topic();
   const group = groupOfGroupTopic(topic);
-  if (group !== null && topic === retryTopic(group)) await openGroupTopic(services, group, topic);
-  return topic;
+  if (group === null || topic !== retryTopic(group)) return topic;
+  return openGroupTopic(services, group, topic).then(() => topic);
 }
 
 /** The queue that a consumer names, see {@link consumedTopic}. */
-export async function consumedQueue(services: RemotingServices, call: Call): Promise<GroupQueue> {
-  const { fields } = call;
-  return {
-    group: fields.group(),
-    queueId: fields.integer('queueId'),
-    topic: await consumedTopic(services, call),
-  };
+export function consumedQueue(
+  services: RemotingServices,
+  call: Call,
+): GroupQueue | Promise<GroupQueue> {
+  const group = call.fields.group();
+  const queueId = call.fields.integer('queueId');
+  const topic = consumedTopic(services, call);
+  if (typeof topic === 'string') return { group, queueId, topic };
+  return topic.then((topic) => ({ group, queueId, topic }));
 }
 
 /** Makes a group and its retry or dead-letter topic, where they are missing. @throws MqError CONSUMER_GROUP_NOT_FOUND */

@@ -160,7 +160,8 @@ export class RemotingDoor {
     if (connection === null) return method.atLeader(services, call);
     const more = method.before?.(services, call, connection);
     // The request is this call's own.
-    if (more !== undefined) Object.assign(call.request.fields, await more);
+    if (more !== undefined)
+      Object.assign(call.request.fields, more instanceof Promise ? await more : more);
     try {
       if (services.messaging.role.writable) return await method.atLeader(services, call);
     } catch (error) {

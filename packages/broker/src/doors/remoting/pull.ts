@@ -81,40 +81,40 @@ export function handOut(
 }
 
 /** Most pulls mean the filter of their client's last heartbeat. An older one would pass over messages that it wants now. */
-async function subscriptionOf(
+function subscriptionOf(
   { classic }: RemotingServices,
   { request, fields, peer }: Call,
-): Promise<Frame['fields']> {
-  if ((fields.integer('sysFlag') & pullFlag.NAMES_FILTER) !== 0) return {};
+): Frame['fields'] | Promise<Frame['fields']> | void {
+  if ((fields.integer('sysFlag') & pullFlag.NAMES_FILTER) !== 0) return;
   const [group, topic, version] = [fields.group(), fields.topic(), fields.integer('subVersion', 0)];
   const fits = (one: Subscription): boolean => one.topic === topic && one.subVersion >= version;
   const membership = classic.here.membership(peer, group);
-  let found = membership?.subscriptions.find(fits);
-  if (found === undefined) {
-    // Clients compare tags once more. That of Go says TAG whatever it means.
-    if (request.language === 'JAVA' && fields.text('expressionType', 'TAG') === 'TAG')
-      return { subscription: '*' };
-    const known = (await classic.members(group)).flatMap((member) =>
-      member.subscriptions.filter(fits),
-    );
-    found = known.find(({ subVersion }) => subVersion === version) ?? known[0];
-  }
-  if (found === undefined)
+  const fieldsOf = (found: Subscription): Frame['fields'] => ({
+    subscription: found.subString,
+    expressionType: found.expressionType,
+    messageModel: membership?.messageModel ?? '',
+  });
+  const own = membership?.subscriptions.find(fits);
+  if (own !== undefined) return fieldsOf(own);
+  // Clients compare tags once more. That of Go says TAG whatever it means.
+  if (request.language === 'JAVA' && fields.text('expressionType', 'TAG') === 'TAG')
+    return { subscription: '*' };
+  return classic.members(group).then((members) => {
+    const known = members.flatMap((member) => member.subscriptions.filter(fits));
+    const found = known.find(({ subVersion }) => subVersion === version) ?? known[0];
+    if (found !== undefined) return fieldsOf(found);
     throw new MqError(
       'PRECONDITION_FAILED',
       `it is not known yet how group ${group} subscribes to ${topic}; its next heartbeat tells`,
     );
-  return {
-    subscription: found.subString,
-    expressionType: found.expressionType,
-    messageModel: membership?.messageModel ?? '',
-  };
+  });
 }
 
 async function pull(services: RemotingServices, call: Call): Promise<FrameContent> {
   const { consumers, keptOffsets, metadata } = services.messaging;
   const { fields, signal } = call;
-  const queue = await consumedQueue(services, call);
+  const named = consumedQueue(services, call);
+  const queue = named instanceof Promise ? await named : named;
   const { group, topic } = queue;
   const flags = fields.integer('sysFlag');
   const offset = fields.integer('queueOffset');

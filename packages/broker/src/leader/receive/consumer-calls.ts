@@ -130,9 +130,11 @@ export class ConsumerCalls implements ConsumerMessaging {
     const { config } = groupOffsets.queueRow(request.topic, request.queueId);
     if ((config.permission & READABLE) === 0) throw notAllowed(request.topic, 'readable');
     assert(request.batchSize > 0, 'a pull call asks for messages');
-    if (names.group(request.group) === null) await names.createGroup(request.group);
-    leadership.need();
-    return this.#options.shares.pull(request, puller);
+    if (names.group(request.group) === null) {
+      await names.createGroup(request.group);
+      leadership.need();
+    }
+    return await this.#options.shares.pull(request, puller);
   }
 
   async updateOffset(queue: GroupQueue, offset: number): Promise<number> {

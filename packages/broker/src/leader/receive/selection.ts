@@ -372,6 +372,7 @@ export function scanQueue(request: ScanRequest): {
       }
       endOffset = slice.fromOffset + i + 1;
     }
+    if (candidates.length === countMax && filter.tagHashes === null) break;
   }
   return { candidates, endOffset, more: candidates.length === 0 };
 }
