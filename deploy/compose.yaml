@@ -6,7 +6,7 @@
 #
 # Clients connect to ports 8081 to 8086 of this machine, from the machine itself and from containers. Routes name brokers by
 # RAFTMQ_ADVERTISED_HOST, which both have to reach: on Linux the default does; with Docker Desktop say host.docker.internal, and for
-# clients on other machines the address of this one.
+# clients on other machines the address of this one. Classic clients ask the NameServers, at ports 9876 to 9878.
 
 name: raftmq
 
@@ -19,11 +19,20 @@ x-node: &node
   security_opt: ['no-new-privileges:true']
   # Longer than a clean stop, which hands the leadership over.
   stop_grace_period: 30s
+  depends_on: &after-secret
+    secret: { condition: service_completed_successfully }
+
+# By it the nodes know each other.
+x-secret: &secret secret:/run/raftmq:ro
+x-secret-file: &secret-file
+  RAFTMQ_CLUSTER_SECRET_FILE: /run/raftmq/cluster-secret
 
 x-namesrv: &namesrv
   <<: *node
   command: namesrv
   mem_limit: 256m
+  environment: *secret-file
+  volumes: [*secret]
   healthcheck: &healthcheck # Not by Node.js, whose start takes CPU and memory from the container.
     test:
       - CMD
@@ -38,9 +47,14 @@ x-broker: &broker
   <<: *node
   mem_limit: 1g
   healthcheck: *healthcheck
-  depends_on: [namesrv-0, namesrv-1, namesrv-2]
+  depends_on:
+    <<: *after-secret
+    namesrv-0: { condition: service_started }
+    namesrv-1: { condition: service_started }
+    namesrv-2: { condition: service_started }
 
 x-environment: &environment # By this name tools in the container find it, too.
+  <<: *secret-file
   NAMESRV_ADDR: namesrv-0:9876;namesrv-1:9876;namesrv-2:9876
   RAFTMQ_ADVERTISED_HOST: ${RAFTMQ_ADVERTISED_HOST:-172.31.81.1}
   RAFTMQ_AUTO_CREATE_TOPIC: ${RAFTMQ_AUTO_CREATE_TOPIC:-true}
@@ -58,39 +72,54 @@ x-broker-b: &broker-b
     RAFTMQ_PEERS: 0@broker-b-0:10912@broker-b-0:8081;1@broker-b-1:10912@broker-b-1:8081;2@broker-b-2:10912@broker-b-2:8081
 
 services:
-  namesrv-0: *namesrv
-  namesrv-1: *namesrv
-  namesrv-2: *namesrv
+  secret: # Makes it, unless it is there, and ends.
+    <<: *node
+    restart: 'no'
+    depends_on: []
+    entrypoint:
+      - bash
+      - -ec
+      - test -s cluster-secret || (umask 077; od -An -vN32 -tx1 /dev/urandom | tr -d ' \n' >cluster-secret)
+    volumes: ['secret:/var/lib/raftmq']
+  namesrv-0:
+    <<: *namesrv
+    ports: ['9876:9876']
+  namesrv-1:
+    <<: *namesrv
+    ports: ['9877:9876']
+  namesrv-2:
+    <<: *namesrv
+    ports: ['9878:9876']
   broker-a-0:
     <<: *broker-a
     command: broker --group broker-a --node-id 0 --advertised-port 8081
     ports: ['8081:8081']
-    volumes: ['broker-a-0:/var/lib/raftmq']
+    volumes: ['broker-a-0:/var/lib/raftmq', *secret]
   broker-a-1:
     <<: *broker-a
     command: broker --group broker-a --node-id 1 --advertised-port 8082
     ports: ['8082:8081']
-    volumes: ['broker-a-1:/var/lib/raftmq']
+    volumes: ['broker-a-1:/var/lib/raftmq', *secret]
   broker-a-2:
     <<: *broker-a
     command: broker --group broker-a --node-id 2 --advertised-port 8083
     ports: ['8083:8081']
-    volumes: ['broker-a-2:/var/lib/raftmq']
+    volumes: ['broker-a-2:/var/lib/raftmq', *secret]
   broker-b-0:
     <<: *broker-b
     command: broker --group broker-b --node-id 0 --advertised-port 8084
     ports: ['8084:8081']
-    volumes: ['broker-b-0:/var/lib/raftmq']
+    volumes: ['broker-b-0:/var/lib/raftmq', *secret]
   broker-b-1:
     <<: *broker-b
     command: broker --group broker-b --node-id 1 --advertised-port 8085
     ports: ['8085:8081']
-    volumes: ['broker-b-1:/var/lib/raftmq']
+    volumes: ['broker-b-1:/var/lib/raftmq', *secret]
   broker-b-2:
     <<: *broker-b
     command: broker --group broker-b --node-id 2 --advertised-port 8086
     ports: ['8086:8081']
-    volumes: ['broker-b-2:/var/lib/raftmq']
+    volumes: ['broker-b-2:/var/lib/raftmq', *secret]
 
   prometheus:
     image: prom/prometheus:v3.5.0
@@ -114,6 +143,7 @@ networks:
       config: [{ subnet: 172.31.81.0/24, gateway: 172.31.81.1 }]
 
 volumes:
+  secret:
   broker-a-0:
   broker-a-1:
   broker-a-2:
