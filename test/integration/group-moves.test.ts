@@ -1,7 +1,9 @@
 import { afterAll, expect, test } from '@jest/globals';
 import { AdminClient, Producer, SimpleConsumer } from '@raftmq/client';
+import { answerCode } from '@raftmq/protocol';
 import { DevCluster, eventually } from '@raftmq/testkit/internal';
 import { addGroup } from './added-group.js';
+import { ClassicClient, sendFields } from './classic-client.js';
 
 const MESSAGE_GROUPS = Array.from({ length: 16 }, (_, i) => `order-${i}`);
 const ends: (() => Promise<void>)[] = [];
@@ -28,6 +30,11 @@ test('a broker group joins and the first one retires, under a backlog of ordered
       ),
     ]);
   await send('1');
+  const classic = new ClassicClient(first.endpoints.split(';')[0]!);
+  ends.push(async () => void classic.socket.destroy());
+  const sendClassic = async (): Promise<number> =>
+    (await classic.call('SEND_MESSAGE_V2', sendFields('notes'), Buffer.from('x'))).code;
+  expect(await sendClassic()).toBe(answerCode.SUCCESS);
   await expect(retire()).rejects.toThrow('no other one would take its messages');
 
   const second = await addGroup(first, 'broker-b', 1);
@@ -38,10 +45,13 @@ test('a broker group joins and the first one retires, under a backlog of ordered
     () =>
       retire('--timeout', '1').then(
         () => false,
-        (error: Error) => error.message.includes('messages of notes, which nobody reads'),
+        (error: Error) => /s for classic producers.*; \d+ messages of/.test(error.message),
       ),
     'it says what it waits for',
   );
+  expect(await sendClassic()).toBe(answerCode.SUCCESS);
+  await expect(retire('--abandon', 'old-routes', '--timeout', '1')).rejects.toThrow('not done');
+  expect(await sendClassic()).toBe(answerCode.NO_PERMISSION);
   await send('3');
 
   const consumer = new SimpleConsumer({

@@ -111,7 +111,7 @@ export class MessagingService implements Messaging, StateListener {
     const proposer = new RecordsProposer(options.proposer, offsets);
     const refusal = (): MqError | null => leadership.refusal();
     const lastStoreTimestampMs = (): number => tables.appliedAtMs;
-    this.homes = new Homes(tables.metadata);
+    this.homes = new Homes(tables.metadata, clock);
     /** What most parts need. */
     const shared = {
       state,

@@ -136,7 +136,7 @@ function follow(
 function describe({ topicsMoving, awaited, remains }: MoveProgress): string {
   const more = remains.length > REMAINS_SHOWN ? '; and more' : '';
   if (remains.length > 0)
-    return `takes no more sends, and waits for ${remains.slice(0, REMAINS_SHOWN).map(remainderText).join('; ')}${more}`;
+    return `is in no route for sends, and waits for ${remains.slice(0, REMAINS_SHOWN).map(remainderText).join('; ')}${more}`;
   const parts = [
     ...(topicsMoving > 0 ? [`topics to move: ${topicsMoving}`] : []),
     ...(awaited.length > 0 ? [`to be confirmed by ${awaited.join(', ')}`] : []),
@@ -152,6 +152,7 @@ function remainderText({ kind, topic, group, count }: Remainder): string {
     'lite-topics': `lite topics of ${topic} to be read to their end`,
     'dead-letters': `dead letters in ${topic} ("raftmq dlq resend", or --abandon ${kind})`,
     unread: `messages of ${topic}, which nobody reads (--abandon ${kind})`,
+    'old-routes': 's for classic producers to ask for new routes; until then it takes their sends',
   };
   return `${count} ${texts[kind]}`;
 }

@@ -1,7 +1,10 @@
 /** A broker group that is `retiring` takes no more sends; one that has `left` is in no route. */
 export type Standing = 'active' | 'retiring' | 'left';
 
-/** What keeps a broker group from leaving. `unread`: messages of a topic that no consumer group reads. */
+/**
+ * What keeps a broker group from leaving. `unread`: messages of a topic that no consumer group reads; `old-routes`: classic
+ * producers may not have heard of it yet.
+ */
 export const remainderKinds = [
   'backlog',
   'delayed',
@@ -9,6 +12,7 @@ export const remainderKinds = [
   'lite-topics',
   'dead-letters',
   'unread',
+  'old-routes',
 ] as const;
 export type RemainderKind = (typeof remainderKinds)[number];
 
@@ -21,7 +25,7 @@ export interface TopicReader {
 /** Topic and consumer group are '' where it is not about one. */
 export interface Remainder extends TopicReader {
   readonly kind: RemainderKind;
-  /** Messages, or lite topics. */
+  /** Messages, lite topics, or seconds. */
   readonly count: number;
 }
 

@@ -75,7 +75,10 @@ async function store(services: RemotingServices, call: Call): Promise<FrameConte
   if (disk.refusal !== null) throw disk.refusal;
   const header = decodeSendHeader(call.request);
   // At once, and with a code after which clients try another broker group: no leader of this one will take it.
-  if (messaging.metadata.standing(ownGroup) !== 'active' && !isGroupTopic(header.topic))
+  if (
+    !messaging.homes.takes({ chosenQueueId: chosenQueueOf(header) }) &&
+    !isGroupTopic(header.topic)
+  )
     throw new MqError('FORBIDDEN', `broker group ${ownGroup} retires; send to another one`);
   const parts = decodeSendParts(header, call.request.body);
   const sender = senderOf(call, header.producerGroup);
@@ -101,6 +104,10 @@ async function store(services: RemotingServices, call: Call): Promise<FrameConte
       fresh.reduce((sum, { body }) => sum + body.length, 0),
     );
   return sendAnswer(services, topic, messages, result);
+}
+
+function chosenQueueOf({ queueId }: SendHeader): number | undefined {
+  return queueId < 0 ? undefined : queueId;
 }
 
 function createTopic(
@@ -131,7 +138,7 @@ function sentMessage(
   properties.set('MSG_REGION', REGION);
   // The reply goes to a topic that is named after it.
   if (properties.has(REPLY_TO)) properties.set('CLUSTER', services.settings.cluster);
-  const chosenQueueId = header.queueId < 0 ? undefined : header.queueId;
+  const chosenQueueId = chosenQueueOf(header);
   const message = Object.assign(classicMessage(part, header, peer, seed), { chosenQueueId });
   const wait = isHalf ? decisionWait(properties) : timeWait(services, header, properties);
   if (wait === null) return message;

@@ -1,8 +1,8 @@
-import { MqError } from '@raftmq/base';
+import { MqError, type Clock } from '@raftmq/base';
 import { fifoBrokerGroup, groupOfGroupTopic } from '@raftmq/protocol';
 import {
   type ClusterTopic,
-  type PublishMessage,
+  type SentMessage,
   type Standing,
   type TopicConfig,
 } from '../../messaging.js';
@@ -14,6 +14,7 @@ import {
 } from '../../state/tables/metadata-table.js';
 import { type TopicRow } from '../../state/tables/tables.js';
 import { encodeHomes, homesKey, newRecord, standingIn } from './home-records.js';
+import { OldRoutes } from './old-routes.js';
 import { isGone, TopicMoves } from './topic-moves.js';
 
 /** Kinds of records whose changes {@link Homes} has to hear of. */
@@ -36,6 +37,7 @@ export function hasHomes({ type }: TopicConfig): boolean {
 export class Homes {
   /** Homes of fences that are proposed, by topic: they bind from then on. */
   readonly promised = new Map<string, readonly string[]>();
+  readonly oldRoutes: OldRoutes;
   readonly #table: MetadataTable;
   /** By topic; null = its message groups never moved. */
   readonly #moves = new Map<string, TopicMoves | null>();
@@ -43,7 +45,8 @@ export class Homes {
   readonly #named = new WeakMap<Buffer, readonly string[] | null>();
   #standing: Standing | null = null;
 
-  constructor(table: MetadataTable) {
+  constructor(table: MetadataTable, clock: Clock) {
+    this.oldRoutes = new OldRoutes(clock);
     this.#table = table;
   }
 
@@ -98,17 +101,25 @@ export class Homes {
     return records.map(({ key }) => key.slice('broker/'.length)).sort();
   }
 
-  /** Why the messages are not stored here now; null = they may be proposed, in this very turn. */
-  refusal(topic: TopicConfig, messages: readonly PublishMessage[]): MqError | null {
+  /** Whether this broker group takes such a message, which has no message group. */
+  takes(message: Pick<SentMessage, 'chosenQueueId'>): boolean {
     const standing = this.standing();
+    return standing === 'active' || (standing === 'retiring' && this.oldRoutes.lets(message));
+  }
+
+  /** Why the messages are not stored here now; null = they may be proposed, in this very turn. */
+  refusal(topic: TopicConfig, messages: readonly SentMessage[]): MqError | null {
+    const standing = this.standing();
+    this.oldRoutes.note(messages[0]!);
     if (!hasHomes(topic) && standing === 'active') return null;
     const moves = this.of(topic.name);
     const wanted = this.wanted(topic.name);
     const { brokerGroup } = this.#table;
     const promised = this.promised.get(topic.name);
-    for (const { messageGroup } of messages) {
+    for (const message of messages) {
+      const { messageGroup } = message;
       if (messageGroup === null || standing === 'left') {
-        if (standing === 'active' || groupOfGroupTopic(topic.name) !== null) continue;
+        if (this.takes(message) || groupOfGroupTopic(topic.name) !== null) continue;
         return new MqError(
           'HA_NOT_AVAILABLE',
           `broker group ${brokerGroup} retires, and takes no more messages; ask for the route again`,

@@ -99,8 +99,14 @@ export class GroupMoves {
     }
     const progress = await this.#change((topic) => this.#handOver(topic, heirs));
     if (progress.topicsMoving > 0) return { standing: homes.standing(), ...progress, remains: [] };
-    if (homes.standing() === 'active') await this.#become('retiring');
+    if (homes.standing() === 'active') {
+      homes.oldRoutes.begin();
+      await this.#become('retiring');
+    }
+    if (abandon.includes('old-routes')) homes.oldRoutes.end();
     const since = tables.metadata.row(standingKey(brokerGroup));
+    // Asked first: when it is 0, what they let in is applied before the remains are counted.
+    const seconds = Math.ceil(homes.oldRoutes.leftMs / 1_000);
     await cluster.settle();
     // A topic may have been made just before it stopped being active.
     const late = await this.#inTurns(this.#survey((topic) => this.#handOver(topic, heirs)));
@@ -114,8 +120,9 @@ export class GroupMoves {
     const all = await this.#inTurns(remainsOf(this.#options, readers));
     const remains = all
       .filter(({ kind }) => !abandon.includes(kind))
-      .sort((a, b) => b.count - a.count)
-      .slice(0, REMAINS_MAX);
+      .sort((a, b) => b.count - a.count);
+    if (seconds > 0) remains.unshift({ kind: 'old-routes', topic: '', group: '', count: seconds });
+    remains.splice(REMAINS_MAX);
     // Unless somebody called it back meanwhile.
     if (since === tables.metadata.row(standingKey(brokerGroup)) && homes.standing() !== 'active')
       await this.#become(remains.length === 0 ? 'left' : 'retiring');
