@@ -1,5 +1,6 @@
 /**
- * RocketMQ's own benchmark programs and classic client against RaftMQ, and then against Apache RocketMQ. Takes six minutes.
+ * RocketMQ's own benchmark programs and classic client against RaftMQ, and then against Apache RocketMQ with small heaps and with
+ * those of its release, and the pulls against a server that does no work. Takes nine minutes, and 16 GiB of memory.
  *
  *   npm run build && node .build/test/bench/peers/classic.js [--write]
  *
@@ -14,8 +15,9 @@ import { say } from '../../say.js';
 import { install } from './install.js';
 import { runIsolated, workIsolated } from './isolated.js';
 import { javaClient, started, useOf } from './loads.js';
+import { serveOneAnswer } from './one-answer.js';
 import { putInto, rounded } from './report.js';
-import { java, type System, SYSTEMS } from './systems.js';
+import { java, RELEASED_HEAP, rocketMq, SYNC_GROUP, type System, SYSTEMS } from './systems.js';
 
 const NAMESRV = '127.0.0.1:9876';
 const producer = (name: string, topic: string, flags: string): string[] =>
@@ -32,6 +34,17 @@ const LOADS: Readonly<Record<string, readonly string[]>> = {
 };
 /** The rate that counts; those before it are for the compilers. */
 const COUNTED_REPORT = 3;
+
+const THEIRS = SYSTEMS['rocketmq']!;
+const COMPARED: readonly System[] = [
+  { ...SYSTEMS['raftmq-classic']!, title: 'RaftMQ' },
+  { ...THEIRS, title: `${THEIRS.title}, heaps of 1 GiB` },
+  {
+    ...THEIRS,
+    title: 'heaps of 8 GiB, as released',
+    start: () => rocketMq(SYNC_GROUP, RELEASED_HEAP),
+  },
+];
 
 interface Rate {
   readonly messagesPerSecond: number;
@@ -90,26 +103,40 @@ async function measure(system: System): Promise<Found> {
   return found;
 }
 
-function table(ours: Found, theirs: Found): string {
+/** By the place of their loads; null for sends. */
+async function measureCeilings(): Promise<(Rate | null)[]> {
+  await serveOneAnswer();
+  const rates: (Rate | null)[] = [];
+  for (const program of Object.values(LOADS))
+    rates.push(program[0] === 'Pulls' ? await rateOf(program, [String(process.pid)]) : null);
+  return rates;
+}
+
+function table([ours, ...theirs]: readonly Found[], ceilings: readonly (Rate | null)[]): string {
   const cell = ({ messagesPerSecond, failed, serversCpuUs, clientCpuUs }: Rate): string =>
     `${rounded(messagesPerSecond)}/s (${rounded(serversCpuUs)} + ${rounded(clientCpuUs)} µs)${failed > 0 ? `, ${failed} failed` : ''}`;
-  const ratio = (a: number, b: number): string => (a / b).toFixed(2);
+  const ratios = (our: number, of: (found: Found) => number): string =>
+    theirs.map((found) => (our / of(found)).toFixed(2)).join(', ');
   const memory = (label: string, field: 'memoryMb' | 'residentMb'): string[] => [
     label,
-    ...[ours, theirs].map((found) => `${rounded(found[field])} MB`),
-    ratio(ours[field], theirs[field]),
+    ...[ours!, ...theirs].map((found) => `${rounded(found[field])} MB`),
+    ratios(ours![field], (found) => found[field]),
+    '',
     '',
   ];
   return [
-    ['', 'RaftMQ', SYSTEMS['rocketmq']!.title, 'ratio', 'with servers that cost nothing'],
-    ['---', '--:', '--:', '--:', '--:'],
+    ['', ...COMPARED.map(({ title }) => title), 'ratios', 'a server without work', 'its ratios'],
+    ['---', '--:', '--:', '--:', '--:', '--:', '--:'],
     ...Object.keys(LOADS).map((name, i) => {
-      const [our, their] = [ours.rates[i]!, theirs.rates[i]!];
-      const clientAlone = (availableParallelism() * 1e6) / our.clientCpuUs;
-      const ratios = [our.messagesPerSecond, clientAlone].map((rate) =>
-        ratio(rate, their.messagesPerSecond),
-      );
-      return [name, cell(our), cell(their), ...ratios];
+      const against = ({ messagesPerSecond }: Rate): string =>
+        ratios(messagesPerSecond, ({ rates }) => rates[i]!.messagesPerSecond);
+      const ceiling = ceilings[i] ?? null;
+      return [
+        name,
+        ...[ours!, ...theirs].map(({ rates }) => cell(rates[i]!)),
+        against(ours!.rates[i]!),
+        ...(ceiling === null ? ['', ''] : [cell(ceiling), against(ceiling)]),
+      ];
     }),
     memory('memory of all servers, without mapped files', 'memoryMb'),
     memory('with them', 'residentMb'),
@@ -124,10 +151,9 @@ const { values } = parseArgs({
 });
 if (values.isolated === undefined) {
   install('Classic');
-  const [ours, theirs] = ['raftmq-classic', 'rocketmq'].map((name) =>
-    runIsolated<Found>('--isolated', name),
-  );
-  const text = `${table(ours!, theirs!)}\n\nOne run on ${new Date().toISOString().slice(0, 10)}: ${availableParallelism()} cores for servers and client together.`;
+  const found = COMPARED.map((_, i) => runIsolated<Found>('--isolated', String(i)));
+  const text = `${table(found, runIsolated('--isolated', 'ceilings'))}\n\nOne run on ${new Date().toISOString().slice(0, 10)}: ${availableParallelism()} cores for servers and client together.`;
   say(text);
   if (values.write === true) putInto('docs/performance.md', 'classic', text);
-} else workIsolated(() => measure(SYSTEMS[values.isolated!]!));
+} else if (values.isolated === 'ceilings') workIsolated(measureCeilings);
+else workIsolated(() => measure(COMPARED[Number(values.isolated)]!));

@@ -120,8 +120,17 @@ export const SYNC_GROUP = IDS.map((brokerId) => ({
   maxTransferBytesOnMessageInMemory: 1024 * 1024,
 }));
 
+/** What RocketMQ's `runbroker.sh` gives a broker, but for `AlwaysPreTouch`: only what it uses of its heap counts. */
+export const RELEASED_HEAP = [
+  ...['-Xms8g', '-Xmx8g', '-XX:+UseG1GC', '-XX:G1HeapRegionSize=16m', '-XX:G1ReservePercent=25'],
+  ...['-XX:InitiatingHeapOccupancyPercent=30', '-XX:SoftRefLRUPolicyMSPerMB=0'],
+];
+
 /** A NameServer at port 9876, and a broker for each of these settings. */
-export async function rocketMq(brokers: readonly object[]): Promise<void> {
+export async function rocketMq(
+  brokers: readonly object[],
+  jvmFlags: readonly string[] = [],
+): Promise<void> {
   await launch(
     'namesrv',
     java('Classic', 'org.apache.rocketmq.namesrv.NamesrvStartup'),
@@ -140,7 +149,7 @@ export async function rocketMq(brokers: readonly object[]): Promise<void> {
     });
     await launch(
       name,
-      java('Classic', 'org.apache.rocketmq.broker.BrokerStartup', '-c', file),
+      java('Classic', ...jvmFlags, 'org.apache.rocketmq.broker.BrokerStartup', '-c', file),
       /boot success/,
     );
   }

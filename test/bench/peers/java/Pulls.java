@@ -10,6 +10,8 @@ import org.apache.rocketmq.common.message.MessageQueue;
 @SuppressWarnings("deprecation")
 public class Pulls {
   public static void main(String[] args) throws Exception {
+    // As the programs of that benchmark do.
+    System.getProperties().putIfAbsent("rocketmq.serialize.type", "ROCKETMQ");
     DefaultMQPullConsumer consumer = new DefaultMQPullConsumer("pulls");
     consumer.setNamesrvAddr(args[0]);
     consumer.start();
