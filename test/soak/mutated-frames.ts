@@ -15,7 +15,9 @@ import { say } from '../say.js';
 const ROUNDS = 10;
 const SENDERS = 8;
 /** Of four processes together, between the smallest of the first rounds and the smallest of the last ones. */
-const GROWTH_MIB_MAX = 64;
+const GROWTH_MIB_MAX = 24;
+/** Most of a heap is garbage at most times: the least of many looks comes near to what lives. */
+const LOOK_INTERVAL_MS = 1_000;
 
 async function run(cluster: DevCluster, frames: number, prng: Prng): Promise<boolean> {
   const { nodes } = cluster.ready();
@@ -28,13 +30,22 @@ async function run(cluster: DevCluster, frames: number, prng: Prng): Promise<boo
   const heapsMib: number[] = [];
   let connections = 0;
   for (let round = 1; round <= ROUNDS; round++) {
+    const least = nodes.map(() => Infinity);
+    const looking = setInterval(() => {
+      for (const [i, { metrics }] of nodes.entries())
+        metricSum([metrics], /heap_size_used_bytes/).then(
+          (bytes) => (least[i] = Math.min(least[i]!, bytes)),
+          () => undefined,
+        );
+    }, LOOK_INTERVAL_MS);
     const made = await Promise.all(
       Array.from({ length: SENDERS }, (_, i) =>
         sendMutatedFrames(addresses, frames / ROUNDS / SENDERS, prng.fork(`${round}/${i}`)),
       ),
     );
+    clearInterval(looking);
     for (const count of made) connections += count;
-    heapsMib.push(Math.round((await sum(/heap_size_used_bytes/)) / 2 ** 20));
+    heapsMib.push(Math.round(least.reduce((all, bytes) => all + bytes) / 2 ** 20));
     say(
       `${(frames / ROUNDS) * round} frames, ${connections} connections, heaps ${heapsMib.at(-1)} MiB`,
     );

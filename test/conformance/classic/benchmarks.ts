@@ -31,6 +31,8 @@ interface Row {
   readonly fills?: readonly string[];
   /** The programs of 4.9.8 do not have these options. */
   readonly needs5?: true;
+  /** Why the programs of 5.5.0 run it only when it is named. */
+  readonly notWith5?: string;
 }
 
 const packed = (type: string): Row => ({
@@ -44,7 +46,10 @@ const ROWS: Readonly<Record<string, Row>> = {
     expression: 'tag0 || tag1',
     fills: ['RMQ_SYS_TRACE_TOPIC', `%RETRY%${GROUP}`],
   },
-  async: { producer: 'Producer -w 1 -y true' },
+  async: {
+    producer: 'Producer -w 1 -y true',
+    notWith5: 'on two cores its client never gets to read an answer, whatever the broker',
+  },
   delayed: { producer: 'Producer -w 2 -d true -e 1' },
   batch: {
     producer: 'BatchProducer -w 2 -b 16 -k true -l 4',
@@ -128,6 +133,10 @@ async function main(): Promise<void> {
   for (const name of positionals.length > 0 ? positionals : Object.keys(ROWS)) {
     const row = ROWS[name]!;
     if (row.needs5 === true && jar !== undefined) continue;
+    if (row.notWith5 !== undefined && jar === undefined && positionals.length === 0) {
+      say(`Java ${version}, ${name}: NOT RUN, ${row.notWith5}`);
+      continue;
+    }
     const cluster = await DevCluster.start({ set: ['transactionCheckFirstMs=3s'] });
     const admin = new AdminClient({ endpoints: cluster.endpoints });
     const programs: Running[] = [];
