@@ -4,8 +4,10 @@
  *   npm run build && node .build/test/soak/mutated-frames.js [--frames 1000000] [--seed 1]
  *
  * Ends with exit code 0 only when no process ended, no failure was unforeseen, every connection was closed with a counted
- * reason, no bytes or polls are left, and the heaps have not grown beyond their noise.
+ * reason, no bytes or polls are left, and the heaps have hardly grown: they are collected before each look.
  */
+import { join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { createPrng, type Prng } from '@raftmq/base';
 import { DevCluster, eventually } from '@raftmq/testkit/internal';
@@ -16,8 +18,7 @@ const ROUNDS = 10;
 const SENDERS = 8;
 /** Of four processes together, between the smallest of the first rounds and the smallest of the last ones. */
 const GROWTH_MIB_MAX = 24;
-/** Most of a heap is garbage at most times: the least of many looks comes near to what lives. */
-const LOOK_INTERVAL_MS = 1_000;
+const COLLECTING_MS = 1_000;
 
 async function run(cluster: DevCluster, frames: number, prng: Prng): Promise<boolean> {
   const { nodes } = cluster.ready();
@@ -30,22 +31,15 @@ async function run(cluster: DevCluster, frames: number, prng: Prng): Promise<boo
   const heapsMib: number[] = [];
   let connections = 0;
   for (let round = 1; round <= ROUNDS; round++) {
-    const least = nodes.map(() => Infinity);
-    const looking = setInterval(() => {
-      for (const [i, { metrics }] of nodes.entries())
-        metricSum([metrics], /heap_size_used_bytes/).then(
-          (bytes) => (least[i] = Math.min(least[i]!, bytes)),
-          () => undefined,
-        );
-    }, LOOK_INTERVAL_MS);
     const made = await Promise.all(
       Array.from({ length: SENDERS }, (_, i) =>
         sendMutatedFrames(addresses, frames / ROUNDS / SENDERS, prng.fork(`${round}/${i}`)),
       ),
     );
-    clearInterval(looking);
     for (const count of made) connections += count;
-    heapsMib.push(Math.round(least.reduce((all, bytes) => all + bytes) / 2 ** 20));
+    for (const { pid } of nodes) process.kill(pid!, 'SIGUSR2');
+    await pause(COLLECTING_MS);
+    heapsMib.push(Math.round((await sum(/heap_size_used_bytes/)) / 2 ** 20));
     say(
       `${(frames / ROUNDS) * round} frames, ${connections} connections, heaps ${heapsMib.at(-1)} MiB`,
     );
@@ -74,6 +68,8 @@ async function main(): Promise<void> {
       seed: { type: 'string', default: '1' },
     },
   });
+  process.env['NODE_OPTIONS'] =
+    `${process.env['NODE_OPTIONS'] ?? ''} --require "${join(__dirname, 'collect-on-signal.js')}"`;
   const cluster = await DevCluster.start();
   let ok = false;
   try {
