@@ -1,9 +1,11 @@
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
 const RESULT_FILE = 'result.json';
+const NAMESPACES = ['--map-root-user', '--net', '--uts', '--pid', '--mount-proc', '--kill-child'];
 
 /**
  * Runs this program once more, with these further words, in Linux namespaces and a directory of its own: no port of it is open
@@ -11,12 +13,46 @@ const RESULT_FILE = 'result.json';
  */
 export function runIsolated<T>(...words: string[]): T {
   const cwd = mkdtempSync(join(tmpdir(), 'raftmq-peers-'));
-  const namespaces = ['--map-root-user', '--net', '--uts', '--pid', '--mount-proc', '--kill-child'];
   try {
-    execFileSync('unshare', [...namespaces, ...process.argv, ...words], { cwd, stdio: 'inherit' });
+    execFileSync('unshare', [...NAMESPACES, ...process.argv, ...words], { cwd, stdio: 'inherit' });
     return JSON.parse(readFileSync(join(cwd, RESULT_FILE), 'utf8')) as T;
   } finally {
     rmSync(cwd, { recursive: true });
+  }
+}
+
+/**
+ * As {@link runIsolated}, for one that stays until this process ends; inside, its work is {@link answerIsolated}.
+ * @returns how to ask it, one question at a time
+ */
+export async function startIsolated<Question extends object, Answer>(
+  ...words: string[]
+): Promise<(question: Question) => Promise<Answer>> {
+  const cwd = mkdtempSync(join(tmpdir(), 'raftmq-peers-'));
+  const child = spawn('unshare', [...NAMESPACES, ...process.argv, ...words], {
+    cwd,
+    stdio: ['inherit', 'inherit', 'inherit', 'ipc'],
+  });
+  process.on('SIGINT', () => process.exit(1));
+  process.on('exit', () => {
+    child.kill('SIGKILL');
+    rmSync(cwd, { recursive: true, maxRetries: 10 });
+  });
+  child.on('exit', () => process.exit(1));
+  await once(child, 'message');
+  return async (question) => {
+    child.send(question);
+    return ((await once(child, 'message')) as [Answer])[0];
+  };
+}
+
+/** Says that it is ready, and answers for ever. */
+export async function answerIsolated<Question>(
+  answer: (question: Question) => Promise<unknown>,
+): Promise<never> {
+  for (let said: unknown = 'ready'; ;) {
+    process.send!(said);
+    said = await answer(((await once(process, 'message')) as [Question])[0]);
   }
 }
 
