@@ -37,7 +37,7 @@ async function run(cluster: DevCluster, frames: number, prng: Prng): Promise<boo
       ),
     );
     for (const count of made) connections += count;
-    for (const { pid } of nodes) process.kill(pid!, 'SIGUSR2');
+    for (const { pid } of nodes) process.kill(pid, 'SIGUSR2');
     await pause(COLLECTING_MS);
     heapsMib.push(Math.round((await sum(/heap_size_used_bytes/)) / 2 ** 20));
     say(
