@@ -50,7 +50,14 @@ test('a broker group joins and the first one retires, under a backlog of ordered
     'it says what it waits for',
   );
   expect(await sendClassic()).toBe(answerCode.SUCCESS);
-  await expect(retire('--abandon', 'old-routes', '--timeout', '1')).rejects.toThrow('not done');
+  await eventually(
+    () =>
+      retire('--abandon', 'old-routes', '--timeout', '1').then(
+        () => false,
+        (error: Error) => error.message.includes('messages of notes, which nobody reads'),
+      ),
+    'it says what else it waits for',
+  );
   expect(await sendClassic()).toBe(answerCode.NO_PERMISSION);
   await send('3');
 

@@ -13,6 +13,7 @@ test.each(['with', 'without'])(
       });
     const { crc32 } = jest.requireActual<typeof Module>('./crc32.js');
     expect(crc32(Buffer.from('123456789'))).toBe(0xcbf43926);
+    expect(crc32(Buffer.from('Hello')) & 0x7fffffff).toBe(2010220930);
     const bytes = randomBytes(70_000);
     for (const sizeBytes of [0, 511, 512, 513, 69_997])
       for (const seed of [0, 1, 0xffff_fffe]) {
