@@ -10,10 +10,19 @@ const results = join(root, '.build', 'jest-results.json');
 mkdirSync(join(root, '.build'), { recursive: true });
 const totals = { passed: 0, failed: 0, skipped: 0 };
 let broken = false;
-// Unit tests and the simulator share the cores; whatever starts real clusters runs alone, one file at a time.
+// While packages are packed their folders have files that others would find, and lose.
+const ALONE = 'test/integration/packages.test.ts';
+// What starts real clusters waits most of the time, but not so much that more than two of them fit a small machine.
 const runs = [
   ['--selectProjects', 'unit', 'sim', `--maxWorkers=${Math.max(2, cpus().length - 1)}`],
-  ['--selectProjects', 'integration', 'conformance', '--runInBand'],
+  [
+    '--selectProjects',
+    'integration',
+    'conformance',
+    '--maxWorkers=2',
+    `--testPathIgnorePatterns=${ALONE}`,
+  ],
+  [ALONE],
 ];
 for (const args of runs) {
   const jest = join(root, 'node_modules', 'jest', 'bin', 'jest.js');
