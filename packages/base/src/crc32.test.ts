@@ -7,6 +7,7 @@ test.each(['with', 'without'])(
   'crc32 is the IEEE one %s the library, at any size and seed',
   (how) => {
     jest.resetModules();
+    const warning = jest.spyOn(process, 'emitWarning').mockImplementation(() => undefined);
     if (how === 'without')
       jest.doMock('@node-rs/crc32', () => {
         throw new Error('not installed');
@@ -20,5 +21,11 @@ test.each(['with', 'without'])(
         const part = bytes.subarray(3, 3 + sizeBytes);
         expect(crc32(part, seed)).toBe(zlibCrc32(part, seed));
       }
+    expect(warning.mock.calls).toEqual(
+      how === 'with'
+        ? []
+        : [[expect.stringContaining('optional dependencies'), { detail: 'not installed' }]],
+    );
+    warning.mockRestore();
   },
 );
