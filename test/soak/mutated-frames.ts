@@ -7,7 +7,6 @@
  * reason, no bytes or polls are left, and the heaps have hardly grown: they are collected before each look.
  */
 import { join } from 'node:path';
-import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { createPrng, type Prng } from '@raftmq/base';
 import { DevCluster, eventually } from '@raftmq/testkit/internal';
@@ -18,7 +17,17 @@ const ROUNDS = 10;
 const SENDERS = 8;
 /** Of four processes together, between the smallest of the first rounds and the smallest of the last ones. */
 const GROWTH_MIB_MAX = 24;
-const COLLECTING_MS = 1_000;
+
+async function collectGarbage({ pid, metrics }: { pid: number; metrics: string }): Promise<void> {
+  // A process that has never collected has no such series, but always one of the second name.
+  const series = /gc_duration_seconds_count.*"major"|process_start_time_seconds/;
+  const before = await metricSum([metrics], series);
+  process.kill(pid, 'SIGUSR2');
+  await eventually(
+    async () => (await metricSum([metrics], series)) > before,
+    `process ${pid} has collected its garbage`,
+  );
+}
 
 async function run(cluster: DevCluster, frames: number, prng: Prng): Promise<boolean> {
   const { nodes } = cluster.ready();
@@ -37,8 +46,7 @@ async function run(cluster: DevCluster, frames: number, prng: Prng): Promise<boo
       ),
     );
     for (const count of made) connections += count;
-    for (const { pid } of nodes) process.kill(pid, 'SIGUSR2');
-    await pause(COLLECTING_MS);
+    await Promise.all(nodes.map(collectGarbage));
     heapsMib.push(Math.round((await sum(/heap_size_used_bytes/)) / 2 ** 20));
     say(
       `${(frames / ROUNDS) * round} frames, ${connections} connections, heaps ${heapsMib.at(-1)} MiB`,
