@@ -57,7 +57,7 @@ export const clusterJoinCommand: Command = {
 /** `raftmq cluster retire`. */
 export const clusterRetireCommand: Command = {
   name: 'cluster retire',
-  summary: 'A broker group takes no more sends, is consumed empty, and leaves the cluster.',
+  summary: 'Sends go to others; the broker group is consumed empty, and leaves the cluster.',
   positionals: ['BROKER_GROUP'],
   options: {
     abandon: {

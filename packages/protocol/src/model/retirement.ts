@@ -1,4 +1,4 @@
-/** A broker group that is `retiring` takes no more sends; one that has `left` is in no route. */
+/** A broker group that is `retiring` is given no more sends; one that has `left` is in no route. */
 export type Standing = 'active' | 'retiring' | 'left';
 
 /**
