@@ -6,3 +6,4 @@ export { defaultConsumerSettings, defaultProducerSettings } from './settings.js'
 export { callFailure, isOk, isTransportFailure, statusToError } from './status-error.js';
 export { Mirror, type MirrorStatus } from './mirror/mirror.js';
 export { Migration } from './migration/migration.js';
+export { ClassicBroker } from './migration/classic-broker.js';

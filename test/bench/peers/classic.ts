@@ -1,48 +1,30 @@
 /**
  * RocketMQ's own benchmark programs and classic client against RaftMQ, against Apache RocketMQ with small heaps and with those of its
- * release, and the pulls against a server that does no work. They take turns with each load, and stand still between: a shared machine
- * changes its speed within minutes. Takes seven minutes a round, and 16 GiB of memory.
+ * release, and against a bare server. A shared machine changes its speed within seconds, so all run at once and take
+ * turns of half a second. Takes half an hour, and 16 GiB of memory.
  *
- *   npm run build && node .build/test/bench/peers/classic.js [--rounds 3] [--write]
+ *   npm run build && node .build/test/bench/peers/classic.js [--rounds 3] [--only WORD] [--write]
  *
- * Needs what main.ts needs. `--write` puts the table into docs/performance.md.
+ * Needs what main.ts needs. `--only` leaves out the loads whose names lack the word; `--write` puts the table into docs/performance.md.
  */
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
-import { existsSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
-import { createInterface } from 'node:readline';
 import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { say } from '../../say.js';
+import { serveBare } from './bare-server.js';
+import { BEGINNING_MS, Contender, LOADS, TURN_MS, type Tally } from './classic-turns.js';
 import { install } from './install.js';
 import { answerIsolated, startIsolated, workIsolated } from './isolated.js';
-import { javaClient, started, useOf } from './loads.js';
-import { serveOneAnswer } from './one-answer.js';
+import { started } from './loads.js';
 import { putInto, rounded } from './report.js';
-import { java, RELEASED_HEAP, rocketMq, SYNC_GROUP, SYSTEMS } from './systems.js';
+import { RELEASED_HEAP, rocketMq, SYNC_GROUP, SYSTEMS } from './systems.js';
 
-const NAMESRV = '127.0.0.1:9876';
-const producer = (name: string, topic: string, flags: string): string[] =>
-  `org.apache.rocketmq.example.benchmark.${name} -n ${NAMESRV} -t ${topic} -s 1024 ${flags}`.split(
-    ' ',
-  );
-
-/** Each program tells its rate every ten seconds. */
-const LOADS: Readonly<Record<string, (round: number) => readonly string[]>> = {
-  'single sends, 128 threads': (round) => producer('Producer', `single${round}`, '-w 128'),
-  'batches of 16, 64 threads': (round) =>
-    producer('BatchProducer', `batches${round}`, '-w 64 -b 16'),
-  'single pulls, 32 threads': (round) => ['Pulls', NAMESRV, `batches${round}`, '1', '4'],
-  'pulls of 16, 32 threads': (round) => ['Pulls', NAMESRV, `batches${round}`, '16', '4'],
-};
-/** The rate that counts; those before it are for the compilers. */
-const COUNTED_REPORT = 2;
-/** For replicas that stood still to find each other. */
-const WAKING_MS = 5_000;
+/** That each system works in a round. */
+const ROUND_MS = 10_000;
+/** Not counted: they are for the compilers, of which that of Java needs half a minute on two busy cores. */
+const WARM_UP_ROUNDS = 3;
 
 const THEIRS = SYSTEMS['rocketmq']!;
-const NO_WORK = 'a server without work';
 /** In the order of their turns. */
 const COMPARED = [
   {
@@ -52,95 +34,72 @@ const COMPARED = [
   },
   { ...SYSTEMS['raftmq-classic']!, title: 'RaftMQ' },
   { ...THEIRS, title: 'RocketMQ, heaps of 1 GiB' },
-  { ...THEIRS, title: NO_WORK, start: serveOneAnswer },
+  { ...THEIRS, title: 'a bare server', start: serveBare },
 ];
 const [RELEASED, OURS, SMALL, CEILING] = [0, 1, 2, 3];
 
-interface Turn {
+interface Question {
+  readonly step: 'begin' | 'turn' | 'rest';
   readonly load: string;
-  readonly round: number;
 }
 
-interface Rate {
+interface Rate extends Pick<Tally, 'memoryMb' | 'residentMb'> {
   readonly messagesPerSecond: number;
-  readonly failed: number;
   /** For each message. */
   readonly serversCpuUs: number;
   readonly clientCpuUs: number;
-  /** Of the servers, at its end. */
-  readonly memoryMb: number;
-  readonly residentMb: number;
 }
 
 /** By load, by the place in {@link COMPARED}, by round. */
 type Rates = ReadonlyMap<string, readonly Rate[][]>;
 
-async function rateOf(program: readonly string[], servers: readonly string[]): Promise<Rate> {
-  const child = spawn('java', java('Classic', ...program).slice(1), {
-    stdio: ['ignore', 'pipe', 'inherit'],
-  });
-  const look = (): number[] => [
-    performance.now() / 1_000,
-    ...[servers, [String(child.pid)]].map((pids) => useOf(pids).cpuUs),
-  ];
-  let [reports, before] = [0, look()];
-  for await (const line of createInterface(child.stdout)) {
-    const told = (/MPS: *(\d+)/.exec(line) ?? /Send TPS: *(\d+)/.exec(line))?.[1];
-    if (told === undefined) continue;
-    const [seconds, serversUs, clientUs] = look().map((now, i) => now - before[i]!);
-    before = look();
-    if (++reports < COUNTED_REPORT) continue;
-    child.kill('SIGKILL');
-    await once(child, 'exit');
-    const messages = Number(told) * seconds!;
-    const { memoryMb, residentMb } = useOf(servers);
-    return {
-      memoryMb,
-      residentMb,
-      messagesPerSecond: Number(told),
-      failed: Number(/Send Failed: *(\d+)/.exec(line)?.[1] ?? 0),
-      serversCpuUs: serversUs! / messages,
-      clientCpuUs: clientUs! / messages,
-    };
-  }
-  throw new Error(`${program[0]} ended before it had told its rate`);
-}
-
-async function serve(place: number, rounds: number): Promise<never> {
-  const system = COMPARED[place]!;
-  const servers = await started(system);
+async function serve(place: number): Promise<never> {
+  const servers = await started(COMPARED[place]!);
   if (place === CEILING) servers.push(String(process.pid));
-  else {
-    const client = javaClient('Classic', system.address, 0);
-    for (let round = 0; round < rounds; round++)
-      for (const topic of ['single', 'batches']) await client.create(`${topic}${round}`);
-  }
-  // Without load RocketMQ takes a quarter of a core.
-  const signal = (name: 'SIGSTOP' | 'SIGCONT'): void => {
-    for (const pid of place === CEILING ? [] : servers)
-      if (existsSync(`/proc/${pid}`)) process.kill(Number(pid), name);
-  };
-  signal('SIGSTOP');
-  return answerIsolated(async ({ load, round }: Turn) => {
-    signal('SIGCONT');
-    if (place !== CEILING) await pause(WAKING_MS);
-    return rateOf(LOADS[load]!(round), servers).finally(() => signal('SIGSTOP'));
-  });
+  // Without load RocketMQ takes a quarter of a core, and RaftMQ a thirtieth. Stopped, our replicas would elect a leader in each turn.
+  const contender = new Contender(servers, place === RELEASED || place === SMALL);
+  await contender.prepare();
+  return answerIsolated(
+    async ({ step, load }: Question) => (await contender[step](LOADS[load]!)) ?? null,
+  );
 }
 
-async function measure(rounds: number): Promise<Rates> {
+function rateBetween(before: Tally, after: Tally): Rate {
+  const messages = after.messages - before.messages;
+  return {
+    messagesPerSecond: messages / (after.seconds - before.seconds),
+    serversCpuUs: (after.serversCpuUs - before.serversCpuUs) / messages,
+    clientCpuUs: (after.clientCpuUs - before.clientCpuUs) / messages,
+    memoryMb: after.memoryMb,
+    residentMb: after.residentMb,
+  };
+}
+
+async function measure(loads: readonly string[], rounds: number): Promise<Rates> {
   const asks = [];
-  for (const place of COMPARED.keys())
-    asks.push(await startIsolated<Turn, Rate>('--isolated', String(place)));
-  const rates = new Map(Object.keys(LOADS).map((load) => [load, COMPARED.map((): Rate[] => [])]));
-  for (let round = 0; round < rounds; round++)
-    for (const [load, byPlace] of rates)
-      for (const [place, ask] of asks.entries()) {
-        if (place === CEILING && LOADS[load]!(round)[0] !== 'Pulls') continue;
-        const rate = await ask({ load, round });
-        byPlace[place]!.push(rate);
-        say(`round ${round + 1}, ${load}, ${COMPARED[place]!.title}: ${rate.messagesPerSecond}/s`);
-      }
+  for (const [place, { title }] of COMPARED.entries()) {
+    say(`starting ${title}`);
+    asks.push(await startIsolated<Question, Tally>('--isolated', String(place)));
+  }
+  const rates = new Map(loads.map((load) => [load, COMPARED.map((): Rate[] => [])]));
+  for (const [load, byPlace] of rates) {
+    for (const ask of asks) await ask({ step: 'begin', load });
+    await pause(BEGINNING_MS);
+    const tallies: Tally[] = [];
+    for (let round = 1 - WARM_UP_ROUNDS; round <= rounds; round++) {
+      const before = [...tallies];
+      for (let ms = 0; ms < ROUND_MS; ms += TURN_MS)
+        for (const [place, ask] of asks.entries())
+          tallies[place] = await ask({ step: 'turn', load });
+      const found = before.map((tally, place) => rateBetween(tally, tallies[place]!));
+      if (round > 0) found.forEach((rate, place) => byPlace[place]!.push(rate));
+      const told = found.map(
+        (rate, place) => `; ${COMPARED[place]!.title}: ${rounded(rate.messagesPerSecond)}/s`,
+      );
+      say(`${load}, ${round > 0 ? `round ${round}` : 'warming up'}${told.join('')}`);
+    }
+    for (const ask of asks) await ask({ step: 'rest', load });
+  }
   return rates;
 }
 
@@ -149,10 +108,9 @@ function table(rates: Rates): string {
   const cell = (rounds: readonly Rate[]): string => {
     const rate = [...rounds].sort((a, b) => a.messagesPerSecond - b.messagesPerSecond)[
       rounds.length >> 1
-    ];
-    if (rate === undefined) return '';
-    const { messagesPerSecond, failed, serversCpuUs, clientCpuUs } = rate;
-    return `${rounded(messagesPerSecond)}/s (${rounded(serversCpuUs)} + ${rounded(clientCpuUs)} µs)${failed > 0 ? `, ${failed} failed` : ''}`;
+    ]!;
+    const { messagesPerSecond, serversCpuUs, clientCpuUs } = rate;
+    return `${rounded(messagesPerSecond)}/s (${rounded(serversCpuUs)} + ${rounded(clientCpuUs)} µs)`;
   };
   const ratios = (these: readonly Rate[], those: readonly Rate[]): string =>
     these
@@ -169,7 +127,7 @@ function table(rates: Rates): string {
   };
   const places = [OURS, SMALL, RELEASED, CEILING];
   const head = ['', ...places.map((place) => COMPARED[place]!.title)];
-  head.push('RaftMQ to 1 GiB', 'RaftMQ to 8 GiB', 'without work to 1 GiB');
+  head.push('RaftMQ to 1 GiB', 'RaftMQ to 8 GiB', 'bare server to 1 GiB');
   return [
     head,
     head.map((_, i) => (i === 0 ? '---' : '--:')),
@@ -190,6 +148,7 @@ function table(rates: Rates): string {
 const { values } = parseArgs({
   options: {
     rounds: { type: 'string', default: '3' },
+    only: { type: 'string', default: '' },
     write: { type: 'boolean' },
     // Given by the program to itself.
     isolated: { type: 'string' },
@@ -198,10 +157,11 @@ const { values } = parseArgs({
 const rounds = Number(values.rounds);
 if (values.isolated === undefined) {
   install('Classic');
-  void measure(rounds).then((rates) => {
+  const loads = Object.keys(LOADS).filter((load) => load.includes(values.only));
+  void measure(loads, rounds).then((rates) => {
     const text = `${table(rates)}\n\n${rounds} rounds on ${new Date().toISOString().slice(0, 10)}, with ${THEIRS.title}: ${availableParallelism()} cores for servers and client together.`;
     say(text);
     if (values.write === true) putInto('docs/performance.md', 'classic', text);
     process.exit();
   });
-} else workIsolated(() => serve(Number(values.isolated), rounds));
+} else workIsolated(() => serve(Number(values.isolated)));

@@ -4,7 +4,7 @@ import org.apache.rocketmq.client.consumer.PullResult;
 import org.apache.rocketmq.common.message.MessageQueue;
 
 /**
- * Reads the queues of a topic over and over, and says every ten seconds how many messages it gets a second. RocketMQ's benchmark has no
+ * Reads the queues of a topic over and over, and keeps saying how many messages it has got. RocketMQ's benchmark has no
  * program whose pulls can be given a size. Arguments: NameServer, topic, messages a pull, threads a queue.
  */
 @SuppressWarnings("deprecation")
@@ -34,12 +34,6 @@ public class Pulls {
         }).start();
       }
     }
-    for (long before = 0, beforeNs = System.nanoTime(); ; ) {
-      Thread.sleep(10_000);
-      long now = got.sum(), nowNs = System.nanoTime();
-      System.out.println("Pull MPS: " + (now - before) * 1_000_000_000L / (nowNs - beforeNs));
-      before = now;
-      beforeNs = nowNs;
-    }
+    for (; ; Thread.sleep(50)) System.out.println("pulled " + got.sum());
   }
 }

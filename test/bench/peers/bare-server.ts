@@ -1,0 +1,149 @@
+/**
+ * A NameServer and broker in one that does the least: it counts what is sent, and answers a pull with as many bytes of a file,
+ * read straight into its answer. It has no index, checks no sum, and has no replica. So what the classic client gets from it is the
+ * most that it can get on this machine from a broker in Node.js whose backlog is not in its own memory.
+ */
+import { once } from 'node:events';
+import { openSync, readSync, writeSync } from 'node:fs';
+import { createServer, type Socket } from 'node:net';
+import {
+  classicMessage,
+  decodeSendHeader,
+  fieldsAnswer,
+  jsonAnswer,
+  prepareStoredMessage,
+  requestCode,
+  SUCCESS,
+  writeStoredMessage,
+} from '@raftmq/protocol';
+import { decodeFrame, encodeFrame, type Frame, type FrameContent } from '@raftmq/rpc';
+
+const PORT = 9876;
+export const QUEUES = 8;
+/** Pulls read the same number of messages everywhere, over and over. */
+export const BACKLOG = { topic: 'backlog', messages: 400_000 };
+/** Holds the answers to all that the client can have under way. */
+const ANSWERS_BYTES = 1024 * 1024;
+/** In a compact frame. */
+const OPAQUE_END = 17;
+
+/** As small as one of 1 KiB can be: without properties but its id. */
+function record(): Buffer {
+  const part = { flag: 0, body: Buffer.alloc(1024), properties: new Map<string, string>() };
+  const header = { sysFlag: 0, bornTimestampMs: 1, retries: 0 };
+  const message = classicMessage(part, header, '127.0.0.1:1', '');
+  const prepared = prepareStoredMessage(message, BACKLOG.topic);
+  const bytes = Buffer.alloc(prepared.sizeBytes);
+  const place = { queueId: 0, queueOffset: 0, physicalOffset: 0, storeTimestampMs: 1 };
+  writeStoredMessage(bytes, 0, prepared, place);
+  return bytes;
+}
+
+/** A file of equal messages, and the answers to pulls that are not sent yet. */
+class Backlog {
+  readonly #file = openSync('backlog', 'w+');
+  readonly #record = record();
+  /** By the number of messages. */
+  readonly #heads = new Map<number, Buffer>();
+  #answers = Buffer.allocUnsafe(ANSWERS_BYTES);
+  #answersBytes = 0;
+  #next = 0;
+
+  constructor() {
+    const thousand = Buffer.concat(Array.from({ length: 1_000 }, () => this.#record));
+    for (let i = 0; i < BACKLOG.messages; i += 1_000) writeSync(this.#file, thousand);
+  }
+
+  answer({ fields, opaque }: Frame): void {
+    const count = Number(fields['maxMsgNums']);
+    const at = this.#answersBytes;
+    const bodyAt = at + (this.#heads.get(count) ?? this.#head(count)).copy(this.#answers, at);
+    this.#answers.writeInt32BE(opaque, at + OPAQUE_END - 4);
+    if (this.#next + count > BACKLOG.messages) this.#next = 0;
+    const { length } = this.#record;
+    this.#answersBytes =
+      bodyAt + readSync(this.#file, this.#answers, bodyAt, count * length, this.#next * length);
+    this.#next += count;
+  }
+
+  send(socket: Socket): void {
+    if (this.#answersBytes === 0) return;
+    socket.write(this.#answers.subarray(0, this.#answersBytes));
+    this.#answersBytes = 0;
+    if (socket.writableLength > 0) this.#answers = Buffer.allocUnsafe(ANSWERS_BYTES);
+  }
+
+  #head(count: number): Buffer {
+    const offsets = { suggestWhichBrokerId: 0, nextBeginOffset: 0, minOffset: 0, maxOffset: count };
+    const body = Buffer.alloc(count * this.#record.length);
+    const content = { ...fieldsAnswer(offsets), body };
+    const head = encodeFrame(content, { opaque: 0, flag: 1, compact: true }).subarray(
+      0,
+      -body.length,
+    );
+    this.#heads.set(count, head);
+    return head;
+  }
+}
+
+const BROKER = { brokerName: 'a', brokerAddrs: { 0: `127.0.0.1:${PORT}` } };
+const SENT = fieldsAnswer({ msgId: '0'.repeat(32), queueId: 0, queueOffset: 0 });
+/** Messages, by topic: all count as those of its first queue. */
+const sent = new Map<string, number>();
+
+function sendAnswer(request: Frame): FrameContent {
+  const { topic, isBatch } = decodeSendHeader(request);
+  const { body } = request;
+  let count = sent.get(topic) ?? 0;
+  for (let at = 0; at < body.length; at += isBatch ? body.readUInt32BE(at) : body.length) count++;
+  sent.set(topic, count);
+  return SENT;
+}
+
+function otherAnswer(request: Frame): FrameContent {
+  const { code, fields } = request;
+  switch (code) {
+    case requestCode.SEND_MESSAGE_V2:
+    case requestCode.SEND_BATCH_MESSAGE:
+      return sendAnswer(request);
+    case requestCode.GET_MAX_OFFSET:
+      return fieldsAnswer({
+        offset: fields['queueId'] === '0' ? (sent.get(fields['topic']!) ?? 0) : 0,
+      });
+    case requestCode.GET_BROKER_CLUSTER_INFO:
+      return jsonAnswer({ brokerAddrTable: { a: BROKER } });
+    case requestCode.GET_ROUTEINFO_BY_TOPIC:
+      return jsonAnswer({
+        brokerDatas: [BROKER],
+        queueDatas: [{ brokerName: 'a', perm: 6, readQueueNums: QUEUES, writeQueueNums: QUEUES }],
+      });
+    default:
+      return SUCCESS;
+  }
+}
+
+function answer(socket: Socket, request: Frame, backlog: Backlog): void {
+  const { code, opaque, compact } = request;
+  if (code === requestCode.PULL_MESSAGE && compact) backlog.answer(request);
+  else socket.write(encodeFrame(otherAnswer(request), { opaque, flag: 1, compact }));
+}
+
+/** Serves in this process, until it ends. */
+export async function serveBare(): Promise<void> {
+  const backlog = new Backlog();
+  const server = createServer({ noDelay: true }, (socket) => {
+    let bytes: Buffer = Buffer.alloc(0);
+    socket.on('error', () => socket.destroy());
+    socket.on('data', (more) => {
+      bytes = bytes.length === 0 ? more : Buffer.concat([bytes, more]);
+      socket.cork();
+      for (let end; bytes.length >= 4 && (end = 4 + bytes.readUInt32BE(0)) <= bytes.length;) {
+        answer(socket, decodeFrame(bytes.subarray(0, end))!, backlog);
+        bytes = bytes.subarray(end);
+      }
+      socket.uncork();
+      backlog.send(socket);
+    });
+  });
+  await once(server.listen(PORT, '127.0.0.1'), 'listening');
+}

@@ -1,0 +1,138 @@
+/** One of the systems that classic.ts compares, with a client of its own: both work for one short turn at a time. */
+import { spawn, type ChildProcess } from 'node:child_process';
+import { once } from 'node:events';
+import { existsSync } from 'node:fs';
+import { createInterface } from 'node:readline';
+import { setTimeout as pause } from 'node:timers/promises';
+import { ClassicBroker } from '@raftmq/client/internal';
+import { RemotingClient } from '@raftmq/rpc';
+import { javaClient, useOf } from './loads.js';
+import { BACKLOG, QUEUES } from './bare-server.js';
+import { java } from './systems.js';
+
+const NAMESRV = '127.0.0.1:9876';
+/** The turns of all others have to be over before a client gives up on a call, which is after 3 s. */
+export const TURN_MS = 500;
+/** Servers go on for so long behind their client, so that no work is left for the turn of the next. */
+const SETTLING_MS = 100;
+/** All clients begin at once, and are left alone for so long: one that is stopped while it connects gives up. */
+export const BEGINNING_MS = 10_000;
+
+interface Load {
+  readonly program: readonly string[];
+  /** What it sends is counted there; null = it pulls, and counts by itself. */
+  readonly topic: string | null;
+}
+
+const sends = (name: string, topic: string, flags: string): Load => ({
+  program:
+    `org.apache.rocketmq.example.benchmark.${name} -n ${NAMESRV} -t ${topic} -s 1024 ${flags}`.split(
+      ' ',
+    ),
+  topic,
+});
+const batches = (topic: string): Load => sends('BatchProducer', topic, '-w 64 -b 16');
+const pulls = (count: number): Load => ({
+  program: ['Pulls', NAMESRV, BACKLOG.topic, String(count), '4'],
+  topic: null,
+});
+
+/** Pulls come first, while the page cache has room for the backlogs of all systems. */
+export const LOADS: Readonly<Record<string, Load>> = {
+  'pulls of 16, 32 threads': pulls(16),
+  'single pulls, 32 threads': pulls(1),
+  'single sends, 128 threads': sends('Producer', 'single', '-w 128'),
+  'batches of 16, 64 threads': batches('batches'),
+};
+
+/** Of one load since it began. */
+export interface Tally {
+  readonly messages: number;
+  /** That the client was running. */
+  readonly seconds: number;
+  readonly serversCpuUs: number;
+  readonly clientCpuUs: number;
+  /** Of the servers, now. */
+  readonly memoryMb: number;
+  readonly residentMb: number;
+}
+
+/** Runs in the namespaces of its system, whose NameServer is at port 9876. */
+export class Contender {
+  readonly #servers: readonly string[];
+  readonly #standsStill: boolean;
+  readonly #remoting = new RemotingClient();
+  #running: { load: Load; client: ChildProcess; pulled: number; seconds: number } | null = null;
+
+  /**
+   * @param servers their process ids
+   * @param standsStill its servers are stopped between its turns
+   */
+  constructor(servers: readonly string[], standsStill: boolean) {
+    this.#servers = servers;
+    this.#standsStill = standsStill;
+  }
+
+  /** Makes the topics and the backlog. */
+  async prepare(): Promise<void> {
+    const client = javaClient('Classic', NAMESRV, 0);
+    for (const { topic } of Object.values(LOADS)) await client.create(topic ?? BACKLOG.topic);
+    await this.begin(batches(BACKLOG.topic));
+    while ((await this.#stored(BACKLOG.topic)) < BACKLOG.messages) await pause(TURN_MS);
+    await this.rest();
+  }
+
+  /** Ends the client. */
+  async rest(): Promise<void> {
+    const client = this.#running?.client;
+    this.#running = null;
+    if (client?.kill('SIGKILL') === true) await once(client, 'exit');
+    this.#signalServers('SIGSTOP');
+  }
+
+  /** Works for one turn with the load that it has begun. */
+  async turn(): Promise<Tally> {
+    this.#signalServers('SIGCONT');
+    const running = this.#running!;
+    const { load } = running;
+    const startedMs = performance.now();
+    if (!running.client.kill('SIGCONT')) throw new Error(`${load.program[0]} has ended`);
+    await pause(TURN_MS);
+    running.client.kill('SIGSTOP');
+    running.seconds += (performance.now() - startedMs) / 1_000;
+    await pause(SETTLING_MS);
+    const messages = load.topic === null ? running.pulled : await this.#stored(load.topic);
+    this.#signalServers('SIGSTOP');
+    const { cpuUs: serversCpuUs, memoryMb, residentMb } = useOf(this.#servers);
+    const clientCpuUs = useOf([String(running.client.pid)]).cpuUs;
+    return { messages, seconds: running.seconds, serversCpuUs, clientCpuUs, memoryMb, residentMb };
+  }
+
+  /** Starts a client, which runs until the end of its first turn. */
+  async begin(load: Load): Promise<void> {
+    this.#signalServers('SIGCONT');
+    const client = spawn('java', java('Classic', ...load.program).slice(1), {
+      stdio: ['ignore', 'pipe', 'inherit'],
+    });
+    const running = (this.#running = { load, client, pulled: 0, seconds: 0 });
+    createInterface(client.stdout).on('line', (line) => {
+      running.pulled = Number(/^pulled (\d+)/.exec(line)?.[1] ?? running.pulled);
+    });
+    await once(client, 'spawn');
+  }
+
+  async #stored(topic: string): Promise<number> {
+    const [broker] = await ClassicBroker.find(this.#remoting, [NAMESRV]);
+    const ends = await Promise.all(
+      Array.from({ length: QUEUES }, (_, queueId) =>
+        broker!.offset('GET_MAX_OFFSET', { topic, queueId }),
+      ),
+    );
+    return ends.reduce((sum, end) => sum + end);
+  }
+
+  #signalServers(name: 'SIGSTOP' | 'SIGCONT'): void {
+    for (const pid of this.#standsStill ? this.#servers : [])
+      if (existsSync(`/proc/${pid}`)) process.kill(Number(pid), name);
+  }
+}
