@@ -1,3 +1,5 @@
+import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
 import { expect, test } from '@jest/globals';
 import { Cancellation } from './cancellation.js';
 
@@ -14,4 +16,28 @@ test('those who listen at the moment hear of a cancellation, once and in order',
   cancellation.addEventListener('abort', () => heard.push('late'));
   cancellation.abort();
   expect(heard).toEqual(['aborted: true', 'object']);
+});
+
+test('calls that have left the signal of an old connection go with the next minor collection', () => {
+  setFlagsFromString('--expose-gc');
+  const collect = runInNewContext('gc') as (options?: { type: 'minor' }) => void;
+  const oldBytes = (): number =>
+    getHeapSpaceStatistics().find((space) => space.space_name === 'old_space')!.space_used_size;
+  const newCall = (): { handleEvent(): void } => {
+    const messages = new Array<number>(512).fill(0);
+    return { handleEvent: () => void messages.pop() };
+  };
+  const cancellation = new Cancellation();
+  cancellation.addEventListener('abort', newCall());
+  collect();
+  collect();
+  const beforeBytes = oldBytes();
+  // 20 MiB pass in all.
+  for (let i = 1; i <= 160; i++) {
+    const calls = Array.from({ length: 32 }, newCall);
+    for (const call of calls) cancellation.addEventListener('abort', call);
+    for (const call of calls) cancellation.removeEventListener('abort', call);
+    if (i % 20 === 0) collect({ type: 'minor' });
+  }
+  expect(oldBytes() - beforeBytes).toBeLessThan(4 * 2 ** 20);
 });

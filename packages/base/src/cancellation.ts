@@ -1,3 +1,5 @@
+import { InFlightMap } from './in-flight-map.js';
+
 /** Hears of a cancellation, once. */
 type CancelListener = (() => void) | { handleEvent(): void };
 
@@ -16,10 +18,11 @@ export interface CancelSignal {
  */
 export class Cancellation implements CancelSignal {
   aborted = false;
-  #listeners: Set<CancelListener> | null = null;
+  /** No `Set`: that of a connection grows old, and would keep each call that has left, with its messages, until a full collection. */
+  #listeners: InFlightMap<CancelListener, CancelListener> | null = null;
 
   addEventListener(_type: 'abort', listener: CancelListener): void {
-    if (!this.aborted) (this.#listeners ??= new Set()).add(listener);
+    if (!this.aborted) (this.#listeners ??= new InFlightMap()).set(listener, listener);
   }
 
   removeEventListener(_type: 'abort', listener: CancelListener): void {
@@ -28,7 +31,7 @@ export class Cancellation implements CancelSignal {
 
   /** Tells those who listen now, in the order in which they came; later calls do nothing. */
   abort(): void {
-    const listeners = this.#listeners ?? [];
+    const listeners = this.#listeners?.values() ?? [];
     this.aborted = true;
     this.#listeners = null;
     for (const listener of listeners) {
