@@ -1,7 +1,7 @@
 /**
  * A NameServer and broker in one that does the least: it counts what is sent, and answers a pull with as many bytes of a file,
- * read straight into its answer. It has no index, checks no sum, and has no replica. So what the classic client gets from it is the
- * most that it can get on this machine from a broker in Node.js whose backlog is not in its own memory.
+ * read straight into its answer. It has no index, checks no sum, and has no replica. So it shows what the classic client and the
+ * machine allow.
  */
 import { once } from 'node:events';
 import { openSync, readSync, writeSync } from 'node:fs';

@@ -1,7 +1,7 @@
 /**
  * RocketMQ's own benchmark programs and classic client against RaftMQ, against Apache RocketMQ with small heaps and with those of its
  * release, and against a bare server. A shared machine changes its speed within seconds, so all run at once and take
- * turns of half a second. Takes half an hour, and 16 GiB of memory.
+ * turns of half a second. Takes 25 minutes, and 16 GiB of memory.
  *
  *   npm run build && node .build/test/bench/peers/classic.js [--rounds 3] [--only WORD] [--write]
  *
