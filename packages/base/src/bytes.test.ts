@@ -1,6 +1,40 @@
 import { describe, expect, test } from '@jest/globals';
-import { readInt64, varintSizeBytes, writeInt64, writeVarint } from './bytes.js';
+import {
+  readInt32,
+  readInt64,
+  readUInt16,
+  readUInt32,
+  varintSizeBytes,
+  writeInt16,
+  writeInt64,
+  writeVarint,
+} from './bytes.js';
 import { createPrng } from './prng.js';
+
+describe.each([
+  ['readInt32BE', readInt32, 4],
+  ['readUInt32BE', readUInt32, 4],
+  ['readUInt16BE', readUInt16, 2],
+] as const)('in the place of %s', (method, read, sizeBytes) => {
+  const buffer = Buffer.from('aa00017f80ffffffff80000000feaa', 'hex').subarray(1, -1);
+
+  test('the same numbers are read', () => {
+    for (let at = 0; at + sizeBytes <= buffer.length; at++)
+      expect(read(buffer, at)).toBe(buffer[method](at));
+  });
+
+  test('nothing is read outside of the buffer', () => {
+    for (const at of [-1, buffer.length - sizeBytes + 1, buffer.length, 0.5, NaN])
+      expect(() => read(buffer, at)).toThrow('offset');
+  });
+});
+
+test('16 bits are written big-endian, and only inside the buffer', () => {
+  const buffer = Buffer.alloc(4);
+  expect(writeInt16(buffer, -2, writeInt16(buffer, 0x1_8001, 0))).toBe(4);
+  expect(buffer.toString('hex')).toBe('8001fffe');
+  expect(() => writeInt16(buffer, 1, 3)).toThrow('no room');
+});
 
 describe('64-bit integers', () => {
   const values = [

@@ -2,12 +2,37 @@ import { AssertionFailure } from './assert.js';
 
 const TWO_32 = 0x1_0000_0000;
 
+/*
+ * For what is done to every message. Node.js 20 looks a method of a Buffer up at each call (findings/v8-buffer-method-lookup.sh):
+ * these functions take a third of the time.
+ */
+
+/** As `buffer.readInt32BE(at)`. @throws RangeError outside of the buffer */
+export function readInt32(buffer: Buffer, at: number): number {
+  const first = buffer[at];
+  const last = buffer[at + 3];
+  if (first === undefined || last === undefined) return buffer.readInt32BE(at);
+  return (first << 24) | (buffer[at + 1]! << 16) | (buffer[at + 2]! << 8) | last;
+}
+
+/** As `buffer.readUInt32BE(at)`. @throws RangeError outside of the buffer */
+export function readUInt32(buffer: Buffer, at: number): number {
+  return readInt32(buffer, at) >>> 0;
+}
+
+/** As `buffer.readUInt16BE(at)`. @throws RangeError outside of the buffer */
+export function readUInt16(buffer: Buffer, at: number): number {
+  const first = buffer[at];
+  const last = buffer[at + 1];
+  return first === undefined || last === undefined ? buffer.readUInt16BE(at) : (first << 8) | last;
+}
+
 /**
  * Reads a signed big-endian 64-bit integer as a number.
  * @throws AssertionFailure when the value does not fit a double exactly
  */
 export function readInt64(buffer: Buffer, at: number): number {
-  const value = buffer.readInt32BE(at) * TWO_32 + buffer.readUInt32BE(at + 4);
+  const value = readInt32(buffer, at) * TWO_32 + readUInt32(buffer, at + 4);
   if (!Number.isSafeInteger(value))
     throw new AssertionFailure(`64-bit value at ${at} exceeds 2^53`);
   return value;
@@ -31,6 +56,14 @@ export function writeInt32(buffer: Buffer, value: number, at: number): number {
   buffer[at + 2] = value >>> 8;
   buffer[at + 3] = value;
   return at + 4;
+}
+
+/** As {@link writeInt32}, for the lower 16 bits. */
+export function writeInt16(buffer: Buffer, value: number, at: number): number {
+  if (at + 2 > buffer.length) throw new AssertionFailure(`no room for 2 bytes at ${at}`);
+  buffer[at] = value >>> 8;
+  buffer[at + 1] = value;
+  return at + 2;
 }
 
 /** Bytes that {@link writeVarint} needs for `value` (0 .. 2^53-1). */

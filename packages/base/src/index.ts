@@ -1,7 +1,17 @@
 export { adoptSocket } from './adopted-socket.js';
 export { assert, assertSafeInteger, AssertionFailure } from './assert.js';
 export { crc32 } from './crc32.js';
-export { readInt64, varintSizeBytes, writeInt32, writeInt64, writeVarint } from './bytes.js';
+export {
+  readInt32,
+  readInt64,
+  readUInt16,
+  readUInt32,
+  varintSizeBytes,
+  writeInt16,
+  writeInt32,
+  writeInt64,
+  writeVarint,
+} from './bytes.js';
 export { systemClock, type CancelTimer, type Clock } from './clock.js';
 export {
   bytes,

@@ -1,4 +1,12 @@
-import { crc32, MqError, readInt64, writeInt32, writeInt64 } from '@raftmq/base';
+import {
+  crc32,
+  MqError,
+  readInt32,
+  readInt64,
+  readUInt32,
+  writeInt32,
+  writeInt64,
+} from '@raftmq/base';
 
 /**
  * A queue file holds the index entries of a run of offsets of one queue:
@@ -86,7 +94,7 @@ export function queueFileHeader(fromOffset: number, unwritten: number): Buffer {
 }
 
 export function unwrittenEntries(header: Buffer): number {
-  return header.readUInt32BE(20);
+  return readUInt32(header, 20);
 }
 
 /**
@@ -94,16 +102,15 @@ export function unwrittenEntries(header: Buffer): number {
  * @throws MqError VERSION_UNSUPPORTED when a newer version wrote it
  */
 export function isQueueFileHeader(header: Buffer, fromOffset: number): boolean {
-  if (header.length < QUEUE_FILE_HEADER_SIZE_BYTES || header.readUInt32BE(0) !== MAGIC)
-    return false;
-  if (header.readUInt32BE(16) !== crc32(header.subarray(0, 16))) return false;
-  if (header.readUInt32BE(4) > FORMAT_VERSION) {
+  if (header.length < QUEUE_FILE_HEADER_SIZE_BYTES || readUInt32(header, 0) !== MAGIC) return false;
+  if (readUInt32(header, 16) !== crc32(header.subarray(0, 16))) return false;
+  if (readUInt32(header, 4) > FORMAT_VERSION) {
     throw new MqError(
       'VERSION_UNSUPPORTED',
-      `queue file format ${header.readUInt32BE(4)}: written by another version of RaftMQ`,
+      `queue file format ${readUInt32(header, 4)}: written by another version of RaftMQ`,
     );
   }
-  return header.readUInt32BE(4) === FORMAT_VERSION && readInt64(header, 8) === fromOffset;
+  return readUInt32(header, 4) === FORMAT_VERSION && readInt64(header, 8) === fromOffset;
 }
 
 /** Reads `count` entries that lie back to back in `bytes` into the arrays, from slot `slot` on. */
@@ -117,8 +124,8 @@ export function readQueueEntries(
 ): void {
   for (let i = 0, at = 0; i < count; i++, at += QUEUE_ENTRY_SIZE_BYTES) {
     positions[slot + i] = readInt64(bytes, at);
-    sizesBytes[slot + i] = bytes.readInt32BE(at + 8);
-    tagHashes[slot + i] = bytes.readInt32BE(at + 16);
+    sizesBytes[slot + i] = readInt32(bytes, at + 8);
+    tagHashes[slot + i] = readInt32(bytes, at + 16);
   }
 }
 
@@ -126,7 +133,7 @@ export function readQueueEntries(
 export function countTagHashes(bytes: Buffer, tagHashes: ReadonlySet<number>): number {
   let found = 0;
   for (let at = 16; at < bytes.length; at += QUEUE_ENTRY_SIZE_BYTES) {
-    if (tagHashes.has(bytes.readInt32BE(at))) found++;
+    if (tagHashes.has(readInt32(bytes, at))) found++;
   }
   return found;
 }

@@ -1,4 +1,4 @@
-import { assert, crc32, type Disk, type DiskFile } from '@raftmq/base';
+import { assert, crc32, writeInt32, type Disk, type DiskFile } from '@raftmq/base';
 import {
   blockCountOf,
   blocksStart,
@@ -62,9 +62,9 @@ export class RunWriter {
   add(high: number, low: number, relative: number): boolean {
     const chunk = this.#chunk;
     const at = this.#filled;
-    chunk.writeUInt32BE(high, at);
-    chunk.writeUInt32BE(low, at + 4);
-    chunk.writeUInt32BE(relative, at + 8);
+    writeInt32(chunk, high, at);
+    writeInt32(chunk, low, at + 4);
+    writeInt32(chunk, relative, at + 8);
     this.#filled = at + PAIR_SIZE_BYTES;
     return this.#filled === chunk.length;
   }

@@ -1,4 +1,4 @@
-import { assert, atOnce, MqError, type Steps } from '@raftmq/base';
+import { assert, atOnce, MqError, readUInt32, type Steps } from '@raftmq/base';
 import { type QueueIndex } from '@raftmq/broker-store';
 import { isStoredMessage, StoredView } from '@raftmq/protocol';
 import {
@@ -210,7 +210,7 @@ export class BrokerStateMachine implements StateMachine {
     const { frame } = entry;
     let at = ENTRY_HEADER_SIZE_BYTES;
     for (let left = entry.recordCount; left > 0; left--) {
-      const sizeBytes = at + 8 <= frame.length ? frame.readUInt32BE(at) : 0;
+      const sizeBytes = at + 8 <= frame.length ? readUInt32(frame, at) : 0;
       if (sizeBytes < 8 || at + sizeBytes > frame.length) {
         throw new MqError(
           'LOG_CORRUPTED',
@@ -238,7 +238,7 @@ export class BrokerStateMachine implements StateMachine {
       this.#terms?.message(message, entry.position + at);
       return this.#applyMessage(message, entry.position + at);
     }
-    if (isCommandMagic(frame.readUInt32BE(at + 4))) {
+    if (isCommandMagic(readUInt32(frame, at + 4))) {
       this.probe.commandsApplied++;
       const command = decodeCommand(frame, at, sizeBytes);
       const result = applyCommand(this.#context, command, this.#terms, entry.position);

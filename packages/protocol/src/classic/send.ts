@@ -1,5 +1,5 @@
 import { hash } from 'node:crypto';
-import { MqError } from '@raftmq/base';
+import { MqError, readInt32, readUInt16, readUInt32 } from '@raftmq/base';
 import { type Frame } from '@raftmq/rpc';
 import { checkBody } from '../grpc/validate-send.js';
 import { protocolLimits } from '../model/limits.js';
@@ -97,8 +97,8 @@ export function decodeSendParts(header: SendHeader, body: Buffer): SendPart[] {
   const parts: SendPart[] = [];
   for (let at = 0; at < body.length;) {
     const bodyAt = at + PART_HEAD_BYTES;
-    const bodyEnd = bodyAt > body.length ? Infinity : bodyAt + body.readUInt32BE(bodyAt - 4);
-    const end = bodyEnd + 2 > body.length ? Infinity : bodyEnd + 2 + body.readUInt16BE(bodyEnd);
+    const bodyEnd = bodyAt > body.length ? Infinity : bodyAt + readUInt32(body, bodyAt - 4);
+    const end = bodyEnd + 2 > body.length ? Infinity : bodyEnd + 2 + readUInt16(body, bodyEnd);
     if (end > body.length || bodyEnd === bodyAt)
       throw new MqError(
         'MESSAGE_CORRUPTED',
@@ -111,7 +111,7 @@ export function decodeSendParts(header: SendHeader, body: Buffer): SendPart[] {
       );
     const properties = parseProperties(body.toString('utf8', bodyEnd + 2, end));
     parts.push({
-      flag: body.readInt32BE(at + 12),
+      flag: readInt32(body, at + 12),
       body: body.subarray(bodyAt, bodyEnd),
       properties,
     });

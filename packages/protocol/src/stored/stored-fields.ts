@@ -1,4 +1,4 @@
-import { assert, readInt64 } from '@raftmq/base';
+import { assert, readInt32, readInt64, readUInt16, readUInt32 } from '@raftmq/base';
 import { type PublishMessage } from '../model/message.js';
 import {
   KEY_SEPARATOR,
@@ -18,16 +18,16 @@ import { STORED_MESSAGE_MAGIC, sysFlag } from './stored-message.js';
 
 /** Whether a record with at least 8 bytes is a message, and not a command. */
 export function isStoredMessage(record: Buffer, at = 0): boolean {
-  return record.readUInt32BE(at + 4) === STORED_MESSAGE_MAGIC;
+  return readUInt32(record, at + 4) === STORED_MESSAGE_MAGIC;
 }
 
 /** Size of the record, whatever its kind. */
 export function storedSizeBytes(record: Buffer, at = 0): number {
-  return record.readUInt32BE(at);
+  return readUInt32(record, at);
 }
 
 export function storedQueueId(record: Buffer): number {
-  return record.readInt32BE(12);
+  return readInt32(record, 12);
 }
 
 export function storedQueueOffset(record: Buffer): number {
@@ -41,7 +41,7 @@ export function storedPhysicalOffset(record: Buffer): number {
 
 /** Bits of {@link sysFlag}. */
 export function storedSysFlag(record: Buffer): number {
-  return record.readInt32BE(36);
+  return readInt32(record, 36);
 }
 
 /** Unix milliseconds. */
@@ -55,7 +55,7 @@ export function storedStoreTimestampMs(record: Buffer): number {
 }
 
 export function storedReconsumeTimes(record: Buffer): number {
-  return record.readInt32BE(bodyLengthAt(record) - 12);
+  return readInt32(record, bodyLengthAt(record) - 12);
 }
 
 /** Hash of the client id of its sender; 0 = unknown. A committed transactional message has a number here. */
@@ -65,7 +65,7 @@ export function storedSender(record: Buffer): number {
 
 /** CRC32 of the body, without its top bit. */
 export function storedBodyCrc(record: Buffer): number {
-  return record.readUInt32BE(8);
+  return readUInt32(record, 8);
 }
 
 /** First byte of the body. */
@@ -74,13 +74,13 @@ export function storedBodyStart(record: Buffer): number {
 }
 
 export function storedBodySizeBytes(record: Buffer): number {
-  return record.readInt32BE(bodyLengthAt(record));
+  return readInt32(record, bodyLengthAt(record));
 }
 
 /** A view of the body. */
 export function storedBody(record: Buffer): Buffer {
   const at = bodyLengthAt(record);
-  return record.subarray(at + 4, at + 4 + record.readInt32BE(at));
+  return record.subarray(at + 4, at + 4 + readInt32(record, at));
 }
 
 /** Full topic name as stored. */
@@ -106,13 +106,13 @@ export function storedBornHost(record: Buffer): string {
 /** Walks over the properties. */
 export function storedProperties(record: Buffer): PropertyCursor {
   const at = propertiesLengthAt(record);
-  return new PropertyCursor(record, at + 2, at + 2 + record.readUInt16BE(at));
+  return new PropertyCursor(record, at + 2, at + 2 + readUInt16(record, at));
 }
 
 /** All properties, as they are stored. */
 export function storedPropertiesText(record: Buffer): string {
   const at = propertiesLengthAt(record);
-  return record.toString('utf8', at + 2, at + 2 + record.readUInt16BE(at));
+  return record.toString('utf8', at + 2, at + 2 + readUInt16(record, at));
 }
 
 /** The value of one property, the last of equal names; null without it, or when it is empty. */
@@ -162,7 +162,7 @@ ttlName.forEach((byte, i) => (ttlSkips[byte] = ttlName.length - 1 - i));
 /** Asked of every message that leaves, and few have one: looks at about every tenth byte of the properties (Horspool, 1980). */
 function mayHaveTtl(record: Buffer): boolean {
   const from = propertiesLengthAt(record) + 2;
-  const end = from + record.readUInt16BE(from - 2);
+  const end = from + readUInt16(record, from - 2);
   for (let at = from + ttlName.length - 1; at < end;) {
     const skip = ttlSkips[record[at]!]!;
     if (skip === 0 && record[at + 1] === 1) return true;
@@ -198,7 +198,7 @@ function bodyLengthAt(record: Buffer): number {
 
 function topicLengthAt(record: Buffer): number {
   const at = bodyLengthAt(record);
-  const topicAt = at + 4 + record.readInt32BE(at);
+  const topicAt = at + 4 + readInt32(record, at);
   assert(topicAt < record.length, 'the body ends inside the record');
   return topicAt;
 }
@@ -207,7 +207,7 @@ function topicLengthAt(record: Buffer): number {
 export function propertiesLengthAt(record: Buffer): number {
   const topicAt = topicLengthAt(record);
   const at = topicAt + 1 + record[topicAt]!;
-  assert(at + 2 + record.readUInt16BE(at) <= record.length, 'the properties end inside the record');
+  assert(at + 2 + readUInt16(record, at) <= record.length, 'the properties end inside the record');
   return at;
 }
 
@@ -263,7 +263,7 @@ export function decodeStoredMessage(record: Buffer): StoredMessage {
     bornHost: properties.get(propertyName.BORN_HOST) ?? storedBornHost(record),
     gzip: (flags & sysFlag.COMPRESSED) !== 0,
     packing: flags & sysFlag.PACKING_MASK,
-    flag: record.readInt32BE(16),
+    flag: readInt32(record, 16),
     topic: storedTopic(record),
     queueId: storedQueueId(record),
     queueOffset: storedQueueOffset(record),

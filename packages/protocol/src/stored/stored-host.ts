@@ -1,5 +1,5 @@
 import { isIPv4, isIPv6 } from 'node:net';
-import { MqError } from '@raftmq/base';
+import { MqError, readInt32, readUInt16, readUInt32 } from '@raftmq/base';
 
 /** An address as it lies in a record: 4 or 16 bytes of IP, then the port as a 32-bit number. */
 export interface StoredHost {
@@ -83,8 +83,8 @@ function readIpv4Host(text: string): StoredHost | null {
 /** Writes the address that starts at `bytes[at]` as `1.2.3.4:10911` or `[0:0:0:0:0:0:0:1]:10911`. */
 export function formatStoredHost(bytes: Buffer, at: number, ipv6: boolean): string {
   if (!ipv6) {
-    const ip = bytes.readInt32BE(at);
-    const port = bytes.readUInt32BE(at + 4);
+    const ip = readInt32(bytes, at);
+    const port = readUInt32(bytes, at + 4);
     if (ip !== lastWritten.ip || port !== lastWritten.port)
       lastWritten = {
         ip,
@@ -94,6 +94,6 @@ export function formatStoredHost(bytes: Buffer, at: number, ipv6: boolean): stri
     return lastWritten.text;
   }
   const groups: string[] = [];
-  for (let i = 0; i < 16; i += 2) groups.push(bytes.readUInt16BE(at + i).toString(16));
-  return `[${groups.join(':')}]:${bytes.readUInt32BE(at + 16)}`;
+  for (let i = 0; i < 16; i += 2) groups.push(readUInt16(bytes, at + i).toString(16));
+  return `[${groups.join(':')}]:${readUInt32(bytes, at + 16)}`;
 }

@@ -1,4 +1,4 @@
-import { assert, MqError, writeInt32, writeInt64 } from '@raftmq/base';
+import { assert, MqError, writeInt16, writeInt32, writeInt64 } from '@raftmq/base';
 import { bodyCrc } from '../model/body-digest.js';
 import { type PublishMessage } from '../model/message.js';
 import {
@@ -183,7 +183,7 @@ export function writeStoredMessage(
   to += prepared.body.length;
   target[to++] = prepared.topicSizeBytes;
   to += writeText(target, to, prepared.topic, prepared.topicSizeBytes);
-  to = target.writeInt16BE(prepared.propertiesSizeBytes, to);
+  to = writeInt16(target, prepared.propertiesSizeBytes, to);
   to += writeText(target, to, prepared.properties, prepared.propertiesSizeBytes);
   assert(to === end, 'the record fills exactly its announced size');
   return end;

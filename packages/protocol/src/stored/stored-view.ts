@@ -1,4 +1,4 @@
-import { assert, readInt64 } from '@raftmq/base';
+import { assert, readInt32, readInt64 } from '@raftmq/base';
 import { javaStringHashCode } from '../model/fifo-queue.js';
 import { PropertyCursor, propertyName, propertyNameHash } from './properties.js';
 import { sysFlag } from './stored-message.js';
@@ -53,12 +53,12 @@ export class StoredView {
     this.bytes = bytes;
     this.at = at;
     this.sizeBytes = sizeBytes;
-    this.queueId = bytes.readInt32BE(at + 12);
+    this.queueId = readInt32(bytes, at + 12);
     const flags = bytes[at + 39]!;
     let to = at + 84;
     if ((flags & sysFlag.BORN_HOST_IPV6) !== 0) to += 12;
     if ((flags & sysFlag.STORE_HOST_IPV6) !== 0) to += 12;
-    to += 4 + bytes.readInt32BE(to);
+    to += 4 + readInt32(bytes, to);
     const end = at + sizeBytes;
     assert(to < end, 'the body ends inside the record');
     this.topicStart = to + 1;

@@ -2,6 +2,8 @@
  * The fields of a compact header, one behind the other: 2 bytes size of the name, the name, 4 bytes size of the value, the value.
  */
 
+import { readUInt16, readUInt32 } from '@raftmq/base';
+
 /** Longer texts are not remembered, nor are more fields. */
 const KNOWN_BYTES_MAX = 128;
 const KNOWN_FIELDS_MAX = 32;
@@ -21,9 +23,9 @@ export class CompactFields {
     const fields: Record<string, string> = {};
     for (let i = 0; at < end; i++) {
       if (at + 2 > end) return null;
-      const nameEnd = at + 2 + ((bytes[at]! << 8) | bytes[at + 1]!);
+      const nameEnd = at + 2 + readUInt16(bytes, at);
       if (nameEnd + 4 > end) return null;
-      const valueEnd = nameEnd + 4 + bytes.readUInt32BE(nameEnd);
+      const valueEnd = nameEnd + 4 + readUInt32(bytes, nameEnd);
       if (valueEnd > end) return null;
       const name = textAt(bytes, at + 2, nameEnd, this.#names, i);
       fields[name] = textAt(bytes, nameEnd + 4, valueEnd, this.#values, i);

@@ -8,7 +8,7 @@
  *      n header, then the body
  */
 
-import { writeInt32 } from '@raftmq/base';
+import { readInt32, readUInt32, writeInt16, writeInt32 } from '@raftmq/base';
 import { CompactFields } from './compact-fields.js';
 
 /** Bytes in front of the header. */
@@ -69,16 +69,20 @@ export interface Frame extends Required<FrameContent>, Envelope {
  * @returns all its bytes, or what is wrong with it
  */
 export function frameSizeBytes(bytes: Buffer, at: number): number | 'too_large' | 'malformed' {
-  const sizeBytes = 4 + bytes.readUInt32BE(at);
-  const headerBytes = bytes.readUIntBE(at + 5, 3);
+  const sizeBytes = 4 + readUInt32(bytes, at);
+  const headerBytes = headerSizeBytes(bytes, at);
   if (bytes[at + 4]! > 1 || FRAME_PREFIX_BYTES + headerBytes > sizeBytes) return 'malformed';
   return sizeBytes > FRAME_BYTES_MAX || headerBytes > HEADER_BYTES_MAX ? 'too_large' : sizeBytes;
+}
+
+function headerSizeBytes(bytes: Buffer, at: number): number {
+  return readInt32(bytes, at + 4) & 0xff_ffff;
 }
 
 /** Reads exactly one frame; its body is a view of `bytes`. @returns null for anything else */
 export function decodeFrame(bytes: Buffer): Frame | null {
   if (bytes.length < FRAME_PREFIX_BYTES || frameSizeBytes(bytes, 0) !== bytes.length) return null;
-  const bodyAt = FRAME_PREFIX_BYTES + bytes.readUIntBE(5, 3);
+  const bodyAt = FRAME_PREFIX_BYTES + headerSizeBytes(bytes, 0);
   return bytes[4] === 0 ? decodeJson(bytes, bodyAt) : decodeCompact(bytes, bodyAt);
 }
 
@@ -123,18 +127,18 @@ function isInt32(value: unknown): value is number {
 
 function decodeCompact(bytes: Buffer, bodyAt: number): Frame | null {
   if (bodyAt < FRAME_PREFIX_BYTES + COMPACT_FIXED_BYTES) return null;
-  const remarkEnd = 25 + bytes.readUInt32BE(21);
+  const remarkEnd = 25 + readUInt32(bytes, 21);
   const at = remarkEnd + 4;
-  if (at > bodyAt || at + bytes.readUInt32BE(remarkEnd) !== bodyAt) return null;
-  const code = bytes.readInt16BE(8);
+  if (at > bodyAt || at + readUInt32(bytes, remarkEnd) !== bodyAt) return null;
+  const code = readInt32(bytes, 8) >> 16;
   const fields = fieldReaders[(code & 0xffff) % fieldReaders.length]!.read(bytes, at, bodyAt);
   if (fields === null) return null;
   return {
     code,
     language: LANGUAGES[bytes[10]!] ?? 'OTHER',
-    version: bytes.readInt16BE(11),
-    opaque: bytes.readInt32BE(13),
-    flag: bytes.readInt32BE(17),
+    version: readInt32(bytes, 11) >> 16,
+    opaque: readInt32(bytes, 13),
+    flag: readInt32(bytes, 17),
     remark: remarkEnd === 25 ? '' : bytes.toString('utf8', 25, remarkEnd),
     fields,
     body: bytes.subarray(bodyAt),
@@ -186,25 +190,27 @@ function compactHead(
   for (const name in fields) length += 2 + name.length + fields[name]!.length;
   // A character takes three bytes at most.
   const header = Buffer.allocUnsafe(FRAME_PREFIX_BYTES + COMPACT_FIXED_BYTES + 3 * length);
-  header.writeUInt16BE(code & 0xffff, 8);
+  writeInt16(header, code, 8);
   header[10] = 0;
-  header.writeInt16BE(REMOTING_VERSION, 11);
-  header.writeInt32BE(opaque, 13);
-  header.writeInt32BE(flag, 17);
+  writeInt16(header, REMOTING_VERSION, 11);
+  writeInt32(header, opaque, 13);
+  writeInt32(header, flag, 17);
   const fieldsAt = writeSized(header, 21, 4, remark) + 4;
   let at = fieldsAt;
   for (const name in fields)
     at = writeSized(header, writeSized(header, at, 2, name), 4, fields[name]!);
-  header.writeUInt32BE(at - fieldsAt, fieldsAt - 4);
+  writeInt32(header, at - fieldsAt, fieldsAt - 4);
   return header.subarray(0, at);
 }
 
 /** Writes a text behind its size. @returns where it ends */
-function writeSized(target: Buffer, at: number, sizeFieldBytes: number, text: string): number {
+function writeSized(target: Buffer, at: number, sizeFieldBytes: 2 | 4, text: string): number {
   const from = at + sizeFieldBytes;
   let bits = text.length > LOOP_LENGTH_MAX ? 0x80 : 0;
   for (let i = 0; i < text.length && bits < 0x80; i++)
     bits |= target[from + i] = text.charCodeAt(i);
   const sizeBytes = bits < 0x80 ? text.length : target.write(text, from);
-  return target.writeUIntBE(sizeBytes, at, sizeFieldBytes) + sizeBytes;
+  if (sizeFieldBytes === 2) writeInt16(target, sizeBytes, at);
+  else writeInt32(target, sizeBytes, at);
+  return from + sizeBytes;
 }
