@@ -39,6 +39,8 @@ export async function bundle(entryPoints) {
     conditions: ['source'],
     // They find their native libraries beside themselves.
     external: ['rocksdb-native', '@node-rs/crc32'],
+    // As globals these are getters, which cost 25 ns at each use.
+    banner: { js: '"use strict";\nconst { Buffer, process } = globalThis;' },
     loader: { '.c': 'copy' },
     logLevel: 'warning',
     write: false,
