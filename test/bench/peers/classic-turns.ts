@@ -17,6 +17,8 @@ export const TURN_MS = 500;
 const SETTLING_MS = 100;
 /** All clients begin at once, and are left alone for so long: one that is stopped while it connects gives up. */
 export const BEGINNING_MS = 10_000;
+/** It takes less than a minute. */
+const BACKLOG_MS_MAX = 600_000;
 
 interface Load {
   readonly program: readonly string[];
@@ -48,6 +50,8 @@ export const LOADS: Readonly<Record<string, Load>> = {
 /** Of one load since it began. */
 export interface Tally {
   readonly messages: number;
+  /** Sends, as the client has told them so far, which it does every 10 s. */
+  readonly failures: number;
   /** That the client was running. */
   readonly seconds: number;
   readonly serversCpuUs: number;
@@ -57,12 +61,20 @@ export interface Tally {
   readonly residentMb: number;
 }
 
+interface Running {
+  readonly load: Load;
+  readonly client: ChildProcess;
+  pulled: number;
+  failures: number;
+  seconds: number;
+}
+
 /** Runs in the namespaces of its system, whose NameServer is at port 9876. */
 export class Contender {
   readonly #servers: readonly string[];
   readonly #standsStill: boolean;
   readonly #remoting = new RemotingClient();
-  #running: { load: Load; client: ChildProcess; pulled: number; seconds: number } | null = null;
+  #running: Running | null = null;
 
   /**
    * @param servers their process ids
@@ -78,7 +90,14 @@ export class Contender {
     const client = javaClient('Classic', NAMESRV, 0);
     for (const { topic } of Object.values(LOADS)) await client.create(topic ?? BACKLOG.topic);
     await this.begin(batches(BACKLOG.topic));
-    while ((await this.#stored(BACKLOG.topic)) < BACKLOG.messages) await pause(TURN_MS);
+    const endMs = performance.now() + BACKLOG_MS_MAX;
+    for (let stored; (stored = await this.#stored(BACKLOG.topic)) < BACKLOG.messages;) {
+      if (!this.#running!.client.kill(0) || performance.now() > endMs)
+        throw new Error(
+          `the backlog ends at ${stored} of ${BACKLOG.messages} messages: its producer has ended, or takes too long`,
+        );
+      await pause(TURN_MS);
+    }
     await this.rest();
   }
 
@@ -105,7 +124,8 @@ export class Contender {
     this.#signalServers('SIGSTOP');
     const { cpuUs: serversCpuUs, memoryMb, residentMb } = useOf(this.#servers);
     const clientCpuUs = useOf([String(running.client.pid)]).cpuUs;
-    return { messages, seconds: running.seconds, serversCpuUs, clientCpuUs, memoryMb, residentMb };
+    const { failures, seconds } = running;
+    return { messages, failures, seconds, serversCpuUs, clientCpuUs, memoryMb, residentMb };
   }
 
   /** Starts a client, which runs until the end of its first turn. */
@@ -114,9 +134,11 @@ export class Contender {
     const client = spawn('java', java('Classic', ...load.program).slice(1), {
       stdio: ['ignore', 'pipe', 'inherit'],
     });
-    const running = (this.#running = { load, client, pulled: 0, seconds: 0 });
+    const running = (this.#running = { load, client, pulled: 0, failures: 0, seconds: 0 });
     createInterface(client.stdout).on('line', (line) => {
       running.pulled = Number(/^pulled (\d+)/.exec(line)?.[1] ?? running.pulled);
+      const failed = /Send Failed: (\d+)(?:.*Response Failed: (\d+))?/.exec(line);
+      if (failed !== null) running.failures = Number(failed[1]) + Number(failed[2] ?? 0);
     });
     await once(client, 'spawn');
   }

@@ -99,6 +99,8 @@ async function measure(loads: readonly string[], rounds: number): Promise<Rates>
       say(`${load}, ${round > 0 ? `round ${round}` : 'warming up'}${told.join('')}`);
     }
     for (const ask of asks) await ask({ step: 'rest', load });
+    for (const [place, { failures }] of tallies.entries())
+      if (failures > 0) say(`${load}: ${failures} failed with ${COMPARED[place]!.title}`);
   }
   return rates;
 }
@@ -155,7 +157,10 @@ const { values } = parseArgs({
   },
 });
 const rounds = Number(values.rounds);
-if (values.isolated === undefined) {
+if (values.write === true && values.only !== '') {
+  say('--write replaces the whole table: leave out --only');
+  process.exitCode = 2;
+} else if (values.isolated === undefined) {
   install('Classic');
   const loads = Object.keys(LOADS).filter((load) => load.includes(values.only));
   void measure(loads, rounds).then((rates) => {
