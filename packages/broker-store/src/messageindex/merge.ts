@@ -1,4 +1,4 @@
-import { type Disk } from '@raftmq/base';
+import { Heap, readUInt32, type Disk, type HeapItem } from '@raftmq/base';
 import { type RunCache } from './run-cache.js';
 import { type RunFile } from './run-file.js';
 import { blockCountOf, PAIR_SIZE_BYTES } from './run-layout.js';
@@ -62,18 +62,20 @@ export async function mergeRuns(
   const pairCount = runs.reduce((sum, run) => sum + run.pairCount, 0);
   const writer = await RunWriter.open(disk, directory, from, end, pairCount);
   try {
-    const sources = runs.map((run) => new Source(run, run.from - from, cache));
-    for (const source of sources) await source.next();
+    const sources = new SmallestFirst();
+    for (const run of runs) {
+      const source = new Source(run, run.from - from, cache);
+      if (await source.next()) sources.push(source);
+    }
     for (let left = pairCount; left > 0; left--) {
-      const source = smallest(sources);
+      const source = sources.peek()!;
       if (writer.add(source.high, source.low, source.relative)) await writer.flush();
-      if (!source.step()) {
-        if (!wanted()) {
-          await writer.abandon();
-          return null;
-        }
-        await source.next();
-      }
+      if (source.step()) sources.moved(source);
+      else if (!wanted()) {
+        await writer.abandon();
+        return null;
+      } else if (await source.next()) sources.moved(source);
+      else sources.remove(source);
     }
     return await writer.finish(true);
   } catch (error) {
@@ -83,12 +85,12 @@ export async function mergeRuns(
 }
 
 /** Walks over the pairs of one run. */
-class Source {
+class Source implements HeapItem {
   high = 0;
   low = 0;
   /** Relative to the merged run. */
   relative = 0;
-  done = false;
+  heapIndex = -1;
   readonly #run: RunFile;
   readonly #shift: number;
   readonly #cache: RunCache;
@@ -106,40 +108,28 @@ class Source {
   step(): boolean {
     if (this.#at === this.#bytes.length) return false;
     const at = this.#at;
-    this.high = this.#bytes.readUInt32BE(at);
-    this.low = this.#bytes.readUInt32BE(at + 4);
-    this.relative = this.#bytes.readUInt32BE(at + 8) + this.#shift;
+    this.high = readUInt32(this.#bytes, at);
+    this.low = readUInt32(this.#bytes, at + 4);
+    this.relative = readUInt32(this.#bytes, at + 8) + this.#shift;
     this.#at = at + PAIR_SIZE_BYTES;
     return true;
   }
 
-  /** Goes on to the first pair of the next blocks, or is `done`. */
-  async next(): Promise<void> {
-    if (this.#block === blockCountOf(this.#run.pairCount)) {
-      this.done = true;
-      this.#bytes = Buffer.alloc(0);
-      this.#at = 0;
-      return;
-    }
+  /** Goes on to the first pair of the next blocks; false when there are none. */
+  async next(): Promise<boolean> {
+    if (this.#block === blockCountOf(this.#run.pairCount)) return false;
     const block = this.#block;
     this.#block = Math.min(block + READ_BLOCKS, blockCountOf(this.#run.pairCount));
     this.#bytes = await this.#cache.use(this.#run, () => this.#run.readBlocks(block, READ_BLOCKS));
     this.#at = 0;
-    this.step();
+    return this.step();
   }
 }
 
 /** Of equal hashes the pair of the earlier run comes first: positions ascend. */
-function smallest(sources: readonly Source[]): Source {
-  let best: Source | null = null;
-  for (const source of sources) {
-    if (source.done) continue;
-    if (
-      best === null ||
-      source.high < best.high ||
-      (source.high === best.high && source.low < best.low)
-    )
-      best = source;
+class SmallestFirst extends Heap<Source> {
+  protected override isBefore(a: Source, b: Source): boolean {
+    if (a.high !== b.high) return a.high < b.high;
+    return a.low === b.low ? a.relative < b.relative : a.low < b.low;
   }
-  return best!;
 }
