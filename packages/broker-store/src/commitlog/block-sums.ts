@@ -1,6 +1,7 @@
 import { crc32 } from '@raftmq/base';
 
-export const BLOCK_SIZE_BYTES = 8 * 1024;
+/** A page of the page cache. */
+export const BLOCK_SIZE_BYTES = 4 * 1024;
 
 /**
  * The checksum of an entry's payload as it stands at the end of each block. Once the last one has matched the entry's own, any

@@ -8,12 +8,12 @@ import { type Segment } from './segment.js';
 import { type SegmentList } from './segment-list.js';
 
 /** Smaller entries are always read whole; so are larger ones, which by default are of one call. */
-const PARTED_BYTES_MIN = 8 * BLOCK_SIZE_BYTES;
-const PARTED_BYTES_MAX = 256 * BLOCK_SIZE_BYTES;
-/** Entries whose parts can be read by themselves, at 1 KiB of memory each at most. */
+const PARTED_BYTES_MIN = 16 * BLOCK_SIZE_BYTES;
+const PARTED_BYTES_MAX = 512 * BLOCK_SIZE_BYTES;
+/** Entries whose parts can be read by themselves, at 2 KiB of memory each at most. */
 const PARTED_ENTRIES_MAX = 4_096;
 /** Who wants less than a block of them gets so much read, as he is likely to ask for the rest next. */
-const READ_AHEAD_BYTES = 2 * BLOCK_SIZE_BYTES;
+const READ_AHEAD_BYTES = 4 * BLOCK_SIZE_BYTES;
 /**
  * Their parts are most likely in the page cache, from where reading costs less than asking a thread to do it. In case they are not,
  * the event loop gives such reads this share of its time, and so much at a stretch; beyond it threads read.

@@ -80,7 +80,7 @@ export class Sends implements SendMessaging {
     if (refusal !== null) throw refusal;
     switch (way) {
       case 'one queue':
-        return this.#store(topic!, messages, sender);
+        return await this.#store(topic!, messages, sender);
       case 'parts':
         return sendInParts(messages, (part, timed) =>
           timed ? this.#storeTimed(name, part, sender) : this.#store(topic!, part, sender),
