@@ -61,6 +61,13 @@ test("both headers are written as RocketMQ's codec writes them", () => {
   );
 });
 
+test('a name that does not fit into a compact header is refused, not cut', () => {
+  const named = (length: number) => ({ code: 11, fields: { ['n'.repeat(length)]: 'value' } });
+  const envelope = { opaque: 1, flag: 0, compact: true };
+  expect(decodeFrame(encodeFrame(named(65_535), envelope))!.fields).toEqual(named(65_535).fields);
+  expect(() => encodeFrame(named(65_536), envelope)).toThrow('the limit is 65535');
+});
+
 test('a compact header is not mistaken for the one before it', () => {
   const all: Record<string, string>[] = [
     { topic: 'T1', a: 'x'.repeat(200) },

@@ -8,7 +8,7 @@
  *      n header, then the body
  */
 
-import { readInt32, readUInt32, writeInt16, writeInt32 } from '@raftmq/base';
+import { MqError, readInt32, readUInt32, writeInt16, writeInt32 } from '@raftmq/base';
 import { CompactFields } from './compact-fields.js';
 
 /** Bytes in front of the header. */
@@ -18,6 +18,8 @@ export const FRAME_BYTES_MAX = 16 * 1024 * 1024;
 /** Has room for 32 KiB of properties, of which JSON may write each byte as six. */
 const HEADER_BYTES_MAX = 256 * 1024;
 const COMPACT_FIXED_BYTES = 21;
+/** Of a field in a compact header. */
+const NAME_BYTES_MAX = 0xffff;
 /** So few are written sooner by a loop than by the runtime. */
 const LOOP_LENGTH_MAX = 48;
 
@@ -151,6 +153,7 @@ function decodeCompact(bytes: Buffer, bodyAt: number): Frame | null {
  * Writes a frame, in the name of Java: old clients know no newer language.
  * @param envelope left out: for a frame that brokers hand to each other
  * @returns a Buffer of its own
+ * @throws MqError BAD_REQUEST for a name that does not fit into a compact header
  */
 export function encodeFrame(
   content: FrameContent,
@@ -210,7 +213,12 @@ function writeSized(target: Buffer, at: number, sizeFieldBytes: 2 | 4, text: str
   for (let i = 0; i < text.length && bits < 0x80; i++)
     bits |= target[from + i] = text.charCodeAt(i);
   const sizeBytes = bits < 0x80 ? text.length : target.write(text, from);
-  if (sizeFieldBytes === 2) writeInt16(target, sizeBytes, at);
-  else writeInt32(target, sizeBytes, at);
+  if (sizeFieldBytes === 4) writeInt32(target, sizeBytes, at);
+  else if (sizeBytes <= NAME_BYTES_MAX) writeInt16(target, sizeBytes, at);
+  else
+    throw new MqError(
+      'BAD_REQUEST',
+      `the name of a field has ${sizeBytes} bytes as UTF-8; the limit is ${NAME_BYTES_MAX}`,
+    );
   return from + sizeBytes;
 }
