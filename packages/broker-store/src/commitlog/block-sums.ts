@@ -1,6 +1,6 @@
 import { crc32 } from '@raftmq/base';
 
-/** A page of the page cache. */
+/** Smaller ones make the first read of an entry dearer, larger ones the reads of its parts. */
 export const BLOCK_SIZE_BYTES = 4 * 1024;
 
 /**
