@@ -28,7 +28,7 @@ module.exports = {
       testMatch: [
         '<rootDir>/packages/*/src/**/*.test.ts',
         '<rootDir>/chaos/src/**/*.test.ts',
-        '<rootDir>/test/house/**/*.test.ts',
+        '<rootDir>/test/architecture/**/*.test.ts',
       ],
     },
     {

@@ -19,7 +19,7 @@ import {
   obstacleOf,
   WHAT_A_PAGE_NEEDS,
   type Example,
-} from '../house/first-examples.js';
+} from '../architecture/first-examples.js';
 
 /* The packages as users get them: installed in an empty folder, with nothing of the checkout near. */
 

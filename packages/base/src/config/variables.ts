@@ -3,7 +3,7 @@ import { nearest } from './config.js';
 
 /**
  * What any program of RaftMQ reads from the environment, without `RAFTMQ_`: programs share an environment, and each of them
- * must know the others' names. Made from the tables of settings and flags by `REWRITE=1 npx jest test/house`.
+ * must know the others' names. Made from the tables of settings and flags by `REWRITE=1 npx jest test/architecture`.
  */
 const NAMES = `
 ABSENT_REPLICA_BYTES ABSENT_REPLICA_MS ADVERTISED_HOST ADVERTISED_PORT APPLY_SLICE_BYTES APPLY_SLICE_MS ASYNC_LAG_MAX_MS

@@ -37,7 +37,7 @@ function page(): string {
   return [
     '# Configuration',
     '',
-    'Made from the settings tables by `REWRITE=1 npx jest test/house`; do not edit.',
+    'Made from the settings tables by `REWRITE=1 npx jest test/architecture`; do not edit.',
     '',
     'A setting comes from its flag, else from its environment variable, else from the JSON file named by `--config` (keys as',
     'in the first column), else it has its default. Unknown flags and keys are refused; an unknown variable `RAFTMQ_…` is named',
