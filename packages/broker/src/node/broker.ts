@@ -27,7 +27,7 @@ import { openMetadataSync } from './open-metadata-sync.js';
 import { openReplica, type Replica } from './replica.js';
 import { Servers } from './servers.js';
 import { checkBrokerSettings, type BrokerSettings } from '../cluster/settings.js';
-import { endTelemetry, pushGroupSettings } from '../doors/grpc/telemetry.js';
+import { endTelemetry, pushGroupSettings } from '../api/grpc/telemetry.js';
 
 export interface BrokerOptions {
   readonly settings: BrokerSettings;

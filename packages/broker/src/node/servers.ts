@@ -13,20 +13,20 @@ import {
 import { GuardedServer, parseDelayLevels, type Gate } from '@raftmq/protocol';
 import { type GroupClock } from '@raftmq/raft';
 import { Health, newSignpost, protoMethods } from '@raftmq/rpc';
-import { adminDoor } from '../doors/admin/admin-method.js';
-import { adminMethods } from '../doors/admin/admin-service.js';
-import { type AdminSource } from '../doors/admin/admin-source.js';
+import { adminDoor } from '../api/admin/admin-method.js';
+import { adminMethods } from '../api/admin/admin-service.js';
+import { type AdminSource } from '../api/admin/admin-source.js';
 import { type GroupAddresses } from '../cluster/nameservers/addresses.js';
 import { joinHostPort } from '../cluster/node-settings.js';
 import { type Edge } from './edge.js';
 import { type LiveSettings } from '../cluster/live-settings.js';
 import { PEER_SERVICE } from '../cluster/peers/peer-calls.js';
-import { ReplicaChanges } from '../doors/admin/replica-changes.js';
-import { messagingServiceMethods } from '../doors/grpc/methods.js';
-import { messagingDoor } from '../doors/grpc/needs.js';
-import { peerHandlers } from '../doors/grpc/peer-service.js';
-import { MESSAGING_SERVICE } from '../doors/grpc/pipeline.js';
-import { type EdgeServices } from '../doors/grpc/services.js';
+import { ReplicaChanges } from '../api/admin/replica-changes.js';
+import { messagingServiceMethods } from '../api/grpc/methods.js';
+import { messagingDoor } from '../api/grpc/needs.js';
+import { peerHandlers } from '../api/grpc/peer-service.js';
+import { MESSAGING_SERVICE } from '../api/grpc/pipeline.js';
+import { type EdgeServices } from '../api/common/services.js';
 import { type MessagingService } from '../leader/messaging-service.js';
 import { type DiskWatermark } from './operations/disk-watermark.js';
 import { type MemoryWatermark } from './operations/memory-watermark.js';
@@ -41,7 +41,7 @@ import { type MetadataSync } from '../cluster/metadata/metadata-sync.js';
 import { type Replica } from './replica.js';
 import { type BrokerSettings } from '../cluster/settings.js';
 import { QueueOwners } from '../cluster/classic/queue-owners.js';
-import { RemotingDoor } from '../doors/remoting/door.js';
+import { RemotingDoor } from '../api/remoting/remoting-api.js';
 
 /** Part of the clean stop that open calls get to finish. */
 const CLOSE_GRACE_MS = 1_000;

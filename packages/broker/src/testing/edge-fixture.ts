@@ -13,11 +13,11 @@ import { PeerCalls } from '../cluster/peers/peer-calls.js';
 import { LeaderWatch } from '../cluster/forwarding/leader-watch.js';
 import { type Messaging, type ReplicaAddress, type TopicConfig } from '../messaging.js';
 import { noProducers } from '../leader/transactions/producers.js';
-import { EdgeProbe } from '../doors/edge-probe.js';
+import { EdgeProbe } from '../api/common/api-probe.js';
 import { ClientQuestions } from '../cluster/clients/client-questions.js';
 import { ClientRegistry } from '../cluster/clients/client-registry.js';
 import { SubscriptionWatch } from '../cluster/clients/subscription-watch.js';
-import { type EdgeServices } from '../doors/grpc/services.js';
+import { type EdgeServices } from '../api/common/services.js';
 import { FakeMessaging } from './fake-messaging.js';
 
 /*

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
-import { peerHandlers } from '../../doors/grpc/peer-service.js';
+import { peerHandlers } from '../../api/grpc/peer-service.js';
 import { ClientQuestions } from '../clients/client-questions.js';
 import { ClientRegistry, type ClientStream } from '../clients/client-registry.js';
 import { FakeClock } from '../../testing/edge-fixture.js';

@@ -2,7 +2,7 @@ import { type ProbedMetric, type Sample } from '@raftmq/base';
 import { statusCodeName } from '@raftmq/protocol';
 import { type ConnectionProbe, type FrontDoorProbe } from '@raftmq/rpc';
 import { type ClientRegistry } from '../../cluster/clients/client-registry.js';
-import { type EdgeProbe } from '../../doors/edge-probe.js';
+import { type EdgeProbe } from '../../api/common/api-probe.js';
 import { counter, gauge, histogram } from './metric-kinds.js';
 import { type MetricsSource } from './metrics-source.js';
 

@@ -9,7 +9,7 @@ import { type SubscriptionWatch } from '../../cluster/clients/subscription-watch
 import { type Forwarder } from '../../cluster/forwarding/forwarder.js';
 import { type DiskWatermark } from '../operations/disk-watermark.js';
 import { type MemoryWatermark } from '../operations/memory-watermark.js';
-import { type EdgeProbe } from '../../doors/edge-probe.js';
+import { type EdgeProbe } from '../../api/common/api-probe.js';
 import { type ConsumerLag } from './replica-stats.js';
 import { type LiteStats } from '../../state/lite/lite-table.js';
 import { type MetadataProbe } from '../../cluster/metadata/metadata-sync.js';

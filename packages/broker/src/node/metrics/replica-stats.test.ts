@@ -7,7 +7,7 @@ import {
   tagFilter,
   type MessageFilter,
 } from '@raftmq/protocol';
-import { type GroupProgress } from '../../doors/admin/admin-source.js';
+import { type GroupProgress } from '../../api/admin/admin-source.js';
 import { ServiceFixture, testMessage } from '../../testing/service-fixture.js';
 import { FilteredBacklog } from './filtered-backlog.js';
 import { consumerLag, groupProgress, type ProgressSource } from './replica-stats.js';

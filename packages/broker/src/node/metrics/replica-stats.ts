@@ -2,7 +2,7 @@ import { setImmediate } from 'node:timers/promises';
 import { inTurns, type Steps } from '@raftmq/base';
 import { type CommitLogReader } from '@raftmq/broker-store';
 import { ALL_MESSAGES, filterOfKey, tagFilter, type MessageFilter } from '@raftmq/protocol';
-import { type GroupProgress, type QueueStats } from '../../doors/admin/admin-source.js';
+import { type GroupProgress, type QueueStats } from '../../api/admin/admin-source.js';
 import { isLiteQueueId } from '../../state/lite/lite-queue-ids.js';
 import { type Delivery } from '../../state/deliveries/rows.js';
 import { type Tables, type TopicRow } from '../../state/tables/tables.js';

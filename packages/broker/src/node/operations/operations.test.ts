@@ -4,7 +4,7 @@ import { type CommitLog } from '@raftmq/broker-store';
 import { type RecoveryKind, type RoleStatus } from '@raftmq/raft';
 import { FakeClock } from '../../testing/edge-fixture.js';
 import { DiskWatermark } from './disk-watermark.js';
-import { EdgeProbe } from '../../doors/edge-probe.js';
+import { EdgeProbe } from '../../api/common/api-probe.js';
 import { Readiness } from './readiness.js';
 import { RetentionLoop } from './retention-loop.js';
 

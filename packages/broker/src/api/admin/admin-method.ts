@@ -1,0 +1,127 @@
+import { isMqError, MqError } from '@raftmq/base';
+import { statusCode, statusOf, type GrpcDoor } from '@raftmq/protocol';
+import { loadService, RpcError, type ProtoMethod, type RawMethod } from '@raftmq/rpc';
+import { edgeCall, requireOwnGroup, type EdgeCall } from '../../cluster/forwarding/edge-call.js';
+import { reportUnexpected, type EdgeServices } from '../common/services.js';
+import { countCall } from '../common/api-probe.js';
+import { writeLongAnswer } from './long-answer.js';
+import { ADMIN_NEEDS, type AdminMethod, type Names } from './needs.js';
+
+const SERVICE = 'raftmq.admin.v1.Admin';
+
+interface Result {
+  readonly code: number;
+  readonly message: string;
+}
+
+export const DONE: Result = { code: statusCode.OK, message: 'OK' };
+
+/** The door of operators. A call that is refused ends with a gRPC status: not all answers have room for a result. */
+export const adminDoor: GrpcDoor = {
+  name: 'admin',
+  needOf(method) {
+    const need = ADMIN_NEEDS[method as AdminMethod];
+    if (typeof need !== 'function') return need;
+    const { request } = loadService(SERVICE).get(method)!;
+    return ({ bytes }) => need(decodeRequest<Names>(request, method, bytes));
+  },
+};
+
+/** What the methods of the service have in common. */
+export interface AdminContext {
+  readonly services: EdgeServices;
+  readonly methods: ReadonlyMap<string, ProtoMethod>;
+}
+
+export function adminContext(services: EdgeServices): AdminContext {
+  return { services, methods: loadService(SERVICE) };
+}
+
+/** How an outcome is put into the answer: these carry nothing else, … */
+export const asResult = (result: Result): object => result;
+/** … these a list beside it. */
+export const inResult = (result: Result, lists: object | void): object => ({ result, ...lists });
+
+/** A method that the group's leader answers, wherever it is called. */
+export function atLeader<Request extends object>(
+  { services, methods }: AdminContext,
+  name: AdminMethod,
+  shape: (result: Result, lists: object | void) => object,
+  handle: (request: Request) => Promise<object | void>,
+): RawMethod {
+  const { path, request: requests, response: responses } = methods.get(name)!;
+  const probe = services.probe.method(`Admin.${name}`);
+  return {
+    kind: 'unary',
+    path,
+    handler: async (bytes, context) => {
+      const startedMs = services.clock.monotonicMs();
+      const call = edgeCall(context, services.clock, services.settings.requestTimeoutMaxMs);
+      const request = decodeRequest<Request>(requests, name, bytes);
+      let code: number = statusCode.OK;
+      let answer: Buffer;
+      try {
+        requireOwnGroup(call, services.ownGroup);
+        answer = await services.forwarder.unary(call, bytes, services.ownGroup, async () =>
+          writeLongAnswer(responses, shape(DONE, await handle(request)), services.clock),
+        );
+      } catch (error) {
+        const result = failure(services, name, call, error);
+        code = result.code;
+        answer = responses.encode(shape(result));
+      }
+      countCall(probe, code, services.clock.monotonicMs() - startedMs);
+      return answer;
+    },
+  };
+}
+
+/** A method that the replica which was asked answers for itself. */
+export function here<Request extends object>(
+  { services, methods }: AdminContext,
+  name: AdminMethod,
+  handle: (request: Request) => object | Promise<object>,
+): RawMethod {
+  const { path, request: requests, response } = methods.get(name)!;
+  const probe = services.probe.method(`Admin.${name}`);
+  return {
+    kind: 'unary',
+    path,
+    handler: async (bytes) => {
+      const request = decodeRequest<Request>(requests, name, bytes);
+      const answer = await writeLongAnswer(response, await handle(request), services.clock);
+      countCall(probe, statusCode.OK, 0);
+      return answer;
+    },
+  };
+}
+
+export function decodeRequest<Request extends object>(
+  codec: ProtoMethod['request'],
+  name: string,
+  bytes: Buffer,
+): Request {
+  try {
+    return codec.decode(bytes) as Request;
+  } catch (error) {
+    throw new MqError(
+      'BAD_REQUEST',
+      `the request is no ${name}Request: ${(error as Error).message}`,
+      { cause: error },
+    );
+  }
+}
+
+function failure(services: EdgeServices, name: string, call: EdgeCall, error: unknown): Result {
+  // To the replica that passed the call on this says: find another leader. It reads the gRPC status, not the result.
+  if (isMqError(error) && error.code === 'HA_NOT_AVAILABLE' && call.hops > 0)
+    throw new RpcError('UNAVAILABLE', error.message, { cause: error });
+  return asFailure(services, name, error);
+}
+
+/** The result that tells of `error`; one that nobody expects is logged. */
+export function asFailure(services: EdgeServices, name: string, error: unknown): Result {
+  if (!isMqError(error)) reportUnexpected(services, `Admin.${name}`, error);
+  const { code, message } = statusOf(error, 'RAFTMQ');
+  return { code, message };
+}

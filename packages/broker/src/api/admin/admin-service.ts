@@ -1,0 +1,309 @@
+import { measureProcess, MqError } from '@raftmq/base';
+import {
+  brokerDefaults,
+  checkGroupName,
+  checkTopicName,
+  noGroup,
+  noTopic,
+  parseTopicType,
+} from '@raftmq/protocol';
+import { type RawMethod } from '@raftmq/rpc';
+import { type EdgeServices } from '../common/services.js';
+import { joinHostPort } from '../../cluster/node-settings.js';
+import { type SyncMetadataRequest } from '../../cluster/metadata/metadata-exchange.js';
+import {
+  READ_WRITE,
+  type GroupConfig,
+  type TopicConfig,
+  type TopicReach,
+} from '../../messaging.js';
+import {
+  type SubscriptionConflict,
+  type SubscriptionWatch,
+} from '../../cluster/clients/subscription-watch.js';
+import { type ConnectedMember } from '../../cluster/clients/client-registry.js';
+import { type ChangeReplicasRequest } from './replica-changes.js';
+import { adminContext, asResult, atLeader, here, inResult } from './admin-method.js';
+import { type AdminSource } from './admin-source.js';
+import { copyMethods } from './copy-methods.js';
+import { memberMethods } from './member-methods.js';
+import { messageMethods } from './message-methods.js';
+import { moveMethods } from './move-methods.js';
+import { transactionMethods } from './transaction-methods.js';
+import { groupFromWire, groupToWire, sameGroup, type WireGroup } from './wire-group.js';
+import {
+  listDeadLetters,
+  resendDeadLetters,
+  resetOffset,
+  type WireListDeadLetters,
+  type WireResend,
+  type WireReset,
+} from './offset-methods.js';
+
+const QUEUES_MAX = 1_024;
+/** Deliveries of one message that a group may ask for. */
+export const MAX_ATTEMPTS_MAX = 1_000;
+const MEASURE_MS_MAX = 10_000;
+
+type WireTopic = {
+  readonly name: string;
+  readonly type: string;
+  readonly queues: number;
+  readonly permission: number;
+};
+
+/** The methods of `raftmq.admin.v1.Admin`. */
+export function adminMethods(services: EdgeServices, source: AdminSource): readonly RawMethod[] {
+  const { messaging } = services;
+  const context = adminContext(services);
+  return [
+    atLeader<{ topic: WireTopic | null; createOnly: boolean } & TopicReach>(
+      context,
+      'PutTopic',
+      asResult,
+      async ({ topic, createOnly, here: isHere = false, onDemand = false }) => {
+        const old = messaging.metadata.topic(topic?.name ?? '');
+        const config = checkTopic(topic, old?.queues ?? brokerDefaults.queuesPerTopic);
+        checkTopicChange(old, config, createOnly);
+        await messaging.metadata.putTopic(config, { here: isHere, onDemand });
+      },
+    ),
+    atLeader<SyncMetadataRequest>(context, 'SyncMetadata', inResult, (request) =>
+      source.metadataExchange.answer(request),
+    ),
+    atLeader<{ name: string }>(context, 'DeleteTopic', asResult, async ({ name }) => {
+      checkTopicName(name);
+      const { metadata } = messaging;
+      if ((metadata.topic(name) ?? metadata.clusterTopic(name)) === null) throw noTopic(name);
+      await messaging.metadata.deleteTopic(name);
+    }),
+    atLeader<{ group: WireGroup | null; createOnly: boolean }>(
+      context,
+      'PutGroup',
+      asResult,
+      async ({ group, createOnly }) => {
+        const config = checkGroup(group, services.settings.groupMaxAttempts);
+        checkGroupChange(messaging.metadata.group(config.name), config, createOnly);
+        await messaging.metadata.putGroup(config);
+      },
+    ),
+    atLeader<{ name: string; dryRun: boolean }>(
+      context,
+      'DeleteGroup',
+      asResult,
+      async ({ name, dryRun }) => {
+        checkGroupName(name);
+        if (messaging.metadata.group(name) === null) throw noGroup(name);
+        needNoMembers(name, await services.members.find(name));
+        needNoMembers(name, await services.classic.members(name));
+        if (!dryRun) await messaging.metadata.deleteGroup(name);
+      },
+    ),
+    atLeader<{ name: string }>(context, 'ListTopics', inResult, async ({ name }) => ({
+      topics: listTopics(source, name),
+    })),
+    atLeader<{ name: string }>(context, 'ListGroups', inResult, async ({ name }) => ({
+      groups: await listGroups(source, services.subscriptions, name),
+    })),
+    atLeader<WireReset>(context, 'ResetOffset', inResult, (request) =>
+      resetOffset(messaging, request),
+    ),
+    atLeader<WireListDeadLetters>(context, 'ListDeadLetters', inResult, (request) =>
+      listDeadLetters(source.deadLetterResend, request),
+    ),
+    atLeader<WireResend>(context, 'ResendDeadLetters', inResult, (request) =>
+      resendDeadLetters(source.deadLetterResend, request),
+    ),
+    atLeader<{ target: number }>(context, 'TransferLeadership', asResult, ({ target }) =>
+      transfer(source, target),
+    ),
+    atLeader<ChangeReplicasRequest>(context, 'ChangeReplicas', inResult, (request) =>
+      source.changes.pursue(request),
+    ),
+    here(context, 'ListBrokerGroups', () => ({
+      cluster: source.cluster,
+      groups: messaging.metadata.brokerGroups().map(({ name, replicas }) => ({
+        name,
+        replicas: replicas.map(({ nodeId, host, port }) => ({
+          nodeId,
+          grpcAddress: joinHostPort(host, port),
+        })),
+      })),
+    })),
+    atLeader<{ name: string }>(context, 'ForgetBrokerGroup', asResult, ({ name }) =>
+      messaging.metadata.forgetBrokerGroup(name),
+    ),
+    here<{ withoutDigest: boolean }>(context, 'GetRaftStatus', ({ withoutDigest }) =>
+      raftStatus(source, withoutDigest),
+    ),
+    here<{ durationMs: number }>(context, 'MeasureProcess', async ({ durationMs }) => {
+      const { group, nodeId } = source;
+      const use = await measureProcess(Math.min(Math.max(1, durationMs), MEASURE_MS_MAX));
+      return { group, nodeId, leads: source.raft.status().role === 'leader', ...use };
+    }),
+    ...moveMethods(context, source),
+    ...copyMethods(context, source),
+    ...messageMethods(context, source.queries),
+    ...memberMethods(context, source.queries.messages),
+    ...transactionMethods(context),
+  ];
+}
+
+/** @param queuesLeftOut how many it has when the request does not say */
+export function checkTopic(topic: WireTopic | null, queuesLeftOut: number): TopicConfig {
+  if (topic === null) throw new MqError('BAD_REQUEST', 'the request holds no topic');
+  checkTopicName(topic.name);
+  const type = parseTopicType(topic.type === '' ? 'NORMAL' : topic.type);
+  if (type === null) {
+    throw new MqError(
+      'BAD_REQUEST',
+      `the topic type "${topic.type}" is not known; use NORMAL, FIFO, DELAY, TRANSACTION, MIXED, LITE or PRIORITY`,
+    );
+  }
+  const queues = topic.queues === 0 ? queuesLeftOut : topic.queues;
+  if (queues < 1 || queues > QUEUES_MAX)
+    throw new MqError('BAD_REQUEST', `a topic has 1 to ${QUEUES_MAX} queues, not ${queues}`);
+  const permission = topic.permission === 0 ? READ_WRITE : topic.permission;
+  if ((permission & ~READ_WRITE) !== 0) {
+    throw new MqError(
+      'BAD_REQUEST',
+      `the permission ${permission} is not known; use 4 (read), 2 (write) or 6 (both)`,
+    );
+  }
+  return { name: topic.name, type, queues, permission };
+}
+
+function checkTopicChange(old: TopicConfig | null, config: TopicConfig, createOnly: boolean): void {
+  if (old === null) return;
+  const same =
+    old.type === config.type &&
+    old.queues === config.queues &&
+    old.permission === config.permission;
+  if (createOnly && !same) {
+    throw new MqError(
+      'PRECONDITION_FAILED',
+      `topic ${config.name} exists with other settings: type ${old.type}, ${old.queues} queues, permission ${old.permission}`,
+    );
+  }
+}
+
+function checkGroup(group: WireGroup | null, defaultMaxAttempts: number): GroupConfig {
+  if (group === null) throw new MqError('BAD_REQUEST', 'the request holds no group');
+  checkGroupName(group.name);
+  const maxAttempts = group.maxAttempts === 0 ? defaultMaxAttempts : group.maxAttempts;
+  if (maxAttempts < 1 || maxAttempts > MAX_ATTEMPTS_MAX) {
+    throw new MqError(
+      'BAD_REQUEST',
+      `a message is delivered 1 to ${MAX_ATTEMPTS_MAX} times, not ${maxAttempts}`,
+    );
+  }
+  return groupFromWire(group, maxAttempts);
+}
+
+function checkGroupChange(old: GroupConfig | null, config: GroupConfig, createOnly: boolean): void {
+  if (old === null || !createOnly) return;
+  if (sameGroup(old, config)) return;
+  throw new MqError(
+    'PRECONDITION_FAILED',
+    `group ${config.name} exists with other settings: fifo ${old.fifo}, ${old.maxAttempts} attempts`,
+  );
+}
+
+function listTopics(source: AdminSource, name: string): Iterable<object> {
+  const { metadata } = source.messaging;
+  if (name !== '' && metadata.topic(name) === null) throw noTopic(name);
+  const topics = name === '' ? byName(metadata.topics()) : [metadata.topic(name)!];
+  return withQueues(source, topics);
+}
+
+function* withQueues(source: AdminSource, topics: readonly TopicConfig[]): Iterable<object> {
+  for (const topic of topics) yield { topic, queues: source.queueStats(topic.name) };
+}
+
+function byName<T extends { readonly name: string }>(configs: Iterable<T>): T[] {
+  return [...configs].sort((a, b) => (a.name < b.name ? -1 : 1));
+}
+
+/** Members that go on would make the group again: with other settings, and everything in the topic to be consumed again. */
+export function needNoMembers(
+  group: string,
+  members: readonly Pick<ConnectedMember, 'clientId'>[],
+): void {
+  if (members.length === 0) return;
+  throw new MqError(
+    'PRECONDITION_FAILED',
+    `consumer group ${group} has connected members, such as ${members[0]!.clientId}: they would make it again and consume ` +
+      'everything a second time; stop them first',
+  );
+}
+
+/** The progress of every group on every queue would be a large answer: it comes with a single group. */
+async function listGroups(
+  source: AdminSource,
+  watch: SubscriptionWatch,
+  name: string,
+): Promise<object[]> {
+  if (name === '') {
+    return byName(source.messaging.metadata.groups()).map((group) => ({
+      group: groupToWire(group),
+      progress: [],
+      conflicts: [],
+    }));
+  }
+  const group = source.messaging.metadata.group(name);
+  if (group === null) throw noGroup(name);
+  const conflicts = wireConflicts(watch.conflicts(name));
+  return [{ group: groupToWire(group), progress: await source.groupProgress(name), conflicts }];
+}
+
+function wireConflicts(conflicts: readonly SubscriptionConflict[]): object[] {
+  return conflicts.map(({ topic, choices }) => ({
+    topic,
+    choices: choices.map(({ filter, clientCount, clientIds }) => ({
+      subscribed: filter !== null,
+      filter: filter ?? '',
+      clientCount,
+      clientIds,
+    })),
+  }));
+}
+
+async function transfer(source: AdminSource, target: number): Promise<void> {
+  if (target >= 0 && !source.voters().includes(target)) {
+    throw new MqError(
+      'BAD_REQUEST',
+      `replica ${target} is not in this group; its replicas are ${source.voters().join(', ')}`,
+    );
+  }
+  if (target === source.nodeId) return;
+  await source.raft.transferLeadership(target < 0 ? null : target);
+}
+
+async function raftStatus(
+  { raft, ...source }: AdminSource,
+  withoutDigest: boolean,
+): Promise<object> {
+  const { appliedIndex, hex: digest } = withoutDigest
+    ? { appliedIndex: raft.appliedIndex, hex: '' }
+    : await raft.digest();
+  const status = raft.status();
+  const { installedBytes } = status;
+  return {
+    cluster: source.cluster,
+    group: source.group,
+    nodeId: source.nodeId,
+    role: status.role,
+    recovery: status.recovery,
+    installedBytes: installedBytes === null ? 0 : Math.max(1, installedBytes),
+    term: status.term,
+    leaderId: status.leaderId ?? -1,
+    firstIndex: status.firstIndex,
+    lastIndex: status.lastIndex,
+    // After a restart Raft hears of it again, and what is applied was committed.
+    commitIndex: Math.max(status.commitIndex, appliedIndex),
+    appliedIndex,
+    digest,
+    voters: source.voters(),
+    replicas: source.replicas(),
+  };
+}

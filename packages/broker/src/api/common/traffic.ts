@@ -1,0 +1,138 @@
+import { Meter, type Clock } from '@raftmq/base';
+import { TRACE_TOPIC } from '@raftmq/protocol';
+import { type GroupQueue } from '../../messaging.js';
+
+/** The windows of RocketMQ's statistics of topics and groups. */
+export const MINUTE = { spanMs: 60_000, stepMs: 10_000 };
+export const HOUR = { spanMs: 3_600_000, stepMs: 600_000 };
+export const DAY = { spanMs: 86_400_000, stepMs: 3_600_000 };
+/** Those of the rates of a whole broker. */
+export const BROKER_WINDOWS = [
+  { spanMs: 10_000, stepMs: 1_000 },
+  MINUTE,
+  { spanMs: 600_000, stepMs: 10_000 },
+];
+/** Reaches the midnight before the last one, in any time zone. */
+const TWO_DAYS = { spanMs: 50 * 3_600_000, stepMs: 900_000 };
+
+/** Topics, and groups in a topic, together. One that is busy all day takes 2 KiB. */
+const ROWS_MAX = 20_000;
+
+interface ReaderRow {
+  readonly received: Meter;
+  readonly sentBack: Meter;
+  /** By queue id: where its next pull begins. */
+  readonly pulledTo: Map<number, number>;
+}
+
+interface TopicRow {
+  readonly sent: Meter;
+  readonly readers: Map<string, ReaderRow>;
+}
+
+/** What went through this replica lately, by both protocols: in all, by topic, and by group in a topic. In memory, for tools. */
+export class Traffic {
+  readonly sent = new Meter([...BROKER_WINDOWS, HOUR, DAY, TWO_DAYS]);
+  /** Among the sent ones: message traces, which daily sums leave out. */
+  readonly traces = new Meter([TWO_DAYS]);
+  readonly received = new Meter([...BROKER_WINDOWS, HOUR, DAY, TWO_DAYS]);
+  /** Pulls and receives that found nothing. */
+  readonly missed = new Meter(BROKER_WINDOWS);
+  /** Calls that are only in the sums of the broker, as there was no room for their row. */
+  unlisted = 0;
+  readonly #clock: Pick<Clock, 'wallMs'>;
+  readonly #topics = new Map<string, TopicRow>();
+  #rows = 0;
+  #nextSweepMs = 0;
+
+  constructor(clock: Pick<Clock, 'wallMs'>) {
+    this.#clock = clock;
+  }
+
+  topic(topic: string): TopicRow | undefined {
+    return this.#topics.get(topic);
+  }
+
+  reader(topic: string, group: string): ReaderRow | undefined {
+    return this.#topics.get(topic)?.readers.get(group);
+  }
+
+  countSent(topic: string, messages: number, sizeBytes: number): void {
+    const nowMs = this.#clock.wallMs();
+    this.sent.add(nowMs, messages, sizeBytes);
+    if (topic === TRACE_TOPIC) this.traces.add(nowMs, messages, sizeBytes);
+    this.#openTopic(topic)?.sent.add(nowMs, messages, sizeBytes);
+  }
+
+  countReceived(topic: string, group: string, messages: number, sizeBytes: number): void {
+    const nowMs = this.#clock.wallMs();
+    if (messages === 0) return this.missed.add(nowMs, 0);
+    this.received.add(nowMs, messages, sizeBytes);
+    this.#openReader(topic, group)?.received.add(nowMs, messages, sizeBytes);
+  }
+
+  countSentBack(topic: string, group: string): void {
+    this.#openReader(topic, group)?.sentBack.add(this.#clock.wallMs(), 1);
+  }
+
+  /** @param offset the next one that the group will pull */
+  notePull({ topic, group, queueId }: GroupQueue, offset: number): void {
+    this.#openReader(topic, group)?.pulledTo.set(queueId, offset);
+  }
+
+  /** Forgets topics, with their readers. */
+  keepTopics(isKept: (topic: string, row: TopicRow) => boolean): void {
+    for (const [topic, row] of this.#topics) {
+      if (isKept(topic, row)) continue;
+      this.#topics.delete(topic);
+      this.#rows -= 1 + row.readers.size;
+    }
+  }
+
+  #openTopic(topic: string): TopicRow | undefined {
+    let row = this.#topics.get(topic);
+    if (row === undefined && this.#takeRoom())
+      this.#topics.set(topic, (row = { sent: newMeter(), readers: new Map() }));
+    return row;
+  }
+
+  #openReader(topic: string, group: string): ReaderRow | undefined {
+    let row = this.reader(topic, group);
+    if (row !== undefined || !this.#takeRoom()) return row;
+    const readers = this.#openTopic(topic)?.readers;
+    if (readers === undefined) this.#rows--;
+    else
+      readers.set(
+        group,
+        (row = { received: newMeter(), sentBack: newMeter(), pulledTo: new Map() }),
+      );
+    return row;
+  }
+
+  #takeRoom(): boolean {
+    if (this.#rows >= ROWS_MAX) this.#sweep();
+    const hasRoom = this.#rows < ROWS_MAX;
+    if (hasRoom) this.#rows++;
+    else this.unlisted++;
+    return hasRoom;
+  }
+
+  /** Drops what has been idle for a day; looks once an hour at most. */
+  #sweep(): void {
+    const nowMs = this.#clock.wallMs();
+    if (nowMs < this.#nextSweepMs) return;
+    this.#nextSweepMs = nowMs + DAY.stepMs;
+    const isIdle = (meter: Meter): boolean => meter.within(DAY, nowMs).calls === 0;
+    this.keepTopics((_, { sent, readers }) => {
+      for (const [group, { received }] of readers)
+        if (isIdle(received) && readers.delete(group)) this.#rows--;
+      return readers.size > 0 || !isIdle(sent);
+    });
+  }
+}
+
+const ROW_WINDOWS = [MINUTE, HOUR, DAY];
+
+function newMeter(): Meter {
+  return new Meter(ROW_WINDOWS);
+}

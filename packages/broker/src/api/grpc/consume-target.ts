@@ -1,0 +1,35 @@
+import { type AckEntry, leaseOfHandle, peekReceiptHandle, topicNotFound } from '@raftmq/protocol';
+import { groupWithTopic } from '../common/find-topic.js';
+import { type EdgeServices } from '../common/services.js';
+
+/**
+ * The broker group that granted a receipt handle. A handle that names no group that is known, or is no handle at all, is
+ * left to the group that has the topic: it answers what is wrong with it.
+ */
+export async function groupOfHandle(
+  services: EdgeServices,
+  handle: string,
+  topic: string,
+): Promise<string> {
+  const named = peekReceiptHandle(handle)?.brokerGroup ?? null;
+  if (named === services.ownGroup) return named;
+  const fallback = await groupWithTopic(services, topic, () => true);
+  return named !== null && services.directory.knows(named) ? named : fallback;
+}
+
+/** Whether all receipt handles say that this broker group made them; they may still be forged. */
+export function nameOwnGroup(services: EdgeServices, entries: readonly AckEntry[]): boolean {
+  let before: string | null = null;
+  for (const { receiptHandle } of entries) {
+    const lease = leaseOfHandle(receiptHandle);
+    if (lease !== before && peekReceiptHandle(receiptHandle)?.brokerGroup !== services.ownGroup)
+      return false;
+    before = lease;
+  }
+  return true;
+}
+
+/** @throws MqError TOPIC_NOT_FOUND, at the leader */
+export function requireTopic(services: EdgeServices, topic: string): void {
+  if (services.messaging.metadata.topic(topic) === null) throw topicNotFound(topic);
+}

@@ -1,0 +1,274 @@
+import { connect as connectHttp2, type ClientHttp2Session } from 'node:http2';
+import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
+import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
+import { silentLogger } from '@raftmq/base';
+import { encodeReceiveMessageRequest } from '@raftmq/protocol';
+import { RpcChannel, RpcServer } from '@raftmq/rpc';
+import { EdgeFixture } from '../../testing/edge-fixture.js';
+import { LOST_SILENCE_MS } from '../../cluster/clients/client-registry.js';
+import { ServiceFixture } from '../../testing/service-fixture.js';
+import { receiveMessage } from './receive-message.js';
+import { changeInvisibleDuration } from './change-invisible-duration.js';
+import { type EdgeServices } from '../common/services.js';
+import { telemetry } from './telemetry.js';
+
+/*
+ * A leader and a follower with real ports, and connections that die in between. The leader's messages live under a clock of
+ * their own, the sockets under that of the machine.
+ */
+
+const PATH = '/apache.rocketmq.v2.MessagingService/ReceiveMessage';
+const TELEMETRY = '/apache.rocketmq.v2.MessagingService/Telemetry';
+/** Of an SDK that never makes a call again under the same name. */
+const headers = { 'x-mq-client-id': 'client', 'x-mq-language': 'GO' };
+const HOUR_MS = 3_600_000;
+const limits = { keepaliveMs: 100, keepaliveTimeoutMs: 100 };
+
+const deaf = { message: () => undefined, closed: () => undefined };
+
+/** Passes bytes on, until it is told to swallow them. It closes nothing by itself. */
+class Relay {
+  readonly #server: Server;
+  readonly #sockets: Socket[] = [];
+  readonly #far: Socket[] = [];
+  /** Pieces that came from the one that connected. */
+  heard = 0;
+  /** Towards the one that connected. */
+  swallowsAnswers = false;
+  swallowsRequests = false;
+
+  private constructor(toPort: number) {
+    this.#server = createServer((near) => {
+      const far = connect(toPort, '127.0.0.1');
+      this.#sockets.push(near, far);
+      this.#far.push(far);
+      near.on('data', (bytes) => {
+        this.heard++;
+        if (!this.swallowsRequests) far.write(bytes);
+      });
+      far.on('data', (bytes) => void (this.swallowsAnswers || near.write(bytes)));
+      for (const socket of [near, far]) socket.on('error', () => undefined);
+    });
+  }
+
+  static async open(toPort: number): Promise<Relay> {
+    const relay = new Relay(toPort);
+    await new Promise<void>((resolve) => relay.#server.listen(0, '127.0.0.1', resolve));
+    opened.push(() => relay.#close());
+    return relay;
+  }
+
+  get port(): number {
+    return (this.#server.address() as AddressInfo).port;
+  }
+
+  /** Closes what it has connected, as a system does for a process that was killed. */
+  hangUp(): void {
+    for (const socket of this.#far) socket.end();
+  }
+
+  #close(): void {
+    for (const socket of this.#sockets) socket.destroy();
+    this.#server.close();
+  }
+}
+
+const opened: (() => unknown)[] = [];
+let store: ServiceFixture;
+let leader: EdgeFixture;
+let follower: EdgeFixture;
+/** Between follower and leader. */
+let link: Relay;
+let ports: { readonly leader: number; readonly follower: number };
+
+async function serve(services: EdgeServices): Promise<number> {
+  const server = new RpcServer({
+    host: '127.0.0.1',
+    port: 0,
+    tls: null,
+    logger: silentLogger,
+    limits,
+  });
+  server.register(receiveMessage(services));
+  server.register(changeInvisibleDuration(services));
+  server.register(telemetry(services));
+  await server.start();
+  opened.push(() => server.close(0));
+  return server.port;
+}
+
+function channelTo(port: number): RpcChannel {
+  const channel = new RpcChannel({ address: `127.0.0.1:${port}`, tls: null });
+  opened.push(() => channel.close());
+  return channel;
+}
+
+beforeEach(async () => {
+  store = await ServiceFixture.start();
+  opened.push(() => store.service.stop());
+  await store.service.metadata.putTopic({ name: 'T', type: 'NORMAL', queues: 1, permission: 6 });
+  leader = new EdgeFixture({ lostFrom: store.service });
+  const services = { ...leader.services, messaging: store.service, clock: store.clock };
+  const leaderPort = await serve(services);
+  link = await Relay.open(leaderPort);
+  const toLeader = channelTo(link.port);
+  follower = new EdgeFixture({
+    nowMs: Date.now(),
+    replicas: [0, 1].map((nodeId) => ({ nodeId, host: '127.0.0.1', port: link.port })),
+    channel: () => toLeader,
+  });
+  follower.addTopic({ name: 'T' });
+  follower.follow(1);
+  ports = { leader: leaderPort, follower: await serve(follower.services) };
+});
+
+afterEach(async () => {
+  for (const edge of [leader, follower]) {
+    edge.forwarder.close();
+    edge.registry.close();
+  }
+  for (const close of opened.splice(0).reverse()) await close();
+});
+
+function request(autoRenew: boolean, attemptId: string | null): Buffer {
+  return encodeReceiveMessageRequest({
+    group: { namespace: '', name: 'g' },
+    topic: { namespace: '', name: 'T' },
+    queueId: 0,
+    brokerName: 'broker-a',
+    filterType: 1,
+    filterExpression: '*',
+    batchSize: 16,
+    invisibleMs: autoRenew ? null : HOUR_MS,
+    autoRenew,
+    longPollingMs: 20_000,
+    attemptId,
+  });
+}
+
+/** Makes a call that waits. @returns when it is over */
+async function poll(port: number, body: Buffer, signal?: AbortSignal): Promise<void> {
+  const settings = { deadlineMs: null, headers, ...(signal === undefined ? {} : { signal }) };
+  try {
+    for await (const part of channelTo(port).serverStream(PATH, body, settings)) void part;
+  } catch {
+    // As it is meant to.
+  }
+}
+
+async function until(what: string, holds: () => boolean): Promise<void> {
+  const endsAt = Date.now() + 10_000;
+  while (!holds()) {
+    if (Date.now() > endsAt) throw new Error(`never came: ${what}`);
+    await new Promise((resolve) => setTimeout(resolve, 5));
+  }
+}
+
+/** How long others wait for a message, while the client lives on over another connection. */
+async function hiddenMs(): Promise<number> {
+  for (let ms = 0; ms < 4 * HOUR_MS; ms += 1_000) {
+    store.service.consumers.clientSeen('client');
+    if ((await store.receive({ clientId: 'other' })).length > 0) return ms;
+    await store.clock.advance(1_000);
+  }
+  return Infinity;
+}
+
+const lost = (): number => leader.probe.receiveLost + follower.probe.receiveLost;
+const places = ['leader', 'follower'] as const;
+
+describe.each(places)('a client that is connected to the %s', (place) => {
+  test('and whose connection is half-open has not got its messages', async () => {
+    const relay = await Relay.open(ports[place]);
+    void poll(relay.port, request(true, 'new each time'));
+    await until('the poll', () => store.service.waitingPolls === 1);
+    relay.swallowsAnswers = true;
+    relay.swallowsRequests = true;
+    await store.send('a');
+    await until('that the answer is missed', () => lost() > 0);
+    expect(await hiddenMs()).toBeLessThanOrEqual(60_000);
+  });
+
+  test('and goes away half way gives its messages back at once', async () => {
+    await store.send('a', 'b');
+    const session = connectHttp2(`http://127.0.0.1:${ports[place]}`, {
+      settings: { initialWindowSize: 0 },
+    });
+    post(session, request(false, null));
+    await until('the lease', () => store.service.probe.messagesDelivered === 2);
+    // The answer is where the client is connected, and waits for its window.
+    session.destroy();
+    await until('that the answer is missed', () => lost() > 0);
+    expect(await hiddenMs()).toBeLessThanOrEqual(1_000);
+  });
+});
+
+test('a machine that vanished holds nothing any more', async () => {
+  const relay = await Relay.open(ports.leader);
+  const channel = channelTo(relay.port);
+  await store.send('a');
+  const answer = channel.serverStream(PATH, request(true, null), { deadlineMs: null, headers });
+  for await (const part of answer) void part;
+  void poll(relay.port, request(true, null));
+  channel.bidi(TELEMETRY, { deadlineMs: null, headers }).listen(deaf);
+  await until('poll and stream', () => {
+    return store.service.waitingPolls === 1 && leader.registry.streams === 1;
+  });
+  // The server knows by the answer to a ping that the message has come. Now nothing but such answers is on the way.
+  const { heard } = relay;
+  await until('two answers to pings', () => relay.heard >= heard + 2);
+  // It is at work on the message, and its last heartbeat is a while ago.
+  await leader.clock.advance(LOST_SILENCE_MS);
+  relay.swallowsAnswers = true;
+  relay.swallowsRequests = true;
+  await until('the end of both', () => {
+    return store.service.waitingPolls === 0 && leader.registry.streams === 0;
+  });
+  await store.clock.advance(LOST_SILENCE_MS);
+  await leader.clock.advance(1_000);
+  await store.clock.advance(1_000);
+  // Its time is that of the log: no jump may come before the entry.
+  await until('the release', () => store.service.probe.leasesReleased === 1);
+  await store.clock.advance(3_000);
+  expect(await store.receive({ clientId: 'other' })).toHaveLength(1);
+});
+
+test('a client that leaves while the answer is between leader and follower gives its messages back', async () => {
+  const caller = new AbortController();
+  const end = poll(ports.follower, request(false, null), caller.signal);
+  await until('the poll', () => store.service.waitingPolls === 1);
+  link.swallowsAnswers = true;
+  await store.send('a');
+  await until('the lease', () => store.service.probe.messagesDelivered === 1);
+  caller.abort();
+  await end;
+  await until('that the answer is missed', () => lost() > 0);
+  expect(await hiddenMs()).toBeLessThanOrEqual(1_000);
+});
+
+test('a push consumer has not got what a replica was passing on when it was killed', async () => {
+  void poll(ports.follower, request(true, 'new each time'));
+  await until('the poll', () => store.service.waitingPolls === 1);
+  link.swallowsAnswers = true;
+  await store.send('a');
+  await until('the lease', () => store.service.probe.messagesDelivered === 1);
+  link.hangUp();
+  await until('that the answer is missed', () => lost() > 0);
+  expect(await hiddenMs()).toBeLessThanOrEqual(60_000);
+});
+
+/** Makes a call and reads nothing of its answer. */
+function post(session: ClientHttp2Session, body: Buffer): void {
+  session.on('error', () => undefined);
+  const stream = session.request({
+    ':method': 'POST',
+    ':path': PATH,
+    'content-type': 'application/grpc',
+    te: 'trailers',
+    ...headers,
+  });
+  stream.on('error', () => undefined);
+  const prefix = Buffer.alloc(5);
+  prefix.writeUInt32BE(body.length, 1);
+  stream.end(Buffer.concat([prefix, body]));
+}

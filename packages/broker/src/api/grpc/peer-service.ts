@@ -1,0 +1,49 @@
+import { isMqError } from '@raftmq/base';
+import { type ProtoHandlers } from '@raftmq/rpc';
+import { FEATURES } from '../../cluster/metadata/metadata-sync.js';
+import { MEMBERS_MAX, type AskClientAnswer } from '../../cluster/peers/member-finder.js';
+import { PRODUCERS_MAX } from '../../cluster/peers/producer-finder.js';
+import { type ClientQuestion } from '../../cluster/clients/client-questions.js';
+import { type EdgeServices } from '../common/services.js';
+
+/** The methods of `raftmq.peer.v1.Peer`: what other replicas of the group ask about clients that are connected here. */
+export function peerHandlers({
+  registry,
+  questions,
+  lostClients,
+}: Pick<EdgeServices, 'registry' | 'questions' | 'lostClients'>): ProtoHandlers {
+  return {
+    GetFeatures: { unary: () => ({ features: FEATURES }) },
+    FindProducers: {
+      unary: ({ topic, countMax }: { topic: string; countMax: number }) => ({
+        clientIds: registry.producersOf(topic, Math.min(countMax, PRODUCERS_MAX)),
+      }),
+    },
+    HandCommand: {
+      unary: ({ clientId, command }: { clientId: string; command: Buffer }) => ({
+        written: registry.streamOf(clientId)?.send(command) ?? false,
+      }),
+    },
+    FindMembers: {
+      unary: ({ group, countMax }: { group: string; countMax: number }) => ({
+        members: registry.membersOf(group, Math.min(countMax, MEMBERS_MAX)),
+      }),
+    },
+    AskClient: {
+      unary: async (question: ClientQuestion): Promise<AskClientAnswer> => {
+        try {
+          return { error: '', ...(await questions.ask(question)) };
+        } catch (error) {
+          if (!isMqError(error)) throw error;
+          return { error: error.code, code: 0, text: error.message };
+        }
+      },
+    },
+    ClientsLost: {
+      unary({ clientIds }: { clientIds: readonly string[] }): object {
+        lostClients.take(clientIds);
+        return {};
+      },
+    },
+  };
+}

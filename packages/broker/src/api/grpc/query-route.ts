@@ -1,0 +1,52 @@
+import {
+  decodeQueryRouteRequest,
+  encodeQueryRouteResponse,
+  OK_STATUS,
+  topicNotFound,
+  type Resource,
+} from '@raftmq/protocol';
+import { type RawMethod } from '@raftmq/rpc';
+import { type TopicGroup } from '../../cluster/nameservers/group-directory.js';
+import { isNodeSdk, type EdgeCall } from '../../cluster/forwarding/edge-call.js';
+import { createOnDemand } from '../common/find-topic.js';
+import { unaryMethod } from './pipeline.js';
+import { atRouteAddress, routeQueues } from './route-entries.js';
+import { topicOf, type EdgeServices } from '../common/services.js';
+
+/**
+ * QueryRoute: where a topic's queues are. Any replica answers for the topics it knows; about one it has never heard of
+ * the leader decides, which may just have created it, or does so now.
+ */
+export function queryRoute(services: EdgeServices): RawMethod {
+  return unaryMethod(services, 'QueryRoute', async (call, request) => {
+    const { topic } = decodeQueryRouteRequest(request);
+    const name = topicOf(topic, call);
+    const groups = await services.directory.groupsOf(name);
+    const { role, metadata } = services.messaging;
+    // A follower hears of a commit later than the NameServers do: its route would lack its own broker group.
+    const mayLag =
+      role.role === 'follower' &&
+      role.leaderId !== null &&
+      metadata.topic(name) === null &&
+      metadata.clusterTopic(name) === null;
+    if (groups.length > 0 && !mayLag) return answer(services, call, topic, groups);
+    return services.forwarder.unary(call, request, services.ownGroup, async () => {
+      if (groups.length === 0) await createOnDemand(services, name, 'NORMAL');
+      const created = await services.directory.groupsOf(name);
+      if (created.length === 0) throw topicNotFound(name);
+      return answer(services, call, topic, created);
+    });
+  });
+}
+
+function answer(
+  { settings }: EdgeServices,
+  call: EdgeCall,
+  topic: Resource,
+  groups: readonly TopicGroup[],
+): Buffer {
+  return encodeQueryRouteResponse({
+    status: OK_STATUS,
+    queues: routeQueues(topic, atRouteAddress(groups, settings.routeAddress), isNodeSdk(call)),
+  });
+}

@@ -1,0 +1,264 @@
+import { MqError } from '@raftmq/base';
+import {
+  consumeLimits,
+  decodeReceiveMessageRequest,
+  encodeReceiveDeliveryTimestamp,
+  AnswerRoom,
+  encodeReceiveMessagePart,
+  encodeReceiveMessageRequest,
+  encodeStatusResponse,
+  encodeTopicResource,
+  OK_STATUS,
+  parseMessageFilter,
+  splitFullName,
+  statusCode,
+  storedBodySizeBytes,
+  type BodyDigestName,
+  type MessageFilter,
+  type ReceiveMessageRequest,
+  type Status,
+} from '@raftmq/protocol';
+import { type RawMethod, type StreamWriter } from '@raftmq/rpc';
+import { READABLE, type DeliveredMessage } from '../../messaging.js';
+import { AnswerReturns, PassingWriter } from './answer-returns.js';
+import { digestFor, type EdgeCall } from '../../cluster/forwarding/edge-call.js';
+import { isNotAvailable } from '../../cluster/forwarding/forwarder.js';
+import { groupWithTopic } from '../common/find-topic.js';
+import { lookAround } from './look-around.js';
+import { streamMethod } from './pipeline.js';
+import { groupOfBrokerName } from './route-entries.js';
+import { groupOf, topicOf, type EdgeServices } from '../common/services.js';
+
+/** Another broker group may answer so much later than it was to wait, if that leaves time to answer the client. */
+const LATE_MS = 1_000;
+/** While so many calls are at other replicas, those that would only look around stay here. */
+const PASSED_ON_MAX = 1_000;
+const NO_MESSAGE: Status = { code: statusCode.MESSAGE_NOT_FOUND, message: 'no new message' };
+
+/** A request with everything checked and defaults filled in. */
+interface CheckedReceive {
+  readonly topic: string;
+  readonly group: string;
+  readonly filter: MessageFilter;
+  readonly batchSize: number;
+  readonly invisibleMs: number;
+  readonly autoRenew: boolean;
+  /** As the client asked, within the limit; what is left of its deadline is looked at when the poll starts. */
+  readonly pollingMs: number;
+  readonly attemptId: string | null;
+}
+
+/**
+ * ReceiveMessage: hands out messages, waiting for them as long as the client likes and its deadline allows. The answer is
+ * a status, a part per message, and the time of sending; nothing is sent before the outcome is known.
+ *
+ * The queue id of the request is ignored, as RocketMQ does: clients know several ideas of what it means. A poll takes from
+ * all queues of the topic in the group that the broker name stands for.
+ */
+export function receiveMessage(services: EdgeServices): RawMethod {
+  return streamMethod(
+    services,
+    'ReceiveMessage',
+    async (call, bytes, writer) => {
+      const request = decodeReceiveMessageRequest(bytes);
+      const checked = checkReceive(request, call);
+      const group = await targetGroup(services, request, checked.topic);
+      const others = await otherGroups(services, call, checked, group);
+      if (others.length === 0)
+        return receiveFrom(services, call, request, checked, bytes, group, writer);
+      const waitMs = Math.min(checked.pollingMs, timeToWaitMs(services, call));
+      const code = await lookAround([group, ...others], waitMs, writer, (at, pollingMs, answer) => {
+        const part = { ...request, brokerName: at, longPollingMs: pollingMs };
+        const lateMs = Math.min(pollingMs + LATE_MS, timeToWaitMs(services, call));
+        const own = at === group ? call : { ...call, deadlineMs: services.clock.wallMs() + lateMs };
+        const encoded = encodeReceiveMessageRequest(part);
+        return receiveFrom(services, own, part, { ...checked, pollingMs }, encoded, at, answer);
+      });
+      if (code !== null) return code;
+      writeFailure(writer, NO_MESSAGE, services.clock.wallMs());
+      return NO_MESSAGE.code;
+    },
+    writeFailure,
+  );
+}
+
+/**
+ * Receives from one broker group, here or at another replica. Tens of thousands may wait in it: a function that awaits would
+ * keep half a kilobyte for each.
+ */
+function receiveFrom(
+  services: EdgeServices,
+  call: EdgeCall,
+  request: ReceiveMessageRequest,
+  checked: CheckedReceive,
+  bytes: Buffer,
+  group: string,
+  writer: StreamWriter<Buffer>,
+): Promise<number> {
+  const returns = new AnswerReturns(services, call, request, group);
+  const passing = new PassingWriter(writer);
+  let code: number = statusCode.OK;
+  const here = (): Promise<void> =>
+    poll(services, call, checked).then(async (messages) => {
+      code = await deliver(services, call, request, checked, messages, writer, returns);
+    });
+  return services.forwarder.stream(call, bytes, group, passing, here).then(
+    () => {
+      if (passing.handles.length > 0) returns.settle(passing.handles, passing.sent, writer);
+      return code;
+    },
+    (error: unknown) => {
+      // Where it is not known what the call was given, "nothing" would hide that.
+      if (!services.draining() || !isNotAvailable(error)) throw error;
+      // An empty answer is polled again at once, over a new connection: this process is going away.
+      writeFailure(writer, NO_MESSAGE, services.clock.wallMs());
+      return NO_MESSAGE.code;
+    },
+  );
+}
+
+/** Where else there may be messages for a call whose client does not poll all broker groups at once. */
+async function otherGroups(
+  services: EdgeServices,
+  call: EdgeCall,
+  { topic, autoRenew }: CheckedReceive,
+  asked: string,
+): Promise<readonly string[]> {
+  if (autoRenew || call.hops > 0 || !services.directory.mayHaveOthers) return [];
+  const groups = await services.directory.groupsOf(topic);
+  const others = groups.filter(
+    (other) => other.group !== asked && (other.topic.permission & READABLE) !== 0,
+  );
+  if (others.length === 0 || services.forwarder.inFlight >= PASSED_ON_MAX) return [];
+  return others.map(({ group }) => group);
+}
+
+/** A poll that outlives its call would lose what it is given: several SDKs set the deadline to the polling time itself. */
+function timeToWaitMs({ clock }: EdgeServices, call: EdgeCall): number {
+  return Math.max(0, call.deadlineMs - clock.wallMs() - consumeLimits.deadlineMarginMs);
+}
+
+/** What a failed receive looks like: a status, and the time of sending. */
+function writeFailure(writer: StreamWriter<Buffer>, status: Status, nowMs: number): void {
+  writer.write(encodeStatusResponse(status));
+  writer.write(encodeReceiveDeliveryTimestamp(nowMs));
+}
+
+function checkReceive(request: ReceiveMessageRequest, call: EdgeCall): CheckedReceive {
+  const topic = topicOf(request.topic, call);
+  const group = groupOf(request.group, call);
+  const invisibleMs = request.autoRenew ? consumeLimits.autoRenewInvisibleMs : request.invisibleMs;
+  if (
+    invisibleMs === null ||
+    !(
+      invisibleMs >= consumeLimits.receiveInvisibleMsMin &&
+      invisibleMs <= consumeLimits.invisibleMsMax
+    )
+  ) {
+    throw new MqError(
+      'ILLEGAL_INVISIBLE_TIME',
+      `the invisible duration is ${invisibleMs ?? 'missing'}${invisibleMs === null ? '' : ' ms'}; it must be from ${consumeLimits.receiveInvisibleMsMin} to ${consumeLimits.invisibleMsMax} ms`,
+    );
+  }
+  const polling = request.longPollingMs ?? consumeLimits.longPollingMsMax;
+  return {
+    topic,
+    group,
+    filter: parseMessageFilter(request.filterType, request.filterExpression),
+    batchSize: Math.min(Math.max(1, request.batchSize), consumeLimits.batchSizeMax),
+    invisibleMs,
+    autoRenew: request.autoRenew,
+    pollingMs: Math.min(Math.max(0, polling), consumeLimits.longPollingMsMax),
+    attemptId: request.attemptId,
+  };
+}
+
+/** The group that the broker name of the queue stands for; an unknown name falls back to any group with the topic. */
+async function targetGroup(
+  services: EdgeServices,
+  request: ReceiveMessageRequest,
+  topic: string,
+): Promise<string> {
+  const named = groupOfBrokerName(request.brokerName);
+  if (named === services.ownGroup && services.messaging.metadata.topic(topic) !== null)
+    return named;
+  const groups = await services.directory.groupsOf(topic);
+  const found = groups.find((group) => group.group === named);
+  if (found !== undefined) return named;
+  return groupWithTopic(services, topic, (group) => (group.topic.permission & READABLE) !== 0);
+}
+
+function poll(
+  services: EdgeServices,
+  call: EdgeCall,
+  checked: CheckedReceive,
+): Promise<readonly DeliveredMessage[]> {
+  const { messaging, clock } = services;
+  const pollingMs = Math.min(checked.pollingMs, timeToWaitMs(services, call));
+  services.subscriptions.used(call.clientId, checked.group, checked.topic, checked.filter.key);
+  return messaging.consumers.receive({
+    group: checked.group,
+    topic: checked.topic,
+    queueId: null,
+    batchSize: checked.batchSize,
+    invisibleMs: checked.invisibleMs,
+    autoRenew: checked.autoRenew,
+    clientId: call.clientId,
+    pollingMs,
+    filter: checked.filter,
+    attemptId: checked.attemptId,
+    ageMs: clock.monotonicMs() - call.madeAtMs,
+    signal: call.context.signal,
+  });
+}
+
+async function deliver(
+  { clock, probe }: EdgeServices,
+  call: EdgeCall,
+  request: ReceiveMessageRequest,
+  { topic, group }: { readonly topic: string; readonly group: string },
+  messages: readonly DeliveredMessage[],
+  writer: StreamWriter<Buffer>,
+  returns: AnswerReturns,
+): Promise<number> {
+  if (messages.length === 0) {
+    probe.received(topic, group, 0, 0);
+    writeFailure(writer, NO_MESSAGE, clock.wallMs());
+    return NO_MESSAGE.code;
+  }
+  const handles = messages.map(({ receiptHandle }) => receiptHandle);
+  const written = await writeMessages(
+    messages,
+    encodeTopicResource(request.topic),
+    digestFor(call),
+    writer,
+    clock.wallMs(),
+  );
+  let sizeBytes = 0;
+  for (let i = 0; i < written; i++) sizeBytes += storedBodySizeBytes(messages[i]!.record);
+  returns.settle(handles, written, writer);
+  probe.received(topic, group, written, sizeBytes);
+  return statusCode.OK;
+}
+
+/** @returns how many messages were handed to a connection that was still open */
+async function writeMessages(
+  messages: readonly DeliveredMessage[],
+  topic: Buffer,
+  digest: BodyDigestName,
+  writer: StreamWriter<Buffer>,
+  nowMs: number,
+): Promise<number> {
+  writer.write(encodeStatusResponse(OK_STATUS));
+  const room = new AnswerRoom(messages.length);
+  for (let i = 0; i < messages.length; i++) {
+    if (writer.closed) return i;
+    // One frame per message: clients of several languages refuse frames above 4 MiB, which a body alone may reach.
+    const message = messages[i]!;
+    const own =
+      message.topic === undefined ? topic : encodeTopicResource(splitFullName(message.topic));
+    if (!writer.write(encodeReceiveMessagePart(message, own, digest, room))) await writer.drained();
+  }
+  writer.write(encodeReceiveDeliveryTimestamp(nowMs));
+  return messages.length;
+}

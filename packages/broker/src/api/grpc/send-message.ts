@@ -1,0 +1,119 @@
+import { isMqError } from '@raftmq/base';
+import {
+  commonStatus,
+  decodeSendMessageRequest,
+  encodeSendMessageResponse,
+  encodeSendOkResponse,
+  OK_STATUS,
+  protocolLimits,
+  resolveTopic,
+  statusOf,
+  topicTypeFor,
+  validateSendContent,
+  type DecodedMessage,
+} from '@raftmq/protocol';
+import { type RawMethod } from '@raftmq/rpc';
+import { type SendOutcome } from '../../messaging.js';
+import { type EdgeCall } from '../../cluster/forwarding/edge-call.js';
+import { createOnDemand } from '../common/find-topic.js';
+import { unaryMethod } from './pipeline.js';
+import { homesOf, isWrongPlace, otherWritable, sendApart } from './send-home.js';
+import { reportUnexpected, type EdgeServices } from '../common/services.js';
+
+/** Times that one call follows its messages to another broker group. */
+const MOVES_MAX = 3;
+
+/** SendMessage: stores the messages of one call, and answers when a majority of the replicas has them. */
+export function sendMessage(services: EdgeServices): RawMethod {
+  const limits = { ...protocolLimits, delayMsMax: services.settings.timerDelayMaxMs };
+  let turn = 0;
+  const handle = async (
+    call: EdgeCall,
+    request: Buffer,
+    home: string | null,
+    moves = 0,
+  ): Promise<Buffer> => {
+    const nowMs = services.clock.wallMs();
+    const send = decodeSendMessageRequest(request, { peer: call.peer, nowMs });
+    validateSendContent(send, limits, nowMs);
+    const topic = resolveTopic(send.topic, call.namespace);
+    let homes: readonly string[] | null = home === null ? null : [home];
+    // What another broker passed on was decided there.
+    if (home === null && call.hops === 0 && send.messages.some(hasMessageGroup))
+      homes = await homesOf(services, topic, send.messages);
+    if (homes?.some((other) => other !== homes[0]) === true)
+      return sendApart(services, call, request, homes, (part, group) =>
+        handle(call, part, group, moves),
+      );
+    const { metadata } = services.messaging;
+    const isHere = metadata.topic(topic) !== null;
+    const stays = isHere && (call.hops > 0 || metadata.standing(services.ownGroup) === 'active');
+    const group =
+      homes?.[0] ?? (stays ? services.ownGroup : await otherWritable(services, topic, turn++));
+    const hasMoved = (): boolean =>
+      moves < MOVES_MAX && isWrongPlace(metadata, topic, send.messages, group);
+    const store = async (): Promise<Buffer> => {
+      if (services.disk.refusal !== null) throw services.disk.refusal;
+      const { messages } = send;
+      if (!isHere) await createOnDemand(services, topic, topicTypeFor(messages[0]!.messageType));
+      const result = await services.messaging.sends.send(topic, messages, call.clientId);
+      const { firstQueueOffset, outcomes } = result;
+      count(services, topic, messages, outcomes);
+      return outcomes === null
+        ? encodeSendOkResponse(messages, firstQueueOffset)
+        : encodeOutcomes(services, call, messages, outcomes);
+    };
+    try {
+      return await services.forwarder.unary(call, request, group, store, hasMoved);
+    } catch (error) {
+      const isRefused = isMqError(error) && error.code === 'HA_NOT_AVAILABLE';
+      if (!isRefused || call.hops > 0 || !hasMoved()) throw error;
+      return handle(call, request, null, moves + 1);
+    }
+  };
+  return unaryMethod(services, 'SendMessage', async (call, request) => {
+    services.memory.enter(request.length);
+    try {
+      return await handle(call, request, null);
+    } finally {
+      services.memory.leave(request.length);
+    }
+  });
+}
+
+function hasMessageGroup({ messageGroup }: DecodedMessage): boolean {
+  return messageGroup !== null;
+}
+
+function encodeOutcomes(
+  services: EdgeServices,
+  { language }: EdgeCall,
+  messages: readonly DecodedMessage[],
+  outcomes: readonly SendOutcome[],
+): Buffer {
+  for (const error of new Set(outcomes.map((outcome) => outcome.error)))
+    if (error !== null && !isMqError(error)) reportUnexpected(services, 'SendMessage', error);
+  const entries = messages.map(({ messageId }, i) => {
+    const { offset, recallHandle, error, transactionId = messageId } = outcomes[i]!;
+    const status = error === null ? OK_STATUS : statusOf(error, language);
+    return { status, messageId, transactionId, offset, recallHandle };
+  });
+  const status = commonStatus(entries.map((entry) => entry.status));
+  return encodeSendMessageResponse({ status, entries });
+}
+
+function count(
+  services: EdgeServices,
+  topic: string,
+  messages: readonly DecodedMessage[],
+  outcomes: readonly SendOutcome[] | null,
+): void {
+  let stored = 0;
+  let sizeBytes = 0;
+  for (let i = 0; i < messages.length; i++) {
+    if (outcomes !== null && !outcomes[i]!.isNew) continue;
+    stored++;
+    sizeBytes += messages[i]!.body.length;
+  }
+  if (stored > 0) services.probe.sent(topic, stored, sizeBytes);
+}

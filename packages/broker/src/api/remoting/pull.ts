@@ -1,0 +1,235 @@
+import { isMqError, MqError } from '@raftmq/base';
+import {
+  answerCode,
+  consumeLimits,
+  fieldsAnswer,
+  filterType,
+  parseMessageFilter,
+  recordForClassic,
+  storedBodySizeBytes,
+  SUCCESS,
+  TOOLS_GROUP,
+  Values,
+  type MessageFilter,
+} from '@raftmq/protocol';
+import { type Frame, type FrameContent } from '@raftmq/rpc';
+import { type Subscription } from '../../cluster/classic/classic-clients.js';
+import { type GroupQueue, type OffsetQuery } from '../../messaging.js';
+import { groupBehaviour, reportUnexpected } from '../common/services.js';
+import {
+  consumedQueue,
+  consumedTopic,
+  type Call,
+  type Methods,
+  type RemotingServices,
+} from './call.js';
+
+/** Bits of the field `sysFlag` of a pull. */
+const pullFlag = { COMMITS: 1, WAITS: 2, NAMES_FILTER: 4 } as const;
+/** A new group begins at the first message of a queue that lies within so much log, as RocketMQ's do while it is in memory. */
+const YOUNG_BYTES = 1024 * 1024 * 1024;
+
+/** Reading queues by offset, and the offsets. */
+export const pullMethods: Methods = {
+  PULL_MESSAGE: { before: subscriptionOf, atLeader: pull },
+  LITE_PULL_MESSAGE: { before: subscriptionOf, atLeader: pull },
+  QUERY_CONSUMER_OFFSET: { atLeader: committedOffset },
+  UPDATE_CONSUMER_OFFSET: { atLeader: commitOffset },
+  GET_MIN_OFFSET: {
+    atLeader: async (services, call) =>
+      fieldsAnswer({ offset: await offsetOf(services, call, { kind: 'beginning' }) }),
+  },
+  GET_MAX_OFFSET: {
+    atLeader: async (services, call) =>
+      fieldsAnswer({ offset: await offsetOf(services, call, { kind: 'end' }) }),
+  },
+  SEARCH_OFFSET_BY_TIMESTAMP: { atLeader: offsetByTime },
+  GET_EARLIEST_MSG_STORETIME: { atLeader: earliestTime },
+  CHECK_CLIENT_CONFIG: {
+    here(_, { request }) {
+      const subscription = Values.ofJson(request.body).object('subscriptionData');
+      classicFilter(subscription.text('expressionType', ''), subscription.text('subString', ''));
+      return SUCCESS;
+    },
+  },
+};
+
+/** @throws MqError ILLEGAL_FILTER_EXPRESSION */
+export function classicFilter(type: string, expression: string): MessageFilter {
+  return parseMessageFilter(type === 'SQL92' ? filterType.SQL : filterType.TAG, expression || '*');
+}
+
+/** How long a call may wait for messages. */
+export function pollingMs({ clock }: RemotingServices, call: Call, askedMs: number): number {
+  const leftMs = call.deadlineMs - clock.wallMs() - consumeLimits.deadlineMarginMs;
+  return Math.max(0, Math.min(askedMs, consumeLimits.longPollingMsMax, leftMs));
+}
+
+/** Counts stored messages as handed out. @returns them as classic clients read them */
+export function handOut(
+  { probe }: RemotingServices,
+  { topic, group }: Omit<GroupQueue, 'queueId'>,
+  records: readonly Buffer[],
+): Buffer[] {
+  probe.received(
+    topic,
+    group,
+    records.length,
+    records.reduce((sum, record) => sum + storedBodySizeBytes(record), 0),
+  );
+  return records.map(recordForClassic);
+}
+
+/** Most pulls mean the filter of their client's last heartbeat. An older one would pass over messages that it wants now. */
+function subscriptionOf(
+  { classic }: RemotingServices,
+  { request, fields, peer }: Call,
+): Frame['fields'] | Promise<Frame['fields']> | void {
+  if ((fields.integer('sysFlag') & pullFlag.NAMES_FILTER) !== 0) return;
+  const [group, topic, version] = [fields.group(), fields.topic(), fields.integer('subVersion', 0)];
+  const fits = (one: Subscription): boolean => one.topic === topic && one.subVersion >= version;
+  const membership = classic.here.membership(peer, group);
+  const fieldsOf = (found: Subscription): Frame['fields'] => ({
+    subscription: found.subString,
+    expressionType: found.expressionType,
+    messageModel: membership?.messageModel ?? '',
+  });
+  const own = membership?.subscriptions.find(fits);
+  if (own !== undefined) return fieldsOf(own);
+  // Clients compare tags once more. That of Go says TAG whatever it means.
+  if (request.language === 'JAVA' && fields.text('expressionType', 'TAG') === 'TAG')
+    return { subscription: '*' };
+  return classic.members(group).then((members) => {
+    const known = members.flatMap((member) => member.subscriptions.filter(fits));
+    const found = known.find(({ subVersion }) => subVersion === version) ?? known[0];
+    if (found !== undefined) return fieldsOf(found);
+    throw new MqError(
+      'PRECONDITION_FAILED',
+      `it is not known yet how group ${group} subscribes to ${topic}; its next heartbeat tells`,
+    );
+  });
+}
+
+async function pull(services: RemotingServices, call: Call): Promise<FrameContent> {
+  const { consumers, keptOffsets, metadata } = services.messaging;
+  const { fields, signal } = call;
+  const named = consumedQueue(services, call);
+  const queue = named instanceof Promise ? await named : named;
+  const { group, topic } = queue;
+  const flags = fields.integer('sysFlag');
+  const offset = fields.integer('queueOffset');
+  const filter = classicFilter(fields.text('expressionType', ''), fields.text('subscription', ''));
+  if (group === TOOLS_GROUP && metadata.group(group) === null)
+    await metadata.putGroup(groupBehaviour(services, group));
+  if (fields.text('messageModel', '') === 'CLUSTERING')
+    services.subscriptions.used(call.peer, group, topic, filter.key);
+  const resetTo = keptOffsets.hearReset(queue);
+  if (resetTo !== null)
+    return pullAnswer(services, queue, answerCode.PULL_OFFSET_MOVED, resetTo, []);
+  if ((flags & pullFlag.COMMITS) !== 0) {
+    keptOffsets.commit(queue, fields.integer('commitOffset')).catch((error: unknown) => {
+      // The client commits every few seconds anyway.
+      if (!isMqError(error)) reportUnexpected(services, 'Remoting.PULL_MESSAGE', error);
+    });
+  }
+  const { records, nextOffset, misplaced } = await consumers.pull({
+    group,
+    topic,
+    queueId: queue.queueId,
+    offset,
+    filter,
+    signal,
+    batchSize: Math.max(1, Math.min(fields.integer('maxMsgNums'), consumeLimits.pullBatchSizeMax)),
+    pollingMs:
+      (flags & pullFlag.WAITS) === 0
+        ? 0
+        : pollingMs(services, call, fields.integer('suspendTimeoutMillis')),
+  });
+  let code: number = answerCode.SUCCESS;
+  if (misplaced !== null) code = answerCode.PULL_OFFSET_MOVED;
+  else if (nextOffset === offset) code = answerCode.PULL_NOT_FOUND;
+  else if (records.length === 0) code = answerCode.PULL_RETRY_IMMEDIATELY;
+  if (misplaced === null) services.probe.traffic.notePull(queue, nextOffset);
+  return pullAnswer(services, queue, code, nextOffset, handOut(services, queue, records));
+}
+
+function pullAnswer(
+  { stored }: RemotingServices,
+  { topic, queueId }: GroupQueue,
+  code: number,
+  nextBeginOffset: number,
+  body: Buffer[],
+): FrameContent {
+  const { minOffset, maxOffset } = stored.rangeOf(topic, queueId);
+  const fields = {
+    suggestWhichBrokerId: '0',
+    nextBeginOffset: String(nextBeginOffset),
+    minOffset: String(minOffset),
+    maxOffset: String(maxOffset),
+  };
+  return { code, fields, body };
+}
+
+async function committedOffset(services: RemotingServices, call: Call): Promise<FrameContent> {
+  const { consumers, keptOffsets } = services.messaging;
+  const queue = await consumedQueue(services, call);
+  const offset = await consumers.committedOffset(queue);
+  // Who asks begins here.
+  keptOffsets.hearReset(queue);
+  if (offset !== null) return fieldsAnswer({ offset });
+  // Members of version 5 read such a queue from its first message: the client must not choose its end.
+  if (services.messaging.shares.isShared(queue))
+    return fieldsAnswer({ offset: await offsetOf(services, call, { kind: 'beginning' }) });
+  if (
+    call.fields.flag('setZeroIfNotFound', true) &&
+    services.stored.isYoung(queue.topic, queue.queueId, YOUNG_BYTES)
+  )
+    return fieldsAnswer({ offset: 0 });
+  return { code: answerCode.QUERY_NOT_FOUND, remark: 'the group has no offset in this queue yet' };
+}
+
+async function commitOffset(services: RemotingServices, call: Call): Promise<FrameContent> {
+  const queue = await consumedQueue(services, call);
+  const offset = call.fields.between('commitOffset', 0, Number.MAX_SAFE_INTEGER);
+  const { keptOffsets, shares } = services.messaging;
+  shares.used(queue);
+  // With members of version 5 the group may be ahead of this one, which then does not mean to go back.
+  await keptOffsets.commit(
+    queue,
+    offset,
+    async () => !shares.isShared(queue) && (await services.members.find(queue.group)).length === 0,
+  );
+  return SUCCESS;
+}
+
+async function offsetOf(
+  services: RemotingServices,
+  call: Call,
+  query: OffsetQuery,
+): Promise<number> {
+  return services.messaging.consumers.queryOffset(
+    await consumedTopic(services, call),
+    call.fields.integer('queueId'),
+    query,
+  );
+}
+
+/** The first message from a time on; with the boundary UPPER the last one through that time. */
+async function offsetByTime(services: RemotingServices, call: Call): Promise<FrameContent> {
+  const step = call.fields.text('boundaryType', '').toUpperCase() === 'UPPER' ? 1 : 0;
+  const offset = await offsetOf(services, call, {
+    kind: 'timestamp',
+    timestampMs: call.fields.integer('timestamp') + step,
+  });
+  return fieldsAnswer({ offset: Math.max(0, offset - step) });
+}
+
+async function earliestTime(services: RemotingServices, call: Call): Promise<FrameContent> {
+  const offset = await offsetOf(services, call, { kind: 'beginning' });
+  const storedAtMs = await services.stored.storedAtMs(
+    call.fields.topic(),
+    call.fields.integer('queueId'),
+    offset,
+  );
+  return fieldsAnswer({ timestamp: storedAtMs || -1 });
+}

@@ -1,0 +1,223 @@
+import { errorTable, isMqError, MqError } from '@raftmq/base';
+import {
+  answerCode,
+  failureAnswer,
+  FORWARDED_GROUP_HEADER,
+  requestCode,
+  statusCode,
+  statusOf,
+  unsupportedAnswer,
+  Values,
+} from '@raftmq/protocol';
+import {
+  decodeFrame,
+  encodeFrame,
+  loadService,
+  RpcError,
+  type CallContext,
+  type Frame,
+  type FrameContent,
+  type ProtoHandlers,
+  type RemotingConnection,
+  type RemotingHandler,
+} from '@raftmq/rpc';
+import { type ClientSearch } from '../../cluster/classic/classic-clients.js';
+import { type FrameQuestion } from '../../cluster/classic/classic-finder.js';
+import { type QueueClaim } from '../../cluster/classic/queue-owners.js';
+import { edgeCall } from '../../cluster/forwarding/edge-call.js';
+import { isNotAvailable } from '../../cluster/forwarding/forwarder.js';
+import { PEER_SERVICE } from '../../cluster/peers/peer-calls.js';
+import { countCall } from '../common/api-probe.js';
+import { reportUnexpected } from '../common/services.js';
+import { type Call, type Method, type Methods, type RemotingServices } from './call.js';
+import { clientMethods } from './clients.js';
+import { popMethods } from './pop.js';
+import { pullMethods } from './pull.js';
+import { retryMethods } from './retries.js';
+import { sendMethods } from './send.js';
+import { configMethods } from './tool-config.js';
+import { insightMethods } from './tool-insight.js';
+import { statusMethods } from './tool-status.js';
+
+const METHODS: Methods = {
+  ...sendMethods,
+  ...retryMethods,
+  ...pullMethods,
+  ...popMethods,
+  ...clientMethods,
+  ...configMethods,
+  ...insightMethods,
+  ...statusMethods,
+};
+/** Classic requests name no deadline, and clients wait for 30 s at most. */
+const TIMEOUT_MS = 28_000;
+/** Larger requests need room in memory, whatever they ask for. */
+const SMALL_BYTES_MAX = 8 * 1024;
+const ANSWER_FRAME_PATH = `/${PEER_SERVICE}/AnswerFrame`;
+
+interface Known {
+  readonly name: string;
+  readonly method: Method;
+}
+
+/** Answers the classic protocol at any replica: what only the leader can answer is passed on to it, as calls of version 5 are. */
+export class RemotingDoor {
+  readonly #services: RemotingServices;
+  readonly #known = new Map<number, Known>();
+  readonly #frames = loadService(PEER_SERVICE).get('AnswerFrame')!.request;
+
+  constructor(services: RemotingServices) {
+    this.#services = services;
+    for (const [name, method] of Object.entries(METHODS)) {
+      const code = requestCode[name as keyof Methods];
+      const known = { name: `Remoting.${name}`, method };
+      // A compact header has 16 bits for the code.
+      this.#known.set(code, known).set(code & 0xffff, known);
+    }
+  }
+
+  readonly handler: RemotingHandler = (request, connection) => {
+    const deadlineMs = this.#services.clock.wallMs() + TIMEOUT_MS;
+    const { peer, signal } = connection;
+    return this.#answer(
+      { request, fields: new Values(request.fields), peer, signal, deadlineMs },
+      connection,
+    );
+  };
+
+  /** This door's part of `raftmq.peer.v1.Peer`. */
+  peerHandlers(): ProtoHandlers {
+    const { classic, owners } = this.#services;
+    return {
+      AnswerFrame: {
+        unary: ({ frame }: { frame: Buffer }, context) => this.#passedOn(frame, context),
+      },
+      FindClassicClients: {
+        unary: (search: ClientSearch) => ({ clients: classic.here.find(search) }),
+      },
+      AskClassicClient: {
+        async unary(question: FrameQuestion): Promise<object> {
+          const answer = await classic.askHere(question);
+          return answer === null ? {} : { frame: encodeFrame(answer) };
+        },
+      },
+      NoteQueueOwner: {
+        unary(decision: QueueClaim & { owns: boolean }): object {
+          owners.note(decision);
+          return {};
+        },
+      },
+    };
+  }
+
+  /** @param connection null = another replica passed it on */
+  async #answer(call: Call, connection: RemotingConnection | null): Promise<FrameContent> {
+    const services = this.#services;
+    const { clock, memory, probe } = services;
+    const { code, sizeBytes } = call.request;
+    const known = this.#known.get(code);
+    if (known === undefined) {
+      countCall(probe.method('Remoting.unknown'), errorTable.UNSUPPORTED.status, 0);
+      return unsupportedAnswer(code, services.directions());
+    }
+    const { name, method } = known;
+    const startedMs = clock.monotonicMs();
+    let status: number = statusCode.OK;
+    let hasRoom = false;
+    try {
+      if ('stores' in method || sizeBytes > SMALL_BYTES_MAX) {
+        memory.enter(sizeBytes);
+        hasRoom = true;
+      }
+      return await this.#run(method, call, connection);
+    } catch (error) {
+      if (!isMqError(error)) reportUnexpected(services, name, error);
+      const failure = isMqError(error)
+        ? error
+        : new MqError(
+            'INTERNAL_ERROR',
+            'the request failed in an unexpected way; the log of the broker says more',
+          );
+      status = statusOf(failure, 'OTHER').code;
+      return failureAnswer(failure);
+    } finally {
+      if (hasRoom) memory.leave(sizeBytes);
+      countCall(probe.method(name), status, clock.monotonicMs() - startedMs);
+    }
+  }
+
+  async #run(
+    method: Method,
+    call: Call,
+    connection: RemotingConnection | null,
+  ): Promise<FrameContent> {
+    const services = this.#services;
+    if ('here' in method) {
+      if (connection === null)
+        throw new MqError('BAD_REQUEST', 'this request is not for the leader');
+      return method.here(services, call, connection);
+    }
+    if (connection === null) return method.atLeader(services, call);
+    const more = method.before?.(services, call, connection);
+    // The request is this call's own.
+    if (more !== undefined)
+      Object.assign(call.request.fields, more instanceof Promise ? await more : more);
+    try {
+      if (services.messaging.role.writable) return await method.atLeader(services, call);
+    } catch (error) {
+      if (!isNotAvailable(error)) throw error;
+    }
+    return this.#passOn(call, async () => method.atLeader(services, call));
+  }
+
+  async #passOn(
+    { request, peer, signal, deadlineMs }: Call,
+    local: () => Promise<FrameContent>,
+  ): Promise<FrameContent> {
+    const { forwarder, ownGroup, clock } = this.#services;
+    const context: CallContext = {
+      path: ANSWER_FRAME_PATH,
+      peer,
+      deadlineMs,
+      signal,
+      header: () => null,
+      headers: () => ({}),
+      watchAnswer: () => undefined,
+      sendInitialMetadata: () => undefined,
+    };
+    const wrap = (content: FrameContent): Buffer =>
+      this.#frames.encode({ frame: encodeFrame(content, request) });
+    const bytes = await forwarder.unary(
+      edgeCall(context, clock, TIMEOUT_MS),
+      wrap(request),
+      ownGroup,
+      async () => wrap(await local()),
+    );
+    return wholeFrame((this.#frames.decode(bytes) as { frame: Buffer }).frame);
+  }
+
+  async #passedOn(frame: Buffer, context: CallContext): Promise<{ frame: Buffer }> {
+    const { clock, messaging, ownGroup } = this.#services;
+    const { peer, deadlineMs } = edgeCall(context, clock, TIMEOUT_MS);
+    const request = wholeFrame(frame);
+    if (messaging.role.writable && context.header(FORWARDED_GROUP_HEADER) === ownGroup) {
+      const answer = await this.#answer(
+        { request, fields: new Values(request.fields), peer, signal: context.signal, deadlineMs },
+        null,
+      );
+      if (answer.code !== answerCode.SERVICE_NOT_AVAILABLE || this.#services.disk.refusal !== null)
+        return { frame: encodeFrame(answer) };
+    }
+    throw new RpcError('UNAVAILABLE', 'this replica does not lead that group');
+  }
+}
+
+function wholeFrame(bytes: Buffer): Frame {
+  const frame = decodeFrame(bytes);
+  if (frame === null)
+    throw new MqError(
+      'BAD_REQUEST',
+      'what was passed on is too large for a frame, or none; ask for less',
+    );
+  return frame;
+}

@@ -1,0 +1,142 @@
+import { MqError } from '@raftmq/base';
+import {
+  classicMessage,
+  deadLetterProperty,
+  deadLetterReason,
+  deadLetterTopic,
+  decodeStoredMessage,
+  delayOfLevel,
+  encodeOffsetMessageId,
+  groupOfGroupTopic,
+  parseStoredHost,
+  propertyName,
+  recordForClassic,
+  retryTopic,
+  retryWaitMs,
+  SUCCESS,
+  type SendHeader,
+  type SendPart,
+} from '@raftmq/protocol';
+import { type FrameContent } from '@raftmq/rpc';
+import { groupBehaviour } from '../common/services.js';
+import {
+  needOwnQueue,
+  openGroupTopic,
+  senderOf,
+  type Call,
+  type Methods,
+  type RemotingServices,
+} from './call.js';
+
+/** The first retry waits for this delay level, each further one for the next. */
+const FIRST_LEVEL = 3;
+const ORIGIN_ID = 'ORIGIN_MESSAGE_ID';
+const WAITS = [
+  propertyName.DELAY_LEVEL,
+  propertyName.TIMER_DELAY_MS,
+  propertyName.TIMER_DELAY_SEC,
+  propertyName.TIMER_DELIVER_MS,
+];
+
+/** A classic consumer moves on when it fails with a message: a copy comes later in `%RETRY%group`, or goes to `%DLQ%group`. */
+export const retryMethods: Methods = {
+  CONSUMER_SEND_MSG_BACK: { atLeader: sendBack, stores: true },
+};
+
+async function sendBack(services: RemotingServices, call: Call): Promise<FrameContent> {
+  const { messaging, disk } = services;
+  const { fields } = call;
+  needOwnQueue(services, call);
+  if (disk.refusal !== null) throw disk.refusal;
+  const group = fields.group('group');
+  const level = fields.integer('delayLevel', 0);
+  const failed = decodeStoredMessage(
+    await recordAt(services, fields.between('offset', 0, Number.MAX_SAFE_INTEGER)),
+  );
+  const retries = Math.min(failed.reconsumeTimes + 1, 0x7fff_ffff);
+  const properties = new Map(failed.properties);
+  if (!properties.has(propertyName.RETRY_TOPIC))
+    properties.set(propertyName.RETRY_TOPIC, failed.topic);
+  if (!properties.has(ORIGIN_ID))
+    properties.set(
+      ORIGIN_ID,
+      encodeOffsetMessageId(parseStoredHost(failed.storeHost), failed.physicalOffset),
+    );
+  const isDead =
+    level < 0 || retries > retriesMax(services, group, fields.integer('maxReconsumeTimes', -1));
+  if (isDead)
+    markDead(
+      properties,
+      retries,
+      level < 0 ? deadLetterReason.REJECTED : deadLetterReason.ATTEMPTS_USED_UP,
+    );
+  const topic = isDead ? deadLetterTopic(group) : retryTopic(group);
+  await openGroupTopic(services, group, topic);
+  const sender = senderOf(call);
+  const copy = classicMessage(
+    { flag: failed.flag ?? 0, body: failed.body, properties },
+    { ...failed, retries },
+    failed.bornHost,
+    sender,
+  );
+  const delayMs = isDead ? 0 : waitMs(services, group, level, retries);
+  const { outcomes } = await messaging.sends.send(topic, [{ ...copy, delayMs }], sender);
+  if (outcomes !== null && outcomes[0]!.error !== null) throw outcomes[0]!.error as Error;
+  if (isDead) messaging.probe.deadLetters++;
+  services.probe.traffic.countSentBack(properties.get(propertyName.RETRY_TOPIC)!, group);
+  return SUCCESS;
+}
+
+/** The message at a position of the log, as classic clients read it. @throws MqError MESSAGE_NOT_FOUND */
+export async function recordAt({ stored }: RemotingServices, position: number): Promise<Buffer> {
+  const record = await stored.at(position);
+  if (record !== null) return recordForClassic(record);
+  throw new MqError(
+    'MESSAGE_NOT_FOUND',
+    `no message is at position ${position} of the log, or not any more`,
+  );
+}
+
+/**
+ * Where messages go that a client sends to a group's own topic: orderly consumers do so when they give one up, others when sending
+ * it back has failed. Dead letters are marked.
+ */
+export async function topicOfRetry(
+  services: RemotingServices,
+  header: SendHeader,
+  parts: readonly SendPart[],
+): Promise<string> {
+  const group = groupOfGroupTopic(header.topic) ?? '';
+  const isDead =
+    header.topic === retryTopic(group) &&
+    (header.retries > retriesMax(services, group, header.retriesMax) ||
+      services.owners.hasLocks(group));
+  const topic = isDead ? deadLetterTopic(group) : header.topic;
+  await openGroupTopic(services, group, topic);
+  if (!isDead) return topic;
+  for (const { properties } of parts)
+    markDead(properties, header.retries, deadLetterReason.ATTEMPTS_USED_UP);
+  services.messaging.probe.deadLetters += parts.length;
+  return topic;
+}
+
+function retriesMax(services: RemotingServices, group: string, asked: number): number {
+  return asked >= 0 ? asked : groupBehaviour(services, group).maxAttempts - 1;
+}
+
+function waitMs(services: RemotingServices, group: string, level: number, retries: number): number {
+  const { retryPolicy } = groupBehaviour(services, group);
+  if (level === 0 && retryPolicy !== undefined)
+    return Math.round(retryWaitMs(retryPolicy, retries));
+  return delayOfLevel(services.delayLevelsMs, level === 0 ? FIRST_LEVEL + retries - 1 : level);
+}
+
+/** Writes what `raftmq dlq` reads. */
+function markDead(properties: Map<string, string>, attempts: number, reason: string): void {
+  for (const name of WAITS) properties.delete(name);
+  properties.set(propertyName.DLQ_ORIGIN_TOPIC, properties.get(propertyName.RETRY_TOPIC) ?? '');
+  const messageId = properties.get(propertyName.UNIQ_KEY);
+  if (messageId !== undefined) properties.set(propertyName.DLQ_ORIGIN_MESSAGE_ID, messageId);
+  properties.set(deadLetterProperty.REASON, reason);
+  properties.set(deadLetterProperty.ATTEMPTS, String(attempts));
+}

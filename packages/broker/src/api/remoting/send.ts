@@ -1,0 +1,305 @@
+import { MqError } from '@raftmq/base';
+import {
+  answerCode,
+  classicMessage,
+  decodeSendHeader,
+  decodeSendParts,
+  delayOfLevel,
+  deliveryDelayMs,
+  encodeOffsetMessageId,
+  encodeOffsetMessageIds,
+  fieldsAnswer,
+  formatStoredHost,
+  isGroupTopic,
+  messageType,
+  parseProperties,
+  propertyName,
+  protocolLimits,
+  requestCode,
+  SUCCESS,
+  sysFlag,
+  TEMPLATE_QUEUES,
+  TRACE_TOPIC,
+  transactionSource,
+  Values,
+  type SendHeader,
+  type SendPart,
+} from '@raftmq/protocol';
+import { encodeFrame, type FrameContent, type RemotingConnection } from '@raftmq/rpc';
+import { producerGroupOf } from '../../leader/transactions/producers.js';
+import { READ_WRITE, type SendResult, type SentMessage } from '../../messaging.js';
+import { messageIdOf } from '../../state/tables/transaction-ids.js';
+import { createOnDemand } from '../common/find-topic.js';
+import { senderOf, type Call, type Method, type Methods, type RemotingServices } from './call.js';
+import { topicOfRetry } from './retries.js';
+
+/** Clients write traces only of messages with a region. */
+const REGION = 'DefaultRegion';
+const REPLY_TIMEOUT_MS = 10_000;
+const REPLY_TO = 'REPLY_TO_CLIENT';
+
+const send: Method = { before: noteProducer, atLeader: store, stores: true };
+
+/** What classic producers ask. */
+export const sendMethods: Methods = {
+  SEND_MESSAGE: send,
+  SEND_MESSAGE_V2: send,
+  SEND_BATCH_MESSAGE: send,
+  SEND_REPLY_MESSAGE: { here: reply },
+  SEND_REPLY_MESSAGE_V2: { here: reply },
+  END_TRANSACTION: { atLeader: endTransaction },
+  RECALL_MESSAGE: { atLeader: recall },
+};
+
+function noteProducer(
+  { classic, clock }: RemotingServices,
+  { request }: Call,
+  connection: RemotingConnection,
+): void {
+  const { fields, language, version } = request;
+  const text = fields['i'] ?? fields['properties'] ?? '';
+  if (!text.includes(propertyName.TRANSACTION_PREPARED) && !text.includes(REPLY_TO)) return;
+  const clientId = new Values({ [REPLY_TO]: parseProperties(text).get(REPLY_TO) }).label(
+    REPLY_TO,
+    '',
+  );
+  classic.here.produces(
+    connection,
+    { clientId, language, version, seenAtMs: clock.wallMs() },
+    decodeSendHeader(request).producerGroup,
+  );
+}
+
+async function store(services: RemotingServices, call: Call): Promise<FrameContent> {
+  const { messaging, disk, probe, ownGroup } = services;
+  if (disk.refusal !== null) throw disk.refusal;
+  const header = decodeSendHeader(call.request);
+  // At once, and with a code after which clients try another broker group: no leader of this one will take it.
+  if (
+    !messaging.homes.takes({ chosenQueueId: chosenQueueOf(header) }) &&
+    !isGroupTopic(header.topic)
+  )
+    throw new MqError('FORBIDDEN', `broker group ${ownGroup} retires; send to another one`);
+  const parts = decodeSendParts(header, call.request.body);
+  const sender = senderOf(call, header.producerGroup);
+  const topic = isGroupTopic(header.topic)
+    ? await topicOfRetry(services, header, parts)
+    : header.topic;
+  const messages = parts.map((part, i) =>
+    sentMessage(services, header, part, call.peer, `${sender}/${i}`),
+  );
+  const type = messaging.metadata.topic(topic)?.type;
+  if (type === undefined) await createTopic(services, header);
+  if (type === 'LITE')
+    throw new MqError(
+      'MESSAGE_PROPERTY_CONFLICT_WITH_TYPE',
+      `topic ${topic} is of type LITE, which needs a client of version 5`,
+    );
+  const result = await messaging.sends.send(topic, messages, sender);
+  const fresh = messages.filter((_, i) => result.outcomes?.[i]!.isNew ?? true);
+  if (fresh.length > 0)
+    probe.sent(
+      topic,
+      fresh.length,
+      fresh.reduce((sum, { body }) => sum + body.length, 0),
+    );
+  return sendAnswer(services, topic, messages, result);
+}
+
+function chosenQueueOf({ queueId }: SendHeader): number | undefined {
+  return queueId < 0 ? undefined : queueId;
+}
+
+function createTopic(
+  services: RemotingServices,
+  { topic: name, queues }: SendHeader,
+): Promise<void> {
+  // `mqadmin clusterRT` sends to the name of each broker group.
+  const here = name === services.ownGroup;
+  if (name !== TRACE_TOPIC && !here)
+    return createOnDemand(services, name, 'MIXED', Math.max(1, Math.min(queues, TEMPLATE_QUEUES)));
+  return services.messaging.metadata.putTopic(
+    { name, type: 'NORMAL', queues: 1, permission: READ_WRITE },
+    { onDemand: true, here },
+  );
+}
+
+function sentMessage(
+  services: RemotingServices,
+  header: SendHeader,
+  part: SendPart,
+  peer: string,
+  seed: string,
+): SentMessage {
+  const { properties } = part;
+  const isHalf =
+    (header.sysFlag & sysFlag.TRANSACTION_MASK) === sysFlag.TRANSACTION_PREPARED &&
+    !isGroupTopic(header.topic);
+  properties.set('MSG_REGION', REGION);
+  // The reply goes to a topic that is named after it.
+  if (properties.has(REPLY_TO)) properties.set('CLUSTER', services.settings.cluster);
+  const chosenQueueId = chosenQueueOf(header);
+  const message = Object.assign(classicMessage(part, header, peer, seed), { chosenQueueId });
+  const wait = isHalf ? decisionWait(properties) : timeWait(services, header, properties);
+  if (wait === null) return message;
+  if (header.isBatch)
+    throw new MqError(
+      'MESSAGE_PROPERTY_CONFLICT_WITH_TYPE',
+      'a batch has no delayed or transactional messages; send them one by one',
+    );
+  if (chosenQueueId !== undefined)
+    message.userProperties.push(propertyName.CHOSEN_QUEUE, String(chosenQueueId));
+  return { ...message, ...wait };
+}
+
+function decisionWait(
+  properties: SendPart['properties'],
+): Pick<SentMessage, 'messageType' | 'transactionRecoveryMs'> {
+  const recoveryMs = 1_000 * (numberIn(properties, 'CHECK_IMMUNITY_TIME_IN_SECONDS') ?? 0);
+  return {
+    messageType: messageType.TRANSACTION,
+    transactionRecoveryMs: Math.min(recoveryMs, protocolLimits.transactionRecoveryMsMax),
+  };
+}
+
+/** null = it goes to its queue at once. */
+function timeWait(
+  { delayLevelsMs, settings, clock }: RemotingServices,
+  header: SendHeader,
+  properties: SendPart['properties'],
+): Pick<SentMessage, 'delayMs' | 'deliveryTimestampMs'> | null {
+  const level = numberIn(properties, propertyName.DELAY_LEVEL) ?? 0;
+  if (level > 0) return { delayMs: delayOfLevel(delayLevelsMs, level) };
+  const seconds = numberIn(properties, propertyName.TIMER_DELAY_SEC);
+  const relativeMs =
+    seconds === null ? numberIn(properties, propertyName.TIMER_DELAY_MS) : 1_000 * seconds;
+  const atMs = relativeMs === null ? numberIn(properties, propertyName.TIMER_DELIVER_MS) : null;
+  const delayMs = atMs === null ? (relativeMs ?? 0) : deliveryDelayMs(header, atMs, clock.wallMs());
+  if (delayMs > settings.timerDelayMaxMs) {
+    throw new MqError(
+      'ILLEGAL_DELIVERY_TIME',
+      `timer message illegal: it would wait for ${delayMs} ms, and the limit is ${settings.timerDelayMaxMs} (setting timerDelayMaxMs)`,
+    );
+  }
+  if (atMs !== null) return { deliveryTimestampMs: atMs };
+  return delayMs > 0 ? { delayMs } : null;
+}
+
+/** A negative one counts as 0; null = there is none. */
+function numberIn(properties: SendPart['properties'], name: string): number | null {
+  const text = properties.get(name);
+  if (text === undefined) return null;
+  if (Number.isSafeInteger(Number(text))) return Math.max(0, Number(text));
+  throw new MqError('ILLEGAL_DELIVERY_TIME', `the property ${name} has to be a whole number`);
+}
+
+function sendAnswer(
+  { stored, storeHost, ownGroup }: RemotingServices,
+  topic: string,
+  messages: readonly SentMessage[],
+  { queueId, firstQueueOffset, outcomes }: SendResult,
+): FrameContent {
+  const first = messages[0]!;
+  const outcome = outcomes?.[0];
+  if (outcome !== undefined && outcome.error !== null) throw outcome.error as Error;
+  // What waits has no place in a queue yet.
+  const waits = (first.messageType ?? first.delayMs ?? first.deliveryTimestampMs) !== undefined;
+  let known: readonly (number | undefined)[] = [];
+  if (!waits)
+    known =
+      outcomes?.map(({ offset }) => stored.positionsOf(topic, queueId, offset, 1)[0]) ??
+      stored.positionsOf(topic, queueId, firstQueueOffset, messages.length);
+  const positions = messages.map((_, i) => known[i] ?? 0);
+  const fields: Record<string, string> = {
+    msgId: encodeOffsetMessageIds(storeHost, positions),
+    queueId: String(queueId),
+    queueOffset: String(firstQueueOffset),
+    transactionId: first.messageId,
+    MSG_REGION: REGION,
+    TRACE_ON: 'true',
+  };
+  if (outcome !== undefined && outcome.recallHandle !== '')
+    fields['recallHandle'] = Buffer.from(
+      `v1 ${topic} ${ownGroup} 0 ${outcome.recallHandle}`,
+    ).toString('base64url');
+  return { code: answerCode.SUCCESS, fields };
+}
+
+/** Clients read the broker group out of a handle: ours is the last word in one of their form. */
+async function recall({ messaging }: RemotingServices, { fields }: Call): Promise<FrameContent> {
+  const handle = Buffer.from(fields.text('recallHandle'), 'base64url')
+    .toString()
+    .split(' ')
+    .at(-1)!;
+  return fieldsAnswer({ msgId: await messaging.timers.recall(fields.topic(), handle) });
+}
+
+async function endTransaction(
+  { messaging, probe }: RemotingServices,
+  { fields }: Call,
+): Promise<FrameContent> {
+  const decision = fields.integer('commitOrRollback');
+  const commit = decision === sysFlag.TRANSACTION_COMMIT;
+  if (!commit && decision !== sysFlag.TRANSACTION_ROLLBACK) return SUCCESS;
+  const half = messaging.transactions.byNumber(fields.integer('tranStateTableOffset'));
+  const messageId = fields.text('msgId');
+  if (
+    half === null ||
+    producerGroupOf(half.clientId) !== fields.text('producerGroup') ||
+    messageIdOf(half.transactionId) !== messageId
+  ) {
+    throw new MqError(
+      'INVALID_TRANSACTION_ID',
+      `this producer group has no open transaction ${messageId}; the first decision stands`,
+    );
+  }
+  const source = fields.flag('fromTransactionCheck')
+    ? transactionSource.SERVER_CHECK
+    : transactionSource.CLIENT;
+  const sizeBytes = await messaging.transactions.end(
+    half.topic,
+    half.transactionId,
+    commit,
+    source,
+  );
+  if (sizeBytes > 0) probe.sent(half.topic, 1, sizeBytes);
+  return SUCCESS;
+}
+
+/** A reply goes to the client that waits for it, and is not stored. */
+async function reply(
+  { classic, clock, storeHost }: RemotingServices,
+  { request, peer }: Call,
+): Promise<FrameContent> {
+  const header = decodeSendHeader(request);
+  const name = parseProperties(header.properties).get(REPLY_TO);
+  const [client] = name === undefined ? [] : await classic.find({ kind: 'client', name });
+  const { producerGroup, topic, queueId, flag, properties } = header;
+  const content = fieldsAnswer({
+    producerGroup,
+    topic,
+    queueId,
+    flag,
+    properties,
+    defaultTopic: topic,
+    defaultTopicQueueNums: 1,
+    sysFlag: header.sysFlag,
+    bornTimestamp: header.bornTimestampMs,
+    reconsumeTimes: 0,
+    bornHost: peer,
+    storeHost: formatStoredHost(storeHost.bytes, 0, storeHost.ipv6),
+    storeTimestamp: clock.wallMs(),
+  });
+  const frame = encodeFrame({
+    ...content,
+    code: requestCode.PUSH_REPLY_MESSAGE_TO_CLIENT,
+    body: request.body,
+  });
+  const answer = client === undefined ? null : await classic.ask(client, frame, REPLY_TIMEOUT_MS);
+  if (answer?.code !== answerCode.SUCCESS)
+    throw new MqError(
+      'PRECONDITION_FAILED',
+      `the reply did not reach client ${name}: it is not connected to this broker group, or does not answer`,
+    );
+  return fieldsAnswer({ msgId: encodeOffsetMessageId(storeHost, 0), queueId, queueOffset: 0 });
+}

@@ -1,0 +1,199 @@
+import { MqError } from '@raftmq/base';
+import {
+  isGroupTopic,
+  jsonAnswer,
+  noGroup,
+  noTopic,
+  protocolLimits,
+  retryTopic,
+  settingIn,
+  settingsAnswer,
+  SUCCESS,
+  TRACE_TOPIC,
+  Values,
+} from '@raftmq/protocol';
+import { type FrameContent } from '@raftmq/rpc';
+import { modeRecord } from '../../leader/metadata/request-modes.js';
+import { READ_WRITE, type GroupConfig, type TopicConfig } from '../../messaging.js';
+import { checkTopic, MAX_ATTEMPTS_MAX, needNoMembers } from '../admin/admin-service.js';
+import { groupBehaviour } from '../common/services.js';
+import { openGroupTopic, type Call, type Methods, type RemotingServices } from './call.js';
+
+const HOUR_MS = 3_600_000;
+/** Settings that change while a broker runs, by RocketMQ's names. */
+const OUR_NAMES = new Map<string, keyof RemotingServices['settings']>([
+  ['autoCreateTopicEnable', 'autoCreateTopic'],
+  ['autoCreateSubscriptionGroup', 'autoCreateGroup'],
+  ['defaultTopicQueueNums', 'autoCreateTopicQueues'],
+  ['transactionTimeOut', 'transactionCheckFirstMs'],
+  ['transactionCheckInterval', 'transactionCheckIntervalMs'],
+  ['transactionCheckMax', 'transactionCheckMax'],
+]);
+
+/** Tools that make, change, show and delete topics and groups. Deleting what is not there succeeds: they ask every broker group. */
+export const configMethods: Methods = {
+  UPDATE_AND_CREATE_TOPIC: { atLeader: putTopic },
+  DELETE_TOPIC_IN_BROKER: {
+    async atLeader({ messaging: { metadata }, probe }, { fields }) {
+      const name = fields.topic();
+      if (metadata.topic(name) !== null) await metadata.deleteTopic(name);
+      probe.keepTopics((topic) => topic !== name);
+      return SUCCESS;
+    },
+  },
+  GET_TOPIC_CONFIG: {
+    atLeader: (services, call) => jsonAnswer(topicConfig(services, namedTopic(services, call))),
+  },
+  GET_ALL_TOPIC_CONFIG: {
+    atLeader: (services) =>
+      jsonAnswer({
+        topicConfigTable: byName(services.messaging.metadata.topics(), (topic) =>
+          topicConfig(services, topic),
+        ),
+      }),
+  },
+  UPDATE_AND_CREATE_SUBSCRIPTIONGROUP: { atLeader: putGroup },
+  DELETE_SUBSCRIPTIONGROUP: {
+    async atLeader({ messaging: { metadata }, members, classic }, { fields }) {
+      const group = fields.group('groupName');
+      needNoMembers(group, [...(await members.find(group)), ...(await classic.members(group))]);
+      if (metadata.group(group) !== null) await metadata.deleteGroup(group);
+      return SUCCESS;
+    },
+  },
+  GET_SUBSCRIPTIONGROUP_CONFIG: {
+    atLeader({ messaging }, { fields }) {
+      const group = messaging.metadata.group(fields.group('group'));
+      if (group === null) throw noGroup(fields.group('group'));
+      return jsonAnswer(groupConfig(group));
+    },
+  },
+  GET_ALL_SUBSCRIPTIONGROUP_CONFIG: {
+    atLeader: ({ messaging }) =>
+      jsonAnswer({ subscriptionGroupTable: byName(messaging.metadata.groups(), groupConfig) }),
+  },
+  SET_MESSAGE_REQUEST_MODE: { atLeader: putMode },
+  GET_BROKER_CONFIG: { here: brokerConfig },
+  UPDATE_BROKER_CONFIG: { atLeader: putSetting },
+};
+
+/** @throws MqError TOPIC_NOT_FOUND */
+export function namedTopic({ messaging }: RemotingServices, { fields }: Call): TopicConfig {
+  const topic = messaging.metadata.topic(fields.text('topic'));
+  if (topic === null) throw noTopic(fields.text('topic'));
+  return topic;
+}
+
+async function putTopic(
+  { messaging: { metadata } }: RemotingServices,
+  { fields }: Call,
+): Promise<FrameContent> {
+  const name = fields.topic();
+  const asked = /(?:^|,)\+?message\.type=(\w+)/.exec(fields.text('attributes', ''))?.[1];
+  const type = asked === 'UNSPECIFIED' ? 'MIXED' : (asked ?? metadata.topic(name)?.type ?? 'MIXED');
+  const topic = {
+    name,
+    type,
+    queues: fields.integer('writeQueueNums'),
+    permission: fields.between('perm', 2, 7) & READ_WRITE,
+  };
+  await metadata.putTopic(checkTopic(topic, 0), { here: true });
+  return SUCCESS;
+}
+
+async function putGroup(services: RemotingServices, { request }: Call): Promise<FrameContent> {
+  const body = Values.ofJson(request.body);
+  const old = groupBehaviour(services, body.group('groupName'));
+  await services.messaging.metadata.putGroup({
+    ...old,
+    fifo: body.flag('consumeMessageOrderly'),
+    consumeEnabled: body.flag('consumeEnable', true),
+    maxAttempts: 1 + body.between('retryMaxTimes', 0, MAX_ATTEMPTS_MAX - 1, old.maxAttempts - 1),
+  });
+  // Tools find a group by its retry topic.
+  await openGroupTopic(services, old.name, retryTopic(old.name));
+  return SUCCESS;
+}
+
+async function putMode({ messaging }: RemotingServices, { request }: Call): Promise<FrameContent> {
+  const body = Values.ofJson(request.body);
+  const [group, topic, mode] = [body.group(), body.topic(), body.word('mode', ['PULL', 'POP'])];
+  if (mode !== 'PULL' && mode !== 'POP')
+    throw new MqError('BAD_REQUEST', 'the mode is PULL or POP');
+  if (isGroupTopic(topic))
+    throw new MqError(
+      'FORBIDDEN',
+      'retries and dead letters are always pulled; name the topic itself',
+    );
+  const { metadata, cluster } = messaging;
+  if (metadata.topic(topic) === null && metadata.clusterTopic(topic) === null) throw noTopic(topic);
+  if (metadata.group(group) === null) await metadata.createGroup(group);
+  await cluster.put(...modeRecord(group, topic, mode));
+  return SUCCESS;
+}
+
+function byName<T extends { readonly name: string }>(
+  all: Iterable<T>,
+  show: (one: T) => object,
+): object {
+  return Object.fromEntries([...all].map((one) => [one.name, show(one)]));
+}
+
+function topicConfig(
+  { messaging }: RemotingServices,
+  { name, type, queues, permission }: TopicConfig,
+): object {
+  return {
+    topicName: name,
+    readQueueNums: messaging.metadata.readQueues(name),
+    writeQueueNums: queues,
+    perm: permission,
+    // The Dashboard lists no topic of type MIXED.
+    attributes: { 'message.type': type === 'MIXED' ? 'UNSPECIFIED' : type },
+  };
+}
+
+function groupConfig({ name, fifo, maxAttempts, consumeEnabled = true }: GroupConfig): object {
+  return {
+    groupName: name,
+    consumeEnable: consumeEnabled,
+    consumeMessageOrderly: fifo,
+    retryMaxTimes: maxAttempts - 1,
+  };
+}
+
+/** The settings that RocketMQ has too, by its names. */
+function brokerConfig({ settings, messaging }: RemotingServices): FrameContent {
+  const { namesrvAddr, flushDiskType, messageDelayLevel, defaultMessageRequestMode } = settings;
+  const leads = messaging.role.writable;
+  const master = settings.brokerRole === 'ASYNC' ? 'ASYNC_MASTER' : 'SYNC_MASTER';
+  return settingsAnswer({
+    brokerClusterName: settings.cluster,
+    brokerName: settings.group,
+    brokerId: leads ? 0 : settings.nodeId + 1,
+    brokerRole: leads ? master : 'SLAVE',
+    ...Object.fromEntries([...OUR_NAMES].map(([theirs, ours]) => [theirs, settings[ours]])),
+    fileReservedTime: Math.round(settings.retentionMs / HOUR_MS),
+    maxMessageSize: protocolLimits.bodySizeBytesMax,
+    enablePropertyFilter: true,
+    msgTraceTopicName: TRACE_TOPIC,
+    namesrvAddr,
+    flushDiskType,
+    messageDelayLevel,
+    defaultMessageRequestMode,
+  });
+}
+
+/** For the whole cluster; by RocketMQ's name or by ours. */
+async function putSetting(
+  { live, messaging }: RemotingServices,
+  { request: { body } }: Call,
+): Promise<FrameContent> {
+  const { name, value } = settingIn(body);
+  const record =
+    name === 'fileReservedTime'
+      ? live.recordOf('retentionMs', String(HOUR_MS * new Values({ [name]: value }).integer(name)))
+      : live.recordOf(OUR_NAMES.get(name) ?? name, value);
+  await messaging.cluster.put(...record);
+  return SUCCESS;
+}

@@ -1,0 +1,258 @@
+import { MqError } from '@raftmq/base';
+import {
+  answerCode,
+  decodeOffsetMessageId,
+  fieldsAnswer,
+  jsonAnswer,
+  recordForClassic,
+  SUCCESS,
+} from '@raftmq/protocol';
+import { encodeFrame, type FrameContent } from '@raftmq/rpc';
+import { type ClassicClient } from '../../cluster/classic/classic-clients.js';
+import { recordOf } from '../../leader/query/found-message.js';
+import { type ResetTarget } from '../../messaging.js';
+import { MINUTE } from '../common/traffic.js';
+import { type Call, type Methods, type RemotingServices } from './call.js';
+import { classicFilter } from './pull.js';
+import { recordAt } from './retries.js';
+import { namedTopic } from './tool-config.js';
+import { rateOf } from './tool-status.js';
+
+const RELAY_TIMEOUT_MS = 10_000;
+
+/** Tools that look at queues, groups, clients and messages, and move groups. */
+export const insightMethods: Methods = {
+  GET_TOPIC_STATS_INFO: { atLeader: topicStats },
+  GET_CONSUME_STATS: { atLeader: consumeStats },
+  INVOKE_BROKER_TO_RESET_OFFSET: { atLeader: resetOffset },
+  QUERY_TOPIC_CONSUME_BY_WHO: {
+    atLeader: ({ messaging }, { fields }) =>
+      jsonAnswer({ groupList: messaging.metadata.readersOf(fields.text('topic')) }),
+  },
+  VIEW_MESSAGE_BY_ID: {
+    atLeader: async (services, { fields }) => ({
+      ...SUCCESS,
+      body: await recordAt(services, fields.between('offset', 0, Number.MAX_SAFE_INTEGER)),
+    }),
+  },
+  QUERY_MESSAGE: { atLeader: queryMessages },
+  GET_CONSUMER_CONNECTION_LIST: { here: consumerConnections },
+  GET_PRODUCER_CONNECTION_LIST: { here: producerConnections },
+  GET_ALL_PRODUCER_INFO: { here: allProducers },
+  GET_CONSUMER_RUNNING_INFO: { here: (services, call) => relay(services, call, call.request) },
+  CONSUME_MESSAGE_DIRECTLY: { atLeader: consumeDirectly },
+  QUERY_TOPICS_BY_CONSUMER: {
+    async atLeader({ admin }, { fields }) {
+      const queues = await admin.groupProgress(fields.group('group'));
+      return jsonAnswer({ topicList: [...new Set(queues.map(({ topic }) => topic))] });
+    },
+  },
+};
+
+type QueueRow = readonly [topic: string, queueId: number, value: unknown];
+
+/** Its keys are objects, which JSON does not allow: tools read nothing else. */
+function offsetTable(
+  { ownGroup: brokerName }: RemotingServices,
+  rows: readonly QueueRow[],
+  rates: Readonly<Record<string, number>> = {},
+): FrameContent {
+  const members = rows.map(
+    ([topic, queueId, value]) =>
+      `${JSON.stringify({ brokerName, queueId, topic })}:${JSON.stringify(value)}`,
+  );
+  const head = Object.entries(rates).map(([name, rate]) => `"${name}":${rate},`);
+  return {
+    ...SUCCESS,
+    body: Buffer.from(`{${head.join('')}"offsetTable":{${members.join(',')}}}`),
+  };
+}
+
+async function topicStats(services: RemotingServices, call: Call): Promise<FrameContent> {
+  const { name } = namedTopic(services, call);
+  const rows: QueueRow[] = [];
+  for (const { queueId, minOffset, maxOffset } of services.admin.queueStats(name)) {
+    const lastUpdateTimestamp = await services.stored.storedAtMs(name, queueId, maxOffset - 1);
+    rows.push([name, queueId, { minOffset, maxOffset, lastUpdateTimestamp }]);
+  }
+  const sent = services.probe.traffic.topic(name)?.sent;
+  return offsetTable(services, rows, {
+    topicPutTps: rateOf(sent, MINUTE, services.clock.wallMs()),
+  });
+}
+
+async function consumeStats(services: RemotingServices, { fields }: Call): Promise<FrameContent> {
+  const topics = `${fields.text('topic', '')};${fields.text('topicList', '')}`
+    .split(';')
+    .filter((name) => name !== '');
+  const group = fields.group();
+  const { traffic } = services.probe;
+  const rows: QueueRow[] = [];
+  for (const {
+    topic,
+    queueId,
+    committedOffset,
+    maxOffset,
+    inFlight,
+  } of await services.admin.groupProgress(group)) {
+    if (topics.length > 0 && !topics.includes(topic)) continue;
+    const lastTimestamp = await services.stored.storedAtMs(topic, queueId, committedOffset - 1);
+    const pulledTo = services.messaging.keptOffsets.isUnheard({ group, topic, queueId })
+      ? 0
+      : Math.min(traffic.reader(topic, group)?.pulledTo.get(queueId) ?? 0, maxOffset);
+    rows.push([
+      topic,
+      queueId,
+      {
+        brokerOffset: maxOffset,
+        consumerOffset: committedOffset,
+        pullOffset: Math.max(committedOffset + inFlight, pulledTo),
+        lastTimestamp,
+      },
+    ]);
+  }
+  let consumeTps = 0;
+  for (const topic of new Set(rows.map(([name]) => name)))
+    consumeTps += rateOf(traffic.reader(topic, group)?.received, MINUTE, services.clock.wallMs());
+  return offsetTable(services, rows, { consumeTps });
+}
+
+async function resetOffset(services: RemotingServices, { fields }: Call): Promise<FrameContent> {
+  const [topic, timestampMs] = [fields.topic(), fields.integer('timestamp')];
+  const [queueId, offset] = [fields.integer('queueId', -1), fields.integer('offset', -1)];
+  let target: ResetTarget = timestampMs < 0 ? { kind: 'end' } : { kind: 'timestamp', timestampMs };
+  if (queueId >= 0 && offset >= 0) target = { kind: 'offset', offset };
+  const queues = await services.messaging.consumers.resetOffset(
+    fields.group('group'),
+    topic,
+    queueId < 0 ? null : queueId,
+    target,
+    false,
+  );
+  return offsetTable(
+    services,
+    queues.map((queue) => [topic, queue.queueId, queue.after]),
+  );
+}
+
+async function queryMessages(
+  { stored, clock }: RemotingServices,
+  { fields }: Call,
+): Promise<FrameContent> {
+  const [topic, key] = [fields.topic(), fields.text('key')];
+  const { messages } = fields.flag('_UNIQUE_KEY_QUERY')
+    ? await stored.byId(key, topic)
+    : await stored.byKey({
+        topic,
+        key,
+        fromMs: fields.integer('beginTimestamp'),
+        throughMs: fields.integer('endTimestamp'),
+        beforePosition: null,
+        countMax: fields.integer('maxNum'),
+      });
+  const body = messages
+    .filter(({ state }) => state === 'VISIBLE')
+    .map((found) => recordForClassic(recordOf(found)));
+  if (body.length === 0)
+    return {
+      code: answerCode.QUERY_NOT_FOUND,
+      remark: `no message of topic ${topic} has this key`,
+    };
+  return {
+    ...fieldsAnswer({ indexLastUpdateTimestamp: clock.wallMs(), indexLastUpdatePhyoffset: 0 }),
+    body,
+  };
+}
+
+function connectionOf({ clientId, address, language, version }: ClassicClient): object {
+  return { clientId, clientAddr: address, language, version };
+}
+
+async function consumerConnections(
+  { classic }: RemotingServices,
+  { fields }: Call,
+): Promise<FrameContent> {
+  const members = await classic.members(fields.group());
+  if (members.length === 0)
+    return {
+      code: answerCode.CONSUMER_NOT_ONLINE,
+      remark: `no classic member of group ${fields.group()} is connected`,
+    };
+  const { consumeType, messageModel, consumeFromWhere, subscriptions } = members[0]!;
+  const subscriptionTable = Object.fromEntries(
+    subscriptions.map((one) => [
+      one.topic,
+      { ...one, tagsSet: classicFilter(one.expressionType, one.subString).tags ?? [] },
+    ]),
+  );
+  return jsonAnswer({
+    connectionSet: members.map(connectionOf),
+    consumeType,
+    messageModel,
+    consumeFromWhere,
+    subscriptionTable,
+  });
+}
+
+async function producerConnections(
+  { classic }: RemotingServices,
+  { fields }: Call,
+): Promise<FrameContent> {
+  const name = fields.label('producerGroup');
+  const producers = await classic.find({ kind: 'producer', name });
+  if (producers.length === 0)
+    throw new MqError('PRECONDITION_FAILED', `no producer of group ${name} is connected`);
+  return jsonAnswer({ connectionSet: producers.map(connectionOf) });
+}
+
+function allProducers({ classic }: RemotingServices): FrameContent {
+  const groups = new Map<string, object[]>();
+  for (const { group, clientId, address, language, version, seenAtMs } of classic.here.find({
+    kind: 'producer',
+    name: '',
+  })) {
+    if (!groups.has(group)) groups.set(group, []);
+    groups.get(group)!.push({
+      clientId,
+      remoteIP: `/${address}`,
+      language,
+      version,
+      lastUpdateTimestamp: seenAtMs,
+    });
+  }
+  return jsonAnswer({ data: Object.fromEntries(groups) });
+}
+
+/** Asks the member that the call names, and gives its answer as it is. */
+async function relay(
+  { classic }: RemotingServices,
+  { fields }: Call,
+  request: FrameContent,
+): Promise<FrameContent> {
+  const id = fields.label('clientId');
+  const member = (await classic.members(fields.group())).find(({ clientId }) => clientId === id);
+  if (member === undefined)
+    throw new MqError(
+      'PRECONDITION_FAILED',
+      `client ${id} of group ${fields.group()} is not connected`,
+    );
+  const answer = await classic.ask(member, encodeFrame(request), RELAY_TIMEOUT_MS);
+  return (
+    answer ?? {
+      code: answerCode.CONSUME_MSG_TIMEOUT,
+      remark: `client ${id} did not answer within ${RELAY_TIMEOUT_MS} ms`,
+    }
+  );
+}
+
+async function consumeDirectly(services: RemotingServices, call: Call): Promise<FrameContent> {
+  const place = decodeOffsetMessageId(call.fields.text('msgId'));
+  if (place === null)
+    throw new MqError('ILLEGAL_MESSAGE_ID', 'msgId has to be an offset message id');
+  const { code, fields } = call.request;
+  return relay(services, call, {
+    code,
+    fields: { ...fields, brokerName: services.ownGroup },
+    body: await recordAt(services, place.position),
+  });
+}

@@ -1,0 +1,180 @@
+import { MqError, type Meter, type MeterWindow } from '@raftmq/base';
+import { fieldsAnswer, jsonAnswer } from '@raftmq/protocol';
+import { REMOTING_VERSION, type FrameContent } from '@raftmq/rpc';
+import { TIMER_RATE_WINDOW } from '../../leader/timers/probe.js';
+import { BROKER_WINDOWS, DAY, HOUR, MINUTE, type Traffic } from '../common/traffic.js';
+import { type Call, type Methods, type RemotingServices } from './call.js';
+
+/** Queues, locks and buffers of RocketMQ's threads. There are none here, and tools fail without these figures. */
+const NO_SUCH_PARTS = ['send', 'pull', 'litePull', 'ack', 'query']
+  .flatMap((pool) =>
+    ['Size', 'Capacity', 'HeadWaitTimeMills'].map((figure) => `${pool}ThreadPoolQueue${figure}`),
+  )
+  .concat('pageCacheLockTimeMills', 'timerReadBehind', 'timerOffsetBehind', 'dispatchMaxBuffer')
+  .concat('EndTransactionQueueSize', 'EndTransactionThreadPoolQueueCapacity')
+  .concat('remainTransientStoreBufferNumbs', 'startAcceptSendRequestTimeStamp');
+/** Figures that are not measured here, and that the exporter fails without. */
+const NOT_MEASURED = {
+  putMessageDistributeTime: 'null',
+  getMessageEntireTimeMax: 0,
+  dispatchBehindBytes: 0,
+  remainHowManyDataToFlush: '0 B',
+};
+const SEND_METHOD = /^(Remoting\.SEND_(BATCH_)?MESSAGE|SendMessage)/;
+
+type Figure = 'calls' | 'messages' | 'sizeBytes';
+type MeterOf = (traffic: Traffic, topic: string, group: string) => Meter | undefined;
+
+const ofTopic: MeterOf = (traffic, topic) => traffic.topic(topic)?.sent;
+const ofReader: MeterOf = (traffic, topic, group) => traffic.reader(topic, group)?.received;
+
+/** RocketMQ's statistics by their names. Their keys are `topic`, `topic@group`, or the name of the cluster. */
+const STATISTICS = new Map<string, readonly [MeterOf, Figure]>([
+  ['TOPIC_PUT_NUMS', [ofTopic, 'messages']],
+  ['TOPIC_PUT_SIZE', [ofTopic, 'sizeBytes']],
+  ['GROUP_GET_NUMS', [ofReader, 'messages']],
+  ['GROUP_GET_SIZE', [ofReader, 'sizeBytes']],
+  [
+    'SNDBCK_PUT_NUMS',
+    [(traffic, topic, group) => traffic.reader(topic, group)?.sentBack, 'messages'],
+  ],
+  ['BROKER_PUT_NUMS', [({ sent }) => sent, 'messages']],
+  ['BROKER_GET_NUMS', [({ received }) => received, 'messages']],
+]);
+
+/** Tools that look at one replica. */
+export const statusMethods: Methods = {
+  GET_BROKER_RUNTIME_INFO: { here: runtimeInfo },
+  VIEW_BROKER_STATS_DATA: { here: statistics },
+  GET_BROKER_HA_STATUS: { here: haStatus },
+};
+
+/** Per second. */
+export function rateOf(
+  meter: Meter | undefined,
+  window: MeterWindow,
+  nowMs: number,
+  figure: Figure = 'messages',
+): number {
+  const sums = meter?.within(window, nowMs);
+  return sums === undefined ? 0 : sums[figure] / sums.seconds;
+}
+
+function statistics({ probe, clock }: RemotingServices, { fields }: Call): FrameContent {
+  const [name, key] = [fields.label('statsName'), fields.text('statsKey')];
+  const [topic = '', group = ''] = key.split('@', 2);
+  const [meterOf, figure] = STATISTICS.get(name) ?? [];
+  const meter = meterOf?.(probe.traffic, topic, group);
+  // Tools look for the beginning of this text.
+  if (meter === undefined || figure === undefined || meter.calls === 0)
+    throw new MqError(
+      'PRECONDITION_FAILED',
+      `The stats <${name}> <${key}> not exist: this replica has counted nothing of the kind`,
+    );
+  const show = (window: MeterWindow): object => {
+    const { calls, seconds, [figure]: sum } = meter.within(window, clock.wallMs());
+    return { sum, tps: sum / seconds, avgpt: calls === 0 ? 0 : sum / calls };
+  };
+  return jsonAnswer({ statsMinute: show(MINUTE), statsHour: show(HOUR), statsDay: show(DAY) });
+}
+
+async function runtimeInfo(services: RemotingServices): Promise<FrameContent> {
+  const { probe, clock, messaging, disk, stored, startedAtMs } = services;
+  const { timers } = messaging;
+  const { firstPosition, endPosition, firstMs } = await stored.extent();
+  const nowMs = clock.wallMs();
+  const sends = [...probe.methods.values()].filter(({ method }) => SEND_METHOD.test(method));
+  const { fields: table } = fieldsAnswer({
+    ...Object.fromEntries(NO_SUCH_PARTS.map((name) => [name, 0])),
+    ...NOT_MEASURED,
+    ...trafficInfo(probe.traffic, nowMs),
+    brokerVersion: REMOTING_VERSION,
+    brokerVersionDesc: 'RaftMQ',
+    brokerActive: messaging.role.writable,
+    bootTimestamp: startedAtMs,
+    runtime: runtimeText(Math.max(0, nowMs - startedAtMs)),
+    putMessageFailedTimes: messaging.probe.sendsFailed,
+    putMessageEntireTimeMax: Math.ceil(
+      Math.max(0, ...sends.map(({ durations }) => durations.maxMs)),
+    ),
+    timerEnqueueTps: rateOf(timers.probe.putRate, TIMER_RATE_WINDOW, nowMs),
+    timerDequeueTps: rateOf(timers.probe.firedRate, TIMER_RATE_WINDOW, nowMs),
+    timerCongestNum: timers.pending,
+    earliestMessageTimeStamp: Math.floor(firstMs ?? nowMs),
+    commitLogMinOffset: firstPosition,
+    commitLogMaxOffset: endPosition,
+    commitLogDiskRatio: disk.usedPercent / 100,
+    consumeQueueDiskRatio: disk.usedPercent / 100,
+    commitLogDirCapacity: `Total : ${gibText(disk.totalBytes)}, Free : ${gibText(disk.freeBytes)}.`,
+  });
+  return jsonAnswer({ table });
+}
+
+function trafficInfo(
+  { sent, traces, received, missed }: Traffic,
+  nowMs: number,
+): Record<string, string | number> {
+  const rates = (figure: Figure, ...meters: Meter[]): string =>
+    BROKER_WINDOWS.map((window) =>
+      meters.reduce((sum, meter) => sum + rateOf(meter, window, nowMs, figure), 0).toFixed(2),
+    ).join(' ');
+  const today = new Date(nowMs);
+  const atMidnight = (meter: Meter, daysAgo: number): number => {
+    const midnight = new Date(today.getFullYear(), today.getMonth(), today.getDate() - daysAgo);
+    return meter.messages - meter.since(midnight.getTime()).messages;
+  };
+  return {
+    putTps: rates('messages', sent),
+    getTransferredTps: rates('messages', received),
+    // As tools of version 4 spell it.
+    getTransferedTps: rates('messages', received),
+    getFoundTps: rates('calls', received),
+    getMissTps: rates('calls', missed),
+    getTotalTps: rates('calls', received, missed),
+    msgPutTotalYesterdayMorning: atMidnight(sent, 1) - atMidnight(traces, 1),
+    msgPutTotalTodayMorning: atMidnight(sent, 0) - atMidnight(traces, 0),
+    msgPutTotalTodayNow: sent.messages - traces.messages,
+    msgGetTotalYesterdayMorning: atMidnight(received, 1),
+    msgGetTotalTodayMorning: atMidnight(received, 0),
+    msgGetTotalTodayNow: received.messages,
+    putMessageTimesTotal: sent.messages,
+    putMessageSizeTotal: sent.sizeBytes,
+    putMessageAverageSize: sent.sizeBytes / Math.max(1, sent.messages),
+  };
+}
+
+function runtimeText(ms: number): string {
+  const rest = new Date(ms);
+  return `[ ${Math.floor(ms / DAY.spanMs)} days, ${rest.getUTCHours()} hours, ${rest.getUTCMinutes()} minutes, ${rest.getUTCSeconds()} seconds ]`;
+}
+
+function gibText(sizeBytes: number): string {
+  return `${(sizeBytes / 2 ** 30).toFixed(1)} GiB`;
+}
+
+/** Its offsets count entries of the log, where RocketMQ's count bytes. */
+function haStatus({ admin, messaging }: RemotingServices): FrameContent {
+  const { lastIndex, commitIndex, leaderId, peers, peersConnected } = admin.raft.status();
+  const addressOf = (id: number | null): string =>
+    admin.replicas().find(({ nodeId }) => nodeId === id)?.raftAddress ?? '';
+  const followers = peers
+    .filter(({ id }) => peersConnected.includes(id))
+    .map(({ id, state, matchIndex, nextIndex }) => ({
+      addr: addressOf(id),
+      slaveAckOffset: matchIndex,
+      diff: lastIndex - matchIndex,
+      inSync: state === 'replicate',
+      transferFromWhere: nextIndex,
+    }));
+  return jsonAnswer({
+    master: messaging.role.writable,
+    masterCommitLogMaxOffset: lastIndex,
+    inSyncSlaveNums: followers.filter(({ inSync }) => inSync).length,
+    haConnectionInfo: followers,
+    haClientRuntimeInfo: {
+      masterAddr: addressOf(leaderId),
+      maxOffset: lastIndex,
+      masterFlushOffset: commitIndex,
+    },
+  });
+}
