@@ -3,7 +3,7 @@ import { type ReplicaChanges } from './replica-changes.js';
 import { type CommitLog } from '@raftmq/broker-store';
 import { type RaftStatus, type StateSource } from '@raftmq/raft';
 import { type DeadLetterResend } from '../../leader/dead-letters/resend.js';
-import { type GroupMoves } from '../../leader/moves/group-moves.js';
+import { type GroupMoves } from '../../leader/reassignment/group-moves.js';
 import { type Messaging } from '../../messaging.js';
 import { type MessageQueries } from '../../leader/query/message-queries.js';
 import { type MessageTraces } from '../../leader/query/message-trace.js';

@@ -1,5 +1,5 @@
 import { MqError, type Logger } from '@raftmq/base';
-import { checkHomeRecord, homesKey } from '../../leader/homes/home-records.js';
+import { checkHomeRecord, homesKey } from '../../leader/placement/placement-records.js';
 import { type ClusterMetadata } from '../../leader/metadata/cluster-metadata.js';
 import { decodeClusterGroup, decodeClusterTopic } from '../../state/tables/config-codec.js';
 import {

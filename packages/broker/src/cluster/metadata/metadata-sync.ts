@@ -9,7 +9,7 @@ import {
 import { statusCode, type GroupRoute, type NameserverClient } from '@raftmq/protocol';
 import { type RoleStatus } from '@raftmq/raft';
 import { isRpcError, type RpcChannel } from '@raftmq/rpc';
-import { newRecord, standingIn } from '../../leader/homes/home-records.js';
+import { newRecord, standingIn } from '../../leader/placement/placement-records.js';
 import { type ClusterMetadata } from '../../leader/metadata/cluster-metadata.js';
 import { decodeBrokerGroup, encodeBrokerGroup } from '../../state/tables/config-codec.js';
 import { type ReplicaAddress } from '../../messaging.js';

@@ -15,7 +15,7 @@ import {
 } from '../../state/tables/metadata-table.js';
 import { type Tables } from '../../state/tables/tables.js';
 import { type RecordsProposer } from '../common/proposals.js';
-import { newRecord } from '../homes/home-records.js';
+import { newRecord } from '../placement/placement-records.js';
 
 export interface ClusterMetadataOptions {
   readonly tables: Tables;

@@ -12,7 +12,7 @@ import {
 import { decodeBrokerGroup, decodeClusterTopic } from '../../state/tables/config-codec.js';
 import { type Tables, type TopicRow } from '../../state/tables/tables.js';
 import { type Command } from '../../state/commands/index.js';
-import { type Homes } from '../homes/homes.js';
+import { type Homes } from '../placement/placement.js';
 import { groupGone, newGroup } from './group-behaviour.js';
 import { type ClusterMetadata } from './cluster-metadata.js';
 import { type Leadership } from '../common/leadership.js';

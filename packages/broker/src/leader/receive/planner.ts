@@ -4,7 +4,7 @@ import { type QueueReader } from '../../state/lite/delivery-queues.js';
 import { deliveryEpoch } from '../../state/deliveries/group-deliveries.js';
 import { type GroupRow, type Tables, type TopicRow } from '../../state/tables/tables.js';
 import { type MessagingSettings } from '../common/settings.js';
-import { type Homes } from '../homes/homes.js';
+import { type Homes } from '../placement/placement.js';
 import { openEnd } from './older-queues.js';
 import { type PassedOver } from './passed-over.js';
 import {

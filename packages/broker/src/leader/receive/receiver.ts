@@ -8,7 +8,7 @@ import { type RecordsProposer } from '../common/proposals.js';
 import { type ReceiptSecret } from '../common/receipt-secret.js';
 import { type MessagingSettings } from '../common/settings.js';
 import { type DeadLetters } from '../dead-letters/dead-letters.js';
-import { type Homes } from '../homes/homes.js';
+import { type Homes } from '../placement/placement.js';
 import { groupGone, isPaused } from '../metadata/group-behaviour.js';
 import { type Attempts } from './attempts.js';
 import { Leases, type LoadedCall, type LoadedPlan } from './leases.js';

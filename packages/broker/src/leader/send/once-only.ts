@@ -23,7 +23,7 @@ import {
   type NextOffsets,
   type Proposer,
 } from '../common/proposals.js';
-import { type Homes } from '../homes/homes.js';
+import { type Homes } from '../placement/placement.js';
 
 export interface OnceOnlyOptions {
   /** What was stored lately; null = every send is stored as it comes. */

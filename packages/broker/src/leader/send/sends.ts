@@ -22,7 +22,7 @@ import { type Tables, type TopicRow } from '../../state/tables/tables.js';
 import { notLeading, type Leadership } from '../common/leadership.js';
 import { type MessagingProbe } from '../common/probe.js';
 import { type ReceiptSecret } from '../common/receipt-secret.js';
-import { type Homes } from '../homes/homes.js';
+import { type Homes } from '../placement/placement.js';
 import { type OnceOnly } from './once-only.js';
 import { type QueueChoice } from './queue-choice.js';
 

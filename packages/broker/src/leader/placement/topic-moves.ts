@@ -17,7 +17,7 @@ import {
   finishedKey,
   type HomeLists,
   standingIn,
-} from './home-records.js';
+} from './placement-records.js';
 
 const NO_FENCES: Fences = { topicEpoch: 0, isCut: false, list: [] };
 

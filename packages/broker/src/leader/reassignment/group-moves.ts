@@ -13,10 +13,10 @@ import { type MetadataRecord } from '../../state/tables/metadata-table.js';
 import { type Tables } from '../../state/tables/tables.js';
 import { type Leadership } from '../common/leadership.js';
 import { alsoAt, type ClusterMetadata } from '../metadata/cluster-metadata.js';
-import { encodeStanding, newRecord, standingKey } from '../homes/home-records.js';
-import { hasHomes, type Homes } from '../homes/homes.js';
+import { encodeStanding, newRecord, standingKey } from '../placement/placement-records.js';
+import { hasHomes, type Homes } from '../placement/placement.js';
 import { readersOf, remainsOf } from './remains.js';
-import { isGone } from '../homes/topic-moves.js';
+import { isGone } from '../placement/topic-moves.js';
 
 interface GroupMovesOptions {
   readonly tables: Tables;

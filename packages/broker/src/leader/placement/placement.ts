@@ -13,7 +13,7 @@ import {
   type MetadataTable,
 } from '../../state/tables/metadata-table.js';
 import { type TopicRow } from '../../state/tables/tables.js';
-import { encodeHomes, homesKey, newRecord, standingIn } from './home-records.js';
+import { encodeHomes, homesKey, newRecord, standingIn } from './placement-records.js';
 import { OldRoutes } from './old-routes.js';
 import { isGone, TopicMoves } from './topic-moves.js';
 

@@ -18,9 +18,9 @@ import {
   fencesKey,
   finishedKey,
   newRecord,
-} from '../homes/home-records.js';
-import { type Homes } from '../homes/homes.js';
-import { type TopicMoves } from '../homes/topic-moves.js';
+} from '../placement/placement-records.js';
+import { type Homes } from '../placement/placement.js';
+import { type TopicMoves } from '../placement/topic-moves.js';
 
 interface FenceKeeperOptions {
   readonly tables: Tables;
