@@ -22,7 +22,7 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
     'backup',
   ],
   namesrv: ['.'],
-  broker: ['.', 'state', 'leader', 'cluster', 'api', 'node'],
+  broker: ['.', 'state', 'leader', 'config', 'cluster', 'api', 'node'],
   client: ['.', 'consumer', 'producer', 'admin', 'mirror', 'migration'],
   cli: ['.', 'dev', 'bench', 'commands'],
   testkit: ['embedded', 'model', 'sim', 'suites', 'fixtures'],

@@ -1,2 +1,2 @@
 export { Broker } from './node/broker.js';
-export { brokerSettings } from './cluster/settings.js';
+export { brokerSettings } from './config/settings.js';

@@ -40,4 +40,4 @@ export {
   type MetadataVersion,
 } from './state/tables/metadata-table.js';
 export { type TimerSettings } from './leader/timers/settings.js';
-export { LIVE_SETTINGS } from './cluster/live-settings.js';
+export { LIVE_SETTINGS } from './config/live-settings.js';

@@ -13,7 +13,7 @@ import { Broker } from './node/broker.js';
 import { telemetryCommandCodec } from './cluster/clients/telemetry-command.js';
 import { runOnThreads, settingsOfGroups, type ReplicaOrder } from './node/group-threads.js';
 import { HeapKeeper } from './node/operations/heap-keeper.js';
-import { brokerSettings, checkBrokerSettings, type BrokerSettings } from './cluster/settings.js';
+import { brokerSettings, checkBrokerSettings, type BrokerSettings } from './config/settings.js';
 
 const EXIT_FAILED = 1;
 const EXIT_USAGE = 2;

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterAll, describe, expect, it } from '@jest/globals';
 import { silentLogger } from '@raftmq/base';
 import { readBootId } from './replica.js';
-import { nodeSettings } from '../cluster/node-settings.js';
+import { nodeSettings } from '../config/node-settings.js';
 
 const directory = mkdtempSync(join(tmpdir(), 'raftmq-boot-id-'));
 const path = join(directory, 'boot_id');

@@ -11,9 +11,9 @@ import { Gate, type Policy } from '@raftmq/protocol';
 import { GroupClock, type RoleStatus } from '@raftmq/raft';
 import { GroupAddresses } from '../cluster/nameservers/addresses.js';
 import { brokerRegistration, TopicLists } from '../cluster/nameservers/broker-registration.js';
-import { configuredPeers, joinHostPort, type Peer } from '../cluster/node-settings.js';
+import { configuredPeers, joinHostPort, type Peer } from '../config/node-settings.js';
 import { openEdge, type Edge } from './edge.js';
-import { LiveSettings } from '../cluster/live-settings.js';
+import { LiveSettings } from '../config/live-settings.js';
 import { MessagingService } from '../leader/messaging-service.js';
 import { DiskWatermark } from './operations/disk-watermark.js';
 import { v8Heap } from './operations/heap-keeper.js';
@@ -26,7 +26,7 @@ import { type MetadataSync } from '../cluster/metadata/metadata-sync.js';
 import { openMetadataSync } from './open-metadata-sync.js';
 import { openReplica, type Replica } from './replica.js';
 import { Servers } from './servers.js';
-import { checkBrokerSettings, type BrokerSettings } from '../cluster/settings.js';
+import { checkBrokerSettings, type BrokerSettings } from '../config/settings.js';
 import { endTelemetry, pushGroupSettings } from '../api/grpc/telemetry.js';
 
 export interface BrokerOptions {

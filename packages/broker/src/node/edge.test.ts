@@ -4,7 +4,7 @@ import { type GroupAddresses } from '../cluster/nameservers/addresses.js';
 import { openEdge } from './edge.js';
 import { type DiskWatermark } from './operations/disk-watermark.js';
 import { type MemoryWatermark } from './operations/memory-watermark.js';
-import { brokerSettings } from '../cluster/settings.js';
+import { brokerSettings } from '../config/settings.js';
 import { FakeClock } from '../testing/edge-fixture.js';
 import { FakeMessaging } from '../testing/fake-messaging.js';
 

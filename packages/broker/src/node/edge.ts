@@ -16,7 +16,7 @@ import { type Messaging } from '../messaging.js';
 import { type DiskWatermark } from './operations/disk-watermark.js';
 import { type MemoryWatermark } from './operations/memory-watermark.js';
 import { EdgeProbe } from '../api/common/api-probe.js';
-import { type BrokerSettings } from '../cluster/settings.js';
+import { type BrokerSettings } from '../config/settings.js';
 import { ClientQuestions } from '../cluster/clients/client-questions.js';
 import { ClientRegistry } from '../cluster/clients/client-registry.js';
 import { SubscriptionWatch } from '../cluster/clients/subscription-watch.js';

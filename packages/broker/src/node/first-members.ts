@@ -7,7 +7,7 @@ import {
   type LogStorage,
   type PeerBook,
 } from '@raftmq/raft';
-import { configuredPeers, memberAddress, type NodeSettings } from '../cluster/node-settings.js';
+import { configuredPeers, memberAddress, type NodeSettings } from '../config/node-settings.js';
 
 const NAMESERVER_TIMEOUT_MS = 500;
 

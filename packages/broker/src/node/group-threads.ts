@@ -3,8 +3,8 @@ import { join } from 'node:path';
 import { Worker } from 'node:worker_threads';
 import { MqError } from '@raftmq/base';
 import { GroupAddresses } from '../cluster/nameservers/addresses.js';
-import { configuredPeers, memberAddress } from '../cluster/node-settings.js';
-import { type BrokerSettings } from '../cluster/settings.js';
+import { configuredPeers, memberAddress } from '../config/node-settings.js';
+import { type BrokerSettings } from '../config/settings.js';
 
 const PORT_STEP = 100;
 const PORT_MAX = 65_535;

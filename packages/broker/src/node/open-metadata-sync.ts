@@ -1,7 +1,7 @@
 import { type Clock, type Lifecycle, type Logger } from '@raftmq/base';
 import { MetadataSync } from '../cluster/metadata/metadata-sync.js';
 import { type GroupAddresses } from '../cluster/nameservers/addresses.js';
-import { type BrokerSettings } from '../cluster/settings.js';
+import { type BrokerSettings } from '../config/settings.js';
 import { type MessagingService } from '../leader/messaging-service.js';
 import { type Tables } from '../state/tables/tables.js';
 import { type Edge } from './edge.js';

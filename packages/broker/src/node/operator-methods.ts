@@ -2,7 +2,7 @@ import { setImmediate } from 'node:timers/promises';
 import { type Clock, inTurns } from '@raftmq/base';
 import { type RawMethod } from '@raftmq/rpc';
 import { type ClientQuery, listClients } from '../cluster/clients/client-list.js';
-import { type LiveSettings } from '../cluster/live-settings.js';
+import { type LiveSettings } from '../config/live-settings.js';
 import { adminContext, asResult, atLeader, here, inResult } from '../api/admin/admin-method.js';
 import { type MessagingService } from '../leader/messaging-service.js';
 import { type EdgeServices } from '../api/common/services.js';

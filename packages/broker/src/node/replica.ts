@@ -39,8 +39,8 @@ import {
   type PeerBookOptions,
 } from '@raftmq/raft';
 import { type GroupAddresses } from '../cluster/nameservers/addresses.js';
-import { joinHostPort, type Peer } from '../cluster/node-settings.js';
-import { type BrokerSettings } from '../cluster/settings.js';
+import { joinHostPort, type Peer } from '../config/node-settings.js';
+import { type BrokerSettings } from '../config/settings.js';
 import { Checkpoints } from '../state/checkpoints.js';
 import { RecentSends } from '../state/recent-sends.js';
 import { openBrokerState } from '../state/recovery.js';

@@ -9,7 +9,7 @@ import {
 } from '@raftmq/protocol';
 import { type RawMethod } from '@raftmq/rpc';
 import { type EdgeServices } from '../common/services.js';
-import { joinHostPort } from '../../cluster/node-settings.js';
+import { joinHostPort } from '../../config/node-settings.js';
 import { type SyncMetadataRequest } from '../../cluster/metadata/metadata-exchange.js';
 import {
   READ_WRITE,

@@ -15,7 +15,7 @@ import {
   readPeer,
   type NodeSettings,
   type Peer,
-} from '../../cluster/node-settings.js';
+} from '../../config/node-settings.js';
 import { type PeerCalls } from '../../cluster/peers/peer-calls.js';
 
 const ASK_TIMEOUT_MS = 2_000;

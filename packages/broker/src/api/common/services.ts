@@ -1,6 +1,6 @@
 import { errorText, LogGate, type Clock, type Logger, type MqError } from '@raftmq/base';
 import { resolveGroup, resolveTopic, type Resource } from '@raftmq/protocol';
-import { type BrokerSettings } from '../../cluster/settings.js';
+import { type BrokerSettings } from '../../config/settings.js';
 import { type Forwarder } from '../../cluster/forwarding/forwarder.js';
 import {
   type GroupDirectory,

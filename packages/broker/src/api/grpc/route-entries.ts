@@ -9,7 +9,7 @@ import {
 } from '@raftmq/protocol';
 import { READABLE, WRITABLE, type ReplicaAddress } from '../../messaging.js';
 import { type TopicGroup } from '../../cluster/nameservers/group-directory.js';
-import { routeAddressOf } from '../../cluster/node-settings.js';
+import { routeAddressOf } from '../../config/node-settings.js';
 
 /** Clients send to, and receive from, brokers with this id only. */
 const MASTER_ID = 0;

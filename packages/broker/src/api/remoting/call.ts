@@ -15,8 +15,8 @@ import {
 } from '@raftmq/rpc';
 import { type ClassicFinder } from '../../cluster/classic/classic-finder.js';
 import { type QueueOwners } from '../../cluster/classic/queue-owners.js';
-import { type LiveSettings } from '../../cluster/live-settings.js';
-import { type BrokerSettings } from '../../cluster/settings.js';
+import { type LiveSettings } from '../../config/live-settings.js';
+import { type BrokerSettings } from '../../config/settings.js';
 import { type MessagingService } from '../../leader/messaging-service.js';
 import { type MessageQueries } from '../../leader/query/message-queries.js';
 import { classicSender } from '../../leader/transactions/producers.js';

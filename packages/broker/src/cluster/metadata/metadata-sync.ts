@@ -13,7 +13,7 @@ import { newRecord, standingIn } from '../../leader/placement/placement-records.
 import { type ClusterMetadata } from '../../leader/metadata/cluster-metadata.js';
 import { decodeBrokerGroup, encodeBrokerGroup } from '../../state/tables/config-codec.js';
 import { type ReplicaAddress } from '../../messaging.js';
-import { joinHostPort } from '../node-settings.js';
+import { joinHostPort } from '../../config/node-settings.js';
 import { type PeerCalls } from '../peers/peer-calls.js';
 import {
   MetadataExchange,

@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals';
 import { loadConfig } from '@raftmq/base';
-import { parsePeers } from '../node-settings.js';
-import { brokerSettings } from '../settings.js';
+import { parsePeers } from '../../config/node-settings.js';
+import { brokerSettings } from '../../config/settings.js';
 import { GroupAddresses } from './addresses.js';
 
 const peers = '0@a:1@a:10;1@b:1@b:20;2@c:1@c:30';

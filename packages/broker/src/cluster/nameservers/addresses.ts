@@ -9,8 +9,8 @@ import {
   splitHostPort,
   storeAddress,
   type Peer,
-} from '../node-settings.js';
-import { type BrokerSettings } from '../settings.js';
+} from '../../config/node-settings.js';
+import { type BrokerSettings } from '../../config/settings.js';
 
 /**
  * Where the replicas of this group are reached: by each other as the log lists them, or `peers` while it does not; by clients as

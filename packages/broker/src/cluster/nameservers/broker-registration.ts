@@ -1,6 +1,6 @@
 import { type BrokerRegistration, type RouteTopic } from '@raftmq/protocol';
 import { type GroupAddresses } from './addresses.js';
-import { joinHostPort } from '../node-settings.js';
+import { joinHostPort } from '../../config/node-settings.js';
 import {
   READABLE,
   type Messaging,
@@ -8,7 +8,7 @@ import {
   type Standing,
   type TopicConfig,
 } from '../../messaging.js';
-import { type BrokerSettings } from '../settings.js';
+import { type BrokerSettings } from '../../config/settings.js';
 
 export interface RegistrationSource {
   readonly settings: BrokerSettings;

@@ -1,7 +1,7 @@
 import { errorText, LogGate, type Clock, type Logger } from '@raftmq/base';
 import { parseTopicType, type TopicType } from '@raftmq/protocol';
 import { type RoleStatus } from '@raftmq/raft';
-import { joinHostPort, splitHostPort } from '../node-settings.js';
+import { joinHostPort, splitHostPort } from '../../config/node-settings.js';
 import { READABLE, type Metadata, type ReplicaAddress, type TopicConfig } from '../../messaging.js';
 
 /** A broker group as far as one topic is concerned. */

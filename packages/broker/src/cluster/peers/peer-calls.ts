@@ -1,7 +1,7 @@
 import { errorText, type Logger } from '@raftmq/base';
 import { type ClusterSecret } from '@raftmq/protocol';
 import { RpcChannel } from '@raftmq/rpc';
-import { joinHostPort } from '../node-settings.js';
+import { joinHostPort } from '../../config/node-settings.js';
 import { type ReplicaAddress } from '../../messaging.js';
 
 /** Service in which replicas ask each other about their clients. */

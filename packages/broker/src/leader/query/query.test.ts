@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { ALL_MESSAGES, liteAction } from '@raftmq/protocol';
 import { MessagingService } from '../messaging-service.js';
 import { type PublishMessage } from '../../messaging.js';
-import { brokerSettings } from '../../cluster/settings.js';
+import { brokerSettings } from '../../config/settings.js';
 import { openBrokerState } from '../../state/recovery.js';
 import {
   ManualClock,

@@ -10,7 +10,7 @@ import {
 } from '@raftmq/protocol';
 import { ENTRY_HEADER_SIZE_BYTES } from '@raftmq/raft';
 import { type SentMessage, type TopicConfig } from '../../messaging.js';
-import { brokerSettings } from '../../cluster/settings.js';
+import { brokerSettings } from '../../config/settings.js';
 import { decodeCommand } from '../../state/commands/index.js';
 import { openBrokerState } from '../../state/recovery.js';
 import {

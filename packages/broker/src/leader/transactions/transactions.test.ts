@@ -9,7 +9,7 @@ import {
   type StoredMessage,
 } from '@raftmq/protocol';
 import { type SentMessage, type TopicConfig, type TransactionState } from '../../messaging.js';
-import { brokerSettings, type BrokerSettings } from '../../cluster/settings.js';
+import { brokerSettings, type BrokerSettings } from '../../config/settings.js';
 import { openBrokerState } from '../../state/recovery.js';
 import {
   ManualClock,

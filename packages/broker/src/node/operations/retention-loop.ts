@@ -2,7 +2,7 @@ import { inTurns, type CancelTimer, type Clock, type Logger, type Steps } from '
 import { type CommitLog } from '@raftmq/broker-store';
 import { type NodeId, type PeerStatus, type RaftStatus } from '@raftmq/raft';
 import { type WaitingMessage } from './waiting-messages.js';
-import { type BrokerSettings } from '../../cluster/settings.js';
+import { type BrokerSettings } from '../../config/settings.js';
 
 export interface RetentionLoopOptions {
   readonly log: Pick<CommitLog, 'retain' | 'firstPosition' | 'endPosition'>;
