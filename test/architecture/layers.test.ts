@@ -9,7 +9,7 @@ import { isTest, ofPackage, packageNames } from './sources.js';
 const ROOMS: Readonly<Record<string, readonly string[]>> = {
   base: ['.', 'config', 'disk', 'observability'],
   rpc: ['.', 'http2', 'remoting', 'client', 'server'],
-  protocol: ['model', 'stored', 'filter', 'grpc', 'classic', 'handles', 'nameserver', 'access'],
+  protocol: ['model', 'stored', 'filter', 'grpc', 'remoting', 'handles', 'nameserver', 'access'],
   raft: ['core', '.', 'log', 'driver', 'tcp'],
   'broker-store': [
     '.',

@@ -268,7 +268,7 @@ export {
   requestCode,
   SUCCESS,
   unsupportedAnswer,
-} from './classic/codes.js';
+} from './remoting/codes.js';
 export {
   classicMessage,
   decodeSendHeader,
@@ -279,8 +279,8 @@ export {
   parseProperties,
   type SendHeader,
   type SendPart,
-} from './classic/send.js';
-export { encodeTransactionCheck } from './classic/transaction-check.js';
+} from './remoting/send.js';
+export { encodeTransactionCheck } from './remoting/transaction-check.js';
 export {
   fieldsAnswer,
   jsonAnswer,
@@ -290,7 +290,7 @@ export {
   TOOLS_GROUP,
   TRACE_TOPIC,
   Values,
-} from './classic/values.js';
+} from './remoting/values.js';
 export { type GrpcRequest } from './access/attempts.js';
 export {
   FORWARDED_AGE_HEADER,

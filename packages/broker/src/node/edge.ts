@@ -20,7 +20,7 @@ import { type BrokerSettings } from '../config/settings.js';
 import { ClientQuestions } from '../cluster/clients/client-questions.js';
 import { ClientRegistry } from '../cluster/clients/client-registry.js';
 import { SubscriptionWatch } from '../cluster/clients/subscription-watch.js';
-import { ClassicFinder } from '../cluster/classic/classic-finder.js';
+import { ClassicFinder } from '../cluster/clients/remoting-finder.js';
 
 export interface EdgeOptions {
   readonly settings: BrokerSettings;

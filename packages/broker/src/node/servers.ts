@@ -40,7 +40,7 @@ import { MessageTraces } from '../leader/query/message-trace.js';
 import { type MetadataSync } from '../cluster/metadata/metadata-sync.js';
 import { type Replica } from './replica.js';
 import { type BrokerSettings } from '../config/settings.js';
-import { QueueOwners } from '../cluster/classic/queue-owners.js';
+import { QueueOwners } from '../cluster/clients/orderly-lock-table.js';
 import { RemotingDoor } from '../api/remoting/remoting-api.js';
 
 /** Part of the clean stop that open calls get to finish. */

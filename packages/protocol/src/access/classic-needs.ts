@@ -1,7 +1,7 @@
 import { type Frame } from '@raftmq/rpc';
-import { type requestCode } from '../classic/codes.js';
-import { decodeSendHeader } from '../classic/send.js';
-import { Values } from '../classic/values.js';
+import { type requestCode } from '../remoting/codes.js';
+import { decodeSendHeader } from '../remoting/send.js';
+import { Values } from '../remoting/values.js';
 import {
   NO_PERMISSIONS,
   onCluster,

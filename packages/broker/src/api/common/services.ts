@@ -16,7 +16,7 @@ import { type ClientQuestions } from '../../cluster/clients/client-questions.js'
 import { type ClientRegistry } from '../../cluster/clients/client-registry.js';
 import { type SubscriptionWatch } from '../../cluster/clients/subscription-watch.js';
 import { type EdgeCall } from '../../cluster/forwarding/edge-call.js';
-import { type ClassicFinder } from '../../cluster/classic/classic-finder.js';
+import { type ClassicFinder } from '../../cluster/clients/remoting-finder.js';
 
 /** Everything that handlers work with. Made once by the wiring. */
 export interface EdgeServices {

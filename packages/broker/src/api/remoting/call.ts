@@ -13,8 +13,8 @@ import {
   type FrameContent,
   type RemotingConnection,
 } from '@raftmq/rpc';
-import { type ClassicFinder } from '../../cluster/classic/classic-finder.js';
-import { type QueueOwners } from '../../cluster/classic/queue-owners.js';
+import { type ClassicFinder } from '../../cluster/clients/remoting-finder.js';
+import { type QueueOwners } from '../../cluster/clients/orderly-lock-table.js';
 import { type LiveSettings } from '../../config/live-settings.js';
 import { type BrokerSettings } from '../../config/settings.js';
 import { type MessagingService } from '../../leader/messaging-service.js';

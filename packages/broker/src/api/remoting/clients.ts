@@ -1,8 +1,8 @@
 import { isMqError, MqError } from '@raftmq/base';
 import { jsonAnswer, retryTopic, SUCCESS, TOOLS_GROUP, Values } from '@raftmq/protocol';
 import { type FrameContent, type RemotingConnection } from '@raftmq/rpc';
-import { type Membership } from '../../cluster/classic/classic-clients.js';
-import { type QueueClaim } from '../../cluster/classic/queue-owners.js';
+import { type Membership } from '../../cluster/clients/remoting-clients.js';
+import { type QueueClaim } from '../../cluster/clients/orderly-lock-table.js';
 import { openGroupTopic, type Call, type Methods, type RemotingServices } from './call.js';
 
 /** Who is there, and who owns which queue. */

@@ -13,7 +13,7 @@ import {
   type MessageFilter,
 } from '@raftmq/protocol';
 import { type Frame, type FrameContent } from '@raftmq/rpc';
-import { type Subscription } from '../../cluster/classic/classic-clients.js';
+import { type Subscription } from '../../cluster/clients/remoting-clients.js';
 import { type GroupQueue, type OffsetQuery } from '../../messaging.js';
 import { groupBehaviour, reportUnexpected } from '../common/services.js';
 import {

@@ -21,9 +21,9 @@ import {
   type RemotingConnection,
   type RemotingHandler,
 } from '@raftmq/rpc';
-import { type ClientSearch } from '../../cluster/classic/classic-clients.js';
-import { type FrameQuestion } from '../../cluster/classic/classic-finder.js';
-import { type QueueClaim } from '../../cluster/classic/queue-owners.js';
+import { type ClientSearch } from '../../cluster/clients/remoting-clients.js';
+import { type FrameQuestion } from '../../cluster/clients/remoting-finder.js';
+import { type QueueClaim } from '../../cluster/clients/orderly-lock-table.js';
 import { edgeCall } from '../../cluster/forwarding/edge-call.js';
 import { isNotAvailable } from '../../cluster/forwarding/forwarder.js';
 import { PEER_SERVICE } from '../../cluster/peers/peer-calls.js';

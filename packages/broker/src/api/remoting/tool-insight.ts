@@ -8,7 +8,7 @@ import {
   SUCCESS,
 } from '@raftmq/protocol';
 import { encodeFrame, type FrameContent } from '@raftmq/rpc';
-import { type ClassicClient } from '../../cluster/classic/classic-clients.js';
+import { type ClassicClient } from '../../cluster/clients/remoting-clients.js';
 import { recordOf } from '../../leader/query/found-message.js';
 import { type ResetTarget } from '../../messaging.js';
 import { MINUTE } from '../common/traffic.js';

@@ -2,7 +2,7 @@ import { SUCCESS } from '@raftmq/protocol';
 import { decodeFrame, type FrameContent } from '@raftmq/rpc';
 import { producerGroupOf, type ProducerLink } from '../../leader/transactions/producers.js';
 import { type PeerCalls } from '../peers/peer-calls.js';
-import { ClassicClients, type ClassicClient, type ClientSearch } from './classic-clients.js';
+import { ClassicClients, type ClassicClient, type ClientSearch } from './remoting-clients.js';
 
 /** A classic client, and the replica that it is connected to. */
 export interface ReachableClient extends ClassicClient {
