@@ -18,7 +18,7 @@ const common = {
 /** @type {import('jest').Config} */
 module.exports = {
   // A busy machine is slow, not broken: this only ends what would never end. What waits for something has a limit of its
-  // own that says for what (`eventually` in packages/testkit).
+  // own that says for what (`eventually` in packages/simulator).
   testTimeout: 600_000,
   testSequencer: '<rootDir>/test/sequencer.js',
   projects: [

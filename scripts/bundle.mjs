@@ -12,7 +12,7 @@ const PROGRAMS = {
   'packages/cli/bundle/broker': 'packages/broker/src/main.ts',
   'packages/cli/bundle/namesrv': 'packages/namesrv/src/main.ts',
   'packages/cli/bundle/main': 'packages/cli/src/main.ts',
-  'packages/cli/bundle/sim': 'packages/testkit/src/sim/run/main.ts',
+  'packages/cli/bundle/sim': 'packages/simulator/src/sim/run/main.ts',
   'packages/cli/bundle/chaos': 'chaos/src/main.ts',
   // What `raftmq chaos` finds beside itself.
   'packages/cli/bundle/chaos-client': 'chaos/src/clients/main.ts',

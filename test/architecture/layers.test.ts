@@ -9,7 +9,8 @@ import { isTest, ofPackage, packageNames } from './sources.js';
 const ROOMS: Readonly<Record<string, readonly string[]>> = {
   base: ['.', 'config', 'disk', 'observability'],
   rpc: ['.', 'http2', 'remoting', 'client', 'server'],
-  protocol: ['model', 'stored', 'filter', 'grpc', 'remoting', 'handles', 'nameserver', 'access'],
+  protocol: ['model', 'stored', 'filter', 'grpc', 'remoting', 'handles', 'nameserver'],
+  auth: ['.'],
   raft: ['core', '.', 'log', 'driver', 'tcp'],
   'broker-store': [
     '.',
@@ -23,9 +24,10 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
   ],
   namesrv: ['.'],
   broker: ['.', 'state', 'leader', 'config', 'cluster', 'api', 'node'],
-  client: ['.', 'consumer', 'producer', 'admin', 'mirror', 'migration'],
-  cli: ['.', 'dev', 'bench', 'commands'],
-  testkit: ['embedded', 'model', 'sim', 'suites', 'fixtures'],
+  client: ['.', 'consumer', 'producer', 'admin'],
+  cli: ['.', 'dev', 'bench', 'mirror', 'migrate', 'commands'],
+  testkit: ['embedded'],
+  simulator: ['model', 'sim', 'suites', 'fixtures'],
 };
 /** What other packages, the command and tests load; these see every room. */
 const ENTRIES = /^(index|internal|main)\.ts$|(^|\/)testing\//;

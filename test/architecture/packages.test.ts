@@ -8,14 +8,16 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   base: [],
   rpc: ['base'],
   protocol: ['base', 'rpc'],
+  auth: ['base', 'rpc', 'protocol'],
   raft: ['base'],
   'broker-store': ['base', 'protocol', 'raft'],
-  namesrv: ['base', 'rpc', 'protocol', 'raft'],
-  broker: ['base', 'rpc', 'protocol', 'raft', 'broker-store'],
+  namesrv: ['base', 'rpc', 'protocol', 'auth', 'raft'],
+  broker: ['base', 'rpc', 'protocol', 'auth', 'raft', 'broker-store'],
   client: ['base', 'rpc', 'protocol'],
   // Backups are commit logs and saved states, also where no broker runs.
-  cli: ['base', 'protocol', 'client', 'broker-store'],
-  testkit: ['base', 'rpc', 'protocol', 'raft', 'broker-store', 'namesrv', 'broker', 'client'],
+  cli: ['base', 'rpc', 'protocol', 'client', 'broker-store'],
+  testkit: ['base', 'broker', 'client'],
+  simulator: ['base', 'rpc', 'protocol', 'raft', 'broker-store', 'namesrv', 'broker', 'client'],
 };
 
 /** Exports that nobody imports, and why they are there. */
@@ -41,7 +43,7 @@ describe('doors between packages open one way', () => {
       .filter((source) => !isForTests(source))
       .filter(({ path }) => readFileSync(join(root, path), 'utf8').includes('new RpcServer('));
     expect(serving.map(({ path }) => path)).toEqual([
-      'packages/protocol/src/access/guarded-server.ts',
+      'packages/auth/src/guarded-server.ts',
       // It has no methods, and only says where the others are.
       'packages/rpc/src/server/signpost.ts',
     ]);
@@ -54,7 +56,7 @@ describe('doors between packages open one way', () => {
           if (target === null) return false;
           const [, other, door] = /^@raftmq\/([^/]+)(\/.*)?$/.exec(specifier) ?? [];
           if (other === undefined) return !target.startsWith(`packages/${name}/`);
-          const allowed = DOORS[name]!.includes(other) || (isTest(source) && other === 'testkit');
+          const allowed = DOORS[name]!.includes(other) || (isTest(source) && other === 'simulator');
           const open = door === '/internal' || (door === '/testing' && isForTests(source));
           return !allowed || (door !== undefined && !open);
         })
@@ -111,7 +113,7 @@ describe('doors between packages open one way', () => {
 
   test('only settings tables and entry points read the environment', () => {
     const reading = sources
-      .filter((source) => !['', 'testkit'].includes(source.owner) && !isTest(source))
+      .filter((source) => !['', 'simulator'].includes(source.owner) && !isTest(source))
       .filter(({ text }) => /process\.env\b/.test(text))
       .map(({ path }) => path);
     expect(reading.filter((path) => !/\/(main|config)\.ts$/.test(path))).toEqual([]);

@@ -93,7 +93,7 @@ export const isTest = ({ path }: Source): boolean => path.endsWith('.test.ts');
 
 /** Stand-ins and fixtures are kept out of what is published: whoever imports them must be kept out too. */
 export const isForTests = (source: Source): boolean =>
-  isTest(source) || source.path.includes('/testing/') || source.owner === 'testkit';
+  isTest(source) || source.path.includes('/testing/') || source.owner === 'simulator';
 
 export const ofPackage = (name: string): readonly Source[] =>
   sources.filter(({ owner }) => owner === name);

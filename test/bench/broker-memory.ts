@@ -1,4 +1,4 @@
-import { type DevCluster } from '@raftmq/testkit/internal';
+import { type DevCluster } from '@raftmq/simulator';
 
 const MIB = 1024 * 1024;
 

@@ -21,7 +21,7 @@ import {
   liteAction,
 } from '@raftmq/protocol';
 import { RpcChannel } from '@raftmq/rpc';
-import { DevCluster, raftmq } from '@raftmq/testkit/internal';
+import { DevCluster, raftmq } from '@raftmq/simulator';
 import { say } from '../say.js';
 
 const { values } = parseArgs({

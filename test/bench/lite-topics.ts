@@ -7,7 +7,7 @@
  */
 import { parseArgs } from 'node:util';
 import { AdminClient, Producer, SimpleConsumer } from '@raftmq/client';
-import { DevCluster } from '@raftmq/testkit/internal';
+import { DevCluster } from '@raftmq/simulator';
 import { brokerMemory } from './broker-memory.js';
 import { say } from '../say.js';
 

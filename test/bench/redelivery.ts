@@ -11,7 +11,7 @@
 import { parseArgs } from 'node:util';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Producer, SimpleConsumer } from '@raftmq/client';
-import { DevCluster } from '@raftmq/testkit/internal';
+import { DevCluster } from '@raftmq/simulator';
 import { SimpleConsumer as OfficialConsumer, type MessageView } from 'rocketmq-client-nodejs';
 
 const INVISIBLE_MS = 5_000;

@@ -12,7 +12,7 @@
 import { availableParallelism, loadavg } from 'node:os';
 import { parseArgs } from 'node:util';
 import { Producer, SimpleConsumer, type MessageView } from '@raftmq/client';
-import { DevCluster } from '@raftmq/testkit/internal';
+import { DevCluster } from '@raftmq/simulator';
 import { brokerMemory } from './broker-memory.js';
 import { say } from '../say.js';
 

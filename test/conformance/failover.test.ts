@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
-import { DevCluster, eventually } from '@raftmq/testkit/internal';
+import { DevCluster, eventually } from '@raftmq/simulator';
 
 /* Load of the official Node.js SDK through many kills, one after the other; RAFTMQ_TEST_KILLS says how many. */
 

@@ -5,15 +5,10 @@ import { afterAll, beforeAll, beforeEach, describe, expect, test } from '@jest/g
 import { loadConfig, MqError, silentLogger, systemClock } from '@raftmq/base';
 import { Broker, brokerSettings } from '@raftmq/broker';
 import { Namesrv, namesrvSettings } from '@raftmq/namesrv';
-import {
-  ClusterSecret,
-  decodeStatusResponse,
-  NAMESRV_SERVICE,
-  requestCode,
-  type Attempt,
-} from '@raftmq/protocol';
+import { ClusterSecret, type Attempt } from '@raftmq/auth';
+import { decodeStatusResponse, NAMESRV_SERVICE, requestCode } from '@raftmq/protocol';
 import { HEALTH_SERVICE, loadService, RpcChannel, type RpcError } from '@raftmq/rpc';
-import { eventually } from '@raftmq/testkit/internal';
+import { eventually } from '@raftmq/simulator';
 import {
   ClassicClient,
   heartbeatOf,

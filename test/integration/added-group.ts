@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { loopbackPortIsFree, PortAllocator, V8_THREADS, type BrokerPorts } from '@raftmq/cli';
-import { type DevCluster, eventually, RAFTMQ } from '@raftmq/testkit/internal';
+import { type DevCluster, eventually, RAFTMQ } from '@raftmq/simulator';
 
 export interface AddedGroup {
   readonly endpoints: string;

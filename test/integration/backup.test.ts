@@ -9,7 +9,7 @@ import {
   type MessageView,
   type TransactionResolution,
 } from '@raftmq/client';
-import { eventually, raftmq } from '@raftmq/testkit/internal';
+import { eventually, raftmq } from '@raftmq/simulator';
 import { LocalGroup } from './local-group.js';
 
 const LONG_MS = 600_000;

@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { DevCluster } from '@raftmq/testkit/internal';
+import { DevCluster } from '@raftmq/simulator';
 
 test('bench pull and bench consume get what bench produce sent, and end with it', async () => {
   const cluster = await DevCluster.start({ replicas: 1 });

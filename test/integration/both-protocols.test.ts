@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { AdminClient, SimpleConsumer, type MessageView } from '@raftmq/client';
 import { requestCode } from '@raftmq/protocol';
-import { eventually } from '@raftmq/testkit/internal';
+import { eventually } from '@raftmq/simulator';
 import { ClassicClient, messagesIn, pullFields, type Fields } from './classic-client.js';
 import { LocalGroup } from './local-group.js';
 

@@ -12,7 +12,7 @@ import {
   type ReceivedMessage,
 } from '@raftmq/protocol';
 import { isRpcError, RpcChannel } from '@raftmq/rpc';
-import { eventually } from '@raftmq/testkit/internal';
+import { eventually } from '@raftmq/simulator';
 import { LocalGroup } from './local-group.js';
 
 /* Three replicas in this process: a client that knows one of them must not notice which of them leads. */

@@ -6,7 +6,7 @@ import { createServer, type AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { loopbackPortIsFree, PortAllocator } from '@raftmq/cli';
-import { eventually, raftmq } from '@raftmq/testkit/internal';
+import { eventually, raftmq } from '@raftmq/simulator';
 
 /* The built program as a process: its exit codes, its one line on stdout, its one line of complaint. */
 

@@ -15,7 +15,7 @@ import { connect, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type Broker } from '@raftmq/broker';
-import { eventually } from '@raftmq/testkit/internal';
+import { eventually } from '@raftmq/simulator';
 import { startBroker } from './local-group.js';
 
 /* One replica, driven as any gRPC client would: with the interface files and nothing else of ours. */

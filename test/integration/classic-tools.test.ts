@@ -6,7 +6,7 @@ import { loadConfig, silentLogger } from '@raftmq/base';
 import { loopbackPortIsFree, PortAllocator } from '@raftmq/cli';
 import { SimpleConsumer } from '@raftmq/client';
 import { Namesrv, namesrvSettings } from '@raftmq/namesrv';
-import { eventually } from '@raftmq/testkit/internal';
+import { eventually } from '@raftmq/simulator';
 import { batchOf, ClassicClient, pullFields, sendFields } from './classic-client.js';
 import { startBroker } from './local-group.js';
 

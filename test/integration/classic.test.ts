@@ -5,7 +5,7 @@ import { createPrng, loadConfig, silentLogger } from '@raftmq/base';
 import { AdminClient, Producer, SimpleConsumer, type MessageView } from '@raftmq/client';
 import { decodeOffsetMessageId, type StoredMessage } from '@raftmq/protocol';
 import { encodeFrame, type Frame } from '@raftmq/rpc';
-import { eventually } from '@raftmq/testkit/internal';
+import { eventually } from '@raftmq/simulator';
 import {
   ClassicClient,
   batchOf,

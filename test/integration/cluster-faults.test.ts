@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, test } from '@jest/globals';
 import { renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { DevCluster, raftmq, type ClusterNode } from '@raftmq/testkit/internal';
+import { DevCluster, raftmq, type ClusterNode } from '@raftmq/simulator';
 import { expectStored, Load, send, settledDigests } from './group.js';
 
 let cluster: DevCluster | undefined;

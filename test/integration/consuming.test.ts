@@ -12,7 +12,7 @@ import {
   RejectedMessage,
   SimpleConsumer,
 } from '@raftmq/client';
-import { DevCluster, eventually } from '@raftmq/testkit/internal';
+import { DevCluster, eventually } from '@raftmq/simulator';
 
 /* Three replicas as processes, and consumers of our package: pull, push, broadcasting, resets, dead letters. */
 

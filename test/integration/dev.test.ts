@@ -4,7 +4,7 @@ import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync }
 import { writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { eventually, raftmq } from '@raftmq/testkit/internal';
+import { eventually, raftmq } from '@raftmq/simulator';
 
 /* `raftmq dev` as a process: however it ends, no node stays behind and holds ports, and no temporary directory. */
 

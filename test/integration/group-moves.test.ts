@@ -1,7 +1,7 @@
 import { afterAll, expect, test } from '@jest/globals';
 import { AdminClient, Producer, SimpleConsumer } from '@raftmq/client';
 import { answerCode } from '@raftmq/protocol';
-import { DevCluster, eventually } from '@raftmq/testkit/internal';
+import { DevCluster, eventually } from '@raftmq/simulator';
 import { addGroup } from './added-group.js';
 import { ClassicClient, sendFields } from './classic-client.js';
 

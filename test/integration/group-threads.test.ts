@@ -1,7 +1,7 @@
 import { afterEach, expect, test } from '@jest/globals';
 import { readdirSync } from 'node:fs';
 import { AdminClient, Producer, SimpleConsumer } from '@raftmq/client';
-import { eventually } from '@raftmq/testkit/internal';
+import { eventually } from '@raftmq/simulator';
 import { Machines } from './machines.js';
 
 const machines = new Machines();

@@ -7,7 +7,7 @@ import {
   runNode,
   type DevCluster,
   type RaftStatus,
-} from '@raftmq/testkit/internal';
+} from '@raftmq/simulator';
 
 const program = (name: string): string => join(__dirname, '..', 'conformance', 'node-sdk', name);
 

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { existsSync, readdirSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { DevCluster, eventually, raftmq, type ClusterNode } from '@raftmq/testkit/internal';
+import { DevCluster, eventually, raftmq, type ClusterNode } from '@raftmq/simulator';
 import { expectStored, send, settledDigests } from './group.js';
 
 // Replicas that their leader's log cannot bring up to date any more (docs/adr/0011-installation.md).

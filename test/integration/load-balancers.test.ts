@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { afterEach, expect, test } from '@jest/globals';
 import { loopbackPortIsFree, PortAllocator } from '@raftmq/cli';
 import { Producer, SimpleConsumer } from '@raftmq/client';
-import { eventually } from '@raftmq/testkit/internal';
+import { eventually } from '@raftmq/simulator';
 import { startBroker } from './local-group.js';
 
 /* The settings in docs/load-balancers.md as they are written there, but for addresses and the number of connections, which

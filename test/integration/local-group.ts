@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { loadConfig, silentLogger, systemClock } from '@raftmq/base';
 import { Broker, brokerSettings } from '@raftmq/broker';
 import { loopbackPortIsFree, PortAllocator, type BrokerPorts } from '@raftmq/cli';
-import { eventually } from '@raftmq/testkit/internal';
+import { eventually } from '@raftmq/simulator';
 
 type Flags = Readonly<Record<string, string>>;
 

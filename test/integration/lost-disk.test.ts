@@ -1,7 +1,7 @@
 import { afterEach, expect, test } from '@jest/globals';
 import { cpSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import { DevCluster, eventually } from '@raftmq/testkit/internal';
+import { DevCluster, eventually } from '@raftmq/simulator';
 import { expectStored, replicas, send, settledDigests } from './group.js';
 
 let cluster: DevCluster | undefined;

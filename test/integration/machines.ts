@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { loopbackPortIsFree, PortAllocator, V8_THREADS, type BrokerPorts } from '@raftmq/cli';
 import { AdminClient } from '@raftmq/client';
-import { eventually } from '@raftmq/testkit/internal';
+import { eventually } from '@raftmq/simulator';
 
 const RAFTMQ = join(dirname(require.resolve('@raftmq/cli')), '..', 'bin', 'raftmq.js');
 const HOST = '127.0.0.1';

@@ -2,7 +2,7 @@ import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { AdminClient, Producer, SimpleConsumer, type MessageTrace } from '@raftmq/client';
-import { eventually } from '@raftmq/testkit/internal';
+import { eventually } from '@raftmq/simulator';
 import { LocalGroup } from './local-group.js';
 
 /* Messages are found, and traced, at any replica of a group of three: after a failover, and after the index was lost. */

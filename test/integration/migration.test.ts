@@ -2,10 +2,10 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { silentLogger } from '@raftmq/base';
-import { Migration } from '@raftmq/client/internal';
+import { Migration } from '@raftmq/cli';
 import { fieldsAnswer, jsonAnswer, requestCode } from '@raftmq/protocol';
 import { RemotingClient, RpcServer, type Frame, type FrameContent } from '@raftmq/rpc';
-import { DevCluster, eventually, RAFTMQ, raftmq } from '@raftmq/testkit/internal';
+import { DevCluster, eventually, RAFTMQ, raftmq } from '@raftmq/simulator';
 import { batchOf, ClassicClient, heartbeatOf, pullFields } from './classic-client.js';
 
 /* RaftMQ stands in for the old cluster. With Apache RocketMQ: test/conformance/classic/migration.ts. */

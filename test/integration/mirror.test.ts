@@ -1,7 +1,7 @@
 import { spawn } from 'node:child_process';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { AdminClient, type MessageView, Producer, SimpleConsumer } from '@raftmq/client';
-import { DevCluster, eventually, RAFTMQ, raftmq } from '@raftmq/testkit/internal';
+import { DevCluster, eventually, RAFTMQ, raftmq } from '@raftmq/simulator';
 
 /* Two clusters of different shapes. Each topic is read by a consumer group of its name. */
 

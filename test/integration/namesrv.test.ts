@@ -10,7 +10,7 @@ import {
   type RegistrationAck,
 } from '@raftmq/protocol';
 import { RpcChannel, type RpcStream } from '@raftmq/rpc';
-import { eventually } from '@raftmq/testkit/internal';
+import { eventually } from '@raftmq/simulator';
 
 const closers: (() => Promise<void> | void)[] = [];
 

@@ -1,6 +1,6 @@
 import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
 import { AdminClient, Producer, SimpleConsumer, type TopicInfo } from '@raftmq/client';
-import { eventually, raftmq } from '@raftmq/testkit/internal';
+import { eventually, raftmq } from '@raftmq/simulator';
 import { LocalGroup } from './local-group.js';
 
 /* The commands of those who look after a cluster, against a group of three. */

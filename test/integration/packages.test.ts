@@ -12,7 +12,7 @@ import {
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { promisify } from 'node:util';
-import { DevCluster } from '@raftmq/testkit/internal';
+import { DevCluster } from '@raftmq/simulator';
 import {
   examplesOf,
   firstExamples,
@@ -63,7 +63,7 @@ test('`npx raftmq` runs a cluster, sends and receives', () => {
 test('the client has types', async () => {
   writeFileSync(
     join(folder, 'typed.ts'),
-    `import { Producer, type SendReceipt } from '@raftmq/client';
+    `import { Producer, type SendReceipt, SimpleConsumer } from '@raftmq/client';
      export const send = (producer: Producer): Promise<SendReceipt> => producer.send({ topic: 't', body: 'x' });`,
   );
   const options = ['--noEmit', '--strict', '--module', 'nodenext', '--target', 'es2022'];
@@ -126,8 +126,7 @@ async function runExample(example: Example): Promise<string> {
 
 /** A program that fails when the broker refuses the filter. */
 function receiverWith(sql: string): string {
-  return `import { SimpleConsumer } from '@raftmq/client';
-    const subscriptions = { filtered: { sql: ${JSON.stringify(sql)} } };
+  return `    const subscriptions = { filtered: { sql: ${JSON.stringify(sql)} } };
     const consumer = new SimpleConsumer({ endpoints: '127.0.0.1:8081', group: 'sql', subscriptions, awaitMs: 100 });
     await consumer.start();
     await consumer.receive(1, 30_000);

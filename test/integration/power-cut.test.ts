@@ -2,7 +2,7 @@ import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { mkdtempSync, readdirSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { DevCluster, eventually, type ClusterNode } from '@raftmq/testkit/internal';
+import { DevCluster, eventually, type ClusterNode } from '@raftmq/simulator';
 import { expectStored, replicas, send, settledDigests } from './group.js';
 
 /*

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type Broker } from '@raftmq/broker';
 import { AdminClient } from '@raftmq/client';
-import { eventually, runNode } from '@raftmq/testkit/internal';
+import { eventually, runNode } from '@raftmq/simulator';
 import { startBroker } from './local-group.js';
 
 /*

@@ -3,7 +3,7 @@ import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { AdminClient, Producer, SimpleConsumer, type ReplicaChange } from '@raftmq/client';
-import { eventually, raftmq } from '@raftmq/testkit/internal';
+import { eventually, raftmq } from '@raftmq/simulator';
 import { Machines, type Machine } from './machines.js';
 
 const TOPIC = 'orders';

@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { AdminClient, Producer, type MessageInput, type MessageView } from '@raftmq/client';
 import { topicTypes } from '@raftmq/protocol';
-import { DevCluster } from '@raftmq/testkit/internal';
+import { DevCluster } from '@raftmq/simulator';
 import { consumeAll } from '../soak/consume-all.js';
 
 /* A topic of each type, named as its type, on two broker groups. */

@@ -5,7 +5,7 @@ import { afterEach, expect, test } from '@jest/globals';
 import { systemClock } from '@raftmq/base';
 import { type Broker } from '@raftmq/broker';
 import { AdminClient, Producer, SimpleConsumer } from '@raftmq/client';
-import { eventually } from '@raftmq/testkit/internal';
+import { eventually } from '@raftmq/simulator';
 import { startBroker } from './local-group.js';
 
 const HOUR_MS = 3_600_000;

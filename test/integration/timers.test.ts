@@ -1,7 +1,7 @@
 import { afterEach, expect, test } from '@jest/globals';
 import { isMqError } from '@raftmq/base';
 import { Producer, SimpleConsumer } from '@raftmq/client';
-import { DevCluster, eventually } from '@raftmq/testkit/internal';
+import { DevCluster, eventually } from '@raftmq/simulator';
 
 const TOPIC = 'Later';
 

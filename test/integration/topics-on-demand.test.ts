@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import { DevCluster } from '@raftmq/testkit/internal';
+import { DevCluster } from '@raftmq/simulator';
 import { Producer } from '@raftmq/client';
 
 /* A topic that nobody created has queues at all broker groups from its first message on, as one of `topic create`. */

@@ -15,7 +15,7 @@ import {
   type Status,
 } from '@raftmq/protocol';
 import { RpcChannel } from '@raftmq/rpc';
-import { eventually } from '@raftmq/testkit/internal';
+import { eventually } from '@raftmq/simulator';
 import { startBroker } from './local-group.js';
 
 /* Two broker groups of one replica: some SDKs bring their decision to a broker that never saw the message. */

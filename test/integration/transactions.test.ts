@@ -7,7 +7,7 @@ import {
   type Transaction,
   type TransactionResolution,
 } from '@raftmq/client';
-import { eventually } from '@raftmq/testkit/internal';
+import { eventually } from '@raftmq/simulator';
 import { LocalGroup } from './local-group.js';
 
 /* Three replicas in this process, and producers that know one of them each: whichever leads must not matter. */

@@ -7,7 +7,7 @@ import { afterEach, expect, test } from '@jest/globals';
 import { loadConfig, silentLogger } from '@raftmq/base';
 import { type Broker } from '@raftmq/broker';
 import { Namesrv, namesrvSettings } from '@raftmq/namesrv';
-import { eventually } from '@raftmq/testkit/internal';
+import { eventually } from '@raftmq/simulator';
 import { startBroker } from './local-group.js';
 
 /* An official SDK that is given a port of the cluster which is not for it. With TLS the Node.js SDK wants a certificate that it

@@ -1,6 +1,6 @@
 import { type GroupConfig, type TopicConfig } from '@raftmq/broker/internal';
 import { ALL_MESSAGES, parseMessageFilter, tagFilter, type MessageFilter } from '@raftmq/protocol';
-import { type LoggedMessage, type SeenDelivery } from '@raftmq/testkit/internal';
+import { type LoggedMessage, type SeenDelivery } from '@raftmq/simulator';
 
 const READ_WRITE = 6;
 /** What a model run sends to. */

@@ -7,7 +7,7 @@ import {
 } from '@raftmq/broker/internal';
 import { ManualClock, settle, SingleNode } from '@raftmq/broker/testing';
 import { messageType, transactionSource, type RetryPolicy } from '@raftmq/protocol';
-import { BrokerWatch } from '@raftmq/testkit/internal';
+import { BrokerWatch } from '@raftmq/simulator';
 import { LiteClients } from './lite-clients.js';
 import { GROUPS, placeOf, TOPICS, type Handle, type ModelGroup } from './model-groups.js';
 import { OffsetOperations } from './offset-operations.js';

@@ -1,7 +1,7 @@
 import { type Prng } from '@raftmq/base';
 import { type MessagingService } from '@raftmq/broker/internal';
 import { type ManualClock } from '@raftmq/broker/testing';
-import { type BrokerWatch } from '@raftmq/testkit/internal';
+import { type BrokerWatch } from '@raftmq/simulator';
 
 /** What the parts of a model run work with. */
 export interface ModelTools {

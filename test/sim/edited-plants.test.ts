@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { raftmq } from '@raftmq/testkit/internal';
+import { raftmq } from '@raftmq/simulator';
 
 // `raftmq sim --plant all` has the others too.
 test.each(['votes-twice,vote-forgotten', 'longest-log-wins,tail-not-rewritten'])(

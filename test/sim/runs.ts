@@ -7,7 +7,7 @@ import {
   type RunOptions,
   type RunResult,
   type WorkloadName,
-} from '@raftmq/testkit/internal';
+} from '@raftmq/simulator';
 import { TestWorker } from '../workers/test-worker.js';
 import { type SeedAnswer } from './seed-worker.js';
 

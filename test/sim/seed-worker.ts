@@ -1,4 +1,4 @@
-import { failureReport, runSeed, type RunOptions, type RunResult } from '@raftmq/testkit/internal';
+import { failureReport, runSeed, type RunOptions, type RunResult } from '@raftmq/simulator';
 import { serve } from '../workers/serve.js';
 
 /** What a seed did, and the report for whoever looks into its failure. */

@@ -1,5 +1,5 @@
 import { describe, expect, it } from '@jest/globals';
-import { type Plant } from '@raftmq/testkit/internal';
+import { type Plant } from '@raftmq/simulator';
 import { baseSeed, expectClean, foundWithin, knownSeeds } from './runs.js';
 
 const FRESH_SEEDS = 200;

@@ -10,7 +10,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { AdminClient } from '@raftmq/client';
-import { DevCluster } from '@raftmq/testkit/internal';
+import { DevCluster } from '@raftmq/simulator';
 import { type AddedGroup, addGroup } from '../integration/added-group.js';
 import { judge, SteadyLoad } from './steady-load.js';
 

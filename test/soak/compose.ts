@@ -13,7 +13,7 @@ import { createInterface } from 'node:readline';
 import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { AdminClient } from '@raftmq/client';
-import { eventually } from '@raftmq/testkit/internal';
+import { eventually } from '@raftmq/simulator';
 import { CHECKOUT } from '../checkout.js';
 import { buildImage, composeUp, containerOf, docker, NETWORK } from './docker/containers.js';
 import { checkDashboard } from './docker/dashboard.js';

@@ -13,7 +13,7 @@
 import { fork, type ChildProcess } from 'node:child_process';
 import { parseArgs } from 'node:util';
 import { Producer, SimpleConsumer } from '@raftmq/client';
-import { DevCluster } from '@raftmq/testkit/internal';
+import { DevCluster } from '@raftmq/simulator';
 import { say } from '../say.js';
 
 const TOPIC = 'OrderSoak';

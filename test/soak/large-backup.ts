@@ -13,7 +13,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { Producer } from '@raftmq/client';
-import { DevCluster } from '@raftmq/testkit/internal';
+import { DevCluster } from '@raftmq/simulator';
 import { consumeAll } from './consume-all.js';
 import { compareReplicas, output, RAFTMQ, secondsSince, verdict } from './programs.js';
 import { say } from '../say.js';

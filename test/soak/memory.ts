@@ -5,7 +5,7 @@
  *   npm run build && node .build/test/soak/memory.js [--minutes 60]
  */
 import { parseArgs } from 'node:util';
-import { DevCluster } from '@raftmq/testkit/internal';
+import { DevCluster } from '@raftmq/simulator';
 import { useOf } from '../bench/peers/loads.js';
 import { say } from '../say.js';
 import { bench, verdict } from './programs.js';

@@ -9,7 +9,7 @@
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { createPrng, type Prng } from '@raftmq/base';
-import { DevCluster, eventually } from '@raftmq/testkit/internal';
+import { DevCluster, eventually } from '@raftmq/simulator';
 import { metricSum, sendMutatedFrames } from '../integration/mutated-frames.js';
 import { say } from '../say.js';
 

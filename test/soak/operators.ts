@@ -12,7 +12,7 @@ import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { AdminClient, Producer } from '@raftmq/client';
 import { RpcChannel } from '@raftmq/rpc';
-import { DevCluster, eventually, raftmq } from '@raftmq/testkit/internal';
+import { DevCluster, eventually, raftmq } from '@raftmq/simulator';
 import { say } from '../say.js';
 
 const TOPICS = 20_000;

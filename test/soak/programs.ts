@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { AdminClient } from '@raftmq/client';
-import { eventually } from '@raftmq/testkit/internal';
+import { eventually } from '@raftmq/simulator';
 import { CHECKOUT } from '../checkout.js';
 import { say } from '../say.js';
 

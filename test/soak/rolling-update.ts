@@ -14,7 +14,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { eventually } from '@raftmq/testkit/internal';
+import { eventually } from '@raftmq/simulator';
 import { CHECKOUT } from '../checkout.js';
 import { goSdk } from '../conformance/harness/go.js';
 import { javaSdk } from '../conformance/harness/java.js';

@@ -9,14 +9,8 @@ import {
   type Logger,
 } from '@raftmq/base';
 import { Health, newSignpost, protoMethods, type RpcStream } from '@raftmq/rpc';
-import {
-  Gate,
-  GuardedServer,
-  NAMESRV_SERVICE,
-  type BrokerRegistration,
-  type Policy,
-  type RegistrationAck,
-} from '@raftmq/protocol';
+import { Gate, GuardedServer, type Policy } from '@raftmq/auth';
+import { NAMESRV_SERVICE, type BrokerRegistration, type RegistrationAck } from '@raftmq/protocol';
 import { KvConfig } from './kv-config.js';
 import { namesrvMetrics, NamesrvProbe } from './probe.js';
 import { RouteTable } from './route-table.js';

@@ -1,5 +1,5 @@
 import { type ProbedMetric } from '@raftmq/base';
-import { type GuardedServer } from '@raftmq/protocol';
+import { type GuardedServer } from '@raftmq/auth';
 import { type KvConfig } from './kv-config.js';
 import { type RouteTable } from './route-table.js';
 

@@ -1,16 +1,7 @@
 import { errorText, MqError, type Clock, type Logger } from '@raftmq/base';
 import { loadService, type ProtoHandlers, type RpcStream } from '@raftmq/rpc';
-import {
-  NAMESRV_SERVICE,
-  onCluster,
-  onTopic,
-  type BrokerRegistration,
-  type GroupRoute,
-  type GrpcDoor,
-  type GrpcRequest,
-  type Need,
-  type RegistrationAck,
-} from '@raftmq/protocol';
+import { onCluster, onTopic, type GrpcDoor, type GrpcRequest, type Need } from '@raftmq/auth';
+import { NAMESRV_SERVICE, type BrokerRegistration, type GroupRoute, type RegistrationAck } from '@raftmq/protocol';
 import { type NamesrvProbe } from './probe.js';
 import { type RouteTable } from './route-table.js';
 

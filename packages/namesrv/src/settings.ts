@@ -1,5 +1,5 @@
 import { count, flag, logSettings, MqError, ms, text, type SettingsOf } from '@raftmq/base';
-import { accessSettings } from '@raftmq/protocol';
+import { accessSettings } from '@raftmq/auth';
 
 /** All settings of a NameServer. */
 export const namesrvSettings = {

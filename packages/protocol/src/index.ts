@@ -291,21 +291,3 @@ export {
   TRACE_TOPIC,
   Values,
 } from './remoting/values.js';
-export { type GrpcRequest } from './access/attempts.js';
-export {
-  FORWARDED_AGE_HEADER,
-  FORWARDED_GROUP_HEADER,
-  FORWARDED_HEADER,
-  FORWARDED_PEER_HEADER,
-  ClusterSecret,
-} from './access/cluster-secret.js';
-export { accessSettings, Gate, type Attempt, type Policy } from './access/gate.js';
-export { GuardedServer, type GrpcDoor } from './access/guarded-server.js';
-export {
-  onCluster,
-  onGroup,
-  onTopic,
-  type Action,
-  type Need,
-  type Permission,
-} from './access/permission.js';

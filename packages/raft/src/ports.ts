@@ -4,7 +4,7 @@ import { type HardState, type NodeId, type PeerMessage, type Role } from './core
 
 /**
  * The replicated log on one replica. Reads see every entry handed to `append`, durable or not.
- * The broker's CommitLog implements it; `testkit` has the contract suite.
+ * The broker's CommitLog implements it; `simulator` has the contract suite.
  */
 export interface LogStorage {
   /** First index still held; 1 on a fresh log, lastIndex + 1 when empty. */

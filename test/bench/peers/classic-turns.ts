@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { setTimeout as pause } from 'node:timers/promises';
-import { ClassicBroker } from '@raftmq/client/internal';
+import { ClassicBroker } from '@raftmq/cli';
 import { RemotingClient } from '@raftmq/rpc';
 import { javaClient, useOf } from './loads.js';
 import { BACKLOG, QUEUES } from './bare-server.js';

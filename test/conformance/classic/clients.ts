@@ -9,7 +9,7 @@
  * Ends with exit code 0 only when everything worked.
  */
 import { parseArgs } from 'node:util';
-import { DevCluster, eventually } from '@raftmq/testkit/internal';
+import { DevCluster, eventually } from '@raftmq/simulator';
 import { builtJava, javaWith, type Java, type Running } from './java.js';
 import { say } from '../../say.js';
 

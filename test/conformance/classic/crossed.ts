@@ -11,7 +11,7 @@ import assert from 'node:assert/strict';
 import { parseArgs } from 'node:util';
 import { gzipSync } from 'node:zlib';
 import { AdminClient, Producer } from '@raftmq/client';
-import { DevCluster, eventually } from '@raftmq/testkit/internal';
+import { DevCluster, eventually } from '@raftmq/simulator';
 import { say } from '../../say.js';
 import { javaWith, type Java } from './java.js';
 import {

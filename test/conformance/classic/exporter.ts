@@ -9,7 +9,7 @@
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { loopbackPortIsFree, PortAllocator } from '@raftmq/cli';
-import { DevCluster, eventually } from '@raftmq/testkit/internal';
+import { DevCluster, eventually } from '@raftmq/simulator';
 import { say } from '../../say.js';
 import { CHECKOUT, javaWith, launch } from './java.js';
 

@@ -6,7 +6,7 @@
  * Ends with exit code 0 only when exactly the messages came that should.
  */
 import { join } from 'node:path';
-import { DevCluster } from '@raftmq/testkit/internal';
+import { DevCluster } from '@raftmq/simulator';
 import { build } from '../harness/build.js';
 import { CHECKOUT, launch } from './java.js';
 import { say } from '../../say.js';

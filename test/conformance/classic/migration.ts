@@ -6,7 +6,7 @@
  *
  * Ends with exit code 0 only when each message was consumed once, here or there, in order and as it was sent.
  */
-import { DevCluster, eventually, RAFTMQ } from '@raftmq/testkit/internal';
+import { DevCluster, eventually, RAFTMQ } from '@raftmq/simulator';
 import { install, JARS } from '../../bench/peers/install.js';
 import { runIsolated, workIsolated } from '../../bench/peers/isolated.js';
 import { rocketMq } from '../../bench/peers/systems.js';

@@ -7,7 +7,7 @@
  * `--show` prints what they print. Ends with exit code 0 only when each printed what it should, and both printed the same but for
  * the differences that `mqadmin-differences.ts` lists.
  */
-import { DevCluster, eventually } from '@raftmq/testkit/internal';
+import { DevCluster, eventually } from '@raftmq/simulator';
 import { install, JARS } from '../../bench/peers/install.js';
 import { runIsolated, workIsolated } from '../../bench/peers/isolated.js';
 import { rocketMq, SYNC_GROUP } from '../../bench/peers/systems.js';

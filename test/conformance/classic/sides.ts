@@ -1,5 +1,5 @@
 import { PushConsumer, Producer, ConsumeResult, type MessageView } from 'rocketmq-client-nodejs';
-import { eventually } from '@raftmq/testkit/internal';
+import { eventually } from '@raftmq/simulator';
 import { type Running } from './java.js';
 
 export type Kind = 'normal' | 'ordered' | 'delayed' | 'transactional';

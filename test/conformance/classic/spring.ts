@@ -3,7 +3,7 @@
  *
  *   npm run build && node .build/test/conformance/classic/spring.js
  */
-import { DevCluster } from '@raftmq/testkit/internal';
+import { DevCluster } from '@raftmq/simulator';
 import { say } from '../../say.js';
 import { javaWith } from './java.js';
 

@@ -1,6 +1,6 @@
 import { spawnSync } from 'node:child_process';
 import { AdminClient } from '@raftmq/client';
-import { DevCluster } from '@raftmq/testkit/internal';
+import { DevCluster } from '@raftmq/simulator';
 import { type Scenario } from './scenarios.js';
 
 /** The cluster that the programs run against. */

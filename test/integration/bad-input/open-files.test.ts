@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from '@jest/globals';
 import { Producer } from '@raftmq/client';
-import { eventually, RAFTMQ } from '@raftmq/testkit/internal';
+import { eventually, RAFTMQ } from '@raftmq/simulator';
 
 const OPEN_FILES_MAX = 256;
 const FLAGS =

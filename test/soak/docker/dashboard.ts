@@ -1,7 +1,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
-import { eventually } from '@raftmq/testkit/internal';
+import { eventually } from '@raftmq/simulator';
 import { CHECKOUT } from '../../checkout.js';
 import { verdict } from '../programs.js';
 

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { closeSync, mkdirSync, openSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { eventually } from '@raftmq/testkit/internal';
+import { eventually } from '@raftmq/simulator';
 import { output, RAFTMQ, secondsSince, verdict } from '../programs.js';
 import { environmentOf, podOf, type Manifests, type Pod, type Probe } from './manifests.js';
 import { PodNetwork } from './pod-network.js';

@@ -1,7 +1,8 @@
 import { commitLogSettings } from '@raftmq/broker-store';
 import { checkRaftCoreConfig, raftCoreSettings, raftDriverSettings } from '@raftmq/raft';
 import { MqError, type SettingsOf } from '@raftmq/base';
-import { accessSettings, parseDelayLevels } from '@raftmq/protocol';
+import { accessSettings } from '@raftmq/auth';
+import { parseDelayLevels } from '@raftmq/protocol';
 import { checkNodeSettings, nodeSettings } from './node-settings.js';
 import { messagingServiceSettings } from '../leader/settings.js';
 import { timerSettings } from '../leader/timers/settings.js';

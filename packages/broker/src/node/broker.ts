@@ -7,7 +7,7 @@ import {
   type DiskUsage,
   type Logger,
 } from '@raftmq/base';
-import { Gate, type Policy } from '@raftmq/protocol';
+import { Gate, type Policy } from '@raftmq/auth';
 import { GroupClock, type RoleStatus } from '@raftmq/raft';
 import { GroupAddresses } from '../cluster/nameservers/addresses.js';
 import { brokerRegistration, TopicLists } from '../cluster/nameservers/broker-registration.js';

@@ -1,5 +1,6 @@
 import { type Clock, type Lifecycle, type Logger } from '@raftmq/base';
-import { NameserverClient, type ClusterSecret } from '@raftmq/protocol';
+import { type ClusterSecret } from '@raftmq/auth';
+import { NameserverClient } from '@raftmq/protocol';
 import { type RoleStatus } from '@raftmq/raft';
 import { type RpcChannel } from '@raftmq/rpc';
 import { type GroupAddresses } from '../cluster/nameservers/addresses.js';

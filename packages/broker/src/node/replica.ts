@@ -27,7 +27,7 @@ import {
   type Identity,
   type QueueIndex,
 } from '@raftmq/broker-store';
-import { type Gate } from '@raftmq/protocol';
+import { type Gate } from '@raftmq/auth';
 import {
   BootManifest,
   type GroupClock,

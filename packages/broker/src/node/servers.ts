@@ -10,7 +10,8 @@ import {
   type Clock,
   type Logger,
 } from '@raftmq/base';
-import { GuardedServer, parseDelayLevels, type Gate } from '@raftmq/protocol';
+import { GuardedServer, type Gate } from '@raftmq/auth';
+import { parseDelayLevels } from '@raftmq/protocol';
 import { type GroupClock } from '@raftmq/raft';
 import { Health, newSignpost, protoMethods } from '@raftmq/rpc';
 import { adminDoor } from '../api/admin/admin-method.js';

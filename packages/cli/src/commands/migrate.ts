@@ -1,5 +1,5 @@
 import { setTimeout as pause } from 'node:timers/promises';
-import { Migration } from '@raftmq/client/internal';
+import { Migration } from '../migrate/migration.js';
 import { type Command, JSON_OPTION } from '../command.js';
 
 const ROUND_PAUSE_MS = 1_000;

@@ -6,7 +6,7 @@ import {
   ObservabilityServer,
   silentLogger,
 } from '@raftmq/base';
-import { Mirror, type MirrorStatus } from '@raftmq/client/internal';
+import { Mirror, type MirrorStatus } from '../mirror/mirror.js';
 import { type Command, JSON_OPTION, type ParsedOptions } from '../command.js';
 import { CLIENT_OPTIONS, tlsOf } from '../connection.js';
 

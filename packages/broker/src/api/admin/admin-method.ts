@@ -1,5 +1,6 @@
 import { isMqError, MqError } from '@raftmq/base';
-import { statusCode, statusOf, type GrpcDoor } from '@raftmq/protocol';
+import { type GrpcDoor } from '@raftmq/auth';
+import { statusCode, statusOf } from '@raftmq/protocol';
 import { loadService, RpcError, type ProtoMethod, type RawMethod } from '@raftmq/rpc';
 import { edgeCall, requireOwnGroup, type EdgeCall } from '../../cluster/forwarding/edge-call.js';
 import { reportUnexpected, type EdgeServices } from '../common/services.js';

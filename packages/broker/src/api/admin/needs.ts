@@ -1,4 +1,4 @@
-import { onCluster, onGroup, onTopic, type Action, type Need } from '@raftmq/protocol';
+import { onCluster, onGroup, onTopic, type Action, type Need } from '@raftmq/auth';
 
 /** Each method knows which of these its request has. */
 export interface Names {

@@ -1,15 +1,6 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
-import {
-  decodeSendMessageRequest,
-  decodeSendMessageResponse,
-  encodeSendMessageRequest,
-  encodeSendOkResponse,
-  fifoBrokerGroup,
-  messageType,
-  statusCode,
-  type SendResponse,
-  FORWARDED_HEADER,
-} from '@raftmq/protocol';
+import { FORWARDED_HEADER } from '@raftmq/auth';
+import { decodeSendMessageRequest, decodeSendMessageResponse, encodeSendMessageRequest, encodeSendOkResponse, fifoBrokerGroup, messageType, statusCode, type SendResponse } from '@raftmq/protocol';
 import { RpcError, type RpcChannel } from '@raftmq/rpc';
 import { callContext, callUnary, EdgeFixture } from '../../testing/edge-fixture.js';
 import { testMessage } from '../../testing/service-fixture.js';

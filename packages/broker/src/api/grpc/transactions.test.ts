@@ -1,17 +1,7 @@
 import { afterEach, describe, expect, test } from '@jest/globals';
 import { MqError } from '@raftmq/base';
-import {
-  decodeStatusResponse,
-  encodeEndTransactionRequest,
-  encodeStatusResponse,
-  OK_STATUS,
-  statusCode,
-  transactionResolution,
-  transactionSource,
-  type EndTransactionRequest,
-  type Status,
-  FORWARDED_HEADER,
-} from '@raftmq/protocol';
+import { FORWARDED_HEADER } from '@raftmq/auth';
+import { decodeStatusResponse, encodeEndTransactionRequest, encodeStatusResponse, OK_STATUS, statusCode, transactionResolution, transactionSource, type EndTransactionRequest, type Status } from '@raftmq/protocol';
 import { RpcError, type RpcChannel } from '@raftmq/rpc';
 import { UNKNOWN_TRANSACTION } from '../../leader/transactions/decisions.js';
 import {

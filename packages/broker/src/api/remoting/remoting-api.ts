@@ -1,14 +1,6 @@
 import { errorTable, isMqError, MqError } from '@raftmq/base';
-import {
-  answerCode,
-  failureAnswer,
-  FORWARDED_GROUP_HEADER,
-  requestCode,
-  statusCode,
-  statusOf,
-  unsupportedAnswer,
-  Values,
-} from '@raftmq/protocol';
+import { FORWARDED_GROUP_HEADER } from '@raftmq/auth';
+import { answerCode, failureAnswer, requestCode, statusCode, statusOf, unsupportedAnswer, Values } from '@raftmq/protocol';
 import {
   decodeFrame,
   encodeFrame,

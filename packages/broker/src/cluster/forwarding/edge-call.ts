@@ -1,13 +1,6 @@
 import { MqError, type Clock } from '@raftmq/base';
-import {
-  FORWARDED_AGE_HEADER,
-  FORWARDED_GROUP_HEADER,
-  FORWARDED_HEADER,
-  FORWARDED_PEER_HEADER,
-  parseClientLanguage,
-  type BodyDigestName,
-  type ClientLanguage,
-} from '@raftmq/protocol';
+import { FORWARDED_AGE_HEADER, FORWARDED_GROUP_HEADER, FORWARDED_HEADER, FORWARDED_PEER_HEADER } from '@raftmq/auth';
+import { parseClientLanguage, type BodyDigestName, type ClientLanguage } from '@raftmq/protocol';
 import { type CallContext } from '@raftmq/rpc';
 
 /** A request travels from the replica that the client knows to the one that can answer, and no further. */

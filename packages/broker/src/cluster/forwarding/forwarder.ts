@@ -6,13 +6,8 @@ import {
   type CancelTimer,
   type Clock,
 } from '@raftmq/base';
-import {
-  FORWARDED_AGE_HEADER,
-  FORWARDED_HEADER,
-  FORWARDED_GROUP_HEADER,
-  FORWARDED_PEER_HEADER,
-  peekStatusCode,
-} from '@raftmq/protocol';
+import { FORWARDED_AGE_HEADER, FORWARDED_HEADER, FORWARDED_GROUP_HEADER, FORWARDED_PEER_HEADER } from '@raftmq/auth';
+import { peekStatusCode } from '@raftmq/protocol';
 import { type RoleStatus } from '@raftmq/raft';
 import { isRpcError, rpcErrorToMqError, type RpcChannel, type StreamWriter } from '@raftmq/rpc';
 import { FORWARD_HOPS_MAX, type EdgeCall } from './edge-call.js';

@@ -1,5 +1,5 @@
 import { errorText, type Logger } from '@raftmq/base';
-import { type ClusterSecret } from '@raftmq/protocol';
+import { type ClusterSecret } from '@raftmq/auth';
 import { RpcChannel } from '@raftmq/rpc';
 import { joinHostPort } from '../../config/node-settings.js';
 import { type ReplicaAddress } from '../../messaging.js';

@@ -1,4 +1,4 @@
-import { groupOfGroupTopic, retryTopic } from '../model/names.js';
+import { groupOfGroupTopic, retryTopic } from '@raftmq/protocol';
 
 /** What is done to a resource, by RocketMQ's names. */
 export type Action = 'Pub' | 'Sub' | 'Create' | 'Update' | 'Delete' | 'Get' | 'List';

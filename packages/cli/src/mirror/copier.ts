@@ -1,17 +1,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
-import {
-  fifoBrokerGroup,
-  messageType,
-  type MessageType,
-  type OutgoingMessage,
-  transactionResolution,
-} from '@raftmq/protocol';
-import { type ClientCore } from '../client-core.js';
-import { MessageView } from '../consumer/message-view.js';
-import { RejectedMessage } from '../consumer/push-consumer.js';
-import { SendDispatcher } from '../producer/dispatcher.js';
-import { TransactionEnder } from '../producer/transaction.js';
-import { callFailure } from '../status-error.js';
+import { MessageView, RejectedMessage } from '@raftmq/client';
+import { type ClientCore, SendDispatcher, TransactionEnder, callFailure } from '@raftmq/client/internal';
+import { fifoBrokerGroup, messageType, type MessageType, type OutgoingMessage, transactionResolution } from '@raftmq/protocol';
 import { decodeOrigin, encodeOrigin, ORIGIN_PROPERTY } from './origin.js';
 
 const ATTEMPTS = 3;

@@ -1,7 +1,5 @@
 import { type Frame } from '@raftmq/rpc';
-import { type requestCode } from '../remoting/codes.js';
-import { decodeSendHeader } from '../remoting/send.js';
-import { Values } from '../remoting/values.js';
+import { type requestCode, decodeSendHeader, Values } from '@raftmq/protocol';
 import {
   NO_PERMISSIONS,
   onCluster,

@@ -10,7 +10,7 @@ import {
   type RpcServerOptions,
   type RpcStream,
 } from '@raftmq/rpc';
-import { failureAnswer } from '../remoting/codes.js';
+import { failureAnswer } from '@raftmq/protocol';
 import { ClassicAttempt, GrpcAttempt, type GrpcEntrance, type GrpcRequest } from './attempts.js';
 import { type DoorName, type Gate } from './gate.js';
 import { NO_PERMISSIONS, type Need } from './permission.js';

@@ -1,5 +1,5 @@
 import { type CallContext, type Frame } from '@raftmq/rpc';
-import { requestCode } from '../remoting/codes.js';
+import { requestCode } from '@raftmq/protocol';
 import { CLASSIC_NEEDS, UNKNOWN_NEED } from './classic-needs.js';
 import {
   callWords,

@@ -1,18 +1,9 @@
 import { setMaxListeners } from 'node:events';
 import { isDeepStrictEqual } from 'node:util';
 import { errorText, MqError } from '@raftmq/base';
-import {
-  clientType,
-  deadLetterTopic,
-  isGroupTopic,
-  PARKED_TRANSACTIONS_TOPIC,
-} from '@raftmq/protocol';
-import { type ConsumerGroupInfo, type TopicInfo } from '../admin/model.js';
-import { ClientCore } from '../client-core.js';
-import { OffsetCalls } from '../consumer/offset-calls.js';
-import { PushConsumer } from '../consumer/push-consumer.js';
-import { clientLimits, type ClientOptions } from '../options.js';
-import { defaultProducerSettings } from '../settings.js';
+import { type ConsumerGroupInfo, type TopicInfo, PushConsumer, type ClientOptions } from '@raftmq/client';
+import { ClientCore, OffsetCalls, clientLimits, defaultProducerSettings } from '@raftmq/client/internal';
+import { clientType, deadLetterTopic, isGroupTopic, PARKED_TRANSACTIONS_TOPIC } from '@raftmq/protocol';
 import { type ClusterSight, MirrorSide, type SeenQueue } from './cluster-sight.js';
 import { Copier } from './copier.js';
 import { type Copy, translateOffsets } from './offsets.js';

@@ -1,14 +1,6 @@
 import { MqError } from '@raftmq/base';
-import { AdminClient } from '../admin/admin-client.js';
-import {
-  type ConsumerGroupInfo,
-  type ConsumerGroupStatus,
-  type TopicInfo,
-  type TopicStatus,
-} from '../admin/model.js';
-import { type PullQueue, queueKey } from '../consumer/offset-calls.js';
-import { type ClientOptions } from '../options.js';
-import { callFailure } from '../status-error.js';
+import { AdminClient, type ConsumerGroupInfo, type ConsumerGroupStatus, type TopicInfo, type TopicStatus, type PullQueue, type ClientOptions } from '@raftmq/client';
+import { queueKey, callFailure } from '@raftmq/client/internal';
 
 const GROUPS_AT_ONCE = 16;
 
