@@ -6,7 +6,7 @@ import { isTest, ofPackage, packageNames } from './sources.js';
  * The rooms of each package, lowest first: a file imports from its own room and from those before it, types included. `.`
  * are the files that lie beside the rooms.
  */
-const ROOMS: Readonly<Record<string, readonly string[]>> = {
+const LAYERS: Readonly<Record<string, readonly string[]>> = {
   base: ['.', 'config', 'disk', 'observability'],
   rpc: ['.', 'http2', 'remoting', 'client', 'server'],
   protocol: ['model', 'stored', 'filter', 'grpc', 'remoting', 'handles', 'nameserver'],
@@ -35,19 +35,19 @@ const ENTRIES = /^(index|internal|main)\.ts$|(^|\/)testing\//;
 type Edge = readonly [from: string, to: string];
 
 /** What is left when everything is taken away, again and again, that nobody imports or that imports nothing. */
-function circles(edges: readonly Edge[]): string[] {
+function cycles(edges: readonly Edge[]): string[] {
   const importing = new Set(edges.map(([from]) => from));
   const imported = new Set(edges.map(([, to]) => to));
   const left = edges.filter(([from, to]) => from !== to && imported.has(from) && importing.has(to));
-  if (left.length < edges.length) return circles(left);
+  if (left.length < edges.length) return cycles(left);
   return [...new Set(left.map(([from, to]) => `${from} -> ${to}`))];
 }
 
 describe.each(packageNames)('inside %s', (name) => {
   const start = `packages/${name}/src/`;
-  const isRoom = (path: string): boolean => path.startsWith(start) && !ENTRIES.test(inside(path));
+  const isLayer = (path: string): boolean => path.startsWith(start) && !ENTRIES.test(inside(path));
   const inside = (path: string): string => path.slice(start.length);
-  const files = ofPackage(name).filter((source) => !isTest(source) && isRoom(source.path));
+  const files = ofPackage(name).filter((source) => !isTest(source) && isLayer(source.path));
   const edges = files.flatMap(({ path, imports }) =>
     imports
       .filter(({ target }) => target?.startsWith(start))
@@ -55,19 +55,19 @@ describe.each(packageNames)('inside %s', (name) => {
   );
 
   test('rooms import only from rooms below', () => {
-    const rooms = ROOMS[name]!;
-    const roomOf = (file: string): string => (file.includes('/') ? file.split('/')[0]! : '.');
-    expect([...new Set(files.map(({ path }) => roomOf(inside(path))))].sort()).toEqual(
-      [...rooms].sort(),
+    const layers = LAYERS[name]!;
+    const layerOf = (file: string): string => (file.includes('/') ? file.split('/')[0]! : '.');
+    expect([...new Set(files.map(({ path }) => layerOf(inside(path))))].sort()).toEqual(
+      [...layers].sort(),
     );
     const level = (file: string): number =>
-      ENTRIES.test(file) ? Infinity : rooms.indexOf(roomOf(file));
+      ENTRIES.test(file) ? Infinity : layers.indexOf(layerOf(file));
     expect(edges.filter(([from, to]) => level(to) > level(from))).toEqual([]);
   });
 
   test('no files and no folders import each other in a circle', () => {
-    expect(circles(edges)).toEqual([]);
-    expect(circles(edges.map(([from, to]) => [dirname(from), dirname(to)]))).toEqual([]);
+    expect(cycles(edges)).toEqual([]);
+    expect(cycles(edges.map(([from, to]) => [dirname(from), dirname(to)]))).toEqual([]);
   });
 });
 
@@ -78,5 +78,5 @@ test('circles are found', () => {
     ['c', 'b'],
     ['c', 'd'],
   ];
-  expect(circles(edges)).toEqual(['b -> c', 'c -> b']);
+  expect(cycles(edges)).toEqual(['b -> c', 'c -> b']);
 });

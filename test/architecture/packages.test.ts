@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { isForTests, isTest, ofPackage, packageNames, root, sources } from './sources.js';
 
 /** Which packages of ours each package may import; `docs/architecture.md` says the same in words. */
-const DOORS: Readonly<Record<string, readonly string[]>> = {
+const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   base: [],
   rpc: ['base'],
   protocol: ['base', 'rpc'],
@@ -34,7 +34,7 @@ const manifestOf = (name: string): string =>
 
 describe('doors between packages open one way', () => {
   test('every package is on the map', () => {
-    expect(packageNames).toEqual(Object.keys(DOORS).sort());
+    expect(packageNames).toEqual(Object.keys(ALLOWED_IMPORTS).sort());
   });
 
   test('every server stands behind the gate', () => {
@@ -45,7 +45,7 @@ describe('doors between packages open one way', () => {
     expect(serving.map(({ path }) => path)).toEqual([
       'packages/auth/src/guarded-server.ts',
       // It has no methods, and only says where the others are.
-      'packages/rpc/src/server/signpost.ts',
+      'packages/rpc/src/server/wrong-port-responder.ts',
     ]);
   });
 
@@ -54,11 +54,11 @@ describe('doors between packages open one way', () => {
       source.imports
         .filter(({ specifier, target }) => {
           if (target === null) return false;
-          const [, other, door] = /^@raftmq\/([^/]+)(\/.*)?$/.exec(specifier) ?? [];
+          const [, other, entryPoint] = /^@raftmq\/([^/]+)(\/.*)?$/.exec(specifier) ?? [];
           if (other === undefined) return !target.startsWith(`packages/${name}/`);
-          const allowed = DOORS[name]!.includes(other) || (isTest(source) && other === 'simulator');
-          const open = door === '/internal' || (door === '/testing' && isForTests(source));
-          return !allowed || (door !== undefined && !open);
+          const allowed = ALLOWED_IMPORTS[name]!.includes(other) || (isTest(source) && other === 'simulator');
+          const open = entryPoint === '/internal' || (entryPoint === '/testing' && isForTests(source));
+          return !allowed || (entryPoint !== undefined && !open);
         })
         .map(({ specifier }) => `${source.path}: ${specifier}`),
     );
@@ -73,7 +73,7 @@ describe('doors between packages open one way', () => {
       const bundled = name === 'cli' ? manifest['devDependencies'] : {};
       const dependencies = { ...manifest['dependencies'], ...bundled };
       const ours = Object.keys(dependencies).filter((one) => one.startsWith('@raftmq/'));
-      expect(ours.filter((one) => !DOORS[name]!.includes(one.slice('@raftmq/'.length)))).toEqual(
+      expect(ours.filter((one) => !ALLOWED_IMPORTS[name]!.includes(one.slice('@raftmq/'.length)))).toEqual(
         [],
       );
       const imported = ofPackage(name)
@@ -146,10 +146,10 @@ test('what is exported, somebody imports', () => {
   const unused = sources
     .filter((source) => source.owner !== '' && !isTest(source))
     .flatMap(({ path, text, exports }) => {
-      const isDoor = /\/src\/(index|internal)\.ts$/.test(path);
+      const isEntryPoint = /\/src\/(index|internal)\.ts$/.test(path);
       // Types may be exported beside what is made of them.
       const isType = (name: string): boolean =>
-        !isDoor && new RegExp(`^export (interface|type) ${name}\\b`, 'm').test(text);
+        !isEntryPoint && new RegExp(`^export (interface|type) ${name}\\b`, 'm').test(text);
       return exports
         .filter((name) => !used.has(`${path} ${name}`) && !isType(name))
         .filter((name) => UNASKED[path]?.includes(name) !== true)

@@ -45,11 +45,11 @@ const namesIn = (list: string, side: 0 | -1): string[] =>
 function targetOf(from: string, specifier: string): string | null {
   if (specifier.startsWith('.'))
     return posix.join(dirname(from), specifier).replace(/\.js$/, '.ts');
-  const [, name, door = ''] = /^@raftmq\/([^/]+)(?:\/(.+))?$/.exec(specifier) ?? [];
+  const [, name, entryPoint = ''] = /^@raftmq\/([^/]+)(?:\/(.+))?$/.exec(specifier) ?? [];
   if (name === undefined) return null;
   const manifest = readFileSync(join(root, 'packages', name, 'package.json'), 'utf8');
   const { exports } = JSON.parse(manifest) as { exports: Record<string, { source: string }> };
-  const file = exports[door === '' ? '.' : `./${door}`]?.source ?? door;
+  const file = exports[entryPoint === '' ? '.' : `./${entryPoint}`]?.source ?? entryPoint;
   return posix.join('packages', name, file);
 }
 

@@ -5,7 +5,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, test } from '@jest/g
 import { loadConfig, MqError, silentLogger, systemClock } from '@raftmq/base';
 import { Broker, brokerSettings } from '@raftmq/broker';
 import { Namesrv, namesrvSettings } from '@raftmq/namesrv';
-import { ClusterSecret, type Attempt } from '@raftmq/auth';
+import { ClusterSecret, type AuthRequest } from '@raftmq/auth';
 import { decodeStatusResponse, NAMESRV_SERVICE, requestCode } from '@raftmq/protocol';
 import { HEALTH_SERVICE, loadService, RpcChannel, type RpcError } from '@raftmq/rpc';
 import { eventually } from '@raftmq/simulator';
@@ -87,15 +87,15 @@ function outcomeOf(
 }
 
 describe('a policy', () => {
-  let policy: (attempt: Attempt) => MqError | null;
+  let policy: (attempt: AuthRequest) => MqError | null;
   let broker: Broker;
   let namesrv: Namesrv;
   const addressOf = (node: string): string =>
     node === 'broker' ? broker.grpcAddress : `127.0.0.1:${namesrv.port}`;
-  const refused = (node: string, door: string): Promise<number> =>
+  const refused = (node: string, api: string): Promise<number> =>
     metricSum(
       [`127.0.0.1:${(node === 'broker' ? broker : namesrv).metricsPort}`],
-      new RegExp(`access_refused_total.*"${door}"`),
+      new RegExp(`access_refused_total.*"${api}"`),
     );
 
   beforeAll(async () => {
@@ -123,14 +123,14 @@ describe('a policy', () => {
     ['broker', 'health', HEALTH_SERVICE, 'UNAUTHENTICATED'],
     ['namesrv', 'namesrv', NAMESRV_SERVICE, 'UNAUTHENTICATED'],
     ['namesrv', 'health', HEALTH_SERVICE, 'UNAUTHENTICATED'],
-  ])('refuses every method at the %s, door %s', async (node, door, service, status) => {
+  ])('refuses every method at the %s, door %s', async (node, api, service, status) => {
     const signed = channelTo(addressOf(node), secretOf('a').signCall);
     const names = [...loadService(service).keys()];
     for (const name of names)
       expect(await outcomeOf(signed, [service, name])).toMatch(
         new RegExp(`^${status}: .*not ${name}$`),
       );
-    expect(await refused(node, door)).toBe(names.length);
+    expect(await refused(node, api)).toBe(names.length);
   });
 
   test.each(['broker', 'namesrv'])('refuses every classic request at the %s', async (node) => {

@@ -73,9 +73,9 @@ test('it says when it serves, refuses a second process on its data, and stops wi
   first.child.kill('SIGTERM');
   expect(await first.ended).toMatchObject({ code: 0, complaint: '' });
 
-  const stranger = await run(...serving('one'), '--group', 'broker-b').ended;
-  expect(stranger.code).toBe(1);
-  expect(stranger.complaint).toMatch(/broker-a.*broker-b/);
+  const unknownPeer = await run(...serving('one'), '--group', 'broker-b').ended;
+  expect(unknownPeer.code).toBe(1);
+  expect(unknownPeer.complaint).toMatch(/broker-a.*broker-b/);
 });
 
 test('it does not say that it is ready while /readyz does not; its log is text, or JSON', async () => {

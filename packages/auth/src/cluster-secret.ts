@@ -44,7 +44,7 @@ export function callWords(path: string, header: (name: string) => string | null)
   return words;
 }
 
-/** What the brokers and NameServers of a cluster know, and no client. It never travels (docs/adr/0023-one-gate.md). */
+/** What the brokers and NameServers of a cluster know, and no client. It never travels (docs/adr/0023-one-authorizer.md). */
 export class ClusterSecret {
   readonly #keys: readonly KeyObject[];
   readonly #nonce = randomBytes(NONCE_BYTES);

@@ -11,15 +11,15 @@ import {
   type RpcStream,
 } from '@raftmq/rpc';
 import { failureAnswer } from '@raftmq/protocol';
-import { ClassicAttempt, GrpcAttempt, type GrpcEntrance, type GrpcRequest } from './attempts.js';
-import { type DoorName, type Gate } from './gate.js';
-import { NO_PERMISSIONS, type Need } from './permission.js';
+import { RemotingAuthRequest, GrpcAuthRequest, type GrpcApiMethod, type GrpcRequest } from './auth-requests.js';
+import { type ApiName, type Authorizer } from './authorizer.js';
+import { NO_PERMISSIONS, type RequiredPermissions } from './permission.js';
 
 /** A gRPC service, to the gate. */
-export interface GrpcDoor {
-  readonly name: DoorName;
+export interface GrpcApi {
+  readonly name: ApiName;
   /** By the name of a method; undefined = nobody has said, and it cannot be opened. */
-  readonly needOf: (method: string) => Need<GrpcRequest> | undefined;
+  readonly needOf: (method: string) => RequiredPermissions<GrpcRequest> | undefined;
   /** The one answer to a call that is refused. Left out: it ends with the error's gRPC status. */
   readonly refusal?: (error: MqError, context: CallContext) => Buffer;
 }
@@ -29,15 +29,15 @@ export class GuardedServer {
   /** Ports, connections and counters; methods come in by {@link open} alone. */
   readonly rpc: Omit<RpcServer, 'register' | 'registerProto'>;
   readonly #server: RpcServer;
-  readonly #gate: Gate;
+  readonly #authorizer: Authorizer;
 
-  constructor(gate: Gate, options: RpcServerOptions & { readonly remoting: RemotingHandler }) {
+  constructor(authorizer: Authorizer, options: RpcServerOptions & { readonly remoting: RemotingHandler }) {
     const { remoting } = options;
-    this.#gate = gate;
+    this.#authorizer = authorizer;
     this.rpc = this.#server = new RpcServer({
       ...options,
       remoting: (request, connection) => {
-        const refusal = gate.refusalOf(new ClassicAttempt(request, connection.peer));
+        const refusal = authorizer.refusalOf(new RemotingAuthRequest(request, connection.peer));
         return refusal === null
           ? remoting(request, connection)
           : Promise.resolve(failureAnswer(refusal));
@@ -46,12 +46,12 @@ export class GuardedServer {
   }
 
   /** Serves methods of a door, which knows what each of them needs (asserted). */
-  open(door: GrpcDoor, methods: readonly RawMethod[]): void {
+  open(api: GrpcApi, methods: readonly RawMethod[]): void {
     for (const raw of methods) {
       const method = raw.path.slice(raw.path.lastIndexOf('/') + 1);
-      const need = door.needOf(method);
-      assert(need !== undefined, `the door ${door.name} says what ${method} needs`);
-      this.#server.register(this.#guarded(raw, door, { door: door.name, method, need }));
+      const need = api.needOf(method);
+      assert(need !== undefined, `the door ${api.name} says what ${method} needs`);
+      this.#server.register(this.#guarded(raw, api, { api: api.name, method, need }));
     }
   }
 
@@ -61,11 +61,11 @@ export class GuardedServer {
     this.open({ name: 'health', needOf: () => NO_PERMISSIONS }, methods);
   }
 
-  #guarded(raw: RawMethod, door: GrpcDoor, entrance: GrpcEntrance): RawMethod {
-    const gate = this.#gate;
+  #guarded(raw: RawMethod, api: GrpcApi, apiMethod: GrpcApiMethod): RawMethod {
+    const authorizer = this.#authorizer;
     const answerTo = (error: MqError, context: CallContext): Buffer => {
-      if (door.refusal === undefined) throw error;
-      return door.refusal(error, context);
+      if (api.refusal === undefined) throw error;
+      return api.refusal(error, context);
     };
     switch (raw.kind) {
       case 'unary':
@@ -73,7 +73,7 @@ export class GuardedServer {
           kind: 'unary',
           path: raw.path,
           handler: (request: Buffer, context: CallContext) => {
-            const refusal = gate.refusalOf(new GrpcAttempt(gate, entrance, context, request));
+            const refusal = authorizer.refusalOf(new GrpcAuthRequest(authorizer, apiMethod, context, request));
             return refusal === null ? raw.handler(request, context) : answerTo(refusal, context);
           },
         };
@@ -82,7 +82,7 @@ export class GuardedServer {
           kind: 'server-stream',
           path: raw.path,
           handler: (request, writer, context) => {
-            const refusal = gate.refusalOf(new GrpcAttempt(gate, entrance, context, request));
+            const refusal = authorizer.refusalOf(new GrpcAuthRequest(authorizer, apiMethod, context, request));
             if (refusal === null) return raw.handler(request, writer, context);
             writer.write(answerTo(refusal, context));
             return Promise.resolve();
@@ -93,15 +93,15 @@ export class GuardedServer {
           kind: 'bidi',
           path: raw.path,
           handler: (stream: RpcStream<Buffer, Buffer>, context: CallContext) => {
-            const attempt = new GrpcAttempt(gate, entrance, context, null);
+            const attempt = new GrpcAuthRequest(authorizer, apiMethod, context, null);
             let isRefused = false;
-            const passes = (one: GrpcAttempt): boolean => {
-              const refusal = isRefused ? null : gate.refusalOf(one);
+            const passes = (one: GrpcAuthRequest): boolean => {
+              const refusal = isRefused ? null : authorizer.refusalOf(one);
               if (refusal === null) return !isRefused;
               isRefused = true;
-              if (door.refusal === undefined) stream.fail(refusal);
+              if (api.refusal === undefined) stream.fail(refusal);
               else {
-                stream.write(door.refusal(refusal, context));
+                stream.write(api.refusal(refusal, context));
                 stream.end();
               }
               return false;

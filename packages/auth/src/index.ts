@@ -1,4 +1,4 @@
-export { type GrpcRequest } from './attempts.js';
+export { type GrpcRequest } from './auth-requests.js';
 export {
   FORWARDED_AGE_HEADER,
   FORWARDED_GROUP_HEADER,
@@ -6,13 +6,13 @@ export {
   FORWARDED_PEER_HEADER,
   ClusterSecret,
 } from './cluster-secret.js';
-export { accessSettings, Gate, type Attempt, type Policy } from './gate.js';
-export { GuardedServer, type GrpcDoor } from './guarded-server.js';
+export { accessSettings, Authorizer, type AuthRequest, type Policy } from './authorizer.js';
+export { GuardedServer, type GrpcApi } from './guarded-server.js';
 export {
   onCluster,
   onGroup,
   onTopic,
   type Action,
-  type Need,
+  type RequiredPermissions,
   type Permission,
 } from './permission.js';

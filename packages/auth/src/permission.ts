@@ -16,7 +16,7 @@ export interface Permission {
  * What a method needs of its caller: to be one of our brokers, or all the permissions that a function finds in the request. That
  * one runs only for a policy that asks, and throws MqError for a request that cannot be read.
  */
-export type Need<Request> = 'broker' | ((request: Request) => readonly Permission[]);
+export type RequiredPermissions<Request> = 'broker' | ((request: Request) => readonly Permission[]);
 
 /** The need of what touches no resource. */
 export const NO_PERMISSIONS = (): readonly Permission[] => [];

@@ -41,7 +41,7 @@ export { Heap, type HeapItem } from './heap.js';
 export { InFlightMap } from './in-flight-map.js';
 export { Lifecycle } from './lifecycle.js';
 export { showFirstBytes } from './first-bytes.js';
-export { LogGate } from './log-gate.js';
+export { LogRateLimiter } from './log-rate-limiter.js';
 export { createLogger, silentLogger, type Logger } from './logger.js';
 export {
   createMetricsRegistry,
@@ -56,5 +56,5 @@ export { ObservabilityServer } from './observability/observability-server.js';
 export { measureProcess, type ProcessUse } from './observability/process-use.js';
 export { createPrng, type Prng } from './prng.js';
 export { RingQueue } from './ring-queue.js';
-export { atOnce, inTurns, pauseOn, type Steps } from './steps.js';
+export { atOnce, runYielding, pauseOn, type Steps } from './steps.js';
 export { stopSignal } from './stop-signal.js';

@@ -15,7 +15,7 @@ export function atOnce<T>(steps: Steps<T>): T {
 }
 
 /** Takes some steps at a time. @param pause lets the event loop turn */
-export async function inTurns<T>(steps: Steps<T>, pause: () => Promise<void>): Promise<T> {
+export async function runYielding<T>(steps: Steps<T>, pause: () => Promise<void>): Promise<T> {
   for (let taken = 1; ; taken++) {
     const step = steps.next();
     if (step.done === true) return step.value;
@@ -23,7 +23,7 @@ export async function inTurns<T>(steps: Steps<T>, pause: () => Promise<void>): P
   }
 }
 
-/** A pause for {@link inTurns} that a simulated clock can give, too. It does not keep a process alive. */
+/** A pause for {@link runYielding} that a simulated clock can give, too. It does not keep a process alive. */
 export function pauseOn(clock: Pick<Clock, 'setTimer'>): () => Promise<void> {
   return () => new Promise((resolve) => clock.setTimer(0, resolve));
 }

@@ -8,15 +8,15 @@ import {
   type Clock,
   type Logger,
 } from '@raftmq/base';
-import { Health, newSignpost, protoMethods, type RpcStream } from '@raftmq/rpc';
-import { Gate, GuardedServer, type Policy } from '@raftmq/auth';
+import { Health, newWrongPortResponder, protoMethods, type RpcStream } from '@raftmq/rpc';
+import { Authorizer, GuardedServer, type Policy } from '@raftmq/auth';
 import { NAMESRV_SERVICE, type BrokerRegistration, type RegistrationAck } from '@raftmq/protocol';
 import { KvConfig } from './kv-config.js';
 import { namesrvMetrics, NamesrvProbe } from './probe.js';
 import { RouteTable } from './route-table.js';
-import { namesrvDoor, namesrvHandlers } from './service.js';
+import { namesrvApi, namesrvHandlers } from './service.js';
 import { type NamesrvConfig } from './settings.js';
-import { remotingDoor } from './remoting-door.js';
+import { remotingApi } from './remoting-api.js';
 
 /** A registration with its topics: 50,000 topics take some 5 MiB. */
 const RECEIVE_BYTES_MAX = 64 * 1024 * 1024;
@@ -57,21 +57,21 @@ export class Namesrv {
     this.#lifecycle = new Lifecycle(logger);
     this.#table = new RouteTable(this.#config);
     const kv = new KvConfig();
-    const gate = new Gate({ settings: config, policy, clock, logger });
-    const doors = new GuardedServer(gate, {
+    const authorizer = new Authorizer({ settings: config, policy, clock, logger });
+    const apis = new GuardedServer(authorizer, {
       host: config.host,
       port: config.port,
       // No broker needs it here; an SDK that was given this address begins with it, and is told where to go.
       tls: { selfSignedDirectory: null },
-      directions: () => this.#directions(),
-      remoting: remotingDoor({
+      hint: () => this.#hint(),
+      remoting: remotingApi({
         table: this.#table,
         clock,
         probe: this.probe,
         config: this.#config,
         kv,
         logger,
-        directions: () => this.#directions(),
+        hint: () => this.#hint(),
       }),
       logger,
       limits: {
@@ -80,20 +80,20 @@ export class Namesrv {
         connectionsPerAddressMax: config.connectionsMax,
       },
     });
-    this.#server = doors.rpc;
+    this.#server = apis.rpc;
     const { probe } = this;
     const parts = { table: this.#table, clock, logger, probe, streams: this.#streams };
-    doors.open(namesrvDoor, protoMethods(NAMESRV_SERVICE, namesrvHandlers(parts)));
+    apis.open(namesrvApi, protoMethods(NAMESRV_SERVICE, namesrvHandlers(parts)));
     this.#health = new Health({
       ready: () => !this.#stopping,
       serviceName: NAMESRV_SERVICE,
       clock,
     });
-    doors.openHealth(this.#health);
+    apis.openHealth(this.#health);
     const registry = createMetricsRegistry();
     exposeMetrics(registry, [
       ...namesrvMetrics(probe, this.#table, kv, this.#server),
-      ...gate.metrics(),
+      ...authorizer.metrics(),
     ]);
     this.#observability = new ObservabilityServer({
       host: config.host,
@@ -101,7 +101,7 @@ export class Namesrv {
       orNext: anyMetricsPort,
       registry,
       notReady: () => (this.#stopping ? ['the NameServer is stopping'] : []),
-      stranger: newSignpost(() => this.#directions(), logger),
+      unknownPeer: newWrongPortResponder(() => this.#hint(), logger),
       logger,
     });
   }
@@ -143,7 +143,7 @@ export class Namesrv {
   }
 
   /** What somebody reads who looks for something at a port that does not have it. */
-  #directions(): string {
+  #hint(): string {
     const addresses = this.#table
       .cluster(this.#clock.monotonicMs())
       .flatMap(({ replicas }) => replicas.map(({ grpcAddress }) => grpcAddress));

@@ -1,6 +1,6 @@
 import { errorText, MqError, type Clock, type Logger } from '@raftmq/base';
 import { loadService, type ProtoHandlers, type RpcStream } from '@raftmq/rpc';
-import { onCluster, onTopic, type GrpcDoor, type GrpcRequest, type Need } from '@raftmq/auth';
+import { onCluster, onTopic, type GrpcApi, type GrpcRequest, type RequiredPermissions } from '@raftmq/auth';
 import { NAMESRV_SERVICE, type BrokerRegistration, type GroupRoute, type RegistrationAck } from '@raftmq/protocol';
 import { type NamesrvProbe } from './probe.js';
 import { type RouteTable } from './route-table.js';
@@ -14,14 +14,14 @@ interface ServiceParts {
   readonly streams: Set<RpcStream<BrokerRegistration, RegistrationAck>>;
 }
 
-const NEEDS: Readonly<Record<string, Need<GrpcRequest>>> = {
+const NEEDS: Readonly<Record<string, RequiredPermissions<GrpcRequest>>> = {
   Register: 'broker',
   GetTopicRoute: ({ bytes }) => [onTopic(topicIn(bytes), 'Pub', 'Sub', 'Get')],
   GetCluster: () => [onCluster('Get')],
 };
 
 /** The gRPC door of a NameServer. */
-export const namesrvDoor: GrpcDoor = { name: 'namesrv', needOf: (method) => NEEDS[method] };
+export const namesrvApi: GrpcApi = { name: 'namesrv', needOf: (method) => NEEDS[method] };
 
 function topicIn(bytes: Buffer): string {
   const { request } = loadService(NAMESRV_SERVICE).get('GetTopicRoute')!;

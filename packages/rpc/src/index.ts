@@ -9,7 +9,7 @@ export {
 } from './call.js';
 export { RpcChannel, RpcService, type CallSettings, type CallSigner } from './client/channel.js';
 export { type ClientTls } from './client/root-certificates.js';
-export { type FrontDoorProbe } from './server/front-door.js';
+export { type ListenerProbe } from './server/listener.js';
 export { Health, HEALTH_SERVICE } from './server/health.js';
 export {
   loadMessage,
@@ -20,7 +20,7 @@ export {
 } from './load.js';
 export { protoMethods } from './proto-method.js';
 export { RpcServer, type RpcServerOptions } from './server/server.js';
-export { newSignpost } from './server/signpost.js';
+export { newWrongPortResponder } from './server/wrong-port-responder.js';
 export { type RpcServerProbe } from './server/call-runner.js';
 export { type ConnectionProbe } from './http2/frames/limits.js';
 export { isRpcError, RpcError, rpcErrorToMqError } from './status.js';

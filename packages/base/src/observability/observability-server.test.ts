@@ -136,7 +136,7 @@ test('gives away who does not speak HTTP/1, unread', async () => {
     port: 0,
     registry,
     notReady: () => [],
-    stranger(socket) {
+    unknownPeer(socket) {
       socket.on('data', (bytes) => seen.push(bytes.toString())).resume();
       socket.end('another way');
     },

@@ -15,7 +15,7 @@ export interface ObservabilityOptions {
   /** Why this node should get no work now, one sentence each; empty = it is ready. Called for each question. */
   readonly notReady: () => readonly string[];
   /** Takes over connections that do not begin like HTTP/1; nothing is read from them. Default: they are refused as bad HTTP. */
-  readonly stranger?: (socket: Socket) => void;
+  readonly unknownPeer?: (socket: Socket) => void;
   readonly logger: Logger;
 }
 
@@ -60,11 +60,11 @@ export class ObservabilityServer {
     this.#sockets.add(socket);
     socket.once('close', () => this.#sockets.delete(socket));
     showFirstBytes(socket, REQUEST_TIMEOUT_MS, (bytes) => {
-      const { stranger } = this.#options;
-      if (stranger === undefined || HTTP1_START.test(bytes.toString('latin1', 0, 3))) {
+      const { unknownPeer } = this.#options;
+      if (unknownPeer === undefined || HTTP1_START.test(bytes.toString('latin1', 0, 3))) {
         serve.call(this.#server, socket);
         socket.resume();
-      } else stranger(socket);
+      } else unknownPeer(socket);
     });
   }
 

@@ -1,5 +1,5 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { assert, errorText, inTurns, type Clock, type Disk, type Logger } from '@raftmq/base';
+import { assert, errorText, runYielding, type Clock, type Disk, type Logger } from '@raftmq/base';
 import { type Entry, type LogStorage } from '@raftmq/raft';
 import { type LogByPosition, type TermSink } from '../ports.js';
 import { Gaps } from './gaps.js';
@@ -254,7 +254,7 @@ export class RunStore {
 
   async #write(buffer: PairBuffer, end: number): Promise<RunFile> {
     const { disk, directory } = this.#options;
-    const order = await inTurns(buffer.order(), nextTurn);
+    const order = await runYielding(buffer.order(), nextTurn);
     await disk.makeDirectory(directory);
     const writer = await RunWriter.open(disk, directory, buffer.from, end, buffer.count);
     try {

@@ -7,12 +7,12 @@ import {
   type DiskUsage,
   type Logger,
 } from '@raftmq/base';
-import { Gate, type Policy } from '@raftmq/auth';
+import { Authorizer, type Policy } from '@raftmq/auth';
 import { GroupClock, type RoleStatus } from '@raftmq/raft';
 import { GroupAddresses } from '../cluster/nameservers/addresses.js';
 import { brokerRegistration, TopicLists } from '../cluster/nameservers/broker-registration.js';
 import { configuredPeers, joinHostPort, type Peer } from '../config/node-settings.js';
-import { openEdge, type Edge } from './edge.js';
+import { openApis, type Apis } from './apis.js';
 import { LiveSettings } from '../config/live-settings.js';
 import { MessagingService } from '../leader/messaging-service.js';
 import { DiskWatermark } from './operations/disk-watermark.js';
@@ -62,7 +62,7 @@ export class Broker {
   /** The group's: for everything that the log keeps, and when it is due. */
   readonly #groupClock: GroupClock;
   readonly #options: BrokerOptions;
-  readonly #gate: Gate;
+  readonly #authorizer: Authorizer;
   readonly #lifecycle: Lifecycle;
   readonly #peers: readonly Peer[];
   readonly #addresses: GroupAddresses;
@@ -74,7 +74,7 @@ export class Broker {
   #replica!: Replica;
   #messaging!: MessagingService;
   #servers!: Servers;
-  #services!: Edge;
+  #services!: Apis;
   #registration: RegistrationClient | null = null;
   #metadataSync: MetadataSync | null = null;
 
@@ -87,7 +87,7 @@ export class Broker {
     this.#logger = logger;
     this.#clock = options.clock ?? systemClock;
     this.#groupClock = new GroupClock(this.#clock, logger);
-    this.#gate = new Gate({ settings, policy: options.policy, clock: this.#clock, logger });
+    this.#authorizer = new Authorizer({ settings, policy: options.policy, clock: this.#clock, logger });
     this.#lifecycle = new Lifecycle(logger);
     this.#peers = configuredPeers(settings);
     this.#addresses = new GroupAddresses(
@@ -174,7 +174,7 @@ export class Broker {
     });
     this.#replica = await openReplica({
       settings,
-      gate: this.#gate,
+      authorizer: this.#authorizer,
       peers: this.#peers,
       addresses: this.#addresses,
       clock: this.#groupClock,
@@ -210,9 +210,9 @@ export class Broker {
     });
     memory.start();
     this.#lifecycle.opened('memory watermark', () => memory.close());
-    const services = openEdge({
+    const services = openApis({
       settings,
-      secret: this.#gate.secret,
+      secret: this.#authorizer.secret,
       addresses: this.#addresses,
       messaging: this.#messaging,
       disk,
@@ -229,7 +229,7 @@ export class Broker {
       addresses: this.#addresses,
       messaging: this.#messaging,
       tables: this.#replica.state.tables,
-      edge: services,
+      api: services,
       clock: this.#clock,
       logger: this.#logger,
       lifecycle: this.#lifecycle,
@@ -242,7 +242,7 @@ export class Broker {
     this.#servers = new Servers({
       settings,
       live: this.#live,
-      gate: this.#gate,
+      authorizer: this.#authorizer,
       logger: this.#logger,
       clock: this.#clock,
       groupClock: this.#groupClock,
@@ -318,7 +318,7 @@ export class Broker {
     const lists = new TopicLists(this.#replica.state);
     const registration = new RegistrationClient({
       addresses: this.#settings.namesrvAddr,
-      sign: this.#gate.secret?.signCall,
+      sign: this.#authorizer.secret?.signCall,
       registration: (knownVersion) =>
         brokerRegistration({
           knownVersion,

@@ -4,14 +4,14 @@ import { type GroupAddresses } from '../cluster/nameservers/addresses.js';
 import { type BrokerSettings } from '../config/settings.js';
 import { type MessagingService } from '../leader/messaging-service.js';
 import { type Tables } from '../state/tables/tables.js';
-import { type Edge } from './edge.js';
+import { type Apis } from './apis.js';
 
 export interface MetadataSyncParts {
   readonly settings: BrokerSettings;
   readonly addresses: GroupAddresses;
   readonly messaging: MessagingService;
   readonly tables: Tables;
-  readonly edge: Edge;
+  readonly api: Apis;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly lifecycle: Lifecycle;
@@ -19,7 +19,7 @@ export interface MetadataSyncParts {
 
 /** Lets this broker group share topics and consumer groups with the others, and make none before it has theirs. */
 export function openMetadataSync(parts: MetadataSyncParts): MetadataSync {
-  const { settings, addresses, messaging, tables, edge, clock, logger, lifecycle } = parts;
+  const { settings, addresses, messaging, tables, api, clock, logger, lifecycle } = parts;
   const sync = new MetadataSync({
     cluster: settings.cluster,
     brokerGroup: settings.group,
@@ -27,13 +27,13 @@ export function openMetadataSync(parts: MetadataSyncParts): MetadataSync {
     metadata: messaging.cluster,
     sweep: () => messaging.fences.sweep(),
     isEmpty: () => tables.topics.size + tables.groups.size === 0,
-    nameservers: edge.nameservers,
-    peers: edge.peers,
+    nameservers: api.nameservers,
+    peers: api.peers,
     get peerCount() {
       return addresses.forPeers().length - 1;
     },
     replicas: () => addresses.forRoutes(),
-    channel: edge.channel,
+    channel: api.channel,
     joinAlone: settings.joinAlone,
     clock,
     logger,

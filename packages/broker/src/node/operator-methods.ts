@@ -1,11 +1,11 @@
 import { setImmediate } from 'node:timers/promises';
-import { type Clock, inTurns } from '@raftmq/base';
+import { type Clock, runYielding } from '@raftmq/base';
 import { type RawMethod } from '@raftmq/rpc';
 import { type ClientQuery, listClients } from '../cluster/clients/client-list.js';
 import { type LiveSettings } from '../config/live-settings.js';
 import { adminContext, asResult, atLeader, here, inResult } from '../api/admin/admin-method.js';
 import { type MessagingService } from '../leader/messaging-service.js';
-import { type EdgeServices } from '../api/common/services.js';
+import { type ApiServices } from '../api/common/services.js';
 import { type MetricsSource } from './metrics/metrics-source.js';
 import { findings, type Vitals } from './operations/findings.js';
 import { type Readiness } from './operations/readiness.js';
@@ -14,7 +14,7 @@ import { type Replica } from './replica.js';
 interface OperatorParts {
   readonly settings: LiveSettings;
   readonly messaging: MessagingService;
-  readonly services: EdgeServices;
+  readonly services: ApiServices;
   readonly replica: Replica;
   readonly metrics: MetricsSource;
   readonly readiness: Readiness;
@@ -39,7 +39,7 @@ export function operatorMethods(parts: OperatorParts): readonly RawMethod[] {
     here<ClientQuery>(context, 'ListClients', (query) => {
       const deliveries = messaging.role.writable ? replica.state.tables.deliveries() : [];
       const source = { registry, subscriptions, deliveries, nowMs: groupClock.wallMs() };
-      return inTurns(listClients(source, query), () => setImmediate());
+      return runYielding(listClients(source, query), () => setImmediate());
     }),
     here(context, 'ListSettings', () => ({ settings: settings.list() })),
     atLeader<{ name: string; value: string }>(context, 'PutSetting', asResult, ({ name, value }) =>
@@ -73,7 +73,7 @@ export function operatorMethods(parts: OperatorParts): readonly RawMethod[] {
 async function vitalsOf(parts: OperatorParts): Promise<Vitals> {
   const { metrics, services } = parts;
   return {
-    dividedGroup: await inTurns(services.subscriptions.findDivided(), () => setImmediate()),
+    dividedGroup: await runYielding(services.subscriptions.findDivided(), () => setImmediate()),
     unready: parts.readiness.reasons(),
     raft: metrics.raftStatus(),
     monotonicMs: parts.groupClock.monotonicMs(),

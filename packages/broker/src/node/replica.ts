@@ -27,7 +27,7 @@ import {
   type Identity,
   type QueueIndex,
 } from '@raftmq/broker-store';
-import { type Gate } from '@raftmq/auth';
+import { type Authorizer } from '@raftmq/auth';
 import {
   BootManifest,
   type GroupClock,
@@ -50,7 +50,7 @@ import { goOnAlone, joinsGroup, leaveBackedUpGroup, namedPeers } from './first-m
 
 export interface ReplicaOptions {
   readonly settings: BrokerSettings;
-  readonly gate: Gate;
+  readonly authorizer: Authorizer;
   /** Ascending by id; empty for a group of one. */
   readonly peers: readonly Peer[];
   readonly addresses: GroupAddresses;
@@ -286,7 +286,7 @@ function openTransport(
   book: PeerBook,
   hasLog: (incarnation: string) => boolean,
 ): TcpTransport {
-  const { settings, gate, peers, addresses, logger, clock } = options;
+  const { settings, authorizer, peers, addresses, logger, clock } = options;
   return new TcpTransport({
     cluster: settings.cluster,
     group: settings.group,
@@ -298,8 +298,8 @@ function openTransport(
     peers: new Map(peers.map((peer) => [peer.nodeId, joinHostPort(peer.raftHost, peer.raftPort)])),
     clientAddress: () => addresses.advertised,
     guard: {
-      sign: (words) => gate.secret?.sign(words, null) ?? '',
-      refusalOf: (address, signature, words) => gate.refusalOfHello(address, signature, words),
+      sign: (words) => authorizer.secret?.sign(words, null) ?? '',
+      refusalOf: (address, signature, words) => authorizer.refusalOfHello(address, signature, words),
     },
     listensLater: book.isAlone,
     onDismissed: options.dismissed,

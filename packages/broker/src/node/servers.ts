@@ -3,31 +3,31 @@ import {
   createMetricsRegistry,
   errorText,
   exposeMetrics,
-  inTurns,
+  runYielding,
   type Lifecycle,
   MqError,
   ObservabilityServer,
   type Clock,
   type Logger,
 } from '@raftmq/base';
-import { GuardedServer, type Gate } from '@raftmq/auth';
+import { GuardedServer, type Authorizer } from '@raftmq/auth';
 import { parseDelayLevels } from '@raftmq/protocol';
 import { type GroupClock } from '@raftmq/raft';
-import { Health, newSignpost, protoMethods } from '@raftmq/rpc';
-import { adminDoor } from '../api/admin/admin-method.js';
+import { Health, newWrongPortResponder, protoMethods } from '@raftmq/rpc';
+import { adminApi } from '../api/admin/admin-method.js';
 import { adminMethods } from '../api/admin/admin-service.js';
 import { type AdminSource } from '../api/admin/admin-source.js';
 import { type GroupAddresses } from '../cluster/nameservers/addresses.js';
 import { joinHostPort } from '../config/node-settings.js';
-import { type Edge } from './edge.js';
+import { type Apis } from './apis.js';
 import { type LiveSettings } from '../config/live-settings.js';
 import { PEER_SERVICE } from '../cluster/peers/peer-calls.js';
 import { ReplicaChanges } from '../api/admin/replica-changes.js';
 import { messagingServiceMethods } from '../api/grpc/methods.js';
-import { messagingDoor } from '../api/grpc/needs.js';
+import { messagingApi } from '../api/grpc/permissions.js';
 import { peerHandlers } from '../api/grpc/peer-service.js';
 import { MESSAGING_SERVICE } from '../api/grpc/pipeline.js';
-import { type EdgeServices } from '../api/common/services.js';
+import { type ApiServices } from '../api/common/services.js';
 import { type MessagingService } from '../leader/messaging-service.js';
 import { type DiskWatermark } from './operations/disk-watermark.js';
 import { type MemoryWatermark } from './operations/memory-watermark.js';
@@ -42,7 +42,7 @@ import { type MetadataSync } from '../cluster/metadata/metadata-sync.js';
 import { type Replica } from './replica.js';
 import { type BrokerSettings } from '../config/settings.js';
 import { QueueOwners } from '../cluster/clients/orderly-lock-table.js';
-import { RemotingDoor } from '../api/remoting/remoting-api.js';
+import { RemotingApi } from '../api/remoting/remoting-api.js';
 
 /** Part of the clean stop that open calls get to finish. */
 const CLOSE_GRACE_MS = 1_000;
@@ -53,7 +53,7 @@ const ONE_ADDRESS_SHARE = 0.75;
 interface ServedParts {
   readonly settings: BrokerSettings;
   readonly live: LiveSettings;
-  readonly gate: Gate;
+  readonly authorizer: Authorizer;
   readonly logger: Logger;
   readonly clock: Clock;
   readonly groupClock: GroupClock;
@@ -62,7 +62,7 @@ interface ServedParts {
   readonly startedAtMs: number;
   readonly replica: Replica;
   readonly messaging: MessagingService;
-  readonly services: Edge;
+  readonly services: Apis;
   readonly metadataSync: MetadataSync;
   readonly disk: DiskWatermark;
   readonly memory: MemoryWatermark;
@@ -94,22 +94,22 @@ export class Servers {
 
   /** Begins to listen; the lifecycle closes what was opened. */
   async open(): Promise<void> {
-    const { settings, gate, services, disk, memory } = this.#parts;
+    const { settings, authorizer, services, disk, memory } = this.#parts;
     const { tlsCertFile, tlsKeyFile, dataDir } = settings;
     const progress = new ConsumerProgress(
       { ...this.#parts.replica, queueIndex: this.#parts.messaging.queues },
       services.subscriptions,
     );
     const admin = this.#adminSource(progress);
-    const remoting = this.#remotingDoor(services, admin);
-    const doors = new GuardedServer(gate, {
+    const remoting = this.#remotingApi(services, admin);
+    const apis = new GuardedServer(authorizer, {
       host: settings.host,
       port: settings.grpcPort,
       tls:
         tlsCertFile === ''
           ? { selfSignedDirectory: `${dataDir}/tls` }
           : { certificateFile: tlsCertFile, keyFile: tlsKeyFile },
-      directions: () => this.#directions(),
+      hint: () => this.#hint(),
       remoting: remoting.handler,
       logger: this.#parts.logger,
       limits: {
@@ -120,23 +120,23 @@ export class Servers {
         pendingBytesMax: memory.shareBytes,
       },
     });
-    const server = (this.#server = doors.rpc);
-    doors.open(messagingDoor, messagingServiceMethods(services));
-    doors.open(adminDoor, adminMethods(services, admin));
-    doors.open(
+    const server = (this.#server = apis.rpc);
+    apis.open(messagingApi, messagingServiceMethods(services));
+    apis.open(adminApi, adminMethods(services, admin));
+    apis.open(
       { name: 'peer', needOf: () => 'broker' },
       protoMethods(PEER_SERVICE, { ...peerHandlers(services), ...remoting.peerHandlers() }),
     );
     const { readiness } = this;
     const ready = (): boolean => readiness.reasons().length === 0;
     const health = new Health({ ready, serviceName: MESSAGING_SERVICE, clock: this.#parts.clock });
-    doors.openHealth(health);
+    apis.openHealth(health);
     const registry = createMetricsRegistry();
     const metrics = this.#metrics(services, disk, memory, progress, ready);
     exposeMetrics(registry, [
       ...brokerMetrics(metrics),
       ...server.remotingMetrics(),
-      ...gate.metrics(),
+      ...authorizer.metrics(),
     ]);
     const forOperators = operatorMethods({
       settings: this.#parts.live,
@@ -148,14 +148,14 @@ export class Servers {
       groupClock: this.#parts.groupClock,
       unregistered: this.#parts.unregistered,
     });
-    doors.open(adminDoor, forOperators);
+    apis.open(adminApi, forOperators);
     this.#observability = new ObservabilityServer({
       host: settings.metricsHost === '' ? settings.host : settings.metricsHost,
       port: settings.metricsPort,
       orNext: this.#parts.anyMetricsPort,
       registry,
       notReady: () => readiness.reasons().map(({ reason, detail }) => `${reason}: ${detail}`),
-      stranger: newSignpost(() => this.#directions(), this.#parts.logger),
+      unknownPeer: newWrongPortResponder(() => this.#hint(), this.#parts.logger),
       logger: this.#parts.logger,
     });
     await server.start();
@@ -173,27 +173,27 @@ export class Servers {
     this.#parts.lifecycle.opened('metrics server', () => this.#observability.close());
   }
 
-  #remotingDoor(edge: Edge, admin: AdminSource): RemotingDoor {
+  #remotingApi(api: Apis, admin: AdminSource): RemotingApi {
     const { shares } = this.#parts.messaging;
-    edge.classic.here.watchSharing((group, isSharing) => shares.setClassic(group, isSharing));
-    shares.watch((group) => edge.classic.here.notify(group));
-    return new RemotingDoor({
-      ...edge,
+    api.classic.here.watchSharing((group, isSharing) => shares.setClassic(group, isSharing));
+    shares.watch((group) => api.classic.here.notify(group));
+    return new RemotingApi({
+      ...api,
       admin,
       live: this.#parts.live,
       startedAtMs: this.#parts.startedAtMs,
       settings: this.#parts.settings,
       messaging: this.#parts.messaging,
       stored: this.#querySource().messages,
-      owners: new QueueOwners(this.#parts.clock, edge.peers, shares),
+      owners: new QueueOwners(this.#parts.clock, api.peers, shares),
       storeHost: this.#parts.addresses.storeHost,
       delayLevelsMs: parseDelayLevels(this.#parts.settings.messageDelayLevel),
-      directions: () => this.#directions(),
+      hint: () => this.#hint(),
     });
   }
 
   /** What somebody reads who looks for something at a port that does not have it. */
-  #directions(): string {
+  #hint(): string {
     const { host, port } = this.#parts.addresses.own;
     const nameservers = this.#parts.settings.namesrvAddr.join(';');
     return [
@@ -228,7 +228,7 @@ export class Servers {
   }
 
   #metrics(
-    services: EdgeServices,
+    services: ApiServices,
     disk: DiskWatermark,
     memory: MemoryWatermark,
     progress: ConsumerProgress,
@@ -239,10 +239,10 @@ export class Servers {
       cluster: this.#parts.settings.cluster,
       group: this.#parts.settings.group,
       nodeId: this.#parts.settings.nodeId,
-      edge: services.probe,
+      api: services.probe,
       hasTopic: (topic) => state.tables.topics.has(topic),
       rpc: this.#server.probe,
-      door: () => this.#server.doorProbe,
+      listener: () => this.#server.listenerProbe,
       certificateExpiresAtMs: () => this.#server.certificateExpiresAtMs,
       clientConnections: this.#server.connectionProbe,
       connections: () => this.#server.connections,
@@ -308,7 +308,7 @@ export class Servers {
         get appliedIndex() {
           return state.appliedIndex;
         },
-        digest: () => inTurns(state.digestSteps(), () => setImmediate()),
+        digest: () => runYielding(state.digestSteps(), () => setImmediate()),
         transferLeadership: (target) => driver.transferLeadership(target),
       },
       queueStats: (topic) =>

@@ -1,4 +1,4 @@
-import { inTurns, type CancelTimer, type Clock, type Logger } from '@raftmq/base';
+import { runYielding, type CancelTimer, type Clock, type Logger } from '@raftmq/base';
 import {
   type CommitLogReader,
   type MessageIndex,
@@ -153,13 +153,13 @@ export class Checkpoints {
       round < ROUNDS_AHEAD_MAX && unsaved.unencodedCount > ROWS_AT_ONCE_MAX;
       round++
     )
-      await inTurns(unsaved.encodeAhead(), () => this.#pause());
+      await runYielding(unsaved.encodeAhead(), () => this.#pause());
     this.#savedAppliedBytes = state.appliedBytes;
     const capture = state.capture();
     await log.makeDurable();
     await queueIndex.flush();
-    const cold = await inTurns(capture.cold, () => this.#pause());
-    const rows = await inTurns(capture.rows, () => this.#pause());
+    const cold = await runYielding(capture.cold, () => this.#pause());
+    const rows = await runYielding(capture.rows, () => this.#pause());
     await stateStore.save(capture.appliedIndex, rows, cold);
     this.#savedIndex = capture.appliedIndex;
     if (this.#flushIsDue()) await this.#flush();
@@ -185,7 +185,7 @@ export class Checkpoints {
     const { log, queueIndex, messageIndex } = this.#options;
     this.#droppedBelow = log.firstPosition;
     messageIndex?.dropBelow(log.firstPosition);
-    await inTurns(queueIndex.dropBelow(log.firstPosition), () => this.#pause());
+    await runYielding(queueIndex.dropBelow(log.firstPosition), () => this.#pause());
   }
 
   #flushIsDue(): boolean {

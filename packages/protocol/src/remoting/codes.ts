@@ -136,7 +136,7 @@ export function failureAnswer({ code, message }: MqError): FrameContent {
 }
 
 /** The answer to a request that this server does not know. @param directions what it is, and where the others are */
-export function unsupportedAnswer(code: number, directions: string): FrameContent {
-  const remark = `request type ${code} not supported; docs/classic.md lists what is. ${directions}`;
+export function unsupportedAnswer(code: number, hint: string): FrameContent {
+  const remark = `request type ${code} not supported; docs/classic.md lists what is. ${hint}`;
   return { code: answerCode.REQUEST_CODE_NOT_SUPPORTED, remark };
 }

@@ -1,4 +1,4 @@
-import { assert, LogGate, type CancelTimer, type Clock, type Logger } from '@raftmq/base';
+import { assert, LogRateLimiter, type CancelTimer, type Clock, type Logger } from '@raftmq/base';
 
 /**
  * How much faster or slower than the monotonic clock group time may run, to come closer to the leader's wall clock. Enough
@@ -35,7 +35,7 @@ export interface LagStore {
 export class GroupClock implements Clock {
   readonly #machine: Clock;
   readonly #logger: Logger;
-  readonly #gate = new LogGate(LOG_INTERVAL_MS);
+  readonly #gate = new LogRateLimiter(LOG_INTERVAL_MS);
   #timeMs: number;
   #atMs: number;
   /** Another replica told the group's time. */

@@ -1,4 +1,4 @@
-import { LogGate, type Logger } from '@raftmq/base';
+import { LogRateLimiter, type Logger } from '@raftmq/base';
 import { type RaftCore } from '../core/raft-core.js';
 import { type Effects, type Message, type NodeId } from '../core/types.js';
 import { type MemoryStore, type StandingStore } from '../ports.js';
@@ -24,7 +24,7 @@ export interface RecoveryOptions {
 /** Notes on disk when a replica takes part again (R22, R23), and tells people what that needed, or still needs. */
 export class Recovery {
   readonly #options: RecoveryOptions;
-  readonly #gate = new LogGate(WAIT_LOG_INTERVAL_MS);
+  readonly #gate = new LogRateLimiter(WAIT_LOG_INTERVAL_MS);
   /** Not null while an admission is on its way to the disk. */
   #held: Message[] | null = null;
 

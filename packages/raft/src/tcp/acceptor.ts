@@ -1,4 +1,4 @@
-import { isMqError, LogGate, MqError, type Clock, type Logger } from '@raftmq/base';
+import { isMqError, LogRateLimiter, MqError, type Clock, type Logger } from '@raftmq/base';
 import { type NodeId, type PeerMessage } from '../core/types.js';
 import { decodeMessage } from './codec.js';
 import { closeReason, type Connection } from './connection.js';
@@ -52,11 +52,11 @@ const LOG_INTERVAL_MS = 10_000;
  */
 export class Acceptor {
   readonly #options: AcceptorOptions;
-  readonly #gate = new LogGate(LOG_INTERVAL_MS);
+  readonly #gate = new LogRateLimiter(LOG_INTERVAL_MS);
   readonly #open = new Set<Connection>();
   readonly #live = new Map<NodeId, { readonly session: string; readonly connection: Connection }>();
   /** Connections refused before they could be told to belong to a peer. */
-  refusedStrangers = 0;
+  refusedUnknownPeers = 0;
 
   constructor(options: AcceptorOptions) {
     this.#options = options;
@@ -171,7 +171,7 @@ export class Acceptor {
       this.#live.delete(hello.from);
     // Sockets break; only what the peer did wrong is a reason to raise one's voice.
     if (!isMqError(failure)) return;
-    if (hello === null) this.refusedStrangers++;
+    if (hello === null) this.refusedUnknownPeers++;
     else this.#options.probeOf(hello.from).refused++;
     const suppressed = this.#gate.pass(this.#options.clock.monotonicMs());
     if (suppressed === null) return;

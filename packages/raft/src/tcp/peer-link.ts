@@ -1,4 +1,4 @@
-import { LogGate, type CancelTimer, type Clock, type Logger } from '@raftmq/base';
+import { LogRateLimiter, type CancelTimer, type Clock, type Logger } from '@raftmq/base';
 import { type NodeId, type PeerMessage } from '../core/types.js';
 import { bodyOf, encodeHead, messageSizeBytes } from './codec.js';
 import { closeReason, type Connection } from './connection.js';
@@ -48,7 +48,7 @@ const LOG_INTERVAL_MS = 10_000;
  */
 export class PeerLink {
   readonly #options: PeerLinkOptions;
-  readonly #gate = new LogGate(LOG_INTERVAL_MS);
+  readonly #gate = new LogRateLimiter(LOG_INTERVAL_MS);
   #connection: Connection | null = null;
   #up = false;
   #session: string | null = null;

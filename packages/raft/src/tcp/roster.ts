@@ -32,7 +32,7 @@ export class Roster {
     // One that is still learning has to be able to hear that it is not wanted any more.
     if (!this.#options.book.takesPart) return;
     for (const [id, claim] of this.#claims) {
-      if (group.isRemoved(id) || !(this.isMember(id) || this.#isBelieved(claim)))
+      if (group.isRemoved(id) || !(this.isMember(id) || this.#isTrusted(claim)))
         this.#claims.delete(id);
     }
   }
@@ -60,7 +60,7 @@ export class Roster {
   /** `host:port` of a raft port; null = not known. */
   addressOf(id: NodeId): string | null {
     const claim = this.#claims.get(id);
-    if (claim !== undefined && this.#isBelieved(claim)) return claim.address;
+    if (claim !== undefined && this.#isTrusted(claim)) return claim.address;
     const knowsNoBetter = claim?.address === '' && this.#mayBeOutdated;
     return knowsNoBetter ? null : this.#loggedAddress(id);
   }
@@ -71,7 +71,7 @@ export class Roster {
     const { from, claim } = hello;
     if (this.#group?.isRemoved(from) === true)
       return { reason: `replica ${from} was removed from its group`, forGood: true };
-    if (this.#isBelieved(claim) && (this.#claims.has(from) || this.#claims.size < CALLERS_MAX))
+    if (this.#isTrusted(claim) && (this.#claims.has(from) || this.#claims.size < CALLERS_MAX))
       return null;
     if (!this.isMember(from)) {
       const reason = `node ${from} is not in the peers list of node ${nodeId}: a new replica needs "raftmq raft add"`;
@@ -108,7 +108,7 @@ export class Roster {
   }
 
   /** Where members have never changed, the configuration alone counts. */
-  #isBelieved({ address, hasChanged, lastTerm, lastIndex }: Claim): boolean {
+  #isTrusted({ address, hasChanged, lastTerm, lastIndex }: Claim): boolean {
     const group = this.#group;
     if (group === null || address === '' || !(hasChanged || this.#hasChanged)) return false;
     return lastTerm === group.lastTerm ? lastIndex > group.lastIndex : lastTerm > group.lastTerm;

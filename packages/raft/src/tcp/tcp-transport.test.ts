@@ -246,14 +246,14 @@ async function startDeaf(): Promise<string> {
 }
 
 /** A peer that does what the test wants. */
-interface Stranger {
+interface UnknownPeer {
   readonly connection: Connection;
   readonly answers: HelloAnswer[];
   /** Why it was closed; undefined while open. */
   readonly end: () => Error | null | undefined;
 }
 
-function stranger(node: Node): Stranger {
+function unknownPeer(node: Node): UnknownPeer {
   const connection = dial(address(node), { clock: systemClock, keepaliveMs: 2_000 });
   closers.push(() => connection.destroy());
   const answers: HelloAnswer[] = [];
@@ -291,7 +291,7 @@ describe('a hello is refused with the reason, and no message behind it is read:'
     ['long incarnation', { ...peer, incarnation: 'ä'.repeat(33) }, 0, 'longer than 64 bytes'],
   ])('%s', async (_name, identity, to, reason) => {
     const node = await alone();
-    const { connection, answers, end } = stranger(node);
+    const { connection, answers, end } = unknownPeer(node);
     connection.send(encodeHello(identity, to), []);
     connection.send(encodeHead(vote(identity.nodeId, 0, 9)), []);
     await until(() => end() !== undefined, 'closed');
@@ -300,15 +300,15 @@ describe('a hello is refused with the reason, and no message behind it is read:'
     ]);
     expect(end()?.message).toContain(reason);
     expect(node.received).toEqual([]);
-    expect(node.transport.refusedStrangers).toBe(1);
+    expect(node.transport.refusedUnknownPeers).toBe(1);
   });
 
   test('a second process with the same node id, while the first one lives', async () => {
     const node = await alone();
-    const first = stranger(node);
+    const first = unknownPeer(node);
     first.connection.send(encodeHello(peer, 0), []);
     await until(() => first.answers.length === 1, 'accepted');
-    const second = stranger(node);
+    const second = unknownPeer(node);
     second.connection.send(encodeHello({ ...peer, session: 's2' }, 0), []);
     await until(() => second.end() !== undefined, 'closed');
     expect(second.answers[0]?.refused).toContain('another process with node id 1');
@@ -319,10 +319,10 @@ describe('a hello is refused with the reason, and no message behind it is read:'
 
 test('the same process may call again: its newer connection counts', async () => {
   const node = await alone();
-  const first = stranger(node);
+  const first = unknownPeer(node);
   first.connection.send(encodeHello(peer, 0), []);
   await until(() => first.answers.length === 1, 'accepted');
-  const second = stranger(node);
+  const second = unknownPeer(node);
   second.connection.send(encodeHello(peer, 0), []);
   await until(
     () => second.answers.length === 1 && first.end() !== undefined,
@@ -352,7 +352,7 @@ describe('a connection is closed at', () => {
     ['a frame over the limit', newFrame(18, 60, 2_000_000), /2000000 bytes is over the limit/],
   ])('%s', async (_name, frame, reason) => {
     const node = await alone({ limits: { bodySizeBytesMax: 1_000_000 } });
-    const { connection, answers, end } = stranger(node);
+    const { connection, answers, end } = unknownPeer(node);
     connection.send(encodeHello(peer, 0), []);
     await until(() => answers.length === 1, 'accepted');
     connection.send(frame, []);
@@ -365,7 +365,7 @@ describe('a connection is closed at', () => {
   test('no term, however high, when the replica has none of its own', async () => {
     const node = await alone();
     node.term = 0;
-    const { connection, answers } = stranger(node);
+    const { connection, answers } = unknownPeer(node);
     connection.send(encodeHello(peer, 0), []);
     await until(() => answers.length === 1, 'accepted');
     connection.send(encodeHead(vote(1, 0, 2 ** 30)), []);
@@ -374,9 +374,9 @@ describe('a connection is closed at', () => {
 
   test('a message before the hello, and silence', async () => {
     const node = await alone();
-    const early = stranger(node);
+    const early = unknownPeer(node);
     early.connection.send(encodeHead(vote(1, 0, 1)), []);
-    const silent = stranger(await alone({ limits: { helloTimeoutMs: 50 } }));
+    const silent = unknownPeer(await alone({ limits: { helloTimeoutMs: 50 } }));
     await until(() => early.end() !== undefined && silent.end() !== undefined, 'both closed');
     expect(early.end()?.message).toContain('no hello');
     expect(silent.end()?.message).toContain('in time');
@@ -389,7 +389,7 @@ test('a peer that calls with a new session makes us leave the connection to its 
   const old = await startNode(1, new Map([[0, '127.0.0.1:1']]));
   const node = await startNode(0, new Map([[1, address(old)]]));
   await until(() => node.transport.isConnected(1), 'connected');
-  const restarted = stranger(node);
+  const restarted = unknownPeer(node);
   restarted.connection.send(encodeHello({ ...peer, session: 'after the restart' }, 0), []);
   await until(
     () => node.events.length >= 2 && restarted.answers.length === 1,
@@ -412,7 +412,7 @@ test('peers know where clients reach each other, and one of an older version doe
 
 describe('who is known as what (R22):', () => {
   const hello = async (node: Node, life: Partial<Identity>): Promise<HelloAnswer> => {
-    const { connection, answers, end } = stranger(node);
+    const { connection, answers, end } = unknownPeer(node);
     connection.send(encodeHello({ ...peer, ...life }, 0), []);
     await until(() => answers.length === 1, 'answered');
     connection.close();
@@ -432,7 +432,7 @@ describe('who is known as what (R22):', () => {
   test('an admission told over a standing connection counts for the next hello', async () => {
     const node = await alone();
     await hello(node, {});
-    const { connection, answers } = stranger(node);
+    const { connection, answers } = unknownPeer(node);
     const other = { ...peer, incarnation: 'disk-new', session: 's2' };
     connection.send(encodeHello(other, 0), []);
     await until(() => answers.length === 1, 'answered');

@@ -144,8 +144,8 @@ export class TcpTransport implements Transport {
   }
 
   /** Connections refused before they could be told to belong to a peer. */
-  get refusedStrangers(): number {
-    return this.#acceptor.refusedStrangers;
+  get refusedUnknownPeers(): number {
+    return this.#acceptor.refusedUnknownPeers;
   }
 
   /** @throws MqError CONFIG_INVALID when the raft port is taken */

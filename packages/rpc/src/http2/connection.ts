@@ -22,7 +22,7 @@ import {
 import { ByteBudget, type MessageMemory } from './message-memory.js';
 import { type MessageSender } from './message-sender.js';
 import { Outbox, type OutboxOwner } from './outbox.js';
-import { Patience } from './patience.js';
+import { TokenBucket } from './token-bucket.js';
 import { goAwayFrame, pingFrame, resetFrame, SETTINGS_ACK } from './frames/control-frames.js';
 import { settingsFrame } from './frames/settings.js';
 import {
@@ -79,7 +79,7 @@ export abstract class Connection
   /** What the socket said about its end. */
   protected socketError: Error | null = null;
   protected readonly outbox: Outbox;
-  protected readonly resets = new Patience('calls taken back', RESETS_MAX, RESETS_PER_SECOND);
+  protected readonly resets = new TokenBucket('calls taken back', RESETS_MAX, RESETS_PER_SECOND);
   readonly #socket: Socket;
   readonly #decoder: FrameDecoder;
   readonly #frames: IncomingFrames;

@@ -13,7 +13,7 @@ import {
   LIGHT_FRAMES_PER_SECOND,
   LIGHT_FRAMES_PER_TURN,
 } from './frames/limits.js';
-import { Patience } from './patience.js';
+import { TokenBucket } from './token-bucket.js';
 import {
   ConnectionError,
   frameFlag,
@@ -50,12 +50,12 @@ const PING_BYTES = 8;
 
 /** What frames mean, one after another, and which of them may come when (RFC 9113). Its owner acts on them. */
 export class IncomingFrames implements FrameSink {
-  readonly #idleFrames = new Patience(
+  readonly #idleFrames = new TokenBucket(
     'frames that bring nothing',
     IDLE_FRAMES_MAX,
     IDLE_FRAMES_PER_SECOND,
   );
-  readonly #lightFrames: Patience;
+  readonly #lightFrames: TokenBucket;
   readonly #owner: FrameOwner;
   readonly #hpack = new HpackDecoder(HEADER_TABLE_BYTES);
   #settingsReceived = false;
@@ -68,7 +68,7 @@ export class IncomingFrames implements FrameSink {
 
   constructor(owner: FrameOwner, lightFramesMax: number) {
     this.#owner = owner;
-    this.#lightFrames = new Patience(
+    this.#lightFrames = new TokenBucket(
       'frames that say little',
       lightFramesMax,
       LIGHT_FRAMES_PER_SECOND,

@@ -1,5 +1,5 @@
 import { type Socket } from 'node:net';
-import { errorText, LogGate, type Logger, type ProbedMetric } from '@raftmq/base';
+import { errorText, LogRateLimiter, type Logger, type ProbedMetric } from '@raftmq/base';
 import { type ByteBudget } from '../http2/message-memory.js';
 import {
   RemotingConnection,
@@ -24,7 +24,7 @@ export class RemotingConnections implements RemotingHost {
   readonly #logger: Logger;
   readonly #open = new Set<RemotingConnection>();
   readonly #closed = new Map<CloseReason, number>();
-  readonly #gate = new LogGate(LOG_INTERVAL_MS);
+  readonly #gate = new LogRateLimiter(LOG_INTERVAL_MS);
 
   constructor(
     handler: RemotingHandler,

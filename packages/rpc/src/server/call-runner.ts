@@ -1,4 +1,4 @@
-import { assert, errorText, isMqError, LogGate, type Logger, type MqError } from '@raftmq/base';
+import { assert, errorText, isMqError, LogRateLimiter, type Logger, type MqError } from '@raftmq/base';
 import { type RawMethod, type RawMethodOf } from '../call.js';
 import { type ServerCall, type ServerHandlers, type StatusAnswer } from './server-call.js';
 import {
@@ -24,7 +24,7 @@ interface CallRunnerOptions {
   /** Status of a call whose handler threw an MqError. */
   readonly errorStatus: ((error: MqError) => RpcStatus) | undefined;
   /** Where callers of unknown services go, in sentences. */
-  readonly directions: (() => string) | undefined;
+  readonly hint: (() => string) | undefined;
 }
 
 const LOG_INTERVAL_MS = 1_000;
@@ -35,13 +35,13 @@ export class CallRunner implements ServerHandlers {
   readonly methods = new Map<string, RawMethod>();
   readonly #logger: Logger;
   readonly #errorStatus: (error: MqError) => RpcStatus;
-  readonly #directions: (() => string) | undefined;
-  readonly #gate = new LogGate(LOG_INTERVAL_MS);
+  readonly #hint: (() => string) | undefined;
+  readonly #gate = new LogRateLimiter(LOG_INTERVAL_MS);
 
-  constructor({ logger, errorStatus, directions }: CallRunnerOptions) {
+  constructor({ logger, errorStatus, hint }: CallRunnerOptions) {
     this.#logger = logger;
     this.#errorStatus = errorStatus ?? defaultErrorStatus;
-    this.#directions = directions;
+    this.#hint = hint;
   }
 
   /** Adds a method. A path is registered once (asserted). */
@@ -55,9 +55,9 @@ export class CallRunner implements ServerHandlers {
     const service = path.slice(0, path.lastIndexOf('/') + 1);
     // Who knows the service is at the right port, and asks for something newer or older than it.
     const isKnown = [...this.methods.keys()].some((known) => known.startsWith(service));
-    return isKnown || this.#directions === undefined
+    return isKnown || this.#hint === undefined
       ? details
-      : `${details}. ${this.#directions()}`;
+      : `${details}. ${this.#hint()}`;
   }
 
   runUnary({ handler }: RawMethodOf<'unary'>, request: Buffer, call: ServerCall): void {

@@ -1,5 +1,5 @@
 import { type Socket } from 'node:net';
-import { errorText, LogGate, type Logger } from '@raftmq/base';
+import { errorText, LogRateLimiter, type Logger } from '@raftmq/base';
 import { type Connection } from '../http2/connection.js';
 import { FlushTurn } from '../http2/flush-turn.js';
 import { ConnectionClock } from '../http2/connection-clock.js';
@@ -9,7 +9,7 @@ import { type ConnectionError } from '../http2/frames/protocol.js';
 import { type ServerHandlers } from './server-call.js';
 import { ServerConnection, type ServerHost } from './server-connection.js';
 import { isImpossible } from '../status.js';
-import { type ByteReceiver } from './visitor.js';
+import { type ByteReceiver } from './protocol-sniffer.js';
 
 const LOG_INTERVAL_MS = 10_000;
 /** Deadlines are kept to this. */
@@ -30,7 +30,7 @@ export class Connections implements ServerHost {
   readonly #logger: Logger;
   readonly #clock: ConnectionClock;
   readonly #open = new Set<ServerConnection>();
-  readonly #gate = new LogGate(LOG_INTERVAL_MS);
+  readonly #gate = new LogRateLimiter(LOG_INTERVAL_MS);
   #draining = false;
 
   /**

@@ -94,7 +94,7 @@ describe('one port', () => {
     for (const bytes of ['POST / HTTP/1.1\r\n\r\n', 'hello', '\0\0\0', 'PRX']) {
       expect(await answerTo(server.port, bytes)).toBe('');
     }
-    expect(server.doorProbe.refusedProtocol).toBe(4);
+    expect(server.listenerProbe.refusedProtocol).toBe(4);
     expect(warnings).toEqual(['connection refused']);
     expect((await channel().unary('/t.T/Echo', Buffer.from('x'), soon())).toString()).toBe('x');
   });
@@ -107,7 +107,7 @@ describe('one port', () => {
     );
     await answerTo(server.port, '\x16\x03\x01\x00\x05hello and more rubbish behind the record');
     await until(() => server.connections === 0, 'both connections closed');
-    expect(server.doorProbe.refusedProtocol).toBe(1);
+    expect(server.listenerProbe.refusedProtocol).toBe(1);
     expect(server.connectionProbe.protocolErrors).toBe(1);
     expect((await channel().unary('/t.T/Echo', Buffer.from('x'), soon())).toString()).toBe('x');
   });
@@ -121,7 +121,7 @@ describe('one port', () => {
       ALPNProtocols: ['http/1.1'],
     });
     await closedBy(socket);
-    expect(server.doorProbe.refusedProtocol).toBe(1);
+    expect(server.listenerProbe.refusedProtocol).toBe(1);
   });
 
   test('recognises a preface that trickles in, byte by byte', async () => {
@@ -173,7 +173,7 @@ describe('one port', () => {
     const { server } = await start(echo, { limits: { peekTimeoutMs: 20 } });
     const socket = await open(server.port);
     await closedBy(socket);
-    expect(server.doorProbe.refusedProtocol).toBe(1);
+    expect(server.listenerProbe.refusedProtocol).toBe(1);
   });
 
   test('refuses connections over the limits', async () => {
@@ -183,7 +183,7 @@ describe('one port', () => {
     const kept = [await open(server.port), await open(server.port)];
     await until(() => server.connections === 2, 'two connections');
     await closedBy(await open(server.port));
-    expect(server.doorProbe.refusedOverLimit).toBe(1);
+    expect(server.listenerProbe.refusedOverLimit).toBe(1);
     kept[0]!.destroy();
     await until(() => server.connections === 1, 'one left');
     kept.push(await open(server.port));

@@ -10,12 +10,12 @@ import { type ProtoHandlers, type RawMethod } from '../call.js';
 import { CallRunner, type RpcServerProbe } from './call-runner.js';
 import { type TlsSource } from '../certificate.js';
 import { Connections } from './connections.js';
-import { FrontDoor, type FrontDoorProbe } from './front-door.js';
+import { Listener, type ListenerProbe } from './listener.js';
 import { affordableConnections } from './open-files.js';
 import { type ConnectionProbe, LIGHT_FRAMES_MAX } from '../http2/frames/limits.js';
 import { protoMethods } from '../proto-method.js';
 import { type RpcStatus } from '../status.js';
-import { TlsDoor } from './tls-door.js';
+import { TlsAcceptor } from './tls-acceptor.js';
 import { type RemotingHandler } from '../remoting/connection.js';
 import { RemotingConnections } from '../remoting/connections.js';
 
@@ -33,7 +33,7 @@ export interface RpcServerOptions {
    * Where those go who want something else than this port has: in sentences, for people. They read it as the status of a call to
    * an unknown service, or in HTTP/1 or RocketMQ's classic protocol, whichever they speak. Default: these are closed without a word.
    */
-  readonly directions?: () => string;
+  readonly hint?: () => string;
   /** Answers those who speak RocketMQ's classic protocol, at the same port. Left out: they read the directions. */
   readonly remoting?: RemotingHandler;
   readonly clock?: Clock;
@@ -100,14 +100,14 @@ export class RpcServer {
   readonly #runner: CallRunner;
   readonly #connections: Connections;
   readonly #remoting: RemotingConnections | null;
-  readonly #tls: TlsDoor | null;
-  readonly #door: FrontDoor;
+  readonly #tls: TlsAcceptor | null;
+  readonly #listener: Listener;
   #closing: Promise<void> | null = null;
 
   constructor(options: RpcServerOptions) {
-    const { logger, errorStatus, directions, clock = systemClock } = options;
+    const { logger, errorStatus, hint, clock = systemClock } = options;
     const limits = { ...rpcServerLimits, ...options.limits };
-    this.#runner = new CallRunner({ logger, errorStatus, directions });
+    this.#runner = new CallRunner({ logger, errorStatus, hint });
     this.probe = this.#runner.probe;
     this.#connections = new Connections(
       this.#runner,
@@ -137,7 +137,7 @@ export class RpcServer {
     const tls =
       options.tls === null
         ? null
-        : new TlsDoor({
+        : new TlsAcceptor({
             source: options.tls,
             handshakeTimeoutMs: limits.peekTimeoutMs,
             logger,
@@ -148,12 +148,12 @@ export class RpcServer {
                 ? undefined
                 : (socket, client) => socket.on('data', remoting.add(socket, client)),
             refused: (socket) => {
-              this.#door.probe.refusedProtocol++;
+              this.#listener.probe.refusedProtocol++;
               socket.destroy();
             },
           });
     this.#tls = tls;
-    this.#door = new FrontDoor({
+    this.#listener = new Listener({
       host: options.host,
       port: options.port,
       connectionsMax: affordableConnections(limits.connectionsMax, logger),
@@ -162,7 +162,7 @@ export class RpcServer {
       plain: (socket, client) => this.#connections.add(socket, client),
       remoting: remoting === null ? null : (socket, client) => remoting.add(socket, client),
       tls: tls === null ? null : (socket, client) => tls.take(socket, client),
-      directions,
+      hint,
       logger,
     });
   }
@@ -174,17 +174,17 @@ export class RpcServer {
 
   /** The port that it listens on; as configured before `start`. */
   get port(): number {
-    return this.#door.port;
+    return this.#listener.port;
   }
 
   /** Connections open now. */
   get connections(): number {
-    return this.#door.connections;
+    return this.#listener.connections;
   }
 
   /** Counters of the listening port. */
-  get doorProbe(): FrontDoorProbe {
-    return this.#door.probe;
+  get listenerProbe(): ListenerProbe {
+    return this.#listener.probe;
   }
 
   /** Of the connections that speak the classic protocol. */
@@ -194,12 +194,12 @@ export class RpcServer {
 
   /** Serves at a second port too, after `start`. @throws MqError CONFIG_INVALID when it is taken */
   async listenAt(port: number): Promise<void> {
-    await this.#door.listenAt(port);
+    await this.#listener.listenAt(port);
   }
 
   /** Serves a connection that came at another port: paused, with all that it said still to be read. Needs no `start`. */
   take(socket: Socket): void {
-    this.#door.take(socket);
+    this.#listener.take(socket);
   }
 
   /** Adds a method that works on bytes. A path is registered once (asserted). */
@@ -221,7 +221,7 @@ export class RpcServer {
    */
   async start(): Promise<void> {
     await this.#tls?.open();
-    await this.#door.listen();
+    await this.#listener.listen();
   }
 
   /**
@@ -234,10 +234,10 @@ export class RpcServer {
   }
 
   async #close(graceMs: number): Promise<void> {
-    this.#door.stopAccepting();
+    this.#listener.stopAccepting();
     this.#tls?.close();
     this.#connections.drain();
     this.#remoting?.drain();
-    await this.#door.closeConnections(graceMs);
+    await this.#listener.closeConnections(graceMs);
   }
 }

@@ -1,12 +1,12 @@
 import { isMqError, MqError } from '@raftmq/base';
-import { type GrpcDoor } from '@raftmq/auth';
+import { type GrpcApi } from '@raftmq/auth';
 import { statusCode, statusOf } from '@raftmq/protocol';
 import { loadService, RpcError, type ProtoMethod, type RawMethod } from '@raftmq/rpc';
-import { edgeCall, requireOwnGroup, type EdgeCall } from '../../cluster/forwarding/edge-call.js';
-import { reportUnexpected, type EdgeServices } from '../common/services.js';
+import { apiCall, requireOwnGroup, type ApiCall } from '../../cluster/forwarding/api-call.js';
+import { reportUnexpected, type ApiServices } from '../common/services.js';
 import { countCall } from '../common/api-probe.js';
 import { writeLongAnswer } from './long-answer.js';
-import { ADMIN_NEEDS, type AdminMethod, type Names } from './needs.js';
+import { ADMIN_NEEDS, type AdminMethod, type Names } from './permissions.js';
 
 const SERVICE = 'raftmq.admin.v1.Admin';
 
@@ -18,7 +18,7 @@ interface Result {
 export const DONE: Result = { code: statusCode.OK, message: 'OK' };
 
 /** The door of operators. A call that is refused ends with a gRPC status: not all answers have room for a result. */
-export const adminDoor: GrpcDoor = {
+export const adminApi: GrpcApi = {
   name: 'admin',
   needOf(method) {
     const need = ADMIN_NEEDS[method as AdminMethod];
@@ -30,11 +30,11 @@ export const adminDoor: GrpcDoor = {
 
 /** What the methods of the service have in common. */
 export interface AdminContext {
-  readonly services: EdgeServices;
+  readonly services: ApiServices;
   readonly methods: ReadonlyMap<string, ProtoMethod>;
 }
 
-export function adminContext(services: EdgeServices): AdminContext {
+export function adminContext(services: ApiServices): AdminContext {
   return { services, methods: loadService(SERVICE) };
 }
 
@@ -57,7 +57,7 @@ export function atLeader<Request extends object>(
     path,
     handler: async (bytes, context) => {
       const startedMs = services.clock.monotonicMs();
-      const call = edgeCall(context, services.clock, services.settings.requestTimeoutMaxMs);
+      const call = apiCall(context, services.clock, services.settings.requestTimeoutMaxMs);
       const request = decodeRequest<Request>(requests, name, bytes);
       let code: number = statusCode.OK;
       let answer: Buffer;
@@ -113,7 +113,7 @@ export function decodeRequest<Request extends object>(
   }
 }
 
-function failure(services: EdgeServices, name: string, call: EdgeCall, error: unknown): Result {
+function failure(services: ApiServices, name: string, call: ApiCall, error: unknown): Result {
   // To the replica that passed the call on this says: find another leader. It reads the gRPC status, not the result.
   if (isMqError(error) && error.code === 'HA_NOT_AVAILABLE' && call.hops > 0)
     throw new RpcError('UNAVAILABLE', error.message, { cause: error });
@@ -121,7 +121,7 @@ function failure(services: EdgeServices, name: string, call: EdgeCall, error: un
 }
 
 /** The result that tells of `error`; one that nobody expects is logged. */
-export function asFailure(services: EdgeServices, name: string, error: unknown): Result {
+export function asFailure(services: ApiServices, name: string, error: unknown): Result {
   if (!isMqError(error)) reportUnexpected(services, `Admin.${name}`, error);
   const { code, message } = statusOf(error, 'RAFTMQ');
   return { code, message };

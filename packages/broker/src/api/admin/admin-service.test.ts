@@ -2,14 +2,14 @@ import { afterEach, beforeEach, describe, expect, it } from '@jest/globals';
 import { MqError, type ProcessUse } from '@raftmq/base';
 import { encodeStoredMessage, prepareStoredMessage } from '@raftmq/protocol';
 import { loadService, type RpcError } from '@raftmq/rpc';
-import { callContext, callUnary, EdgeFixture } from '../../testing/edge-fixture.js';
+import { callContext, callUnary, ApiFixture } from '../../testing/api-fixture.js';
 import { type DeadLetter } from '../../leader/dead-letters/resend.js';
 import { adminMethods } from './admin-service.js';
 import { type AdminSource } from './admin-source.js';
 
 const service = loadService('raftmq.admin.v1.Admin');
 const noAnswer = async () => ({ messages: [], nextPosition: null, missingBytes: 3 });
-let edge: EdgeFixture;
+let api: ApiFixture;
 let transfers: (number | null)[];
 let source: AdminSource;
 let deskCalls: unknown[][];
@@ -41,7 +41,7 @@ const progress = {
   refused: 0,
 };
 beforeEach(() => {
-  edge = new EdgeFixture();
+  api = new ApiFixture();
   transfers = [];
   deskCalls = [];
   source = {
@@ -51,7 +51,7 @@ beforeEach(() => {
     voters: () => [0, 1, 2],
     changes: { pursue: () => Promise.reject(new Error('replicas do not change here')) },
     replicas: () => [{ nodeId: 0, grpcAddress: '10.0.0.1:8081', raftAddress: '' }],
-    messaging: edge.messaging,
+    messaging: api.messaging,
     raft: {
       status: () =>
         ({
@@ -95,8 +95,8 @@ beforeEach(() => {
   };
 });
 afterEach(() => {
-  edge.registry.close();
-  edge.forwarder.close();
+  api.registry.close();
+  api.forwarder.close();
 });
 
 async function call<Answer = { code: number; message: string }>(
@@ -105,7 +105,7 @@ async function call<Answer = { code: number; message: string }>(
   headers = {},
 ): Promise<Answer> {
   const codec = service.get(name)!;
-  const method = adminMethods(edge.services, source).find(
+  const method = adminMethods(api.services, source).find(
     (candidate) => candidate.path === codec.path,
   )!;
   const bytes = await callUnary(
@@ -120,14 +120,14 @@ const put = (topic: object, createOnly = false) => call('PutTopic', { topic, cre
 describe('topics', () => {
   it('are created with defaults, changed, and deleted', async () => {
     expect(await put({ name: 'orders' })).toMatchObject({ code: 20000 });
-    expect(edge.messaging.topic('orders')).toEqual({
+    expect(api.messaging.topic('orders')).toEqual({
       name: 'orders',
       type: 'NORMAL',
       queues: 8,
       permission: 6,
     });
     expect((await put({ name: 'orders', queues: 16, permission: 4 })).code).toBe(20000);
-    expect(edge.messaging.topic('orders')).toMatchObject({ queues: 16, permission: 4 });
+    expect(api.messaging.topic('orders')).toMatchObject({ queues: 16, permission: 4 });
     expect((await call('DeleteTopic', { name: 'orders' })).code).toBe(20000);
     expect((await call('DeleteTopic', { name: 'orders' })).code).toBe(40402);
   });
@@ -140,14 +140,14 @@ describe('topics', () => {
     [{ name: 't', permission: 8 }, 40000],
   ])('are refused: %j', async (topic, code) => {
     expect((await put(topic)).code).toBe(code);
-    expect(edge.messaging.topicMap.size).toBe(0);
+    expect(api.messaging.topicMap.size).toBe(0);
   });
 
   it('get more or fewer queues, and are not created a second time with other settings', async () => {
     await put({ name: 'orders', queues: 4 });
     expect((await put({ name: 'orders', queues: 2 })).code).toBe(20000);
     expect((await put({ name: 'orders' })).code).toBe(20000);
-    expect(edge.messaging.topic('orders')?.queues).toBe(2);
+    expect(api.messaging.topic('orders')?.queues).toBe(2);
     expect((await put({ name: 'orders', queues: 2 }, true)).code).toBe(20000);
     expect((await put({ name: 'orders', queues: 5 }, true)).code).toBe(42800);
     expect((await call('PutTopic', {})).code).toBe(40000);
@@ -171,28 +171,28 @@ describe('groups', () => {
   it('stay while members are connected, which would make them again', async () => {
     await call('PutGroup', { group: { name: 'workers' } });
     const members = [{ clientId: 'c1', clientType: 2, language: 'JAVA', nodeId: 1 }];
-    edge.services.members.find = () => Promise.resolve(members);
+    api.services.members.find = () => Promise.resolve(members);
     const refused = { code: 42800, message: expect.stringContaining('such as c1') };
     expect(await call('DeleteGroup', { name: 'workers', dryRun: true })).toMatchObject(refused);
     expect(await call('DeleteGroup', { name: 'workers' })).toMatchObject(refused);
     members.pop();
     expect((await call('DeleteGroup', { name: 'workers', dryRun: true })).code).toBe(20000);
-    expect(edge.messaging.group('workers')).not.toBeNull();
+    expect(api.messaging.group('workers')).not.toBeNull();
     expect((await call('DeleteGroup', { name: 'workers' })).code).toBe(20000);
-    expect(edge.messaging.group('workers')).toBeNull();
+    expect(api.messaging.group('workers')).toBeNull();
   });
 
   it('are created with defaults, listed with progress one by one, and deleted', async () => {
     expect((await call('PutGroup', { group: { name: 'workers', fifo: true } })).code).toBe(20000);
-    expect(edge.messaging.group('workers')).toEqual({
+    expect(api.messaging.group('workers')).toEqual({
       name: 'workers',
       fifo: true,
       maxAttempts: 17,
     });
     const one = await call<{ groups: { progress: object[] }[] }>('ListGroups', { name: 'workers' });
     expect(one.groups[0]?.progress).toEqual([progress]);
-    edge.services.subscriptions.used('c1', 'workers', 't', '*');
-    edge.services.subscriptions.used('c2', 'workers', 't', 'TAG a');
+    api.services.subscriptions.used('c1', 'workers', 't', '*');
+    api.services.subscriptions.used('c2', 'workers', 't', 'TAG a');
     expect(await call('ListGroups', { name: 'workers' })).toMatchObject({
       groups: [
         {
@@ -263,7 +263,7 @@ describe('transactions', () => {
   } as const;
 
   it('are shown by id, open ones with their message', async () => {
-    edge.messaging.transactions.statuses = [status];
+    api.messaging.transactions.statuses = [status];
     const message = {
       messageId: 't',
       body: Buffer.from('body'),
@@ -276,7 +276,7 @@ describe('transactions', () => {
       bornHost: 'h',
       gzip: false,
     };
-    edge.messaging.transactions.stored = encodeStoredMessage(prepareStoredMessage(message, 'T'));
+    api.messaging.transactions.stored = encodeStoredMessage(prepareStoredMessage(message, 'T'));
     expect(await call('GetTransaction', { transactionId: 't' })).toMatchObject({
       result: { code: 20000 },
       transactions: [
@@ -295,12 +295,12 @@ describe('transactions', () => {
   });
 
   it('are listed and resumed', async () => {
-    edge.messaging.transactions.statuses = [status];
+    api.messaging.transactions.statuses = [status];
     expect(await call('ListTransactions', { state: 'parked', topic: 'orders' })).toMatchObject({
       transactions: [{ transactionId: 't', checks: 2 }],
     });
     await call('ListTransactions', { countMax: 7 });
-    expect(edge.messaging.transactions.lists).toEqual([
+    expect(api.messaging.transactions.lists).toEqual([
       { topic: 'orders', state: 'parked', countMax: 100 },
       { topic: null, state: null, countMax: 7 },
     ]);
@@ -308,7 +308,7 @@ describe('transactions', () => {
       expect(await call('ListTransactions', bad)).toMatchObject({ result: { code: 40000 } });
     expect(await call('ResumeTransactions', { topic: 'orders' })).toMatchObject({ count: 3 });
     await call('ResumeTransactions', { transactionId: 't' });
-    expect(edge.messaging.transactions.resumed).toEqual([
+    expect(api.messaging.transactions.resumed).toEqual([
       { topic: 'orders', id: null },
       { topic: null, id: 't' },
     ]);
@@ -317,7 +317,7 @@ describe('transactions', () => {
 
 describe('Raft', () => {
   it('is described by the replica that was asked', async () => {
-    edge.follow(1);
+    api.follow(1);
     const brief = await call('GetRaftStatus', { withoutDigest: true });
     expect(brief).toMatchObject({ appliedIndex: 7, digest: '' });
     expect(await call('GetRaftStatus', {})).toMatchObject({
@@ -356,20 +356,20 @@ describe('Raft', () => {
 
 describe('failures', () => {
   it('tell the replica that passed the call on to look for another leader', async () => {
-    edge.follow(1);
+    api.follow(1);
     await expect(call('ListTopics', {}, { 'x-raftmq-forwarded': '1' })).rejects.toMatchObject({
       status: 'UNAVAILABLE',
     } satisfies Partial<RpcError>);
   });
 
   it('that nobody foresaw are counted and tell nothing of the inside', async () => {
-    edge.messaging.failures = [new TypeError('inside')];
+    api.messaging.failures = [new TypeError('inside')];
     const answer = await put({ name: 'orders' });
     expect(answer.code).toBe(50001);
     expect(answer.message).not.toContain('inside');
-    edge.messaging.failures = [new MqError('TOO_MANY_REQUESTS', 'busy')];
+    api.messaging.failures = [new MqError('TOO_MANY_REQUESTS', 'busy')];
     expect(await put({ name: 'orders' })).toEqual({ code: 42900, message: 'busy' });
-    expect(edge.probe.unexpectedErrors).toBe(1);
+    expect(api.probe.unexpectedErrors).toBe(1);
   });
 });
 
@@ -380,7 +380,7 @@ describe('offsets and dead letters', () => {
     [{ target: 2, value: 5, queueId: -1 }, null, { kind: 'timestamp', timestampMs: 5 }],
     [{ target: 3, value: 9, queueId: 0 }, 0, { kind: 'offset', offset: 9 }],
   ])('resets as asked: %j', async (fields, queueId, target) => {
-    edge.addTopic({ name: 'orders' });
+    api.addTopic({ name: 'orders' });
     const answer = await call<{ result: object; queues: object[] }>('ResetOffset', {
       group: 'g',
       topic: 'orders',
@@ -388,7 +388,7 @@ describe('offsets and dead letters', () => {
     });
     expect(answer.result).toMatchObject({ code: 20000 });
     expect(answer.queues).toEqual([{ queueId: queueId ?? 0, before: 5, after: 2 }]);
-    expect(edge.messaging.resets).toEqual([
+    expect(api.messaging.resets).toEqual([
       { group: 'g', topic: 'orders', queueId, target, dryRun: false },
     ]);
   });
@@ -402,7 +402,7 @@ describe('offsets and dead letters', () => {
       const answer = await call<{ result: { code: number } }>('ResetOffset', wrong);
       expect(answer.result.code).toBeGreaterThanOrEqual(40000);
     }
-    expect(edge.messaging.resets).toEqual([]);
+    expect(api.messaging.resets).toEqual([]);
   });
 
   it('lists dead letters, and sends some again', async () => {
@@ -436,7 +436,7 @@ describe('offsets and dead letters', () => {
       paused: true,
     };
     expect((await call('PutGroup', { group })).code).toBe(20000);
-    expect(edge.messaging.group('g')).toEqual({
+    expect(api.messaging.group('g')).toEqual({
       name: 'g',
       fifo: false,
       maxAttempts: 4,

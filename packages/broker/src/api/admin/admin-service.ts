@@ -8,7 +8,7 @@ import {
   parseTopicType,
 } from '@raftmq/protocol';
 import { type RawMethod } from '@raftmq/rpc';
-import { type EdgeServices } from '../common/services.js';
+import { type ApiServices } from '../common/services.js';
 import { joinHostPort } from '../../config/node-settings.js';
 import { type SyncMetadataRequest } from '../../cluster/metadata/metadata-exchange.js';
 import {
@@ -53,7 +53,7 @@ type WireTopic = {
 };
 
 /** The methods of `raftmq.admin.v1.Admin`. */
-export function adminMethods(services: EdgeServices, source: AdminSource): readonly RawMethod[] {
+export function adminMethods(services: ApiServices, source: AdminSource): readonly RawMethod[] {
   const { messaging } = services;
   const context = adminContext(services);
   return [

@@ -4,7 +4,7 @@ import { loadService, type RpcStream, type StreamListener } from '@raftmq/rpc';
 import { type FoundMessage } from '../../leader/query/found-message.js';
 import { telemetry } from '../grpc/telemetry.js';
 import { telemetryCommandCodec } from '../../cluster/clients/telemetry-command.js';
-import { callContext, callUnary, EdgeFixture, settle } from '../../testing/edge-fixture.js';
+import { callContext, callUnary, ApiFixture, settle } from '../../testing/api-fixture.js';
 import { adminContext } from './admin-method.js';
 import { memberMethods } from './member-methods.js';
 
@@ -43,15 +43,15 @@ const found = {
   entry: { position: 1_000, frame: Buffer.concat([Buffer.alloc(7), record, Buffer.alloc(9)]) },
 } as FoundMessage;
 
-let edge: EdgeFixture;
+let api: ApiFixture;
 let messages: FoundMessage[];
 beforeEach(() => {
-  edge = new EdgeFixture();
+  api = new ApiFixture();
   messages = [found];
 });
 afterEach(() => {
-  edge.registry.close();
-  edge.forwarder.close();
+  api.registry.close();
+  api.forwarder.close();
 });
 
 /** A client of the group `workers`, with what it was sent. */
@@ -67,7 +67,7 @@ function connect(clientId: string, language: string, type = 2) {
       throw error;
     },
   };
-  const method = telemetry(edge.services);
+  const method = telemetry(api.services);
   if (method.kind !== 'bidi') throw new Error('Telemetry is a bidirectional stream');
   const headers = { 'x-mq-client-id': clientId, 'x-mq-language': language };
   method.handler(stream as RpcStream<Buffer, Buffer>, callContext(method.path, headers));
@@ -82,7 +82,7 @@ async function ask(name: string, request: object = {}): Promise<Answer> {
   const search = async () => ({ messages, nextPosition: null, missingBytes: 0 });
   const queries = { byId: search, byKey: search, list: search };
   const { path, request: requests, response } = service.get(name)!;
-  const method = memberMethods(adminContext(edge.services), queries).find(
+  const method = memberMethods(adminContext(api.services), queries).find(
     (one) => one.path === path,
   )!;
   const bytes = requests.encode({
@@ -119,7 +119,7 @@ describe('VerifyMessage', () => {
         clientIds: ['simple', 'node', 'able'],
       });
     }
-    expect(edge.probe.telemetryIgnored).toBe(4);
+    expect(api.probe.telemetryIgnored).toBe(4);
   });
 
   it.each([
@@ -174,14 +174,14 @@ describe('PrintStack', () => {
   it('ends when the client is silent, leaves, or says too much; its stream outlives the latter', async () => {
     const { commands, say, close } = connect('c', 'PYTHON');
     const silent = ask('PrintStack');
-    await edge.clock.advance(5_000);
+    await api.clock.advance(5_000);
     expect((await silent).result).toMatchObject({
       code: 50400,
       message: expect.stringContaining('within 5000 ms'),
     });
     const verbose = ask('PrintStack');
     await settle();
-    const threadStackTrace = 'x'.repeat(edge.services.settings.settingsBytesMax);
+    const threadStackTrace = 'x'.repeat(api.services.settings.settingsBytesMax);
     say({ threadStackTrace: { nonce: nonceOf(commands[1]!), threadStackTrace } });
     expect((await verbose).result.code).toBe(41300);
     const left = ask('PrintStack');

@@ -10,7 +10,7 @@ export interface MethodProbe {
 }
 
 /** Counters of the front door: plain fields, read when metrics are scraped. */
-export class EdgeProbe {
+export class ApiProbe {
   readonly methods = new Map<string, MethodProbe>();
   readonly traffic: Traffic;
   /** Messages taken in and handed out, by topic; only topics that exist get a row. */

@@ -1,7 +1,7 @@
 import { groupOfGroupTopic, topicNotFound, type TopicType } from '@raftmq/protocol';
 import { type TopicGroup } from '../../cluster/nameservers/group-directory.js';
 import { READ_WRITE, type TopicConfig } from '../../messaging.js';
-import { type EdgeServices } from './services.js';
+import { type ApiServices } from './services.js';
 
 /** Queues of a topic that belongs to a consumer group. */
 const GROUP_TOPIC_QUEUES = 1;
@@ -13,7 +13,7 @@ const GROUP_TOPIC_QUEUES = 1;
  * @throws MqError TOPIC_NOT_FOUND when topics are not created on demand, or the name is that of a group's own topic
  */
 export async function createOnDemand(
-  services: EdgeServices,
+  services: ApiServices,
   name: string,
   type: TopicType,
   queues = services.settings.autoCreateTopicQueues,
@@ -44,7 +44,7 @@ export async function createOnDemand(
  * this one, whose leader may know better or create the topic.
  */
 export async function groupWithTopic(
-  services: EdgeServices,
+  services: ApiServices,
   name: string,
   usable: (group: TopicGroup) => boolean,
 ): Promise<string> {

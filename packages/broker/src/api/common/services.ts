@@ -1,4 +1,4 @@
-import { errorText, LogGate, type Clock, type Logger, type MqError } from '@raftmq/base';
+import { errorText, LogRateLimiter, type Clock, type Logger, type MqError } from '@raftmq/base';
 import { resolveGroup, resolveTopic, type Resource } from '@raftmq/protocol';
 import { type BrokerSettings } from '../../config/settings.js';
 import { type Forwarder } from '../../cluster/forwarding/forwarder.js';
@@ -11,15 +11,15 @@ import { type MemberLink } from '../../cluster/peers/member-finder.js';
 import { type GroupConfig, type Messaging, type TopicConfig } from '../../messaging.js';
 import { newGroup } from '../../leader/metadata/group-behaviour.js';
 import { type ProducerLink } from '../../leader/transactions/producers.js';
-import { type EdgeProbe } from './api-probe.js';
+import { type ApiProbe } from './api-probe.js';
 import { type ClientQuestions } from '../../cluster/clients/client-questions.js';
 import { type ClientRegistry } from '../../cluster/clients/client-registry.js';
 import { type SubscriptionWatch } from '../../cluster/clients/subscription-watch.js';
-import { type EdgeCall } from '../../cluster/forwarding/edge-call.js';
+import { type ApiCall } from '../../cluster/forwarding/api-call.js';
 import { type ClassicFinder } from '../../cluster/clients/remoting-finder.js';
 
 /** Everything that handlers work with. Made once by the wiring. */
-export interface EdgeServices {
+export interface ApiServices {
   readonly ownGroup: string;
   readonly settings: Pick<
     BrokerSettings,
@@ -55,7 +55,7 @@ export interface EdgeServices {
   readonly lostClients: Pick<LostClients, 'take'>;
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly probe: EdgeProbe;
+  readonly probe: ApiProbe;
   /** The process stops: polls end early, so that clients go elsewhere. */
   readonly draining: () => boolean;
   /** Why sends are refused now, null when they are not. */
@@ -69,26 +69,26 @@ export interface EdgeServices {
 }
 
 /** How a group behaves: as stored, else as it will be created at its first receive. */
-export function groupBehaviour(services: EdgeServices, group: string): GroupConfig {
+export function groupBehaviour(services: ApiServices, group: string): GroupConfig {
   return services.messaging.metadata.group(group) ?? newGroup(group, services.settings);
 }
 
 /** Full name of the topic a call names, checked. @throws MqError ILLEGAL_TOPIC */
-export function topicOf(resource: Resource, call: EdgeCall): string {
+export function topicOf(resource: Resource, call: ApiCall): string {
   return resolveTopic(resource, call.namespace);
 }
 
 /** Full name of the group a call names, checked. @throws MqError ILLEGAL_CONSUMER_GROUP */
-export function groupOf(resource: Resource, call: EdgeCall): string {
+export function groupOf(resource: Resource, call: ApiCall): string {
   return resolveGroup(resource, call.namespace);
 }
 
-const gate = new LogGate(1_000);
+const authorizer = new LogRateLimiter(1_000);
 
 /** Logs and counts a failure that no rule foresaw, at most one line a second. */
-export function reportUnexpected(services: EdgeServices, method: string, error: unknown): void {
+export function reportUnexpected(services: ApiServices, method: string, error: unknown): void {
   services.probe.unexpectedErrors++;
-  const suppressed = gate.pass(services.clock.monotonicMs());
+  const suppressed = authorizer.pass(services.clock.monotonicMs());
   if (suppressed === null) return;
   const stack = error instanceof Error ? error.stack : undefined;
   services.logger.error(

@@ -10,13 +10,13 @@ import {
   type Status,
 } from '@raftmq/protocol';
 import { type RawMethod } from '@raftmq/rpc';
-import { type EdgeCall } from '../../cluster/forwarding/edge-call.js';
+import { type ApiCall } from '../../cluster/forwarding/api-call.js';
 import { groupOfHandle, nameOwnGroup, requireTopic } from './consume-target.js';
 import { unaryMethod } from './pipeline.js';
-import { groupOf, topicOf, type EdgeServices } from '../common/services.js';
+import { groupOf, topicOf, type ApiServices } from '../common/services.js';
 
 /** AckMessage: the consumer is done with these messages. Each entry has an outcome of its own, in the order of the request. */
-export function ackMessage(services: EdgeServices): RawMethod {
+export function ackMessage(services: ApiServices): RawMethod {
   return unaryMethod(services, 'AckMessage', async (call, bytes) => {
     const { topic, group, entries } = decodeAckMessageRequest(bytes);
     const topicName = topicOf(topic, call);
@@ -53,7 +53,7 @@ export function ackMessage(services: EdgeServices): RawMethod {
 }
 
 async function byGroup(
-  services: EdgeServices,
+  services: ApiServices,
   entries: readonly AckEntry[],
   topic: string,
 ): Promise<Map<string, AckEntry[]>> {
@@ -70,8 +70,8 @@ async function byGroup(
 }
 
 async function ackPart(
-  services: EdgeServices,
-  call: EdgeCall,
+  services: ApiServices,
+  call: ApiCall,
   part: Buffer,
   brokerGroup: string,
   entries: readonly AckEntry[],

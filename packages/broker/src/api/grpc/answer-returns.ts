@@ -9,9 +9,9 @@ import {
   type ReceiveMessageRequest,
 } from '@raftmq/protocol';
 import { type StreamWriter } from '@raftmq/rpc';
-import { callOnBehalf, type EdgeCall } from '../../cluster/forwarding/edge-call.js';
+import { callOnBehalf, type ApiCall } from '../../cluster/forwarding/api-call.js';
 import { methodPath } from './pipeline.js';
-import { groupOf, topicOf, type EdgeServices } from '../common/services.js';
+import { groupOf, topicOf, type ApiServices } from '../common/services.js';
 
 /** How messages go back that their client does not have. */
 interface Return {
@@ -45,15 +45,15 @@ const REPEATING: ReadonlySet<ClientLanguage> = new Set([
  * client is connected to, whichever one handed them out.
  */
 export class AnswerReturns {
-  readonly #services: EdgeServices;
-  readonly #call: EdgeCall;
+  readonly #services: ApiServices;
+  readonly #call: ApiCall;
   readonly #request: ReceiveMessageRequest;
   readonly #brokerGroup: string;
 
   /** @param brokerGroup that the messages are of */
   constructor(
-    services: EdgeServices,
-    call: EdgeCall,
+    services: ApiServices,
+    call: ApiCall,
     request: ReceiveMessageRequest,
     brokerGroup: string,
   ) {

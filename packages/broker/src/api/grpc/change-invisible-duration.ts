@@ -8,10 +8,10 @@ import {
 import { type RawMethod } from '@raftmq/rpc';
 import { groupOfHandle, requireTopic } from './consume-target.js';
 import { unaryMethod } from './pipeline.js';
-import { groupOf, topicOf, type EdgeServices } from '../common/services.js';
+import { groupOf, topicOf, type ApiServices } from '../common/services.js';
 
 /** ChangeInvisibleDuration: the message comes back after another time than the one it was handed out with; 0 = now. */
-export function changeInvisibleDuration(services: EdgeServices): RawMethod {
+export function changeInvisibleDuration(services: ApiServices): RawMethod {
   return unaryMethod(services, 'ChangeInvisibleDuration', async (call, bytes) => {
     const request = decodeChangeInvisibleDurationRequest(bytes);
     const topic = topicOf(request.topic, call);

@@ -1,13 +1,13 @@
 import { type AckEntry, leaseOfHandle, peekReceiptHandle, topicNotFound } from '@raftmq/protocol';
 import { groupWithTopic } from '../common/find-topic.js';
-import { type EdgeServices } from '../common/services.js';
+import { type ApiServices } from '../common/services.js';
 
 /**
  * The broker group that granted a receipt handle. A handle that names no group that is known, or is no handle at all, is
  * left to the group that has the topic: it answers what is wrong with it.
  */
 export async function groupOfHandle(
-  services: EdgeServices,
+  services: ApiServices,
   handle: string,
   topic: string,
 ): Promise<string> {
@@ -18,7 +18,7 @@ export async function groupOfHandle(
 }
 
 /** Whether all receipt handles say that this broker group made them; they may still be forged. */
-export function nameOwnGroup(services: EdgeServices, entries: readonly AckEntry[]): boolean {
+export function nameOwnGroup(services: ApiServices, entries: readonly AckEntry[]): boolean {
   let before: string | null = null;
   for (const { receiptHandle } of entries) {
     const lease = leaseOfHandle(receiptHandle);
@@ -30,6 +30,6 @@ export function nameOwnGroup(services: EdgeServices, entries: readonly AckEntry[
 }
 
 /** @throws MqError TOPIC_NOT_FOUND, at the leader */
-export function requireTopic(services: EdgeServices, topic: string): void {
+export function requireTopic(services: ApiServices, topic: string): void {
   if (services.messaging.metadata.topic(topic) === null) throw topicNotFound(topic);
 }

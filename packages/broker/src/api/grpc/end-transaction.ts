@@ -17,15 +17,15 @@ import {
 } from '@raftmq/protocol';
 import { type RawMethod } from '@raftmq/rpc';
 import { UNKNOWN_TRANSACTION } from '../../leader/transactions/decisions.js';
-import { type EdgeCall } from '../../cluster/forwarding/edge-call.js';
+import { type ApiCall } from '../../cluster/forwarding/api-call.js';
 import { unaryMethod } from './pipeline.js';
-import { topicOf, type EdgeServices } from '../common/services.js';
+import { topicOf, type ApiServices } from '../common/services.js';
 
 /**
  * EndTransaction, at any replica of any group: nothing in the request says which group took the message, so all groups
  * that have the topic are asked at once, and the one that knows the transaction decides.
  */
-export function endTransaction(services: EdgeServices): RawMethod {
+export function endTransaction(services: ApiServices): RawMethod {
   return unaryMethod(services, 'EndTransaction', async (call, bytes) => {
     const request = decodeEndTransactionRequest(bytes);
     checkRequest(request);
@@ -39,8 +39,8 @@ export function endTransaction(services: EdgeServices): RawMethod {
 }
 
 async function decide(
-  services: EdgeServices,
-  call: EdgeCall,
+  services: ApiServices,
+  call: ApiCall,
   bytes: Buffer,
   request: EndTransactionRequest,
   topic: string,
@@ -56,7 +56,7 @@ async function decide(
  * Whether an error may end the client's process: the official C# producer answers checks in an `async void` method that
  * lets exceptions through. It never says that a decision is the answer to a check.
  */
-function isFragile({ language, hops }: EdgeCall, { source }: EndTransactionRequest): boolean {
+function isFragile({ language, hops }: ApiCall, { source }: EndTransactionRequest): boolean {
   return language === 'DOTNET' && hops === 0 && source === transactionSource.UNSPECIFIED;
 }
 
@@ -95,8 +95,8 @@ function checkRequest(request: EndTransactionRequest): void {
 
 /** Groups that have the topic. A request that was passed on is meant for this one. */
 async function groupsToAsk(
-  services: EdgeServices,
-  call: EdgeCall,
+  services: ApiServices,
+  call: ApiCall,
   topic: string,
 ): Promise<readonly string[]> {
   if (call.hops > 0) return [services.ownGroup];
@@ -108,8 +108,8 @@ async function groupsToAsk(
 }
 
 function askGroup(
-  services: EdgeServices,
-  call: EdgeCall,
+  services: ApiServices,
+  call: ApiCall,
   bytes: Buffer,
   request: EndTransactionRequest,
   topic: string,
@@ -138,7 +138,7 @@ async function firstToKnow(
   language: ClientLanguage,
 ): Promise<Buffer> {
   assert(asked.length > 0, 'there is a group to ask');
-  let stranger: Buffer | null = null;
+  let unknownPeer: Buffer | null = null;
   let failure: unknown = null;
   const knowing = asked.map(async (pending) => {
     let answer: Buffer;
@@ -153,14 +153,14 @@ async function firstToKnow(
       throw error;
     }
     if (!isUnknown(answer)) return answer;
-    stranger = answer;
+    unknownPeer = answer;
     throw new MqError('INVALID_TRANSACTION_ID', 'not known there');
   });
   try {
     return await Promise.any(knowing);
   } catch {
     if (failure !== null) throw failure as Error;
-    return stranger!;
+    return unknownPeer!;
   }
 }
 

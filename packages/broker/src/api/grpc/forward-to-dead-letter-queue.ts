@@ -8,12 +8,12 @@ import {
 } from '@raftmq/protocol';
 import { type RawMethod } from '@raftmq/rpc';
 import { groupOfHandle, requireTopic } from './consume-target.js';
-import { type EdgeCall } from '../../cluster/forwarding/edge-call.js';
+import { type ApiCall } from '../../cluster/forwarding/api-call.js';
 import { unaryMethod } from './pipeline.js';
-import { groupOf, topicOf, type EdgeServices } from '../common/services.js';
+import { groupOf, topicOf, type ApiServices } from '../common/services.js';
 
 /** ForwardMessageToDeadLetterQueue: the consumer gives the message up. A repeated call has no further effect. */
-export function forwardMessageToDeadLetterQueue(services: EdgeServices): RawMethod {
+export function forwardMessageToDeadLetterQueue(services: ApiServices): RawMethod {
   return unaryMethod(services, 'ForwardMessageToDeadLetterQueue', async (call, bytes) => {
     const request = decodeForwardToDeadLetterRequest(bytes);
     const topic = topicOf(request.topic, call);
@@ -39,7 +39,7 @@ const ATTEMPTS_MAX = 1_000_000;
 
 /** The consumer's own words, or what its count of attempts says. That count is for people: it decides nothing. */
 function causeOf(
-  call: EdgeCall,
+  call: ApiCall,
   request: ForwardToDeadLetterRequest,
 ): { readonly reason: string; readonly attempts: number } {
   const { deliveryAttempt, maxDeliveryAttempts } = request;

@@ -6,9 +6,9 @@ import {
   OK_STATUS,
 } from '@raftmq/protocol';
 import { type RawMethod } from '@raftmq/rpc';
-import { FORWARD_HOPS_MAX, type EdgeCall } from '../../cluster/forwarding/edge-call.js';
+import { FORWARD_HOPS_MAX, type ApiCall } from '../../cluster/forwarding/api-call.js';
 import { unaryMethod } from './pipeline.js';
-import { groupOf, type EdgeServices } from '../common/services.js';
+import { groupOf, type ApiServices } from '../common/services.js';
 
 /**
  * Heartbeat: the client lives. The replica that it talks to remembers it, and tells the leader, which keeps auto-renewed
@@ -17,7 +17,7 @@ import { groupOf, type EdgeServices } from '../common/services.js';
  * @param pushSettings sends the client its Settings again where that helps it
  */
 export function heartbeat(
-  services: EdgeServices,
+  services: ApiServices,
   pushSettings: (clientId: string) => void,
 ): RawMethod {
   return unaryMethod(services, 'Heartbeat', async (call, request) => {
@@ -44,7 +44,7 @@ function typeOf(told: number, known: number): number {
   );
 }
 
-function tellLeader(services: EdgeServices, call: EdgeCall, request: Buffer): void {
+function tellLeader(services: ApiServices, call: ApiCall, request: Buffer): void {
   if (services.messaging.role.writable) {
     services.messaging.consumers.clientSeen(call.clientId);
     return;

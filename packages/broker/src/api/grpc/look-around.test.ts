@@ -15,7 +15,7 @@ import {
 } from '@raftmq/protocol';
 import { RpcError, type RpcChannel } from '@raftmq/rpc';
 import { type DeliveredMessage } from '../../messaging.js';
-import { callContext, callStream, EdgeFixture } from '../../testing/edge-fixture.js';
+import { callContext, callStream, ApiFixture } from '../../testing/api-fixture.js';
 import { testMessage } from '../../testing/service-fixture.js';
 import { receiveMessage } from './receive-message.js';
 
@@ -23,7 +23,7 @@ import { receiveMessage } from './receive-message.js';
 
 const topic = { namespace: '', name: 'orders' };
 const NOTHING: Status = { code: statusCode.MESSAGE_NOT_FOUND, message: 'no new message' };
-let edge: EdgeFixture;
+let api: ApiFixture;
 /** Requests that other broker groups got, as `group waited`. */
 let asked: string[];
 /** Until when other broker groups could answer. */
@@ -43,7 +43,7 @@ beforeEach(() => {
     topic: { name: 'orders', type: 'NORMAL', readQueues: 4, writeQueues: 4, permission: 6 },
   });
   const names = ['broker-a', 'broker-b', 'broker-c'];
-  edge = new EdgeFixture({
+  api = new ApiFixture({
     lookup: () => Promise.resolve(names.map((name) => group(name, name))),
     channel: (address) => {
       const name = address.split(':')[0]!;
@@ -62,12 +62,12 @@ beforeEach(() => {
     },
     holdMs: 0,
   });
-  edge.addTopic({ name: 'orders' });
+  api.addTopic({ name: 'orders' });
 });
 
 afterEach(() => {
-  edge.registry.close();
-  edge.forwarder.close();
+  api.registry.close();
+  api.forwarder.close();
 });
 
 function message(): DeliveredMessage {
@@ -88,7 +88,7 @@ async function receive(
   more: Partial<ReceiveMessageRequest> = {},
   deadlineMs: number | null = null,
 ): Promise<unknown[]> {
-  const method = receiveMessage(edge.services);
+  const method = receiveMessage(api.services);
   const request = encodeReceiveMessageRequest({
     group: { namespace: '', name: 'g' },
     topic,
@@ -118,12 +118,12 @@ test('a message in another broker group is found at once', async () => {
 
 test('the time to wait is spent in turns, and "nothing" is said once', async () => {
   expect(await receive()).toEqual([statusCode.MESSAGE_NOT_FOUND]);
-  expect(edge.messaging.received.map(({ pollingMs }) => pollingMs)).toEqual([0, 1_000]);
+  expect(api.messaging.received.map(({ pollingMs }) => pollingMs)).toEqual([0, 1_000]);
   expect(asked).toEqual(['broker-b 0', 'broker-c 0', 'broker-b 1000', 'broker-c 500']);
 });
 
 test('a message here takes no look elsewhere', async () => {
-  edge.messaging.nextDelivery = [message()];
+  api.messaging.nextDelivery = [message()];
   expect(await receive()).toEqual([statusCode.OK, 'id-a']);
   expect(asked).toEqual([]);
 });
@@ -137,17 +137,17 @@ test('a broker group that fails is left out', async () => {
   ];
   expect(await receive()).toEqual([statusCode.MESSAGE_NOT_FOUND]);
   expect(asked).toEqual(['broker-b 0', 'broker-c 0']);
-  expect(edge.messaging.received.map(({ pollingMs }) => pollingMs)).toEqual([0, 2_500]);
+  expect(api.messaging.received.map(({ pollingMs }) => pollingMs)).toEqual([0, 2_500]);
 });
 
 test('one that does not answer leaves time to answer the client', async () => {
-  const deadlineMs = edge.clock.wallMs() + 800;
+  const deadlineMs = api.clock.wallMs() + 800;
   await receive({ longPollingMs: 800 }, deadlineMs);
   expect(latestMs).toBeLessThanOrEqual(deadlineMs - 300);
 });
 
 test('a PushConsumer polls each broker group by itself', async () => {
   expect(await receive({ autoRenew: true })).toEqual([statusCode.MESSAGE_NOT_FOUND]);
-  expect(edge.messaging.received.map(({ pollingMs }) => pollingMs)).toEqual([2_500]);
+  expect(api.messaging.received.map(({ pollingMs }) => pollingMs)).toEqual([2_500]);
   expect(asked).toEqual([]);
 });

@@ -4,12 +4,12 @@ import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { silentLogger } from '@raftmq/base';
 import { encodeReceiveMessageRequest } from '@raftmq/protocol';
 import { RpcChannel, RpcServer } from '@raftmq/rpc';
-import { EdgeFixture } from '../../testing/edge-fixture.js';
+import { ApiFixture } from '../../testing/api-fixture.js';
 import { LOST_SILENCE_MS } from '../../cluster/clients/client-registry.js';
 import { ServiceFixture } from '../../testing/service-fixture.js';
 import { receiveMessage } from './receive-message.js';
 import { changeInvisibleDuration } from './change-invisible-duration.js';
-import { type EdgeServices } from '../common/services.js';
+import { type ApiServices } from '../common/services.js';
 import { telemetry } from './telemetry.js';
 
 /*
@@ -75,13 +75,13 @@ class Relay {
 
 const opened: (() => unknown)[] = [];
 let store: ServiceFixture;
-let leader: EdgeFixture;
-let follower: EdgeFixture;
+let leader: ApiFixture;
+let follower: ApiFixture;
 /** Between follower and leader. */
 let link: Relay;
 let ports: { readonly leader: number; readonly follower: number };
 
-async function serve(services: EdgeServices): Promise<number> {
+async function serve(services: ApiServices): Promise<number> {
   const server = new RpcServer({
     host: '127.0.0.1',
     port: 0,
@@ -107,12 +107,12 @@ beforeEach(async () => {
   store = await ServiceFixture.start();
   opened.push(() => store.service.stop());
   await store.service.metadata.putTopic({ name: 'T', type: 'NORMAL', queues: 1, permission: 6 });
-  leader = new EdgeFixture({ lostFrom: store.service });
+  leader = new ApiFixture({ lostFrom: store.service });
   const services = { ...leader.services, messaging: store.service, clock: store.clock };
   const leaderPort = await serve(services);
   link = await Relay.open(leaderPort);
   const toLeader = channelTo(link.port);
-  follower = new EdgeFixture({
+  follower = new ApiFixture({
     nowMs: Date.now(),
     replicas: [0, 1].map((nodeId) => ({ nodeId, host: '127.0.0.1', port: link.port })),
     channel: () => toLeader,
@@ -123,9 +123,9 @@ beforeEach(async () => {
 });
 
 afterEach(async () => {
-  for (const edge of [leader, follower]) {
-    edge.forwarder.close();
-    edge.registry.close();
+  for (const api of [leader, follower]) {
+    api.forwarder.close();
+    api.registry.close();
   }
   for (const close of opened.splice(0).reverse()) await close();
 });

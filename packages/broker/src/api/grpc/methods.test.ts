@@ -36,9 +36,9 @@ import {
   callContext,
   callStream,
   callUnary,
-  EdgeFixture,
+  ApiFixture,
   FakeWriter,
-} from '../../testing/edge-fixture.js';
+} from '../../testing/api-fixture.js';
 import { forwardMessageToDeadLetterQueue } from './forward-to-dead-letter-queue.js';
 import { heartbeat } from './heartbeat.js';
 import { notifyClientTermination } from './notify-client-termination.js';
@@ -52,14 +52,14 @@ const topic = { namespace: '', name: 'orders' };
 const group = { namespace: '', name: 'workers' };
 const nowhere = { scheme: 1, addresses: [] };
 
-let edge: EdgeFixture;
+let api: ApiFixture;
 beforeEach(() => {
-  edge = new EdgeFixture();
-  edge.addTopic({ name: 'orders' });
+  api = new ApiFixture();
+  api.addTopic({ name: 'orders' });
 });
 afterEach(() => {
-  edge.registry.close();
-  edge.forwarder.close();
+  api.registry.close();
+  api.forwarder.close();
 });
 
 function message(overrides: Partial<OutgoingMessage> = {}): OutgoingMessage {
@@ -84,7 +84,7 @@ function message(overrides: Partial<OutgoingMessage> = {}): OutgoingMessage {
 
 describe('SendMessage', () => {
   const send = async (messages: readonly OutgoingMessage[], headers?: Record<string, string>) => {
-    const method = sendMessage(edge.services);
+    const method = sendMessage(api.services);
     const context = headers === undefined ? undefined : callContext(method.path, headers);
     return decodeSendMessageResponse(
       await callUnary(method, encodeSendMessageRequest(topic, messages), context),
@@ -104,11 +104,11 @@ describe('SendMessage', () => {
       ['m1', 'm1', 7],
       ['m2', 'm2', 8],
     ]);
-    expect(edge.probe.inByTopic.get('orders')).toBe(2);
+    expect(api.probe.inByTopic.get('orders')).toBe(2);
   });
 
   it('answers what was stored before with its first place, and does not count it again', async () => {
-    edge.messaging.repeats = { offsets: [3, 9], isNew: [false, true] };
+    api.messaging.repeats = { offsets: [3, 9], isNew: [false, true] };
     const places = ({ entries }: Awaited<ReturnType<typeof send>>) =>
       entries.map(({ status, messageId, transactionId, offset }) => [
         status.code,
@@ -123,24 +123,24 @@ describe('SendMessage', () => {
     const answer = await send([message(), message({ messageId: 'm2' })]);
     expect(answer.status.code).toBe(statusCode.OK);
     expect(places(answer)).toEqual(expected);
-    expect(edge.probe.inByTopic.get('orders')).toBe(1);
+    expect(api.probe.inByTopic.get('orders')).toBe(1);
 
     // In parts: each one has outcomes of its own.
-    edge.addTopic({ name: 'orders', type: 'FIFO' });
-    edge.messaging.repeats = { offsets: [3], isNew: [false] };
+    api.addTopic({ name: 'orders', type: 'FIFO' });
+    api.messaging.repeats = { offsets: [3], isNew: [false] };
     const fifo = { messageType: messageType.FIFO };
     const inParts = await send([
       message({ ...fifo, messageGroup: 'a' }),
       message({ ...fifo, messageGroup: 'b', messageId: 'm2' }),
     ]);
     expect(places(inParts).map((place) => place.at(-1))).toEqual([3, 3]);
-    expect(edge.probe.inByTopic.get('orders')).toBe(1);
+    expect(api.probe.inByTopic.get('orders')).toBe(1);
   });
 
   it('asks for a client id before anything else', async () => {
     const answer = await send([message()], {});
     expect(answer.status.code).toBe(statusCode.CLIENT_ID_REQUIRED);
-    expect(edge.messaging.sent).toEqual([]);
+    expect(api.messaging.sent).toEqual([]);
   });
 
   it.each([
@@ -155,7 +155,7 @@ describe('SendMessage', () => {
     const answer = await send([bad]);
     expect(answer.status.code).toBe(code);
     expect(answer.entries).toEqual([]);
-    expect(edge.messaging.sent).toEqual([]);
+    expect(api.messaging.sent).toEqual([]);
   });
 
   it('stores nothing that was passed on to another broker group', async () => {
@@ -163,13 +163,13 @@ describe('SendMessage', () => {
     const { status } = await send([message()], { ...passedOn, 'x-raftmq-group': 'broker-b' });
     expect(status.code).toBe(statusCode.HA_NOT_AVAILABLE);
     expect(status.message).toContain('a request for broker group broker-b came to broker-a');
-    expect(edge.messaging.sent).toEqual([]);
+    expect(api.messaging.sent).toEqual([]);
     // Older versions do not say which.
     expect((await send([message()], passedOn)).status.code).toBe(statusCode.OK);
   });
 
   it('names the topic and the remedy when it is unknown', async () => {
-    edge.messaging.topicMap.clear();
+    api.messaging.topicMap.clear();
     const { status } = await send([message()]);
     expect(status.code).toBe(statusCode.TOPIC_NOT_FOUND);
     expect(status.message).toMatch(
@@ -179,10 +179,10 @@ describe('SendMessage', () => {
   });
 
   it('creates an unknown topic of the type of the message when told to', async () => {
-    edge = new EdgeFixture({ autoCreateTopic: true });
+    api = new ApiFixture({ autoCreateTopic: true });
     const answer = await send([message({ messageGroup: 'g', messageType: messageType.FIFO })]);
     expect(answer.status.code).toBe(statusCode.OK);
-    expect(edge.messaging.topic('orders')).toEqual({
+    expect(api.messaging.topic('orders')).toEqual({
       name: 'orders',
       type: 'FIFO',
       queues: 8,
@@ -191,23 +191,23 @@ describe('SendMessage', () => {
   });
 
   it('stores transactional messages apart, all of a call or none', async () => {
-    edge.addTopic({ name: 'orders', type: 'MIXED' });
+    api.addTopic({ name: 'orders', type: 'MIXED' });
     const half = message({ messageType: messageType.TRANSACTION, transactionRecoveryMs: 9_000 });
     const answer = await send([half]);
     expect(answer.entries).toMatchObject([{ messageId: 'm1', transactionId: 'm1', offset: 1 }]);
-    expect(edge.messaging.transactions.halves).toMatchObject([
+    expect(api.messaging.transactions.halves).toMatchObject([
       { topic: 'orders', clientId: 'c1', message: { transactionRecoveryMs: 9_000 } },
     ]);
     const mixed = await send([half, message({ messageId: 'm2' })]);
     expect(mixed.status.code).toBe(statusCode.MESSAGE_PROPERTY_CONFLICT_WITH_TYPE);
-    expect(edge.messaging.sent).toEqual([]);
-    expect(edge.probe.traffic.sent.messages).toBe(0);
+    expect(api.messaging.sent).toEqual([]);
+    expect(api.probe.traffic.sent.messages).toBe(0);
   });
 
   it('refuses a topic that is closed for writing, and everything while the disk is full', async () => {
-    edge.addTopic({ name: 'orders', permission: 4 });
+    api.addTopic({ name: 'orders', permission: 4 });
     expect((await send([message()])).status.code).toBe(statusCode.FORBIDDEN);
-    edge.refusal = new MqError('DISK_FULL', 'the disk of /data is 91 % full');
+    api.refusal = new MqError('DISK_FULL', 'the disk of /data is 91 % full');
     const { status } = await send([message()]);
     expect(status).toEqual({
       code: statusCode.TOO_MANY_REQUESTS,
@@ -216,26 +216,26 @@ describe('SendMessage', () => {
   });
 
   it('takes memory for a send until it is answered, however it ends', async () => {
-    edge.addTopic({ name: 'orders' });
-    edge.messaging.failures = [undefined, new MqError('HA_NOT_AVAILABLE', 'no leader')];
+    api.addTopic({ name: 'orders' });
+    api.messaging.failures = [undefined, new MqError('HA_NOT_AVAILABLE', 'no leader')];
     const both = [send([message()]), send([message({ messageId: 'm2' })])];
-    expect(edge.sendBytes).toBeGreaterThan(0);
+    expect(api.sendBytes).toBeGreaterThan(0);
     await Promise.all(both);
-    expect(edge.sendBytes).toBe(0);
-    edge.sendBytesMax = 10;
+    expect(api.sendBytes).toBe(0);
+    api.sendBytesMax = 10;
     const { status } = await send([message()]);
     expect(status).toEqual({ code: statusCode.TOO_MANY_REQUESTS, message: 'no room' });
-    expect(edge.sendBytes).toBe(0);
+    expect(api.sendBytes).toBe(0);
   });
 
   it('stores message groups apart, and gives each part its own outcome', async () => {
-    edge.addTopic({ name: 'orders', type: 'FIFO' });
+    api.addTopic({ name: 'orders', type: 'FIFO' });
     const fifo = (messageId: string, messageGroup: string) =>
       message({ messageId, messageGroup, messageType: messageType.FIFO });
-    edge.messaging.failures = [undefined, new MqError('TOO_MANY_REQUESTS', 'busy')];
+    api.messaging.failures = [undefined, new MqError('TOO_MANY_REQUESTS', 'busy')];
     const answer = await send([fifo('a1', 'a'), fifo('b1', 'b'), fifo('a2', 'a')]);
     expect(
-      edge.messaging.sent.map(({ messages }) => messages.map((stored) => stored.messageId)),
+      api.messaging.sent.map(({ messages }) => messages.map((stored) => stored.messageId)),
     ).toEqual([['a1', 'a2']]);
     expect(answer.status.code).toBe(statusCode.MULTIPLE_RESULTS);
     expect(answer.entries.map(({ status, offset }) => [status.code, offset])).toEqual([
@@ -246,17 +246,17 @@ describe('SendMessage', () => {
   });
 
   it('answers an unforeseen failure as an internal error without its text, and counts it', async () => {
-    edge.messaging.failures = [new TypeError('secret of the inside')];
+    api.messaging.failures = [new TypeError('secret of the inside')];
     const { status } = await send([message()]);
     expect(status.code).toBe(statusCode.INTERNAL_SERVER_ERROR);
     expect(status.message).not.toContain('secret');
-    expect(edge.probe.unexpectedErrors).toBe(1);
-    expect(edge.probe.method('SendMessage').byCode.get(statusCode.INTERNAL_SERVER_ERROR)).toBe(1);
+    expect(api.probe.unexpectedErrors).toBe(1);
+    expect(api.probe.method('SendMessage').byCode.get(statusCode.INTERNAL_SERVER_ERROR)).toBe(1);
   });
 
   it('answers bytes that are no request', async () => {
     const answer = decodeStatusResponse(
-      await callUnary(sendMessage(edge.services), Buffer.from([0x0a, 0xff, 0xff])),
+      await callUnary(sendMessage(api.services), Buffer.from([0x0a, 0xff, 0xff])),
     );
     expect(answer.code).toBe(statusCode.BAD_REQUEST);
   });
@@ -291,7 +291,7 @@ describe('ReceiveMessage', () => {
     language = 'JAVA',
     signal?: AbortSignal,
   ) => {
-    const method = receiveMessage(edge.services);
+    const method = receiveMessage(api.services);
     const headers = { 'x-mq-client-id': 'c1', 'x-mq-language': language };
     const context = callContext(method.path, headers, deadlineMs, signal);
     const parts = await callStream(
@@ -335,7 +335,7 @@ describe('ReceiveMessage', () => {
   }
 
   it('answers status, messages, time of sending, in this order', async () => {
-    edge.messaging.nextDelivery = [delivered('m1'), delivered('m2')];
+    api.messaging.nextDelivery = [delivered('m1'), delivered('m2')];
     const parts = await receive();
     expect(
       parts.map((part) => [
@@ -356,25 +356,25 @@ describe('ReceiveMessage', () => {
       queueOffset: 3,
       tag: 'a',
     });
-    expect(edge.probe.traffic.received.messages).toBe(2);
+    expect(api.probe.traffic.received.messages).toBe(2);
   });
 
   it('notes what the group receives with', async () => {
-    edge.services.subscriptions.used('other', 'workers', 'orders', 'TAG a');
+    api.services.subscriptions.used('other', 'workers', 'orders', 'TAG a');
     await receive({ filterType: 2, filterExpression: ' a > 5 ' });
-    expect(edge.services.subscriptions.conflicts('workers')).toMatchObject([
+    expect(api.services.subscriptions.conflicts('workers')).toMatchObject([
       {
         topic: 'orders',
         choices: [{ filter: 'TAG a' }, { filter: 'SQL a > 5', clientIds: ['c1'] }],
       },
     ]);
-    expect(edge.messaging.received[0]?.filter.sql?.expression).toBe('a > 5');
+    expect(api.messaging.received[0]?.filter.sql?.expression).toBe('a > 5');
   });
 
   it('sends the cheap digest to our own client only, and one that fits', async () => {
     const types: number[] = [];
     for (const language of ['JAVA', 'HTTP', 'RAFTMQ_NODE']) {
-      edge.messaging.nextDelivery = [delivered('m1')];
+      api.messaging.nextDelivery = [delivered('m1')];
       const parts = await receive({}, null, new FakeWriter(), language);
       const { body, bodyDigest } = parts[1]!.message!;
       expect(bodyMatchesDigest(body, bodyDigest!)).toBe(true);
@@ -389,7 +389,7 @@ describe('ReceiveMessage', () => {
       statusCode.MESSAGE_NOT_FOUND,
       undefined,
     ]);
-    expect(parts[1]?.deliveryTimestampMs).toBe(edge.clock.wallMs());
+    expect(parts[1]?.deliveryTimestampMs).toBe(api.clock.wallMs());
   });
 
   it.each([
@@ -413,7 +413,7 @@ describe('ReceiveMessage', () => {
     const parts = await receive(overrides);
     expect(parts.map((part) => part.status?.code)).toEqual([code, undefined]);
     expect(parts[1]?.deliveryTimestampMs).not.toBeNull();
-    expect(edge.messaging.received).toEqual([]);
+    expect(api.messaging.received).toEqual([]);
   });
 
   it('ignores queue ids, clamps batch and polling time, and takes 60 s with auto-renew', async () => {
@@ -426,7 +426,7 @@ describe('ReceiveMessage', () => {
       filterExpression: 'a || b',
     });
     await receive({ batchSize: 1_000, invisibleMs: 10_000, longPollingMs: null });
-    expect(edge.messaging.received).toMatchObject([
+    expect(api.messaging.received).toMatchObject([
       {
         queueId: null,
         batchSize: 1,
@@ -441,17 +441,17 @@ describe('ReceiveMessage', () => {
   });
 
   it('ends the poll before the deadline of the call, and at once when it is short', async () => {
-    await receive({ longPollingMs: 20_000 }, edge.clock.wallMs() + 5_000);
-    await receive({ longPollingMs: 20_000 }, edge.clock.wallMs() + 100);
-    expect(edge.messaging.received.map((request) => request.pollingMs)).toEqual([4_700, 0]);
+    await receive({ longPollingMs: 20_000 }, api.clock.wallMs() + 5_000);
+    await receive({ longPollingMs: 20_000 }, api.clock.wallMs() + 100);
+    expect(api.messaging.received.map((request) => request.pollingMs)).toEqual([4_700, 0]);
   });
 
   it('gives back what a closed connection did not take, without counting an attempt', async () => {
-    edge.messaging.nextDelivery = [delivered('m1'), delivered('m2'), delivered('m3')];
+    api.messaging.nextDelivery = [delivered('m1'), delivered('m2'), delivered('m3')];
     const writer = new FakeWriter();
     writer.closeAfter = 2;
     await receive({ attemptId: 'a' }, null, writer);
-    expect(edge.messaging.changes).toEqual(
+    expect(api.messaging.changes).toEqual(
       ['m2', 'm3'].map((messageId) => ({
         target: { messageId: '', receiptHandle: `handle-${messageId}` },
         invisibleMs: 0,
@@ -463,14 +463,14 @@ describe('ReceiveMessage', () => {
   it('gives an answer back that still waited when its client gave up, and counts it', async () => {
     const caller = new AbortController();
     const give = async (attemptId: string | null): Promise<void> => {
-      edge.messaging.nextDelivery = [delivered('m1'), delivered('m2')];
+      api.messaging.nextDelivery = [delivered('m1'), delivered('m2')];
       await receive({ attemptId }, null, new FakeWriter(), 'JAVA', caller.signal);
     };
     await give(null);
     await give('asked for again');
-    expect(edge.messaging.changes).toEqual([]);
+    expect(api.messaging.changes).toEqual([]);
     caller.abort();
-    expect(edge.messaging.changes).toEqual(
+    expect(api.messaging.changes).toEqual(
       ['m1', 'm2'].map((messageId) => ({
         target: { messageId: '', receiptHandle: `handle-${messageId}` },
         invisibleMs: 1_000,
@@ -491,9 +491,9 @@ describe('ReceiveMessage', () => {
     'gives the messages of a push consumer back, or not: %s, %s, after %i ms',
     async (...row) => {
       const [loss, language, afterMs, invisibleMs] = row;
-      edge.messaging.nextDelivery = [delivered('m1')];
+      api.messaging.nextDelivery = [delivered('m1')];
       let watch: AnswerWatch = () => undefined;
-      const method = receiveMessage(edge.services);
+      const method = receiveMessage(api.services);
       const headers = { 'x-mq-client-id': 'c1', 'x-mq-language': language };
       const context = callContext(method.path, headers);
       await callStream(
@@ -501,18 +501,18 @@ describe('ReceiveMessage', () => {
         encodeReceiveMessageRequest({ ...receiveRequest, autoRenew: true, attemptId: 'a' }),
         { ...context, watchAnswer: (told) => (watch = told) },
       );
-      await edge.clock.advance(afterMs);
+      await api.clock.advance(afterMs);
       watch(loss);
-      expect(edge.messaging.changes.map((change) => change.invisibleMs)).toEqual(
+      expect(api.messaging.changes.map((change) => change.invisibleMs)).toEqual(
         invisibleMs === null ? [] : [invisibleMs],
       );
     },
   );
 
   it('ends polls empty while the process stops', async () => {
-    edge.follow(null);
-    edge.draining = true;
-    edge.forwarder.drain();
+    api.follow(null);
+    api.draining = true;
+    api.forwarder.drain();
     expect((await receive()).map((part) => part.status?.code)).toEqual([
       statusCode.MESSAGE_NOT_FOUND,
       undefined,
@@ -520,8 +520,8 @@ describe('ReceiveMessage', () => {
   });
 
   it('does not say that there was nothing where nobody knows, while the process stops', async () => {
-    edge.draining = true;
-    edge.messaging.failures = [new MqError('REQUEST_TIMEOUT')];
+    api.draining = true;
+    api.messaging.failures = [new MqError('REQUEST_TIMEOUT')];
     expect((await receive()).map((part) => part.status?.code)).toEqual([
       statusCode.PROXY_TIMEOUT,
       undefined,
@@ -537,10 +537,10 @@ describe('acknowledging', () => {
   });
 
   it('answers each entry in order, and what they have in common', async () => {
-    edge.messaging.ackOutcomes = [null, new MqError('INVALID_RECEIPT_HANDLE')];
+    api.messaging.ackOutcomes = [null, new MqError('INVALID_RECEIPT_HANDLE')];
     const answer = decodeAckMessageResponse(
       await callUnary(
-        ackMessage(edge.services),
+        ackMessage(api.services),
         encodeAckMessageRequest({ group, topic, entries: [entry('h1'), entry('h2')] }),
       ),
     );
@@ -557,7 +557,7 @@ describe('acknowledging', () => {
     const ack = async (name: string, entries: ReturnType<typeof entry>[]) =>
       decodeAckMessageResponse(
         await callUnary(
-          ackMessage(edge.services),
+          ackMessage(api.services),
           encodeAckMessageRequest({ group, topic: { namespace: '', name }, entries }),
         ),
       ).status.code;
@@ -569,7 +569,7 @@ describe('acknowledging', () => {
     const change = async (invisibleMs: number) =>
       decodeChangeInvisibleDurationResponse(
         await callUnary(
-          changeInvisibleDuration(edge.services),
+          changeInvisibleDuration(api.services),
           encodeChangeInvisibleDurationRequest({
             group,
             topic,
@@ -582,7 +582,7 @@ describe('acknowledging', () => {
         ),
       );
     expect(await change(0)).toMatchObject({ status: { code: statusCode.OK }, receiptHandle: "h'" });
-    expect(edge.messaging.changes[0]).toMatchObject({ invisibleMs: 0, suspend: true });
+    expect(api.messaging.changes[0]).toMatchObject({ invisibleMs: 0, suspend: true });
     expect((await change(43_200_001)).status.code).toBe(statusCode.ILLEGAL_INVISIBLE_TIME);
     expect((await change(-1)).status.code).toBe(statusCode.ILLEGAL_INVISIBLE_TIME);
   });
@@ -598,10 +598,10 @@ describe('acknowledging', () => {
       liteTopic: null,
     });
     const answer = decodeStatusResponse(
-      await callUnary(forwardMessageToDeadLetterQueue(edge.services), request),
+      await callUnary(forwardMessageToDeadLetterQueue(api.services), request),
     );
     expect(answer.code).toBe(statusCode.OK);
-    expect(edge.messaging.deadLetters).toEqual([{ messageId: 'm', receiptHandle: 'h' }]);
+    expect(api.messaging.deadLetters).toEqual([{ messageId: 'm', receiptHandle: 'h' }]);
   });
 });
 
@@ -615,19 +615,19 @@ describe('lite subscriptions', () => {
       version: 0,
       start: { kind: 'max' },
     });
-    return decodeStatusResponse(await callUnary(syncLiteSubscription(edge.services), bytes)).code;
+    return decodeStatusResponse(await callUnary(syncLiteSubscription(api.services), bytes)).code;
   };
 
   it('reach the leader, with names and quota checked before', async () => {
     expect(await sync(['a'])).toBe(statusCode.TOPIC_NOT_FOUND);
-    edge.addTopic({ name: 'sessions' });
+    api.addTopic({ name: 'sessions' });
     expect(await sync(['a'])).toBe(statusCode.BAD_REQUEST);
-    edge.addTopic({ name: 'sessions', type: 'LITE' });
+    api.addTopic({ name: 'sessions', type: 'LITE' });
     expect(await sync(['a', ' '])).toBe(statusCode.ILLEGAL_LITE_TOPIC);
     expect(await sync(['a', 'b', 'c', 'd'])).toBe(statusCode.LITE_SUBSCRIPTION_QUOTA_EXCEEDED);
-    expect(edge.messaging.liteChanges).toEqual([]);
+    expect(api.messaging.liteChanges).toEqual([]);
     expect(await sync(['a', 'b'])).toBe(statusCode.OK);
-    expect(edge.messaging.liteChanges).toMatchObject([
+    expect(api.messaging.liteChanges).toMatchObject([
       { topic: 'sessions', group: 'workers', names: ['a', 'b'], start: { kind: 'max' } },
     ]);
   });
@@ -637,7 +637,7 @@ describe('routes', () => {
   const route = async (name: string) =>
     decodeQueryRouteResponse(
       await callUnary(
-        queryRoute(edge.services),
+        queryRoute(api.services),
         encodeQueryRouteRequest({ namespace: '', name }, nowhere),
       ),
     );
@@ -656,17 +656,17 @@ describe('routes', () => {
     expect((await route('__proto__')).status.code).toBe(statusCode.TOPIC_NOT_FOUND);
     expect((await route('a b')).status.code).toBe(statusCode.ILLEGAL_TOPIC);
     expect((await route('TBW102')).status.code).toBe(statusCode.ILLEGAL_TOPIC);
-    expect(edge.messaging.topicMap.size).toBe(1);
+    expect(api.messaging.topicMap.size).toBe(1);
   });
 
   it('creates a topic on demand at all broker groups, but never one that belongs to a group', async () => {
     const spread: string[] = [];
     const replicas = [{ nodeId: 4, grpcAddress: '10.0.1.4:8081' }];
-    edge = new EdgeFixture({
+    api = new ApiFixture({
       autoCreateTopic: true,
       lookup: async () => [],
       spread: async ({ name, type, queues, permission }) => {
-        expect(edge.messaging.topic(name)).toBeNull();
+        expect(api.messaging.topic(name)).toBeNull();
         spread.push(name);
         const topic = { name, type, readQueues: queues, writeQueues: queues, permission };
         return [{ group: 'broker-b', leaderId: 4, replicas, topic }];
@@ -682,13 +682,13 @@ describe('routes', () => {
   it('asks the leader about a topic that NameServers know sooner than this follower', async () => {
     const fresh = { name: 'fresh', type: 'NORMAL', readQueues: 1, writeQueues: 1, permission: 6 };
     const replicas = [{ nodeId: 0, grpcAddress: '10.1.0.0:80' }];
-    edge.registry.close();
-    edge = new EdgeFixture({
+    api.registry.close();
+    api = new ApiFixture({
       lookup: () => Promise.resolve([{ group: 'broker-b', leaderId: 0, replicas, topic: fresh }]),
     });
-    edge.messaging.role = { role: 'follower', term: 1, leaderId: 1, writable: false };
-    edge.services.forwarder.unary = (_call, _request, _group, atLeader) => {
-      edge.addTopic({ name: 'fresh', queues: 1 });
+    api.messaging.role = { role: 'follower', term: 1, leaderId: 1, writable: false };
+    api.services.forwarder.unary = (_call, _request, _group, atLeader) => {
+      api.addTopic({ name: 'fresh', queues: 1 });
       return atLeader();
     };
     const { queues } = await route('fresh');
@@ -696,8 +696,8 @@ describe('routes', () => {
   });
 
   it('resolves the namespace of the header, and echoes the spelling of the client', async () => {
-    edge.addTopic({ name: 'ns%orders' });
-    const method = queryRoute(edge.services);
+    api.addTopic({ name: 'ns%orders' });
+    const method = queryRoute(api.services);
     const context = callContext(method.path, { 'x-mq-client-id': 'c', 'x-mq-namespace': 'ns' });
     const answer = decodeQueryRouteResponse(
       await callUnary(method, encodeQueryRouteRequest(topic, nowhere), context),
@@ -710,14 +710,14 @@ describe('routes', () => {
     const assign = async () =>
       decodeQueryAssignmentResponse(
         await callUnary(
-          queryAssignment(edge.services),
+          queryAssignment(api.services),
           encodeQueryAssignmentRequest({ topic, group, endpoints: nowhere }),
         ),
       );
     expect((await assign()).queues.map((queue) => queue.queueId)).toEqual([-1]);
-    edge.messaging.groupMap.set('workers', { name: 'workers', fifo: true, maxAttempts: 17 });
+    api.messaging.groupMap.set('workers', { name: 'workers', fifo: true, maxAttempts: 17 });
     expect((await assign()).queues.map((queue) => queue.queueId)).toEqual([0, 1]);
-    edge.addTopic({ name: 'orders', permission: 2 });
+    api.addTopic({ name: 'orders', permission: 2 });
     expect(await assign()).toMatchObject({ status: { code: statusCode.FORBIDDEN }, queues: [] });
   });
 });
@@ -726,36 +726,36 @@ describe('clients', () => {
   const beat = async (clientType: number, of: typeof group | null) =>
     decodeStatusResponse(
       await callUnary(
-        heartbeat(edge.services, () => undefined),
+        heartbeat(api.services, () => undefined),
         encodeHeartbeatRequest({ clientType, group: of }),
       ),
     ).code;
 
   it('knows a client by its heartbeat alone, and tells who delivers', async () => {
     expect(await beat(2, group)).toBe(statusCode.OK);
-    expect(edge.registry.describe('c1')).toEqual({ clientType: 2, group: 'workers', topics: [] });
-    expect(edge.messaging.seen).toEqual(['c1']);
+    expect(api.registry.describe('c1')).toEqual({ clientType: 2, group: 'workers', topics: [] });
+    expect(api.messaging.seen).toEqual(['c1']);
   });
 
   it('takes the type from what is known, and refuses when nothing is', async () => {
     expect(await beat(0, null)).toBe(statusCode.UNRECOGNIZED_CLIENT_TYPE);
     expect(await beat(9, null)).toBe(statusCode.UNRECOGNIZED_CLIENT_TYPE);
-    edge.registry.seen('c1', { clientType: 1 });
+    api.registry.seen('c1', { clientType: 1 });
     expect(await beat(0, null)).toBe(statusCode.OK);
-    expect(edge.messaging.seen).toEqual([]);
+    expect(api.messaging.seen).toEqual([]);
   });
 
   it('lets a client go once', async () => {
-    edge.registry.seen('c1', { clientType: 2, group: 'workers' });
+    api.registry.seen('c1', { clientType: 2, group: 'workers' });
     const bye = async () =>
       decodeStatusResponse(
         await callUnary(
-          notifyClientTermination(edge.services),
+          notifyClientTermination(api.services),
           encodeNotifyClientTerminationRequest(null),
         ),
       ).code;
     expect(await bye()).toBe(statusCode.OK);
-    expect(edge.messaging.gone).toEqual(['c1']);
+    expect(api.messaging.gone).toEqual(['c1']);
     expect(await bye()).toBe(statusCode.UNRECOGNIZED_CLIENT_TYPE);
   });
 });

@@ -13,11 +13,11 @@ import { queryRoute } from './query-route.js';
 import { recallMessage } from './recall-message.js';
 import { receiveMessage } from './receive-message.js';
 import { sendMessage } from './send-message.js';
-import { type EdgeServices } from '../common/services.js';
+import { type ApiServices } from '../common/services.js';
 import { syncLiteSubscription } from './sync-lite-subscription.js';
 
 /** The methods of `apache.rocketmq.v2.MessagingService` that this version offers; gRPC answers UNIMPLEMENTED for others. */
-export function messagingServiceMethods(services: EdgeServices): readonly RawMethod[] {
+export function messagingServiceMethods(services: ApiServices): readonly RawMethod[] {
   return [
     queryRoute(services),
     queryAssignment(services),

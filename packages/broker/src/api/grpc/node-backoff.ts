@@ -1,5 +1,5 @@
 import { durationMessage, type RetryPolicyMessage, type SettingsMessage } from '@raftmq/protocol';
-import { type EdgeCall } from '../../cluster/forwarding/edge-call.js';
+import { type ApiCall } from '../../cluster/forwarding/api-call.js';
 
 /** Patch number of the last 1.0 release of the Node.js SDK that is known to misread back-off times. */
 const LAST_MISREADING_PATCH = 8;
@@ -13,7 +13,7 @@ const LAST_MISREADING_PATCH = 8;
  */
 export function fitBackoff(
   reply: SettingsMessage,
-  call: Pick<EdgeCall, 'language' | 'clientVersion'>,
+  call: Pick<ApiCall, 'language' | 'clientVersion'>,
 ): SettingsMessage {
   if (call.language !== 'NODE_JS' || misreads(call.clientVersion)) return reply;
   const policy = reply.backoffPolicy;

@@ -5,12 +5,12 @@ import {
   OK_STATUS,
 } from '@raftmq/protocol';
 import { type RawMethod } from '@raftmq/rpc';
-import { FORWARD_HOPS_MAX } from '../../cluster/forwarding/edge-call.js';
+import { FORWARD_HOPS_MAX } from '../../cluster/forwarding/api-call.js';
 import { unaryMethod } from './pipeline.js';
-import { groupOf, type EdgeServices } from '../common/services.js';
+import { groupOf, type ApiServices } from '../common/services.js';
 
 /** NotifyClientTermination: the client says goodbye; what was renewed for it becomes visible a second later. */
-export function notifyClientTermination(services: EdgeServices): RawMethod {
+export function notifyClientTermination(services: ApiServices): RawMethod {
   return unaryMethod(services, 'NotifyClientTermination', async (call, request) => {
     const group = decodeNotifyClientTerminationRequest(request);
     const told = group === null ? null : groupOf(group, call);

@@ -14,13 +14,13 @@ import { type OffsetQuery } from '../../messaging.js';
 import { requireTopic } from './consume-target.js';
 import { groupOfQueue } from './offset-target.js';
 import { unaryMethod } from './pipeline.js';
-import { groupOf, topicOf, type EdgeServices } from '../common/services.js';
+import { groupOf, topicOf, type ApiServices } from '../common/services.js';
 
 /**
  * UpdateOffset: the group has consumed everything of the queue below the offset. Repeated or late calls with a lower one
  * are answered with OK and change nothing: only a reset moves a group back.
  */
-export function updateOffset(services: EdgeServices): RawMethod {
+export function updateOffset(services: ApiServices): RawMethod {
   return unaryMethod(services, 'UpdateOffset', async (call, bytes) => {
     const request = decodeGroupOffsetRequest(bytes);
     const topic = topicOf(request.topic, call);
@@ -41,7 +41,7 @@ export function updateOffset(services: EdgeServices): RawMethod {
 }
 
 /** GetOffset: where the group stands in the queue. */
-export function getOffset(services: EdgeServices): RawMethod {
+export function getOffset(services: ApiServices): RawMethod {
   return unaryMethod(services, 'GetOffset', async (call, bytes) => {
     const request = decodeGroupOffsetRequest(bytes);
     const topic = topicOf(request.topic, call);
@@ -61,7 +61,7 @@ export function getOffset(services: EdgeServices): RawMethod {
 }
 
 /** QueryOffset: the first offset of a queue, its end, or that of the first message stored at or after a time. */
-export function queryOffset(services: EdgeServices): RawMethod {
+export function queryOffset(services: ApiServices): RawMethod {
   return unaryMethod(services, 'QueryOffset', async (call, bytes) => {
     const request = decodeQueryOffsetRequest(bytes);
     const topic = topicOf(request.topic, call);

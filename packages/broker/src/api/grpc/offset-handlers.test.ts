@@ -16,7 +16,7 @@ import {
   type PullMessageRequest,
 } from '@raftmq/protocol';
 import { testMessage } from '../../testing/service-fixture.js';
-import { callContext, callStream, callUnary, EdgeFixture } from '../../testing/edge-fixture.js';
+import { callContext, callStream, callUnary, ApiFixture } from '../../testing/api-fixture.js';
 import { forwardMessageToDeadLetterQueue } from './forward-to-dead-letter-queue.js';
 import { getOffset, queryOffset, updateOffset } from './offset-calls.js';
 import { queryRoute } from './query-route.js';
@@ -25,14 +25,14 @@ import { pullMessage } from './pull-message.js';
 const queue = { topic: { namespace: '', name: 'orders' }, brokerName: 'broker-a', queueId: 1 };
 const group = { namespace: '', name: 'workers' };
 
-let edge: EdgeFixture;
+let api: ApiFixture;
 beforeEach(() => {
-  edge = new EdgeFixture();
-  edge.addTopic({ name: 'orders' });
+  api = new ApiFixture();
+  api.addTopic({ name: 'orders' });
 });
 afterEach(() => {
-  edge.registry.close();
-  edge.forwarder.close();
+  api.registry.close();
+  api.forwarder.close();
 });
 
 function record(body: string, queueOffset: number): Buffer {
@@ -44,7 +44,7 @@ function record(body: string, queueOffset: number): Buffer {
 }
 
 async function pull(fields: Partial<PullMessageRequest> = {}, headers?: Record<string, string>) {
-  const method = pullMessage(edge.services);
+  const method = pullMessage(api.services);
   const request = encodePullMessageRequest({
     group,
     ...queue,
@@ -63,13 +63,13 @@ async function pull(fields: Partial<PullMessageRequest> = {}, headers?: Record<s
 describe('PullMessage', () => {
   it('answers a status, the messages, and where to go on', async () => {
     const records = [record('a', 4), record('b', 5)];
-    edge.messaging.nextPull = { records, nextOffset: 7, misplaced: null };
+    api.messaging.nextPull = { records, nextOffset: 7, misplaced: null };
     const parts = await pull({ filterExpression: 'x || y' });
     expect(
       parts.map((part) => part.status?.code ?? part.message?.queueOffset ?? part.nextOffset),
     ).toEqual([statusCode.OK, 4, 5, 7]);
     expect(parts[1]!.message).toMatchObject({ receiptHandle: '', messageId: 'id-a' });
-    expect(edge.messaging.pulled).toEqual([
+    expect(api.messaging.pulled).toEqual([
       expect.objectContaining({
         group: 'workers',
         topic: 'orders',
@@ -80,13 +80,13 @@ describe('PullMessage', () => {
         filter: expect.objectContaining({ tags: ['x', 'y'] }),
       }),
     ]);
-    expect(edge.services.subscriptions.filtersOf('workers', 'orders')).toEqual(['TAG x || y']);
+    expect(api.services.subscriptions.filtersOf('workers', 'orders')).toEqual(['TAG x || y']);
   });
 
   it('fills in and cuts what is asked for', async () => {
     await pull({ batchSize: 0, longPollingMs: null });
     await pull({ batchSize: 99_999, longPollingMs: 3_600_000 });
-    expect(edge.messaging.pulled.map(({ batchSize, pollingMs }) => [batchSize, pollingMs])).toEqual(
+    expect(api.messaging.pulled.map(({ batchSize, pollingMs }) => [batchSize, pollingMs])).toEqual(
       [
         [32, 0],
         [1024, 20_000],
@@ -100,7 +100,7 @@ describe('PullMessage', () => {
     ['an offset behind the end', 'behind', statusCode.ILLEGAL_OFFSET, 'JAVA'],
     ['the same to a client that does not know the code', 'behind', statusCode.BAD_REQUEST, 'RUST'],
   ] as const)('%s', async (_, misplaced, code, language) => {
-    edge.messaging.nextPull = { records: [], nextOffset: 6, misplaced };
+    api.messaging.nextPull = { records: [], nextOffset: 6, misplaced };
     const headers = { 'x-mq-client-id': 'c', 'x-mq-language': language };
     const parts = await pull({}, headers);
     expect(parts).toHaveLength(2);
@@ -116,14 +116,14 @@ describe('PullMessage', () => {
     // One of the names under which a replica known by host name is listed; and none, when there is no doubt.
     await pull({ brokerName: 'broker-a@2' });
     await pull({ brokerName: '' });
-    expect(edge.messaging.pulled).toHaveLength(2);
+    expect(api.messaging.pulled).toHaveLength(2);
     const unknown = { topic: { namespace: '', name: 'nothing' } };
     expect((await pull(unknown))[0]!.status?.code).toBe(statusCode.TOPIC_NOT_FOUND);
   });
 
   it('answers empty while the process stops', async () => {
-    edge.draining = true;
-    edge.messaging.failures = [new Error('closing')];
+    api.draining = true;
+    api.messaging.failures = [new Error('closing')];
     const parts = await pull({ offset: 9 });
     expect(parts[0]!.status?.code).toBe(statusCode.MESSAGE_NOT_FOUND);
     expect(parts[1]!.nextOffset).toBe(9);
@@ -134,14 +134,14 @@ describe('UpdateOffset, GetOffset, QueryOffset', () => {
   const update = async (offset: number) =>
     decodeStatusResponse(
       await callUnary(
-        updateOffset(edge.services),
+        updateOffset(api.services),
         encodeGroupOffsetRequest({ group, ...queue, offset }),
       ),
     );
   const get = async () =>
     decodeOffsetResponse(
       await callUnary(
-        getOffset(edge.services),
+        getOffset(api.services),
         encodeGroupOffsetRequest({ group, ...queue, offset: 0 }),
       ),
     );
@@ -159,14 +159,14 @@ describe('UpdateOffset, GetOffset, QueryOffset', () => {
     const query = async (policy: number, timestampMs: number | null) =>
       decodeOffsetResponse(
         await callUnary(
-          queryOffset(edge.services),
+          queryOffset(api.services),
           encodeQueryOffsetRequest({ ...queue, policy, timestampMs }),
         ),
       );
     expect(await query(queryOffsetPolicy.BEGINNING, null)).toMatchObject({ offset: 77 });
     await query(queryOffsetPolicy.END, 5);
     await query(queryOffsetPolicy.TIMESTAMP, 5);
-    expect(edge.messaging.offsetQueries).toEqual([
+    expect(api.messaging.offsetQueries).toEqual([
       { topic: 'orders', queueId: 1, query: { kind: 'beginning' } },
       { topic: 'orders', queueId: 1, query: { kind: 'end' } },
       { topic: 'orders', queueId: 1, query: { kind: 'timestamp', timestampMs: 5 } },
@@ -180,7 +180,7 @@ describe('UpdateOffset, GetOffset, QueryOffset', () => {
   it('needs a topic, and names that are allowed', async () => {
     const wrong = { ...queue, topic: { namespace: '', name: 'a b' } };
     const answer = await callUnary(
-      getOffset(edge.services),
+      getOffset(api.services),
       encodeGroupOffsetRequest({ group, ...wrong, offset: 0 }),
     );
     expect(decodeStatusResponse(answer).code).toBe(statusCode.ILLEGAL_TOPIC);
@@ -196,7 +196,7 @@ describe('the reason of a dead letter', () => {
     [{ 'x-mq-dead-letter-reason': '%E0%A4%A' }, 1, 0, 'rejected by the consumer'],
     [{ 'x-mq-dead-letter-reason': 'x'.repeat(600) }, 1, 0, 'x'.repeat(512)],
   ])('%j, attempt %d of %d', async (headers, deliveryAttempt, maxDeliveryAttempts, reason) => {
-    const method = forwardMessageToDeadLetterQueue(edge.services);
+    const method = forwardMessageToDeadLetterQueue(api.services);
     const request = encodeForwardToDeadLetterRequest({
       group,
       topic: queue.topic,
@@ -210,23 +210,23 @@ describe('the reason of a dead letter', () => {
     expect(decodeStatusResponse(await callUnary(method, request, context)).code).toBe(
       statusCode.OK,
     );
-    expect(edge.messaging.deadLetterCauses).toEqual([{ reason, attempts: deliveryAttempt }]);
+    expect(api.messaging.deadLetterCauses).toEqual([{ reason, attempts: deliveryAttempt }]);
   });
 });
 
 describe('topics of a group', () => {
   const route = async (name: string) => {
     const request = encodeQueryRouteRequest({ namespace: '', name }, { scheme: 1, addresses: [] });
-    return decodeQueryRouteResponse(await callUnary(queryRoute(edge.services), request));
+    return decodeQueryRouteResponse(await callUnary(queryRoute(api.services), request));
   };
 
   it.each(['%DLQ%workers', '%RETRY%workers'])(
     '%s is there as soon as the group is',
     async (name) => {
       expect((await route(name)).status.code).toBe(statusCode.TOPIC_NOT_FOUND);
-      edge.messaging.groupMap.set('workers', { name: 'workers', fifo: false, maxAttempts: 3 });
+      api.messaging.groupMap.set('workers', { name: 'workers', fifo: false, maxAttempts: 3 });
       expect((await route(name)).queues).toHaveLength(1);
-      expect(edge.messaging.topic(name)).toEqual({
+      expect(api.messaging.topic(name)).toEqual({
         name,
         type: 'NORMAL',
         queues: 1,

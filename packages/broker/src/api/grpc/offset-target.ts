@@ -1,7 +1,7 @@
 import { MqError } from '@raftmq/base';
 import { topicNotFound } from '@raftmq/protocol';
 import { groupOfBrokerName } from './route-entries.js';
-import { type EdgeServices } from '../common/services.js';
+import { type ApiServices } from '../common/services.js';
 
 /**
  * The broker group whose queue is meant: offsets belong to one queue, so unlike a receive nothing falls back to another
@@ -9,7 +9,7 @@ import { type EdgeServices } from '../common/services.js';
  * @throws MqError TOPIC_NOT_FOUND, BAD_REQUEST when the name says nothing or names a group without the topic
  */
 export async function groupOfQueue(
-  services: EdgeServices,
+  services: ApiServices,
   brokerName: string,
   topic: string,
 ): Promise<string> {

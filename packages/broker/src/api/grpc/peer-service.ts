@@ -4,14 +4,14 @@ import { FEATURES } from '../../cluster/metadata/metadata-sync.js';
 import { MEMBERS_MAX, type AskClientAnswer } from '../../cluster/peers/member-finder.js';
 import { PRODUCERS_MAX } from '../../cluster/peers/producer-finder.js';
 import { type ClientQuestion } from '../../cluster/clients/client-questions.js';
-import { type EdgeServices } from '../common/services.js';
+import { type ApiServices } from '../common/services.js';
 
 /** The methods of `raftmq.peer.v1.Peer`: what other replicas of the group ask about clients that are connected here. */
 export function peerHandlers({
   registry,
   questions,
   lostClients,
-}: Pick<EdgeServices, 'registry' | 'questions' | 'lostClients'>): ProtoHandlers {
+}: Pick<ApiServices, 'registry' | 'questions' | 'lostClients'>): ProtoHandlers {
   return {
     GetFeatures: { unary: () => ({ features: FEATURES }) },
     FindProducers: {

@@ -2,14 +2,14 @@ import { isMqError } from '@raftmq/base';
 import { encodeStatusResponse, statusOf, type Status, peekStatusCode } from '@raftmq/protocol';
 import { type RawMethod, type StreamWriter } from '@raftmq/rpc';
 import {
-  edgeCall,
+  apiCall,
   requireClientId,
   requireOwnGroup,
-  type EdgeCall,
-} from '../../cluster/forwarding/edge-call.js';
+  type ApiCall,
+} from '../../cluster/forwarding/api-call.js';
 import { countCall } from '../common/api-probe.js';
-import { type MessagingMethod } from './needs.js';
-import { reportUnexpected, type EdgeServices } from '../common/services.js';
+import { type MessagingMethod } from './permissions.js';
+import { reportUnexpected, type ApiServices } from '../common/services.js';
 
 /** The service that clients call. */
 export const MESSAGING_SERVICE = 'apache.rocketmq.v2.MessagingService';
@@ -24,9 +24,9 @@ export function methodPath(method: MessagingMethod): string {
  * expected failures by their code, anything else as an internal error that is logged here.
  */
 export function unaryMethod(
-  services: EdgeServices,
+  services: ApiServices,
   method: MessagingMethod,
-  handle: (call: EdgeCall, request: Buffer) => Promise<Buffer>,
+  handle: (call: ApiCall, request: Buffer) => Promise<Buffer>,
 ): RawMethod {
   const probe = services.probe.method(method);
   const { clock } = services;
@@ -35,7 +35,7 @@ export function unaryMethod(
     path: methodPath(method),
     handler: async (request, context) => {
       const startedMs = clock.monotonicMs();
-      const call = edgeCall(context, clock, services.settings.requestTimeoutMaxMs);
+      const call = apiCall(context, clock, services.settings.requestTimeoutMaxMs);
       let answer: Buffer;
       try {
         requireClientId(call);
@@ -55,9 +55,9 @@ export function unaryMethod(
  * looks like.
  */
 export function streamMethod(
-  services: EdgeServices,
+  services: ApiServices,
   method: MessagingMethod,
-  handle: (call: EdgeCall, request: Buffer, writer: StreamWriter<Buffer>) => Promise<number>,
+  handle: (call: ApiCall, request: Buffer, writer: StreamWriter<Buffer>) => Promise<number>,
   fail: (writer: StreamWriter<Buffer>, status: Status, nowMs: number) => void,
 ): RawMethod {
   const probe = services.probe.method(method);
@@ -67,7 +67,7 @@ export function streamMethod(
     path: methodPath(method),
     handler: async (request, writer, context) => {
       const startedMs = clock.monotonicMs();
-      const call = edgeCall(context, clock, services.settings.requestTimeoutMaxMs);
+      const call = apiCall(context, clock, services.settings.requestTimeoutMaxMs);
       let code: number;
       try {
         requireClientId(call);
@@ -84,9 +84,9 @@ export function streamMethod(
 }
 
 function failureStatus(
-  services: EdgeServices,
+  services: ApiServices,
   method: string,
-  call: EdgeCall,
+  call: ApiCall,
   error: unknown,
 ): Status {
   if (!isMqError(error)) reportUnexpected(services, method, error);

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
-import { FakeClock } from '../../testing/edge-fixture.js';
+import { FakeClock } from '../../testing/api-fixture.js';
 import { peerHandlers } from './peer-service.js';
 import { ClientQuestions } from '../../cluster/clients/client-questions.js';
 import { ClientRegistry, type ClientStream } from '../../cluster/clients/client-registry.js';

@@ -20,10 +20,10 @@ import {
 import { type RawMethod, type StreamWriter } from '@raftmq/rpc';
 import { type PullResult } from '../../messaging.js';
 import { requireTopic } from './consume-target.js';
-import { digestFor, type EdgeCall } from '../../cluster/forwarding/edge-call.js';
+import { digestFor, type ApiCall } from '../../cluster/forwarding/api-call.js';
 import { groupOfQueue } from './offset-target.js';
 import { streamMethod } from './pipeline.js';
-import { groupOf, topicOf, type EdgeServices } from '../common/services.js';
+import { groupOf, topicOf, type ApiServices } from '../common/services.js';
 
 const NO_MESSAGE: Status = { code: statusCode.MESSAGE_NOT_FOUND, message: 'no new message' };
 
@@ -41,7 +41,7 @@ interface CheckedPull {
  * offset to go on at, which every answer of the leader has: an empty one may have passed over messages that the filter
  * refuses, and an offset outside of the queue is answered with the nearest one inside.
  */
-export function pullMessage(services: EdgeServices): RawMethod {
+export function pullMessage(services: ApiServices): RawMethod {
   return streamMethod(
     services,
     'PullMessage',
@@ -67,7 +67,7 @@ export function pullMessage(services: EdgeServices): RawMethod {
   );
 }
 
-function checkPull(request: PullMessageRequest, call: EdgeCall): CheckedPull {
+function checkPull(request: PullMessageRequest, call: ApiCall): CheckedPull {
   return {
     topic: topicOf(request.topic, call),
     group: groupOf(request.group, call),
@@ -81,8 +81,8 @@ function checkPull(request: PullMessageRequest, call: EdgeCall): CheckedPull {
 }
 
 async function pullHere(
-  services: EdgeServices,
-  call: EdgeCall,
+  services: ApiServices,
+  call: ApiCall,
   request: PullMessageRequest,
   checked: CheckedPull,
   writer: StreamWriter<Buffer>,

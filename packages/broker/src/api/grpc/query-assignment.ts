@@ -7,16 +7,16 @@ import {
 } from '@raftmq/protocol';
 import { type RawMethod } from '@raftmq/rpc';
 import { type TopicGroup } from '../../cluster/nameservers/group-directory.js';
-import { isNodeSdk } from '../../cluster/forwarding/edge-call.js';
+import { isNodeSdk } from '../../cluster/forwarding/api-call.js';
 import { unaryMethod } from './pipeline.js';
 import { assignedQueues, atRouteAddress } from './route-entries.js';
-import { groupBehaviour, groupOf, topicOf, type EdgeServices } from '../common/services.js';
+import { groupBehaviour, groupOf, topicOf, type ApiServices } from '../common/services.js';
 
 /**
  * QueryAssignment: which queues a consumer polls. Never an empty list, which would make most SDKs drop everything they
  * have: a failure instead.
  */
-export function queryAssignment(services: EdgeServices): RawMethod {
+export function queryAssignment(services: ApiServices): RawMethod {
   return unaryMethod(services, 'QueryAssignment', async (call, request) => {
     const { topic, group } = decodeQueryAssignmentRequest(request);
     const name = topicOf(topic, call);

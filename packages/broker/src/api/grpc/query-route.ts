@@ -7,17 +7,17 @@ import {
 } from '@raftmq/protocol';
 import { type RawMethod } from '@raftmq/rpc';
 import { type TopicGroup } from '../../cluster/nameservers/group-directory.js';
-import { isNodeSdk, type EdgeCall } from '../../cluster/forwarding/edge-call.js';
+import { isNodeSdk, type ApiCall } from '../../cluster/forwarding/api-call.js';
 import { createOnDemand } from '../common/find-topic.js';
 import { unaryMethod } from './pipeline.js';
 import { atRouteAddress, routeQueues } from './route-entries.js';
-import { topicOf, type EdgeServices } from '../common/services.js';
+import { topicOf, type ApiServices } from '../common/services.js';
 
 /**
  * QueryRoute: where a topic's queues are. Any replica answers for the topics it knows; about one it has never heard of
  * the leader decides, which may just have created it, or does so now.
  */
-export function queryRoute(services: EdgeServices): RawMethod {
+export function queryRoute(services: ApiServices): RawMethod {
   return unaryMethod(services, 'QueryRoute', async (call, request) => {
     const { topic } = decodeQueryRouteRequest(request);
     const name = topicOf(topic, call);
@@ -40,8 +40,8 @@ export function queryRoute(services: EdgeServices): RawMethod {
 }
 
 function answer(
-  { settings }: EdgeServices,
-  call: EdgeCall,
+  { settings }: ApiServices,
+  call: ApiCall,
   topic: Resource,
   groups: readonly TopicGroup[],
 ): Buffer {

@@ -11,10 +11,10 @@ import {
 import { type RawMethod } from '@raftmq/rpc';
 import { groupWithTopic } from '../common/find-topic.js';
 import { unaryMethod } from './pipeline.js';
-import { topicOf, type EdgeServices } from '../common/services.js';
+import { topicOf, type ApiServices } from '../common/services.js';
 
 /** RecallMessage: takes back a message that waits for its delivery time. A repeated call has no further effect. */
-export function recallMessage(services: EdgeServices): RawMethod {
+export function recallMessage(services: ApiServices): RawMethod {
   return unaryMethod(services, 'RecallMessage', async (call, bytes) => {
     const request = decodeRecallMessageRequest(bytes);
     const topic = topicOf(request.topic, call);
@@ -40,7 +40,7 @@ export function recallMessage(services: EdgeServices): RawMethod {
  * the group that has the topic: it answers what is wrong with it.
  */
 async function groupOfHandle(
-  services: EdgeServices,
+  services: ApiServices,
   handle: string,
   topic: string,
 ): Promise<string> {

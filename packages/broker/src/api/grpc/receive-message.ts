@@ -21,13 +21,13 @@ import {
 import { type RawMethod, type StreamWriter } from '@raftmq/rpc';
 import { READABLE, type DeliveredMessage } from '../../messaging.js';
 import { AnswerReturns, PassingWriter } from './answer-returns.js';
-import { digestFor, type EdgeCall } from '../../cluster/forwarding/edge-call.js';
+import { digestFor, type ApiCall } from '../../cluster/forwarding/api-call.js';
 import { isNotAvailable } from '../../cluster/forwarding/forwarder.js';
 import { groupWithTopic } from '../common/find-topic.js';
 import { lookAround } from './look-around.js';
 import { streamMethod } from './pipeline.js';
 import { groupOfBrokerName } from './route-entries.js';
-import { groupOf, topicOf, type EdgeServices } from '../common/services.js';
+import { groupOf, topicOf, type ApiServices } from '../common/services.js';
 
 /** Another broker group may answer so much later than it was to wait, if that leaves time to answer the client. */
 const LATE_MS = 1_000;
@@ -55,7 +55,7 @@ interface CheckedReceive {
  * The queue id of the request is ignored, as RocketMQ does: clients know several ideas of what it means. A poll takes from
  * all queues of the topic in the group that the broker name stands for.
  */
-export function receiveMessage(services: EdgeServices): RawMethod {
+export function receiveMessage(services: ApiServices): RawMethod {
   return streamMethod(
     services,
     'ReceiveMessage',
@@ -87,8 +87,8 @@ export function receiveMessage(services: EdgeServices): RawMethod {
  * keep half a kilobyte for each.
  */
 function receiveFrom(
-  services: EdgeServices,
-  call: EdgeCall,
+  services: ApiServices,
+  call: ApiCall,
   request: ReceiveMessageRequest,
   checked: CheckedReceive,
   bytes: Buffer,
@@ -119,8 +119,8 @@ function receiveFrom(
 
 /** Where else there may be messages for a call whose client does not poll all broker groups at once. */
 async function otherGroups(
-  services: EdgeServices,
-  call: EdgeCall,
+  services: ApiServices,
+  call: ApiCall,
   { topic, autoRenew }: CheckedReceive,
   asked: string,
 ): Promise<readonly string[]> {
@@ -134,7 +134,7 @@ async function otherGroups(
 }
 
 /** A poll that outlives its call would lose what it is given: several SDKs set the deadline to the polling time itself. */
-function timeToWaitMs({ clock }: EdgeServices, call: EdgeCall): number {
+function timeToWaitMs({ clock }: ApiServices, call: ApiCall): number {
   return Math.max(0, call.deadlineMs - clock.wallMs() - consumeLimits.deadlineMarginMs);
 }
 
@@ -144,7 +144,7 @@ function writeFailure(writer: StreamWriter<Buffer>, status: Status, nowMs: numbe
   writer.write(encodeReceiveDeliveryTimestamp(nowMs));
 }
 
-function checkReceive(request: ReceiveMessageRequest, call: EdgeCall): CheckedReceive {
+function checkReceive(request: ReceiveMessageRequest, call: ApiCall): CheckedReceive {
   const topic = topicOf(request.topic, call);
   const group = groupOf(request.group, call);
   const invisibleMs = request.autoRenew ? consumeLimits.autoRenewInvisibleMs : request.invisibleMs;
@@ -175,7 +175,7 @@ function checkReceive(request: ReceiveMessageRequest, call: EdgeCall): CheckedRe
 
 /** The group that the broker name of the queue stands for; an unknown name falls back to any group with the topic. */
 async function targetGroup(
-  services: EdgeServices,
+  services: ApiServices,
   request: ReceiveMessageRequest,
   topic: string,
 ): Promise<string> {
@@ -189,8 +189,8 @@ async function targetGroup(
 }
 
 function poll(
-  services: EdgeServices,
-  call: EdgeCall,
+  services: ApiServices,
+  call: ApiCall,
   checked: CheckedReceive,
 ): Promise<readonly DeliveredMessage[]> {
   const { messaging, clock } = services;
@@ -213,8 +213,8 @@ function poll(
 }
 
 async function deliver(
-  { clock, probe }: EdgeServices,
-  call: EdgeCall,
+  { clock, probe }: ApiServices,
+  call: ApiCall,
   request: ReceiveMessageRequest,
   { topic, group }: { readonly topic: string; readonly group: string },
   messages: readonly DeliveredMessage[],

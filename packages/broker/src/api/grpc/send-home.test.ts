@@ -2,7 +2,7 @@ import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { FORWARDED_HEADER } from '@raftmq/auth';
 import { decodeSendMessageRequest, decodeSendMessageResponse, encodeSendMessageRequest, encodeSendOkResponse, fifoBrokerGroup, messageType, statusCode, type SendResponse } from '@raftmq/protocol';
 import { RpcError, type RpcChannel } from '@raftmq/rpc';
-import { callContext, callUnary, EdgeFixture } from '../../testing/edge-fixture.js';
+import { callContext, callUnary, ApiFixture } from '../../testing/api-fixture.js';
 import { testMessage } from '../../testing/service-fixture.js';
 import { sendMessage } from './send-message.js';
 
@@ -11,7 +11,7 @@ import { sendMessage } from './send-message.js';
 const topic = { namespace: '', name: 'orders' };
 const names = ['broker-a', 'broker-b'];
 const messageGroups = Array.from({ length: 20 }, (_, i) => `order-${i}`);
-let edge: EdgeFixture;
+let api: ApiFixture;
 /** Message groups that each broker group got. */
 let lying: Map<string, string[]>;
 let isDown: boolean;
@@ -33,24 +33,24 @@ beforeEach(() => {
     for (const { messageGroup } of messages) lying.get('broker-b')!.push(messageGroup!);
     return Promise.resolve(encodeSendOkResponse(messages, 500));
   };
-  edge = new EdgeFixture({
+  api = new ApiFixture({
     lookup: () => Promise.resolve(registered.map((name, i) => group(name, `10.0.${i}.1`))),
     channel: () => ({ unary }) as unknown as RpcChannel,
     holdMs: 0,
   });
-  edge.addTopic({ name: 'orders', type: 'FIFO' });
+  api.addTopic({ name: 'orders', type: 'FIFO' });
 });
 
 afterEach(() => {
-  edge.registry.close();
-  edge.forwarder.close();
+  api.registry.close();
+  api.forwarder.close();
 });
 
 async function send(
   messageGroupsOfCall: readonly string[],
   headers: Readonly<Record<string, string>> = {},
 ): Promise<SendResponse> {
-  const method = sendMessage(edge.services);
+  const method = sendMessage(api.services);
   const messages = messageGroupsOfCall.map((messageGroup) => ({
     ...testMessage(messageGroup, { messageGroup }),
     messageType: messageType.FIFO,
@@ -61,7 +61,7 @@ async function send(
   const request = encodeSendMessageRequest(topic, messages);
   const context = callContext(method.path, { 'x-mq-client-id': 'c1', ...headers });
   const answer = decodeSendMessageResponse(await callUnary(method, request, context));
-  for (const { messages: stored } of edge.messaging.sent.splice(0))
+  for (const { messages: stored } of api.messaging.sent.splice(0))
     for (const { messageGroup } of stored) lying.get('broker-a')!.push(messageGroup!);
   return answer;
 }
@@ -99,7 +99,7 @@ test('what belongs to a broker group that is down is stored nowhere else', async
 
 test('a broker group that no NameServer names any more keeps its message groups', async () => {
   registered = ['broker-a'];
-  edge.messaging.placesByTopic.set('orders', names);
+  api.messaging.placesByTopic.set('orders', names);
   const { entries } = await send(messageGroups);
   expect(messageGroups.filter((_, i) => entries[i]!.status.code === statusCode.OK)).toEqual(
     homes().get('broker-a'),

@@ -9,11 +9,11 @@ import {
   type SendResultEntry,
   statusOf,
 } from '@raftmq/protocol';
-import { type EdgeCall } from '../../cluster/forwarding/edge-call.js';
+import { type ApiCall } from '../../cluster/forwarding/api-call.js';
 import { type TopicGroup } from '../../cluster/nameservers/group-directory.js';
 import { WRITABLE, type Metadata } from '../../messaging.js';
 import { groupWithTopic } from '../common/find-topic.js';
-import { reportUnexpected, type EdgeServices } from '../common/services.js';
+import { reportUnexpected, type ApiServices } from '../common/services.js';
 
 /** What is asked about a topic: the records of the cluster, and the routes of NameServers. */
 export interface HomeSources {
@@ -45,7 +45,7 @@ export async function homesOf(
 
 /** Where messages without a home go that this broker group has no queue for, or takes no more of. */
 export async function otherWritable(
-  services: EdgeServices,
+  services: ApiServices,
   topic: string,
   turn: number,
 ): Promise<string> {
@@ -73,8 +73,8 @@ export function isWrongPlace(
 
 /** Sends each broker group its part of a call, and puts the answers together. */
 export async function sendApart(
-  services: EdgeServices,
-  { language }: EdgeCall,
+  services: ApiServices,
+  { language }: ApiCall,
   request: Buffer,
   homes: readonly string[],
   send: (part: Buffer, group: string) => Promise<Buffer>,

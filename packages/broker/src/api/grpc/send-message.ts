@@ -14,21 +14,21 @@ import {
 } from '@raftmq/protocol';
 import { type RawMethod } from '@raftmq/rpc';
 import { type SendOutcome } from '../../messaging.js';
-import { type EdgeCall } from '../../cluster/forwarding/edge-call.js';
+import { type ApiCall } from '../../cluster/forwarding/api-call.js';
 import { createOnDemand } from '../common/find-topic.js';
 import { unaryMethod } from './pipeline.js';
 import { homesOf, isWrongPlace, otherWritable, sendApart } from './send-home.js';
-import { reportUnexpected, type EdgeServices } from '../common/services.js';
+import { reportUnexpected, type ApiServices } from '../common/services.js';
 
 /** Times that one call follows its messages to another broker group. */
 const MOVES_MAX = 3;
 
 /** SendMessage: stores the messages of one call, and answers when a majority of the replicas has them. */
-export function sendMessage(services: EdgeServices): RawMethod {
+export function sendMessage(services: ApiServices): RawMethod {
   const limits = { ...protocolLimits, delayMsMax: services.settings.timerDelayMaxMs };
   let turn = 0;
   const handle = async (
-    call: EdgeCall,
+    call: ApiCall,
     request: Buffer,
     home: string | null,
     moves = 0,
@@ -86,8 +86,8 @@ function hasMessageGroup({ messageGroup }: DecodedMessage): boolean {
 }
 
 function encodeOutcomes(
-  services: EdgeServices,
-  { language }: EdgeCall,
+  services: ApiServices,
+  { language }: ApiCall,
   messages: readonly DecodedMessage[],
   outcomes: readonly SendOutcome[],
 ): Buffer {
@@ -103,7 +103,7 @@ function encodeOutcomes(
 }
 
 function count(
-  services: EdgeServices,
+  services: ApiServices,
   topic: string,
   messages: readonly DecodedMessage[],
   outcomes: readonly SendOutcome[] | null,

@@ -10,13 +10,13 @@ import {
 } from '@raftmq/protocol';
 import { type RawMethod } from '@raftmq/rpc';
 import { unaryMethod } from './pipeline.js';
-import { groupOf, topicOf, type EdgeServices } from '../common/services.js';
+import { groupOf, topicOf, type ApiServices } from '../common/services.js';
 
 /**
  * SyncLiteSubscription: tells which lite topics a client takes messages from. Most SDKs send it to one endpoint only, so
  * it goes to every broker group that has the topic from here; it may be repeated at will.
  */
-export function syncLiteSubscription(services: EdgeServices): RawMethod {
+export function syncLiteSubscription(services: ApiServices): RawMethod {
   return unaryMethod(services, 'SyncLiteSubscription', async (call, bytes) => {
     const request = decodeSyncLiteSubscriptionRequest(bytes);
     const topic = topicOf(request.topic, call);
@@ -51,7 +51,7 @@ export function syncLiteSubscription(services: EdgeServices): RawMethod {
 }
 
 async function targets(
-  services: EdgeServices,
+  services: ApiServices,
   topic: string,
   passedOn: boolean,
 ): Promise<readonly string[]> {

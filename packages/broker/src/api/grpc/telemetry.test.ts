@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, it } from '@jest/globals';
 import { type RpcStream, type StreamListener } from '@raftmq/rpc';
-import { callContext, EdgeFixture } from '../../testing/edge-fixture.js';
+import { callContext, ApiFixture } from '../../testing/api-fixture.js';
 import { type GroupConfig } from '../../messaging.js';
 import { fitBackoff } from './node-backoff.js';
 import { endTelemetry, pushGroupSettings, repeatSettings, telemetry } from './telemetry.js';
@@ -79,17 +79,17 @@ const consumer = (expression = '*') => ({
   },
 });
 
-let edge: EdgeFixture;
+let api: ApiFixture;
 beforeEach(() => {
-  edge = new EdgeFixture();
+  api = new ApiFixture();
 });
 afterEach(() => {
-  edge.registry.close();
+  api.registry.close();
 });
 
 function open(headers: Record<string, string> = { 'x-mq-client-id': 'c1' }): FakeStream {
   const stream = new FakeStream();
-  const method = telemetry(edge.services);
+  const method = telemetry(api.services);
   if (method.kind !== 'bidi') throw new Error('Telemetry is a bidirectional stream');
   method.handler(stream, callContext(method.path, headers));
   return stream;
@@ -104,11 +104,11 @@ describe('settings', () => {
   it('of members that subscribe differently are answered, and noted', () => {
     open().receive(consumer('a || b'));
     open({ 'x-mq-client-id': 'c2' }).receive(consumer('b || a'));
-    expect(edge.services.subscriptions.conflicts('workers')).toEqual([]);
+    expect(api.services.subscriptions.conflicts('workers')).toEqual([]);
     const stream = open({ 'x-mq-client-id': 'c3' });
     stream.receive(consumer('c'));
     expect(stream.sent[0]?.status.code).toBe(20000);
-    expect(edge.services.subscriptions.conflicts('workers')).toMatchObject([
+    expect(api.services.subscriptions.conflicts('workers')).toMatchObject([
       { topic: 'orders', choices: [{ filter: 'TAG a || b' }, { filter: 'TAG c' }] },
     ]);
   });
@@ -118,7 +118,7 @@ describe('settings', () => {
     stream.receive(consumer());
     stream.receive(consumer('a || b'));
     expect(stream.sent.map((answer) => answer.status.code)).toEqual([20000, 20000]);
-    expect(edge.registry.describe('c1')).toEqual({
+    expect(api.registry.describe('c1')).toEqual({
       clientType: 2,
       group: 'workers',
       topics: ['orders'],
@@ -126,7 +126,7 @@ describe('settings', () => {
   });
 
   it('carry what the group says', () => {
-    edge.messaging.groupMap.set('workers', { name: 'workers', fifo: true, maxAttempts: 3 });
+    api.messaging.groupMap.set('workers', { name: 'workers', fifo: true, maxAttempts: 3 });
     const stream = open();
     stream.receive(consumer());
     expect(stream.sent[0]?.settings).toMatchObject({
@@ -169,7 +169,7 @@ describe('settings', () => {
       status: 'INVALID_ARGUMENT',
       message: expect.stringMatching(/^process client telemetryCommand failed\. /),
     });
-    expect(edge.registry.streams).toBe(0);
+    expect(api.registry.streams).toBe(0);
   });
 
   it('with an illegal filter are refused to Java alone: the starts of other SDKs would wait for ever', () => {
@@ -185,7 +185,7 @@ describe('settings', () => {
   it('sent without end end the stream, but not over a longer time', async () => {
     const stream = open();
     for (let i = 0; i < 5; i++) stream.receive(producer);
-    await edge.clock.advance(60_001);
+    await api.clock.advance(60_001);
     stream.receive(producer);
     expect(stream.failure).toBeNull();
     for (let i = 0; i < 5; i++) stream.receive(producer);
@@ -193,13 +193,13 @@ describe('settings', () => {
   });
 
   it('of unforeseen trouble end the stream as an internal error', () => {
-    edge.messaging.group = () => {
+    api.messaging.group = () => {
       throw new TypeError('inside');
     };
     const stream = open();
     stream.receive(consumer());
     expect(stream.failure).toMatchObject({ status: 'INTERNAL' });
-    expect(edge.probe.unexpectedErrors).toBe(1);
+    expect(api.probe.unexpectedErrors).toBe(1);
   });
 });
 
@@ -209,11 +209,11 @@ describe('the Node.js SDK', () => {
     stream.receive(producer);
     const counts: number[] = [];
     for (const ms of [199, 1, 300, 1_500, 3_000, 60_000]) {
-      await edge.clock.advance(ms);
+      await api.clock.advance(ms);
       counts.push(stream.sent.length);
     }
     expect(counts).toEqual([1, 2, 3, 4, 5, 5]);
-    repeatSettings(edge.services, 'n1');
+    repeatSettings(api.services, 'n1');
     expect(stream.sent).toHaveLength(6);
     expect(stream.sent[5]).toEqual(stream.sent[0]);
   });
@@ -222,7 +222,7 @@ describe('the Node.js SDK', () => {
     const stream = open(node('1.0.8'));
     stream.receive(producer);
     stream.listener!.closed(null);
-    await edge.clock.advance(10_000);
+    await api.clock.advance(10_000);
     expect(stream.sent).toHaveLength(1);
   });
 
@@ -242,8 +242,8 @@ describe('the Node.js SDK', () => {
   it('alone gets that treatment', async () => {
     const stream = open();
     stream.receive(producer);
-    await edge.clock.advance(10_000);
-    repeatSettings(edge.services, 'c1');
+    await api.clock.advance(10_000);
+    repeatSettings(api.services, 'c1');
     expect(stream.sent).toHaveLength(1);
     const reply = { backoffPolicy: { maxAttempts: 3 } };
     expect(fitBackoff(reply, { language: 'NODE_JS', clientVersion: '2.0.0' })).toBe(reply);
@@ -263,7 +263,7 @@ describe('streams', () => {
     const first = open();
     open();
     open();
-    expect([first.ended, edge.registry.streams]).toEqual([true, 2]);
+    expect([first.ended, api.registry.streams]).toEqual([true, 2]);
     for (const clientId of ['c2', 'c3']) open({ 'x-mq-client-id': clientId });
     const refused = open({ 'x-mq-client-id': 'c4' });
     expect([refused.sent[0]?.status.code, refused.ended]).toEqual([42900, true]);
@@ -274,7 +274,7 @@ describe('streams', () => {
     stream.listener!.ended!();
     expect(stream.ended).toBe(true);
     const other = open({ 'x-mq-client-id': 'c2' });
-    endTelemetry(edge.registry);
+    endTelemetry(api.registry);
     expect(other.ended).toBe(true);
   });
 
@@ -282,7 +282,7 @@ describe('streams', () => {
     const stream = open();
     stream.receive({ verifyMessageResult: { nonce: 'x' } });
     stream.receive({});
-    expect([stream.sent, edge.probe.telemetryIgnored]).toEqual([[], 2]);
+    expect([stream.sent, api.probe.telemetryIgnored]).toEqual([[], 2]);
     stream.listener!.message(Buffer.from([0xff, 0xff]));
     expect(stream.failure).toMatchObject({ status: 'INVALID_ARGUMENT' });
   });
@@ -294,8 +294,8 @@ describe('a group that changes', () => {
   const workers = { name: 'workers', fifo: false, maxAttempts: 17 };
   const list = { kind: 'list', waitsMs: [1_000, 2_000] } as const;
   const put = (config: GroupConfig): void => {
-    edge.messaging.groupMap.set(config.name, config);
-    pushGroupSettings(edge.registry, [config.name]);
+    api.messaging.groupMap.set(config.name, config);
+    pushGroupSettings(api.registry, [config.name]);
   };
 
   it('is told to its connected clients, once for each change, and to nobody else', () => {
@@ -304,7 +304,7 @@ describe('a group that changes', () => {
     const others = open({ 'x-mq-client-id': 'p1' });
     others.receive(producer);
     const silent = open({ 'x-mq-client-id': 'c2' });
-    edge.registry.seen('c2', { group: 'workers' });
+    api.registry.seen('c2', { group: 'workers' });
     put(workers);
     expect(stream.sent).toHaveLength(1);
     put({ ...workers, retryPolicy: list });
@@ -318,7 +318,7 @@ describe('a group that changes', () => {
       subscription: { fifo: true },
     });
     expect([others.sent.length, silent.sent.length]).toEqual([1, 0]);
-    expect(edge.probe.settingsPushed).toBe(2);
+    expect(api.probe.settingsPushed).toBe(2);
   });
 
   it('is told on the newest stream of a client, and not on one that is gone or does not read', () => {
@@ -349,7 +349,7 @@ describe('a group that changes', () => {
     const stream = open(node('1.0.8'));
     stream.receive(consumer());
     put({ ...workers, maxAttempts: 3 });
-    await edge.clock.advance(10_000);
+    await api.clock.advance(10_000);
     const attempts = stream.sent.map(({ settings }) => settings?.backoffPolicy.maxAttempts);
     expect(attempts.slice(0, 2)).toEqual([17, 3]);
     expect(new Set(attempts.slice(1))).toEqual(new Set([3]));
@@ -359,23 +359,23 @@ describe('a group that changes', () => {
 
 describe('silent clients', () => {
   it('expire after two minutes, once', async () => {
-    edge.registry.seen('c1', { clientType: 2, group: 'workers' });
-    await edge.clock.advance(115_000);
-    edge.registry.seen('c2');
-    await edge.clock.advance(20_000);
-    expect(edge.expired).toEqual(['c1']);
-    expect([edge.registry.describe('c1'), edge.registry.size]).toEqual([null, 1]);
+    api.registry.seen('c1', { clientType: 2, group: 'workers' });
+    await api.clock.advance(115_000);
+    api.registry.seen('c2');
+    await api.clock.advance(20_000);
+    expect(api.expired).toEqual(['c1']);
+    expect([api.registry.describe('c1'), api.registry.size]).toEqual([null, 1]);
   });
 
   it('keep an open stream, and are known again when they speak', async () => {
     const stream = open();
     stream.receive(producer);
-    await edge.clock.advance(140_000);
-    expect([edge.expired, stream.ended]).toEqual([['c1'], false]);
-    edge.registry.seen('c1');
-    await edge.clock.advance(140_000);
-    expect(edge.expired).toEqual(['c1', 'c1']);
+    await api.clock.advance(140_000);
+    expect([api.expired, stream.ended]).toEqual([['c1'], false]);
+    api.registry.seen('c1');
+    await api.clock.advance(140_000);
+    expect(api.expired).toEqual(['c1', 'c1']);
     stream.listener!.closed(null);
-    expect(edge.registry.size).toBe(0);
+    expect(api.registry.size).toBe(0);
   });
 });

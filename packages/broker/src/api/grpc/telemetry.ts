@@ -12,18 +12,18 @@ import {
 } from '@raftmq/protocol';
 import { RpcError, type RawMethod, type RpcStream } from '@raftmq/rpc';
 import {
-  edgeCall,
+  apiCall,
   isNodeSdk,
   requireClientId,
-  type EdgeCall,
-} from '../../cluster/forwarding/edge-call.js';
+  type ApiCall,
+} from '../../cluster/forwarding/api-call.js';
 import { methodPath } from './pipeline.js';
 import {
   groupBehaviour,
   groupOf,
   reportUnexpected,
   topicOf,
-  type EdgeServices,
+  type ApiServices,
 } from '../common/services.js';
 import { countCall } from '../common/api-probe.js';
 import {
@@ -59,14 +59,14 @@ const clientProperties = {
 } as const;
 
 /** Telemetry: a stream per client and broker for settings and for commands to the client. */
-export function telemetry(services: EdgeServices): RawMethod {
+export function telemetry(services: ApiServices): RawMethod {
   const probe = services.probe.method('Telemetry');
   return {
     kind: 'bidi',
     path: methodPath('Telemetry'),
     handler: (stream, context) => {
       const { clock } = services;
-      const call = edgeCall(context, clock, Number.MAX_SAFE_INTEGER - clock.wallMs());
+      const call = apiCall(context, clock, Number.MAX_SAFE_INTEGER - clock.wallMs());
       // One SDK waits for the headers before it sends anything.
       context.sendInitialMetadata();
       const session = new TelemetrySession(services, call, stream);
@@ -85,7 +85,7 @@ export function telemetry(services: EdgeServices): RawMethod {
 }
 
 /** Sends a Node.js client its Settings again; for everyone else it does nothing. */
-export function repeatSettings(services: EdgeServices, clientId: string): void {
+export function repeatSettings(services: ApiServices, clientId: string): void {
   const stream = services.registry.streamOf(clientId);
   if (stream instanceof TelemetrySession) stream.repeat();
 }
@@ -106,8 +106,8 @@ export function endTelemetry(registry: ClientRegistry): void {
 class TelemetrySession implements ClientStream {
   /** Status code that the stream ended with, for the counters. */
   code = 20000;
-  readonly #services: EdgeServices;
-  readonly #call: EdgeCall;
+  readonly #services: ApiServices;
+  readonly #call: ApiCall;
   readonly #stream: RpcStream<Buffer, Buffer>;
   #attached = false;
   #reply: Buffer | null = null;
@@ -118,7 +118,7 @@ class TelemetrySession implements ClientStream {
   #windowStartedMs = 0;
   #settingsInWindow = 0;
 
-  constructor(services: EdgeServices, call: EdgeCall, stream: RpcStream<Buffer, Buffer>) {
+  constructor(services: ApiServices, call: ApiCall, stream: RpcStream<Buffer, Buffer>) {
     this.#services = services;
     this.#call = call;
     this.#stream = stream;
@@ -128,7 +128,7 @@ class TelemetrySession implements ClientStream {
     return this.#call.language;
   }
 
-  get origin(): EdgeCall {
+  get origin(): ApiCall {
     return this.#call;
   }
 
@@ -297,7 +297,7 @@ function differsBeyondWaits(before: SettingsMessage | null, now: SettingsMessage
  */
 function describe(
   settings: NonNullable<TelemetryCommand['settings']>,
-  call: EdgeCall,
+  call: ApiCall,
 ): ClientDescription & { readonly filters: ReadonlyMap<string, string> | null } {
   checkClientProperties(settings.clientProperties ?? {});
   const clientType = settings.clientType ?? 0;
@@ -333,7 +333,7 @@ function describe(
  */
 function filterKey(
   expression: SubscriptionEntryMessage['expression'],
-  call: EdgeCall,
+  call: ApiCall,
 ): string | null {
   if (expression === null) return ALL_MESSAGES.key;
   try {

@@ -7,9 +7,9 @@ import { UNKNOWN_TRANSACTION } from '../../leader/transactions/decisions.js';
 import {
   callContext,
   callUnary,
-  EdgeFixture,
-  type EdgeFixtureOptions,
-} from '../../testing/edge-fixture.js';
+  ApiFixture,
+  type ApiFixtureOptions,
+} from '../../testing/api-fixture.js';
 import { endTransaction } from './end-transaction.js';
 
 const unknown: Status = {
@@ -17,13 +17,13 @@ const unknown: Status = {
   message: `${UNKNOWN_TRANSACTION}t is known`,
 };
 
-let edge: EdgeFixture;
+let api: ApiFixture;
 /** Requests that other groups' leaders got, by address. */
 let forwarded: string[];
 
-function open(options: EdgeFixtureOptions = {}): void {
-  edge = new EdgeFixture(options);
-  edge.addTopic({ name: 'orders', type: 'TRANSACTION' });
+function open(options: ApiFixtureOptions = {}): void {
+  api = new ApiFixture(options);
+  api.addTopic({ name: 'orders', type: 'TRANSACTION' });
 }
 
 /** A cluster of three groups with the topic; this one is `broker-a`. */
@@ -52,15 +52,15 @@ function openThree(answers: Readonly<Record<string, Status | Error>>): void {
 }
 
 afterEach(() => {
-  edge.registry.close();
-  edge.forwarder.close();
+  api.registry.close();
+  api.forwarder.close();
 });
 
 async function end(
   fields: Partial<EndTransactionRequest> = {},
   headers: Readonly<Record<string, string>> = {},
 ): Promise<Status> {
-  const method = endTransaction(edge.services);
+  const method = endTransaction(api.services);
   const request = encodeEndTransactionRequest({
     topic: { namespace: '', name: 'orders' },
     messageId: 't',
@@ -79,13 +79,13 @@ describe('EndTransaction', () => {
     open();
     expect(await end()).toEqual(OK_STATUS);
     const namespace = { namespace: 'ns', name: 'orders' };
-    edge.addTopic({ name: 'ns%orders', type: 'TRANSACTION' });
+    api.addTopic({ name: 'ns%orders', type: 'TRANSACTION' });
     expect(await end({ resolution: 2, source: 2, topic: namespace })).toEqual(OK_STATUS);
-    expect(edge.messaging.transactions.ended).toEqual([
+    expect(api.messaging.transactions.ended).toEqual([
       { topic: 'orders', id: 't', commit: true, source: 1 },
       { topic: 'ns%orders', id: 't', commit: false, source: 2 },
     ]);
-    expect([...edge.probe.inByTopic]).toEqual([['orders', 1]]);
+    expect([...api.probe.inByTopic]).toEqual([['orders', 1]]);
   });
 
   test('a blank id is refused; no resolution is no decision; an unknown one is told', async () => {
@@ -99,12 +99,12 @@ describe('EndTransaction', () => {
     expect((await end({ topic: { namespace: '', name: 'nowhere' } })).code).toBe(
       statusCode.TOPIC_NOT_FOUND,
     );
-    expect(edge.messaging.transactions.ended).toEqual([]);
+    expect(api.messaging.transactions.ended).toEqual([]);
   });
 
   test('the group that knows the transaction decides, whichever it is', async () => {
     openThree({ '10.0.1.1:8081': unknown, '10.0.2.1:8081': OK_STATUS });
-    edge.messaging.transactions.refusal = new MqError('INVALID_TRANSACTION_ID', unknown.message);
+    api.messaging.transactions.refusal = new MqError('INVALID_TRANSACTION_ID', unknown.message);
     expect(await end()).toEqual(OK_STATUS);
     expect(forwarded).toHaveLength(2);
   });
@@ -112,7 +112,7 @@ describe('EndTransaction', () => {
   test('the word of the group that knows comes before a failure elsewhere', async () => {
     const stands: Status = { code: statusCode.INVALID_TRANSACTION_ID, message: 'was rolled back' };
     openThree({ '10.0.1.1:8081': new RpcError('UNAVAILABLE', 'down'), '10.0.2.1:8081': stands });
-    edge.messaging.transactions.refusal = new MqError('INVALID_TRANSACTION_ID', unknown.message);
+    api.messaging.transactions.refusal = new MqError('INVALID_TRANSACTION_ID', unknown.message);
     expect(await end()).toEqual(stands);
   });
 
@@ -120,12 +120,12 @@ describe('EndTransaction', () => {
     for (const neverBegun of [true, false]) {
       const down = new RpcError('UNAVAILABLE', 'down', { neverBegun });
       openThree({ '10.0.1.1:8081': down, '10.0.2.1:8081': unknown });
-      edge.messaging.transactions.refusal = new MqError('INVALID_TRANSACTION_ID', unknown.message);
+      api.messaging.transactions.refusal = new MqError('INVALID_TRANSACTION_ID', unknown.message);
       const { HA_NOT_AVAILABLE, PROXY_TIMEOUT } = statusCode;
       expect((await end()).code).toBe(neverBegun ? HA_NOT_AVAILABLE : PROXY_TIMEOUT);
     }
     openThree({ '10.0.1.1:8081': unknown, '10.0.2.1:8081': unknown });
-    edge.messaging.transactions.refusal = new MqError('INVALID_TRANSACTION_ID', unknown.message);
+    api.messaging.transactions.refusal = new MqError('INVALID_TRANSACTION_ID', unknown.message);
     expect(await end()).toEqual(unknown);
   });
 
@@ -135,7 +135,7 @@ describe('EndTransaction', () => {
       'INVALID_TRANSACTION_ID',
       'was rolled back; the first decision stands',
     );
-    edge.messaging.transactions.refusal = late;
+    api.messaging.transactions.refusal = late;
     const unset = { source: transactionSource.UNSPECIFIED };
     const nowhere = { ...unset, topic: { namespace: '', name: 'nowhere' } };
     const csharp = { 'x-mq-language': 'DOTNET' };
@@ -153,16 +153,16 @@ describe('EndTransaction', () => {
       '10.0.1.1:8081': { code: 40008, message: 'was committed' },
       '10.0.2.1:8081': unknown,
     });
-    edge.messaging.transactions.refusal = new MqError('INVALID_TRANSACTION_ID', unknown.message);
+    api.messaging.transactions.refusal = new MqError('INVALID_TRANSACTION_ID', unknown.message);
     expect(await end(unset, csharp)).toEqual({ code: statusCode.OK, message: 'was committed' });
     openThree({ '10.0.1.1:8081': unknown, '10.0.2.1:8081': new RpcError('UNAVAILABLE', 'down') });
-    edge.messaging.transactions.refusal = new MqError('REQUEST_TIMEOUT', 'not known yet');
+    api.messaging.transactions.refusal = new MqError('REQUEST_TIMEOUT', 'not known yet');
     expect((await end(unset, csharp)).code).not.toBe(statusCode.OK);
   });
 
   test('a request that was passed on is not passed on again', async () => {
     openThree({ '10.0.1.1:8081': OK_STATUS, '10.0.2.1:8081': OK_STATUS });
-    edge.messaging.transactions.refusal = new MqError('INVALID_TRANSACTION_ID', unknown.message);
+    api.messaging.transactions.refusal = new MqError('INVALID_TRANSACTION_ID', unknown.message);
     expect(await end({}, { [FORWARDED_HEADER]: '1' })).toEqual(unknown);
     expect(forwarded).toEqual([]);
   });

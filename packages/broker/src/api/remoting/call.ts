@@ -23,15 +23,15 @@ import { classicSender } from '../../leader/transactions/producers.js';
 import { type GroupQueue } from '../../messaging.js';
 import { type AdminSource } from '../admin/admin-source.js';
 import { createOnDemand } from '../common/find-topic.js';
-import { type EdgeServices } from '../common/services.js';
+import { type ApiServices } from '../common/services.js';
 
 /** What the classic door works with. */
-export interface RemotingServices extends EdgeServices {
+export interface RemotingServices extends ApiServices {
   readonly settings: BrokerSettings;
   readonly live: Pick<LiveSettings, 'recordOf'>;
   readonly messaging: MessagingService;
   readonly admin: AdminSource;
-  readonly disk: EdgeServices['disk'] &
+  readonly disk: ApiServices['disk'] &
     Readonly<Record<'usedPercent' | 'freeBytes' | 'totalBytes', number>>;
   readonly startedAtMs: number;
   readonly stored: MessageQueries;
@@ -42,7 +42,7 @@ export interface RemotingServices extends EdgeServices {
   /** Level n is at n - 1. */
   readonly delayLevelsMs: readonly number[];
   /** What this server is, and where the others are. */
-  readonly directions: () => string;
+  readonly hint: () => string;
 }
 
 /** One classic request. */

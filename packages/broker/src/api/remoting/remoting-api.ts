@@ -16,7 +16,7 @@ import {
 import { type ClientSearch } from '../../cluster/clients/remoting-clients.js';
 import { type FrameQuestion } from '../../cluster/clients/remoting-finder.js';
 import { type QueueClaim } from '../../cluster/clients/orderly-lock-table.js';
-import { edgeCall } from '../../cluster/forwarding/edge-call.js';
+import { apiCall } from '../../cluster/forwarding/api-call.js';
 import { isNotAvailable } from '../../cluster/forwarding/forwarder.js';
 import { PEER_SERVICE } from '../../cluster/peers/peer-calls.js';
 import { countCall } from '../common/api-probe.js';
@@ -53,7 +53,7 @@ interface Known {
 }
 
 /** Answers the classic protocol at any replica: what only the leader can answer is passed on to it, as calls of version 5 are. */
-export class RemotingDoor {
+export class RemotingApi {
   readonly #services: RemotingServices;
   readonly #known = new Map<number, Known>();
   readonly #frames = loadService(PEER_SERVICE).get('AnswerFrame')!.request;
@@ -110,7 +110,7 @@ export class RemotingDoor {
     const known = this.#known.get(code);
     if (known === undefined) {
       countCall(probe.method('Remoting.unknown'), errorTable.UNSUPPORTED.status, 0);
-      return unsupportedAnswer(code, services.directions());
+      return unsupportedAnswer(code, services.hint());
     }
     const { name, method } = known;
     const startedMs = clock.monotonicMs();
@@ -180,7 +180,7 @@ export class RemotingDoor {
     const wrap = (content: FrameContent): Buffer =>
       this.#frames.encode({ frame: encodeFrame(content, request) });
     const bytes = await forwarder.unary(
-      edgeCall(context, clock, TIMEOUT_MS),
+      apiCall(context, clock, TIMEOUT_MS),
       wrap(request),
       ownGroup,
       async () => wrap(await local()),
@@ -190,7 +190,7 @@ export class RemotingDoor {
 
   async #passedOn(frame: Buffer, context: CallContext): Promise<{ frame: Buffer }> {
     const { clock, messaging, ownGroup } = this.#services;
-    const { peer, deadlineMs } = edgeCall(context, clock, TIMEOUT_MS);
+    const { peer, deadlineMs } = apiCall(context, clock, TIMEOUT_MS);
     const request = wholeFrame(frame);
     if (messaging.role.writable && context.header(FORWARDED_GROUP_HEADER) === ownGroup) {
       const answer = await this.#answer(

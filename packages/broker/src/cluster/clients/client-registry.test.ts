@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
-import { FakeClock } from '../../testing/edge-fixture.js';
+import { FakeClock } from '../../testing/api-fixture.js';
 import { ClientRegistry, type ClientStream } from './client-registry.js';
 
 const stream: ClientStream = { language: 'JAVA', displace: () => undefined, send: () => true };

@@ -1,4 +1,4 @@
-import { LogGate, type Clock, type Logger, type Steps } from '@raftmq/base';
+import { LogRateLimiter, type Clock, type Logger, type Steps } from '@raftmq/base';
 import { ALL_MESSAGES } from '@raftmq/protocol';
 
 /** One way in which members of a group subscribe to a topic. */
@@ -37,7 +37,7 @@ interface Member {
 
 interface Group {
   readonly members: Map<string, Member>;
-  readonly gate: LogGate;
+  readonly gate: LogRateLimiter;
   /** Silent members were last looked for. */
   sweptAtMs: number;
 }
@@ -182,7 +182,7 @@ export class SubscriptionWatch {
       if (group === undefined) {
         group = {
           members: new Map(),
-          gate: new LogGate(WARNING_INTERVAL_MS),
+          gate: new LogRateLimiter(WARNING_INTERVAL_MS),
           sweptAtMs: -Infinity,
         };
         this.#groups.set(groupName, group);
@@ -220,7 +220,7 @@ export class SubscriptionWatch {
     }
   }
 
-  #warn(group: string, gate: LogGate, topic: string, member: Member, other: Member): void {
+  #warn(group: string, gate: LogRateLimiter, topic: string, member: Member, other: Member): void {
     const suppressed = gate.pass(this.#options.clock.monotonicMs());
     if (suppressed === null) return;
     this.#options.logger.warn(

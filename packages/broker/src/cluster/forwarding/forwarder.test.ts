@@ -7,8 +7,8 @@ import {
   statusCode,
 } from '@raftmq/protocol';
 import { RpcError, type CallSettings, type RpcChannel } from '@raftmq/rpc';
-import { callContext, EdgeFixture, FakeWriter, settle } from '../../testing/edge-fixture.js';
-import { edgeCall, type EdgeCall } from './edge-call.js';
+import { callContext, ApiFixture, FakeWriter, settle } from '../../testing/api-fixture.js';
+import { apiCall, type ApiCall } from './api-call.js';
 
 const replicas = [0, 1, 2].map((nodeId) => ({ nodeId, host: `10.0.0.${nodeId}`, port: 8081 }));
 const request = Buffer.from('the same bytes');
@@ -45,27 +45,27 @@ class FakePeers {
   }
 }
 
-let edge: EdgeFixture;
+let api: ApiFixture;
 let peers: FakePeers;
 function make(options: { holdMs?: number; inFlightMax?: number } = {}): void {
   peers = new FakePeers();
-  edge = new EdgeFixture({ ...options, replicas, channel: (address) => peers.channel(address) });
+  api = new ApiFixture({ ...options, replicas, channel: (address) => peers.channel(address) });
 }
 afterEach(() => {
-  edge.forwarder.close();
-  edge.registry.close();
+  api.forwarder.close();
+  api.registry.close();
 });
 
 function call(
   headers: Record<string, string> = { 'x-mq-client-id': 'c', authorization: 'secret' },
   deadlineMs: number | null = null,
   signal?: AbortSignal,
-): EdgeCall {
-  return edgeCall(callContext('/p/M', headers, deadlineMs, signal), edge.clock, 60_000);
+): ApiCall {
+  return apiCall(callContext('/p/M', headers, deadlineMs, signal), api.clock, 60_000);
 }
 const local = (): Promise<Buffer> => Promise.reject(new MqError('HA_NOT_AVAILABLE'));
-const unary = (of: EdgeCall = call(), atLeader = local) =>
-  edge.forwarder.unary(of, request, 'broker-a', atLeader);
+const unary = (of: ApiCall = call(), atLeader = local) =>
+  api.forwarder.unary(of, request, 'broker-a', atLeader);
 const lost = 'no leader of group broker-a answered in time';
 
 describe('a call with one answer', () => {
@@ -77,7 +77,7 @@ describe('a call with one answer', () => {
 
   it('goes to the leader with the same bytes, the headers of the client, and a count of hops', async () => {
     make();
-    edge.follow(1);
+    api.follow(1);
     peers.answers.set('10.0.0.1:8081', () => Promise.resolve(ok));
     expect(await unary()).toBe(ok);
     expect(peers.calls).toHaveLength(1);
@@ -90,27 +90,27 @@ describe('a call with one answer', () => {
       'x-raftmq-peer': '10.0.0.9:5',
       'x-raftmq-age-ms': '0',
     });
-    expect(settings.deadlineMs).toBe(edge.clock.wallMs() + 60_000 - 50);
+    expect(settings.deadlineMs).toBe(api.clock.wallMs() + 60_000 - 50);
   });
 
   it('says how long the call was held here, which the leader adds to its own time', async () => {
     make();
-    edge.follow(null);
+    api.follow(null);
     const answer = unary();
-    await edge.clock.advance(300);
-    edge.follow(1);
+    await api.clock.advance(300);
+    api.follow(1);
     peers.answers.set('10.0.0.1:8081', () => Promise.resolve(ok));
-    await edge.clock.advance(100);
+    await api.clock.advance(100);
     expect(await answer).toBe(ok);
     const passedOn = call({ ...peers.calls[0]!.settings.headers });
-    const heldMs = edge.clock.monotonicMs() - passedOn.madeAtMs;
+    const heldMs = api.clock.monotonicMs() - passedOn.madeAtMs;
     expect(heldMs).toBeGreaterThanOrEqual(300);
     expect(heldMs).toBeLessThanOrEqual(400);
   });
 
   it('makes one hop and no more', async () => {
     make();
-    edge.follow(1);
+    api.follow(1);
     await expect(
       unary(call({ 'x-mq-client-id': 'c', 'x-raftmq-forwarded': '1' })),
     ).rejects.toMatchObject({ code: 'HA_NOT_AVAILABLE' });
@@ -119,15 +119,15 @@ describe('a call with one answer', () => {
 
   it('waits for a leader that is elected, and then for it to become writable', async () => {
     make();
-    edge.follow(null);
+    api.follow(null);
     const answer = unary(call(), () => Promise.resolve(ok));
-    await edge.clock.advance(300);
-    edge.messaging.role = { role: 'leader', term: 3, leaderId: 0, writable: false };
-    await edge.clock.advance(300);
-    edge.lead();
-    await edge.clock.advance(60);
+    await api.clock.advance(300);
+    api.messaging.role = { role: 'leader', term: 3, leaderId: 0, writable: false };
+    await api.clock.advance(300);
+    api.lead();
+    await api.clock.advance(60);
     expect(await answer).toBe(ok);
-    expect(edge.forwarder.counts.held).toBe(1);
+    expect(api.forwarder.counts.held).toBe(1);
   });
 
   it.each([
@@ -135,20 +135,20 @@ describe('a call with one answer', () => {
     ['does not lead any more', () => Promise.resolve(refused)],
   ])('tries again when the leader %s, and finds the next one', async (_, first) => {
     make();
-    edge.follow(1);
+    api.follow(1);
     peers.answers.set('10.0.0.1:8081', first);
     peers.answers.set('10.0.0.2:8081', () => Promise.resolve(ok));
     const answer = unary();
-    await edge.clock.advance(120);
-    edge.follow(2, 3);
-    await edge.clock.advance(60);
+    await api.clock.advance(120);
+    api.follow(2, 3);
+    await api.clock.advance(60);
     expect(await answer).toBe(ok);
     expect(peers.calls.map((made) => made.address).at(-1)).toBe('10.0.0.2:8081');
   });
 
   it('takes the call back from a leader that was replaced and does not answer, after a grace', async () => {
     make();
-    edge.follow(1);
+    api.follow(1);
     peers.answers.set(
       '10.0.0.1:8081',
       ({ settings }) =>
@@ -160,24 +160,24 @@ describe('a call with one answer', () => {
     );
     peers.answers.set('10.0.0.2:8081', () => Promise.resolve(ok));
     const answer = unary();
-    await edge.clock.advance(1_000);
-    edge.follow(2, 3);
-    await edge.clock.advance(200);
+    await api.clock.advance(1_000);
+    api.follow(2, 3);
+    await api.clock.advance(200);
     expect(peers.calls).toHaveLength(1);
-    await edge.clock.advance(300);
+    await api.clock.advance(300);
     expect(await answer).toBe(ok);
     expect(peers.calls.map((made) => made.address)).toEqual(['10.0.0.1:8081', '10.0.0.2:8081']);
   });
 
   it('asks who leads when a leader stays silent', async () => {
     make();
-    edge.follow(1);
-    const suspect = jest.spyOn(edge.directory, 'suspect');
+    api.follow(1);
+    const suspect = jest.spyOn(api.directory, 'suspect');
     peers.answers.set('10.0.0.1:8081', () => new Promise(() => undefined));
     void unary();
-    await edge.clock.advance(400);
+    await api.clock.advance(400);
     expect(suspect).not.toHaveBeenCalled();
-    await edge.clock.advance(200);
+    await api.clock.advance(200);
     expect(suspect).toHaveBeenCalledWith('broker-a');
   });
 
@@ -188,44 +188,44 @@ describe('a call with one answer', () => {
     const answer = unary(call(), () => {
       attempts++;
       if (attempts > 1) return Promise.resolve(ok);
-      edge.follow(1);
+      api.follow(1);
       return local();
     });
-    await edge.clock.advance(100);
+    await api.clock.advance(100);
     expect(peers.calls.length).toBeGreaterThan(0);
-    edge.lead();
-    await edge.clock.advance(60);
+    api.lead();
+    await api.clock.advance(60);
     expect(await answer).toBe(ok);
   });
 
   it('gives up after the hold, and earlier when the deadline of the call is nearer', async () => {
     make({ holdMs: 1_000 });
-    edge.follow(null);
+    api.follow(null);
     const slow = unary();
-    const fast = unary(call({ 'x-mq-client-id': 'c' }, edge.clock.wallMs() + 300));
+    const fast = unary(call({ 'x-mq-client-id': 'c' }, api.clock.wallMs() + 300));
     const ends: string[] = [];
     slow.catch(() => ends.push('slow'));
     fast.catch(() => ends.push('fast'));
-    await edge.clock.advance(400);
+    await api.clock.advance(400);
     expect(ends).toEqual(['fast']);
-    await edge.clock.advance(800);
+    await api.clock.advance(800);
     await expect(slow).rejects.toThrow(lost);
     await expect(fast).rejects.toThrow(lost);
   });
 
   it('says that the outcome is open when a leader took the call and nobody answered', async () => {
     make({ holdMs: 300 });
-    edge.follow(1);
+    api.follow(1);
     const ends: unknown[] = [];
     const end = (error: unknown): unknown => ends.push((error as MqError).code);
     peers.answers.set('10.0.0.1:8081', () =>
       Promise.reject(new RpcError('UNAVAILABLE', 'connection refused', { neverBegun: true })),
     );
     unary().catch(end);
-    await edge.clock.advance(500);
+    await api.clock.advance(500);
     peers.answers.set('10.0.0.1:8081', () => Promise.reject(unavailable()));
     unary().catch(end);
-    await edge.clock.advance(500);
+    await api.clock.advance(500);
     let calls = 0;
     peers.answers.set('10.0.0.1:8081', () =>
       calls++ === 0
@@ -235,13 +235,13 @@ describe('a call with one answer', () => {
           ),
     );
     unary().catch(end);
-    await edge.clock.advance(500);
+    await api.clock.advance(500);
     expect(ends).toEqual(['HA_NOT_AVAILABLE', 'REQUEST_TIMEOUT', 'REQUEST_TIMEOUT']);
   });
 
   it('hands through what is no reason to try again', async () => {
     make();
-    edge.follow(1);
+    api.follow(1);
     peers.answers.set('10.0.0.1:8081', () =>
       Promise.reject(new RpcError('DEADLINE_EXCEEDED', 'late')),
     );
@@ -253,19 +253,19 @@ describe('a call with one answer', () => {
 
   it('refuses more waiting calls than the limit', async () => {
     make({ inFlightMax: 2 });
-    edge.follow(null);
+    api.follow(null);
     const waiting = [unary(), unary()].map((held) => held.catch(() => 'gone'));
     await settle();
     await expect(unary()).rejects.toMatchObject({ code: 'TOO_MANY_REQUESTS' });
-    await edge.clock.advance(6_000);
+    await api.clock.advance(6_000);
     expect(await Promise.all(waiting)).toEqual(['gone', 'gone']);
-    expect(edge.forwarder.inFlight).toBe(0);
+    expect(api.forwarder.inFlight).toBe(0);
   });
 
   it('holds nothing while the process stops', async () => {
     make();
-    edge.follow(null);
-    edge.forwarder.drain();
+    api.follow(null);
+    api.forwarder.drain();
     await expect(unary()).rejects.toThrow(lost);
   });
 });
@@ -279,11 +279,11 @@ describe('a call with a stream of answers', () => {
     }
   }
   const stream = (writer: FakeWriter, of = call()) =>
-    edge.forwarder.stream(of, request, 'broker-a', writer, () => local().then(() => undefined));
+    api.forwarder.stream(of, request, 'broker-a', writer, () => local().then(() => undefined));
 
   it('passes every part on as it is', async () => {
     make();
-    edge.follow(1);
+    api.follow(1);
     peers.streams.set('10.0.0.1:8081', () => give(...parts));
     const writer = new FakeWriter();
     await stream(writer);
@@ -292,7 +292,7 @@ describe('a call with a stream of answers', () => {
 
   it('starts again elsewhere as long as nothing was passed on', async () => {
     make();
-    edge.follow(1);
+    api.follow(1);
     let attempt = 0;
     peers.streams.set('10.0.0.1:8081', () =>
       attempt++ === 0 ? give(refused) : give(unavailable()),
@@ -300,9 +300,9 @@ describe('a call with a stream of answers', () => {
     peers.streams.set('10.0.0.2:8081', () => give(...parts));
     const writer = new FakeWriter();
     const done = stream(writer);
-    await edge.clock.advance(100);
-    edge.follow(2, 3);
-    await edge.clock.advance(60);
+    await api.clock.advance(100);
+    api.follow(2, 3);
+    await api.clock.advance(60);
     await done;
     expect(attempt).toBeGreaterThan(1);
     expect(writer.written).toEqual(parts);
@@ -310,7 +310,7 @@ describe('a call with a stream of answers', () => {
 
   it('fails when it breaks in the middle', async () => {
     make();
-    edge.follow(1);
+    api.follow(1);
     peers.streams.set('10.0.0.1:8081', () => give(ok, unavailable()));
     const writer = new FakeWriter();
     await expect(stream(writer)).rejects.toMatchObject({ code: 'HA_NOT_AVAILABLE' });
@@ -319,7 +319,7 @@ describe('a call with a stream of answers', () => {
 
   it('is cancelled at the leader when the client goes', async () => {
     make();
-    edge.follow(1);
+    api.follow(1);
     const client = new AbortController();
     let cancelled = false;
     peers.streams.set('10.0.0.1:8081', async function* ({ settings }) {
@@ -335,6 +335,6 @@ describe('a call with a stream of answers', () => {
     client.abort();
     await done;
     expect(cancelled).toBe(true);
-    expect(edge.forwarder.inFlight).toBe(0);
+    expect(api.forwarder.inFlight).toBe(0);
   });
 });

@@ -10,7 +10,7 @@ import { FORWARDED_AGE_HEADER, FORWARDED_HEADER, FORWARDED_GROUP_HEADER, FORWARD
 import { peekStatusCode } from '@raftmq/protocol';
 import { type RoleStatus } from '@raftmq/raft';
 import { isRpcError, rpcErrorToMqError, type RpcChannel, type StreamWriter } from '@raftmq/rpc';
-import { FORWARD_HOPS_MAX, type EdgeCall } from './edge-call.js';
+import { FORWARD_HOPS_MAX, type ApiCall } from './api-call.js';
 import { type LeaderWatch } from './leader-watch.js';
 
 export interface ForwarderOptions {
@@ -66,7 +66,7 @@ export class Forwarder {
   readonly #options: ForwarderOptions;
   readonly #inFlight = new Set<InFlight>();
   /** Calls with one answer that a leader took, and never answered: it may have carried them out. */
-  readonly #lost = new WeakSet<EdgeCall>();
+  readonly #lost = new WeakSet<ApiCall>();
   #cancelScan: CancelTimer | null = null;
   #draining = false;
 
@@ -90,7 +90,7 @@ export class Forwarder {
    *   TOO_MANY_REQUESTS at the limit
    */
   async unary(
-    call: EdgeCall,
+    call: ApiCall,
     request: Buffer,
     group: string,
     local: () => Promise<Buffer>,
@@ -118,7 +118,7 @@ export class Forwarder {
    *   first write
    */
   stream(
-    call: EdgeCall,
+    call: ApiCall,
     request: Buffer,
     group: string,
     writer: StreamWriter<Buffer>,
@@ -132,7 +132,7 @@ export class Forwarder {
   }
 
   async #holdStream(
-    call: EdgeCall,
+    call: ApiCall,
     request: Buffer,
     group: string,
     writer: StreamWriter<Buffer>,
@@ -153,7 +153,7 @@ export class Forwarder {
   }
 
   async #hold<T>(
-    call: EdgeCall,
+    call: ApiCall,
     group: string,
     local: () => Promise<T>,
     remote: (address: string) => Promise<T | null>,
@@ -189,7 +189,7 @@ export class Forwarder {
 
   /** @returns null when nothing answered and it is worth trying again */
   async #try<T>(
-    call: EdgeCall,
+    call: ApiCall,
     group: string,
     local: () => Promise<T>,
     remote: (address: string) => Promise<T | null>,
@@ -213,7 +213,7 @@ export class Forwarder {
 
   async #unaryAt(
     address: string,
-    call: EdgeCall,
+    call: ApiCall,
     request: Buffer,
     group: string,
   ): Promise<Buffer | null> {
@@ -235,7 +235,7 @@ export class Forwarder {
 
   async #streamAt(
     address: string,
-    call: EdgeCall,
+    call: ApiCall,
     request: Buffer,
     group: string,
     writer: StreamWriter<Buffer>,
@@ -279,7 +279,7 @@ export class Forwarder {
   }
 
   /** "Too many requests" sounds as if nothing was done; but a leader before this one may have done it. */
-  #isTooLate(call: EdgeCall, answer: Buffer): boolean {
+  #isTooLate(call: ApiCall, answer: Buffer): boolean {
     return this.#lost.has(call) && peekStatusCode(answer) === errorTable.TOO_MANY_REQUESTS.status;
   }
 
@@ -377,7 +377,7 @@ async function orNull<T>(promise: Promise<T>): Promise<T | null> {
   }
 }
 
-function forwardedHeaders(call: EdgeCall, group: string, nowMs: number): Record<string, string> {
+function forwardedHeaders(call: ApiCall, group: string, nowMs: number): Record<string, string> {
   const headers: Record<string, string> = {};
   for (const [name, value] of Object.entries(call.context.headers())) {
     if (name.startsWith('x-mq-')) headers[name] = value;

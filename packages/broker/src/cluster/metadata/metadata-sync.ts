@@ -1,6 +1,6 @@
 import {
   errorText,
-  LogGate,
+  LogRateLimiter,
   MqError,
   type CancelTimer,
   type Clock,
@@ -88,7 +88,7 @@ export class MetadataSync {
   readonly probe: MetadataProbe = { exchanges: 0, failures: 0, silent: 0 };
   readonly exchange: MetadataExchange;
   readonly #options: MetadataSyncOptions;
-  readonly #gate = new LogGate(LOG_INTERVAL_MS);
+  readonly #gate = new LogRateLimiter(LOG_INTERVAL_MS);
   #cancelTimer: CancelTimer = () => undefined;
   #running = false;
   #again = false;

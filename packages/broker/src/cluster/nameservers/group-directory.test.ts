@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, it, jest } from '@jest/globals';
 import { silentLogger } from '@raftmq/base';
-import { EdgeFixture, settle } from '../../testing/edge-fixture.js';
+import { ApiFixture, settle } from '../../testing/api-fixture.js';
 import { type RemoteGroupRoute } from './group-directory.js';
 
 const route = (group: string, leaderId: number, topic = 'orders'): RemoteGroupRoute => ({
@@ -13,12 +13,12 @@ const route = (group: string, leaderId: number, topic = 'orders'): RemoteGroupRo
   topic: { name: topic, type: 'FIFO', readQueues: 4, writeQueues: 2, permission: 6 },
 });
 
-let edge: EdgeFixture;
+let api: ApiFixture;
 let asked: string[];
 let answer: () => Promise<readonly RemoteGroupRoute[]>;
 function make(): void {
   asked = [];
-  edge = new EdgeFixture({
+  api = new ApiFixture({
     lookup: (topic) => {
       asked.push(topic);
       return answer();
@@ -26,17 +26,17 @@ function make(): void {
   });
 }
 afterEach(() => {
-  edge.registry.close();
+  api.registry.close();
 });
-const names = async () => (await edge.directory.groupsOf('orders')).map((group) => group.group);
+const names = async () => (await api.directory.groupsOf('orders')).map((group) => group.group);
 
 describe('the groups of a topic', () => {
   it('are this group and those that a NameServer knows, in a stable order', async () => {
     make();
-    edge.addTopic({ name: 'orders' });
+    api.addTopic({ name: 'orders' });
     answer = () => Promise.resolve([route('broker-b', 1), route('broker-a', 2), route('aaa', 0)]);
     expect(await names()).toEqual(['aaa', 'broker-a', 'broker-b']);
-    const [, , other] = await edge.directory.groupsOf('orders');
+    const [, , other] = await api.directory.groupsOf('orders');
     expect(other).toEqual({
       group: 'broker-b',
       leaderId: 1,
@@ -47,21 +47,21 @@ describe('the groups of a topic', () => {
       topic: { name: 'orders', type: 'FIFO', queues: 2, permission: 6 },
       readQueues: 4,
     });
-    expect(edge.directory.leaderAddress('broker-b')).toBe('10.1.0.1:81');
+    expect(api.directory.leaderAddress('broker-b')).toBe('10.1.0.1:81');
     expect(asked).toEqual(['orders']);
   });
 
   it('must not advertise one address: the log says so', async () => {
     const complained = jest.spyOn(silentLogger, 'error');
     make();
-    edge.addTopic({ name: 'orders' });
+    api.addTopic({ name: 'orders' });
     answer = () => Promise.resolve([route('broker-b', 1)]);
     await names();
     expect(complained).not.toHaveBeenCalled();
-    const [own] = (await edge.directory.groupsOf('orders'))[0]!.replicas;
+    const [own] = (await api.directory.groupsOf('orders'))[0]!.replicas;
     const shared = { nodeId: 0, grpcAddress: `${own!.host}:${own!.port}` };
     answer = () => Promise.resolve([{ ...route('broker-b', 1), replicas: [shared] }]);
-    await edge.clock.advance(5_001);
+    await api.clock.advance(5_001);
     await names();
     await settle();
     expect(complained).toHaveBeenCalledWith(
@@ -75,7 +75,7 @@ describe('the groups of a topic', () => {
     make();
     answer = () => Promise.resolve([route('broker-b', 0)]);
     expect(await names()).toEqual(['broker-b']);
-    await edge.clock.advance(5_001);
+    await api.clock.advance(5_001);
     answer = () => Promise.resolve([route('broker-c', 0)]);
     expect(await names()).toEqual(['broker-b']);
     await settle();
@@ -85,16 +85,16 @@ describe('the groups of a topic', () => {
 
   it('outlive a NameServer that has just started and knows nothing, unless they are really gone', async () => {
     make();
-    edge.addTopic({ name: 'orders', queues: 4 });
+    api.addTopic({ name: 'orders', queues: 4 });
     const replicas = [{ nodeId: 0, host: '10.1.0.0', port: 80 }];
-    edge.messaging.knownBrokerGroups.push(
+    api.messaging.knownBrokerGroups.push(
       { name: 'broker-a', replicas },
       { name: 'broker-b', replicas },
     );
     answer = () => Promise.resolve([]);
     expect(await names()).toEqual(['broker-a', 'broker-b']);
-    expect(edge.directory.leaderAddress('broker-b')).toBe('10.1.0.0:80');
-    await edge.clock.advance(40_000);
+    expect(api.directory.leaderAddress('broker-b')).toBe('10.1.0.0:80');
+    await api.clock.advance(40_000);
     await names();
     await settle();
     expect(await names()).toEqual(['broker-a']);
@@ -105,7 +105,7 @@ describe('the groups of a topic', () => {
     answer = () => Promise.resolve([route('broker-b', 0)]);
     await names();
     answer = () => Promise.reject(new Error('gone'));
-    await edge.clock.advance(60_000);
+    await api.clock.advance(60_000);
     expect(await names()).toEqual(['broker-b']);
     await settle();
     expect(await names()).toEqual(['broker-b']);
@@ -117,7 +117,7 @@ describe('the groups of a topic', () => {
     expect(await names()).toEqual([]);
     expect(await names()).toEqual([]);
     expect(asked).toHaveLength(1);
-    await edge.clock.advance(300);
+    await api.clock.advance(300);
     answer = () => Promise.resolve([route('broker-b', 0)]);
     expect(await names()).toEqual(['broker-b']);
   });
@@ -138,12 +138,12 @@ describe('the groups of a topic', () => {
 describe('leaders', () => {
   it('of this group are those of its own role; the last one known stays first in routes', () => {
     make();
-    edge.addTopic({ name: 'orders' });
-    expect(edge.directory.leaderAddress('broker-a')).toBe('10.0.0.1:8081');
-    expect(edge.directory.own('orders')?.leaderId).toBe(0);
-    edge.follow(null);
-    expect(edge.directory.leaderAddress('broker-a')).toBeNull();
-    expect(edge.directory.own('orders')?.leaderId).toBe(0);
+    api.addTopic({ name: 'orders' });
+    expect(api.directory.leaderAddress('broker-a')).toBe('10.0.0.1:8081');
+    expect(api.directory.own('orders')?.leaderId).toBe(0);
+    api.follow(null);
+    expect(api.directory.leaderAddress('broker-a')).toBeNull();
+    expect(api.directory.own('orders')?.leaderId).toBe(0);
   });
 
   it('of other groups are asked for again when a call to them failed, but not in a rush', async () => {
@@ -151,16 +151,16 @@ describe('leaders', () => {
     answer = () => Promise.resolve([route('broker-b', 0)]);
     await names();
     answer = () => Promise.resolve([route('broker-b', 1)]);
-    edge.directory.suspect('broker-b');
-    edge.directory.suspect('broker-b');
-    edge.directory.suspect('unheard-of');
+    api.directory.suspect('broker-b');
+    api.directory.suspect('broker-b');
+    api.directory.suspect('unheard-of');
     await settle();
     expect(asked).toHaveLength(2);
-    expect(edge.directory.leaderAddress('broker-b')).toBe('10.1.0.1:81');
+    expect(api.directory.leaderAddress('broker-b')).toBe('10.1.0.1:81');
     expect([
-      edge.directory.knows('broker-b'),
-      edge.directory.knows('broker-a'),
-      edge.directory.knows('x'),
+      api.directory.knows('broker-b'),
+      api.directory.knows('broker-a'),
+      api.directory.knows('x'),
     ]).toEqual([true, true, false]);
   });
 });
@@ -168,13 +168,13 @@ describe('leaders', () => {
 it('a leader that hung up is tried for a moment more, but not in a later term', async () => {
   make();
   const leaderIn = (term: number, leaderId: number | null): string | null => {
-    edge.messaging.role = { role: 'follower', term, leaderId, writable: false };
-    return edge.directory.leaderAddress('broker-a');
+    api.messaging.role = { role: 'follower', term, leaderId, writable: false };
+    return api.directory.leaderAddress('broker-a');
   };
   const address = leaderIn(5, 0);
   expect(address).not.toBeNull();
   expect(leaderIn(5, null)).toBe(address);
-  await edge.clock.advance(200);
+  await api.clock.advance(200);
   expect(leaderIn(5, null)).toBeNull();
   leaderIn(5, 0);
   expect(leaderIn(6, null)).toBeNull();

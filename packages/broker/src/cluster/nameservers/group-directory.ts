@@ -1,4 +1,4 @@
-import { errorText, LogGate, type Clock, type Logger } from '@raftmq/base';
+import { errorText, LogRateLimiter, type Clock, type Logger } from '@raftmq/base';
 import { parseTopicType, type TopicType } from '@raftmq/protocol';
 import { type RoleStatus } from '@raftmq/raft';
 import { joinHostPort, splitHostPort } from '../../config/node-settings.js';
@@ -77,7 +77,7 @@ export class GroupDirectory {
   readonly #refreshedAtMs = new Map<string, number>();
   /** Since when NameServers do not name a group that the cluster has. */
   readonly #missingSinceMs = new Map<string, number>();
-  readonly #gate = new LogGate(LOG_INTERVAL_MS);
+  readonly #gate = new LogRateLimiter(LOG_INTERVAL_MS);
   #lastLeaderId: number | null = null;
   #followed: RoleStatus | null = null;
   #followedAtMs = 0;

@@ -1,9 +1,9 @@
 import {
-  LogGate,
+  LogRateLimiter,
   type CancelTimer,
   type Clock,
   errorText,
-  inTurns,
+  runYielding,
   type Logger,
   pauseOn,
   type Steps,
@@ -36,7 +36,7 @@ export class NameserverLink {
   readonly #options: NameserverLinkOptions;
   readonly #channel: RpcChannel;
   readonly #method = loadService(NAMESRV_SERVICE).get('Register')!;
-  readonly #gate = new LogGate(LOG_INTERVAL_MS);
+  readonly #gate = new LogRateLimiter(LOG_INTERVAL_MS);
   #stream: RegisterStream | null = null;
   /** Topics version that the NameServer has from this stream. */
   #ackedVersion: number | null = null;
@@ -106,7 +106,7 @@ export class NameserverLink {
       this.#cancelTimer();
       this.#cancelTimer = clock.setTimer(intervalMs, () => this.send());
       const registration = this.#options.registration(this.#ackedVersion);
-      const bytes = await inTurns(this.#encode(registration), pauseOn(clock));
+      const bytes = await runYielding(this.#encode(registration), pauseOn(clock));
       this.#sentUnchanged = registration.topicsUnchanged;
       if (!stream.closed) stream.write(bytes);
     }

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { type ClientStream, LOST_SILENCE_MS } from '../clients/client-registry.js';
-import { EdgeFixture } from '../../testing/edge-fixture.js';
+import { ApiFixture } from '../../testing/api-fixture.js';
 import { LostClients } from './lost-clients.js';
 import { type PeerCalls } from './peer-calls.js';
 
@@ -9,11 +9,11 @@ const stream = (): ClientStream => ({
   displace: () => undefined,
   send: () => true,
 });
-let edge: EdgeFixture;
+let api: ApiFixture;
 beforeEach(() => {
-  edge = new EdgeFixture();
+  api = new ApiFixture();
 });
-afterEach(() => edge.registry.close());
+afterEach(() => api.registry.close());
 
 test('those whose last connection broke after a silence are told of together, at the leader', async () => {
   const asked: unknown[] = [];
@@ -21,15 +21,15 @@ test('those whose last connection broke after a silence are told of together, at
     nodeId: 0,
     ask: async (...question: unknown[]) => void asked.push(question.slice(0, 3)),
   } as unknown as PeerCalls;
-  const { registry, messaging, clock } = edge;
+  const { registry, messaging, clock } = api;
   const role = () => messaging.role;
   const lost = new LostClients({ registry, messaging, role, peers, clock });
-  edge.follow(2);
+  api.follow(2);
   lost.add('a');
   lost.add('b');
   await clock.advance(1_000);
   expect(asked).toEqual([[2, 'ClientsLost', { clientIds: ['a', 'b'] }]]);
-  edge.lead();
+  api.lead();
   registry.attach('b', stream());
   lost.add('a');
   lost.add('b');
@@ -38,14 +38,14 @@ test('those whose last connection broke after a silence are told of together, at
 });
 
 test('who spoke lately, or has another connection here, is not lost', async () => {
-  edge.lead();
+  api.lead();
   const [first, second] = [stream(), stream()];
-  edge.registry.attach('c', first);
-  edge.registry.attach('c', second);
-  await edge.clock.advance(LOST_SILENCE_MS);
-  edge.registry.detach('c', first);
-  edge.registry.seen('c');
-  edge.registry.detach('c', second);
-  await edge.clock.advance(1_000);
-  expect(edge.messaging.lost).toEqual([]);
+  api.registry.attach('c', first);
+  api.registry.attach('c', second);
+  await api.clock.advance(LOST_SILENCE_MS);
+  api.registry.detach('c', first);
+  api.registry.seen('c');
+  api.registry.detach('c', second);
+  await api.clock.advance(1_000);
+  expect(api.messaging.lost).toEqual([]);
 });

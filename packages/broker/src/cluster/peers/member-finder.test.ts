@@ -2,7 +2,7 @@ import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { peerHandlers } from '../../api/grpc/peer-service.js';
 import { ClientQuestions } from '../clients/client-questions.js';
 import { ClientRegistry, type ClientStream } from '../clients/client-registry.js';
-import { FakeClock } from '../../testing/edge-fixture.js';
+import { FakeClock } from '../../testing/api-fixture.js';
 import { MemberFinder } from './member-finder.js';
 import { type PeerCalls } from './peer-calls.js';
 

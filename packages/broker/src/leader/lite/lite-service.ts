@@ -1,6 +1,6 @@
 import {
   errorText,
-  inTurns,
+  runYielding,
   MqError,
   pauseOn,
   type CancelTimer,
@@ -170,7 +170,7 @@ export class LiteService {
     this.stop();
     this.#cancelScan = this.#options.clock.setTimer(SCAN_INTERVAL_MS, () => {
       this.#schedule();
-      void inTurns(this.#scan(), pauseOn(this.#options.clock));
+      void runYielding(this.#scan(), pauseOn(this.#options.clock));
     });
   }
 

@@ -1,4 +1,4 @@
-import { inTurns, MqError, pauseOn, type Clock, type Logger, type Steps } from '@raftmq/base';
+import { runYielding, MqError, pauseOn, type Clock, type Logger, type Steps } from '@raftmq/base';
 import { type QueueIndex } from '@raftmq/broker-store';
 import {
   fifoBrokerGroup,
@@ -51,7 +51,7 @@ export class GroupMoves {
 
   /** For a broker group that retires. */
   readers(): Promise<readonly TopicReader[]> {
-    return this.#inTurns(readersOf(this.#options.tables));
+    return this.#runYielding(readersOf(this.#options.tables));
   }
 
   /** Takes its share of the message groups, and takes them from broker groups that were forgotten. Done when no topic moves. */
@@ -109,7 +109,7 @@ export class GroupMoves {
     const seconds = Math.ceil(homes.oldRoutes.leftMs / 1_000);
     await cluster.settle();
     // A topic may have been made just before it stopped being active.
-    const late = await this.#inTurns(this.#survey((topic) => this.#handOver(topic, heirs)));
+    const late = await this.#runYielding(this.#survey((topic) => this.#handOver(topic, heirs)));
     if (late.waiting.length > 0)
       return {
         standing: homes.standing(),
@@ -117,7 +117,7 @@ export class GroupMoves {
         awaited: [],
         remains: [],
       };
-    const all = await this.#inTurns(remainsOf(this.#options, readers));
+    const all = await this.#runYielding(remainsOf(this.#options, readers));
     const remains = all
       .filter(({ kind }) => !abandon.includes(kind))
       .sort((a, b) => b.count - a.count);
@@ -164,7 +164,7 @@ export class GroupMoves {
   }
 
   async #change(change: Change): Promise<TopicsProgress> {
-    const { waiting, underWay, awaited } = await this.#inTurns(this.#survey(change));
+    const { waiting, underWay, awaited } = await this.#runYielding(this.#survey(change));
     const next = waiting.slice(0, Math.max(0, TOPICS_MOVING_MAX - underWay));
     await this.#options.cluster.publish(next.flatMap(change));
     return { topicsMoving: waiting.length + underWay, awaited };
@@ -207,7 +207,7 @@ export class GroupMoves {
     );
   }
 
-  #inTurns<T>(steps: Steps<T>): Promise<T> {
-    return inTurns(steps, pauseOn(this.#options.clock));
+  #runYielding<T>(steps: Steps<T>): Promise<T> {
+    return runYielding(steps, pauseOn(this.#options.clock));
   }
 }

@@ -1,5 +1,5 @@
 import {
-  inTurns,
+  runYielding,
   pauseOn,
   type CancelTimer,
   type Clock,
@@ -117,7 +117,7 @@ export class Renewals {
     const { clock } = this.#options;
     const term = this.#term;
     this.#busy = true;
-    const batch = await inTurns(this.#look(), pauseOn(clock));
+    const batch = await runYielding(this.#look(), pauseOn(clock));
     if (term !== this.#term) return;
     await this.#propose(batch);
     if (term !== this.#term) return;

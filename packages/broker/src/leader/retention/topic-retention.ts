@@ -1,8 +1,8 @@
 import {
   type Clock,
   errorText,
-  inTurns,
-  LogGate,
+  runYielding,
+  LogRateLimiter,
   type Logger,
   MqError,
   pauseOn,
@@ -55,7 +55,7 @@ export class TopicRetention {
   readonly #alarm: Alarm<Watched>;
   readonly #watched = new Map<string, Watched>();
   readonly #due = new Set<string>();
-  readonly #gate = new LogGate(60_000);
+  readonly #gate = new LogRateLimiter(60_000);
   #isWorking = false;
   #needReplicas = (): Promise<void> => Promise.resolve();
   /** In which the replicas were found to know the command. */
@@ -79,7 +79,7 @@ export class TopicRetention {
 
   /** This replica begins to lead. */
   start(): void {
-    void inTurns(this.#watchAll(), this.#pause);
+    void runYielding(this.#watchAll(), this.#pause);
   }
 
   stop(): void {
@@ -99,7 +99,7 @@ export class TopicRetention {
   async storage(
     name: string,
   ): Promise<TopicLimits & { sizeBytes: number; sizeEstimated: boolean }> {
-    const size = await inTurns(this.#sizes.estimate(this.#topic(name)), this.#pause);
+    const size = await runYielding(this.#sizes.estimate(this.#topic(name)), this.#pause);
     return { ...size, ...limitsOf(this.#options.tables.metadata, name) };
   }
 
@@ -185,7 +185,7 @@ export class TopicRetention {
     const starts =
       retentionBytes === 0
         ? young.starts
-        : await inTurns(this.#sizes.startsWithin(topic, young.starts, retentionBytes), this.#pause);
+        : await runYielding(this.#sizes.startsWithin(topic, young.starts, retentionBytes), this.#pause);
     // The limits were changed meanwhile, which brings another look.
     if (tables.metadata.row(`retention/${name}`) !== record) return;
     await this.#trim(topic, starts);

@@ -1,6 +1,6 @@
 import { type MessageIndex } from '@raftmq/broker-store';
 import { type GroupClock, type RaftProbe, type RaftStatus } from '@raftmq/raft';
-import { type ConnectionProbe, type FrontDoorProbe, type RpcServerProbe } from '@raftmq/rpc';
+import { type ConnectionProbe, type ListenerProbe, type RpcServerProbe } from '@raftmq/rpc';
 import { type MessagingProbe } from '../../leader/common/probe.js';
 import { type TransactionProbe } from '../../leader/transactions/probe.js';
 import { type StateProbe } from '../../state/probe.js';
@@ -9,7 +9,7 @@ import { type SubscriptionWatch } from '../../cluster/clients/subscription-watch
 import { type Forwarder } from '../../cluster/forwarding/forwarder.js';
 import { type DiskWatermark } from '../operations/disk-watermark.js';
 import { type MemoryWatermark } from '../operations/memory-watermark.js';
-import { type EdgeProbe } from '../../api/common/api-probe.js';
+import { type ApiProbe } from '../../api/common/api-probe.js';
 import { type ConsumerLag } from './replica-stats.js';
 import { type LiteStats } from '../../state/lite/lite-table.js';
 import { type MetadataProbe } from '../../cluster/metadata/metadata-sync.js';
@@ -28,10 +28,10 @@ export interface MetricsSource {
   readonly cluster: string;
   readonly group: string;
   readonly nodeId: number;
-  readonly edge: EdgeProbe;
+  readonly api: ApiProbe;
   readonly hasTopic: (topic: string) => boolean;
   readonly rpc: RpcServerProbe;
-  readonly door: () => FrontDoorProbe;
+  readonly listener: () => ListenerProbe;
   /** When the certificate of the gRPC port ends, by the wall clock. */
   readonly certificateExpiresAtMs: () => number;
   readonly clientConnections: ConnectionProbe;

@@ -1,6 +1,6 @@
 import { type ProbedMetric } from '@raftmq/base';
 import { clockMetrics } from './clock-metrics.js';
-import { compatibilityMetrics, edgeMetrics } from './edge-metrics.js';
+import { compatibilityMetrics, apiMetrics } from './api-metrics.js';
 import { messageIndexMetrics } from './message-index-metrics.js';
 import { metadataMetrics } from './metadata-metrics.js';
 import { type MetricsSource } from './metrics-source.js';
@@ -11,7 +11,7 @@ import { transactionMetrics } from './transaction-metrics.js';
 /** All metrics of a broker. Rates, shares and means are for the one who reads them to compute. */
 export function brokerMetrics(source: MetricsSource): readonly ProbedMetric[] {
   return [
-    ...edgeMetrics(source),
+    ...apiMetrics(source),
     ...raftMetrics(source),
     ...clockMetrics(source),
     ...storeMetrics(source),

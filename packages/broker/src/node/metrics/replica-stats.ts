@@ -1,5 +1,5 @@
 import { setImmediate } from 'node:timers/promises';
-import { inTurns, type Steps } from '@raftmq/base';
+import { runYielding, type Steps } from '@raftmq/base';
 import { type CommitLogReader } from '@raftmq/broker-store';
 import { ALL_MESSAGES, filterOfKey, tagFilter, type MessageFilter } from '@raftmq/protocol';
 import { type GroupProgress, type QueueStats } from '../../api/admin/admin-source.js';
@@ -173,11 +173,11 @@ export class ConsumerProgress {
 
   /** See {@link groupProgress}. */
   of(group: string): Promise<readonly GroupProgress[]> {
-    return inTurns(groupProgress(this.#source, group), () => setImmediate());
+    return runYielding(groupProgress(this.#source, group), () => setImmediate());
   }
 
   /** See {@link consumerLag}. */
   lag(): Promise<readonly ConsumerLag[]> {
-    return inTurns(consumerLag(this.#source), () => setImmediate());
+    return runYielding(consumerLag(this.#source), () => setImmediate());
   }
 }

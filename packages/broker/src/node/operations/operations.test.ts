@@ -2,9 +2,9 @@ import { afterEach, describe, expect, it, jest } from '@jest/globals';
 import { silentLogger, systemClock, type DiskUsage, type Steps } from '@raftmq/base';
 import { type CommitLog } from '@raftmq/broker-store';
 import { type RecoveryKind, type RoleStatus } from '@raftmq/raft';
-import { FakeClock } from '../../testing/edge-fixture.js';
+import { FakeClock } from '../../testing/api-fixture.js';
 import { DiskWatermark } from './disk-watermark.js';
-import { EdgeProbe } from '../../api/common/api-probe.js';
+import { ApiProbe } from '../../api/common/api-probe.js';
 import { Readiness } from './readiness.js';
 import { RetentionLoop } from './retention-loop.js';
 
@@ -20,18 +20,18 @@ const unexpected = (error: unknown): never => {
 };
 
 it('counts by topic go with their topics', () => {
-  const edge = new EdgeProbe({ wallMs: () => 0 });
+  const api = new ApiProbe({ wallMs: () => 0 });
   for (const topic of ['kept', 'gone']) {
-    edge.sent(topic, 1, 10);
-    edge.received(topic, 'group', 1, 10);
+    api.sent(topic, 1, 10);
+    api.received(topic, 'group', 1, 10);
   }
-  edge.keepTopics((topic) => topic === 'kept');
-  expect([...edge.inByTopic, ...edge.outByTopic]).toEqual([
+  api.keepTopics((topic) => topic === 'kept');
+  expect([...api.inByTopic, ...api.outByTopic]).toEqual([
     ['kept', 1],
     ['kept', 1],
   ]);
-  expect(edge.traffic.sent.messages).toBe(2);
-  expect(edge.traffic.topic('gone')).toBeUndefined();
+  expect(api.traffic.sent.messages).toBe(2);
+  expect(api.traffic.topic('gone')).toBeUndefined();
 });
 
 describe('the disk watermark', () => {

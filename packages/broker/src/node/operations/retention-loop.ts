@@ -1,4 +1,4 @@
-import { inTurns, type CancelTimer, type Clock, type Logger, type Steps } from '@raftmq/base';
+import { runYielding, type CancelTimer, type Clock, type Logger, type Steps } from '@raftmq/base';
 import { type CommitLog } from '@raftmq/broker-store';
 import { type NodeId, type PeerStatus, type RaftStatus } from '@raftmq/raft';
 import { type WaitingMessage } from './waiting-messages.js';
@@ -121,7 +121,7 @@ export class RetentionLoop {
     const { log, findWaiting } = this.#options;
     const { retentionMs, waitingMessagesBytes } = this.#options.settings;
     const steps = findWaiting(endPosition, livedMs - Math.max(retentionMs, WAITING_MIN_MS));
-    const message = await inTurns(steps, () => new Promise((resolve) => setImmediate(resolve)));
+    const message = await runYielding(steps, () => new Promise((resolve) => setImmediate(resolve)));
     if (message === null) return false;
     const isKept = log.endPosition - log.firstPosition <= waitingMessagesBytes;
     this.#note(message, isKept);

@@ -1,4 +1,4 @@
-import { onGroup, onTopic, type Action, type GrpcDoor, type GrpcRequest, type Permission } from '@raftmq/auth';
+import { onGroup, onTopic, type Action, type GrpcApi, type GrpcRequest, type Permission } from '@raftmq/auth';
 import { decodeAckMessageRequest, decodeChangeInvisibleDurationRequest, decodeEndTransactionRequest, decodeForwardToDeadLetterRequest, decodeGroupOffsetRequest, decodeHeartbeatRequest, decodeNotifyClientTerminationRequest, decodePullMessageRequest, decodeQueryAssignmentRequest, decodeQueryOffsetRequest, decodeQueryRouteRequest, decodeRecallMessageRequest, decodeReceiveMessageRequest, decodeSendMessageRequest, decodeSyncLiteSubscriptionRequest, encodeStatusResponse, parseClientLanguage, resolveGroup, resolveTopic, statusOf, type Resource } from '@raftmq/protocol';
 import { decodeTelemetryCommand, resourceOf } from '../../cluster/clients/telemetry-command.js';
 
@@ -63,7 +63,7 @@ const NEEDS = {
 export type MessagingMethod = keyof typeof NEEDS;
 
 /** The door of version 5 clients. Every answer of the service begins with a Status, and that is where they look. */
-export const messagingDoor: GrpcDoor = {
+export const messagingApi: GrpcApi = {
   name: 'grpc',
   needOf: (method) => NEEDS[method as MessagingMethod],
   refusal: (error, context) =>

@@ -1,4 +1,4 @@
-import { onCluster, onGroup, onTopic, type Action, type Need } from '@raftmq/auth';
+import { onCluster, onGroup, onTopic, type Action, type RequiredPermissions } from '@raftmq/auth';
 
 /** Each method knows which of these its request has. */
 export interface Names {
@@ -8,17 +8,17 @@ export interface Names {
 }
 
 const cluster =
-  (action: Action): Need<Names> =>
+  (action: Action): RequiredPermissions<Names> =>
   () => [onCluster(action)];
 const topic =
-  (action: Action): Need<Names> =>
+  (action: Action): RequiredPermissions<Names> =>
   (request) => [onTopic(request.topic, action)];
 const group =
-  (action: Action): Need<Names> =>
+  (action: Action): RequiredPermissions<Names> =>
   (request) => [onGroup(request.group, action)];
 /** Ids and positions lead to messages of any topic, whichever the request names. */
 const anyTopic =
-  (action: Action): Need<Names> =>
+  (action: Action): RequiredPermissions<Names> =>
   () => [onTopic('', action)];
 
 /** The name in a request that holds a whole topic or group. */
@@ -68,7 +68,7 @@ export const ADMIN_NEEDS = {
   CopyState: cluster('Update'),
   CopyLog: cluster('Update'),
   SyncMetadata: 'broker',
-} satisfies Record<string, Need<Names>>;
+} satisfies Record<string, RequiredPermissions<Names>>;
 
 /** The methods of which it is said what they need: no other can be made. */
 export type AdminMethod = keyof typeof ADMIN_NEEDS;

@@ -12,12 +12,12 @@ const IDLE_MS = 5_000;
  * @param directions in sentences, for people
  * @returns takes over a connection: paused, with all that it said still to be read
  */
-export function newSignpost(directions: () => string, logger: Logger): (socket: Socket) => void {
+export function newWrongPortResponder(hint: () => string, logger: Logger): (socket: Socket) => void {
   const server = new RpcServer({
     host: '',
     port: 0,
     tls: { selfSignedDirectory: null },
-    directions,
+    hint,
     logger,
     limits: { connectionsMax: LOST_MAX, connectionsPerAddressMax: LOST_MAX, idleMs: IDLE_MS },
   });

@@ -1,16 +1,16 @@
 import { type ProbedMetric, type Sample } from '@raftmq/base';
 import { statusCodeName } from '@raftmq/protocol';
-import { type ConnectionProbe, type FrontDoorProbe } from '@raftmq/rpc';
+import { type ConnectionProbe, type ListenerProbe } from '@raftmq/rpc';
 import { type ClientRegistry } from '../../cluster/clients/client-registry.js';
-import { type EdgeProbe } from '../../api/common/api-probe.js';
+import { type ApiProbe } from '../../api/common/api-probe.js';
 import { counter, gauge, histogram } from './metric-kinds.js';
 import { type MetricsSource } from './metrics-source.js';
 
 /** Metrics of what clients see: calls, connections, forwarding. */
-export function edgeMetrics({
-  edge,
+export function apiMetrics({
+  api,
   rpc,
-  door,
+  listener,
   certificateExpiresAtMs,
   clientConnections,
   connections,
@@ -24,14 +24,14 @@ export function edgeMetrics({
     counter(
       'raftmq_rpc_requests_total',
       'Answered calls by method and RocketMQ status code.',
-      () => callsByCode(edge),
+      () => callsByCode(api),
       ['method', 'code'],
     ),
     histogram(
       'raftmq_rpc_request_seconds',
       'Time from arrival to answer, long polls included.',
       () =>
-        [...edge.methods.values()].map(({ method, durations }) => ({
+        [...api.methods.values()].map(({ method, durations }) => ({
           labels: { method },
           durations,
         })),
@@ -45,12 +45,12 @@ export function edgeMetrics({
     counter(
       'raftmq_rpc_unexpected_errors_total',
       'Failures that no rule foresaw; each is in the log.',
-      () => edge.unexpectedErrors + rpc.foreignErrors,
+      () => api.unexpectedErrors + rpc.foreignErrors,
     ),
     counter(
       'raftmq_traffic_unlisted_calls_total',
       'Calls that the statistics of topics and groups for classic tools had no row for.',
-      () => edge.traffic.unlisted,
+      () => api.traffic.unlisted,
     ),
     gauge('raftmq_rpc_connections', 'Open client connections.', connections),
     gauge(
@@ -61,7 +61,7 @@ export function edgeMetrics({
     counter(
       'raftmq_rpc_connections_ended_total',
       'Connections refused or ended by this side, by reason.',
-      () => connectionsEnded(door(), clientConnections),
+      () => connectionsEnded(listener(), clientConnections),
       ['reason'],
     ),
     counter(
@@ -99,27 +99,27 @@ export function edgeMetrics({
     counter(
       'raftmq_edge_settings_pushed_total',
       'Settings sent to consumers whose group had changed.',
-      () => edge.settingsPushed,
+      () => api.settingsPushed,
     ),
     counter(
       'raftmq_edge_telemetry_ignored_total',
       'Telemetry commands without a meaning here.',
-      () => edge.telemetryIgnored,
+      () => api.telemetryIgnored,
     ),
     counter(
       'raftmq_edge_telemetry_refused_total',
       'Telemetry streams ended for what the client sent.',
-      () => edge.telemetryRefused,
+      () => api.telemetryRefused,
     ),
     counter(
       'raftmq_edge_receive_aborted_total',
       'Deliveries given back because the client had gone.',
-      () => edge.receiveAborted,
+      () => api.receiveAborted,
     ),
     counter(
       'raftmq_edge_receive_lost_total',
       'Answers that did not reach their client, whose messages were given back.',
-      () => edge.receiveLost,
+      () => api.receiveLost,
     ),
     counter(
       'raftmq_forward_requests_total',
@@ -167,10 +167,10 @@ export function edgeMetrics({
 
 /** Names that dashboards made for RocketMQ know; kept verbatim. */
 export function compatibilityMetrics(source: MetricsSource): ProbedMetric[] {
-  const { edge, cluster, nodeId, hasTopic } = source;
+  const { api, cluster, nodeId, hasTopic } = source;
   const labels = ['cluster', 'node_type', 'node_id', 'topic'] as const;
   const byTopic = (counts: ReadonlyMap<string, number>): Sample[] => {
-    edge.keepTopics(hasTopic);
+    api.keepTopics(hasTopic);
     return [...counts].map(([topic, value]) => ({
       labels: { cluster, node_type: 'broker', node_id: String(nodeId), topic },
       value,
@@ -180,13 +180,13 @@ export function compatibilityMetrics(source: MetricsSource): ProbedMetric[] {
     counter(
       'rocketmq_messages_in_total',
       'Messages taken in.',
-      () => byTopic(edge.inByTopic),
+      () => byTopic(api.inByTopic),
       labels,
     ),
     counter(
       'rocketmq_messages_out_total',
       'Messages handed out.',
-      () => byTopic(edge.outByTopic),
+      () => byTopic(api.outByTopic),
       labels,
     ),
     gauge(
@@ -208,19 +208,19 @@ export function compatibilityMetrics(source: MetricsSource): ProbedMetric[] {
     counter(
       'rocketmq_throughput_in_total',
       'Bytes of bodies taken in.',
-      () => edge.traffic.sent.sizeBytes,
+      () => api.traffic.sent.sizeBytes,
     ),
     counter(
       'rocketmq_throughput_out_total',
       'Bytes of bodies handed out.',
-      () => edge.traffic.received.sizeBytes,
+      () => api.traffic.received.sizeBytes,
     ),
   ];
 }
 
-function callsByCode(edge: EdgeProbe): Sample[] {
+function callsByCode(api: ApiProbe): Sample[] {
   const samples: Sample[] = [];
-  for (const { method, byCode } of edge.methods.values()) {
+  for (const { method, byCode } of api.methods.values()) {
     for (const [code, value] of byCode) {
       samples.push({ labels: { method, code: statusCodeName(code) ?? String(code) }, value });
     }
@@ -232,10 +232,10 @@ function byReason(values: Readonly<Record<string, number>>): Sample[] {
   return Object.entries(values).map(([reason, value]) => ({ labels: { reason }, value }));
 }
 
-function connectionsEnded(door: FrontDoorProbe, probe: ConnectionProbe): Sample[] {
+function connectionsEnded(api: ListenerProbe, probe: ConnectionProbe): Sample[] {
   return byReason({
-    over_limit: door.refusedOverLimit,
-    unknown_protocol: door.refusedProtocol,
+    over_limit: api.refusedOverLimit,
+    unknown_protocol: api.refusedProtocol,
     protocol_error: probe.protocolErrors,
     flood: probe.floods,
     no_sign_of_life: probe.keepaliveTimeouts,

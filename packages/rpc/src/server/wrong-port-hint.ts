@@ -20,15 +20,15 @@ const IS_RESPONSE = 1;
  * @param directions where to go instead, in sentences
  * @returns null = no protocol that we know; 'partial' = it may be one, and more has to come
  */
-export function answerToStranger(seen: Buffer, directions: string): Buffer | 'partial' | null {
+export function wrongPortResponse(seen: Buffer, hint: string): Buffer | 'partial' | null {
   const word = seen.toString('latin1', 0, HTTP1_WORD_MAX);
-  if (HTTP1.test(word)) return http1Answer(directions);
+  if (HTTP1.test(word)) return http1Answer(hint);
   if (/^[A-Z]+$/.test(word) && word.length < HTTP1_WORD_MAX) return 'partial';
-  return classicAnswer(seen, directions);
+  return classicAnswer(seen, hint);
 }
 
-function http1Answer(directions: string): Buffer {
-  const body = Buffer.from(`${directions}\n`);
+function http1Answer(hint: string): Buffer {
+  const body = Buffer.from(`${hint}\n`);
   const head = [
     'HTTP/1.1 421 Misdirected Request',
     'content-type: text/plain; charset=utf-8',
@@ -38,7 +38,7 @@ function http1Answer(directions: string): Buffer {
   return Buffer.concat([Buffer.from(`${head.join('\r\n')}\r\n\r\n`), body]);
 }
 
-function classicAnswer(seen: Buffer, directions: string): Buffer | 'partial' | null {
+function classicAnswer(seen: Buffer, hint: string): Buffer | 'partial' | null {
   // All sizes are far below 16 MiB, so the first byte alone tells it from text.
   if (seen[0] !== 0) return null;
   if (seen.length < CLASSIC_PREFIX_BYTES) return 'partial';
@@ -56,7 +56,7 @@ function classicAnswer(seen: Buffer, directions: string): Buffer | 'partial' | n
       flag: IS_RESPONSE,
       language: 'OTHER',
       opaque,
-      remark: directions,
+      remark: hint,
       serializeTypeCurrentRPC: 'JSON',
       version: 0,
     }),

@@ -12,18 +12,18 @@ import { MemberFinder } from '../cluster/peers/member-finder.js';
 import { PeerCalls, PeerChannels } from '../cluster/peers/peer-calls.js';
 import { ProducerFinder } from '../cluster/peers/producer-finder.js';
 import { TopicSpread } from '../cluster/nameservers/topic-spread.js';
-import { type EdgeServices } from '../api/common/services.js';
+import { type ApiServices } from '../api/common/services.js';
 import { type Messaging } from '../messaging.js';
 import { type DiskWatermark } from './operations/disk-watermark.js';
 import { type MemoryWatermark } from './operations/memory-watermark.js';
-import { EdgeProbe } from '../api/common/api-probe.js';
+import { ApiProbe } from '../api/common/api-probe.js';
 import { type BrokerSettings } from '../config/settings.js';
 import { ClientQuestions } from '../cluster/clients/client-questions.js';
 import { ClientRegistry } from '../cluster/clients/client-registry.js';
 import { SubscriptionWatch } from '../cluster/clients/subscription-watch.js';
 import { ClassicFinder } from '../cluster/clients/remoting-finder.js';
 
-export interface EdgeOptions {
+export interface ApisOptions {
   readonly settings: BrokerSettings;
   readonly secret: ClusterSecret | null;
   readonly addresses: GroupAddresses;
@@ -37,7 +37,7 @@ export interface EdgeOptions {
 }
 
 /** The handlers' services, and the ways out that they use. */
-export interface Edge extends EdgeServices {
+export interface Apis extends ApiServices {
   readonly peers: PeerCalls;
   readonly leaderWatch: LeaderWatch;
   readonly disk: DiskWatermark;
@@ -50,7 +50,7 @@ export interface Edge extends EdgeServices {
 const ROUTE_QUERY_TIMEOUT_MS = 1_000;
 
 /** Puts together what the handlers work with: routes, forwarding, the clients that are known. */
-export function openEdge(options: EdgeOptions): Edge {
+export function openApis(options: ApisOptions): Apis {
   const { settings, addresses, messaging, disk, memory, clock, logger, lifecycle, draining } =
     options;
   const role = (): RoleStatus => messaging.role;
@@ -137,7 +137,7 @@ export function openEdge(options: EdgeOptions): Edge {
     subscriptions,
     clock,
     logger,
-    probe: new EdgeProbe(clock),
+    probe: new ApiProbe(clock),
     draining,
     disk,
     memory,

@@ -1,9 +1,9 @@
 import { createServer, type AddressInfo, type Server, type Socket } from 'node:net';
-import { errorText, LogGate, MqError, type Logger } from '@raftmq/base';
-import { answerToStranger } from './directions.js';
-import { type TakePlain, type TakeTls, Visitor } from './visitor.js';
+import { errorText, LogRateLimiter, MqError, type Logger } from '@raftmq/base';
+import { wrongPortResponse } from './wrong-port-hint.js';
+import { type TakePlain, type TakeTls, ProtocolSniffer } from './protocol-sniffer.js';
 
-interface FrontDoorOptions {
+interface ListenerOptions {
   readonly host: string;
   /** 0 = any free port. */
   readonly port: number;
@@ -18,12 +18,12 @@ interface FrontDoorOptions {
   /** null = TLS is not offered. */
   readonly tls: TakeTls | null;
   /** What others are told, in sentences; undefined = they are closed without an answer. */
-  readonly directions: (() => string) | undefined;
+  readonly hint: (() => string) | undefined;
   readonly logger: Logger;
 }
 
 /** Counters of a door; read at scrape. */
-export interface FrontDoorProbe {
+export interface ListenerProbe {
   accepted: number;
   refusedOverLimit: number;
   /** First bytes were neither HTTP/2 nor TLS, or none came in time. */
@@ -40,18 +40,18 @@ const READ_BYTES = 64 * 1024;
  * HTTP/1, or RocketMQ's classic protocol where that is not offered, is told where to go;
  * anything else is closed without an answer.
  */
-export class FrontDoor {
-  readonly probe: FrontDoorProbe = { accepted: 0, refusedOverLimit: 0, refusedProtocol: 0 };
-  readonly #options: FrontDoorOptions;
+export class Listener {
+  readonly probe: ListenerProbe = { accepted: 0, refusedOverLimit: 0, refusedProtocol: 0 };
+  readonly #options: ListenerOptions;
   readonly #servers: Server[] = [];
   readonly #buffer = Buffer.allocUnsafeSlow(READ_BYTES);
   readonly #sockets = new Set<Socket>();
   readonly #perAddress = new Map<string, number>();
-  readonly #gate = new LogGate(LOG_INTERVAL_MS);
+  readonly #gate = new LogRateLimiter(LOG_INTERVAL_MS);
   #port: number;
   #whenEmpty: (() => void) | null = null;
 
-  constructor(options: FrontDoorOptions) {
+  constructor(options: ListenerOptions) {
     this.#options = options;
     this.#port = options.port;
   }
@@ -143,18 +143,18 @@ export class FrontDoor {
     }
     this.probe.accepted++;
     this.#perAddress.set(address, here + 1);
-    const visitor = new Visitor(accepted, this.#buffer, {
+    const sniffer = new ProtocolSniffer(accepted, this.#buffer, {
       timeoutMs: this.#options.peekTimeoutMs,
       plain: this.#options.plain,
       remoting: this.#options.remoting ?? null,
       tls: this.#options.tls,
       answer: (seen) => {
-        const { directions } = this.#options;
-        return directions === undefined ? null : answerToStranger(seen, directions());
+        const { hint } = this.#options;
+        return hint === undefined ? null : wrongPortResponse(seen, hint());
       },
       refuse: (socket, reason) => this.#refuse(socket, reason),
     });
-    const { socket } = visitor;
+    const { socket } = sniffer;
     this.#sockets.add(socket);
     socket.on('close', () => this.#left(socket, address));
     // Stays for the life of the connection: a reset between two owners must not become an uncaught error.

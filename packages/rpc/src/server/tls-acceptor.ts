@@ -3,7 +3,7 @@ import { type Socket } from 'node:net';
 import { createServer, type Server, type TLSSocket } from 'node:tls';
 import {
   errorText,
-  LogGate,
+  LogRateLimiter,
   MqError,
   type CancelTimer,
   type Clock,
@@ -12,7 +12,7 @@ import {
 import { loadCertificate, type Certificate, type TlsSource } from '../certificate.js';
 import { addressOf } from './server-connection.js';
 
-interface TlsDoorOptions {
+interface TlsAcceptorOptions {
   readonly source: TlsSource;
   readonly handshakeTimeoutMs: number;
   readonly logger: Logger;
@@ -20,7 +20,7 @@ interface TlsDoorOptions {
   /** A client that speaks HTTP/2. @param client `host:port` that a load balancer told; null = the socket knows */
   readonly taken: (socket: TLSSocket, client: string | null) => void;
   /** The same for one that names no protocol, as classic clients do. Left out: it is refused. */
-  readonly unnamed?: TlsDoorOptions['taken'] | undefined;
+  readonly unnamed?: TlsAcceptorOptions['taken'] | undefined;
   /** The handshake failed, or was for another protocol. */
   readonly refused: (socket: Socket) => void;
 }
@@ -43,11 +43,11 @@ const RENEWED_BEFORE_SHARE = 0.2;
  * Makes the TLS handshake of connections that began with one. The files of a certificate are read again when they change:
  * new connections get the new one, and those that are open go on.
  */
-export class TlsDoor {
-  readonly #options: TlsDoorOptions;
+export class TlsAcceptor {
+  readonly #options: TlsAcceptorOptions;
   /** What load balancers told, by their own addresses: the socket that comes out of a handshake is another one. */
   readonly #clients = new Map<string, string>();
-  readonly #reminders = new LogGate(DAY_MS);
+  readonly #reminders = new LogRateLimiter(DAY_MS);
   #server: Server | null = null;
   /** The certificate is being made for those who wait for it. */
   #loading: Promise<void> | null = null;
@@ -58,7 +58,7 @@ export class TlsDoor {
   /** Looks in a row that found files which cannot be used. */
   #failures = 0;
 
-  constructor(options: TlsDoorOptions) {
+  constructor(options: TlsAcceptorOptions) {
     this.#options = options;
   }
 

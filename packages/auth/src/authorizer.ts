@@ -2,7 +2,7 @@ import {
   errorText,
   flag,
   isMqError,
-  LogGate,
+  LogRateLimiter,
   MqError,
   text,
   type Clock,
@@ -26,11 +26,11 @@ export const accessSettings = {
 } as const;
 
 /** The ways into a broker or a NameServer. */
-export type DoorName = 'grpc' | 'classic' | 'admin' | 'peer' | 'raft' | 'namesrv' | 'health';
+export type ApiName = 'grpc' | 'classic' | 'admin' | 'peer' | 'raft' | 'namesrv' | 'health';
 
 /** One call, as the gate sees it. Valid only while the gate looks at it. */
-export interface Attempt {
-  readonly door: DoorName;
+export interface AuthRequest {
+  readonly api: ApiName;
   /** Such as `SendMessage` or `PULL_MESSAGE`; the number of a classic request that is not known. */
   readonly method: string;
   /** `host:port` of the caller; of the client, when one of our brokers passes its call on. */
@@ -46,9 +46,9 @@ export interface Attempt {
 }
 
 /** Decides about a call, at once. @returns why not, mostly as UNAUTHORIZED; null = it may pass */
-export type Policy = (attempt: Attempt) => MqError | null;
+export type Policy = (attempt: AuthRequest) => MqError | null;
 
-export interface GateOptions {
+export interface AuthorizerOptions {
   readonly settings: SettingsOf<typeof accessSettings>;
   /** Left out: all may do everything that is not for brokers only. */
   readonly policy?: Policy | undefined;
@@ -58,24 +58,24 @@ export interface GateOptions {
 
 const LOG_INTERVAL_MS = 10_000;
 
-/** The one place of a broker or a NameServer where a call is allowed or not (docs/adr/0023-one-gate.md). */
-export class Gate {
+/** The one place of a broker or a NameServer where a call is allowed or not (docs/adr/0023-one-authorizer.md). */
+export class Authorizer {
   /** For this node's own calls; null = the cluster has none. */
   readonly secret: ClusterSecret | null;
-  readonly #options: GateOptions;
-  readonly #logGate = new LogGate(LOG_INTERVAL_MS);
-  readonly #refused = new Map<DoorName, number>();
+  readonly #options: AuthorizerOptions;
+  readonly #logRateLimiter = new LogRateLimiter(LOG_INTERVAL_MS);
+  readonly #refused = new Map<ApiName, number>();
   #unsigned = 0;
 
   /** @throws MqError CONFIG_INVALID for a file that holds no secret */
-  constructor(options: GateOptions) {
+  constructor(options: AuthorizerOptions) {
     const { clusterSecretFile } = options.settings;
     this.#options = options;
     this.secret = clusterSecretFile === '' ? null : new ClusterSecret(clusterSecretFile);
   }
 
   /** Whether a caller who says that he is one of our brokers is believed. @param signature of words and body; '' = none */
-  believes(signature: string, words: string, body: Buffer | null): boolean {
+  verifySignature(signature: string, words: string, body: Buffer | null): boolean {
     if (this.secret?.hasSigned(signature, words, body) === true) return true;
     if (this.secret !== null && !this.#options.settings.trustUnsignedBrokers) return false;
     this.#unsigned++;
@@ -83,15 +83,15 @@ export class Gate {
   }
 
   /** Decides, and counts and logs a refusal. A policy that throws refuses. @returns null = it may pass */
-  refusalOf(attempt: Attempt): MqError | null {
+  refusalOf(attempt: AuthRequest): MqError | null {
     const refusal = this.#decide(attempt);
     if (refusal === null) return null;
-    const { door, method, address } = attempt;
-    this.#refused.set(door, (this.#refused.get(door) ?? 0) + 1);
-    const suppressed = this.#logGate.pass(this.#options.clock.monotonicMs());
+    const { api, method, address } = attempt;
+    this.#refused.set(api, (this.#refused.get(api) ?? 0) + 1);
+    const suppressed = this.#logRateLimiter.pass(this.#options.clock.monotonicMs());
     if (suppressed !== null) {
       const reason = errorText(refusal.cause ?? refusal);
-      this.#options.logger.warn({ door, method, address, reason, suppressed }, 'call refused');
+      this.#options.logger.warn({ api, method, address, reason, suppressed }, 'call refused');
     }
     return refusal;
   }
@@ -99,10 +99,10 @@ export class Gate {
   /** The same for the first frame of a connection to the raft port. */
   refusalOfHello(address: string, signature: string, words: string): MqError | null {
     return this.refusalOf({
-      door: 'raft',
+      api: 'raft',
       method: 'Hello',
       address,
-      isBroker: this.believes(signature, words, null),
+      isBroker: this.verifySignature(signature, words, null),
       needsBroker: true,
       credentials: () => ({}),
       permissions: NO_PERMISSIONS,
@@ -116,7 +116,7 @@ export class Gate {
         help: 'Calls that were not allowed, by the door that they came to.',
         kind: 'counter',
         labels: ['door'],
-        read: () => Array.from(this.#refused, ([door, value]) => ({ labels: { door }, value })),
+        read: () => Array.from(this.#refused, ([api, value]) => ({ labels: { api }, value })),
       },
       {
         name: 'raftmq_access_unsigned_total',
@@ -127,7 +127,7 @@ export class Gate {
     ];
   }
 
-  #decide(attempt: Attempt): MqError | null {
+  #decide(attempt: AuthRequest): MqError | null {
     if (attempt.needsBroker && !attempt.isBroker)
       return new MqError(
         'UNAUTHORIZED',

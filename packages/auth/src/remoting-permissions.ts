@@ -9,26 +9,26 @@ import {
   type Permission,
 } from './permission.js';
 
-type ClassicNeed = (request: Frame) => readonly Permission[];
+type RemotingPermissions = (request: Frame) => readonly Permission[];
 
 /** A name that is left out stands for all. */
 const field = ({ fields }: Frame, name: string): string => fields[name] ?? '';
 
 const cluster =
-  (action: Action): ClassicNeed =>
+  (action: Action): RemotingPermissions =>
   () => [onCluster(action)];
 const topic =
-  (...actions: Action[]): ClassicNeed =>
+  (...actions: Action[]): RemotingPermissions =>
   (request) => [onTopic(field(request, 'topic'), ...actions)];
-const allTopics: ClassicNeed = () => [onTopic('', 'List')];
+const allTopics: RemotingPermissions = () => [onTopic('', 'List')];
 const group =
-  (name: string, ...actions: Action[]): ClassicNeed =>
+  (name: string, ...actions: Action[]): RemotingPermissions =>
   (request) => [onGroup(field(request, name), ...actions)];
 const groupAndTopic =
-  (...actions: Action[]): ClassicNeed =>
+  (...actions: Action[]): RemotingPermissions =>
   (request) => [...group('consumerGroup', ...actions)(request), ...topic(...actions)(request)];
 
-const send: ClassicNeed = (request) => [onTopic(decodeSendHeader(request).topic, 'Pub')];
+const send: RemotingPermissions = (request) => [onTopic(decodeSendHeader(request).topic, 'Pub')];
 const consume = groupAndTopic('Sub');
 const read = topic('Sub', 'Get');
 
@@ -39,13 +39,13 @@ function member(values: Values, groupName: string, listName: string): Permission
   return [group, ...Array.from(topics, (name) => onTopic(name, 'Sub'))];
 }
 
-const lock: ClassicNeed = ({ body }) => member(Values.ofJson(body), 'consumerGroup', 'mqSet');
+const lock: RemotingPermissions = ({ body }) => member(Values.ofJson(body), 'consumerGroup', 'mqSet');
 
 /** What nobody has thought about needs the most; so does what only servers send. */
-export const UNKNOWN_NEED = cluster('Update');
+export const UNKNOWN_REQUEST_PERMISSIONS = cluster('Update');
 
 /** What each classic request needs, at brokers and NameServers. A new request code does not compile without its line. */
-export const CLASSIC_NEEDS: Readonly<Record<keyof typeof requestCode, ClassicNeed>> = {
+export const REMOTING_PERMISSIONS: Readonly<Record<keyof typeof requestCode, RemotingPermissions>> = {
   // Producers.
   GET_ROUTEINFO_BY_TOPIC: topic('Pub', 'Sub', 'Get'),
   SEND_MESSAGE: send,
@@ -139,7 +139,7 @@ export const CLASSIC_NEEDS: Readonly<Record<keyof typeof requestCode, ClassicNee
   DELETE_KV_CONFIG: cluster('Update'),
 
   // From servers to clients.
-  CHECK_TRANSACTION_STATE: UNKNOWN_NEED,
-  NOTIFY_CONSUMER_IDS_CHANGED: UNKNOWN_NEED,
-  PUSH_REPLY_MESSAGE_TO_CLIENT: UNKNOWN_NEED,
+  CHECK_TRANSACTION_STATE: UNKNOWN_REQUEST_PERMISSIONS,
+  NOTIFY_CONSUMER_IDS_CHANGED: UNKNOWN_REQUEST_PERMISSIONS,
+  PUSH_REPLY_MESSAGE_TO_CLIENT: UNKNOWN_REQUEST_PERMISSIONS,
 };

@@ -13,11 +13,11 @@ import { PeerCalls } from '../cluster/peers/peer-calls.js';
 import { LeaderWatch } from '../cluster/forwarding/leader-watch.js';
 import { type Messaging, type ReplicaAddress, type TopicConfig } from '../messaging.js';
 import { noProducers } from '../leader/transactions/producers.js';
-import { EdgeProbe } from '../api/common/api-probe.js';
+import { ApiProbe } from '../api/common/api-probe.js';
 import { ClientQuestions } from '../cluster/clients/client-questions.js';
 import { ClientRegistry } from '../cluster/clients/client-registry.js';
 import { SubscriptionWatch } from '../cluster/clients/subscription-watch.js';
-import { type EdgeServices } from '../api/common/services.js';
+import { type ApiServices } from '../api/common/services.js';
 import { FakeMessaging } from './fake-messaging.js';
 
 /*
@@ -115,7 +115,7 @@ export function callContext(
   };
 }
 
-export interface EdgeFixtureOptions {
+export interface ApiFixtureOptions {
   /** What the clock shows; real channels want the real time. */
   readonly nowMs?: number;
   readonly replicas?: readonly ReplicaAddress[];
@@ -131,16 +131,16 @@ export interface EdgeFixtureOptions {
 }
 
 /** The front door of replica 0 of group `broker-a`. */
-export class EdgeFixture {
+export class ApiFixture {
   readonly clock: FakeClock;
   readonly messaging = new FakeMessaging();
-  readonly probe = new EdgeProbe({ wallMs: () => this.clock.wallMs() });
+  readonly probe = new ApiProbe({ wallMs: () => this.clock.wallMs() });
   readonly directory: GroupDirectory;
   readonly forwarder: Forwarder;
   readonly registry: ClientRegistry;
   readonly subscriptions: SubscriptionWatch;
   readonly lostClients: LostClients;
-  readonly services: EdgeServices;
+  readonly services: ApiServices;
   readonly expired: string[] = [];
   refusal: MqError | null = null;
   /** Bytes of sends that wait for their answer, and how many may. */
@@ -148,7 +148,7 @@ export class EdgeFixture {
   sendBytesMax = Infinity;
   draining = false;
 
-  constructor(options: EdgeFixtureOptions = {}) {
+  constructor(options: ApiFixtureOptions = {}) {
     this.clock = new FakeClock(options.nowMs);
     const { clock, messaging, probe } = this;
     const role = (): RoleStatus => messaging.role;

@@ -23,14 +23,14 @@ import { type NamesrvProbe } from './probe.js';
 import { type RouteTable } from './route-table.js';
 import { changeSetting, type NamesrvConfig } from './settings.js';
 
-interface DoorParts {
+interface ApiParts {
   readonly table: RouteTable;
   readonly clock: Clock;
   readonly probe: NamesrvProbe;
   readonly config: NamesrvConfig;
   readonly kv: KvConfig;
   readonly logger: Logger;
-  readonly directions: () => string;
+  readonly hint: () => string;
 }
 
 /** A producer sends along the route of this name when its own topic has none. */
@@ -47,7 +47,7 @@ const NO_ENTRY: FrameContent = {
 };
 
 /** What classic clients and tools ask a NameServer. */
-export function remotingDoor(parts: DoorParts): RemotingHandler {
+export function remotingApi(parts: ApiParts): RemotingHandler {
   return async (request) => {
     try {
       return answer(parts, request);
@@ -58,8 +58,8 @@ export function remotingDoor(parts: DoorParts): RemotingHandler {
   };
 }
 
-function answer(parts: DoorParts, request: Frame): FrameContent {
-  const { table, clock, probe, config, kv, logger, directions } = parts;
+function answer(parts: ApiParts, request: Frame): FrameContent {
+  const { table, clock, probe, config, kv, logger, hint } = parts;
   const fields = new Values(request.fields);
   switch (request.code) {
     case requestCode.GET_ROUTEINFO_BY_TOPIC:
@@ -110,11 +110,11 @@ function answer(parts: DoorParts, request: Frame): FrameContent {
       return SUCCESS;
     }
     default:
-      return unsupportedAnswer(request.code, directions());
+      return unsupportedAnswer(request.code, hint());
   }
 }
 
-function wipe({ table, logger }: DoorParts, group: string, isWiped: boolean): number {
+function wipe({ table, logger }: ApiParts, group: string, isWiped: boolean): number {
   logger.info({ group, isWritable: !isWiped }, 'routes for classic producers were changed by hand');
   return table.setWiped(group, isWiped);
 }
@@ -145,7 +145,7 @@ function routeOf(table: RouteTable, name: string, nowMs: number): GroupRoute[] {
   return groups.map((group) => ({ ...group, topic }));
 }
 
-function routeAnswer({ table, clock, config, kv }: DoorParts, name: string): FrameContent {
+function routeAnswer({ table, clock, config, kv }: ApiParts, name: string): FrameContent {
   const groups = routeOf(table, name, clock.monotonicMs());
   return jsonAnswer({
     brokerDatas: groups.map(brokerData),

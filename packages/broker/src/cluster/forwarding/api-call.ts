@@ -7,7 +7,7 @@ import { type CallContext } from '@raftmq/rpc';
 export const FORWARD_HOPS_MAX = 1;
 
 /** What the headers of one call say. Values are the client's own and opaque, except where noted. */
-export interface EdgeCall {
+export interface ApiCall {
   /** Empty when the client sent none; only the pipeline looks at that. */
   readonly clientId: string;
   readonly language: ClientLanguage;
@@ -29,7 +29,7 @@ export interface EdgeCall {
  * Reads the headers that matter. Ours can be believed: the gate lets only brokers say that a call was passed on.
  * @param timeoutMaxMs cap of the time left, also used when the caller set no deadline
  */
-export function edgeCall(context: CallContext, clock: Clock, timeoutMaxMs: number): EdgeCall {
+export function apiCall(context: CallContext, clock: Clock, timeoutMaxMs: number): ApiCall {
   const latestMs = clock.wallMs() + timeoutMaxMs;
   const hops = Number(context.header(FORWARDED_HEADER) ?? 0);
   const ageMs = hops > 0 ? Number(context.header(FORWARDED_AGE_HEADER) ?? 0) : 0;
@@ -49,7 +49,7 @@ export function edgeCall(context: CallContext, clock: Clock, timeoutMaxMs: numbe
 const NEVER = new AbortController().signal;
 
 /** A call that this replica makes for a client when the client's own one is over. */
-export function callOnBehalf(call: EdgeCall, path: string, deadlineMs: number): EdgeCall {
+export function callOnBehalf(call: ApiCall, path: string, deadlineMs: number): ApiCall {
   const { context } = call;
   return {
     ...call,
@@ -73,7 +73,7 @@ const CLIENT_ID_LENGTH_MAX = 1024;
  * Checks the client id, which every call must carry.
  * @throws MqError CLIENT_ID_REQUIRED
  */
-export function requireClientId(call: EdgeCall): void {
+export function requireClientId(call: ApiCall): void {
   if (call.clientId === '') {
     throw new MqError(
       'CLIENT_ID_REQUIRED',
@@ -93,7 +93,7 @@ export function requireClientId(call: EdgeCall): void {
  * one since it was looked up, or be that of a load balancer in front of several.
  * @throws MqError HA_NOT_AVAILABLE: the replica that passed it on tries again
  */
-export function requireOwnGroup(call: EdgeCall, ownGroup: string): void {
+export function requireOwnGroup(call: ApiCall, ownGroup: string): void {
   if (call.hops === 0) return;
   const group = call.context.header(FORWARDED_GROUP_HEADER) ?? ownGroup;
   if (group === ownGroup) return;
@@ -104,11 +104,11 @@ export function requireOwnGroup(call: EdgeCall, ownGroup: string): void {
 }
 
 /** Whether the caller is the official Node.js SDK, whose needs differ in several places. */
-export function isNodeSdk(call: Pick<EdgeCall, 'language'>): boolean {
+export function isNodeSdk(call: Pick<ApiCall, 'language'>): boolean {
   return call.language === 'NODE_JS';
 }
 
 /** The cheapest sum of a body that the caller is known to read. */
-export function digestFor(call: Pick<EdgeCall, 'language'>): BodyDigestName {
+export function digestFor(call: Pick<ApiCall, 'language'>): BodyDigestName {
   return call.language === 'RAFTMQ' ? 'STORED_CRC32' : 'MD5';
 }

@@ -3,9 +3,9 @@ import { request } from 'node:http';
 import { connect, createServer, type AddressInfo } from 'node:net';
 import { afterEach, expect, test } from '@jest/globals';
 import { showFirstBytes, silentLogger } from '@raftmq/base';
-import { answerToStranger } from './directions.js';
+import { wrongPortResponse } from './wrong-port-hint.js';
 import { RpcServer } from './server.js';
-import { newSignpost } from './signpost.js';
+import { newWrongPortResponder } from './wrong-port-responder.js';
 import { failureOf } from '../testing/failure-of.js';
 import { Opened } from '../testing/raw-channel.js';
 
@@ -33,7 +33,7 @@ function newServer(): RpcServer {
     host: '127.0.0.1',
     port: 0,
     tls: { selfSignedDirectory: null },
-    directions: () => TEXT,
+    hint: () => TEXT,
     logger: silentLogger,
   });
   opened.add(() => server.close(0));
@@ -81,7 +81,7 @@ test.each([null, { verify: false }])(
   async (tls) => {
     const server = newServer();
     await server.start();
-    const pointTo = newSignpost(() => TEXT, silentLogger);
+    const pointTo = newWrongPortResponder(() => TEXT, silentLogger);
     const other = createServer((socket) => showFirstBytes(socket, 10_000, () => pointTo(socket)));
     other.listen(0, '127.0.0.1');
     await once(other, 'listening');
@@ -108,7 +108,7 @@ test('who knows the service is at the right port, and is sent nowhere', async ()
 
 test('nobody knows what to say to others', () => {
   for (const bytes of ['hello', 'Get /', '\0\0\0\x10\x02\0\0\x01', '\0\0\0\x05\0\0\0\x09', '\xff'])
-    expect(answerToStranger(Buffer.from(bytes, 'latin1'), TEXT)).toBeNull();
+    expect(wrongPortResponse(Buffer.from(bytes, 'latin1'), TEXT)).toBeNull();
   for (const bytes of ['GE', 'OPTIONS', '\0', '\0\0\0\x10\0\0\0\x04{"'])
-    expect(answerToStranger(Buffer.from(bytes, 'latin1'), TEXT)).toBe('partial');
+    expect(wrongPortResponse(Buffer.from(bytes, 'latin1'), TEXT)).toBe('partial');
 });

@@ -48,11 +48,11 @@ test('a connection with more to read waits for its next turn when this one is lo
       return socket;
     },
   }));
-  const { Visitor } = await import('./visitor.js');
+  const { ProtocolSniffer } = await import('./protocol-sniffer.js');
   const received: number[] = [];
   const plain = () => (bytes: Buffer) => received.push(bytes.length);
   const now = jest.spyOn(performance, 'now').mockReturnValue(1_000);
-  new Visitor(new Socket(), buffer, {
+  new ProtocolSniffer(new Socket(), buffer, {
     timeoutMs: 1_000,
     plain,
     tls: null,

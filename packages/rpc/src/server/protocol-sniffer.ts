@@ -15,7 +15,7 @@ export type TakePlain = (socket: Socket, client: string | null) => ByteReceiver;
 export type TakeTls = (socket: Socket, client: string | null) => void;
 
 /** What becomes of a connection. */
-export interface VisitorOptions {
+export interface ProtocolSnifferOptions {
   /** It has to show its protocol within this time. */
   readonly timeoutMs: number;
   readonly plain: TakePlain;
@@ -56,9 +56,9 @@ const readingTurn = {
 };
 
 /** A connection that has just arrived, until its first bytes say who gets it. */
-export class Visitor {
+export class ProtocolSniffer {
   readonly socket: Socket;
-  readonly #options: VisitorOptions;
+  readonly #options: ProtocolSnifferOptions;
   readonly #timer: NodeJS.Timeout;
   /** Bytes that do not say enough yet: the start of a preface, or a header of a load balancer or of the classic protocol. */
   #seen: Buffer = NOTHING;
@@ -71,7 +71,7 @@ export class Visitor {
    * @param accepted paused, with all that it said still to be read
    * @param buffer to read into; others use it too
    */
-  constructor(accepted: Socket, buffer: Buffer, options: VisitorOptions) {
+  constructor(accepted: Socket, buffer: Buffer, options: ProtocolSnifferOptions) {
     this.#options = options;
     const adopted = adoptSocket(accepted, buffer, (sizeBytes) => this.#read(buffer, sizeBytes));
     this.socket = adopted ?? accepted;

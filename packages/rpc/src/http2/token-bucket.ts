@@ -3,7 +3,7 @@ import { ConnectionError } from './frames/protocol.js';
 /**
  * How often a peer may do what costs us more than it costs the peer: `countMax` times at once, and `perSecond` later on.
  */
-export class Patience {
+export class TokenBucket {
   readonly #what: string;
   readonly #countMax: number;
   readonly #perSecond: number;

@@ -2,7 +2,7 @@
  * Lets one log line through per interval, so that strangers cannot flood the log. Whoever logs adds `suppressed`, the
  * number of lines swallowed since the last one.
  */
-export class LogGate {
+export class LogRateLimiter {
   readonly #intervalMs: number;
   #nextMs = -Infinity;
   #suppressed = 0;

@@ -1,18 +1,18 @@
 import { expect, test } from '@jest/globals';
 import { Lifecycle, loadConfig, silentLogger } from '@raftmq/base';
 import { type GroupAddresses } from '../cluster/nameservers/addresses.js';
-import { openEdge } from './edge.js';
+import { openApis } from './apis.js';
 import { type DiskWatermark } from './operations/disk-watermark.js';
 import { type MemoryWatermark } from './operations/memory-watermark.js';
 import { brokerSettings } from '../config/settings.js';
-import { FakeClock } from '../testing/edge-fixture.js';
+import { FakeClock } from '../testing/api-fixture.js';
 import { FakeMessaging } from '../testing/fake-messaging.js';
 
 test('a client that calls at another replica by now keeps what it works on', async () => {
   const clock = new FakeClock();
   const messaging = new FakeMessaging();
   const lifecycle = new Lifecycle(silentLogger);
-  const { registry } = openEdge({
+  const { registry } = openApis({
     settings: loadConfig(brokerSettings, { flags: {} }),
     secret: null,
     addresses: { forPeers: () => [] } as unknown as GroupAddresses,

@@ -1,14 +1,14 @@
 import { type CallContext, type Frame } from '@raftmq/rpc';
 import { requestCode } from '@raftmq/protocol';
-import { CLASSIC_NEEDS, UNKNOWN_NEED } from './classic-needs.js';
+import { REMOTING_PERMISSIONS, UNKNOWN_REQUEST_PERMISSIONS } from './remoting-permissions.js';
 import {
   callWords,
   FORWARDED_HEADER,
   FORWARDED_PEER_HEADER,
   SIGNATURE_HEADER,
 } from './cluster-secret.js';
-import { type Attempt, type DoorName, type Gate } from './gate.js';
-import { type Need, type Permission } from './permission.js';
+import { type AuthRequest, type ApiName, type Authorizer } from './authorizer.js';
+import { type RequiredPermissions, type Permission } from './permission.js';
 
 /* What the calls of each protocol are to the gate. One is made for every call: all that takes work waits until it is asked for. */
 
@@ -19,32 +19,32 @@ export interface GrpcRequest {
 }
 
 /** A method of a gRPC service, to the gate. */
-export interface GrpcEntrance {
-  readonly door: DoorName;
+export interface GrpcApiMethod {
+  readonly api: ApiName;
   readonly method: string;
-  readonly need: Need<GrpcRequest>;
+  readonly need: RequiredPermissions<GrpcRequest>;
 }
 
 /** A gRPC call, or one message of its stream. */
-export class GrpcAttempt implements Attempt {
-  readonly door: DoorName;
+export class GrpcAuthRequest implements AuthRequest {
+  readonly api: ApiName;
   readonly method: string;
   readonly needsBroker: boolean;
   readonly isBroker: boolean;
-  readonly #need: Need<GrpcRequest>;
+  readonly #need: RequiredPermissions<GrpcRequest>;
   readonly #context: CallContext;
   #bytes: Buffer | null;
 
   /** @param request null = a stream of requests opens */
-  constructor(gate: Gate, entrance: GrpcEntrance, context: CallContext, request: Buffer | null) {
+  constructor(authorizer: Authorizer, apiMethod: GrpcApiMethod, context: CallContext, request: Buffer | null) {
     const signature = context.header(SIGNATURE_HEADER);
-    this.door = entrance.door;
-    this.method = entrance.method;
-    this.needsBroker = entrance.need === 'broker' || context.header(FORWARDED_HEADER) !== null;
+    this.api = apiMethod.api;
+    this.method = apiMethod.method;
+    this.needsBroker = apiMethod.need === 'broker' || context.header(FORWARDED_HEADER) !== null;
     this.isBroker =
       (this.needsBroker || signature !== null) &&
-      gate.believes(signature ?? '', wordsOf(context), request);
-    this.#need = entrance.need;
+      authorizer.verifySignature(signature ?? '', wordsOf(context), request);
+    this.#need = apiMethod.need;
     this.#context = context;
     this.#bytes = request;
   }
@@ -84,8 +84,8 @@ for (const [name, code] of Object.entries(requestCode) as [keyof typeof requestC
 }
 
 /** A classic request. Brokers make none: they pass them on inside a gRPC call. */
-export class ClassicAttempt implements Attempt {
-  readonly door = 'classic';
+export class RemotingAuthRequest implements AuthRequest {
+  readonly api = 'classic';
   readonly needsBroker = false;
   readonly isBroker = false;
   readonly address: string;
@@ -106,7 +106,7 @@ export class ClassicAttempt implements Attempt {
 
   permissions(): readonly Permission[] {
     const name = classicNames.get(this.#request.code);
-    return (name === undefined ? UNKNOWN_NEED : CLASSIC_NEEDS[name])(this.#request);
+    return (name === undefined ? UNKNOWN_REQUEST_PERMISSIONS : REMOTING_PERMISSIONS[name])(this.#request);
   }
 }
 
