@@ -22,8 +22,8 @@ export async function until<T>(
   for (;;) {
     let reason = '';
     try {
-      const answer = await ask();
-      if (answer !== false && answer !== null) return answer;
+      const response = await ask();
+      if (response !== false && response !== null) return response;
     } catch (error) {
       reason = `: ${errorText(error)}`;
     }

@@ -11,10 +11,10 @@ import { useOf } from './peers/loads.js';
 const HOST = '127.0.0.1';
 
 /** An answer is a line with the number of bytes that are safe. */
-function link(port: number, answered: (safeBytes: number) => void): Socket {
+function link(port: number, responded: (safeBytes: number) => void): Socket {
   const socket = connect({ host: HOST, port, noDelay: true });
   createInterface(socket)
-    .on('line', (line) => answered(Number(line)))
+    .on('line', (line) => responded(Number(line)))
     .on('error', () => undefined);
   return socket;
 }

@@ -64,20 +64,20 @@ function outcomeOf(
 ): Promise<string> {
   const method = loadService(service).get(name)!;
   const [bytes, settings] = [method.request.encode(request), { deadlineMs: null, headers }];
-  const read = (answer: Buffer): string => {
+  const read = (response: Buffer): string => {
     if (service !== MESSAGING) return 'answered';
-    const { code, message } = decodeStatusResponse(answer);
+    const { code, message } = decodeStatusResponse(response);
     return `${code}: ${message}`;
   };
   const first = async (): Promise<string> => {
     if (name !== 'Telemetry' && name !== 'Register') {
-      for await (const answer of channel.serverStream(method.path, bytes, settings))
-        return read(answer);
+      for await (const response of channel.serverStream(method.path, bytes, settings))
+        return read(response);
     }
     return new Promise((resolve, reject) => {
       const stream = channel.bidi(method.path, settings);
       stream.listen({
-        message: (answer) => (resolve(read(answer)), stream.end()),
+        message: (response) => (resolve(read(response)), stream.end()),
         closed: reject,
       });
       stream.write(bytes);

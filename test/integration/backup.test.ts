@@ -35,9 +35,9 @@ async function command(...words: string[]): Promise<string> {
 async function producerOf(
   endpoints: string,
   topics: readonly string[],
-  answer: TransactionResolution,
+  response: TransactionResolution,
 ): Promise<Producer> {
-  const checker = { check: () => answer };
+  const checker = { check: () => response };
   const producer = new Producer({ endpoints, topics, checker });
   await producer.start();
   closing.push(() => producer.close());

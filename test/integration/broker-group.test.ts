@@ -62,11 +62,11 @@ async function send(channel: RpcChannel, messageId: string): Promise<number> {
       priority: null,
     },
   ]);
-  const answer = await channel.unary(`${SERVICE}/SendMessage`, request, {
+  const response = await channel.unary(`${SERVICE}/SendMessage`, request, {
     deadlineMs: Date.now() + DEADLINE_MS,
     headers,
   });
-  return decodeSendMessageResponse(answer).status.code;
+  return decodeSendMessageResponse(response).status.code;
 }
 
 async function receive(
@@ -106,12 +106,12 @@ async function ack(channel: RpcChannel, messages: readonly ReceivedMessage[]): P
     receiptHandle,
     liteTopic: null,
   }));
-  const answer = await channel.unary(
+  const response = await channel.unary(
     `${SERVICE}/AckMessage`,
     encodeAckMessageRequest({ group: workers, topic, entries }),
     { deadlineMs: Date.now() + DEADLINE_MS, headers },
   );
-  return decodeAckMessageResponse(answer).status.code;
+  return decodeAckMessageResponse(response).status.code;
 }
 
 /** Waits until the leader holds so many polls. */

@@ -191,8 +191,8 @@ test('a process whose disk fails says so to the next one, which takes it that en
 
   const third = run(...serving('failing'), ...flags);
   const ready = JSON.parse(await third.line) as { metricsPort: number };
-  const answer = await fetch(`http://127.0.0.1:${ready.metricsPort}/metrics`);
-  expect(await answer.text()).toMatch(/raftmq_raft_elections_by_all_total\{[^}]*\} 0/);
+  const response = await fetch(`http://127.0.0.1:${ready.metricsPort}/metrics`);
+  expect(await response.text()).toMatch(/raftmq_raft_elections_by_all_total\{[^}]*\} 0/);
   third.child.kill('SIGTERM');
   expect((await third.ended).code).toBe(0);
 });

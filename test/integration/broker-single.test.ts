@@ -29,7 +29,7 @@ type Unary = (
   request: object,
   metadata: Metadata,
   options: object,
-  done: (error: Error | null, answer: Record<string, unknown>) => void,
+  done: (error: Error | null, response: Record<string, unknown>) => void,
 ) => void;
 
 const OK = 20000;
@@ -96,8 +96,8 @@ function call(
 ): Promise<Record<string, unknown> & { status: Status }> {
   return new Promise((resolve, reject) => {
     const unary = (client as never as Record<string, Unary>)[method]!;
-    unary.call(client, request, metadata, { deadline: Date.now() + 60_000 }, (error, answer) =>
-      error === null ? resolve(answer as never) : reject(error),
+    unary.call(client, request, metadata, { deadline: Date.now() + 60_000 }, (error, response) =>
+      error === null ? resolve(response as never) : reject(error),
     );
   });
 }
@@ -249,14 +249,14 @@ describe('sending and receiving', () => {
     const onlyB = { filterExpression: { type: 1, expression: 'b || c' } };
     const [first] = messagesOf(await receive('tags', onlyB));
     expect(first?.systemProperties.tag).toBe('b');
-    const answer = await call('changeInvisibleDuration', {
+    const response = await call('changeInvisibleDuration', {
       group: resource('workers'),
       topic: resource('tags'),
       receiptHandle: first!.systemProperties.receiptHandle,
       invisibleDuration: { seconds: 0, nanos: 0 },
       messageId: first!.systemProperties.messageId,
     });
-    expect(answer.status.code).toBe(OK);
+    expect(response.status.code).toBe(OK);
     const [again] = messagesOf(
       await receive('tags', { ...onlyB, longPollingTimeout: { seconds: 5, nanos: 0 } }),
     );
@@ -332,9 +332,9 @@ describe('bad input is answered, and stores nothing', () => {
   ])('%s', async (_, messages, code) => {
     await send(message('orders'));
     const before = await stored();
-    const answer = await send(...messages);
-    expect({ code: answer.status.code, entries: answer.entries }).toEqual({ code, entries: [] });
-    expect(answer.status.message).not.toBe('');
+    const response = await send(...messages);
+    expect({ code: response.status.code, entries: response.entries }).toEqual({ code, entries: [] });
+    expect(response.status.message).not.toBe('');
     expect(await stored()).toBe(before);
   });
 
@@ -410,7 +410,7 @@ describe('bad input is answered, and stores nothing', () => {
           same,
           bytes,
           headers(),
-          (error, answer) => (error === null ? resolve(answer!) : reject(error)),
+          (error, response) => (error === null ? resolve(response!) : reject(error)),
         );
       });
     const nested = Buffer.concat([
@@ -423,15 +423,15 @@ describe('bad input is answered, and stores nothing', () => {
       Buffer.from([0x0d, 1, 2]),
       nested,
     ]) {
-      const answer = await raw(bytes);
+      const response = await raw(bytes);
       // Status { code: 40000 } first, whatever the text.
-      expect(answer.subarray(answer.indexOf(0x08)).subarray(0, 4)).toEqual(
+      expect(response.subarray(response.indexOf(0x08)).subarray(0, 4)).toEqual(
         Buffer.from([0x08, 0xc0, 0xb8, 0x02]),
       );
     }
     const unknownField = Buffer.from([0xa2, 0x06, 0x01, 0x41]);
-    const answer = await raw(unknownField);
-    expect(answer.subarray(answer.indexOf(0x08)).subarray(0, 4)).toEqual(
+    const response = await raw(unknownField);
+    expect(response.subarray(response.indexOf(0x08)).subarray(0, 4)).toEqual(
       Buffer.from([0x08, 0xd0, 0xb8, 0x02]),
     );
     expect((await call('queryRoute', { topic: resource('orders') })).status.code).toBe(OK);
@@ -440,23 +440,23 @@ describe('bad input is answered, and stores nothing', () => {
   test('methods that do not exist', async () => {
     const path = '/apache.rocketmq.v2.MessagingService/Nothing';
     const same = (bytes: Buffer): Buffer => bytes;
-    const answer = new Promise((resolve, reject) => {
+    const response = new Promise((resolve, reject) => {
       client.makeUnaryRequest(path, same, same, Buffer.alloc(0), headers(), (error, bytes) =>
         error === null ? resolve(bytes) : reject(error),
       );
     });
-    await expect(answer).rejects.toMatchObject({ code: 12 });
+    await expect(response).rejects.toMatchObject({ code: 12 });
   });
 
   test('bytes that are no HTTP/2 at all end their own connection only', async () => {
     const socket: Socket = connect(broker.grpcPort, '127.0.0.1');
     const closed = new Promise((resolve) => socket.on('close', resolve));
     socket.on('error', () => undefined);
-    let answer = '';
-    socket.on('data', (bytes) => (answer += bytes.toString()));
+    let response = '';
+    socket.on('data', (bytes) => (response += bytes.toString()));
     socket.write('GET / HTTP/1.1\r\n\r\n');
     await closed;
-    expect(answer).toContain('421 Misdirected Request');
+    expect(response).toContain('421 Misdirected Request');
     expect((await call('queryRoute', { topic: resource('orders') })).status.code).toBe(OK);
   });
 });
@@ -473,7 +473,7 @@ describe('telemetry', () => {
   test('headers come at once, settings are echoed with the values of the server', async () => {
     const stream = open();
     await new Promise((resolve) => stream.on('metadata', resolve));
-    const answer = new Promise<Record<string, never>>((resolve) => stream.on('data', resolve));
+    const response = new Promise<Record<string, never>>((resolve) => stream.on('data', resolve));
     stream.write({
       settings: {
         clientType: 3,
@@ -488,7 +488,7 @@ describe('telemetry', () => {
         },
       },
     });
-    expect(await answer).toMatchObject({
+    expect(await response).toMatchObject({
       status: { code: OK },
       settings: {
         clientType: 3,

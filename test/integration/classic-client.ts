@@ -2,7 +2,7 @@ import { connect, type Socket } from 'node:net';
 import {
   decodeStoredMessage,
   encodeSendPart,
-  fieldsAnswer,
+  fieldsResponse,
   requestCode,
   SUCCESS,
   type StoredMessage,
@@ -19,7 +19,7 @@ export function requestOf(
   body: object = Buffer.alloc(0),
 ): FrameContent {
   return {
-    ...fieldsAnswer(fields),
+    ...fieldsResponse(fields),
     code: requestCode[name],
     body: Buffer.isBuffer(body) ? body : Buffer.from(JSON.stringify(body)),
   };
@@ -86,7 +86,7 @@ export class ClassicClient {
   /** Requests of the server. */
   readonly asked: Frame[] = [];
   readonly socket: Socket;
-  readonly #waiting = new Map<number, (answer: Frame | null) => void>();
+  readonly #waiting = new Map<number, (response: Frame | null) => void>();
   #bytes = Buffer.alloc(0);
   #opaque = 0;
 
@@ -104,17 +104,17 @@ export class ClassicClient {
     this.socket.write(
       encodeFrame(requestOf(...request), { opaque, flag: 0, compact: opaque % 2 === 0 }),
     );
-    const answer = await new Promise<Frame | null>((settle) => this.#waiting.set(opaque, settle));
+    const response = await new Promise<Frame | null>((settle) => this.#waiting.set(opaque, settle));
     this.#waiting.delete(opaque);
-    if (answer === null) throw new Error(`the connection ended before ${request[0]} was answered`);
-    return answer;
+    if (response === null) throw new Error(`the connection ended before ${request[0]} was answered`);
+    return response;
   }
 
   /** A call that has to succeed. */
   async ok(...request: Parameters<typeof requestOf>): Promise<Frame> {
-    const answer = await this.call(...request);
-    if (answer.code !== 0) throw new Error(`${request[0]}: code ${answer.code}, ${answer.remark}`);
-    return answer;
+    const response = await this.call(...request);
+    if (response.code !== 0) throw new Error(`${request[0]}: code ${response.code}, ${response.remark}`);
+    return response;
   }
 
   async json(...request: Parameters<typeof requestOf>): Promise<unknown> {

@@ -1,6 +1,6 @@
 import { afterAll, expect, test } from '@jest/globals';
 import { AdminClient, Producer, SimpleConsumer } from '@raftmq/client';
-import { answerCode } from '@raftmq/protocol';
+import { responseCode } from '@raftmq/protocol';
 import { DevCluster, eventually } from '@raftmq/simulator';
 import { addGroup } from './added-group.js';
 import { ClassicClient, sendFields } from './classic-client.js';
@@ -34,7 +34,7 @@ test('a broker group joins and the first one retires, under a backlog of ordered
   ends.push(async () => void classic.socket.destroy());
   const sendClassic = async (): Promise<number> =>
     (await classic.call('SEND_MESSAGE_V2', sendFields('notes'), Buffer.from('x'))).code;
-  expect(await sendClassic()).toBe(answerCode.SUCCESS);
+  expect(await sendClassic()).toBe(responseCode.SUCCESS);
   await expect(retire()).rejects.toThrow('no other one would take its messages');
 
   const second = await addGroup(first, 'broker-b', 1);
@@ -49,7 +49,7 @@ test('a broker group joins and the first one retires, under a backlog of ordered
       ),
     'it says what it waits for',
   );
-  expect(await sendClassic()).toBe(answerCode.SUCCESS);
+  expect(await sendClassic()).toBe(responseCode.SUCCESS);
   await eventually(
     () =>
       retire('--abandon', 'old-routes', '--timeout', '1').then(
@@ -58,7 +58,7 @@ test('a broker group joins and the first one retires, under a backlog of ordered
       ),
     'it says what else it waits for',
   );
-  expect(await sendClassic()).toBe(answerCode.NO_PERMISSION);
+  expect(await sendClassic()).toBe(responseCode.NO_PERMISSION);
   await send('3');
 
   const consumer = new SimpleConsumer({

@@ -29,8 +29,8 @@ function clientOf(port: number): Client {
 function check(client: Client): Promise<string> {
   const path = '/grpc.health.v1.Health/Check';
   return new Promise((resolve, reject) => {
-    const done = (error: ServiceError | null, answer?: Buffer): void =>
-      error === null ? resolve(answer!.toString('hex')) : reject(error);
+    const done = (error: ServiceError | null, response?: Buffer): void =>
+      error === null ? resolve(response!.toString('hex')) : reject(error);
     client.makeUnaryRequest(path, bytes, bytes, EVERYTHING, done);
   });
 }
@@ -78,7 +78,7 @@ test('a broker serves when it is ready, and says so when it stops', async () => 
   const told: string[] = [];
   const path = '/grpc.health.v1.Health/Watch';
   const watch = client.makeServerStreamRequest(path, bytes, bytes, EVERYTHING);
-  watch.on('data', (answer: Buffer) => told.push(answer.toString('hex')));
+  watch.on('data', (response: Buffer) => told.push(response.toString('hex')));
   const end = new Promise((resolve) => watch.on('end', resolve));
   await until('the first word', () => Promise.resolve(told.length === 1));
   await broker.stop();

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { silentLogger } from '@raftmq/base';
 import { Migration } from '@raftmq/cli';
-import { fieldsAnswer, jsonAnswer, requestCode } from '@raftmq/protocol';
+import { fieldsResponse, jsonResponse, requestCode } from '@raftmq/protocol';
 import { RemotingClient, RpcServer, type Frame, type FrameContent } from '@raftmq/rpc';
 import { DevCluster, eventually, RAFTMQ, raftmq } from '@raftmq/simulator';
 import { batchOf, ClassicClient, heartbeatOf, pullFields } from './classic-client.js';
@@ -102,9 +102,9 @@ async function withOddCluster(
     ...{ host: '127.0.0.1', port: 0, tls: null, logger: silentLogger },
     async remoting(request) {
       if (request.code !== requestCode.GET_BROKER_CLUSTER_INFO)
-        return odd(request, () => client.ask(clusters[0]!.endpointOf(0), request, 60_000));
+        return odd(request, () => client.invoke(clusters[0]!.endpointOf(0), request, 60_000));
       const only = { brokerName: 'broker-a', cluster: 'c', brokerAddrs: { 0: address() } };
-      return jsonAnswer({ brokerAddrTable: { only } });
+      return jsonResponse({ brokerAddrTable: { only } });
     },
   });
   await server.start();
@@ -119,7 +119,7 @@ test('names that cannot be copied and retries of POP consumers are obstacles, un
   await withOddCluster(
     async ({ code, fields }, usual) => {
       if (fields['topic']?.startsWith('%RETRY%') === true)
-        return fieldsAnswer({ offset: code === requestCode.GET_MAX_OFFSET ? 3 : 0 });
+        return fieldsResponse({ offset: code === requestCode.GET_MAX_OFFSET ? 3 : 0 });
       if (added[code] === undefined) return usual();
       const body = JSON.parse((await usual()).body.toString()) as Record<string, object>;
       const table = body['topicConfigTable'] ?? body['subscriptionGroupTable']!;
@@ -127,7 +127,7 @@ test('names that cannot be copied and retries of POP consumers are obstacles, un
         const entry = { topicName: name, readQueueNums: 1, groupName: name, retryMaxTimes: 1 };
         Object.assign(table, { [name]: entry });
       }
-      return jsonAnswer(body);
+      return jsonResponse(body);
     },
     async (address) => {
       const obstacles = async (...except: string[]): Promise<string> => {

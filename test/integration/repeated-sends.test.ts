@@ -91,8 +91,8 @@ afterAll(async () => {
 
 /** The number behind a metric's name. */
 async function metric(name: string): Promise<number> {
-  const answer = await fetch(`http://127.0.0.1:${broker.metricsPort}/metrics`);
-  const line = (await answer.text()).split('\n').find((each) => each.startsWith(`${name}{`));
+  const response = await fetch(`http://127.0.0.1:${broker.metricsPort}/metrics`);
+  const line = (await response.text()).split('\n').find((each) => each.startsWith(`${name}{`));
   return Number(line?.split(' ').at(-1));
 }
 

@@ -81,13 +81,13 @@ async function end(group: string, transactionId: string, resolution: number): Pr
     source: 0,
     traceContext: '',
   });
-  const answer = await channels
+  const response = await channels
     .get(group)!
     .unary('/apache.rocketmq.v2.MessagingService/EndTransaction', request, {
       deadlineMs: Date.now() + 60_000,
       headers: { 'x-mq-client-id': 'test@1' },
     });
-  return decodeStatusResponse(answer);
+  return decodeStatusResponse(response);
 }
 
 const otherThan = (group: string): string => GROUPS.find((name) => name !== group)!;

@@ -45,7 +45,7 @@ afterAll(async () => {
   await group?.close();
 });
 
-interface Answers {
+interface Responses {
   readonly producer: Producer;
   readonly asked: string[];
 }
@@ -54,7 +54,7 @@ interface Answers {
 async function producerAt(
   id: number,
   check: (message: MessageView) => TransactionResolution,
-): Promise<Answers> {
+): Promise<Responses> {
   const asked: string[] = [];
   const producer = new Producer({
     endpoints: group.endpointOf(id),

@@ -98,7 +98,7 @@ export class ModelRun implements ReplicaSurroundings {
       [3, 'subscribe', () => this.#lite.subscribe(this.#client())],
       [0.3, 'client gone', () => this.#clientGone()],
       [0.5, 'change group', () => this.#changeGroup()],
-      [1, 'no answer', () => this.#noAnswer()],
+      [1, 'no answer', () => this.#noResponse()],
       [1, 'checkpoint', () => this.#prng.pick(this.#replicas).save()],
       [0.4, 'failover', () => this.#failOver()],
       [0.4, 'restart', () => this.#restart()],
@@ -367,7 +367,7 @@ export class ModelRun implements ReplicaSurroundings {
     if (handles.length === 0) return;
     const { referee } = this.watch;
     const consumed = handles.map((handle) => this.#isConsumed(handle));
-    const answers = await this.#service.receipts.ack(group.config.name, group.topic, handles);
+    const responses = await this.#service.receipts.ack(group.config.name, group.topic, handles);
     handles.forEach((handle, i) => {
       const known = referee.delivery(group.config.name, group.topic, handle.queueId);
       // A place that was given up, or an ordered batch that was repeated: the referee judges these.
@@ -377,12 +377,12 @@ export class ModelRun implements ReplicaSurroundings {
       if (valid === undefined) return;
       if (handles.findIndex((other) => placeOf(other) === placeOf(handle)) < i) return;
       const last = valid.includes(handle.receiptHandle);
-      const code = answers[i]?.code ?? null;
+      const code = responses[i]?.code ?? null;
       if (consumed[i] === true || last) assert.equal(code, null, `ack of ${handle.messageId}`);
       else if (!group.config.fifo)
         assert.equal(code, 'INVALID_RECEIPT_HANDLE', `late ack of ${handle.messageId}`);
     });
-    this.watch.acked(group.config.name, handles, answers);
+    this.watch.acked(group.config.name, handles, responses);
   }
 
   #isConsumed({ group, topic, queueId, queueOffset }: Handle): boolean {
@@ -526,9 +526,9 @@ export class ModelRun implements ReplicaSurroundings {
   }
 
   /** Calls whose proposals time out; what became of them is known later, or another leader's log wins. */
-  async #noAnswer(): Promise<void> {
+  async #noResponse(): Promise<void> {
     this.node.hold = true;
-    const calls = [this.#unanswered(), this.#unanswered(), this.#unanswered()];
+    const calls = [this.#outstanding(), this.#outstanding(), this.#outstanding()];
     await settle();
     this.node.expire();
     await settle();
@@ -544,7 +544,7 @@ export class ModelRun implements ReplicaSurroundings {
   }
 
   /** A call of which the client learns nothing: no handle of it is known. */
-  async #unanswered(): Promise<void> {
+  async #outstanding(): Promise<void> {
     const group = this.#prng.pick(GROUPS);
     const handle = this.#recent();
     const draw = this.#prng.next();

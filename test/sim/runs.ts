@@ -9,9 +9,9 @@ import {
   type WorkloadName,
 } from '@raftmq/simulator';
 import { TestWorker } from '../workers/test-worker.js';
-import { type SeedAnswer } from './seed-worker.js';
+import { type SeedResponse } from './seed-worker.js';
 
-const worker = new TestWorker<RunOptions, SeedAnswer>('seed-worker');
+const worker = new TestWorker<RunOptions, SeedResponse>('seed-worker');
 afterAll(() => worker.stop());
 
 /** Worlds of a commit's own: new with each one, and the same wherever and however often it is tested. */

@@ -2,12 +2,12 @@ import { failureReport, runSeed, type RunOptions, type RunResult } from '@raftmq
 import { serve } from '../workers/serve.js';
 
 /** What a seed did, and the report for whoever looks into its failure. */
-export interface SeedAnswer {
+export interface SeedResponse {
   readonly result: RunResult;
   readonly report: string;
 }
 
-serve<RunOptions, SeedAnswer>(async (options) => {
+serve<RunOptions, SeedResponse>(async (options) => {
   const result = await runSeed(options);
   return { result, report: failureReport(result, options.plant ?? null) };
 });

@@ -1,14 +1,14 @@
 import { inspect } from 'node:util';
 import { parentPort } from 'node:worker_threads';
-import { type WorkerAnswer } from './test-worker.js';
+import { type WorkerResponse } from './test-worker.js';
 
 /** The worker's side of {@link TestWorker}: answers each question that comes from the test. */
 export function serve<Q, A>(run: (question: Q) => Promise<A>): void {
   const port = parentPort!;
-  const tell = (answer: WorkerAnswer<A>): void => port.postMessage(answer);
+  const tell = (response: WorkerResponse<A>): void => port.postMessage(response);
   port.on('message', (question: Q) => {
     run(question).then(
-      (answer) => tell({ ok: true, answer }),
+      (response) => tell({ ok: true, response }),
       (error: unknown) => tell({ ok: false, error: inspect(error, { depth: 4 }) }),
     );
   });

@@ -4,13 +4,13 @@ import { Worker } from 'node:worker_threads';
 const BUNDLES = join(__dirname, '..', '..', '.build', 'test-workers');
 
 /** What a worker answers: values that a structured clone keeps. */
-export type WorkerAnswer<A> =
-  | { readonly ok: true; readonly answer: A }
+export type WorkerResponse<A> =
+  | { readonly ok: true; readonly response: A }
   /** The call failed; errors lose their class on the way, so it is text. */
   | { readonly ok: false; readonly error: string };
 
 interface Waiting<A> {
-  readonly resolve: (answer: A) => void;
+  readonly resolve: (response: A) => void;
   readonly reject: (error: Error) => void;
 }
 
@@ -50,10 +50,10 @@ export class TestWorker<Q, A> {
 
   #start(): Worker {
     const worker = new Worker(this.#path);
-    worker.on('message', (message: WorkerAnswer<A>) => {
+    worker.on('message', (message: WorkerResponse<A>) => {
       const waiting = this.#waiting;
       this.#waiting = null;
-      if (message.ok) waiting?.resolve(message.answer);
+      if (message.ok) waiting?.resolve(message.response);
       else waiting?.reject(new Error(message.error));
     });
     worker.on('error', (error) => this.#ended(error));

@@ -47,8 +47,8 @@ export async function timed<T>(
 ): Promise<[Span & { outcome: Outcome; error?: string }, T | undefined]> {
   const fromMs = nowMs();
   try {
-    const answer = await within(CALL_MS_MAX, call());
-    return [{ fromMs, toMs: nowMs(), outcome: 'ok' }, answer];
+    const response = await within(CALL_MS_MAX, call());
+    return [{ fromMs, toMs: nowMs(), outcome: 'ok' }, response];
   } catch (error) {
     const outcome = isRefusal(error) ? 'refused' : 'unknown';
     return [{ fromMs, toMs: nowMs(), outcome, error: errorText(error).slice(0, 200) }, undefined];

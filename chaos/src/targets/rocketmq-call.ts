@@ -15,10 +15,10 @@ export async function callRocketMq(
 ): Promise<string> {
   const client = new RemotingClient();
   const request = { code: CODES[call], fields, body: Buffer.from(body) };
-  const answer = await client
-    .ask(`127.0.0.1:${port}`, request, CALL_MS_MAX)
+  const response = await client
+    .invoke(`127.0.0.1:${port}`, request, CALL_MS_MAX)
     .finally(() => client.close());
-  if (answer.code !== 0)
-    throw new Error(`${call} at port ${port} was answered with ${answer.code}: ${answer.remark}`);
-  return answer.body.toString();
+  if (response.code !== 0)
+    throw new Error(`${call} at port ${port} was answered with ${response.code}: ${response.remark}`);
+  return response.body.toString();
 }

@@ -10,7 +10,7 @@ import {
   type RpcServerOptions,
   type RpcStream,
 } from '@raftmq/rpc';
-import { failureAnswer } from '@raftmq/protocol';
+import { failureResponse } from '@raftmq/protocol';
 import { RemotingAuthRequest, GrpcAuthRequest, type GrpcApiMethod, type GrpcRequest } from './auth-requests.js';
 import { type ApiName, type Authorizer } from './authorizer.js';
 import { NO_PERMISSIONS, type RequiredPermissions } from './permission.js';
@@ -40,7 +40,7 @@ export class GuardedServer {
         const refusal = authorizer.refusalOf(new RemotingAuthRequest(request, connection.peer));
         return refusal === null
           ? remoting(request, connection)
-          : Promise.resolve(failureAnswer(refusal));
+          : Promise.resolve(failureResponse(refusal));
       },
     });
   }
@@ -63,7 +63,7 @@ export class GuardedServer {
 
   #guarded(raw: RawMethod, api: GrpcApi, apiMethod: GrpcApiMethod): RawMethod {
     const authorizer = this.#authorizer;
-    const answerTo = (error: MqError, context: CallContext): Buffer => {
+    const responseTo = (error: MqError, context: CallContext): Buffer => {
       if (api.refusal === undefined) throw error;
       return api.refusal(error, context);
     };
@@ -74,7 +74,7 @@ export class GuardedServer {
           path: raw.path,
           handler: (request: Buffer, context: CallContext) => {
             const refusal = authorizer.refusalOf(new GrpcAuthRequest(authorizer, apiMethod, context, request));
-            return refusal === null ? raw.handler(request, context) : answerTo(refusal, context);
+            return refusal === null ? raw.handler(request, context) : responseTo(refusal, context);
           },
         };
       case 'server-stream':
@@ -84,7 +84,7 @@ export class GuardedServer {
           handler: (request, writer, context) => {
             const refusal = authorizer.refusalOf(new GrpcAuthRequest(authorizer, apiMethod, context, request));
             if (refusal === null) return raw.handler(request, writer, context);
-            writer.write(answerTo(refusal, context));
+            writer.write(responseTo(refusal, context));
             return Promise.resolve();
           },
         };

@@ -10,7 +10,7 @@ export {
   type TopicConfig,
 } from './messaging.js';
 export {
-  type SyncMetadataAnswer,
+  type SyncMetadataResponse,
   type SyncMetadataRequest,
 } from './cluster/metadata/metadata-exchange.js';
 export { FEATURES, MetadataSync } from './cluster/metadata/metadata-sync.js';

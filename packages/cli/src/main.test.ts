@@ -26,7 +26,7 @@ jest.mock('./connection.js', () => {
           if (fake.silent) return new Promise(() => undefined);
           const known = name === 'raftStatus' && fake.raft.length > 0;
           if (fake.failure !== null && !known) return Promise.reject(fake.failure);
-          const answers: Record<string, unknown> = {
+          const responses: Record<string, unknown> = {
             topics: fake.topics,
             raftStatus: fake.raft,
             groups: [
@@ -65,7 +65,7 @@ jest.mock('./connection.js', () => {
               },
             ],
           };
-          return Promise.resolve(answers[name === 'knownGroups' ? 'groups' : name]);
+          return Promise.resolve(responses[name === 'knownGroups' ? 'groups' : name]);
         },
     },
   );

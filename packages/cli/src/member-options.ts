@@ -23,11 +23,11 @@ export function memberOf(options: ParsedOptions): MemberChoice {
 /** Says who else could have been asked. */
 export function noteOthers(
   output: Output,
-  answer: { readonly clientId: string; readonly clientIds: readonly string[] },
+  response: { readonly clientId: string; readonly clientIds: readonly string[] },
 ): void {
-  const others = answer.clientIds.filter((id) => id !== answer.clientId);
+  const others = response.clientIds.filter((id) => id !== response.clientId);
   if (others.length === 0) return;
   output.note(
-    `that was client ${answer.clientId}; --client chooses another one: ${others.join(', ')}`,
+    `that was client ${response.clientId}; --client chooses another one: ${others.join(', ')}`,
   );
 }

@@ -140,12 +140,12 @@ export class ClientCore {
   }
 
   async #firstSettings(): Promise<void> {
-    const answers = [...this.#brokers.values()].map(({ session }) => session.firstAnswer);
+    const responses = [...this.#brokers.values()].map(({ session }) => session.firstResponse);
     let timer: NodeJS.Timeout | undefined;
     const patience = new Promise<void>((resolve) => {
       timer = setTimeout(resolve, clientLimits.settingsWaitMs);
     });
-    await Promise.race([Promise.all(answers), patience]);
+    await Promise.race([Promise.all(responses), patience]);
     clearTimeout(timer);
   }
 

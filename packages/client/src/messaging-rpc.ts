@@ -36,13 +36,13 @@ export const messagingPath = {
 } as const;
 
 /** What a ReceiveMessage stream brought. */
-export interface ReceiveAnswer {
+export interface ReceiveResponse {
   readonly status: Status;
   readonly messages: readonly ReceivedMessage[];
 }
 
 /** What a PullMessage stream brought. */
-export interface PullAnswer {
+export interface PullResponse {
   readonly status: Status;
   readonly messages: readonly ReceivedMessage[];
   /** Null when the answer came from no leader: the offset asked for still holds. */
@@ -85,14 +85,14 @@ export class MessagingRpc {
   ): Promise<Buffer> {
     const nowMs = Date.now();
     try {
-      const answer = await this.pool.channel(address).unary(path, request, {
+      const response = await this.pool.channel(address).unary(path, request, {
         deadlineMs: nowMs + (timeoutMs ?? this.#options.requestTimeoutMs),
         headers:
           more === undefined ? this.#headers.at(nowMs) : { ...this.#headers.at(nowMs), ...more },
       });
       // A server that is shut off may still know routes; everything else shows that it works.
       if (path !== messagingPath.queryRoute) this.pool.restore(address);
-      return answer;
+      return response;
     } catch (error) {
       if (isTransportFailure(error)) this.pool.isolate(address);
       throw error;
@@ -132,7 +132,7 @@ export class MessagingRpc {
     request: Buffer,
     pollMs: number,
     signal?: AbortSignal,
-  ): Promise<ReceiveAnswer> {
+  ): Promise<ReceiveResponse> {
     const messages: ReceivedMessage[] = [];
     let status = NO_STATUS;
     for (const frame of await this.#stream(
@@ -155,7 +155,7 @@ export class MessagingRpc {
     request: Buffer,
     pollMs: number,
     signal?: AbortSignal,
-  ): Promise<PullAnswer> {
+  ): Promise<PullResponse> {
     const messages: ReceivedMessage[] = [];
     let status = NO_STATUS;
     let nextOffset: number | null = null;
@@ -186,7 +186,7 @@ export class MessagingRpc {
     for (const address of this.pool.preferred(addresses)) {
       try {
         const nowMs = Date.now();
-        const frames = await this.pool.channel(address).allAnswers(path, request, {
+        const frames = await this.pool.channel(address).allResponses(path, request, {
           deadlineMs: nowMs + pollMs + this.#options.requestTimeoutMs,
           headers: this.#headers.at(nowMs),
           ...(signal === undefined ? {} : { signal }),

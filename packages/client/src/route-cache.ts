@@ -117,9 +117,9 @@ export class RouteCache {
         ),
       );
     }
-    const answer = this.#query(topic).finally(() => this.#asking.delete(topic));
-    this.#asking.set(topic, answer);
-    return answer;
+    const response = this.#query(topic).finally(() => this.#asking.delete(topic));
+    this.#asking.set(topic, response);
+    return response;
   }
 
   async #query(topic: string): Promise<Route> {
@@ -128,9 +128,9 @@ export class RouteCache {
       this.#endpoints,
     );
     const bytes = await this.#rpc.unary(this.servers, messagingPath.queryRoute, request);
-    const answer = decodeQueryRouteResponse(bytes);
-    if (!isOk(answer.status)) throw statusToError(answer.status);
-    const route = compileRoute(topic, answer.queues);
+    const response = decodeQueryRouteResponse(bytes);
+    if (!isOk(response.status)) throw statusToError(response.status);
+    const route = compileRoute(topic, response.queues);
     const before = this.#routes.get(topic);
     this.#routes.set(topic, route);
     if (before === undefined || JSON.stringify(before.queues) !== JSON.stringify(route.queues)) {

@@ -41,7 +41,7 @@ export class TelemetrySession {
   #stopped = false;
   #settled: () => void = () => undefined;
   /** Resolves at the first settings of the server, or at its first refusal. */
-  readonly firstAnswer: Promise<void>;
+  readonly firstResponse: Promise<void>;
 
   constructor(
     rpc: MessagingRpc,
@@ -53,7 +53,7 @@ export class TelemetrySession {
     this.#addresses = addresses;
     this.#owner = owner;
     this.#logger = logger;
-    this.firstAnswer = new Promise((resolve) => (this.#settled = resolve));
+    this.firstResponse = new Promise((resolve) => (this.#settled = resolve));
   }
 
   /** The addresses changed; the stream stays where it is. */

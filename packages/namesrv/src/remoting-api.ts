@@ -1,19 +1,19 @@
 import { isMqError, type Clock, type Logger } from '@raftmq/base';
 import {
-  answerCode,
-  failureAnswer,
-  fieldsAnswer,
-  jsonAnswer,
+  responseCode,
+  failureResponse,
+  fieldsResponse,
+  jsonResponse,
   PARKED_TRANSACTIONS_TOPIC,
   requestCode,
   retryTopic,
   settingIn,
-  settingsAnswer,
+  settingsResponse,
   SUCCESS,
   TEMPLATE_QUEUES,
   topicNotFound,
   TRACE_TOPIC,
-  unsupportedAnswer,
+  unsupportedResponse,
   Values,
   type GroupRoute,
 } from '@raftmq/protocol';
@@ -42,7 +42,7 @@ const ORDER_NAMESPACE = 'ORDER_TOPIC_CONFIG';
 /** RocketMQ's name of `scanIntervalMs`. */
 const SCAN_INTERVAL = 'scanNotActiveBrokerInterval';
 const NO_ENTRY: FrameContent = {
-  code: answerCode.QUERY_NOT_FOUND,
+  code: responseCode.QUERY_NOT_FOUND,
   remark: 'this NameServer has no such entry; it keeps them only while it runs',
 };
 
@@ -50,31 +50,31 @@ const NO_ENTRY: FrameContent = {
 export function remotingApi(parts: ApiParts): RemotingHandler {
   return async (request) => {
     try {
-      return answer(parts, request);
+      return respond(parts, request);
     } catch (error) {
-      if (isMqError(error)) return failureAnswer(error);
+      if (isMqError(error)) return failureResponse(error);
       throw error;
     }
   };
 }
 
-function answer(parts: ApiParts, request: Frame): FrameContent {
+function respond(parts: ApiParts, request: Frame): FrameContent {
   const { table, clock, probe, config, kv, logger, hint } = parts;
   const fields = new Values(request.fields);
   switch (request.code) {
     case requestCode.GET_ROUTEINFO_BY_TOPIC:
       probe.topicQueries++;
-      return routeAnswer(parts, fields.text('topic'));
+      return routeResponse(parts, fields.text('topic'));
     case requestCode.GET_BROKER_CLUSTER_INFO:
       probe.clusterQueries++;
-      return clusterAnswer(table.cluster(clock.monotonicMs()));
+      return clusterResponse(table.cluster(clock.monotonicMs()));
     case requestCode.GET_ALL_TOPIC_LIST_FROM_NAMESERVER:
-      return jsonAnswer({ topicList: table.topicNames(null) });
+      return jsonResponse({ topicList: table.topicNames(null) });
     case requestCode.GET_TOPICS_BY_CLUSTER:
-      return jsonAnswer({ topicList: table.topicNames(fields.text('cluster')) });
+      return jsonResponse({ topicList: table.topicNames(fields.text('cluster')) });
     case requestCode.GET_SYSTEM_TOPIC_LIST_FROM_NS: {
       const groups = table.cluster(clock.monotonicMs()).map(({ group }) => group);
-      return jsonAnswer({ topicList: [TRACE_TOPIC, PARKED_TRANSACTIONS_TOPIC, ...groups] });
+      return jsonResponse({ topicList: [TRACE_TOPIC, PARKED_TRANSACTIONS_TOPIC, ...groups] });
     }
     case requestCode.DELETE_TOPIC_IN_NAMESRV:
       // Tools delete it at the brokers first, whose next registration takes it out of the routes.
@@ -87,18 +87,18 @@ function answer(parts: ApiParts, request: Frame): FrameContent {
       return SUCCESS;
     case requestCode.GET_KV_CONFIG: {
       const value = kv.namespace(fields.text('namespace'))?.get(fields.text('key'));
-      return value === undefined ? NO_ENTRY : fieldsAnswer({ value });
+      return value === undefined ? NO_ENTRY : fieldsResponse({ value });
     }
     case requestCode.GET_KVLIST_BY_NAMESPACE: {
       const entries = kv.namespace(fields.text('namespace'));
-      return entries === undefined ? NO_ENTRY : jsonAnswer({ table: Object.fromEntries(entries) });
+      return entries === undefined ? NO_ENTRY : jsonResponse({ table: Object.fromEntries(entries) });
     }
     case requestCode.WIPE_WRITE_PERM_OF_BROKER:
-      return fieldsAnswer({ wipeTopicCount: wipe(parts, fields.label('brokerName'), true) });
+      return fieldsResponse({ wipeTopicCount: wipe(parts, fields.label('brokerName'), true) });
     case requestCode.ADD_WRITE_PERM_OF_BROKER:
-      return fieldsAnswer({ addTopicCount: wipe(parts, fields.label('brokerName'), false) });
+      return fieldsResponse({ addTopicCount: wipe(parts, fields.label('brokerName'), false) });
     case requestCode.GET_NAMESRV_CONFIG:
-      return settingsAnswer({
+      return settingsResponse({
         ...config,
         listenPort: config.port,
         [SCAN_INTERVAL]: config.scanIntervalMs,
@@ -110,7 +110,7 @@ function answer(parts: ApiParts, request: Frame): FrameContent {
       return SUCCESS;
     }
     default:
-      return unsupportedAnswer(request.code, hint());
+      return unsupportedResponse(request.code, hint());
   }
 }
 
@@ -145,9 +145,9 @@ function routeOf(table: RouteTable, name: string, nowMs: number): GroupRoute[] {
   return groups.map((group) => ({ ...group, topic }));
 }
 
-function routeAnswer({ table, clock, config, kv }: ApiParts, name: string): FrameContent {
+function routeResponse({ table, clock, config, kv }: ApiParts, name: string): FrameContent {
   const groups = routeOf(table, name, clock.monotonicMs());
-  return jsonAnswer({
+  return jsonResponse({
     brokerDatas: groups.map(brokerData),
     filterServerTable: {},
     orderTopicConf: config.orderMessageEnable
@@ -163,11 +163,11 @@ function routeAnswer({ table, clock, config, kv }: ApiParts, name: string): Fram
   });
 }
 
-function clusterAnswer(groups: readonly GroupRoute[]): FrameContent {
+function clusterResponse(groups: readonly GroupRoute[]): FrameContent {
   const clusters = new Map<string, string[]>();
   for (const { cluster, group } of groups)
     clusters.set(cluster, [...(clusters.get(cluster) ?? []), group]);
-  return jsonAnswer({
+  return jsonResponse({
     brokerAddrTable: Object.fromEntries(groups.map((route) => [route.group, brokerData(route)])),
     clusterAddrTable: Object.fromEntries(clusters),
   });

@@ -38,7 +38,7 @@ export {
   type LiteSubscriptionRequest,
 } from './grpc/lite-subscription.js';
 export {
-  AnswerRoom,
+  ResponseBudget,
   encodePullMessagePart,
   encodeReceiveMessagePart,
   encodeRecoverOrphanedTransaction,
@@ -263,11 +263,11 @@ export {
 } from './model/retirement.js';
 export { recordForClassic } from './stored/repack.js';
 export {
-  answerCode,
-  failureAnswer,
+  responseCode,
+  failureResponse,
   requestCode,
   SUCCESS,
-  unsupportedAnswer,
+  unsupportedResponse,
 } from './remoting/codes.js';
 export {
   classicMessage,
@@ -282,10 +282,10 @@ export {
 } from './remoting/send.js';
 export { encodeTransactionCheck } from './remoting/transaction-check.js';
 export {
-  fieldsAnswer,
-  jsonAnswer,
+  fieldsResponse,
+  jsonResponse,
   settingIn,
-  settingsAnswer,
+  settingsResponse,
   TEMPLATE_QUEUES,
   TOOLS_GROUP,
   TRACE_TOPIC,

@@ -5,10 +5,10 @@ import { type CancelSignal } from '@raftmq/base';
  * back when the answer was on its way. The others: all was written, and before another sign of life the connection broke
  * (`broken`), or was closed from there (`hung up`), as callers do that have what they wanted, and systems for those that died.
  */
-export type AnswerLoss = 'cut off' | 'broken' | 'hung up';
+export type ResponseLoss = 'cut off' | 'broken' | 'hung up';
 
 /** Hears of a lost answer, once at most. Must not throw. */
-export type AnswerWatch = (loss: AnswerLoss) => void;
+export type ResponseWatch = (loss: ResponseLoss) => void;
 
 /** What a handler knows about the call it answers. */
 export interface CallContext {
@@ -28,7 +28,7 @@ export interface CallContext {
    * Watches over the answer until its caller has given a sign of life after it, which may be long after the call. One watch
    * per call; at once when the answer is lost already.
    */
-  watchAnswer(watch: AnswerWatch): void;
+  watchResponse(watch: ResponseWatch): void;
   /** Sends the response headers now instead of with the first message; later calls do nothing. */
   sendInitialMetadata(): void;
 }

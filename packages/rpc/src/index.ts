@@ -1,5 +1,5 @@
 export {
-  type AnswerWatch,
+  type ResponseWatch,
   type CallContext,
   type ProtoHandlers,
   type RawMethod,

@@ -37,9 +37,9 @@ test('handlers of decoded messages get camelCase keys, numbers and defaults', as
       },
     },
   });
-  const answer = await service.unary('GetTopicRoute', {}, soon());
+  const response = await service.unary('GetTopicRoute', {}, soon());
   expect(seen).toEqual([{ topic: '' }]);
-  expect(answer).toEqual({
+  expect(response).toEqual({
     groups: [{ cluster: '', group: 'g', term: 2 ** 40, leaderId: -1, replicas: [], topic: null }],
   });
 });

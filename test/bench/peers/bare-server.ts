@@ -9,8 +9,8 @@ import { createServer, type Socket } from 'node:net';
 import {
   classicMessage,
   decodeSendHeader,
-  fieldsAnswer,
-  jsonAnswer,
+  fieldsResponse,
+  jsonResponse,
   prepareStoredMessage,
   requestCode,
   SUCCESS,
@@ -23,7 +23,7 @@ export const QUEUES = 8;
 /** Pulls read the same number of messages everywhere, over and over. */
 export const BACKLOG = { topic: 'backlog', messages: 400_000 };
 /** Holds the answers to all that the client can have under way. */
-const ANSWERS_BYTES = 1024 * 1024;
+const RESPONSES_BYTES = 1024 * 1024;
 /** In a compact frame. */
 const OPAQUE_END = 17;
 
@@ -45,8 +45,8 @@ class Backlog {
   readonly #record = record();
   /** By the number of messages. */
   readonly #heads = new Map<number, Buffer>();
-  #answers = Buffer.allocUnsafe(ANSWERS_BYTES);
-  #answersBytes = 0;
+  #responses = Buffer.allocUnsafe(RESPONSES_BYTES);
+  #responsesBytes = 0;
   #next = 0;
 
   constructor() {
@@ -54,29 +54,29 @@ class Backlog {
     for (let i = 0; i < BACKLOG.messages; i += 1_000) writeSync(this.#file, thousand);
   }
 
-  answer({ fields, opaque }: Frame): void {
+  respond({ fields, opaque }: Frame): void {
     const count = Number(fields['maxMsgNums']);
-    const at = this.#answersBytes;
-    const bodyAt = at + (this.#heads.get(count) ?? this.#head(count)).copy(this.#answers, at);
-    this.#answers.writeInt32BE(opaque, at + OPAQUE_END - 4);
+    const at = this.#responsesBytes;
+    const bodyAt = at + (this.#heads.get(count) ?? this.#head(count)).copy(this.#responses, at);
+    this.#responses.writeInt32BE(opaque, at + OPAQUE_END - 4);
     if (this.#next + count > BACKLOG.messages) this.#next = 0;
     const { length } = this.#record;
-    this.#answersBytes =
-      bodyAt + readSync(this.#file, this.#answers, bodyAt, count * length, this.#next * length);
+    this.#responsesBytes =
+      bodyAt + readSync(this.#file, this.#responses, bodyAt, count * length, this.#next * length);
     this.#next += count;
   }
 
   send(socket: Socket): void {
-    if (this.#answersBytes === 0) return;
-    socket.write(this.#answers.subarray(0, this.#answersBytes));
-    this.#answersBytes = 0;
-    if (socket.writableLength > 0) this.#answers = Buffer.allocUnsafe(ANSWERS_BYTES);
+    if (this.#responsesBytes === 0) return;
+    socket.write(this.#responses.subarray(0, this.#responsesBytes));
+    this.#responsesBytes = 0;
+    if (socket.writableLength > 0) this.#responses = Buffer.allocUnsafe(RESPONSES_BYTES);
   }
 
   #head(count: number): Buffer {
     const offsets = { suggestWhichBrokerId: 0, nextBeginOffset: 0, minOffset: 0, maxOffset: count };
     const body = Buffer.alloc(count * this.#record.length);
-    const content = { ...fieldsAnswer(offsets), body };
+    const content = { ...fieldsResponse(offsets), body };
     const head = encodeFrame(content, { opaque: 0, flag: 1, compact: true }).subarray(
       0,
       -body.length,
@@ -87,11 +87,11 @@ class Backlog {
 }
 
 const BROKER = { brokerName: 'a', brokerAddrs: { 0: `127.0.0.1:${PORT}` } };
-const SENT = fieldsAnswer({ msgId: '0'.repeat(32), queueId: 0, queueOffset: 0 });
+const SENT = fieldsResponse({ msgId: '0'.repeat(32), queueId: 0, queueOffset: 0 });
 /** Messages, by topic: all count as those of its first queue. */
 const sent = new Map<string, number>();
 
-function sendAnswer(request: Frame): FrameContent {
+function sendResponse(request: Frame): FrameContent {
   const { topic, isBatch } = decodeSendHeader(request);
   const { body } = request;
   let count = sent.get(topic) ?? 0;
@@ -100,20 +100,20 @@ function sendAnswer(request: Frame): FrameContent {
   return SENT;
 }
 
-function otherAnswer(request: Frame): FrameContent {
+function otherResponse(request: Frame): FrameContent {
   const { code, fields } = request;
   switch (code) {
     case requestCode.SEND_MESSAGE_V2:
     case requestCode.SEND_BATCH_MESSAGE:
-      return sendAnswer(request);
+      return sendResponse(request);
     case requestCode.GET_MAX_OFFSET:
-      return fieldsAnswer({
+      return fieldsResponse({
         offset: fields['queueId'] === '0' ? (sent.get(fields['topic']!) ?? 0) : 0,
       });
     case requestCode.GET_BROKER_CLUSTER_INFO:
-      return jsonAnswer({ brokerAddrTable: { a: BROKER } });
+      return jsonResponse({ brokerAddrTable: { a: BROKER } });
     case requestCode.GET_ROUTEINFO_BY_TOPIC:
-      return jsonAnswer({
+      return jsonResponse({
         brokerDatas: [BROKER],
         queueDatas: [{ brokerName: 'a', perm: 6, readQueueNums: QUEUES, writeQueueNums: QUEUES }],
       });
@@ -122,10 +122,10 @@ function otherAnswer(request: Frame): FrameContent {
   }
 }
 
-function answer(socket: Socket, request: Frame, backlog: Backlog): void {
+function respond(socket: Socket, request: Frame, backlog: Backlog): void {
   const { code, opaque, compact } = request;
-  if (code === requestCode.PULL_MESSAGE && compact) backlog.answer(request);
-  else socket.write(encodeFrame(otherAnswer(request), { opaque, flag: 1, compact }));
+  if (code === requestCode.PULL_MESSAGE && compact) backlog.respond(request);
+  else socket.write(encodeFrame(otherResponse(request), { opaque, flag: 1, compact }));
 }
 
 /** Serves in this process, until it ends. */
@@ -138,7 +138,7 @@ export async function serveBare(): Promise<void> {
       bytes = bytes.length === 0 ? more : Buffer.concat([bytes, more]);
       socket.cork();
       for (let end; bytes.length >= 4 && (end = 4 + bytes.readUInt32BE(0)) <= bytes.length;) {
-        answer(socket, decodeFrame(bytes.subarray(0, end))!, backlog);
+        respond(socket, decodeFrame(bytes.subarray(0, end))!, backlog);
         bytes = bytes.subarray(end);
       }
       socket.uncork();

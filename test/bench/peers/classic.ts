@@ -14,7 +14,7 @@ import { say } from '../../say.js';
 import { serveBare } from './bare-server.js';
 import { BEGINNING_MS, Contender, LOADS, TURN_MS, type Tally } from './classic-turns.js';
 import { install } from './install.js';
-import { answerIsolated, startIsolated, workIsolated } from './isolated.js';
+import { respondIsolated, startIsolated, workIsolated } from './isolated.js';
 import { started } from './loads.js';
 import { putInto, rounded } from './report.js';
 import { RELEASED_HEAP, rocketMq, SYNC_GROUP, SYSTEMS } from './systems.js';
@@ -59,7 +59,7 @@ async function serve(place: number): Promise<never> {
   // Without load RocketMQ takes a quarter of a core, and RaftMQ a thirtieth. Stopped, our replicas would elect a leader in each turn.
   const contender = new Contender(servers, place === RELEASED || place === SMALL);
   await contender.prepare();
-  return answerIsolated(
+  return respondIsolated(
     async ({ step, load }: Question) => (await contender[step](LOADS[load]!)) ?? null,
   );
 }

@@ -22,12 +22,12 @@ export function runIsolated<T>(...words: string[]): T {
 }
 
 /**
- * As {@link runIsolated}, for one that stays until this process ends; inside, its work is {@link answerIsolated}.
+ * As {@link runIsolated}, for one that stays until this process ends; inside, its work is {@link respondIsolated}.
  * @returns how to ask it, one question at a time
  */
-export async function startIsolated<Question extends object, Answer>(
+export async function startIsolated<Question extends object, Response>(
   ...words: string[]
-): Promise<(question: Question) => Promise<Answer>> {
+): Promise<(question: Question) => Promise<Response>> {
   const cwd = mkdtempSync(join(tmpdir(), 'raftmq-peers-'));
   const child = spawn('unshare', [...NAMESPACES, ...process.argv, ...words], {
     cwd,
@@ -42,17 +42,17 @@ export async function startIsolated<Question extends object, Answer>(
   await once(child, 'message');
   return async (question) => {
     child.send(question);
-    return ((await once(child, 'message')) as [Answer])[0];
+    return ((await once(child, 'message')) as [Response])[0];
   };
 }
 
 /** Says that it is ready, and answers for ever. */
-export async function answerIsolated<Question>(
-  answer: (question: Question) => Promise<unknown>,
+export async function respondIsolated<Question>(
+  respond: (question: Question) => Promise<unknown>,
 ): Promise<never> {
   for (let said: unknown = 'ready'; ;) {
     process.send!(said);
-    said = await answer(((await once(process, 'message')) as [Question])[0]);
+    said = await respond(((await once(process, 'message')) as [Question])[0]);
   }
 }
 

@@ -64,8 +64,8 @@ async function visit(page: Page, application: Running): Promise<void> {
   // What its chart of topics is drawn from: messages handed out today, which it collects once a minute.
   const charted = async (): Promise<boolean> => {
     await page.waitForTimeout(1_000);
-    const answer = await page.request.get(new URL('/dashboard/topicCurrent.query', HOME).href);
-    return /"shop,[1-9]/.test(await answer.text());
+    const response = await page.request.get(new URL('/dashboard/topicCurrent.query', HOME).href);
+    return /"shop,[1-9]/.test(await response.text());
   };
   await eventually(charted, 'figures for the chart of topics', 2 * PATIENCE_MS);
   say('OK figures for the chart of topics');

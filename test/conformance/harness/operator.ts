@@ -2,13 +2,13 @@ import { errorText } from '@raftmq/base';
 import { AdminClient } from '@raftmq/client';
 import { Program } from './program.js';
 import { scenarios } from './scenarios.js';
-import { type OperatorAnswers, type Sdk } from './sdk.js';
+import { type OperatorResponses, type Sdk } from './sdk.js';
 import { type Target } from './target.js';
 
 const PROGRAM_TIMEOUT_MS = 60_000;
 
 /** What a push consumer of the SDK answers when an operator has it try a message, and asks for its stacks. */
-export async function answersToOperator(sdk: Sdk, target: Target): Promise<OperatorAnswers> {
+export async function responsesToOperator(sdk: Sdk, target: Target): Promise<OperatorResponses> {
   const scenario = scenarios.find(({ id }) => id === 'push')!;
   const topic = `${sdk.id}-operator`;
   const group = `group-${topic}`;

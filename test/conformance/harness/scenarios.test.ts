@@ -58,7 +58,7 @@ const good: Readonly<Record<string, Facts>> = {
     },
   },
   refusals: {
-    answers: {
+    responses: {
       'empty body': 'MESSAGE_BODY_EMPTY',
       'body too large': 'larger than 4194304 bytes',
       'unknown topic': '40402',
@@ -102,9 +102,9 @@ const lies: readonly (readonly [string, Facts])[] = [
   ['simple', { kinds: [] }],
   ['simple', { kinds: ['left'] }],
   ['topics', { push: 2 }],
-  ['refusals', { answers: { 'empty body': '41302' } }],
-  ['refusals', { answers: { ...good['refusals']!['answers']!, 'delay too long': 'accepted' } }],
-  ['refusals', { answers: { ...good['refusals']!['answers']!, 'empty body': 'panic' } }],
+  ['refusals', { responses: { 'empty body': '41302' } }],
+  ['refusals', { responses: { ...good['refusals']!['answers']!, 'delay too long': 'accepted' } }],
+  ['refusals', { responses: { ...good['refusals']!['answers']!, 'empty body': 'panic' } }],
   ['refusals', { received: 1 }],
   ['refusals', { sent: 1, received: 1 }],
   ['push', { always: [[1, 2, 3, 4]] }],

@@ -143,8 +143,8 @@ const judgeOrphan = judged<OrphanFacts>((facts, verdict) => {
   verdict.equal(facts.halves, facts.count, 'half messages of the killed producer');
   const committed = numbers(0, facts.count).filter((i) => i % 2 === 0);
   verdict.cameOnce(facts.received, committed, 'messages received');
-  const answered = facts.asked.filter((times) => times >= 2).length;
-  verdict.equal(answered, facts.count, 'half messages asked about again after no answer');
+  const responded = facts.asked.filter((times) => times >= 2).length;
+  verdict.equal(responded, facts.count, 'half messages asked about again after no answer');
 });
 
 interface SimpleFacts {
@@ -250,7 +250,7 @@ const judgeNamespaces = judged<NamespacesFacts>((facts, verdict, { killed }) => 
 
 interface RefusalsFacts {
   /** What became of each thing that has to be refused: a status code, or the words of the SDK. */
-  answers: Record<string, string>;
+  responses: Record<string, string>;
   /** Good messages, some of them after all refusals. */
   sent: number;
   received: number;
@@ -260,9 +260,9 @@ interface RefusalsFacts {
 const REFUSED = ['empty body', 'body too large', 'unknown topic', 'wrong message type'];
 
 const judgeRefusals = judged<RefusalsFacts>((facts, verdict) => {
-  for (const one of REFUSED) verdict.check(one in facts.answers, `${one} was not tried`);
-  for (const [what, answer] of Object.entries(facts.answers))
-    verdict.check(!['', 'accepted', 'panic'].includes(answer), `${what}: ${answer}`);
+  for (const one of REFUSED) verdict.check(one in facts.responses, `${one} was not tried`);
+  for (const [what, response] of Object.entries(facts.responses))
+    verdict.check(!['', 'accepted', 'panic'].includes(response), `${what}: ${response}`);
   verdict.check(facts.sent >= 2, 'nothing was sent after the refusals');
   verdict.equal(facts.received, facts.sent, 'good messages received');
 });

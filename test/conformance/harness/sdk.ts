@@ -16,11 +16,11 @@ export interface Sdk {
   prepare(): string | null;
   program(scenario: string): Launch;
   /** What its push consumer answers to operators, in part; left out: not tested. */
-  readonly operator?: OperatorAnswers;
+  readonly operator?: OperatorResponses;
 }
 
 /** Answers to the two commands that operators have for consumers. */
-export interface OperatorAnswers {
+export interface OperatorResponses {
   /** `consumed`, `failed`, or the refusal. */
   readonly verify: string;
   readonly stack: string;

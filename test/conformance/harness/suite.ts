@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
-import { answersToOperator } from './operator.js';
+import { responsesToOperator } from './operator.js';
 import { runRound, type Results } from './round.js';
 import { type Scenario } from './scenarios.js';
 import { scenariosOf, type Sdk, WHOLE_RUN } from './sdk.js';
@@ -56,7 +56,7 @@ export function conformanceSuite(sdk: Sdk): void {
       whenOurs(
         'a consumer tries a message and shows its stacks, as far as it can',
         async () => {
-          const { verify, stack } = await answersToOperator(sdk, target);
+          const { verify, stack } = await responsesToOperator(sdk, target);
           expect(verify).toContain(operator.verify);
           expect(stack).toContain(operator.stack);
         },

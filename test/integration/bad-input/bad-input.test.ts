@@ -137,17 +137,17 @@ test.each(Object.keys(REQUESTS))(
         })),
       ];
     }).values();
-    const unanswered: string[] = [];
+    const outstanding: string[] = [];
     const work = async (): Promise<void> => {
       for (const { method, what, bytes } of requests) {
         // A poll may meet its deadline in the middle of a message, and is reset then.
         if ((await call(session, method, bytes)) === null && !method.responseStream)
-          unanswered.push(what);
+          outstanding.push(what);
       }
     };
     await Promise.all(Array.from({ length: TOGETHER }, work));
     session.destroy();
-    expect(unanswered).toEqual([]);
+    expect(outstanding).toEqual([]);
   },
 );
 

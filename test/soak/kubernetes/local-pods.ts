@@ -83,7 +83,7 @@ export class LocalPods {
     this.#running.set(pod, running);
     this.#changed();
     const { startupProbe, livenessProbe, readinessProbe } = pod.container;
-    await eventually(() => answers(address, startupProbe), `${pod.name} starts`);
+    await eventually(() => responses(address, startupProbe), `${pod.name} starts`);
     void watch(running, livenessProbe, (lives) => {
       if (!lives) verdict(false, `${pod.name} would be killed for its liveness probe`);
     });
@@ -145,13 +145,13 @@ async function watch(
   tell: (passes: boolean) => void,
 ): Promise<void> {
   for (let failures = 0; ; await pause(probe.periodSeconds * 1_000)) {
-    failures = (await answers(running.address, probe)) ? 0 : failures + 1;
+    failures = (await responses(running.address, probe)) ? 0 : failures + 1;
     if (running.terminating) return;
     if (failures === 0 || failures === probe.failureThreshold) tell(failures === 0);
   }
 }
 
-function answers(address: string, { httpGet, timeoutSeconds }: Probe): Promise<boolean> {
+function responses(address: string, { httpGet, timeoutSeconds }: Probe): Promise<boolean> {
   const options = { method: 'HEAD', signal: AbortSignal.timeout(timeoutSeconds * 1_000) };
   return fetch(`http://${address}:${httpGet.port}${httpGet.path}`, options).then(
     ({ ok }) => ok,

@@ -146,8 +146,8 @@ test('gives away who does not speak HTTP/1, unread', async () => {
   for (const hello of ['PRI * HTTP/2.0\r\n', '\x16\x03\x01']) {
     const socket = connect(shared.port, '127.0.0.1');
     socket.write(hello);
-    const [answer] = (await once(socket, 'data')) as [Buffer];
-    expect([seen.pop(), answer.toString()]).toEqual([hello, 'another way']);
+    const [response] = (await once(socket, 'data')) as [Buffer];
+    expect([seen.pop(), response.toString()]).toEqual([hello, 'another way']);
     socket.destroy();
   }
   const response = await fetch(`http://127.0.0.1:${shared.port}/livez`);

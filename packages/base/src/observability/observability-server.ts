@@ -43,7 +43,7 @@ export class ObservabilityServer {
     this.#server = createServer(
       { headersTimeout: REQUEST_TIMEOUT_MS, requestTimeout: REQUEST_TIMEOUT_MS },
       (request, response) => {
-        this.#answer(request, response).catch((error: unknown) => {
+        this.#respond(request, response).catch((error: unknown) => {
           options.logger.error({ error: errorText(error) }, 'metrics cannot be collected');
           if (!response.headersSent) response.writeHead(500);
           response.end();
@@ -116,7 +116,7 @@ export class ObservabilityServer {
     });
   }
 
-  async #answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
+  async #respond(request: IncomingMessage, response: ServerResponse): Promise<void> {
     if (request.method !== 'GET' && request.method !== 'HEAD') {
       send(response, 405, 'application/json', JSON.stringify({ error: 'only GET is allowed' }), {
         allow: 'GET, HEAD',

@@ -32,7 +32,7 @@ export const LIVE_SETTINGS: readonly Name[] = [
   'transactionPendingMax',
   'transactionParkedMax',
   'queryMessagesMax',
-  'queryAnswerBytesMax',
+  'queryResponseBytesMax',
   'traceScanBytesMax',
   'queriesMax',
 ];

@@ -138,8 +138,8 @@ async function ack(
   group: string,
   ...handles: readonly string[]
 ): Promise<readonly (string | null)[]> {
-  const answers = await service.receipts.ack(group, 'T', handles.map(target));
-  return answers.map((answer) => answer?.code ?? null);
+  const responses = await service.receipts.ack(group, 'T', handles.map(target));
+  return responses.map((response) => response?.code ?? null);
 }
 
 async function codeOf(promise: Promise<unknown>): Promise<string> {

@@ -103,20 +103,20 @@ class Load {
   }
 
   propose(...records: readonly ProposedRecord[]): readonly unknown[] {
-    let answer: readonly unknown[] | null = null;
+    let response: readonly unknown[] | null = null;
     this.node.hold = true;
     this.node.propose(
       new RecordsProposal(
         records,
         this.offsets,
-        (results) => (answer = results),
+        (results) => (response = results),
         (error) => {
           throw error;
         },
       ),
     );
     this.node.commit();
-    return answer!;
+    return response!;
   }
 
   command(command: Command): unknown {

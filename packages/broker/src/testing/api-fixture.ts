@@ -110,7 +110,7 @@ export function callContext(
     deadlineMs,
     peer: '10.0.0.9:5',
     signal,
-    watchAnswer: () => undefined,
+    watchResponse: () => undefined,
     sendInitialMetadata: () => undefined,
   };
 }

@@ -127,8 +127,8 @@ export class ServiceFixture {
 
   async ack(group: string, ...handles: readonly string[]): Promise<readonly (string | null)[]> {
     const targets = handles.map((receiptHandle) => ({ messageId: 'x', receiptHandle }));
-    const answers = await this.service.receipts.ack(group, 'T', targets);
-    return answers.map((answer) => answer?.code ?? null);
+    const responses = await this.service.receipts.ack(group, 'T', targets);
+    return responses.map((response) => response?.code ?? null);
   }
 }
 

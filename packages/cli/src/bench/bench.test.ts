@@ -109,7 +109,7 @@ describe('runLoad', () => {
     await jest.advanceTimersByTimeAsync(0);
     expect(intended).toEqual([0, 1, 2]);
     await jest.advanceTimersByTimeAsync(600);
-    for (const answer of waiting.splice(0)) answer();
+    for (const respond of waiting.splice(0)) respond();
     expect(await load).toBe(597);
   });
 

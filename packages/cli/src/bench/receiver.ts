@@ -61,10 +61,10 @@ export class BenchReceiver {
       attemptId: null,
     });
     try {
-      const answer = await core.rpc.receive(broker.addresses, request, this.#pollMs, signal);
-      if (answer.status.code === statusCode.MESSAGE_NOT_FOUND) return NOTHING;
-      if (!isOk(answer.status)) throw statusToError(answer.status);
-      return { broker, messages: answer.messages };
+      const response = await core.rpc.receive(broker.addresses, request, this.#pollMs, signal);
+      if (response.status.code === statusCode.MESSAGE_NOT_FOUND) return NOTHING;
+      if (!isOk(response.status)) throw statusToError(response.status);
+      return { broker, messages: response.messages };
     } catch (error) {
       if (signal.aborted) throw error;
       core.routes.refresh(topic);

@@ -35,7 +35,7 @@ export const clientListCommand: Command = {
     if (options.flag('json')) return printJson(output, { ...all, clients, more });
     const heads = ['CLIENT', 'TYPE', 'SDK', 'ADDRESS', 'GROUP', 'TOPIC', 'HELD', 'FOR', 'FILTER'];
     for (const line of table(heads, clients.flatMap(rowsOf))) output.data(line);
-    for (const sentence of all.unanswered) output.note(sentence);
+    for (const sentence of all.outstanding) output.note(sentence);
     if (more)
       output.note('there are more clients: raise --limit, or choose with --group or --topic');
     return 0;

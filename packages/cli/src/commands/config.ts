@@ -25,7 +25,7 @@ export const configListCommand: Command = {
       value,
     ]);
     for (const line of table(['SETTING', 'FROM', 'BROKERS', 'VALUE'], rows)) output.data(line);
-    for (const sentence of found.unanswered) output.note(sentence);
+    for (const sentence of found.outstanding) output.note(sentence);
     return 0;
   },
 };

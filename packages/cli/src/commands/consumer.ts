@@ -164,12 +164,12 @@ export const consumerStackCommand: Command = {
   ],
   run: async ({ options, output }) => {
     const input = memberOf(options);
-    const answer = await withAdmin(options, (admin) => admin.memberStack(input));
-    const { clientId, stack } = answer;
+    const response = await withAdmin(options, (admin) => admin.memberStack(input));
+    const { clientId, stack } = response;
     if (options.flag('json')) return printJson(output, { group: input.group, clientId, stack });
     // Tabs begin the lines of a Java stack.
     for (const line of stack.split(/\r?\n/)) output.data(printable(line.replaceAll('\t', '    ')));
-    noteOthers(output, answer);
+    noteOthers(output, response);
     return 0;
   },
 };

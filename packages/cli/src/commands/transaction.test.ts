@@ -34,13 +34,13 @@ jest.mock('../connection.js', () => ({
   ...jest.requireActual<object>('../connection.js'),
   withAdmin: (_: unknown, work: (client: unknown) => Promise<unknown>) =>
     work({
-      transaction: (...values: unknown[]) => answer(['get', ...values], [parked]),
-      transactions: (...values: unknown[]) => answer(['list', ...values], [parked]),
-      resumeTransactions: (...values: unknown[]) => answer(['resume', ...values], resumed),
+      transaction: (...values: unknown[]) => respond(['get', ...values], [parked]),
+      transactions: (...values: unknown[]) => respond(['list', ...values], [parked]),
+      resumeTransactions: (...values: unknown[]) => respond(['resume', ...values], resumed),
     }),
 }));
 
-function answer(call: unknown[], value: unknown): Promise<unknown> {
+function respond(call: unknown[], value: unknown): Promise<unknown> {
   calls.push(call);
   return Promise.resolve(value);
 }

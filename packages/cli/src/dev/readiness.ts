@@ -12,7 +12,7 @@ interface GroupSight {
 }
 
 const PROBE_TIMEOUT_MS = 1_000;
-const ANSWER_BYTES_MAX = 1024 * 1024;
+const RESPONSE_BYTES_MAX = 1024 * 1024;
 
 /**
  * Whether the cluster serves: every group has a leader that all its replicas are registered with, and every broker
@@ -65,10 +65,10 @@ function whyUnready(broker: NodePlan): Promise<string | null> {
 function askNameServer(address: string): Promise<readonly GroupSight[] | null> {
   return new Promise((resolve) => {
     const session = connect(`http://${address}`);
-    const finish = (answer: readonly GroupSight[] | null): void => {
+    const finish = (response: readonly GroupSight[] | null): void => {
       clearTimeout(timer);
       session.destroy();
-      resolve(answer);
+      resolve(response);
     };
     const timer = setTimeout(() => finish(null), PROBE_TIMEOUT_MS);
     session.once('error', () => finish(null));
@@ -82,7 +82,7 @@ function askNameServer(address: string): Promise<readonly GroupSight[] | null> {
     let size = 0;
     stream.on('data', (part: Buffer) => {
       size += part.length;
-      if (size > ANSWER_BYTES_MAX) finish(null);
+      if (size > RESPONSE_BYTES_MAX) finish(null);
       else parts.push(part);
     });
     stream.once('error', () => finish(null));

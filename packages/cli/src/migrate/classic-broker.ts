@@ -1,8 +1,8 @@
 import { isMqError, MqError } from '@raftmq/base';
 import {
-  answerCode,
+  responseCode,
   decodeStoredMessage,
-  fieldsAnswer,
+  fieldsResponse,
   requestCode,
   storedSizeBytes,
   TOOLS_GROUP,
@@ -17,7 +17,7 @@ const NAMESERVER_TIMEOUT_MS = 5_000;
 /** The `sysFlag` of a pull that brings its own filter, commits nothing and does not wait. */
 const PULL_ONLY = 4;
 
-type Fields = Parameters<typeof fieldsAnswer>[0];
+type Fields = Parameters<typeof fieldsResponse>[0];
 
 export interface Queue {
   readonly topic: string;
@@ -53,15 +53,15 @@ export class ClassicBroker {
     [first, ...others]: readonly string[],
   ): Promise<ClassicBroker[]> {
     try {
-      const answer = await client.ask(
+      const response = await client.invoke(
         first ?? '',
         { code: requestCode.GET_BROKER_CLUSTER_INFO },
         NAMESERVER_TIMEOUT_MS,
       );
-      if (answer.code !== answerCode.SUCCESS)
-        throw new MqError('CONFIG_INVALID', `${first} is no NameServer: ${answer.remark}`);
+      if (response.code !== responseCode.SUCCESS)
+        throw new MqError('CONFIG_INVALID', `${first} is no NameServer: ${response.remark}`);
       return Object.values(
-        bodyOf<{ brokerAddrTable: Record<string, BrokerData> }>(answer).brokerAddrTable,
+        bodyOf<{ brokerAddrTable: Record<string, BrokerData> }>(response).brokerAddrTable,
       )
         .map((data) => new ClassicBroker(client, data))
         .sort((a, b) => (a.name < b.name ? -1 : 1));
@@ -76,15 +76,15 @@ export class ClassicBroker {
     fields: Fields,
     { body = Buffer.alloc(0), accepted = [] }: Request = {},
   ): Promise<Frame> {
-    const answer = await this.#client.ask(
+    const response = await this.#client.invoke(
       this.#address,
-      { ...fieldsAnswer(fields), code: requestCode[name], body },
+      { ...fieldsResponse(fields), code: requestCode[name], body },
       TIMEOUT_MS,
     );
-    if (answer.code === answerCode.SUCCESS || accepted.includes(answer.code)) return answer;
+    if (response.code === responseCode.SUCCESS || accepted.includes(response.code)) return response;
     throw new MqError(
       'PRECONDITION_FAILED',
-      `${this.name} at ${this.#address} refuses ${name}: ${answer.remark} (code ${answer.code})`,
+      `${this.name} at ${this.#address} refuses ${name}: ${response.remark} (code ${response.code})`,
     );
   }
 
@@ -99,12 +99,12 @@ export class ClassicBroker {
 
   /** null = the group has none there. */
   async committedOffset(consumerGroup: string, queue: Queue): Promise<number | null> {
-    const answer = await this.call(
+    const response = await this.call(
       'QUERY_CONSUMER_OFFSET',
       { consumerGroup, ...queue, setZeroIfNotFound: false },
-      { accepted: [answerCode.QUERY_NOT_FOUND] },
+      { accepted: [responseCode.QUERY_NOT_FOUND] },
     );
-    return answer.code === answerCode.SUCCESS ? offsetIn(answer) : null;
+    return response.code === responseCode.SUCCESS ? offsetIn(response) : null;
   }
 
   /** Groups that have offsets in a topic, or members that read it. */
@@ -131,9 +131,9 @@ export class ClassicBroker {
       { ...queue, ...all, ...how, queueOffset, maxMsgNums },
       {
         accepted: [
-          answerCode.PULL_NOT_FOUND,
-          answerCode.PULL_RETRY_IMMEDIATELY,
-          answerCode.PULL_OFFSET_MOVED,
+          responseCode.PULL_NOT_FOUND,
+          responseCode.PULL_RETRY_IMMEDIATELY,
+          responseCode.PULL_OFFSET_MOVED,
         ],
       },
     );

@@ -1,4 +1,4 @@
-import { answerCode, retryTopic } from '@raftmq/protocol';
+import { responseCode, retryTopic } from '@raftmq/protocol';
 import { queuesOf, type Catalogue } from './catalogue.js';
 import { type ClassicBroker, type Queue } from './classic-broker.js';
 
@@ -47,9 +47,9 @@ export async function hasMembers(broker: ClassicBroker, consumerGroup: string): 
   const { code, body } = await broker.call(
     'GET_CONSUMER_CONNECTION_LIST',
     { consumerGroup },
-    { accepted: [answerCode.CONSUMER_NOT_ONLINE] },
+    { accepted: [responseCode.CONSUMER_NOT_ONLINE] },
   );
-  return code === answerCode.SUCCESS && body.includes('"clientAddr"');
+  return code === responseCode.SUCCESS && body.includes('"clientAddr"');
 }
 
 /** They lie in `%RETRY%group_topic` or `%RETRY%group+topic`, for which RaftMQ has no use. */

@@ -80,13 +80,13 @@ export class AdminCalls {
     let groups = await this.groups();
     let names = new Set(groups.map(({ group }) => group));
     for (const group of groups) {
-      const answer = await this.unary<WireBrokerGroups>(
+      const response = await this.unary<WireBrokerGroups>(
         leaderFirst(group),
         'ListBrokerGroups',
         {},
       ).catch(() => null);
-      if (answer === null) continue;
-      let absent = answer.groups.filter(({ name }) => !names.has(name));
+      if (response === null) continue;
+      let absent = response.groups.filter(({ name }) => !names.has(name));
       if (this.#namesrv === null) {
         // None of its brokers was named to this client: it may well be up.
         const addresses = absent.flatMap(({ replicas }) => replicas.map((one) => one.grpcAddress));
@@ -95,7 +95,7 @@ export class AdminCalls {
         names = new Set(groups.map((one) => one.group));
         absent = absent.filter(({ name }) => !names.has(name));
       }
-      const down = absent.map(({ name, replicas }) => downGroup(answer.cluster, name, replicas));
+      const down = absent.map(({ name, replicas }) => downGroup(response.cluster, name, replicas));
       return [...groups, ...down].sort((a, b) => (a.group < b.group ? -1 : 1));
     }
     return groups;
@@ -109,10 +109,10 @@ export class AdminCalls {
       addresses.map(async (address) => {
         try {
           const request = { withoutDigest: true };
-          const answer = await this.unaryAt<WireRaftStatus>(address, 'GetRaftStatus', request);
-          const before = found.get(answer.group);
-          if (before === undefined || answer.term > before.term) {
-            found.set(answer.group, groupOf(answer, address));
+          const response = await this.unaryAt<WireRaftStatus>(address, 'GetRaftStatus', request);
+          const before = found.get(response.group);
+          if (before === undefined || response.term > before.term) {
+            found.set(response.group, groupOf(response, address));
           }
         } catch (error) {
           failure = error;
@@ -161,17 +161,17 @@ export class AdminCalls {
     absent: MqError['code'],
     brokerGroup?: string,
     timeoutMs?: number,
-  ): Promise<readonly { readonly group: string; readonly answer: T }[]> {
+  ): Promise<readonly { readonly group: string; readonly response: T }[]> {
     const groups = await this.selected(brokerGroup);
-    const answers = await Promise.all(
+    const responses = await Promise.all(
       groups.map(async (group) => {
-        const answer = await this.unary<T>(leaderFirst(group), method, request, timeoutMs);
-        const failure = resultError(answer.result);
+        const response = await this.unary<T>(leaderFirst(group), method, request, timeoutMs);
+        const failure = resultError(response.result);
         if (failure !== null && failure.code !== absent) throw failure;
-        return { group: group.group, answer, failure };
+        return { group: group.group, response, failure };
       }),
     );
-    return answers.filter((answer) => answer.failure === null);
+    return responses.filter((response) => response.failure === null);
   }
 
   /** All broker groups, or the one of that name. @throws MqError BAD_REQUEST when it is not known */

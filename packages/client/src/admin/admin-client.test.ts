@@ -47,10 +47,10 @@ class FakeCluster {
   }
 
   #admin(nodeId: number): ProtoHandlers {
-    const record = (method: string, answer: () => object) => ({
+    const record = (method: string, respond: () => object) => ({
       unary: (request: object) => {
         this.requests.push({ method, nodeId, request });
-        return answer();
+        return respond();
       },
     });
     return {

@@ -143,8 +143,8 @@ export class AdminClient {
       { name },
       'TOPIC_NOT_FOUND',
     );
-    return perGroup.flatMap(({ group, answer }) =>
-      answer.topics.map((entry) => ({
+    return perGroup.flatMap(({ group, response }) =>
+      response.topics.map((entry) => ({
         brokerGroup: group,
         topic: { ...entry.topic, type: parseTopicType(entry.topic.type) ?? 'NORMAL' },
         queues: [...entry.queues].sort((a, b) => a.queueId - b.queueId),
@@ -176,8 +176,8 @@ export class AdminClient {
       { name },
       'CONSUMER_GROUP_NOT_FOUND',
     );
-    return perGroup.flatMap(({ group, answer }) =>
-      answer.groups.map((entry) => ({
+    return perGroup.flatMap(({ group, response }) =>
+      response.groups.map((entry) => ({
         brokerGroup: group,
         group: groupFromWire(entry.group),
         progress: [...entry.progress].sort(
@@ -219,12 +219,12 @@ export class AdminClient {
     readonly transactionId?: string;
   }): Promise<number> {
     const { topic = '', transactionId = '' } = filter;
-    const answers = await this.#calls.askAll<WireResumed>(
+    const responses = await this.#calls.askAll<WireResumed>(
       'ResumeTransactions',
       { topic, transactionId },
       'INVALID_TRANSACTION_ID',
     );
-    return answers.reduce((sum, { answer }) => sum + answer.count, 0);
+    return responses.reduce((sum, { response }) => sum + response.count, 0);
   }
 
   async #transactions(method: string, request: object): Promise<readonly TransactionInfo[]> {
@@ -233,8 +233,8 @@ export class AdminClient {
       request,
       'INVALID_TRANSACTION_ID',
     );
-    const found = perGroup.flatMap(({ group, answer }) =>
-      answer.transactions.map((entry) => ({
+    const found = perGroup.flatMap(({ group, response }) =>
+      response.transactions.map((entry) => ({
         brokerGroup: group,
         ...entry,
         nextCheckAtMs: entry.nextCheckAtMs === 0 ? null : entry.nextCheckAtMs,
@@ -264,20 +264,20 @@ export class AdminClient {
     const done: ResetQueue[] = [];
     let absent: MqError | null = null;
     for (const broker of brokers) {
-      const answer = await this.#calls.unary<WireResetOffset>(
+      const response = await this.#calls.unary<WireResetOffset>(
         leaderFirst(broker),
         'ResetOffset',
         wire,
         CHANGE_TIMEOUT_MS,
       );
-      const failure = resultError(answer.result);
+      const failure = resultError(response.result);
       // A group reads a topic of several broker groups at those it has polled, and exists nowhere else.
       if (failure?.code === 'CONSUMER_GROUP_NOT_FOUND' || failure?.code === 'TOPIC_NOT_FOUND') {
         absent = failure;
         continue;
       }
       if (failure !== null) throw failure;
-      for (const queue of answer.queues) done.push({ brokerGroup: broker.group, ...queue });
+      for (const queue of response.queues) done.push({ brokerGroup: broker.group, ...queue });
     }
     if (done.length === 0 && absent !== null) throw absent;
     return done;
@@ -294,21 +294,21 @@ export class AdminClient {
     for (const broker of brokers) {
       let fromOffset = 0;
       for (;;) {
-        const answer = await this.#calls.unary<WireListDeadLetters>(
+        const response = await this.#calls.unary<WireListDeadLetters>(
           leaderFirst(broker),
           'ListDeadLetters',
           { group, fromOffset, countMax: LETTERS_PER_PAGE },
         );
-        const failure = resultError(answer.result);
+        const failure = resultError(response.result);
         if (failure?.code === 'CONSUMER_GROUP_NOT_FOUND') {
           absent = failure;
           break;
         }
         if (failure !== null) throw failure;
         found = true;
-        for (const letter of answer.letters) yield { brokerGroup: broker.group, ...letter };
-        fromOffset = answer.nextOffset;
-        if (fromOffset >= answer.endOffset) break;
+        for (const letter of response.letters) yield { brokerGroup: broker.group, ...letter };
+        fromOffset = response.nextOffset;
+        if (fromOffset >= response.endOffset) break;
       }
     }
     if (!found && absent !== null) throw absent;
@@ -327,14 +327,14 @@ export class AdminClient {
     const [broker] = await this.#calls.selected(brokerGroup);
     const outcomes: ResendOutcome[] = [];
     for (let at = 0; at < offsets.length; at += RESENDS_PER_CALL) {
-      const answer = await this.#calls.unary<WireResendDeadLetters>(
+      const response = await this.#calls.unary<WireResendDeadLetters>(
         leaderFirst(broker!),
         'ResendDeadLetters',
         { group, offsets: offsets.slice(at, at + RESENDS_PER_CALL) },
         CHANGE_TIMEOUT_MS,
       );
-      checkResult(answer.result);
-      for (const { queueOffset, code, message, sent } of answer.outcomes)
+      checkResult(response.result);
+      for (const { queueOffset, code, message, sent } of response.outcomes)
         outcomes.push({ queueOffset, error: resultError({ code, message }), sent });
     }
     return outcomes;
@@ -430,18 +430,18 @@ export class AdminClient {
     const addresses = new Map(
       group.replicas.map((replica) => [replica.nodeId, replica.grpcAddress]),
     );
-    const answers = new Map<number, WireRaftStatus>();
+    const responses = new Map<number, WireRaftStatus>();
     const ask = async (id: number, address: string): Promise<void> => {
       try {
-        const answer = await this.#calls.unaryAt<WireRaftStatus>(address, 'GetRaftStatus', {});
-        if (answer.nodeId === id) answers.set(id, answer);
+        const response = await this.#calls.unaryAt<WireRaftStatus>(address, 'GetRaftStatus', {});
+        if (response.nodeId === id) responses.set(id, response);
       } catch (error) {
         if (!isTransportFailure(error)) throw callFailure(error);
       }
     };
     await Promise.all([...addresses].map(([id, address]) => ask(id, address)));
     // A replica that is down left the NameServer's list; its peers know it.
-    const configured = bestInformed(answers)?.replicas ?? [];
+    const configured = bestInformed(responses)?.replicas ?? [];
     const missing = new Map(
       configured
         .filter(({ nodeId, grpcAddress }) => !addresses.has(nodeId) && grpcAddress !== '')
@@ -451,12 +451,12 @@ export class AdminClient {
     const ids = new Set([
       ...addresses.keys(),
       ...missing.keys(),
-      ...(bestInformed(answers)?.voters ?? []),
+      ...(bestInformed(responses)?.voters ?? []),
     ]);
     return summarize(
       group,
       [...ids].sort((a, b) => a - b),
-      answers,
+      responses,
     );
   }
 }

@@ -1,5 +1,5 @@
 import { clientType } from '@raftmq/protocol';
-import { type ReplicaAnswer, unanswered } from './every-replica.js';
+import { type ReplicaResponse, outstanding } from './every-replica.js';
 
 interface ClientTopic {
   readonly topic: string;
@@ -30,7 +30,7 @@ export interface ConnectedClients {
   /** The limit was reached: clients are missing, and so may be what some replica knows of those here. */
   readonly more: boolean;
   /** Replicas whose clients are missing, a sentence each. */
-  readonly unanswered: readonly string[];
+  readonly outstanding: readonly string[];
 }
 
 export interface WireClients {
@@ -40,15 +40,15 @@ export interface WireClients {
 
 /** Each client once, out of what the replicas know of it. */
 export function mergeClients(
-  replicas: readonly ReplicaAnswer<WireClients>[],
+  replicas: readonly ReplicaResponse<WireClients>[],
   countMax: number,
 ): ConnectedClients {
   const merged = new Map<string, WireClients['clients'][number]>();
   // Leaders first: they see the filter of each call, the others only what a client declared.
-  const leads = ({ status }: ReplicaAnswer<WireClients>): number =>
+  const leads = ({ status }: ReplicaResponse<WireClients>): number =>
     Number(status?.role === 'leader');
-  for (const { answer } of [...replicas].sort((a, b) => leads(b) - leads(a))) {
-    for (const client of answer?.clients ?? []) {
+  for (const { response } of [...replicas].sort((a, b) => leads(b) - leads(a))) {
+    for (const client of response?.clients ?? []) {
       const before = merged.get(client.clientId) ?? { ...client, topics: [] };
       merged.set(client.clientId, {
         ...(before.sdk === '' ? client : before),
@@ -69,8 +69,8 @@ export function mergeClients(
     .sort((a, b) => heldBy(b) - heldBy(a) || (a.clientId < b.clientId ? -1 : 1));
   return {
     clients: clients.slice(0, countMax),
-    more: clients.length > countMax || replicas.some(({ answer }) => answer?.more),
-    unanswered: unanswered(replicas),
+    more: clients.length > countMax || replicas.some(({ response }) => response?.more),
+    outstanding: outstanding(replicas),
   };
 }
 

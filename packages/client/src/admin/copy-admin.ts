@@ -23,13 +23,13 @@ export class ReplicaCopy {
    */
   async *state(throughIndex: number): AsyncGenerator<Buffer, void, void> {
     try {
-      const answers = this.#calls.streamAt<{ result: WireAdminResult; block: Buffer }>(
+      const responses = this.#calls.streamAt<{ result: WireAdminResult; block: Buffer }>(
         this.#address,
         'CopyState',
         { throughIndex },
         STATE_TIMEOUT_MS,
       );
-      for await (const { result, block } of answers) {
+      for await (const { result, block } of responses) {
         checkResult(result);
         yield block;
       }

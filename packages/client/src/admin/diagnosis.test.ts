@@ -1,15 +1,15 @@
 import { expect, test } from '@jest/globals';
 import { diagnose, type WireHealth } from './diagnosis.js';
-import { type ReplicaAnswer } from './every-replica.js';
+import { type ReplicaResponse } from './every-replica.js';
 import { type WireRaftStatus } from './wire.js';
 
-const replica = (nodeId: number, health: Partial<WireHealth>): ReplicaAnswer<WireHealth> => ({
+const replica = (nodeId: number, health: Partial<WireHealth>): ReplicaResponse<WireHealth> => ({
   brokerGroup: 'a',
   nodeId,
   address: '',
   failure: '',
   status: { leaderId: 0 } as WireRaftStatus,
-  answer: { findings: [], leaderChanges: [], nowMs: 1_000, ...health },
+  response: { findings: [], leaderChanges: [], nowMs: 1_000, ...health },
 });
 const change = {
   term: 5,
@@ -48,7 +48,7 @@ test('the gravest comes first, and once; a replica that does not say how it is i
   });
   expect(
     diagnose([
-      [replica(0, full(true)), replica(1, full(false)), { ...replica(2, {}), answer: null }],
+      [replica(0, full(true)), replica(1, full(false)), { ...replica(2, {}), response: null }],
     ]),
   ).toMatchObject({
     verdict: 'failing',

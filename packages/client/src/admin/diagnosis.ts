@@ -1,4 +1,4 @@
-import { type ReplicaAnswer } from './every-replica.js';
+import { type ReplicaResponse } from './every-replica.js';
 
 /** Something that is wrong. */
 export interface Finding {
@@ -44,7 +44,7 @@ export interface WireHealth {
   readonly nowMs: number;
 }
 
-type Replicas = readonly ReplicaAnswer<WireHealth>[];
+type Replicas = readonly ReplicaResponse<WireHealth>[];
 
 /** Each explains more than those before: followers found silent a leader which knows that it stood still. */
 const CAUSES = [
@@ -95,8 +95,8 @@ function* ofGroup(replicas: Replicas): Iterable<Finding> {
         down.length === 0 ? 'check that they reach each other at their Raft ports' : start + forget,
     };
   }
-  for (const { nodeId, address, status, answer, failure } of replicas) {
-    if (answer !== null) continue;
+  for (const { nodeId, address, status, response, failure } of replicas) {
+    if (response !== null) continue;
     const one = { brokerGroup, nodeIds: [nodeId], failing: false };
     yield status === null
       ? {
@@ -113,7 +113,7 @@ function* ofGroup(replicas: Replicas): Iterable<Finding> {
         };
   }
   const sinceMs =
-    Math.max(...replicas.map(({ answer }) => answer?.nowMs ?? 0)) - UNSTEADY_WINDOW_MS;
+    Math.max(...replicas.map(({ response }) => response?.nowMs ?? 0)) - UNSTEADY_WINDOW_MS;
   const unasked = leaderChanges(replicas).filter(
     ({ cause, electedAtMs }) =>
       electedAtMs > sinceMs && cause !== 'start' && cause !== 'handed-over',
@@ -132,8 +132,8 @@ function* ofGroup(replicas: Replicas): Iterable<Finding> {
 /** What several replicas say alike is said once. */
 function ofReplicas(replicas: Replicas): Iterable<Finding> {
   const found = new Map<string, Finding>();
-  for (const { brokerGroup, nodeId, answer } of replicas) {
-    for (const finding of answer?.findings ?? []) {
+  for (const { brokerGroup, nodeId, response } of replicas) {
+    for (const finding of response?.findings ?? []) {
       const { nodeIds = [], failing = false } = found.get(finding.what) ?? {};
       found.set(finding.what, {
         ...finding,
@@ -148,8 +148,8 @@ function ofReplicas(replicas: Replicas): Iterable<Finding> {
 
 /** One for each term: the times of the replica that knew first, and the cause that explains most. */
 function leaderChanges(replicas: Replicas): readonly LeaderChange[] {
-  const seen = replicas.flatMap(({ brokerGroup, answer }) =>
-    (answer?.leaderChanges ?? []).map((change) => ({ brokerGroup, ...change })),
+  const seen = replicas.flatMap(({ brokerGroup, response }) =>
+    (response?.leaderChanges ?? []).map((change) => ({ brokerGroup, ...change })),
   );
   return [...new Set(seen.map(({ term }) => term))].map((term) => {
     const ofTerm = seen.filter((change) => change.term === term);

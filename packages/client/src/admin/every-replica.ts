@@ -4,31 +4,31 @@ import { type GroupInfo } from './model.js';
 import { type WireRaftStatus } from './wire.js';
 
 /** What one replica said. */
-export interface ReplicaAnswer<T> {
+export interface ReplicaResponse<T> {
   readonly brokerGroup: string;
   readonly nodeId: number;
   readonly address: string;
   /** null = it is not there. */
   readonly status: WireRaftStatus | null;
   /** null = there is none, and `failure` says why. */
-  readonly answer: T | null;
+  readonly response: T | null;
   readonly failure: string;
 }
 
-const ANSWER_TIMEOUT_MS = 10_000;
+const RESPONSE_TIMEOUT_MS = 10_000;
 
 /** Asks each replica of each broker group, also those that no NameServer lists. @returns by broker group, then by node id */
 export async function askEveryReplica<T extends object>(
   calls: AdminCalls,
   method: string,
   request: object,
-): Promise<readonly (readonly ReplicaAnswer<T>[])[]> {
+): Promise<readonly (readonly ReplicaResponse<T>[])[]> {
   const ask = async (
     brokerGroup: string,
     nodeId: number,
     address: string,
-  ): Promise<ReplicaAnswer<T>> => {
-    const replica = { brokerGroup, nodeId, address, status: null, answer: null, failure: '' };
+  ): Promise<ReplicaResponse<T>> => {
+    const replica = { brokerGroup, nodeId, address, status: null, response: null, failure: '' };
     let status: WireRaftStatus | null = null;
     try {
       status = await calls.unaryAt<WireRaftStatus>(address, 'GetRaftStatus', {
@@ -39,13 +39,13 @@ export async function askEveryReplica<T extends object>(
       return {
         ...replica,
         status,
-        answer: await calls.unaryAt<T>(address, method, request, ANSWER_TIMEOUT_MS),
+        response: await calls.unaryAt<T>(address, method, request, RESPONSE_TIMEOUT_MS),
       };
     } catch (error) {
       return { ...replica, status, failure: callFailure(error).message };
     }
   };
-  const askGroup = async ({ group, replicas }: GroupInfo): Promise<ReplicaAnswer<T>[]> => {
+  const askGroup = async ({ group, replicas }: GroupInfo): Promise<ReplicaResponse<T>[]> => {
     const listed = await Promise.all(
       replicas.map((one) => ask(group, one.nodeId, one.grpcAddress)),
     );
@@ -62,8 +62,8 @@ export async function askEveryReplica<T extends object>(
 }
 
 /** Who gave no answer, and why: a sentence each. */
-export function unanswered(replicas: readonly ReplicaAnswer<object>[]): readonly string[] {
+export function outstanding(replicas: readonly ReplicaResponse<object>[]): readonly string[] {
   return replicas
-    .filter(({ answer }) => answer === null)
+    .filter(({ response }) => response === null)
     .map((one) => `replica ${one.nodeId} of ${one.brokerGroup} gave no answer: ${one.failure}`);
 }

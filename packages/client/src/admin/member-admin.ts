@@ -36,7 +36,7 @@ export interface MemberStack {
   readonly clientIds: readonly string[];
 }
 
-const ANSWER_TIMEOUT_MS = 10_000;
+const RESPONSE_TIMEOUT_MS = 10_000;
 /** What finding the message and the member may take beside the client. */
 const WAY_MS = 5_000;
 
@@ -61,12 +61,12 @@ export class MemberAdmin {
   async #ask<T extends object>(
     method: string,
     request: object,
-    { group, clientId = '', timeoutMs = ANSWER_TIMEOUT_MS }: MemberChoice,
+    { group, clientId = '', timeoutMs = RESPONSE_TIMEOUT_MS }: MemberChoice,
     absent: MqError['code'],
   ): Promise<T> {
     let failure: MqError | null = null;
     for (const broker of await this.#calls.groups()) {
-      const { result, ...answer } = await this.#calls.unary<
+      const { result, ...response } = await this.#calls.unary<
         T & { readonly result: WireAdminResult | null }
       >(
         leaderFirst(broker),
@@ -75,7 +75,7 @@ export class MemberAdmin {
         timeoutMs + WAY_MS,
       );
       failure = resultError(result);
-      if (failure === null) return answer as unknown as T;
+      if (failure === null) return response as unknown as T;
       if (failure.code !== absent) throw failure;
     }
     throw failure!;

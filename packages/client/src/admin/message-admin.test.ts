@@ -9,7 +9,7 @@ interface Asked {
 }
 
 /** Groups a and b, which answer what the test says. */
-function adminOf(answer: (asked: Asked, group: string) => object): {
+function adminOf(respond: (asked: Asked, group: string) => object): {
   readonly admin: MessageAdmin;
   readonly asked: Asked[];
 } {
@@ -18,7 +18,7 @@ function adminOf(answer: (asked: Asked, group: string) => object): {
     const call = { method, request: request as Record<string, unknown>, group };
     asked.push(call);
     const groups = group === undefined ? ['a', 'b'] : [group];
-    return Promise.resolve(groups.map((name) => ({ group: name, answer: answer(call, name) })));
+    return Promise.resolve(groups.map((name) => ({ group: name, response: respond(call, name) })));
   }) as unknown as AskGroups;
   return { admin: new MessageAdmin(ask), asked };
 }

@@ -18,7 +18,7 @@ export type AskGroups = <T extends { readonly result: WireAdminResult | null }>(
   request: object,
   absent: MqError['code'],
   brokerGroup?: string,
-) => Promise<readonly { readonly group: string; readonly answer: T }[]>;
+) => Promise<readonly { readonly group: string; readonly response: T }[]>;
 
 type WireMessage = Omit<
   FoundMessage,
@@ -60,11 +60,11 @@ export class MessageAdmin {
 
   async find(messageId: string, topic: string, bodySizeMax: number): Promise<FoundMessages> {
     const request = { messageId, topic, bodySizeMax };
-    const answers = await this.#ask<WireMessages>('GetMessage', request, 'TOPIC_NOT_FOUND');
-    const messages = answers.flatMap(({ group, answer }) =>
-      answer.messages.map((message) => foundMessage(message, group)),
+    const responses = await this.#ask<WireMessages>('GetMessage', request, 'TOPIC_NOT_FOUND');
+    const messages = responses.flatMap(({ group, response }) =>
+      response.messages.map((message) => foundMessage(message, group)),
     );
-    return { messages: messages.sort(byStoreTime), more: false, missingBytes: missing(answers) };
+    return { messages: messages.sort(byStoreTime), more: false, missingBytes: missing(responses) };
   }
 
   async query(input: QueryMessagesInput): Promise<FoundMessages> {
@@ -91,20 +91,20 @@ export class MessageAdmin {
       countMax: count,
       bodySizeMax: input.bodySizeMax ?? BODY_SIZE_MAX,
     };
-    const answers = await this.#ask<WireMessages>(
+    const responses = await this.#ask<WireMessages>(
       'ListMessages',
       request,
       'TOPIC_NOT_FOUND',
       input.brokerGroup,
     );
-    if (answers.length === 0) throw noTopic(input.topic);
-    const messages = answers
-      .flatMap(({ group, answer }) => answer.messages.map((one) => foundMessage(one, group)))
+    if (responses.length === 0) throw noTopic(input.topic);
+    const messages = responses
+      .flatMap(({ group, response }) => response.messages.map((one) => foundMessage(one, group)))
       .sort(byStoreTime);
     const newest = start.kind === 'newest';
     return {
       messages: newest ? messages.slice(-count) : messages.slice(0, count),
-      more: messages.length > count || answers.some(({ answer }) => answer.nextPosition > 0),
+      more: messages.length > count || responses.some(({ response }) => response.nextPosition > 0),
       missingBytes: 0,
     };
   }
@@ -118,9 +118,9 @@ export class MessageAdmin {
   }
 
   async #groupsOf(topic: string): Promise<readonly string[]> {
-    const answers = await this.#ask('ListTopics', { name: topic }, 'TOPIC_NOT_FOUND');
-    if (answers.length === 0) throw noTopic(topic);
-    return answers.map(({ group }) => group);
+    const responses = await this.#ask('ListTopics', { name: topic }, 'TOPIC_NOT_FOUND');
+    if (responses.length === 0) throw noTopic(topic);
+    return responses.map(({ group }) => group);
   }
 
   async #queryGroup(input: QueryMessagesInput, group: string): Promise<FoundMessages> {
@@ -138,16 +138,16 @@ export class MessageAdmin {
         countMax: count - messages.length,
         bodySizeMax: input.bodySizeMax ?? BODY_SIZE_MAX,
       };
-      const answers = await this.#ask<WireMessages>(
+      const responses = await this.#ask<WireMessages>(
         'QueryMessages',
         request,
         'TOPIC_NOT_FOUND',
         group,
       );
-      for (const { answer } of answers)
-        messages.push(...answer.messages.map((message) => foundMessage(message, group)));
-      missingBytes = Math.max(missingBytes, missing(answers));
-      beforePosition = answers[0]?.answer.nextPosition ?? 0;
+      for (const { response } of responses)
+        messages.push(...response.messages.map((message) => foundMessage(message, group)));
+      missingBytes = Math.max(missingBytes, missing(responses));
+      beforePosition = responses[0]?.response.nextPosition ?? 0;
       if (beforePosition === 0) return { messages, more: false, missingBytes };
       if (messages.length >= count) break;
     }
@@ -171,10 +171,10 @@ export class MessageAdmin {
       );
       // Retention took it between the two calls.
       if (page === undefined) break;
-      for (const event of page.answer.events) events.push(numbered(event, attempts));
-      groups = page.answer.groups;
-      missingBytes = Math.max(missingBytes, page.answer.missingBytes);
-      fromPosition = page.answer.nextPosition;
+      for (const event of page.response.events) events.push(numbered(event, attempts));
+      groups = page.response.groups;
+      missingBytes = Math.max(missingBytes, page.response.missingBytes);
+      fromPosition = page.response.nextPosition;
       if (fromPosition === 0) break;
     }
     return {
@@ -244,8 +244,8 @@ export function byStoreTime(a: FoundMessage, b: FoundMessage): number {
   return a.position - b.position;
 }
 
-function missing(answers: readonly { readonly answer: WireMessages }[]): number {
-  return answers.reduce((sum, { answer }) => sum + answer.missingBytes, 0);
+function missing(responses: readonly { readonly response: WireMessages }[]): number {
+  return responses.reduce((sum, { response }) => sum + response.missingBytes, 0);
 }
 
 /** The failure of a search that found nothing, as honest as it can be. */

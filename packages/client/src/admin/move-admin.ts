@@ -79,13 +79,13 @@ export class GroupMove {
         `broker group ${group.group} is down; start it, or say "raftmq cluster forget ${group.group}" if it is gone for good`,
       );
     }
-    const answer = await this.#calls.unary<T & { result: WireAdminResult | null }>(
+    const response = await this.#calls.unary<T & { result: WireAdminResult | null }>(
       leaderFirst(group),
       method,
       request,
       CHANGE_TIMEOUT_MS,
     );
-    checkResult(answer.result);
-    return answer;
+    checkResult(response.result);
+    return response;
   }
 }

@@ -2,7 +2,7 @@ import { noTopic } from '@raftmq/protocol';
 import { type AdminCalls, CHANGE_TIMEOUT_MS, resultError } from './admin-calls.js';
 import { type ConnectedClients, mergeClients, type WireClients } from './connected-clients.js';
 import { diagnose, type Diagnosis, type WireHealth } from './diagnosis.js';
-import { askEveryReplica, unanswered } from './every-replica.js';
+import { askEveryReplica, outstanding } from './every-replica.js';
 import { type FoundMessage } from './message-model.js';
 import { MessageTail, type TailInput } from './message-tail.js';
 import { type TransactionInfo } from './model.js';
@@ -79,13 +79,13 @@ export class OperationsAdmin {
   /** The settings that brokers work with, by name; and who did not tell, a sentence each. */
   async settings(): Promise<{
     readonly settings: readonly SettingValue[];
-    readonly unanswered: readonly string[];
+    readonly outstanding: readonly string[];
   }> {
-    type Answer = { readonly settings: readonly Omit<SettingValue, 'replicas'>[] };
-    const replicas = (await askEveryReplica<Answer>(this.#calls, 'ListSettings', {})).flat();
+    type Response = { readonly settings: readonly Omit<SettingValue, 'replicas'>[] };
+    const replicas = (await askEveryReplica<Response>(this.#calls, 'ListSettings', {})).flat();
     const values = new Map<string, SettingValue>();
-    for (const { brokerGroup, nodeId, answer } of replicas) {
-      for (const setting of answer?.settings ?? []) {
+    for (const { brokerGroup, nodeId, response } of replicas) {
+      for (const setting of response?.settings ?? []) {
         const key = JSON.stringify(setting);
         values.set(key, {
           ...setting,
@@ -95,7 +95,7 @@ export class OperationsAdmin {
     }
     return {
       settings: [...values.values()].sort((a, b) => a.name.localeCompare(b.name)),
-      unanswered: unanswered(replicas),
+      outstanding: outstanding(replicas),
     };
   }
 
@@ -110,13 +110,13 @@ export class OperationsAdmin {
 
   /** @throws MqError TOPIC_NOT_FOUND */
   async topicStorage(topic: string): Promise<TopicStorage> {
-    const answers = await this.#askAbout<TopicStorage>('GetTopicStorage', { topic });
-    const { retentionMs, retentionBytes } = answers[0]!;
+    const responses = await this.#askAbout<TopicStorage>('GetTopicStorage', { topic });
+    const { retentionMs, retentionBytes } = responses[0]!;
     return {
       retentionMs,
       retentionBytes,
-      sizeBytes: answers.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0),
-      sizeEstimated: answers.some(({ sizeEstimated }) => sizeEstimated),
+      sizeBytes: responses.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0),
+      sizeEstimated: responses.some(({ sizeEstimated }) => sizeEstimated),
     };
   }
 
@@ -143,26 +143,26 @@ export class OperationsAdmin {
       .filter(({ isDown }) => isDown)
       .map(({ group }) => group);
     const request = { topic, beforeMs, dryRun };
-    const answers = await this.#askAbout<{ messages: number }>('PurgeTopic', request);
-    return { messages: answers.reduce((sum, { messages }) => sum + messages, 0), down };
+    const responses = await this.#askAbout<{ messages: number }>('PurgeTopic', request);
+    return { messages: responses.reduce((sum, { messages }) => sum + messages, 0), down };
   }
 
   /** The answers of all broker groups that have the topic, also of those that were not named to this client. */
   async #askAbout<T>(method: string, request: { readonly topic: string }): Promise<readonly T[]> {
-    const answers: T[] = [];
+    const responses: T[] = [];
     for (const group of await this.#calls.knownGroups()) {
       if (group.isDown) continue;
-      const answer = await this.#calls.unary<T & { result: WireAdminResult | null }>(
+      const response = await this.#calls.unary<T & { result: WireAdminResult | null }>(
         leaderFirst(group),
         method,
         request,
         CHANGE_TIMEOUT_MS,
       );
-      const failure = resultError(answer.result);
-      if (failure === null) answers.push(answer);
+      const failure = resultError(response.result);
+      if (failure === null) responses.push(response);
       else if (failure.code !== 'TOPIC_NOT_FOUND') throw failure;
     }
-    if (answers.length === 0) throw noTopic(request.topic);
-    return answers;
+    if (responses.length === 0) throw noTopic(request.topic);
+    return responses;
   }
 }

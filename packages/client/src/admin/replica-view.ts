@@ -50,26 +50,26 @@ export function leaderFirst(group: GroupInfo): readonly string[] {
 
 /** Whom to believe about the members: a replica that is behind may know those of long ago. */
 export function bestInformed(
-  answers: ReadonlyMap<number, WireRaftStatus>,
+  responses: ReadonlyMap<number, WireRaftStatus>,
 ): WireRaftStatus | undefined {
-  return [...answers.values()].sort((a, b) => b.commitIndex - a.commitIndex)[0];
+  return [...responses.values()].sort((a, b) => b.commitIndex - a.commitIndex)[0];
 }
 
 /** The newest term wins: a replica that was cut off may still believe in an older leader. */
 export function summarize(
   group: GroupInfo,
   ids: readonly number[],
-  answers: ReadonlyMap<number, WireRaftStatus>,
+  responses: ReadonlyMap<number, WireRaftStatus>,
 ): RaftGroupStatus {
   let term = -1;
   let leaderId = -1;
-  for (const answer of answers.values()) {
-    if (answer.term < term || (answer.term === term && answer.leaderId < 0)) continue;
-    term = answer.term;
-    leaderId = answer.leaderId;
+  for (const response of responses.values()) {
+    if (response.term < term || (response.term === term && response.leaderId < 0)) continue;
+    term = response.term;
+    leaderId = response.leaderId;
   }
-  if (answers.size === 0) ({ term, leaderId } = group);
-  const best = bestInformed(answers);
+  if (responses.size === 0) ({ term, leaderId } = group);
+  const best = bestInformed(responses);
   const isLearner = (id: number): boolean =>
     best !== undefined &&
     !best.voters.includes(id) &&
@@ -79,14 +79,14 @@ export function summarize(
     term,
     leader: leaderId,
     replicas: ids.map((id) => ({
-      ...replicaStatus(id, answers.get(id)),
+      ...replicaStatus(id, responses.get(id)),
       ...(isLearner(id) ? { learner: true as const } : {}),
     })),
   };
 }
 
-function replicaStatus(id: number, answer: WireRaftStatus | undefined): RaftReplicaStatus {
-  if (answer === undefined) {
+function replicaStatus(id: number, response: WireRaftStatus | undefined): RaftReplicaStatus {
+  if (response === undefined) {
     return {
       id,
       role: 'unknown',
@@ -97,7 +97,7 @@ function replicaStatus(id: number, answer: WireRaftStatus | undefined): RaftRepl
       digest: '',
     };
   }
-  const { role, lastIndex, commitIndex, appliedIndex, digest, recovery, installedBytes } = answer;
+  const { role, lastIndex, commitIndex, appliedIndex, digest, recovery, installedBytes } = response;
   return {
     id,
     role,

@@ -82,8 +82,8 @@ export class LiteSubscriptions {
     });
     // Any server passes it on to every broker group of the topic.
     const { rpc, accessAddresses } = this.#core;
-    const answer = await rpc.unary(accessAddresses, messagingPath.syncLiteSubscription, request);
-    const status = decodeStatusResponse(answer);
+    const response = await rpc.unary(accessAddresses, messagingPath.syncLiteSubscription, request);
+    const status = decodeStatusResponse(response);
     if (!isOk(status)) throw statusToError(status);
   }
 }

@@ -90,14 +90,14 @@ export class OffsetCalls {
       filterExpression: subscription.expression,
       longPollingMs: pollMs,
     });
-    const answer = await this.#core.rpc
+    const response = await this.#core.rpc
       .pull(broker.addresses, request, pollMs, signal)
       .catch((error: unknown) => {
         if (!signal.aborted) this.#core.routes.refresh(queue.topic);
         throw error;
       });
-    const { status, nextOffset } = answer;
-    const messages = answer.messages.map((message) => new MessageView(message, broker));
+    const { status, nextOffset } = response;
+    const messages = response.messages.map((message) => new MessageView(message, broker));
     if (isOk(status) || status.code === statusCode.MESSAGE_NOT_FOUND) {
       return { messages, nextOffset: nextOffset ?? offset, misplaced: null };
     }

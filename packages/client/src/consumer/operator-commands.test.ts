@@ -51,18 +51,18 @@ async function verify(): Promise<unknown> {
     ),
   );
   broker.push(encodeVerifyMessage(record, 'n-1'));
-  await until(() => broker.clientAnswers.length > 0);
-  const answer = broker.clientAnswers.pop()!;
-  expect(answer.verifyMessageResult).toEqual({ nonce: 'n-1' });
-  return answer.status;
+  await until(() => broker.clientResponses.length > 0);
+  const response = broker.clientResponses.pop()!;
+  expect(response.verifyMessageResult).toEqual({ nonce: 'n-1' });
+  return response.status;
 }
 
 async function stack(): Promise<string> {
   broker.push(telemetryCodec().encode({ printThreadStackTraceCommand: { nonce: 'n-2' } }));
-  await until(() => broker.clientAnswers.length > 0);
-  const answer = broker.clientAnswers.pop()!;
-  expect(answer).toMatchObject({ status: { code: 20000 }, threadStackTrace: { nonce: 'n-2' } });
-  return answer.threadStackTrace!.threadStackTrace;
+  await until(() => broker.clientResponses.length > 0);
+  const response = broker.clientResponses.pop()!;
+  expect(response).toMatchObject({ status: { code: 20000 }, threadStackTrace: { nonce: 'n-2' } });
+  return response.threadStackTrace!.threadStackTrace;
 }
 
 describe('a message to try', () => {

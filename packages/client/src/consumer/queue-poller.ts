@@ -114,9 +114,9 @@ export class QueuePoller {
       attemptId: this.#attemptId,
     });
     const { addresses } = broker;
-    const answer = await core.rpc.receive(addresses, request, pollMs, this.#interrupt.signal);
-    if (answer.status.code === statusCode.MESSAGE_NOT_FOUND) return [];
-    if (!isOk(answer.status)) throw statusToError(answer.status);
-    return answer.messages.map((message) => new MessageView(message, broker));
+    const response = await core.rpc.receive(addresses, request, pollMs, this.#interrupt.signal);
+    if (response.status.code === statusCode.MESSAGE_NOT_FOUND) return [];
+    if (!isOk(response.status)) throw statusToError(response.status);
+    return response.messages.map((message) => new MessageView(message, broker));
   }
 }

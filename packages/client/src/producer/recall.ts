@@ -27,8 +27,8 @@ export async function recallMessage(
   const route = await core.routes.get(topic);
   const addresses = [...new Set(route.writable.flatMap((broker) => broker.addresses))];
   const request = encodeRecallMessageRequest({ topic: core.resource(topic), recallHandle });
-  const answer = await core.rpc.unary(addresses, messagingPath.recallMessage, request);
-  const { status, messageId } = decodeRecallMessageResponse(answer);
+  const response = await core.rpc.unary(addresses, messagingPath.recallMessage, request);
+  const { status, messageId } = decodeRecallMessageResponse(response);
   if (isOk(status)) return messageId;
   if (status.code === statusCode.INTERNAL_SERVER_ERROR) {
     throw new MqError('RECALL_FAILED', status.message);

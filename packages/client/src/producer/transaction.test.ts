@@ -18,19 +18,19 @@ import { type TransactionChecker, type TransactionResolution } from './transacti
 let broker: FakeBroker;
 let producer: Producer;
 let asked: string[];
-let answer: TransactionResolution | Error;
+let response: TransactionResolution | Error;
 let checker: TransactionChecker;
 
 beforeEach(async () => {
   broker = new FakeBroker();
   await broker.start();
   asked = [];
-  answer = 'commit';
+  response = 'commit';
   checker = {
     check: (message) => {
       asked.push(`${message.messageId} ${message.body.toString()}`);
-      if (typeof answer !== 'string') throw answer;
-      return answer;
+      if (typeof response !== 'string') throw response;
+      return response;
     },
   };
 });
@@ -145,7 +145,7 @@ describe('questions of brokers', () => {
     await start();
     broker.push(orphan('a'));
     await until(() => broker.ended.length === 1);
-    answer = 'rollback';
+    response = 'rollback';
     broker.push(orphan('b'));
     await until(() => broker.ended.length === 2);
     expect(asked).toEqual(['a body', 'b body']);
@@ -157,13 +157,13 @@ describe('questions of brokers', () => {
 
   test('stay open when the checker does not know, or fails', async () => {
     await start();
-    answer = 'unknown';
+    response = 'unknown';
     broker.push(orphan('a'));
     await until(() => asked.length === 1);
-    answer = new Error('the database is away');
+    response = new Error('the database is away');
     broker.push(orphan('b'));
     await until(() => asked.length === 2);
-    answer = 'commit';
+    response = 'commit';
     broker.push(orphan('c'));
     await until(() => broker.ended.length === 1);
     expect(broker.ended).toMatchObject([{ transactionId: 'c' }]);

@@ -162,7 +162,7 @@ export class TransactionEnder {
       return;
     }
     this.#checking++;
-    this.#answer(this.#checker, orphan, broker)
+    this.#respond(this.#checker, orphan, broker)
       .catch((error: unknown) => {
         this.#logger.warn(
           { transactionId, error: errorText(error) },
@@ -172,7 +172,7 @@ export class TransactionEnder {
       .finally(() => this.#checking--);
   }
 
-  async #answer(
+  async #respond(
     checker: TransactionChecker,
     { message, transactionId }: OrphanedTransaction,
     broker: BrokerTarget,
@@ -208,8 +208,8 @@ export class TransactionEnder {
     });
     for (let attempt = 1; ; attempt++) {
       const failure = await rpc.unary(addresses, messagingPath.endTransaction, request).then(
-        (answer) => {
-          const status = decodeStatusResponse(answer);
+        (response) => {
+          const status = decodeStatusResponse(response);
           return isOk(status) ? null : statusToError(status);
         },
         (error: unknown) => error as MqError,

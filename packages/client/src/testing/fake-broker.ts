@@ -75,7 +75,7 @@ export class FakeBroker {
   recallStatus: Status = OK_STATUS;
   readonly received: ReceiveMessageRequest[] = [];
   /** What clients answered to commands. */
-  readonly clientAnswers: TelemetryCommand[] = [];
+  readonly clientResponses: TelemetryCommand[] = [];
   /** Settings commands of clients. */
   readonly settingsSeen: Record<string, unknown>[] = [];
   readonly liteChanges: LiteSubscriptionRequest[] = [];
@@ -221,8 +221,8 @@ export class FakeBroker {
       },
       acceptMessageTypes: this.acceptMessageTypes,
     };
-    const answer = { status: OK_STATUS, queues: [queue] };
-    return assignment ? encodeQueryAssignmentResponse(answer) : encodeQueryRouteResponse(answer);
+    const response = { status: OK_STATUS, queues: [queue] };
+    return assignment ? encodeQueryAssignmentResponse(response) : encodeQueryRouteResponse(response);
   }
 
   async #send(bytes: Buffer, context: CallContext): Promise<Buffer> {
@@ -272,7 +272,7 @@ export class FakeBroker {
     });
   }
 
-  /** Writes a TelemetryCommand to all open streams; answers come into `clientAnswers`. */
+  /** Writes a TelemetryCommand to all open streams; answers come into `clientResponses`. */
   push(command: Buffer): void {
     for (const stream of this.#telemetry) stream.write(command);
   }
@@ -290,7 +290,7 @@ export class FakeBroker {
             const command = codec.decode(bytes);
             const client = command.settings as Record<string, unknown> | null | undefined;
             if (client === null || client === undefined) {
-              this.clientAnswers.push(command);
+              this.clientResponses.push(command);
               return;
             }
             this.settingsSeen.push(client);

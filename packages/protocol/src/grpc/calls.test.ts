@@ -159,9 +159,9 @@ test('RecallMessage', () => {
     { status: OK_STATUS, messageId: '01AB' },
     { status: expired, messageId: '' },
   ]) {
-    const answer = encodeRecallMessageResponse(response);
-    expect(generic('RecallMessageResponse').decode(answer)).toEqual(response);
-    expect(decodeRecallMessageResponse(answer)).toEqual(response);
+    const reply = encodeRecallMessageResponse(response);
+    expect(generic('RecallMessageResponse').decode(reply)).toEqual(response);
+    expect(decodeRecallMessageResponse(reply)).toEqual(response);
   }
 });
 

@@ -168,7 +168,7 @@ const NO_BYTES = Buffer.alloc(0);
  * Memory for the messages of one answer, many at a time: Node's own pool is used up after five of 1 KiB. It is not shared
  * with other answers, which one that nobody reads would keep alive.
  */
-export class AnswerRoom {
+export class ResponseBudget {
   #messagesLeft: number;
   #slab = NO_BYTES;
   #usedBytes = 0;
@@ -207,7 +207,7 @@ export function encodeReceiveMessagePart(
   delivery: Delivery,
   topicResource: Buffer | null,
   digest: BodyDigestName = 'MD5',
-  room = new AnswerRoom(1),
+  room = new ResponseBudget(1),
 ): Buffer {
   ranges.scan(storedProperties(delivery.record));
   const writer = new WireWriter(
@@ -225,7 +225,7 @@ export function encodePullMessagePart(
   record: Buffer,
   topicResource: Buffer | null,
   digest: BodyDigestName = 'MD5',
-  room = new AnswerRoom(1),
+  room = new ResponseBudget(1),
 ): Buffer {
   ranges.scan(storedProperties(record));
   const writer = new WireWriter(room.take(record.length + 288 + ranges.userCount * 12));

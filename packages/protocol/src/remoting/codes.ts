@@ -75,7 +75,7 @@ export const requestCode = {
 } as const;
 
 /** What answers of the classic protocol say. */
-export const answerCode = {
+export const responseCode = {
   SUCCESS: 0,
   SYSTEM_ERROR: 1,
   SYSTEM_BUSY: 2,
@@ -99,44 +99,44 @@ export const answerCode = {
 } as const;
 
 /** The answer that says nothing else. */
-export const SUCCESS: FrameContent = { code: answerCode.SUCCESS };
+export const SUCCESS: FrameContent = { code: responseCode.SUCCESS };
 
 const codeOfError: Partial<Record<ErrorCode, number>> = {
-  BAD_REQUEST: answerCode.INVALID_PARAMETER,
-  ILLEGAL_TOPIC: answerCode.INVALID_PARAMETER,
-  ILLEGAL_CONSUMER_GROUP: answerCode.INVALID_PARAMETER,
-  ILLEGAL_OFFSET: answerCode.INVALID_PARAMETER,
-  ILLEGAL_MESSAGE_ID: answerCode.MESSAGE_ILLEGAL,
-  ILLEGAL_DELIVERY_TIME: answerCode.MESSAGE_ILLEGAL,
-  MESSAGE_CORRUPTED: answerCode.MESSAGE_ILLEGAL,
-  MESSAGE_BODY_EMPTY: answerCode.MESSAGE_ILLEGAL,
-  MESSAGE_BODY_TOO_LARGE: answerCode.MESSAGE_ILLEGAL,
-  MESSAGE_PROPERTIES_TOO_LARGE: answerCode.MESSAGE_ILLEGAL,
-  MESSAGE_PROPERTY_CONFLICT_WITH_TYPE: answerCode.MESSAGE_ILLEGAL,
-  PAYLOAD_TOO_LARGE: answerCode.MESSAGE_ILLEGAL,
-  ILLEGAL_FILTER_EXPRESSION: answerCode.SUBSCRIPTION_PARSE_FAILED,
-  INVALID_RECEIPT_HANDLE: answerCode.NO_MESSAGE,
-  UNAUTHORIZED: answerCode.NO_PERMISSION,
-  FORBIDDEN: answerCode.NO_PERMISSION,
-  TOPIC_NOT_FOUND: answerCode.TOPIC_NOT_EXIST,
-  CONSUMER_GROUP_NOT_FOUND: answerCode.SUBSCRIPTION_GROUP_NOT_EXIST,
-  TOO_MANY_REQUESTS: answerCode.SYSTEM_BUSY,
-  HA_NOT_AVAILABLE: answerCode.SERVICE_NOT_AVAILABLE,
-  DISK_FULL: answerCode.SERVICE_NOT_AVAILABLE,
+  BAD_REQUEST: responseCode.INVALID_PARAMETER,
+  ILLEGAL_TOPIC: responseCode.INVALID_PARAMETER,
+  ILLEGAL_CONSUMER_GROUP: responseCode.INVALID_PARAMETER,
+  ILLEGAL_OFFSET: responseCode.INVALID_PARAMETER,
+  ILLEGAL_MESSAGE_ID: responseCode.MESSAGE_ILLEGAL,
+  ILLEGAL_DELIVERY_TIME: responseCode.MESSAGE_ILLEGAL,
+  MESSAGE_CORRUPTED: responseCode.MESSAGE_ILLEGAL,
+  MESSAGE_BODY_EMPTY: responseCode.MESSAGE_ILLEGAL,
+  MESSAGE_BODY_TOO_LARGE: responseCode.MESSAGE_ILLEGAL,
+  MESSAGE_PROPERTIES_TOO_LARGE: responseCode.MESSAGE_ILLEGAL,
+  MESSAGE_PROPERTY_CONFLICT_WITH_TYPE: responseCode.MESSAGE_ILLEGAL,
+  PAYLOAD_TOO_LARGE: responseCode.MESSAGE_ILLEGAL,
+  ILLEGAL_FILTER_EXPRESSION: responseCode.SUBSCRIPTION_PARSE_FAILED,
+  INVALID_RECEIPT_HANDLE: responseCode.NO_MESSAGE,
+  UNAUTHORIZED: responseCode.NO_PERMISSION,
+  FORBIDDEN: responseCode.NO_PERMISSION,
+  TOPIC_NOT_FOUND: responseCode.TOPIC_NOT_EXIST,
+  CONSUMER_GROUP_NOT_FOUND: responseCode.SUBSCRIPTION_GROUP_NOT_EXIST,
+  TOO_MANY_REQUESTS: responseCode.SYSTEM_BUSY,
+  HA_NOT_AVAILABLE: responseCode.SERVICE_NOT_AVAILABLE,
+  DISK_FULL: responseCode.SERVICE_NOT_AVAILABLE,
 };
 
 /** Errors may quote what a client sent. */
 const REMARK_LENGTH_MAX = 1_024;
 
 /** A failure as classic clients read it. Never one of the codes 10 to 12, which they take for a stored message. */
-export function failureAnswer({ code, message }: MqError): FrameContent {
+export function failureResponse({ code, message }: MqError): FrameContent {
   // They put code and "DESC" in front by themselves.
   const remark = message.slice(0, REMARK_LENGTH_MAX).replace(/^CODE: \d+ +DESC: /, '');
-  return { code: codeOfError[code] ?? answerCode.SYSTEM_ERROR, remark };
+  return { code: codeOfError[code] ?? responseCode.SYSTEM_ERROR, remark };
 }
 
 /** The answer to a request that this server does not know. @param directions what it is, and where the others are */
-export function unsupportedAnswer(code: number, hint: string): FrameContent {
+export function unsupportedResponse(code: number, hint: string): FrameContent {
   const remark = `request type ${code} not supported; docs/classic.md lists what is. ${hint}`;
-  return { code: answerCode.REQUEST_CODE_NOT_SUPPORTED, remark };
+  return { code: responseCode.REQUEST_CODE_NOT_SUPPORTED, remark };
 }

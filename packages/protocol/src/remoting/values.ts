@@ -1,7 +1,7 @@
 import { MqError } from '@raftmq/base';
 import { type FrameContent } from '@raftmq/rpc';
 import { checkGroupName, checkTopicName } from '../model/names.js';
-import { answerCode } from './codes.js';
+import { responseCode } from './codes.js';
 
 /** Where classic clients write their message traces. */
 export const TRACE_TOPIC = 'RMQ_SYS_TRACE_TOPIC';
@@ -111,17 +111,17 @@ function wrong(name: string, kind: string): MqError {
 }
 
 /** Success, with a JSON body. It has no white space: the Go client cuts it apart as text. */
-export function jsonAnswer(body: object): FrameContent {
-  return { code: answerCode.SUCCESS, body: Buffer.from(JSON.stringify(body)) };
+export function jsonResponse(body: object): FrameContent {
+  return { code: responseCode.SUCCESS, body: Buffer.from(JSON.stringify(body)) };
 }
 
 /** Success, with these fields. */
-export function fieldsAnswer(
+export function fieldsResponse(
   values: Readonly<Record<string, string | number | boolean>>,
 ): FrameContent {
   const fields: Record<string, string> = {};
   for (const name in values) fields[name] = String(values[name]);
-  return { code: answerCode.SUCCESS, fields };
+  return { code: responseCode.SUCCESS, fields };
 }
 
 /** The body of a request that changes a setting. @throws MqError BAD_REQUEST */
@@ -134,9 +134,9 @@ export function settingIn(body: Buffer): { name: string; value: string } {
 }
 
 /** Success, with lines of `name=value`. */
-export function settingsAnswer(settings: object): FrameContent {
+export function settingsResponse(settings: object): FrameContent {
   const lines = Object.entries(settings).map(
     ([name, value]) => `${name}=${[value].flat().join(';')}\n`,
   );
-  return { code: answerCode.SUCCESS, body: Buffer.from(lines.join('')) };
+  return { code: responseCode.SUCCESS, body: Buffer.from(lines.join('')) };
 }

@@ -31,7 +31,7 @@ function tickUntil(role: string): Effects {
   }
 }
 
-function answer(from: number, changes: Partial<VoteResponse>): Effects {
+function respond(from: number, changes: Partial<VoteResponse>): Effects {
   const response = {
     kind: 'vote-response',
     from,
@@ -48,8 +48,8 @@ function answer(from: number, changes: Partial<VoteResponse>): Effects {
 /** Two willing peers of four make a majority with itself. */
 function becomeCandidate(): Effects {
   tickUntil('pre-candidate');
-  answer(2, {});
-  return answer(3, {});
+  respond(2, {});
+  return respond(3, {});
 }
 
 describe('pre-candidate', () => {
@@ -65,10 +65,10 @@ describe('pre-candidate', () => {
 
   test('campaigns with a majority, its own word included', () => {
     tickUntil('pre-candidate');
-    answer(2, {});
-    answer(2, {});
+    respond(2, {});
+    respond(2, {});
     expect(core.role).toBe('pre-candidate');
-    const effects = answer(3, {});
+    const effects = respond(3, {});
     expect(core.role).toBe('candidate');
     expect(effects.hardState).toEqual({ term: 2, votedFor: 1 });
     expect(effects.sendNow).toEqual([]);
@@ -78,15 +78,15 @@ describe('pre-candidate', () => {
 
   test('takes no answer to an older question', () => {
     tickUntil('pre-candidate');
-    answer(2, { term: 7 });
-    answer(3, { term: 7 });
-    answer(4, { term: 7 });
+    respond(2, { term: 7 });
+    respond(3, { term: 7 });
+    respond(4, { term: 7 });
     expect([core.role, core.term]).toEqual(['pre-candidate', 1]);
   });
 
   test('gives up with a majority against it, and asks again at its deadline', () => {
     tickUntil('pre-candidate');
-    for (const from of [2, 3, 4]) answer(from, { term: 1, granted: false });
+    for (const from of [2, 3, 4]) respond(from, { term: 1, granted: false });
     expect(core.role).toBe('follower');
     tickUntil('pre-candidate');
     expect(core.term).toBe(1);
@@ -95,7 +95,7 @@ describe('pre-candidate', () => {
   test('in an outdated term asks again soon', () => {
     tickUntil('pre-candidate');
     const refusedAtMs = nowMs;
-    expect(answer(2, { term: 6, granted: false }).hardState).toEqual({ term: 6, votedFor: null });
+    expect(respond(2, { term: 6, granted: false }).hardState).toEqual({ term: 6, votedFor: null });
     expect([core.role, core.term]).toEqual(['follower', 6]);
     tickUntil('pre-candidate');
     expect(nowMs - refusedAtMs).toBeGreaterThanOrEqual(50);
@@ -107,24 +107,24 @@ describe('candidate', () => {
   beforeEach(() => void becomeCandidate());
 
   test('late pre-votes are no votes', () => {
-    answer(4, {});
-    answer(5, {});
+    respond(4, {});
+    respond(5, {});
     expect(core.role).toBe('candidate');
   });
 
   test('late refusals of the pre-vote are no refusals of the vote', () => {
-    answer(4, { granted: false });
-    answer(5, { granted: false });
-    answer(4, { pre: false });
-    answer(5, { pre: false });
+    respond(4, { granted: false });
+    respond(5, { granted: false });
+    respond(4, { pre: false });
+    respond(5, { pre: false });
     expect(core.role).toBe('leader');
   });
 
   test('leads with a majority, and starts its term with a no-op', () => {
-    answer(4, { pre: false });
-    answer(4, { pre: false });
+    respond(4, { pre: false });
+    respond(4, { pre: false });
     expect(core.role).toBe('candidate');
-    const effects = answer(5, { pre: false });
+    const effects = respond(5, { pre: false });
     expect([core.role, core.leaderId, core.noopIndex]).toEqual(['leader', 1, 2]);
     expect(effects.roleChanged).toBe(true);
     expect(effects.appends).toEqual([expect.objectContaining({ index: 2, term: 2, type: 1 })]);
@@ -133,9 +133,9 @@ describe('candidate', () => {
   });
 
   test('a refusal stays a refusal', () => {
-    answer(4, { pre: false, granted: false });
-    answer(4, { pre: false });
-    answer(5, { pre: false });
+    respond(4, { pre: false, granted: false });
+    respond(4, { pre: false });
+    respond(5, { pre: false });
     expect(core.role).toBe('candidate');
   });
 
@@ -211,31 +211,31 @@ describe('voters that may have forgotten something (R23)', () => {
 
   test('make no majority', () => {
     tickUntil('pre-candidate');
-    answer(2, forgetful);
-    answer(3, forgetful);
-    answer(4, forgetful);
+    respond(2, forgetful);
+    respond(3, forgetful);
+    respond(4, forgetful);
     expect(core.role).toBe('pre-candidate');
-    answer(5, { granted: false, term: 1 });
+    respond(5, { granted: false, term: 1 });
     expect(core.role).toBe('follower');
   });
 
   test('elect a leader together with all others, who knows what that means', () => {
     tickUntil('pre-candidate');
-    for (const from of [2, 3, 4, 5]) answer(from, from === 5 ? {} : forgetful);
+    for (const from of [2, 3, 4, 5]) respond(from, from === 5 ? {} : forgetful);
     expect(core.role).toBe('candidate');
-    for (const from of [2, 3, 4]) answer(from, { ...forgetful, pre: false });
+    for (const from of [2, 3, 4]) respond(from, { ...forgetful, pre: false });
     expect(core.role).toBe('candidate');
-    answer(5, { pre: false });
+    respond(5, { pre: false });
     expect(core.role).toBe('leader');
     expect(core.electedByAll).toBe(true);
   });
 
   test('are not needed where a majority has forgotten nothing', () => {
     becomeCandidate();
-    answer(2, { pre: false });
-    answer(4, { ...forgetful, pre: false });
+    respond(2, { pre: false });
+    respond(4, { ...forgetful, pre: false });
     expect(core.role).toBe('candidate');
-    answer(3, { pre: false });
+    respond(3, { pre: false });
     expect(core.role).toBe('leader');
     expect(core.electedByAll).toBe(false);
   });

@@ -66,9 +66,9 @@ export function refusalOf(
   if (id === replica.id) return 'leads';
   // A learner that does not come can always be taken back.
   if (member.voter && members.some(({ voter }) => !voter)) return 'change-under-way';
-  if (change.kind === 'replace') return answers(replica, leader, id) ? 'still-there' : null;
+  if (change.kind === 'replace') return responses(replica, leader, id) ? 'still-there' : null;
   const left = voters.filter((voter) => voter !== id);
-  if (!isMajority(replica, left, (voter) => answers(replica, leader, voter))) return 'no-majority';
+  if (!isMajority(replica, left, (voter) => responses(replica, leader, voter))) return 'no-majority';
   return isMajority(replica, left, (voter) => follows(replica, leader, voter)) ? null : 'not-ready';
 }
 
@@ -146,7 +146,7 @@ function isMajority(
   return there.length >= majority(voters.length);
 }
 
-function answers(replica: Replica, leader: LeaderState, id: NodeId): boolean {
+function responses(replica: Replica, leader: LeaderState, id: NodeId): boolean {
   const { counts, contactMs } = leader.progressOf(id)!;
   return counts && contactMs + replica.config.leaseMs > replica.nowMs;
 }
@@ -155,5 +155,5 @@ function answers(replica: Replica, leader: LeaderState, id: NodeId): boolean {
 function follows(replica: Replica, leader: LeaderState, id: NodeId): boolean {
   const { state, matchIndex } = leader.progressOf(id)!;
   const isProven = state === 'replicate' && matchIndex >= leader.noopIndex;
-  return answers(replica, leader, id) && (isProven || replica.bugs.changesMembersEarly === true);
+  return responses(replica, leader, id) && (isProven || replica.bugs.changesMembersEarly === true);
 }

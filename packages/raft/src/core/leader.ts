@@ -87,8 +87,8 @@ export function onAppendResponse(
   const progress = leader.progressOf(response.from);
   if (progress === undefined) return;
   progress.standsAt(response.recovery, response.recovery === 0 || response.forgetful);
-  progress.answered(Math.min(response.sentAtMs, replica.nowMs), response.readRound);
-  progress.link.answered(response.sentBytes, replica.nowMs);
+  progress.responded(Math.min(response.sentAtMs, replica.nowMs), response.readRound);
+  progress.link.responded(response.sentBytes, replica.nowMs);
   if (response.success) {
     assert(response.matchIndex <= replica.log.lastIndex, 'nobody acknowledges what was not sent');
     if (progress.accepted(response.matchIndex, replica.log.firstIndex))
@@ -181,10 +181,10 @@ function confirmReads(replica: Replica, leader: LeaderState): void {
       reads.startRound(replica.commitIndex);
       heartbeatAll(replica, leader);
     }
-    let answered = 1;
+    let responded = 1;
     for (const { counts, isVoter, readRound } of leader.progress)
-      if (counts && isVoter && readRound >= reads.round) answered++;
-    if (answered < majority(leader.scratch.length)) return;
+      if (counts && isVoter && readRound >= reads.round) responded++;
+    if (responded < majority(leader.scratch.length)) return;
     reads.confirm(replica.effects.reads);
   }
 }

@@ -8,13 +8,13 @@ const options = { minBytes: 64 * KiB, maxBytes: 16 * 1024 * KiB, targetMs: 200 }
 function settle(window: LinkWindow, bytesPerMs: number, wayMs: number, rounds = 30): number {
   let nowMs = wayMs;
   window.asked(0);
-  window.answered(window.sentBytes, nowMs);
+  window.responded(window.sentBytes, nowMs);
   for (let i = 0; i < rounds; i++) {
     const sizeBytes = window.limitBytes;
     window.sent(sizeBytes);
     window.asked(nowMs);
     nowMs += wayMs + sizeBytes / bytesPerMs;
-    window.answered(window.sentBytes, nowMs);
+    window.responded(window.sentBytes, nowMs);
   }
   return window.limitBytes;
 }
@@ -46,7 +46,7 @@ test('a slow disk is no slow link: only answers to requests without entries are 
   const window = new LinkWindow(options);
   const limitBytes = settle(window, 12_500, 1);
   window.sent(KiB);
-  window.answered(window.sentBytes, 1e9);
+  window.responded(window.sentBytes, 1e9);
   expect(window.limitBytes).toBe(limitBytes);
 });
 
@@ -56,13 +56,13 @@ test('has no room until something arrives, whether it is durable or not', () => 
   expect(window.hasRoom).toBe(true);
   window.sent(1);
   expect(window.hasRoom).toBe(false);
-  window.answered(1, 0);
+  window.responded(1, 0);
   expect(window.hasRoom).toBe(true);
 });
 
 test('a follower of an older version gets whole entries, without a limit', () => {
   const window = new LinkWindow(options);
-  window.answered(null, 0);
+  window.responded(null, 0);
   window.sent(100 * options.minBytes);
   expect([window.hasRoom, window.requestBytesMax]).toEqual([true, Infinity]);
   window.reset();

@@ -84,7 +84,7 @@ export class LinkWindow {
    * An answer came.
    * @param sentBytes what its request carried; null = the follower's version does not say, nor does it take parts
    */
-  answered(sentBytes: number | null, nowMs: number): void {
+  responded(sentBytes: number | null, nowMs: number): void {
     this.#takesParts = sentBytes !== null;
     if (sentBytes === null) return;
     // An answer may also be one to what an earlier connection carried.

@@ -157,8 +157,8 @@ describe('needs-install', () => {
 
 test('contact and read rounds only move forward', () => {
   expect(progress.contactMs).toBe(500);
-  progress.answered(700, 3);
-  progress.answered(600, 2);
+  progress.responded(700, 3);
+  progress.responded(600, 2);
   expect(progress.contactMs).toBe(700);
   expect(progress.readRound).toBe(3);
 });

@@ -129,7 +129,7 @@ export class Progress {
   }
 
   /** Any answer of the current term: the follower knows this leader. */
-  answered(sentAtMs: number, readRound: number): void {
+  responded(sentAtMs: number, readRound: number): void {
     if (sentAtMs > this.#contactMs) this.#contactMs = sentAtMs;
     if (readRound > this.#readRound) this.#readRound = readRound;
   }

@@ -123,7 +123,7 @@ test.each([
     step({ kind: 'message', message: { ...vote, forgetful: false } });
   }
   expect(core.role).toBe('leader');
-  const answer = (matchIndex: number, success: boolean): Input => ({
+  const respond = (matchIndex: number, success: boolean): Input => ({
     kind: 'message',
     message: {
       kind: 'append-response',
@@ -142,9 +142,9 @@ test.each([
       forgetful: false,
     },
   });
-  step(answer(count, false));
+  step(respond(count, false));
   const sizes = (matchIndex: number): number[] =>
-    step(answer(matchIndex, true)).flatMap((message) =>
+    step(respond(matchIndex, true)).flatMap((message) =>
       message.kind === 'append-request' && message.to === 1 ? message.entries.length : [],
     );
   expect([sizes(0), sizes(0), sizes(64)]).toEqual([[64], meanwhile, [64]]);

@@ -29,7 +29,7 @@ function ask(voter: RaftCore, changes: Partial<VoteRequest> = {}, nowMs = 0): Ef
   return voter.step({ kind: 'message', message }, nowMs, 0);
 }
 
-function answerIn(effects: Effects): VoteResponse | undefined {
+function responseIn(effects: Effects): VoteResponse | undefined {
   const message = [...effects.sendNow, ...effects.sendAfterSync][0];
   return message?.kind === 'vote-response' ? message : undefined;
 }
@@ -59,7 +59,7 @@ describe('only a log that is no older gets a vote (R05)', () => {
     [0, 0, false],
   ])('last entry %d of term %d: %p', (lastIndex, lastTerm, granted) => {
     for (const pre of [true, false]) {
-      expect(answerIn(ask(newVoter(), { lastIndex, lastTerm, pre }))?.granted).toBe(granted);
+      expect(responseIn(ask(newVoter(), { lastIndex, lastTerm, pre }))?.granted).toBe(granted);
     }
   });
 });
@@ -67,27 +67,27 @@ describe('only a log that is no older gets a vote (R05)', () => {
 describe('a vote', () => {
   test('is given once in a term, and again to the same candidate', () => {
     const voter = newVoter();
-    expect(answerIn(ask(voter))?.granted).toBe(true);
+    expect(responseIn(ask(voter))?.granted).toBe(true);
     expect(voter.votedFor).toBe(2);
-    expect(answerIn(ask(voter, { from: 3 }))?.granted).toBe(false);
-    expect(answerIn(ask(voter))?.granted).toBe(true);
-    expect(answerIn(ask(voter, { from: 3, term: 6 }))?.granted).toBe(true);
+    expect(responseIn(ask(voter, { from: 3 }))?.granted).toBe(false);
+    expect(responseIn(ask(voter))?.granted).toBe(true);
+    expect(responseIn(ask(voter, { from: 3, term: 6 }))?.granted).toBe(true);
   });
 
   test('is remembered over a restart', () => {
     const voter = newVoter({ term: 5, votedFor: 3 });
-    expect(answerIn(ask(voter))).toMatchObject({ granted: false, term: 5 });
+    expect(responseIn(ask(voter))).toMatchObject({ granted: false, term: 5 });
   });
 
   test('in an older term is refused with the newer one', () => {
-    expect(answerIn(ask(newVoter(), { term: 3 }))).toMatchObject({ granted: false, term: 4 });
+    expect(responseIn(ask(newVoter(), { term: 3 }))).toMatchObject({ granted: false, term: 4 });
   });
 
   test('that is refused for the log still moves the term', () => {
     const voter = newVoter();
     const effects = ask(voter, { term: 9, lastTerm: 1 });
     expect(effects.hardState).toEqual({ term: 9, votedFor: null });
-    expect(answerIn(effects)).toMatchObject({ granted: false, term: 9 });
+    expect(responseIn(effects)).toMatchObject({ granted: false, term: 9 });
   });
 
   test('ends an own pre-vote, so that the candidate is left in peace', () => {
@@ -95,7 +95,7 @@ describe('a vote', () => {
     voter.step({ kind: 'tick' }, 0, 0);
     voter.step({ kind: 'tick' }, 1000, 0);
     expect(voter.role).toBe('pre-candidate');
-    expect(answerIn(ask(voter, { term: 4 }, 1000))?.granted).toBe(true);
+    expect(responseIn(ask(voter, { term: 4 }, 1000))?.granted).toBe(true);
     expect(voter.role).toBe('follower');
     voter.step({ kind: 'tick' }, 1149, 0);
     expect(voter.role).toBe('follower');
@@ -116,8 +116,8 @@ describe('a pre-vote (R07)', () => {
   });
 
   test('for the current term is refused: it would not be a new one', () => {
-    const answer = answerIn(ask(newVoter(), { pre: true, term: 4 }));
-    expect(answer).toMatchObject({ granted: false, term: 4 });
+    const response = responseIn(ask(newVoter(), { pre: true, term: 4 }));
+    expect(response).toMatchObject({ granted: false, term: 4 });
   });
 });
 
@@ -125,17 +125,17 @@ describe('in contact with a leader (R09)', () => {
   test('a pre-vote is refused, a vote is not answered, until the contact is old', () => {
     const voter = newVoter();
     hearLeader(voter, 100);
-    expect(answerIn(ask(voter, { pre: true }, 1099))?.granted).toBe(false);
-    expect(answerIn(ask(voter, {}, 1099))).toBeUndefined();
+    expect(responseIn(ask(voter, { pre: true }, 1099))?.granted).toBe(false);
+    expect(responseIn(ask(voter, {}, 1099))).toBeUndefined();
     expect(voter.term).toBe(4);
-    expect(answerIn(ask(voter, { pre: true }, 1100))?.granted).toBe(true);
-    expect(answerIn(ask(voter, {}, 1100))?.granted).toBe(true);
+    expect(responseIn(ask(voter, { pre: true }, 1100))?.granted).toBe(true);
+    expect(responseIn(ask(voter, {}, 1100))?.granted).toBe(true);
   });
 
   test('a vote by order of the leader is given', () => {
     const voter = newVoter();
     hearLeader(voter, 100);
-    expect(answerIn(ask(voter, { transfer: true }, 101))?.granted).toBe(true);
+    expect(responseIn(ask(voter, { transfer: true }, 101))?.granted).toBe(true);
   });
 
   test('a broken connection to the leader ends the contact, one to another replica does not', () => {
@@ -143,15 +143,15 @@ describe('in contact with a leader (R09)', () => {
     hearLeader(voter, 100);
     voter.step({ kind: 'peer-lost', peer: 2 }, 101, 0);
     expect(voter.leaderId).toBe(3);
-    expect(answerIn(ask(voter, { pre: true }, 101))?.granted).toBe(false);
+    expect(responseIn(ask(voter, { pre: true }, 101))?.granted).toBe(false);
     expect(voter.step({ kind: 'peer-lost', peer: 3 }, 101, 0).roleChanged).toBe(true);
     expect(voter.leaderId).toBeNull();
-    expect(answerIn(ask(voter, { pre: true }, 101))?.granted).toBe(true);
+    expect(responseIn(ask(voter, { pre: true }, 101))?.granted).toBe(true);
   });
 
   test('the leader of the same term gets no rival', () => {
     const voter = newVoter();
     hearLeader(voter, 100);
-    expect(answerIn(ask(voter, { term: 4 }, 5000))?.granted).toBe(false);
+    expect(responseIn(ask(voter, { term: 4 }, 5000))?.granted).toBe(false);
   });
 });

@@ -16,7 +16,7 @@ export function onVoteRequest(replica: Replica, request: VoteRequest): void {
     if (request.term === replica.term || replica.inContact || !isLogRecent(replica, request)) {
       return refuse(replica, request);
     }
-    answer(replica, request, request.term, true);
+    respond(replica, request, request.term, true);
     return;
   }
   if (request.term > replica.term) {
@@ -30,7 +30,7 @@ export function onVoteRequest(replica: Replica, request: VoteRequest): void {
   if (replica.role !== 'follower') replica.setRole('follower', null);
   replica.vote(request.from);
   replica.resetElectionTimer(true);
-  answer(replica, request, replica.term, true);
+  respond(replica, request, replica.term, true);
 }
 
 /** Raft section 5.4.1: the later last term wins, then the longer log. */
@@ -41,10 +41,10 @@ function isLogRecent(replica: Replica, request: VoteRequest): boolean {
 }
 
 function refuse(replica: Replica, request: VoteRequest): void {
-  answer(replica, request, replica.term, false);
+  respond(replica, request, replica.term, false);
 }
 
-function answer(replica: Replica, request: VoteRequest, term: number, granted: boolean): void {
+function respond(replica: Replica, request: VoteRequest, term: number, granted: boolean): void {
   const response = {
     kind: 'vote-response',
     from: replica.id,

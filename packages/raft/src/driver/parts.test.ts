@@ -207,8 +207,8 @@ describe('ReadRequests', () => {
     const late = reads.add();
     const second = reads.ask(0)!;
     expect(reads.ask(0)).toBeNull();
-    reads.answered({ id: second, index: 9 });
-    reads.answered({ id: first, index: 7 });
+    reads.responded({ id: second, index: 9 });
+    reads.responded({ id: first, index: 7 });
     reads.applied(7);
     expect(await Promise.all([a, b])).toEqual([7, 7]);
     expect(reads.waiting).toBe(1);
@@ -224,7 +224,7 @@ describe('ReadRequests', () => {
         (error: unknown) => (isMqError(error) ? error.code : error),
       );
     const refused = code(reads.add());
-    reads.answered({ id: reads.ask(0)!, index: null });
+    reads.responded({ id: reads.ask(0)!, index: null });
     const late = code(reads.add());
     reads.ask(0);
     reads.expire(100);

@@ -387,7 +387,7 @@ export class RaftDriver {
     this.#disk.carryOut(effects, core.term);
     this.#members.look(core, effects.roleChanged);
     if (sendNow.length > 0) this.#send(sendNow);
-    for (const result of reads) this.#reads.answered(result);
+    for (const result of reads) this.#reads.responded(result);
     this.#apply();
     this.#early?.stepped(core);
     this.#installation?.stepped(core, effects);

@@ -69,7 +69,7 @@ export class ReadRequests {
   }
 
   /** The core's answer to one round; answers to rounds that are over are ignored. */
-  answered(result: ReadResult): void {
+  responded(result: ReadResult): void {
     const round = this.#rounds.get(result.id);
     if (round === undefined) return;
     if (result.index !== null) round.index = result.index;

@@ -4,7 +4,7 @@ import { type StateInbox } from '../ports.js';
 import { type StateTransferOptions } from './state-transfer-options.js';
 
 /** Requests in a row without an answer, after which the transfer is given up. */
-const UNANSWERED_MAX = 10;
+const OUTSTANDING_MAX = 10;
 /** A full disk is tried again after this time, then after twice as long, and so on. */
 const NO_ROOM_RETRY_MIN_MS = 5_000;
 const NO_ROOM_RETRY_MAX_MS = 5 * 60_000;
@@ -18,7 +18,7 @@ interface Transfer {
   readonly peer: NodeId;
   /** The block that was asked for. */
   block: number;
-  unanswered: number;
+  outstanding: number;
   /** What came of it. */
   pieces: Buffer[];
   pieceBytes: number;
@@ -81,7 +81,7 @@ export class StateReceiver {
     if (this.#transfer !== null || this.#complete || this.#stopped) return;
     const { clock, drawNumber, inbox, logger } = this.#options;
     if (this.#noRoom !== null && clock.monotonicMs() < this.#noRoom.retryAtMs) return;
-    const nothing = { block: 0, unanswered: 0, pieces: [], pieceBytes: 0, askedAtMs: 0 };
+    const nothing = { block: 0, outstanding: 0, pieces: [], pieceBytes: 0, askedAtMs: 0 };
     const transfer = { number: drawNumber(), peer, ...nothing, busy: true };
     this.#transfer = transfer;
     this.#receivedBytes = 0;
@@ -98,7 +98,7 @@ export class StateReceiver {
     if (message.from !== transfer.peer || message.block !== transfer.block) return;
     if (message.offset !== transfer.pieceBytes) return;
     const { inbox } = this.#options;
-    transfer.unanswered = 0;
+    transfer.outstanding = 0;
     switch (message.outcome) {
       case 'unknown':
         return this.#giveUp('the other replica does not know the transfer any more');
@@ -182,8 +182,8 @@ export class StateReceiver {
     this.#cancelTimer();
     send({ kind: 'state-request', from, to, term: term(), ...what });
     this.#cancelTimer = clock.setTimer(retryMs, () => {
-      transfer.unanswered++;
-      if (transfer.unanswered < UNANSWERED_MAX) this.#askAgain(transfer);
+      transfer.outstanding++;
+      if (transfer.outstanding < OUTSTANDING_MAX) this.#askAgain(transfer);
       else this.#giveUp('the other replica does not answer');
     });
   }

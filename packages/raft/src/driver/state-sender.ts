@@ -46,14 +46,14 @@ export class StateSender {
     const { from, transfer: number, block } = request;
     let transfer = this.#transfers.get(from);
     if (transfer?.number !== number) {
-      if (block > 0) return this.#answer(request, { block, outcome: 'unknown', body: EMPTY });
+      if (block > 0) return this.#respond(request, { block, outcome: 'unknown', body: EMPTY });
       if (transfer !== undefined) this.#close(from, transfer);
       transfer = { number, reader: null, last: null, busy: false, cancelTimer: () => undefined };
       this.#transfers.set(from, transfer);
     }
     this.#keepOpen(from, transfer);
     if (transfer.busy) return;
-    if (transfer.last?.block === block) return this.#answer(request, transfer.last);
+    if (transfer.last?.block === block) return this.#respond(request, transfer.last);
     if (block !== (transfer.last?.block ?? -1) + 1) return;
     transfer.busy = true;
     this.#track(this.#give(transfer, request));
@@ -76,10 +76,10 @@ export class StateSender {
     if (reader === null) return;
     const { block } = request;
     transfer.last = { block, outcome: body === null ? 'end' : 'more', body: body ?? EMPTY };
-    this.#answer(request, transfer.last);
+    this.#respond(request, transfer.last);
   }
 
-  #answer(request: StateRequest, { block, outcome, body }: GivenBlock): void {
+  #respond(request: StateRequest, { block, outcome, body }: GivenBlock): void {
     const { id, term, send } = this.#options;
     const { from: to, transfer, sizeBytesMax } = request;
     const offset = Math.min(request.offset, body.length);

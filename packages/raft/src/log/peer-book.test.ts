@@ -55,11 +55,11 @@ async function meets(book: PeerBook, id: number, life: Life): Promise<boolean> {
 /** What the answers of peers made of this replica; with `close`, all writes have ended. */
 async function told(
   book: PeerBook,
-  answers: readonly { readonly id: number; readonly known?: boolean; readonly hasLog?: boolean }[],
+  responses: readonly { readonly id: number; readonly known?: boolean; readonly hasLog?: boolean }[],
 ): Promise<boolean[]> {
   const heard: boolean[] = [];
-  for (const { id, known = true, hasLog = false } of answers)
-    book.answered(id, known, hasLog, (takesPart) => heard.push(takesPart));
+  for (const { id, known = true, hasLog = false } of responses)
+    book.responded(id, known, hasLog, (takesPart) => heard.push(takesPart));
   await book.close();
   return heard;
 }
@@ -159,8 +159,8 @@ describe('this replica', () => {
   test.each([
     ['one peer knows it as another', { id: 2, known: false }],
     ['one peer has a log already', { id: 2, hasLog: true }],
-  ])('recovers when it is new and %s, whatever comes later', async (_name, answer) => {
-    expect(await told(await open(), [{ id: 1 }, answer, { id: 2 }, { id: 1 }])).toEqual([]);
+  ])('recovers when it is new and %s, whatever comes later', async (_name, response) => {
+    expect(await told(await open(), [{ id: 1 }, response, { id: 2 }, { id: 1 }])).toEqual([]);
     const book = await open({ mustExist: true });
     expect(book.takesPart).toBe(false);
     expect(await told(book, [{ id: 1 }, { id: 2 }])).toEqual([]);
@@ -221,10 +221,10 @@ describe('while the disk is busy', () => {
     const book = await open({ disk: held.disk });
     const heard: boolean[] = [];
     const tell = (takesPart: boolean): void => void heard.push(takesPart);
-    book.answered(1, true, false, tell);
+    book.responded(1, true, false, tell);
     held.hold();
-    book.answered(2, true, false, tell);
-    book.answered(1, false, false, tell);
+    book.responded(2, true, false, tell);
+    book.responded(1, false, false, tell);
     held.release();
     await book.close();
     expect(book.takesPart).toBe(false);

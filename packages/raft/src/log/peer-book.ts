@@ -171,7 +171,7 @@ export class PeerBook implements StandingStore {
    * @param tell called when that made this replica take part, or recover: recovering at once, taking part when that is
    *   durable
    */
-  answered(id: NodeId, known: boolean, hasLog: boolean, tell: (takesPart: boolean) => void): void {
+  responded(id: NodeId, known: boolean, hasLog: boolean, tell: (takesPart: boolean) => void): void {
     const peer = this.#peerOf(id);
     const standing = this.#standingAfter(peer, known, hasLog);
     if (standing === this.#standing && known === peer.knowsUs) return;

@@ -7,11 +7,11 @@ import {
   commonVersion,
   decodeHello,
   decodeStanding,
-  encodeAnswer,
+  encodeResponse,
   helloWords,
   refusalOf,
   type Hello,
-  type HelloAnswer,
+  type HelloResponse,
   type HelloGuard,
   type Identity,
 } from './hello.js';
@@ -37,7 +37,7 @@ export interface AcceptorOptions {
    * A peer said hello and is accepted.
    * @returns what to answer, when the peer is on disk; a rejection leaves it without an answer
    */
-  readonly accepted: (hello: Hello) => Promise<Pick<HelloAnswer, 'known' | 'hasLog'>>;
+  readonly accepted: (hello: Hello) => Promise<Pick<HelloResponse, 'known' | 'hasLog'>>;
   /** A peer was admitted, or knows better where it is: this would be its hello now. */
   readonly amended: (hello: Hello) => void;
   readonly received: (message: PeerMessage) => void;
@@ -111,17 +111,17 @@ export class Acceptor {
     }
     const { incarnation, session } = self;
     const version = refused === null ? commonVersion(hello) : 0;
-    const answer = (known: boolean, hasLog: boolean): void => {
+    const respond = (known: boolean, hasLog: boolean): void => {
       const told = { refused: refused ?? '', incarnation, session, version, known, hasLog };
-      connection.send(encodeAnswer({ ...told, forGood: unwanted?.forGood ?? false }), []);
+      connection.send(encodeResponse({ ...told, forGood: unwanted?.forGood ?? false }), []);
     };
     if (refused !== null) {
-      answer(false, false);
+      respond(false, false);
       if (hello.from !== self.nodeId && roster.isMember(hello.from)) probeOf(hello.from).refused++;
       throw new MqError(unwanted?.forGood === true ? 'FORBIDDEN' : 'PRECONDITION_FAILED', refused);
     }
     this.#options.accepted(hello).then(
-      ({ known, hasLog }) => answer(known, hasLog),
+      ({ known, hasLog }) => respond(known, hasLog),
       () => connection.close(),
     );
     // The same process called again before we noticed that its first connection broke.

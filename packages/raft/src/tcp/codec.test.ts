@@ -188,8 +188,8 @@ test('of an older version, which neither counts what travels, nor takes parts, n
     head.copy(old, 16, 16);
     return sealFrame(old);
   };
-  const answer = messages.find(({ kind }) => kind === 'append-response')!;
-  expect(decode(shortened(answer, 8))).toEqual([{ ...answer, sentBytes: null }]);
+  const response = messages.find(({ kind }) => kind === 'append-response')!;
+  expect(decode(shortened(response, 8))).toEqual([{ ...response, sentBytes: null }]);
   const whole = { ...stateRequest, offset: 0, sizeBytesMax: 2 ** 32 - 1 };
   expect(decode(shortened(stateRequest, 8))).toEqual([whole]);
   const heartbeat = { ...append, entries: [], sentBytes: 9 };
@@ -288,8 +288,8 @@ describe('refuses', () => {
     expect(refusal(resealed(head, (bytes) => void bytes.fill(0xff, 24, 32)))).toContain('2^53');
     expect(refusal(resealed(head, (bytes) => void (bytes[25] = 0x20)))).toContain('2^53');
     expect(refusal(resealed(head, (bytes) => void (bytes[24] = 0x80)))).toContain('2^53');
-    const answer = encodeHead(messages[6]!);
-    expect(refusal(resealed(answer, (bytes) => void bytes.writeDoubleBE(NaN, 64)))).toContain(
+    const response = encodeHead(messages[6]!);
+    expect(refusal(resealed(response, (bytes) => void bytes.writeDoubleBE(NaN, 64)))).toContain(
       'not finite',
     );
   });

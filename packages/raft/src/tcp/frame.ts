@@ -22,7 +22,7 @@ export const CONTROL_SIZE_BYTES_MAX = 4096;
 
 export const frameKind = {
   hello: 1,
-  answer: 2,
+  response: 2,
   /** Why the connection is closed, in the last frame. */
   goodbye: 3,
   /** A sign of life. */

@@ -65,7 +65,7 @@ export function helloWords(caller: Omit<Identity, 'nodeId'>, from: NodeId, to: N
 }
 
 /** The callee's only word. */
-export interface HelloAnswer {
+export interface HelloResponse {
   /** '' = accepted; else why not, and what to do. */
   readonly refused: string;
   /** See {@link Refusal.forGood}. */
@@ -175,19 +175,19 @@ const HAS_LOG = 2;
 const FOR_GOOD = 4;
 
 /** The callee's answer to a hello. */
-export function encodeAnswer(answer: HelloAnswer): Buffer {
-  const texts = [answer.refused, answer.incarnation, answer.session];
-  const frame = newFrame(frameKind.answer, 3 + textsSizeBytes(texts), 0);
-  let at = frame.writeUInt16BE(answer.version, FRAME_PREFIX_SIZE_BYTES);
+export function encodeResponse(response: HelloResponse): Buffer {
+  const texts = [response.refused, response.incarnation, response.session];
+  const frame = newFrame(frameKind.response, 3 + textsSizeBytes(texts), 0);
+  let at = frame.writeUInt16BE(response.version, FRAME_PREFIX_SIZE_BYTES);
   frame[at++] =
-    (answer.known ? KNOWN : 0) | (answer.hasLog ? HAS_LOG : 0) | (answer.forGood ? FOR_GOOD : 0);
+    (response.known ? KNOWN : 0) | (response.hasLog ? HAS_LOG : 0) | (response.forGood ? FOR_GOOD : 0);
   for (const text of texts) at = writeText(frame, text, at);
   return sealFrame(frame);
 }
 
 /** @throws MqError BAD_REQUEST when the frame is no answer */
-export function decodeAnswer(kind: number, control: Buffer): HelloAnswer {
-  if (kind !== frameKind.answer) throw new MqError('BAD_REQUEST', 'the hello was not answered');
+export function decodeResponse(kind: number, control: Buffer): HelloResponse {
+  if (kind !== frameKind.response) throw new MqError('BAD_REQUEST', 'the hello was not answered');
   const reader = new ControlReader(control);
   const version = reader.uint16();
   const flags = reader.byte();

@@ -3,12 +3,12 @@ import { type NodeId, type PeerMessage } from '../core/types.js';
 import { bodyOf, encodeHead, messageSizeBytes } from './codec.js';
 import { closeReason, type Connection } from './connection.js';
 import {
-  decodeAnswer,
+  decodeResponse,
   encodeHello,
   encodeStanding,
   helloWords,
   type Claim,
-  type HelloAnswer,
+  type HelloResponse,
   type HelloGuard,
   type Identity,
 } from './hello.js';
@@ -33,7 +33,7 @@ export interface PeerLinkOptions {
   /** Bytes that may wait for the peer; more is dropped. */
   readonly pendingBytesMax: number;
   /** The hello was accepted: messages flow. */
-  readonly connected: (answer: HelloAnswer) => void;
+  readonly connected: (response: HelloResponse) => void;
   /** A connection that was up is gone. */
   readonly lost: () => void;
   /** The peer says that this replica was removed or replaced. */
@@ -138,7 +138,7 @@ export class PeerLink {
     this.#connection = connection;
     this.#cancelTimer = clock.setTimer(helloTimeoutMs, () => connection.destroy());
     connection.listen({
-      frame: (kind, control) => this.#answered(connection, kind, control),
+      frame: (kind, control) => this.#responded(connection, kind, control),
       closed: (failure) => this.#closed(connection, failure),
     });
     this.#told = this.#news();
@@ -147,26 +147,26 @@ export class PeerLink {
     connection.send(encodeHello(caller, peer, claim(), signature), []);
   }
 
-  #answered(connection: Connection, kind: number, control: Buffer): void {
+  #responded(connection: Connection, kind: number, control: Buffer): void {
     if (this.#up || this.#stopped || connection !== this.#connection) return;
     const { logger, peer, probe } = this.#options;
-    const answer = decodeAnswer(kind, control);
-    if (answer.forGood) return this.#options.dismissed(answer.refused);
-    if (answer.refused !== '') {
+    const response = decodeResponse(kind, control);
+    if (response.forGood) return this.#options.dismissed(response.refused);
+    if (response.refused !== '') {
       probe.refused++;
       const suppressed = this.#gate.pass(this.#options.clock.monotonicMs());
       if (suppressed !== null)
-        logger.error({ peer, reason: answer.refused, suppressed }, 'peer refused our connection');
+        logger.error({ peer, reason: response.refused, suppressed }, 'peer refused our connection');
       connection.close();
       return;
     }
     this.#cancelTimer();
     this.#up = true;
-    this.#session = answer.session;
+    this.#session = response.session;
     this.#pauseMs = this.#options.reconnectMinMs;
     probe.connects++;
-    logger.info({ peer, session: answer.session }, 'connected to peer');
-    this.#options.connected(answer);
+    logger.info({ peer, session: response.session }, 'connected to peer');
+    this.#options.connected(response);
     this.announce();
   }
 

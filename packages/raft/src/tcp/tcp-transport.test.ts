@@ -11,12 +11,12 @@ import { encodeHead } from './codec.js';
 import { dial, type Connection } from './connection.js';
 import { FRAME_PREFIX_SIZE_BYTES, frameKind, newFrame, sealFrame } from './frame.js';
 import {
-  decodeAnswer,
+  decodeResponse,
   decodeHello,
-  encodeAnswer,
+  encodeResponse,
   encodeHello,
   encodeStanding,
-  type HelloAnswer,
+  type HelloResponse,
   type Identity,
 } from './hello.js';
 import { TcpTransport, type TcpTransportOptions } from './tcp-transport.js';
@@ -220,7 +220,7 @@ describe('two replicas', () => {
   });
 });
 
-const accepted: HelloAnswer = {
+const accepted: HelloResponse = {
   refused: '',
   forGood: false,
   incarnation: 'disk-1',
@@ -234,7 +234,7 @@ const accepted: HelloAnswer = {
 async function startDeaf(): Promise<string> {
   const server = createServer((socket) => {
     socket.once('data', () => {
-      socket.write(encodeAnswer(accepted));
+      socket.write(encodeResponse(accepted));
       socket.pause();
     });
     socket.on('error', () => undefined);
@@ -248,7 +248,7 @@ async function startDeaf(): Promise<string> {
 /** A peer that does what the test wants. */
 interface UnknownPeer {
   readonly connection: Connection;
-  readonly answers: HelloAnswer[];
+  readonly responses: HelloResponse[];
   /** Why it was closed; undefined while open. */
   readonly end: () => Error | null | undefined;
 }
@@ -256,13 +256,13 @@ interface UnknownPeer {
 function unknownPeer(node: Node): UnknownPeer {
   const connection = dial(address(node), { clock: systemClock, keepaliveMs: 2_000 });
   closers.push(() => connection.destroy());
-  const answers: HelloAnswer[] = [];
+  const responses: HelloResponse[] = [];
   let end: Error | null | undefined;
   connection.listen({
-    frame: (kind, control) => void answers.push(decodeAnswer(kind, control)),
+    frame: (kind, control) => void responses.push(decodeResponse(kind, control)),
     closed: (failure) => (end = failure),
   });
-  return { connection, answers, end: () => end };
+  return { connection, responses, end: () => end };
 }
 
 const peer: Identity = {
@@ -291,11 +291,11 @@ describe('a hello is refused with the reason, and no message behind it is read:'
     ['long incarnation', { ...peer, incarnation: 'ä'.repeat(33) }, 0, 'longer than 64 bytes'],
   ])('%s', async (_name, identity, to, reason) => {
     const node = await alone();
-    const { connection, answers, end } = unknownPeer(node);
+    const { connection, responses, end } = unknownPeer(node);
     connection.send(encodeHello(identity, to), []);
     connection.send(encodeHead(vote(identity.nodeId, 0, 9)), []);
     await until(() => end() !== undefined, 'closed');
-    expect(answers).toEqual([
+    expect(responses).toEqual([
       expect.objectContaining({ refused: expect.stringContaining(reason) }),
     ]);
     expect(end()?.message).toContain(reason);
@@ -307,11 +307,11 @@ describe('a hello is refused with the reason, and no message behind it is read:'
     const node = await alone();
     const first = unknownPeer(node);
     first.connection.send(encodeHello(peer, 0), []);
-    await until(() => first.answers.length === 1, 'accepted');
+    await until(() => first.responses.length === 1, 'accepted');
     const second = unknownPeer(node);
     second.connection.send(encodeHello({ ...peer, session: 's2' }, 0), []);
     await until(() => second.end() !== undefined, 'closed');
-    expect(second.answers[0]?.refused).toContain('another process with node id 1');
+    expect(second.responses[0]?.refused).toContain('another process with node id 1');
     first.connection.send(encodeHead(vote(1, 0, 1)), []);
     await until(() => node.received.length === 1, 'the first one goes on');
   });
@@ -321,11 +321,11 @@ test('the same process may call again: its newer connection counts', async () =>
   const node = await alone();
   const first = unknownPeer(node);
   first.connection.send(encodeHello(peer, 0), []);
-  await until(() => first.answers.length === 1, 'accepted');
+  await until(() => first.responses.length === 1, 'accepted');
   const second = unknownPeer(node);
   second.connection.send(encodeHello(peer, 0), []);
   await until(
-    () => second.answers.length === 1 && first.end() !== undefined,
+    () => second.responses.length === 1 && first.end() !== undefined,
     'the first one is closed',
   );
   second.connection.send(encodeHead(vote(1, 0, 1)), []);
@@ -352,9 +352,9 @@ describe('a connection is closed at', () => {
     ['a frame over the limit', newFrame(18, 60, 2_000_000), /2000000 bytes is over the limit/],
   ])('%s', async (_name, frame, reason) => {
     const node = await alone({ limits: { bodySizeBytesMax: 1_000_000 } });
-    const { connection, answers, end } = unknownPeer(node);
+    const { connection, responses, end } = unknownPeer(node);
     connection.send(encodeHello(peer, 0), []);
-    await until(() => answers.length === 1, 'accepted');
+    await until(() => responses.length === 1, 'accepted');
     connection.send(frame, []);
     connection.send(encodeHead(vote(1, 0, 1)), []);
     await until(() => end() !== undefined, 'closed');
@@ -365,9 +365,9 @@ describe('a connection is closed at', () => {
   test('no term, however high, when the replica has none of its own', async () => {
     const node = await alone();
     node.term = 0;
-    const { connection, answers } = unknownPeer(node);
+    const { connection, responses } = unknownPeer(node);
     connection.send(encodeHello(peer, 0), []);
-    await until(() => answers.length === 1, 'accepted');
+    await until(() => responses.length === 1, 'accepted');
     connection.send(encodeHead(vote(1, 0, 2 ** 30)), []);
     await until(() => node.received.length === 1, 'the message arrived');
   });
@@ -392,11 +392,11 @@ test('a peer that calls with a new session makes us leave the connection to its 
   const restarted = unknownPeer(node);
   restarted.connection.send(encodeHello({ ...peer, session: 'after the restart' }, 0), []);
   await until(
-    () => node.events.length >= 2 && restarted.answers.length === 1,
+    () => node.events.length >= 2 && restarted.responses.length === 1,
     'the old connection is left',
   );
   expect(node.events.slice(0, 2)).toEqual(['+1', '-1']);
-  expect(restarted.answers.map((answer) => answer.refused)).toEqual(['']);
+  expect(restarted.responses.map((response) => response.refused)).toEqual(['']);
 });
 
 test('peers know where clients reach each other, and one of an older version does not say', async () => {
@@ -411,13 +411,13 @@ test('peers know where clients reach each other, and one of an older version doe
 });
 
 describe('who is known as what (R22):', () => {
-  const hello = async (node: Node, life: Partial<Identity>): Promise<HelloAnswer> => {
-    const { connection, answers, end } = unknownPeer(node);
+  const hello = async (node: Node, life: Partial<Identity>): Promise<HelloResponse> => {
+    const { connection, responses, end } = unknownPeer(node);
     connection.send(encodeHello({ ...peer, ...life }, 0), []);
-    await until(() => answers.length === 1, 'answered');
+    await until(() => responses.length === 1, 'answered');
     connection.close();
     await until(() => end() !== undefined, 'gone');
-    return answers[0]!;
+    return responses[0]!;
   };
 
   test('another data directory under the same node id is accepted, and told that it is another', async () => {
@@ -432,11 +432,11 @@ describe('who is known as what (R22):', () => {
   test('an admission told over a standing connection counts for the next hello', async () => {
     const node = await alone();
     await hello(node, {});
-    const { connection, answers } = unknownPeer(node);
+    const { connection, responses } = unknownPeer(node);
     const other = { ...peer, incarnation: 'disk-new', session: 's2' };
     connection.send(encodeHello(other, 0), []);
-    await until(() => answers.length === 1, 'answered');
-    expect(answers[0]!.known).toBe(false);
+    await until(() => responses.length === 1, 'answered');
+    expect(responses[0]!.known).toBe(false);
     connection.send(encodeStanding(12), []);
     connection.send(encodeHead(vote(1, 0, 1)), []);
     await until(() => node.received.length === 1, 'both were read');

@@ -7,7 +7,7 @@ import { type Life } from '../log/peer-record.js';
 import { type GroupView, type Transport, type TransportReceiver } from '../ports.js';
 import { Acceptor } from './acceptor.js';
 import { Connection, dial } from './connection.js';
-import { type Hello, type HelloAnswer, type HelloGuard, type Identity } from './hello.js';
+import { type Hello, type HelloResponse, type HelloGuard, type Identity } from './hello.js';
 import { PeerLink } from './peer-link.js';
 import { newPeerProbe, type PeerProbe } from './probe.js';
 import { Roster } from './roster.js';
@@ -260,7 +260,7 @@ export class TcpTransport implements Transport {
       reconnectMaxMs,
       helloTimeoutMs,
       pendingBytesMax,
-      connected: (answer) => this.#connected(peer, answer),
+      connected: (response) => this.#connected(peer, response),
       lost: () => {
         if (!this.#stopped) this.#receiver?.peerLost(peer);
       },
@@ -270,15 +270,15 @@ export class TcpTransport implements Transport {
   }
 
   /** What the answer means for this replica comes first: it may be why it must not say anything more as a leader. */
-  #connected(peer: NodeId, { known, hasLog }: HelloAnswer): void {
+  #connected(peer: NodeId, { known, hasLog }: HelloResponse): void {
     if (this.#stopped) return;
-    this.#options.book.answered(peer, known, hasLog, (takesPart) => {
+    this.#options.book.responded(peer, known, hasLog, (takesPart) => {
       if (!this.#stopped) this.#receiver?.standing(takesPart);
     });
     this.#receiver?.peerConnected(peer);
   }
 
-  async #accepted(hello: Hello): Promise<Pick<HelloAnswer, 'known' | 'hasLog'>> {
+  async #accepted(hello: Hello): Promise<Pick<HelloResponse, 'known' | 'hasLog'>> {
     const { book, logger, hasLog, clientAddressOf } = this.#options;
     clientAddressOf?.(hello.from, hello.clientAddress);
     this.#heard(hello);

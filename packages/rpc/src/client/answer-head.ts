@@ -4,7 +4,7 @@ import { contentLengthOf, fieldKind, type HeaderField } from '../http2/hpack/hea
 import { encodingOf, type MessageEncoding } from '../http2/message-encoding.js';
 
 /** What header fields of an answer say; one object for all of them, read it at once. */
-export const answerHead = {
+export const responseHead = {
   /** Of HTTP; 0 = not said. */
   httpStatus: 0,
   isGrpc: false,
@@ -21,23 +21,23 @@ const HTTP_STATUS = /^[1-9][0-9]{2}$/;
 const STATUS_NUMBER = /^[0-9]{1,9}$/;
 
 /**
- * Reads headers or trailers of an answer into {@link answerHead}.
+ * Reads headers or trailers of an answer into {@link responseHead}.
  * @returns false when HTTP/2 does not allow them (RFC 9113, 8.2 and 8.3)
  */
-export function readAnswerHead(fields: readonly HeaderField[], trailers: boolean): boolean {
-  answerHead.httpStatus = 0;
-  answerHead.isGrpc = false;
-  answerHead.encoding = null;
-  answerHead.status = -1;
-  answerHead.details = '';
-  answerHead.contentLength = -1;
+export function readResponseHead(fields: readonly HeaderField[], trailers: boolean): boolean {
+  responseHead.httpStatus = 0;
+  responseHead.isGrpc = false;
+  responseHead.encoding = null;
+  responseHead.status = -1;
+  responseHead.details = '';
+  responseHead.contentLength = -1;
   for (let i = 0; i < fields.length; i++) {
     const { kind, value } = fields[i]!;
     switch (kind) {
       case fieldKind.STATUS:
         // The first of all, and the only pseudo-header.
         if (i > 0 || trailers) return false;
-        answerHead.httpStatus = Number(value);
+        responseHead.httpStatus = Number(value);
         if (!HTTP_STATUS.test(value)) return false;
         break;
       case fieldKind.METHOD:
@@ -47,26 +47,26 @@ export function readAnswerHead(fields: readonly HeaderField[], trailers: boolean
       case fieldKind.FORBIDDEN:
         return false;
       case fieldKind.CONTENT_TYPE:
-        answerHead.isGrpc = isGrpcType(value);
+        responseHead.isGrpc = isGrpcType(value);
         break;
       case fieldKind.CONTENT_LENGTH:
-        answerHead.contentLength = contentLengthOf(value);
-        if (answerHead.contentLength < 0) return false;
+        responseHead.contentLength = contentLengthOf(value);
+        if (responseHead.contentLength < 0) return false;
         break;
       case fieldKind.GRPC_ENCODING:
-        answerHead.encoding = encodingOf(value);
+        responseHead.encoding = encodingOf(value);
         break;
       case fieldKind.GRPC_STATUS:
-        answerHead.status = STATUS_NUMBER.test(value) ? Number(value) : rpcStatus.UNKNOWN;
+        responseHead.status = STATUS_NUMBER.test(value) ? Number(value) : rpcStatus.UNKNOWN;
         break;
       case fieldKind.GRPC_MESSAGE:
-        answerHead.details = decodeGrpcMessage(value);
+        responseHead.details = decodeGrpcMessage(value);
         break;
       default:
         break;
     }
   }
-  return trailers || answerHead.httpStatus > 0;
+  return trailers || responseHead.httpStatus > 0;
 }
 
 /** The status of gRPC for an answer of HTTP without one (gRPC's own table). */

@@ -1,91 +1,91 @@
 import { beforeEach, expect, test } from '@jest/globals';
-import { AnswerStream } from './answer-stream.js';
+import { ResponseStream } from './answer-stream.js';
 import { type ClientCall } from './client-call.js';
 import { RpcError } from '../status.js';
 
 const KIB = 1024;
 
 let said: string[] = [];
-let answers: AnswerStream;
+let responses: ResponseStream;
 
 beforeEach(() => {
   said = [];
-  answers = new AnswerStream();
+  responses = new ResponseStream();
   const call = {
     pause: () => said.push('pause'),
     resume: () => said.push('resume'),
     fail(error: Error) {
       said.push(`fail ${(error as RpcError).status}`);
-      answers.closed(error);
+      responses.closed(error);
     },
   };
-  answers.attach(call as unknown as ClientCall);
+  responses.attach(call as unknown as ClientCall);
 });
 
 const done = { value: undefined, done: true };
 
 test('messages wait for their reader, in order, and then the end', async () => {
-  answers.message(Buffer.from('a'));
-  answers.message(Buffer.alloc(0));
-  expect((await answers.next()).value?.toString()).toBe('a');
-  expect((await answers.next()).value?.length).toBe(0);
-  const next = answers.next();
-  answers.message(Buffer.from('c'));
+  responses.message(Buffer.from('a'));
+  responses.message(Buffer.alloc(0));
+  expect((await responses.next()).value?.toString()).toBe('a');
+  expect((await responses.next()).value?.length).toBe(0);
+  const next = responses.next();
+  responses.message(Buffer.from('c'));
   expect((await next).value?.toString()).toBe('c');
-  const last = answers.next();
-  answers.closed(null);
+  const last = responses.next();
+  responses.closed(null);
   expect(await last).toEqual(done);
-  expect(await answers.next()).toEqual(done);
+  expect(await responses.next()).toEqual(done);
   expect(said).toEqual([]);
 });
 
 test('a failure comes behind what was received, and once', async () => {
-  answers.message(Buffer.from('a'));
-  answers.closed(new RpcError('ABORTED', 'no'));
-  expect((await answers.next()).value?.toString()).toBe('a');
-  await expect(answers.next()).rejects.toMatchObject({ status: 'ABORTED' });
-  expect(await answers.next()).toEqual(done);
+  responses.message(Buffer.from('a'));
+  responses.closed(new RpcError('ABORTED', 'no'));
+  expect((await responses.next()).value?.toString()).toBe('a');
+  await expect(responses.next()).rejects.toMatchObject({ status: 'ABORTED' });
+  expect(await responses.next()).toEqual(done);
 });
 
 test('a reader that waits hears of a failure', async () => {
-  const next = answers.next();
-  answers.closed(new RpcError('ABORTED', 'no'));
+  const next = responses.next();
+  responses.closed(new RpcError('ABORTED', 'no'));
   await expect(next).rejects.toMatchObject({ status: 'ABORTED' });
 });
 
 test('a server that is faster than the reader is stopped at 1 MiB, and goes on at half of it', async () => {
   let count = 0;
   while (said.length === 0) {
-    answers.message(Buffer.alloc(64 * KIB));
+    responses.message(Buffer.alloc(64 * KIB));
     count++;
   }
   expect([count, said]).toEqual([16, ['pause']]);
   // What was under way still comes.
-  answers.message(Buffer.alloc(64 * KIB));
-  for (let i = 0; i < 9; i++) await answers.next();
+  responses.message(Buffer.alloc(64 * KIB));
+  for (let i = 0; i < 9; i++) await responses.next();
   expect(said).toEqual(['pause']);
-  await answers.next();
+  await responses.next();
   expect(said).toEqual(['pause', 'resume']);
-  for (let i = 0; i < 7; i++) await answers.next();
+  for (let i = 0; i < 7; i++) await responses.next();
   expect(said).toEqual(['pause', 'resume']);
 });
 
 test('messages without content are not for nothing', () => {
   let count = 0;
   while (said.length === 0 && count < 1_000_000) {
-    answers.message(Buffer.alloc(0));
+    responses.message(Buffer.alloc(0));
     count++;
   }
   expect(count).toBeLessThan(10_000);
 });
 
 test('a loop that is left early gives the call up, and is over', async () => {
-  answers.message(Buffer.from('a'));
-  answers.message(Buffer.from('b'));
-  for await (const message of answers) {
+  responses.message(Buffer.from('a'));
+  responses.message(Buffer.from('b'));
+  for await (const message of responses) {
     expect(message.toString()).toBe('a');
     break;
   }
   expect(said).toEqual(['fail CANCELLED']);
-  expect(await answers.next()).toEqual(done);
+  expect(await responses.next()).toEqual(done);
 });

@@ -14,7 +14,7 @@ interface Reader {
 }
 
 /** The answers of a call, one after another; for one reader. A loop that is left early gives the call up. */
-export class AnswerStream implements StreamListener<Buffer>, AsyncIterableIterator<Buffer, void> {
+export class ResponseStream implements StreamListener<Buffer>, AsyncIterableIterator<Buffer, void> {
   #call: ClientCall | null = null;
   readonly #waiting = new RingQueue<Buffer>();
   #waitingBytes = 0;

@@ -7,7 +7,7 @@ import { channelHost } from './channel-host.js';
 import { type Connection } from '../http2/connection.js';
 import { frameType, setting } from '../http2/frames/protocol.js';
 import { settingsFrame } from '../http2/frames/settings.js';
-import { answerFrames, RawServer, requested } from '../testing/raw-server.js';
+import { responseFrames, RawServer, requested } from '../testing/raw-server.js';
 import { type RpcError } from '../status.js';
 import { failureOf } from '../testing/failure-of.js';
 import { Opened } from '../testing/raw-channel.js';
@@ -28,10 +28,10 @@ async function until(what: string, holds: () => boolean): Promise<void> {
 }
 
 /** Answers the first call of each connection. */
-function answering(server: RawServer): void {
+function responding(server: RawServer): void {
   server.welcome = (peer) =>
     void requested(peer, 1).then(
-      () => peer.send(answerFrames(1, 'well')),
+      () => peer.send(responseFrames(1, 'well')),
       () => undefined,
     );
 }
@@ -74,7 +74,7 @@ describe('after a failed attempt', () => {
     // It is there at last: the next call finds it, and breaks start from the smallest pause again.
     const raw = await RawServer.start('127.0.0.1', port);
     opened.add(() => raw.close());
-    answering(raw);
+    responding(raw);
     expect((await channel.unary('/t/Echo', NOTHING, open)).toString()).toBe('well');
     raw.peers[0]!.socket.destroy();
     await raw.peers[0]!.until('its end', () => raw.peers[0]!.closed);
@@ -99,7 +99,7 @@ test('a signal is followed as long as the call lasts, and no longer', async () =
   const channel = opened.channelTo(raw.address);
   const { signal } = new AbortController();
   const listeners = (): number => getEventListeners(signal, 'abort').length;
-  const answered = channel.unary('/t/Echo', NOTHING, { ...open, signal });
+  const responded = channel.unary('/t/Echo', NOTHING, { ...open, signal });
   const late = channel.unary('/t/Echo', NOTHING, { deadlineMs: Date.now() + 20, signal });
   const lost = failureOf(channel.unary('/t/Echo', NOTHING, { ...open, signal }));
   expect(listeners()).toBe(3);
@@ -107,8 +107,8 @@ test('a signal is followed as long as the call lasts, and no longer', async () =
   expect(listeners()).toBe(2);
   const peer = await raw.peer(0);
   await requested(peer, 5);
-  peer.send(answerFrames(1, 'one'));
-  await answered;
+  peer.send(responseFrames(1, 'one'));
+  await responded;
   expect(listeners()).toBe(1);
   peer.socket.destroy();
   expect((await lost).status).toBe('UNAVAILABLE');
@@ -138,14 +138,14 @@ describe('closing a channel', () => {
     const peer = raw.peers.find(({ closed }) => !closed)!;
     peer.send(settingsFrame([]));
     await requested(peer, 1);
-    peer.send(answerFrames(1, 'last'));
+    peer.send(responseFrames(1, 'last'));
     expect((await call).toString()).toBe('last');
     await peer.until('the end', () => peer.closed);
   });
 
   test('twice, and within the end of a call', async () => {
     const raw = await opened.rawServer();
-    answering(raw);
+    responding(raw);
     const channel = opened.channelTo(raw.address);
     const ends: unknown[] = [];
     const stream = channel.bidi('/t/Talk', open);
@@ -178,13 +178,13 @@ test('a channel without calls keeps no process alive, one with calls does', asyn
   const peer = await raw.peer(0);
   await requested(peer, 1);
   expect(handles()).toBe(before + 1);
-  peer.send(answerFrames(1, 'one'));
+  peer.send(responseFrames(1, 'one'));
   await first;
   expect(handles()).toBe(before);
   const second = channel.unary('/t/Echo', NOTHING, open);
   expect(handles()).toBe(before + 1);
   await requested(peer, 3);
-  peer.send(answerFrames(3, 'two'));
+  peer.send(responseFrames(3, 'two'));
   await second;
   expect(handles()).toBe(before);
 });
@@ -212,7 +212,7 @@ describe('listeners', () => {
     await requested(peer, 7);
     await until('all ends', () => ends.length === 3);
     expect(ends).toEqual(['a', 'b', 'c'].map((name) => `${name} DEADLINE_EXCEEDED`));
-    peer.send(answerFrames(7, 'well'));
+    peer.send(responseFrames(7, 'well'));
     expect((await kept).toString()).toBe('well');
     expect(warning.mock.calls.map(([text]) => text)).toEqual(
       ['a', 'b', 'c'].map(
@@ -273,10 +273,10 @@ describe('listeners', () => {
     });
     const peer = await raw.peer(0);
     await requested(peer, 3);
-    peer.send(answerFrames(1, 'x'));
+    peer.send(responseFrames(1, 'x'));
     await requested(peer, 7);
     expect(ends).toEqual(['second given up', 'first enough']);
-    peer.send(answerFrames(7, 'x'));
+    peer.send(responseFrames(7, 'x'));
     await peer.until('the end', () => peer.closed);
     expect(ends.slice(2)).toEqual(['fourth ok', 'third the same']);
     const last = peer.frames.findLast(({ type }) => type === frameType.GOAWAY);
@@ -333,7 +333,7 @@ describe('as time passes', () => {
   test('a server that is silent is asked while there are calls, and no other', async () => {
     const made = connections();
     const raw = await opened.rawServer();
-    answering(raw);
+    responding(raw);
     const channel = opened.channelTo(raw.address);
     await channel.unary('/t/Echo', NOTHING, open);
     const [connection] = made;
@@ -370,11 +370,11 @@ describe('as time passes', () => {
     const raw = await opened.rawServer();
     raw.welcome = ({ socket }) => (socket.allowHalfOpen = true);
     const channel = opened.channelTo(raw.address);
-    const answer = channel.unary('/t/Echo', NOTHING, open);
+    const response = channel.unary('/t/Echo', NOTHING, open);
     const peer = await raw.peer(0);
     await requested(peer, 1);
-    peer.send(answerFrames(1, 'well'));
-    await answer;
+    peer.send(responseFrames(1, 'well'));
+    await response;
     channel.close();
     await peer.frame('GOAWAY', ({ type }) => type === frameType.GOAWAY);
     made[0]!.tick(inMs(0), 0);

@@ -1,7 +1,7 @@
 import { connect as connectPlain, isIP, type OnReadOpts, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { errorText, MqError, type CancelSignal } from '@raftmq/base';
-import { AnswerStream } from './answer-stream.js';
+import { ResponseStream } from './answer-stream.js';
 import { type RpcStream, type StreamListener } from '../call.js';
 import { channelHost } from './channel-host.js';
 import { type ClientCall } from './client-call.js';
@@ -108,7 +108,7 @@ export class RpcChannel {
   /** One request, one answer; bytes on both sides. The answer is a view that stays valid. */
   unary(path: string, request: Buffer, settings: CallSettings): Promise<Buffer> {
     return new Promise((resolve, reject) => {
-      const call = this.#begin(path, request, settings, new UnaryAnswer(path, resolve, reject));
+      const call = this.#begin(path, request, settings, new UnaryResponse(path, resolve, reject));
       call.write(request);
       call.end();
     });
@@ -116,21 +116,21 @@ export class RpcChannel {
 
   /** One request, many answers; ends when the iterator ends, and is cancelled when the loop is left early. */
   serverStream(path: string, request: Buffer, settings: CallSettings): AsyncIterable<Buffer> {
-    const answers = new AnswerStream();
-    const call = this.#begin(path, request, settings, answers);
-    answers.attach(call);
+    const responses = new ResponseStream();
+    const call = this.#begin(path, request, settings, responses);
+    responses.attach(call);
     call.write(request);
     call.end();
-    return answers;
+    return responses;
   }
 
   /** As {@link serverStream}, for answers that are of use only when all of them have come. */
-  allAnswers(path: string, request: Buffer, settings: CallSettings): Promise<Buffer[]> {
+  allResponses(path: string, request: Buffer, settings: CallSettings): Promise<Buffer[]> {
     return new Promise((resolve, reject) => {
-      const answers: Buffer[] = [];
+      const responses: Buffer[] = [];
       const call = this.#begin(path, request, settings, {
-        message: (answer) => void answers.push(answer),
-        closed: (failure) => (failure === null ? resolve(answers) : reject(failure)),
+        message: (response) => void responses.push(response),
+        closed: (failure) => (failure === null ? resolve(responses) : reject(failure)),
       });
       call.write(request);
       call.end();
@@ -285,28 +285,28 @@ class FailedStream implements RpcStream<Buffer, Buffer> {
 }
 
 /** The one answer of a call. */
-class UnaryAnswer implements StreamListener<Buffer> {
+class UnaryResponse implements StreamListener<Buffer> {
   readonly #path: string;
-  readonly #resolve: (answer: Buffer) => void;
+  readonly #resolve: (response: Buffer) => void;
   readonly #reject: (error: Error) => void;
-  #answer: Buffer | null = null;
+  #response: Buffer | null = null;
 
-  constructor(path: string, resolve: (answer: Buffer) => void, reject: (error: Error) => void) {
+  constructor(path: string, resolve: (response: Buffer) => void, reject: (error: Error) => void) {
     this.#path = path;
     this.#resolve = resolve;
     this.#reject = reject;
   }
 
   message(message: Buffer): void {
-    if (this.#answer !== null) {
+    if (this.#response !== null) {
       throw new RpcError('INTERNAL', `${this.#path} has one answer, and more came`);
     }
-    this.#answer = message;
+    this.#response = message;
   }
 
   closed(failure: Error | null): void {
     if (failure !== null) this.#reject(failure);
-    else if (this.#answer !== null) this.#resolve(this.#answer);
+    else if (this.#response !== null) this.#resolve(this.#response);
     else this.#reject(new RpcError('INTERNAL', `${this.#path} ended without its answer`));
   }
 }

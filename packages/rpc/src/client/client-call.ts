@@ -1,7 +1,7 @@
 import { type CancelSignal } from '@raftmq/base';
 import { type StreamListener } from '../call.js';
 import { isImpossible, RpcError, rpcStatus, rpcStatusName, type RpcStatus } from '../status.js';
-import { answerHead, readAnswerHead, statusOfHttp } from './answer-head.js';
+import { responseHead, readResponseHead, statusOfHttp } from './answer-head.js';
 import { type FrameBatch } from '../http2/frames/frame-batch.js';
 import { GrpcStream, type StreamOwner } from '../http2/grpc-stream.js';
 import { type HeaderField } from '../http2/hpack/header-field.js';
@@ -111,11 +111,11 @@ export class ClientCall extends GrpcStream {
       this.refuse('RESOURCE_EXHAUSTED', 'the header fields of the answer are too large');
       return false;
     }
-    if (!readAnswerHead(fields, this.#headSeen)) {
+    if (!readResponseHead(fields, this.#headSeen)) {
       this.refuse('INTERNAL', 'the header fields of the answer break the rules of HTTP/2');
       return false;
     }
-    const { httpStatus, isGrpc, encoding, status, details, contentLength } = answerHead;
+    const { httpStatus, isGrpc, encoding, status, details, contentLength } = responseHead;
     if (!this.#headSeen) {
       if (httpStatus < 200 && httpStatus > 0 && !ends) return true;
       this.#headSeen = true;

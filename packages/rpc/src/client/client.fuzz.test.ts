@@ -3,21 +3,21 @@ import { createPrng, type Prng } from '@raftmq/base';
 import { RpcChannel } from './channel.js';
 import { channelHost } from './channel-host.js';
 import { isRpcError } from '../status.js';
-import { ANSWER_OK, ANSWER_START, failedAnswer, failedTrailers } from '../server/answer-blocks.js';
+import { RESPONSE_OK, RESPONSE_START, failedResponse, failedTrailers } from '../server/answer-blocks.js';
 import { type Connection } from '../http2/connection.js';
 import { goAwayFrame } from '../http2/frames/control-frames.js';
 import { literalField } from '../http2/hpack/encoder.js';
 import { frameFlag, frameType, setting } from '../http2/frames/protocol.js';
 import { settingsFrame } from '../http2/frames/settings.js';
 import { grpcMessage, rawFrame, uint32 } from '../testing/raw-peer.js';
-import { answerFrames, headers, RawServer } from '../testing/raw-server.js';
+import { responseFrames, headers, RawServer } from '../testing/raw-server.js';
 
 const SEEDS = 200;
 
 const randomBytes = (prng: Prng, sizeMax: number): Buffer =>
   Buffer.from(Array.from({ length: prng.integer(0, sizeMax) }, () => prng.integer(0, 255)));
 
-const packed = Buffer.concat([ANSWER_START, literalField('grpc-encoding', 'gzip')]);
+const packed = Buffer.concat([RESPONSE_START, literalField('grpc-encoding', 'gzip')]);
 const informational = literalField(8, '103');
 
 /** A frame as a server might send it, more or less, to a client with so many calls. */
@@ -28,12 +28,12 @@ function someFrame(prng: Prng, calls: number): Buffer {
   switch (prng.integer(0, 14)) {
     case 0:
     case 1:
-      return headers(known, prng.pick([ANSWER_START, ANSWER_START, packed, informational]));
+      return headers(known, prng.pick([RESPONSE_START, RESPONSE_START, packed, informational]));
     case 2:
-      return headers(known, prng.pick([ANSWER_OK, failedTrailers(5, 'no')]), prng.chance(0.9));
+      return headers(known, prng.pick([RESPONSE_OK, failedTrailers(5, 'no')]), prng.chance(0.9));
     case 3:
     case 4:
-      return answerFrames(known, randomBytes(prng, 200));
+      return responseFrames(known, randomBytes(prng, 200));
     case 5: {
       const message = grpcMessage(randomBytes(prng, 300), prng.chance(0.9) ? 0 : 1);
       const cut = prng.chance(0.7) ? message : message.subarray(0, prng.integer(0, message.length));
@@ -61,7 +61,7 @@ function someFrame(prng: Prng, calls: number): Buffer {
     case 11:
       return prng.chance(0.3)
         ? goAwayFrame(prng.chance(0.5) ? id : 2 ** 31 - 1, prng.integer(0, 13), 'bye')
-        : headers(known, failedAnswer(13, 'no'), true);
+        : headers(known, failedResponse(13, 'no'), true);
     case 12:
       return prng.chance(0.3)
         ? headers(id, randomBytes(prng, 50), prng.chance(0.5))
@@ -69,9 +69,9 @@ function someFrame(prng: Prng, calls: number): Buffer {
     case 13:
       return prng.chance(0.3)
         ? rawFrame(prng.integer(0, 12), prng.integer(0, 255), id, randomBytes(prng, 40))
-        : answerFrames(known, 'x');
+        : responseFrames(known, 'x');
     default:
-      return headers(known, ANSWER_START);
+      return headers(known, RESPONSE_START);
   }
 }
 

@@ -2,12 +2,12 @@ import { setMaxListeners } from 'node:events';
 import { afterEach, expect, test } from '@jest/globals';
 import { failureOf } from '../testing/failure-of.js';
 import { Opened, rawCall } from '../testing/raw-channel.js';
-import { ANSWER_START } from '../server/answer-blocks.js';
+import { RESPONSE_START } from '../server/answer-blocks.js';
 import { goAwayFrame } from '../http2/frames/control-frames.js';
 import { frameFlag, frameType, setting, STREAM_ID_MAX } from '../http2/frames/protocol.js';
 import { settingsFrame } from '../http2/frames/settings.js';
 import { grpcMessage, rawFrame, type RawPeer, uint32 } from '../testing/raw-peer.js';
-import { answerFrames, callIds, headers, requested, settle } from '../testing/raw-server.js';
+import { responseFrames, callIds, headers, requested, settle } from '../testing/raw-server.js';
 
 const { DATA, SETTINGS, WINDOW_UPDATE, RST_STREAM } = frameType;
 const { ACK } = frameFlag;
@@ -47,10 +47,10 @@ test('many calls that are given up at once may be answered late', async () => {
   expect(await peer.reset(1_999)).toBe('CANCEL');
   const resets = (): number => peer.frames.filter(({ type }) => type === RST_STREAM).length;
   expect(resets()).toBe(1_000);
-  peer.send(...failures.map((_, i) => answerFrames(2 * i + 1, 'late')));
+  peer.send(...failures.map((_, i) => responseFrames(2 * i + 1, 'late')));
   const next = rawCall(channel);
   await requested(peer, 2_001);
-  peer.send(answerFrames(2_001, 'well'));
+  peer.send(responseFrames(2_001, 'well'));
   expect((await next).toString()).toBe('well');
   expect(resets()).toBe(1_000);
 });
@@ -59,7 +59,7 @@ test('calls begin in the order of their ids, and no more than the server allows'
   const { server, channel } = await opened.rawPair(
     settingsFrame([[setting.MAX_CONCURRENT_STREAMS, 2]]),
   );
-  const answers = [rawCall(channel), rawCall(channel), rawCall(channel)];
+  const responses = [rawCall(channel), rawCall(channel), rawCall(channel)];
   const peer = await server.peer(0);
   await requested(peer, 3);
   await settle(peer);
@@ -77,8 +77,8 @@ test('calls begin in the order of their ids, and no more than the server allows'
   await requested(peer, 7);
   await settle(peer);
   expect(callIds(peer)).toEqual([1, 3, 5, 7]);
-  peer.send(...[1, 3, 5, 7].map((id) => answerFrames(id, String(id))));
-  const bodies = await Promise.all([...answers, fourth!]);
+  peer.send(...[1, 3, 5, 7].map((id) => responseFrames(id, String(id))));
+  const bodies = await Promise.all([...responses, fourth!]);
   expect(bodies.map(String)).toEqual(['1', '3', '5', '7']);
 });
 
@@ -98,21 +98,21 @@ test('a call that waits for its turn takes one place, however often it has somet
     await settle(peer);
   }
   expect(callIds(peer)).toEqual([1, 3]);
-  peer.send(answerFrames(1, 'one'), answerFrames(3, 'two'));
+  peer.send(responseFrames(1, 'one'), responseFrames(3, 'two'));
   await Promise.all(first);
   await requested(peer, 5);
   stream.end();
   await peer.ended(5);
   const said = Array.from({ length: 5 }, () => grpcMessage('again'));
   expect(peer.data(5)).toEqual(Buffer.concat(said));
-  peer.send(answerFrames(5, 'three'));
+  peer.send(responseFrames(5, 'three'));
   const next = [rawCall(channel), rawCall(channel), rawCall(channel)];
   await requested(peer, 9);
   await settle(peer);
   expect(callIds(peer)).toEqual([1, 3, 5, 7, 9]);
   for (const id of [7, 9, 11]) {
     await requested(peer, id);
-    peer.send(answerFrames(id, 'more'));
+    peer.send(responseFrames(id, 'more'));
   }
   await Promise.all(next);
   expect(ends).toEqual([null]);
@@ -137,12 +137,12 @@ test('calls that are given up while they wait leave no trace', async () => {
   await requested(peer, 101);
   expect(callIds(peer)).toEqual([101]);
   expect(peer.frames.some(({ type }) => type === RST_STREAM)).toBe(false);
-  peer.send(answerFrames(101, 'well'));
+  peer.send(responseFrames(101, 'well'));
   expect((await next).toString()).toBe('well');
 });
 
 test.each([
-  ['HEADERS', headers(1, ANSWER_START)],
+  ['HEADERS', headers(1, RESPONSE_START)],
   ['DATA', rawFrame(DATA, 0, 1, grpcMessage('x'))],
 ])('%s for a call that waits are on an idle stream', async (_what, frame) => {
   const { server, channel } = await opened.rawPair(
@@ -167,10 +167,10 @@ test('GOAWAY: calls behind the last stream never began, the others end, new ones
   const elsewhere = rawCall(channel);
   const second = await server.peer(1);
   await requested(second, 1);
-  second.send(answerFrames(1, 'elsewhere'));
+  second.send(responseFrames(1, 'elsewhere'));
   expect((await elsewhere).toString()).toBe('elsewhere');
   expect(peer.closed).toBe(false);
-  peer.send(answerFrames(1, 'kept'));
+  peer.send(responseFrames(1, 'kept'));
   expect((await kept).toString()).toBe('kept');
   await peer.until('the client hung up', () => peer.closed);
 });
@@ -187,7 +187,7 @@ test('GOAWAY as a warning: calls that wait do not begin there, nor after it', as
   expect(await waits).toMatchObject({ status: 'UNAVAILABLE', neverBegun: true });
   peer.send(goAwayFrame(1, 0, ''), settingsFrame([[setting.MAX_CONCURRENT_STREAMS, 9]]));
   await settle(peer);
-  peer.send(answerFrames(1, 'kept'));
+  peer.send(responseFrames(1, 'kept'));
   expect((await kept).toString()).toBe('kept');
   await peer.until('the client hung up', () => peer.closed);
   expect(callIds(peer)).toEqual([1]);
@@ -201,7 +201,7 @@ test('a call whose deadline has passed does not leave', async () => {
   const peer = await server.peer(0);
   await requested(peer, 3);
   expect(callIds(peer)).toEqual([3]);
-  peer.send(answerFrames(3, 'well'));
+  peer.send(responseFrames(3, 'well'));
   await next;
 });
 
@@ -219,7 +219,7 @@ test('the server stops listening: the answer still comes, and nothing more is se
   stream.write(Buffer.from('a'));
   const peer = await server.peer(0);
   await requested(peer, 1);
-  peer.send(answerFrames(1, 'b'), rawFrame(RST_STREAM, 0, 1, uint32(0)));
+  peer.send(responseFrames(1, 'b'), rawFrame(RST_STREAM, 0, 1, uint32(0)));
   await settle(peer);
   expect([heard, stream.closed]).toEqual([['b'], true]);
   stream.write(Buffer.from('late'));
@@ -246,7 +246,7 @@ test('answers whose reader waits do not stop those of other calls', async () => 
   // All that this stream may have under way.
   const message = grpcMessage(Buffer.alloc(256 * 1024 - 5));
   peer.send(
-    headers(1, ANSWER_START),
+    headers(1, RESPONSE_START),
     ...Array.from({ length: 16 }, () => rawFrame(DATA, 0, 1, message)),
   );
   const other = rawCall(channel);
@@ -255,7 +255,7 @@ test('answers whose reader waits do not stop those of other calls', async () => 
     .filter(({ type, streamId }) => type === WINDOW_UPDATE && streamId === 0)
     .reduce((sum, { payload }) => sum + payload.readUInt32BE(0), 0);
   expect(65_535 + growth - 16 * message.length).toBeGreaterThan(1024 * 1024);
-  peer.send(answerFrames(3, 'well'));
+  peer.send(responseFrames(3, 'well'));
   expect((await other).toString()).toBe('well');
   expect(heard).toBe(1);
   // And the one that waits may not have more.

@@ -119,13 +119,13 @@ async function grpcServer(options: Record<string, unknown> = {}): Promise<number
 test('grpc-js answers calls of all kinds, large ones, and many at once', async () => {
   const channel = channelTo(await grpcServer());
   const sizes = [0, 1, 1024, 16_379, 16_384, 65_536, 4 * MIB, 4 * MIB + 1];
-  const answers = await Promise.all(
+  const responses = await Promise.all(
     Array.from({ length: 64 }, (_, i) =>
       channel.unary('/t/Echo', Buffer.alloc(sizes[i % sizes.length]!, i), open),
     ),
   );
-  answers.forEach((answer, i) => {
-    expect(answer.equals(Buffer.alloc(sizes[i % sizes.length]!, i))).toBe(true);
+  responses.forEach((response, i) => {
+    expect(response.equals(Buffer.alloc(sizes[i % sizes.length]!, i))).toBe(true);
   });
   const request = Buffer.alloc(4);
   request.writeUInt32BE(400);
@@ -167,8 +167,8 @@ test('header fields arrive at grpc-js as they are, however often they come', asy
     for (let i = prng.integer(0, 20); i > 0; i--) {
       headers[prng.pick(names)] = prng.pick(['', 'a', '!~ ~!', 'v'.repeat(prng.integer(0, 300))]);
     }
-    const answer = await channel.unary('/t/Headers', Buffer.alloc(0), { ...open, headers });
-    const { 'user-agent': agent, ...seen } = JSON.parse(answer.toString()) as typeof headers;
+    const response = await channel.unary('/t/Headers', Buffer.alloc(0), { ...open, headers });
+    const { 'user-agent': agent, ...seen } = JSON.parse(response.toString()) as typeof headers;
     expect(agent).toBe('raftmq-node');
     expect(seen).toEqual(headers);
   }
@@ -177,8 +177,8 @@ test('header fields arrive at grpc-js as they are, however often they come', asy
 test('blanks at the ends of a header value do not travel', async () => {
   const channel = channelTo(await grpcServer());
   const headers = { 'x-blanks': '  a b ' };
-  const answer = await channel.unary('/t/Headers', Buffer.alloc(0), { ...open, headers });
-  expect(JSON.parse(answer.toString())).toMatchObject({ 'x-blanks': 'a b' });
+  const response = await channel.unary('/t/Headers', Buffer.alloc(0), { ...open, headers });
+  expect(JSON.parse(response.toString())).toMatchObject({ 'x-blanks': 'a b' });
 });
 
 test('a server that asks clients to go every few milliseconds loses no call', async () => {
@@ -192,8 +192,8 @@ test('a server that asks clients to go every few milliseconds loses no call', as
   const worker = async (): Promise<void> => {
     while (performance.now() < endsAt) {
       try {
-        const answer = await channel.unary('/t/Echo', Buffer.from(`call ${done}`), open);
-        expect(answer.toString()).toMatch(/^call /);
+        const response = await channel.unary('/t/Echo', Buffer.from(`call ${done}`), open);
+        expect(response.toString()).toMatch(/^call /);
         done++;
       } catch (error) {
         // It may have been under way; then we know that it did not begin.
@@ -215,7 +215,7 @@ interface NodeServer {
 
 async function nodeServer(
   settings: Settings,
-  answer: (stream: ServerHttp2Stream, request: Buffer, headers: Record<string, unknown>) => void,
+  respond: (stream: ServerHttp2Stream, request: Buffer, headers: Record<string, unknown>) => void,
 ): Promise<NodeServer> {
   const server = createServer({ settings });
   const sessions: ServerHttp2Session[] = [];
@@ -227,7 +227,7 @@ async function nodeServer(
     const chunks: Buffer[] = [];
     stream.on('error', () => undefined);
     stream.on('data', (chunk: Buffer) => chunks.push(chunk));
-    stream.on('end', () => answer(stream, Buffer.concat(chunks), headers));
+    stream.on('end', () => respond(stream, Buffer.concat(chunks), headers));
   });
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   opened.add(() => {
@@ -270,12 +270,12 @@ test.each<[string, Settings]>([
     });
   });
   const bodies = Array.from({ length: 40 }, (_, i) => Buffer.alloc(i * i * 20, i));
-  const answers = await Promise.all(
+  const responses = await Promise.all(
     bodies.map((body, i) =>
       channel.unary('/t/Echo', body, { ...open, headers: { 'x-number': String(i % 3) } }),
     ),
   );
-  answers.forEach((answer, i) => expect(answer.equals(bodies[i]!)).toBe(true));
+  responses.forEach((response, i) => expect(response.equals(bodies[i]!)).toBe(true));
   expect(openedMax).toBeLessThanOrEqual(settings.maxConcurrentStreams ?? 40);
   expect(sessions.length).toBe(1);
 });
@@ -292,8 +292,8 @@ test('a server may change its mind about the header table at any time', async ()
       'x-c': 'c'.repeat(prng.integer(0, 99)),
     };
     const ask = async (): Promise<void> => {
-      const answer = await channel.unary('/t/Echo', Buffer.alloc(0), { ...open, headers });
-      expect(JSON.parse(answer.toString())).toEqual(Object.values(headers));
+      const response = await channel.unary('/t/Echo', Buffer.alloc(0), { ...open, headers });
+      expect(JSON.parse(response.toString())).toEqual(Object.values(headers));
     };
     await Promise.all([ask(), ask(), ask()]);
     const [session] = sessions;
@@ -356,12 +356,12 @@ test('GOAWAY under load: each call is answered, or never began', async () => {
       respond(stream, request);
     },
   );
-  let answered = 0;
+  let responded = 0;
   let refused = 0;
   for (let round = 0; round < 15; round++) {
     const calls = Array.from({ length: 40 }, (_, i) =>
       channel.unary('/t/Echo', Buffer.from(String(i)), open).then(
-        () => answered++,
+        () => responded++,
         (error: unknown) => {
           if (!isRpcError(error) || !error.neverBegun) throw error;
           refused++;
@@ -372,7 +372,7 @@ test('GOAWAY under load: each call is answered, or never began', async () => {
     sessions.at(-1)!.close();
     await Promise.all(calls);
   }
-  expect([handled, answered + refused]).toEqual([answered, 600]);
+  expect([handled, responded + refused]).toEqual([responded, 600]);
   expect(sessions.length).toBeGreaterThan(5);
 });
 

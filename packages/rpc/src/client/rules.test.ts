@@ -1,13 +1,13 @@
 import { afterEach, expect, test } from '@jest/globals';
 import { failureOf } from '../testing/failure-of.js';
 import { Opened, rawCall } from '../testing/raw-channel.js';
-import { ANSWER_OK, ANSWER_START, failedAnswer, failedTrailers } from '../server/answer-blocks.js';
+import { RESPONSE_OK, RESPONSE_START, failedResponse, failedTrailers } from '../server/answer-blocks.js';
 import { indexedField, literalField } from '../http2/hpack/encoder.js';
 import { IDLE_FRAMES_MAX } from '../http2/frames/limits.js';
 import { frameFlag, frameType, setting } from '../http2/frames/protocol.js';
 import { settingsFrame } from '../http2/frames/settings.js';
 import { grpcMessage, rawFrame, uint32 } from '../testing/raw-peer.js';
-import { answerFrames, headers, requested, settle } from '../testing/raw-server.js';
+import { responseFrames, headers, requested, settle } from '../testing/raw-server.js';
 
 const { HEADERS, DATA, SETTINGS, PING, GOAWAY, WINDOW_UPDATE, RST_STREAM, CONTINUATION } =
   frameType;
@@ -21,8 +21,8 @@ afterEach(() => opened.close());
 test.each<[string, () => Buffer[], string]>([
   ['DATA on stream 0', () => [rawFrame(DATA, 0, 0, NOTHING)], 'PROTOCOL_ERROR'],
   ['DATA on an idle stream', () => [rawFrame(DATA, 0, 7, NOTHING)], 'PROTOCOL_ERROR'],
-  ['HEADERS on an idle stream', () => [headers(7, ANSWER_START)], 'PROTOCOL_ERROR'],
-  ['HEADERS on an even stream', () => [headers(2, ANSWER_START)], 'PROTOCOL_ERROR'],
+  ['HEADERS on an idle stream', () => [headers(7, RESPONSE_START)], 'PROTOCOL_ERROR'],
+  ['HEADERS on an even stream', () => [headers(2, RESPONSE_START)], 'PROTOCOL_ERROR'],
   ['RST_STREAM on an idle stream', () => [rawFrame(RST_STREAM, 0, 5, uint32(8))], 'PROTOCOL_ERROR'],
   ['PUSH_PROMISE', () => [rawFrame(5, END_HEADERS, 1, Buffer.alloc(8))], 'PROTOCOL_ERROR'],
   ['ENABLE_PUSH', () => [settingsFrame([[setting.ENABLE_PUSH, 1]])], 'PROTOCOL_ERROR'],
@@ -35,13 +35,13 @@ test.each<[string, () => Buffer[], string]>([
   ],
   [
     'a header block that is interrupted',
-    () => [rawFrame(HEADERS, 0, 1, ANSWER_START), rawFrame(PING, 0, 0, Buffer.alloc(8))],
+    () => [rawFrame(HEADERS, 0, 1, RESPONSE_START), rawFrame(PING, 0, 0, Buffer.alloc(8))],
     'PROTOCOL_ERROR',
   ],
   [
     'a header block without end',
     () => [
-      rawFrame(HEADERS, 0, 1, ANSWER_START),
+      rawFrame(HEADERS, 0, 1, RESPONSE_START),
       ...Array.from({ length: 30 }, () => rawFrame(CONTINUATION, 0, 1, NOTHING)),
     ],
     'ENHANCE_YOUR_CALM',
@@ -72,7 +72,7 @@ test.each<[string, () => Buffer[], string]>([
     }
     expect(await peer.goAway()).toBe(code);
     server.welcome = (next) =>
-      void requested(next, 1).then(() => next.send(answerFrames(1, 'well')));
+      void requested(next, 1).then(() => next.send(responseFrames(1, 'well')));
     expect((await rawCall(channel)).toString()).toBe('well');
   },
 );
@@ -106,12 +106,12 @@ test('a server that hangs up at once is none either', async () => {
 });
 
 const promised = (length: string): Buffer =>
-  headers(1, Buffer.concat([ANSWER_START, literalField('content-length', length)]));
+  headers(1, Buffer.concat([RESPONSE_START, literalField('content-length', length)]));
 
 const ok = (body = 'x'): Buffer[] => [
-  headers(1, ANSWER_START),
+  headers(1, RESPONSE_START),
   rawFrame(DATA, 0, 1, grpcMessage(body)),
-  headers(1, ANSWER_OK, true),
+  headers(1, RESPONSE_OK, true),
 ];
 
 test.each<[string, Buffer[], string, string]>([
@@ -124,14 +124,14 @@ test.each<[string, Buffer[], string, string]>([
   ],
   [
     'headers in the middle',
-    [headers(1, ANSWER_START), headers(1, ANSWER_START)],
+    [headers(1, RESPONSE_START), headers(1, RESPONSE_START)],
     'INTERNAL',
     'CANCEL',
   ],
   ['no status of HTTP', [headers(1, literalField(31, 'application/grpc'))], 'INTERNAL', 'CANCEL'],
   [
     'two of them',
-    [headers(1, Buffer.concat([indexedField(8), ANSWER_START]))],
+    [headers(1, Buffer.concat([indexedField(8), RESPONSE_START]))],
     'INTERNAL',
     'CANCEL',
   ],
@@ -143,27 +143,27 @@ test.each<[string, Buffer[], string, string]>([
   ],
   [
     'a status of HTTP in its trailers',
-    [...ok().slice(0, 2), headers(1, Buffer.concat([indexedField(8), ANSWER_OK]), true)],
+    [...ok().slice(0, 2), headers(1, Buffer.concat([indexedField(8), RESPONSE_OK]), true)],
     'INTERNAL',
     'CANCEL',
   ],
   ['a status of HTTP that is none', [headers(1, literalField(8, '2x0'))], 'INTERNAL', 'CANCEL'],
-  ['a path', [headers(1, Buffer.concat([ANSWER_START, indexedField(4)]))], 'INTERNAL', 'CANCEL'],
+  ['a path', [headers(1, Buffer.concat([RESPONSE_START, indexedField(4)]))], 'INTERNAL', 'CANCEL'],
   [
     'a field that HTTP/2 forbids',
-    [headers(1, Buffer.concat([ANSWER_START, literalField('connection', 'close')]))],
+    [headers(1, Buffer.concat([RESPONSE_START, literalField('connection', 'close')]))],
     'INTERNAL',
     'CANCEL',
   ],
   [
     'header fields of 20 KiB',
-    [headers(1, Buffer.concat([ANSWER_START, literalField('x', 'y'.repeat(20_000))]))],
+    [headers(1, Buffer.concat([RESPONSE_START, literalField('x', 'y'.repeat(20_000))]))],
     'RESOURCE_EXHAUSTED',
     'CANCEL',
   ],
   [
     'an encoding that nobody knows',
-    [headers(1, Buffer.concat([ANSWER_START, literalField('grpc-encoding', 'br')]))],
+    [headers(1, Buffer.concat([RESPONSE_START, literalField('grpc-encoding', 'br')]))],
     'INTERNAL',
     'CANCEL',
   ],
@@ -215,8 +215,8 @@ test.each<[string, Buffer[], string, string]>([
   // What was under way for the failed one changes nothing.
   peer.send(
     rawFrame(DATA, 0, 1, grpcMessage('late')),
-    headers(1, ANSWER_OK, true),
-    answerFrames(3, 'well'),
+    headers(1, RESPONSE_OK, true),
+    responseFrames(3, 'well'),
   );
   expect((await next).toString()).toBe('well');
   expect(server.peers.length).toBe(1);
@@ -225,7 +225,7 @@ test.each<[string, Buffer[], string, string]>([
 test.each<[string, Buffer[], string, string]>([
   [
     'nothing but a status',
-    [headers(1, failedAnswer(5, 'not here'), true)],
+    [headers(1, failedResponse(5, 'not here'), true)],
     'NOT_FOUND',
     'not here',
   ],
@@ -280,7 +280,7 @@ test.each<[string, Buffer[], string, string]>([
 
 test('padding, priorities, unknown frames, 1xx and pieces of header blocks are all right', async () => {
   const { server, channel } = await opened.rawPair();
-  const answer = rawCall(channel);
+  const response = rawCall(channel);
   const peer = await server.peer(0);
   await requested(peer, 1);
   const message = grpcMessage('hello');
@@ -288,12 +288,12 @@ test('padding, priorities, unknown frames, 1xx and pieces of header blocks are a
     rawFrame(200, 0xff, 0, Buffer.alloc(500)),
     headers(1, literalField(8, '103')),
     rawFrame(2, 0, 1, Buffer.alloc(5)),
-    rawFrame(HEADERS, 0, 1, ANSWER_START.subarray(0, 5)),
+    rawFrame(HEADERS, 0, 1, RESPONSE_START.subarray(0, 5)),
     rawFrame(
       CONTINUATION,
       END_HEADERS,
       1,
-      Buffer.concat([ANSWER_START.subarray(5), literalField('content-length', '10')]),
+      Buffer.concat([RESPONSE_START.subarray(5), literalField('content-length', '10')]),
     ),
     rawFrame(
       DATA,
@@ -303,9 +303,9 @@ test('padding, priorities, unknown frames, 1xx and pieces of header blocks are a
     ),
     rawFrame(201, 0, 1, Buffer.alloc(3)),
     rawFrame(DATA, 0, 1, message.subarray(3)),
-    headers(1, ANSWER_OK, true),
+    headers(1, RESPONSE_OK, true),
   );
-  expect((await answer).toString()).toBe('hello');
+  expect((await response).toString()).toBe('hello');
 });
 
 test.each([

@@ -212,8 +212,8 @@ export abstract class Connection
     this.settingsRead();
   }
 
-  pingReceived(answers: boolean, opaque: Buffer): void {
-    if (!answers) this.outbox.control(pingFrame(opaque, true));
+  pingReceived(responses: boolean, opaque: Buffer): void {
+    if (!responses) this.outbox.control(pingFrame(opaque, true));
   }
 
   // ---- For streams -----------------------------------------------------------------------------------------------
@@ -281,8 +281,8 @@ export abstract class Connection
   }
 
   /** Messages left, of so many streams. */
-  answered(turns: number): void {
-    this.#frames.answered(turns);
+  responded(turns: number): void {
+    this.#frames.responded(turns);
   }
 
   // ---- The end ---------------------------------------------------------------------------------------------------

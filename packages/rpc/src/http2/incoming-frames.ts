@@ -39,7 +39,7 @@ export interface FrameOwner extends Pick<StreamOwner, 'consumed' | 'streamError'
   /** The peer took a stream back that is over here. */
   resetTooLate(streamId: number, code: number): void;
   settingsReceived(bytes: Buffer, from: number, end: number): void;
-  pingReceived(answers: boolean, opaque: Buffer): void;
+  pingReceived(responses: boolean, opaque: Buffer): void;
   /** The peer will take no streams behind this one. */
   goAwayReceived(lastStreamId: number, code: number): void;
   windowGrown(growth: number): void;
@@ -92,7 +92,7 @@ export class IncomingFrames implements FrameSink {
   }
 
   /** So many times a stream had something to send. */
-  answered(turns: number): void {
+  responded(turns: number): void {
     this.#idleFrames.restore();
     this.#lightFrames.earn(turns * LIGHT_FRAMES_PER_TURN);
   }
@@ -240,9 +240,9 @@ export class IncomingFrames implements FrameSink {
   }
 
   #ping(flags: number, opaque: Buffer): void {
-    const answers = (flags & frameFlag.ACK) !== 0;
-    if (!answers) this.#idleFrames.spend();
-    this.#owner.pingReceived(answers, opaque);
+    const responses = (flags & frameFlag.ACK) !== 0;
+    if (!responses) this.#idleFrames.spend();
+    this.#owner.pingReceived(responses, opaque);
   }
 
   #windowUpdated(streamId: number, growth: number): void {

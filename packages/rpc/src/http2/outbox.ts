@@ -9,7 +9,7 @@ export interface OutboxOwner {
   /** Bytes of DATA that the peer takes now, on the whole connection. */
   readonly sendWindow: number;
   /** So many streams had something to say: whoever gets answers may ask for something again. */
-  answered(streams: number): void;
+  responded(streams: number): void;
   /** This code is broken. */
   crashed(error: unknown): void;
 }
@@ -132,14 +132,14 @@ export class Outbox implements Flushable {
   #writeStreams(batch: FrameBatch): void {
     const ready = this.#ready;
     let turns = 0;
-    let answers = 0;
+    let responses = 0;
     // A stream that has more to write than its share comes back to the end of the list.
     while (turns < ready.length && batch.sizeBytes < FLUSH_BYTES_MAX) {
       const stream = ready[turns++]!;
       stream.queued = false;
       const before = batch.sizeBytes;
       stream.writeTo(batch);
-      if (batch.sizeBytes > before) answers++;
+      if (batch.sizeBytes > before) responses++;
     }
     if (turns === ready.length) ready.length = 0;
     else ready.splice(0, turns);
@@ -151,8 +151,8 @@ export class Outbox implements Flushable {
       const [stream] = this.#starved;
       this.#starved.delete(stream!);
       stream!.writeTo(batch);
-      answers++;
+      responses++;
     }
-    if (answers > 0) this.#owner.answered(answers);
+    if (responses > 0) this.#owner.responded(responses);
   }
 }

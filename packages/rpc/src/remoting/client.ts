@@ -28,11 +28,11 @@ export class RemotingClient {
    * @returns the answer, whatever its code
    * @throws MqError HA_NOT_AVAILABLE when none came; the server may have acted all the same
    */
-  async ask(address: string, request: FrameContent, timeoutMs: number): Promise<Frame> {
+  async invoke(address: string, request: FrameContent, timeoutMs: number): Promise<Frame> {
     if (this.#isClosed) throw new MqError('HA_NOT_AVAILABLE', 'the client is closed');
     const { socket, connection } = this.#links.get(address) ?? this.#connect(address);
-    const answer = await connection.ask(request, timeoutMs);
-    if (answer !== null) return answer;
+    const response = await connection.invoke(request, timeoutMs);
+    if (response !== null) return response;
     const why =
       socket.errored?.message ?? (socket.destroyed ? 'it hung up' : `waited ${timeoutMs} ms`);
     socket.destroy();

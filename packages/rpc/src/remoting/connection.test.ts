@@ -104,7 +104,7 @@ test('frames come a byte at a time; a one-way request has no answer', async () =
   for (const byte of Buffer.concat([request(1, frameFlag.ONE_WAY), request(-2)]))
     connection.received(Buffer.of(byte));
   await setImmediate();
-  expect(written).toMatchObject([{ ...content, opaque: -2, flag: frameFlag.ANSWER }]);
+  expect(written).toMatchObject([{ ...content, opaque: -2, flag: frameFlag.RESPONSE }]);
 });
 
 test('one request too many is told so', async () => {

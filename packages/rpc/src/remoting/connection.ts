@@ -58,7 +58,7 @@ export class RemotingConnection {
   readonly #host: RemotingHost;
   readonly #reader: FrameReader;
   readonly #ended = new Cancellation();
-  readonly #questions = new Map<number, (answer: Frame | null) => void>();
+  readonly #questions = new Map<number, (response: Frame | null) => void>();
   readonly #idle: NodeJS.Timeout;
   #outbox: Buffer[] = [];
   #outboxBytes = 0;
@@ -96,21 +96,21 @@ export class RemotingConnection {
   }
 
   /** Sends a request that wants no answer. @returns false when the other side is gone, or does not read */
-  tell(request: FrameContent): boolean {
+  invokeOneway(request: FrameContent): boolean {
     return this.#request(request, frameFlag.ONE_WAY);
   }
 
   /** Sends a request. @returns its answer; null when it could not be sent, or none came in time */
-  ask(request: FrameContent, timeoutMs: number): Promise<Frame | null> {
+  invoke(request: FrameContent, timeoutMs: number): Promise<Frame | null> {
     if (this.#questions.size >= QUESTIONS_MAX || !this.#request(request, 0))
       return Promise.resolve(null);
     const opaque = this.#opaque;
     return new Promise((resolve) => {
       const timer = setTimeout(() => settle(null), timeoutMs);
-      const settle = (answer: Frame | null): void => {
+      const settle = (response: Frame | null): void => {
         clearTimeout(timer);
         this.#questions.delete(opaque);
-        resolve(answer);
+        resolve(response);
       };
       this.#questions.set(opaque, settle);
     });
@@ -134,41 +134,41 @@ export class RemotingConnection {
   #take(frame: Frame): void {
     if (this.#closed || this.#socket.writableEnded) return;
     this.#heard = true;
-    if ((frame.flag & frameFlag.ANSWER) !== 0) return this.#questions.get(frame.opaque)?.(frame);
+    if ((frame.flag & frameFlag.RESPONSE) !== 0) return this.#questions.get(frame.opaque)?.(frame);
     if (this.#underWay >= this.#host.limits.callsPerConnectionMax)
-      return this.#answer(
+      return this.#respond(
         frame,
         this.#busy(`${this.#underWay} requests of this connection are under way`),
       );
     this.#underWay++;
     this.#host.handler(frame, this).then(
-      (answer) => {
+      (response) => {
         this.#underWay--;
-        this.#answer(frame, answer);
+        this.#respond(frame, response);
         if (this.#draining) this.drain();
       },
       (error: unknown) => this.#close('failed', error),
     );
   }
 
-  #answer({ opaque, flag, compact }: Frame, answer: FrameContent): void {
+  #respond({ opaque, flag, compact }: Frame, response: FrameContent): void {
     if (this.#closed || (flag & frameFlag.ONE_WAY) !== 0) return;
-    const envelope = { opaque, flag: frameFlag.ANSWER, compact };
+    const envelope = { opaque, flag: frameFlag.RESPONSE, compact };
     const isFull = this.#isFull();
-    if (isFull && bodySizeBytes(answer) > 0)
-      answer = this.#busy(
+    if (isFull && bodySizeBytes(response) > 0)
+      response = this.#busy(
         `${this.#pendingBytes} bytes of answers wait for this client to read them`,
       );
-    let head = frameHead(answer, envelope);
-    const sizeBytes = head.length + bodySizeBytes(answer);
+    let head = frameHead(response, envelope);
+    const sizeBytes = head.length + bodySizeBytes(response);
     if (sizeBytes > FRAME_BYTES_MAX) {
       const remark = `the answer has ${sizeBytes} bytes, and a frame at most ${FRAME_BYTES_MAX}; ask for less`;
-      answer = { code: SYSTEM_ERROR, remark };
-      head = frameHead(answer, envelope);
+      response = { code: SYSTEM_ERROR, remark };
+      head = frameHead(response, envelope);
     }
     this.#spareBytes = isFull ? this.#spareBytes - head.length : SPARE_BYTES;
     if (this.#spareBytes < 0) this.#close('unread');
-    else this.#write(head, answer);
+    else this.#write(head, response);
   }
 
   #busy(why: string): FrameContent {

@@ -24,7 +24,7 @@ const NAME_BYTES_MAX = 0xffff;
 const LOOP_LENGTH_MAX = 48;
 
 /** Bits of {@link Frame.flag}. */
-export const frameFlag = { ANSWER: 1, ONE_WAY: 2 } as const;
+export const frameFlag = { RESPONSE: 1, ONE_WAY: 2 } as const;
 
 /** Clients decide by this number what a server can do: that of RocketMQ 5.3.3. */
 export const REMOTING_VERSION = 479;

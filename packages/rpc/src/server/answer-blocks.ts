@@ -9,9 +9,9 @@ const STATUS_200 = indexedField(staticName.STATUS);
 const GRPC_CONTENT = literalField(staticName.CONTENT_TYPE, 'application/grpc');
 
 /** In front of messages. */
-export const ANSWER_START = Buffer.concat([STATUS_200, GRPC_CONTENT]);
+export const RESPONSE_START = Buffer.concat([STATUS_200, GRPC_CONTENT]);
 /** Behind messages, when all went well. */
-export const ANSWER_OK = literalField('grpc-status', '0');
+export const RESPONSE_OK = literalField('grpc-status', '0');
 
 /** Behind messages, when the call failed. */
 export function failedTrailers(code: number, details: string): Buffer {
@@ -21,17 +21,17 @@ export function failedTrailers(code: number, details: string): Buffer {
 }
 
 /** The whole answer of a call that failed before its first message. */
-export function failedAnswer(code: number, details: string): Buffer {
-  return Buffer.concat([ANSWER_START, failedTrailers(code, details)]);
+export function failedResponse(code: number, details: string): Buffer {
+  return Buffer.concat([RESPONSE_START, failedTrailers(code, details)]);
 }
 
 /** The whole answers to requests that are not gRPC, or ask for what cannot be. */
 export const refusals = {
   method: Buffer.concat([literalField(staticName.STATUS, '405'), literalField('allow', 'POST')]),
   'content-type': literalField(staticName.STATUS, '415'),
-  timeout: failedAnswer(rpcStatus.INTERNAL, 'grpc-timeout is no number with a unit'),
+  timeout: failedResponse(rpcStatus.INTERNAL, 'grpc-timeout is no number with a unit'),
   encoding: Buffer.concat([
-    failedAnswer(rpcStatus.UNIMPLEMENTED, 'the grpc-encoding of the request is not known here'),
+    failedResponse(rpcStatus.UNIMPLEMENTED, 'the grpc-encoding of the request is not known here'),
     literalField('grpc-accept-encoding', ACCEPTED_ENCODINGS),
   ]),
 } as const;

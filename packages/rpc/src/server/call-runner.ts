@@ -1,6 +1,6 @@
 import { assert, errorText, isMqError, LogRateLimiter, type Logger, type MqError } from '@raftmq/base';
 import { type RawMethod, type RawMethodOf } from '../call.js';
-import { type ServerCall, type ServerHandlers, type StatusAnswer } from './server-call.js';
+import { type ServerCall, type ServerHandlers, type StatusResponse } from './server-call.js';
 import {
   defaultErrorStatus,
   isImpossible,
@@ -64,10 +64,10 @@ export class CallRunner implements ServerHandlers {
     this.probe.calls++;
     try {
       const result = handler(request, call);
-      if (Buffer.isBuffer(result)) call.answer(result);
+      if (Buffer.isBuffer(result)) call.respond(result);
       else
         result.then(
-          (answer) => call.answer(answer),
+          (response) => call.respond(response),
           (error: unknown) => call.fail(error as Error),
         );
     } catch (error) {
@@ -101,7 +101,7 @@ export class CallRunner implements ServerHandlers {
   }
 
   /** The status that a failure becomes. What nobody planned for is logged here and nowhere else. */
-  statusOf(path: string, error: unknown): StatusAnswer {
+  statusOf(path: string, error: unknown): StatusResponse {
     this.probe.callsFailed++;
     if (isRpcError(error))
       return { code: rpcStatus[error.status], details: statusDetails(error.message) };

@@ -46,8 +46,8 @@ async function check(service: string): Promise<string> {
       bytes,
       bytes,
       request(service),
-      (error: ServiceError | null, answer?: Buffer) =>
-        resolve(error === null ? answer!.toString('hex') : error.message),
+      (error: ServiceError | null, response?: Buffer) =>
+        resolve(error === null ? response!.toString('hex') : error.message),
     );
   });
 }
@@ -57,7 +57,7 @@ function watch(service: string): { readonly told: string[]; readonly end: Promis
   const told: string[] = [];
   const path = `/${HEALTH_SERVICE}/Watch`;
   const call = client.makeServerStreamRequest(path, bytes, bytes, request(service));
-  call.on('data', (answer: Buffer) => told.push(answer.toString('hex')));
+  call.on('data', (response: Buffer) => told.push(response.toString('hex')));
   const end = new Promise<void>((resolve) => call.on('end', resolve));
   return { told, end };
 }
@@ -98,12 +98,12 @@ test('List has them all', async () => {
   const list = (client as never as Record<string, (request: object, done: unknown) => void>)[
     'List'
   ]!;
-  const answer = await new Promise((resolve, reject) =>
+  const response = await new Promise((resolve, reject) =>
     list.call(client, {}, (error: ServiceError | null, found: unknown) =>
       error === null ? resolve(found) : reject(error),
     ),
   );
-  expect(answer).toEqual({
+  expect(response).toEqual({
     statuses: {
       '': { status: 'NOT_SERVING' },
       'a.Service': { status: 'NOT_SERVING' },

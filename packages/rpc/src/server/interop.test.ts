@@ -62,13 +62,13 @@ const same = (bytes: Buffer): Buffer => bytes;
 
 function echo(client: Client, body: Buffer): Promise<Buffer> {
   return new Promise((resolve, reject) => {
-    client.makeUnaryRequest('/t/Echo', same, same, body, (error, answer) =>
-      error === null ? resolve(answer!) : reject(error),
+    client.makeUnaryRequest('/t/Echo', same, same, body, (error, response) =>
+      error === null ? resolve(response!) : reject(error),
     );
   });
 }
 
-interface NodeAnswer {
+interface NodeResponse {
   readonly headers: Record<string, unknown>;
   readonly status: unknown;
   readonly message: unknown;
@@ -81,7 +81,7 @@ function request(
   path: string,
   content: Buffer,
   headers: Record<string, string | string[]> = {},
-): Promise<NodeAnswer> {
+): Promise<NodeResponse> {
   return new Promise((resolve, reject) => {
     const stream = session.request({
       ':method': 'POST',
@@ -165,8 +165,8 @@ test.each([
 ])('a request that is %s gets an answer of HTTP', async (_what, headers, status) => {
   await start();
   const session = nodeClient();
-  const answer = await request(session, '/t/Echo', Buffer.alloc(0), headers);
-  expect(answer.headers[':status']).toBe(status);
+  const response = await request(session, '/t/Echo', Buffer.alloc(0), headers);
+  expect(response.headers[':status']).toBe(status);
   expect((await request(session, '/t/Echo', grpcMessage('x'))).status).toBe('0');
 });
 
@@ -191,9 +191,9 @@ test.each<[string, string, Buffer, string]>([
 ])('%s ends the call alone', async (_what, path, content, status) => {
   await start();
   const session = nodeClient();
-  const answer = await request(session, path, content);
-  expect(answer.status).toBe(status);
-  expect(answer.headers[':status']).toBe(200);
+  const response = await request(session, path, content);
+  expect(response.status).toBe(status);
+  expect(response.headers[':status']).toBe(200);
   expect((await request(session, '/t/Echo', grpcMessage('x'))).status).toBe('0');
 });
 
@@ -265,28 +265,28 @@ test('grpc-js sends packed messages, large ones, and many at once', async () => 
   expect((await echo(packing, text)).equals(text)).toBe(true);
   const client = grpcClient();
   const sizes = [0, 1, 1024, 16_379, 16_384, 65_536, 4 * MIB, 4 * MIB + 1];
-  const answers = await Promise.all(
+  const responses = await Promise.all(
     Array.from({ length: 64 }, (_, i) => echo(client, Buffer.alloc(sizes[i % sizes.length]!, i))),
   );
-  answers.forEach((answer, i) => {
-    expect(answer.equals(Buffer.alloc(sizes[i % sizes.length]!, i))).toBe(true);
+  responses.forEach((response, i) => {
+    expect(response.equals(Buffer.alloc(sizes[i % sizes.length]!, i))).toBe(true);
   });
 });
 
 test('100 MiB go in and out', async () => {
   await start();
   const body = Buffer.alloc(100 * MIB, 'raft');
-  const answer = await echo(grpcClient(), body);
-  expect(answer.length).toBe(body.length);
-  expect(answer.equals(body)).toBe(true);
+  const response = await echo(grpcClient(), body);
+  expect(response.length).toBe(body.length);
+  expect(response.equals(body)).toBe(true);
   expect(served!.server.connections).toBe(1);
 });
 
 test('a window of a few bytes is enough', async () => {
   await start({ streamWindowBytes: 13 });
   const body = Buffer.alloc(10_000, 'w');
-  const answers = await Promise.all([echo(grpcClient(), body), echo(grpcClient(), body)]);
-  for (const answer of answers) expect(answer.equals(body)).toBe(true);
+  const responses = await Promise.all([echo(grpcClient(), body), echo(grpcClient(), body)]);
+  for (const response of responses) expect(response.equals(body)).toBe(true);
 });
 
 test.each([0, 1_000])('a client may keep a header table of %d bytes', async (headerTableSize) => {

@@ -148,7 +148,7 @@ export class Listener {
       plain: this.#options.plain,
       remoting: this.#options.remoting ?? null,
       tls: this.#options.tls,
-      answer: (seen) => {
+      respond: (seen) => {
         const { hint } = this.#options;
         return hint === undefined ? null : wrongPortResponse(seen, hint());
       },

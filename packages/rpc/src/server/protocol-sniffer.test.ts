@@ -57,7 +57,7 @@ test('a connection with more to read waits for its next turn when this one is lo
     plain,
     tls: null,
     remoting: null,
-    answer: fail,
+    respond: fail,
     refuse: fail,
   });
   expect(read(buffer.length - 1)).toBe(true);

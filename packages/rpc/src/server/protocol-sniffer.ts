@@ -24,7 +24,7 @@ export interface ProtocolSnifferOptions {
   /** null = TLS is not offered. */
   readonly tls: TakeTls | null;
   /** What a stranger is answered that begins like this, in its own protocol; 'partial' = more has to come. */
-  readonly answer: (seen: Buffer) => Buffer | 'partial' | null;
+  readonly respond: (seen: Buffer) => Buffer | 'partial' | null;
   /** Nobody takes it. */
   readonly refuse: (socket: Socket, reason: string) => void;
 }
@@ -139,13 +139,13 @@ export class ProtocolSniffer {
       this.#seen = Buffer.from(seen);
       return true;
     }
-    const answer = this.#options.answer(seen);
-    if (answer === 'partial') {
+    const response = this.#options.respond(seen);
+    if (response === 'partial') {
       this.#seen = Buffer.from(seen);
       return true;
     }
-    if (answer !== null) {
-      this.#say(answer);
+    if (response !== null) {
+      this.#say(response);
       return true;
     }
     this.#refuse('speaks neither HTTP/2 nor TLS');
@@ -153,7 +153,7 @@ export class ProtocolSniffer {
   }
 
   /** Answers, and reads on until the other side has it: else its system throws the answer away. */
-  #say(answer: Buffer): void {
+  #say(response: Buffer): void {
     const { socket } = this;
     this.#receiver = () => undefined;
     clearTimeout(this.#timer);
@@ -161,7 +161,7 @@ export class ProtocolSniffer {
     timer.unref();
     socket.once('end', () => this.#refuse('speaks another protocol'));
     socket.once('close', () => clearTimeout(timer));
-    socket.end(answer);
+    socket.end(response);
   }
 
   #handOver(): void {

@@ -1,18 +1,18 @@
 import { Cancellation, type CancelSignal } from '@raftmq/base';
-import { type AnswerWatch, type CallContext, type RawMethod, type RawMethodOf } from '../call.js';
+import { type ResponseWatch, type CallContext, type RawMethod, type RawMethodOf } from '../call.js';
 import { isImpossible, RpcError, rpcStatus, type RpcStatus } from '../status.js';
-import { ANSWER_OK, ANSWER_START, CLOGGED, failedAnswer, failedTrailers } from './answer-blocks.js';
+import { RESPONSE_OK, RESPONSE_START, CLOGGED, failedResponse, failedTrailers } from './answer-blocks.js';
 import { type FrameBatch } from '../http2/frames/frame-batch.js';
 import { GrpcStream, type StreamOwner } from '../http2/grpc-stream.js';
 import { fieldKind, type HeaderField } from '../http2/hpack/header-field.js';
 import { type MessageEncoding } from '../http2/message-encoding.js';
 import { type ErrorCodeName, frameFlag } from '../http2/frames/protocol.js';
-import { type UnheardAnswers } from './unheard-answers.js';
+import { type UnconfirmedResponses } from './unheard-answers.js';
 
 const NO_HEADERS: Readonly<Record<string, string>> = Object.freeze({});
 
 /** The status that a failure becomes. */
-export interface StatusAnswer {
+export interface StatusResponse {
   readonly code: number;
   readonly details: string;
 }
@@ -26,20 +26,20 @@ export interface ServerHandlers {
   /** What the caller of a method reads that there is not. */
   explainUnknown(path: string): string;
   /** Counts the failure too, and logs it when nobody planned for it. */
-  statusOf(path: string, error: unknown): StatusAnswer;
+  statusOf(path: string, error: unknown): StatusResponse;
 }
 
 /** The connection, as its calls see it. */
 export interface ServerCallOwner extends StreamOwner {
   readonly handlers: ServerHandlers;
   /** For calls that are watched beyond their end. */
-  readonly unheard: UnheardAnswers;
+  readonly unheard: UnconfirmedResponses;
   /** The client does not read what it was answered. */
   readonly isClogged: boolean;
   /** How long a call of this kind may last. */
   callMsMax(method: RawMethod): number;
   /** A header block of an answer, as this client takes it; ask in the order in which they leave. */
-  answerBlock(block: Buffer): Buffer;
+  responseBlock(block: Buffer): Buffer;
   /** What still comes for this stream was under way when it ended. */
   passOver(streamId: number): void;
   /** Ends a stream without another word; what still comes for it is passed over. */
@@ -56,7 +56,7 @@ export class ServerCall extends GrpcStream implements CallContext {
   readonly #fields: readonly HeaderField[];
   readonly #deadlineMs: number | null;
   #abort: Cancellation | null = null;
-  #watch: AnswerWatch | null = null;
+  #watch: ResponseWatch | null = null;
   #request: Buffer | null = null;
   /** The caller, its deadline or its connection ended the call. */
   #cancelled = false;
@@ -131,7 +131,7 @@ export class ServerCall extends GrpcStream implements CallContext {
     return this.#abort;
   }
 
-  watchAnswer(watch: AnswerWatch): void {
+  watchResponse(watch: ResponseWatch): void {
     if (this.closed) watch('cut off');
     else this.#watch = watch;
   }
@@ -207,7 +207,7 @@ export class ServerCall extends GrpcStream implements CallContext {
   }
 
   /** The answer of a unary call. */
-  answer(message: Buffer): void {
+  respond(message: Buffer): void {
     if (this.closed) return;
     this.enqueue(message);
     this.end();
@@ -244,18 +244,18 @@ export class ServerCall extends GrpcStream implements CallContext {
 
   protected writeStart(batch: FrameBatch): void {
     if (this.#status > 0 && !this.unsent) return;
-    batch.headers(this.id, 0, this.connection.answerBlock(ANSWER_START));
+    batch.headers(this.id, 0, this.connection.responseBlock(RESPONSE_START));
     this.#startWritten = true;
   }
 
   protected writeEnd(batch: FrameBatch): void {
     const ok = this.#status === rpcStatus.OK;
     const block = ok
-      ? ANSWER_OK
+      ? RESPONSE_OK
       : this.#startWritten
         ? failedTrailers(this.#status, this.#details)
-        : failedAnswer(this.#status, this.#details);
-    batch.headers(this.id, frameFlag.END_STREAM, this.connection.answerBlock(block));
+        : failedResponse(this.#status, this.#details);
+    batch.headers(this.id, frameFlag.END_STREAM, this.connection.responseBlock(block));
     if (!this.remoteEnded) {
       // The whole answer is there: the caller need not send the rest (RFC 9113, 8.1).
       batch.resetStream(this.id, 0);

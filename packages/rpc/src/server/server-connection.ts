@@ -1,7 +1,7 @@
 import { type Socket } from 'node:net';
 import { type RawMethod } from '../call.js';
 import { rpcStatus } from '../status.js';
-import { CLOGGED, failedAnswer, refusals } from './answer-blocks.js';
+import { CLOGGED, failedResponse, refusals } from './answer-blocks.js';
 import { Connection, type ConnectionHost } from '../http2/connection.js';
 import {
   goAwayFrame,
@@ -28,11 +28,11 @@ import {
   STREAM_ID_MAX,
 } from '../http2/frames/protocol.js';
 import { ServerCall, type ServerCallOwner, type ServerHandlers } from './server-call.js';
-import { UnheardAnswers } from './unheard-answers.js';
+import { UnconfirmedResponses } from './unheard-answers.js';
 
 const NO_PREFACE = Buffer.alloc(0);
 const DRAIN_PING = Buffer.from('raftmq-d', 'latin1');
-const ANSWER_PING = Buffer.from('raftmq-a', 'latin1');
+const RESPONSE_PING = Buffer.from('raftmq-a', 'latin1');
 
 /** What the connections of a server share. */
 export interface ServerHost extends ConnectionHost {
@@ -49,7 +49,7 @@ export function addressOf(socket: Socket): string {
 /** A connection as its server has it: header blocks begin calls. */
 export class ServerConnection extends Connection implements ServerCallOwner {
   declare protected readonly host: ServerHost;
-  readonly unheard = new UnheardAnswers();
+  readonly unheard = new UnconfirmedResponses();
   #prefaceBytes = 0;
   /** The last stream that the client began, served or not. */
   #seenStreamId = 0;
@@ -126,7 +126,7 @@ export class ServerConnection extends Connection implements ServerCallOwner {
    * A header block of an answer, as this client takes it; ask in the order in which they leave. Answers use no table, yet
    * clients that made theirs smaller end the connection when the next block does not begin with its new size.
    */
-  answerBlock(block: Buffer): Buffer {
+  responseBlock(block: Buffer): Buffer {
     if (this.#table !== 'smaller') return block;
     this.#table = 'given up';
     return Buffer.concat([NO_TABLE, block]);
@@ -205,7 +205,7 @@ export class ServerConnection extends Connection implements ServerCallOwner {
   #begin(streamId: number, ends: boolean, fields: HeaderField[] | null): void {
     if (fields === null) {
       const details = 'the header fields of the call are too large';
-      this.#answer(streamId, ends, failedAnswer(rpcStatus.RESOURCE_EXHAUSTED, details));
+      this.#respond(streamId, ends, failedResponse(rpcStatus.RESOURCE_EXHAUSTED, details));
       return;
     }
     const verdict = readRequestHead(fields);
@@ -214,13 +214,13 @@ export class ServerConnection extends Connection implements ServerCallOwner {
     if (verdict === 'malformed') {
       this.streamError(streamId, 'PROTOCOL_ERROR');
     } else if (verdict !== 'grpc') {
-      this.#answer(streamId, ends, refusals[verdict]);
+      this.#respond(streamId, ends, refusals[verdict]);
     } else if (method === undefined) {
       const details = this.handlers.explainUnknown(path);
-      this.#answer(streamId, ends, failedAnswer(rpcStatus.UNIMPLEMENTED, details));
+      this.#respond(streamId, ends, failedResponse(rpcStatus.UNIMPLEMENTED, details));
     } else if (this.isClogged) {
       this.probe.refusedSlowReader++;
-      this.#answer(streamId, ends, failedAnswer(rpcStatus.RESOURCE_EXHAUSTED, CLOGGED));
+      this.#respond(streamId, ends, failedResponse(rpcStatus.RESOURCE_EXHAUSTED, CLOGGED));
     } else {
       const call = new ServerCall(this, streamId, method, fields, timeoutMs, encoding);
       this.add(call);
@@ -231,8 +231,8 @@ export class ServerConnection extends Connection implements ServerCallOwner {
   }
 
   /** Answers with header fields alone. */
-  #answer(streamId: number, ends: boolean, block: Buffer): void {
-    this.outbox.control(headersFrame(streamId, true, this.answerBlock(block)));
+  #respond(streamId: number, ends: boolean, block: Buffer): void {
+    this.outbox.control(headersFrame(streamId, true, this.responseBlock(block)));
     if (ends) return;
     this.passOver(streamId);
     this.outbox.control(resetFrame(streamId, errorCode.NO_ERROR));
@@ -254,10 +254,10 @@ export class ServerConnection extends Connection implements ServerCallOwner {
     this.outbox.control(pingFrame(DRAIN_PING, false));
   }
 
-  override pingReceived(answers: boolean, opaque: Buffer): void {
-    super.pingReceived(answers, opaque);
-    if (!answers) return;
-    if (opaque.equals(ANSWER_PING)) this.unheard.heard();
+  override pingReceived(responses: boolean, opaque: Buffer): void {
+    super.pingReceived(responses, opaque);
+    if (!responses) return;
+    if (opaque.equals(RESPONSE_PING)) this.unheard.heard();
     else if (this.#drainingMs !== null && opaque.equals(DRAIN_PING)) this.#drain();
   }
 
@@ -270,7 +270,7 @@ export class ServerConnection extends Connection implements ServerCallOwner {
   override tick(nowMs: number, elapsedMs: number): void {
     super.tick(nowMs, elapsedMs);
     if (this.ended) return;
-    if (this.unheard.ask()) this.outbox.control(pingFrame(ANSWER_PING, false));
+    if (this.unheard.ask()) this.outbox.control(pingFrame(RESPONSE_PING, false));
     if (this.#drainingMs !== null) {
       if (nowMs - this.#drainingMs > DRAIN_PING_MS) this.#drain();
     } else if (this.streams.size > 0 || this.#busyMs < 0) {

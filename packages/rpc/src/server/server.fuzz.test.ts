@@ -129,13 +129,13 @@ test('whatever a client sends, the server answers or hangs up, and goes on', asy
     // What was sent may end in the middle of a frame: so much more is the rest of any, and the end of all patience.
     const opaque = Buffer.from('the end!');
     peer.send(rawFrame(frameType.PING, 0, 0, opaque));
-    const answered = (): boolean =>
+    const responded = (): boolean =>
       peer.closed ||
       peer.frames.some(({ type, payload }) => type === frameType.PING && payload.equals(opaque));
     const endsAt = Date.now() + 300;
-    while (!answered() && Date.now() < endsAt)
+    while (!responded() && Date.now() < endsAt)
       await new Promise((resolve) => setTimeout(resolve, 1));
-    if (!answered()) {
+    if (!responded()) {
       // It waits for the rest of a frame, as it should.
       peer.socket.end();
     }

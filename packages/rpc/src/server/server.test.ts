@@ -71,8 +71,8 @@ describe('one port', () => {
     const { server, channel } = await start(echo);
     const body = Buffer.alloc(6 * 1024 * 1024, 7);
     for (const tls of [false, true]) {
-      const answer = await channel({ tls }).unary('/t.T/Echo', body, soon());
-      expect(answer.equals(body)).toBe(true);
+      const response = await channel({ tls }).unary('/t.T/Echo', body, soon());
+      expect(response.equals(body)).toBe(true);
     }
     expect(server.connections).toBe(2);
     expect(statSync(join(directory, 'tls', 'server-key.pem')).mode & 0o777).toBe(0o600);
@@ -92,7 +92,7 @@ describe('one port', () => {
     const logger: Logger = { ...silentLogger, warn: (_fields, message) => warnings.push(message) };
     const { server, channel } = await start(echo, { logger });
     for (const bytes of ['POST / HTTP/1.1\r\n\r\n', 'hello', '\0\0\0', 'PRX']) {
-      expect(await answerTo(server.port, bytes)).toBe('');
+      expect(await responseTo(server.port, bytes)).toBe('');
     }
     expect(server.listenerProbe.refusedProtocol).toBe(4);
     expect(warnings).toEqual(['connection refused']);
@@ -101,11 +101,11 @@ describe('one port', () => {
 
   test('survives a broken preface and a broken TLS handshake', async () => {
     const { server, channel } = await start(echo);
-    await answerTo(
+    await responseTo(
       server.port,
       'PRI * HTTP/3.0 and then rubbish, much more than the preface needs',
     );
-    await answerTo(server.port, '\x16\x03\x01\x00\x05hello and more rubbish behind the record');
+    await responseTo(server.port, '\x16\x03\x01\x00\x05hello and more rubbish behind the record');
     await until(() => server.connections === 0, 'both connections closed');
     expect(server.listenerProbe.refusedProtocol).toBe(1);
     expect(server.connectionProbe.protocolErrors).toBe(1);
@@ -502,7 +502,7 @@ describe('streams', () => {
 });
 
 test('close lets a call in progress finish and refuses new ones', async () => {
-  let finish: (answer: Buffer) => void = () => undefined;
+  let finish: (response: Buffer) => void = () => undefined;
   let entered = false;
   const { server, channel } = await start((server) =>
     server.register({
@@ -542,7 +542,7 @@ function closedBy(socket: Socket): Promise<void> {
 }
 
 /** What the server says to these bytes before it closes the connection; frames of HTTP/2 and TLS as ''. */
-async function answerTo(port: number, bytes: string): Promise<string> {
+async function responseTo(port: number, bytes: string): Promise<string> {
   const socket = await open(port);
   let text = '';
   socket.on('data', (chunk) => (text += chunk.toString('latin1')));

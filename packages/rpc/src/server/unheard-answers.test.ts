@@ -1,5 +1,5 @@
 import { afterEach, expect, test } from '@jest/globals';
-import { type AnswerLoss } from '../call.js';
+import { type ResponseLoss } from '../call.js';
 import { type RpcServerLimits } from './server.js';
 import { errorCode, frameFlag, frameType } from '../http2/frames/protocol.js';
 import { rawFrame, RawPeer, uint32 } from '../testing/raw-peer.js';
@@ -9,7 +9,7 @@ const { PING, RST_STREAM } = frameType;
 
 let served: Served;
 let peer: RawPeer;
-let losses: AnswerLoss[] = [];
+let losses: ResponseLoss[] = [];
 /** Ends the calls to `/t/Held`. */
 let release: () => void = () => undefined;
 
@@ -31,7 +31,7 @@ async function start(limits: Partial<RpcServerLimits> = {}): Promise<void> {
           path,
           handler: async (request, writer, context) => {
             writer.write(request);
-            context.watchAnswer((loss) => losses.push(loss));
+            context.watchResponse((loss) => losses.push(loss));
             if (path === '/t/Held') await held;
           },
         });
@@ -42,7 +42,7 @@ async function start(limits: Partial<RpcServerLimits> = {}): Promise<void> {
   peer = await RawPeer.open(served.port);
 }
 
-async function answered(): Promise<void> {
+async function responded(): Promise<void> {
   peer.request(1, '/t/Watched', Buffer.from('x'));
   await peer.ended(1);
 }
@@ -60,7 +60,7 @@ async function gone(): Promise<void> {
 
 test('an answer is lost when its connection breaks before another sign of life', async () => {
   await start();
-  await answered();
+  await responded();
   await asked();
   expect(losses).toEqual([]);
   peer.socket.resetAndDestroy();
@@ -70,14 +70,14 @@ test('an answer is lost when its connection breaks before another sign of life',
 
 test('and when the client is silent, which breaks no connection by itself', async () => {
   await start({ keepaliveMs: 40, keepaliveTimeoutMs: 40 });
-  await answered();
+  await responded();
   await gone();
   expect(losses).toEqual(['broken']);
 });
 
 test('a client that answers the PING behind the answer has it', async () => {
   await start();
-  await answered();
+  await responded();
   peer.send(rawFrame(PING, frameFlag.ACK, 0, await asked()));
   peer.request(3, '/t/Echo', Buffer.from('x'));
   await peer.ended(3);
@@ -88,7 +88,7 @@ test('a client that answers the PING behind the answer has it', async () => {
 
 test('one that hangs up may have it', async () => {
   await start();
-  await answered();
+  await responded();
   peer.socket.end();
   await gone();
   expect(losses).toEqual(['hung up']);
@@ -99,7 +99,7 @@ test.each([
   ['resets every stream without a reason', errorCode.NO_ERROR, ['hung up']],
 ])('a client that %s', async (_, code, expected) => {
   await start();
-  await answered();
+  await responded();
   peer.send(rawFrame(RST_STREAM, 0, 1, uint32(code)));
   peer.socket.end();
   await gone();

@@ -1,4 +1,4 @@
-import { type AnswerWatch } from '../call.js';
+import { type ResponseWatch } from '../call.js';
 
 /**
  * Answers that were written whole, and of which their client has given no sign yet: it may be gone without a word, and the
@@ -7,11 +7,11 @@ import { type AnswerWatch } from '../call.js';
  *
  *   written ─► `#fresh` ─ PING sent ─► `#asked` ─ PING answered ─► forgotten
  */
-export class UnheardAnswers {
-  #fresh = new Map<number, AnswerWatch>();
-  #asked = new Map<number, AnswerWatch>();
+export class UnconfirmedResponses {
+  #fresh = new Map<number, ResponseWatch>();
+  #asked = new Map<number, ResponseWatch>();
 
-  written(streamId: number, watch: AnswerWatch): void {
+  written(streamId: number, watch: ResponseWatch): void {
     this.#fresh.set(streamId, watch);
   }
 

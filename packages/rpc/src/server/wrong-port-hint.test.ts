@@ -66,9 +66,9 @@ test.each([
   const parts: Buffer[] = [];
   socket.on('data', (part) => parts.push(part));
   await once(socket, 'close');
-  const answer = Buffer.concat(parts);
-  expect(answer.readUInt32BE(0)).toBe(answer.length - 4);
-  expect(JSON.parse(answer.toString('utf8', 8))).toMatchObject({
+  const response = Buffer.concat(parts);
+  expect(response.readUInt32BE(0)).toBe(response.length - 4);
+  expect(JSON.parse(response.toString('utf8', 8))).toMatchObject({
     opaque: -7,
     flag: 1,
     code: 1,

@@ -22,12 +22,12 @@ const IS_RESPONSE = 1;
  */
 export function wrongPortResponse(seen: Buffer, hint: string): Buffer | 'partial' | null {
   const word = seen.toString('latin1', 0, HTTP1_WORD_MAX);
-  if (HTTP1.test(word)) return http1Answer(hint);
+  if (HTTP1.test(word)) return http1Response(hint);
   if (/^[A-Z]+$/.test(word) && word.length < HTTP1_WORD_MAX) return 'partial';
-  return classicAnswer(seen, hint);
+  return classicResponse(seen, hint);
 }
 
-function http1Answer(hint: string): Buffer {
+function http1Response(hint: string): Buffer {
   const body = Buffer.from(`${hint}\n`);
   const head = [
     'HTTP/1.1 421 Misdirected Request',
@@ -38,7 +38,7 @@ function http1Answer(hint: string): Buffer {
   return Buffer.concat([Buffer.from(`${head.join('\r\n')}\r\n\r\n`), body]);
 }
 
-function classicAnswer(seen: Buffer, hint: string): Buffer | 'partial' | null {
+function classicResponse(seen: Buffer, hint: string): Buffer | 'partial' | null {
   // All sizes are far below 16 MiB, so the first byte alone tells it from text.
   if (seen[0] !== 0) return null;
   if (seen.length < CLASSIC_PREFIX_BYTES) return 'partial';
@@ -50,7 +50,7 @@ function classicAnswer(seen: Buffer, hint: string): Buffer | 'partial' | null {
   const header = seen.subarray(CLASSIC_PREFIX_BYTES, CLASSIC_PREFIX_BYTES + headerBytes);
   const opaque = kind === JSON_HEADER ? opaqueInJson(header) : opaqueInBinary(header);
   if (opaque === null) return null;
-  const answer = Buffer.from(
+  const response = Buffer.from(
     JSON.stringify({
       code: SYSTEM_ERROR,
       flag: IS_RESPONSE,
@@ -62,9 +62,9 @@ function classicAnswer(seen: Buffer, hint: string): Buffer | 'partial' | null {
     }),
   );
   const prefix = Buffer.alloc(CLASSIC_PREFIX_BYTES);
-  prefix.writeUInt32BE(4 + answer.length, 0);
-  prefix.writeUInt32BE(answer.length, 4);
-  return Buffer.concat([prefix, answer]);
+  prefix.writeUInt32BE(4 + response.length, 0);
+  prefix.writeUInt32BE(response.length, 4);
+  return Buffer.concat([prefix, response]);
 }
 
 function opaqueInJson(header: Buffer): number | null {

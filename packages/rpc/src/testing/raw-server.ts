@@ -1,5 +1,5 @@
 import { createServer, type AddressInfo, type Server } from 'node:net';
-import { ANSWER_OK, ANSWER_START } from '../server/answer-blocks.js';
+import { RESPONSE_OK, RESPONSE_START } from '../server/answer-blocks.js';
 import { frameFlag, frameType, PREFACE } from '../http2/frames/protocol.js';
 import { settingsFrame } from '../http2/frames/settings.js';
 import { grpcMessage, rawFrame, RawPeer, type ReceivedFrame } from './raw-peer.js';
@@ -11,11 +11,11 @@ export function headers(streamId: number, block: Buffer, ends = false): Buffer {
 }
 
 /** A whole answer with one message. */
-export function answerFrames(streamId: number, body: Buffer | string): Buffer {
+export function responseFrames(streamId: number, body: Buffer | string): Buffer {
   return Buffer.concat([
-    headers(streamId, ANSWER_START),
+    headers(streamId, RESPONSE_START),
     rawFrame(frameType.DATA, 0, streamId, grpcMessage(body)),
-    headers(streamId, ANSWER_OK, true),
+    headers(streamId, RESPONSE_OK, true),
   ]);
 }
 

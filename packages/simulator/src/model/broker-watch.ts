@@ -251,10 +251,10 @@ export class BrokerWatch {
   acked(
     group: string,
     deliveries: readonly SeenDelivery[],
-    answers: readonly (MqError | null)[],
+    responses: readonly (MqError | null)[],
   ): void {
     deliveries.forEach((delivery, i) => {
-      if (answers[i] !== null) return;
+      if (responses[i] !== null) return;
       this.ackedCount++;
       this.#consumed(group, delivery);
     });

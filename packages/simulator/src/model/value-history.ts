@@ -69,7 +69,7 @@ export class ValueHistory {
         rule: 'never-proposed',
         message: `value ${value} was acknowledged but never proposed`,
       };
-    const fault = this.#answer(record, value, 'acked');
+    const fault = this.#respond(record, value, 'acked');
     this.#acked++;
     if (index > this.#ackedIndexMax) this.#ackedIndexMax = index;
     return fault;
@@ -80,7 +80,7 @@ export class ValueHistory {
     const record = this.#values.get(value);
     if (record === undefined)
       return { rule: 'never-proposed', message: `value ${value} was refused but never proposed` };
-    const fault = this.#answer(record, value, 'refused');
+    const fault = this.#respond(record, value, 'refused');
     this.#refused++;
     if (fault === null && record.index > 0) {
       return {
@@ -97,7 +97,7 @@ export class ValueHistory {
     if (record === undefined)
       return { rule: 'never-proposed', message: `value ${value} was answered but never proposed` };
     this.#unknown++;
-    return this.#answer(record, value, 'unknown');
+    return this.#respond(record, value, 'unknown');
   }
 
   /** Entry `index` of the one committed log holds the value; to be told once per entry, not once per replica. */
@@ -153,7 +153,7 @@ export class ValueHistory {
     return null;
   }
 
-  #answer(record: ValueRecord, value: number, outcome: ValueOutcome): HistoryFault | null {
+  #respond(record: ValueRecord, value: number, outcome: ValueOutcome): HistoryFault | null {
     const before = record.outcome;
     record.outcome = outcome;
     if (before === 'open') return null;

@@ -160,19 +160,19 @@ describe('SimDisk: power cuts', () => {
   it('answers a paused process when it goes on, and a dead one never', async () => {
     const host = machine(1);
     const file = await host.attached.open('/d/f', { create: true });
-    let answeredAtMs = 0;
+    let respondedAtMs = 0;
     host.life.pausedUntilMs = 500;
     const write = file.write([Buffer.from('abc')], 0).then(() => {
-      answeredAtMs = host.world.nowMs;
+      respondedAtMs = host.world.nowMs;
     });
     await drive(host.world, write);
-    expect(answeredAtMs).toBe(500);
-    let answered = false;
+    expect(respondedAtMs).toBe(500);
+    let responded = false;
     void file.sync().then(() => {
-      answered = true;
+      responded = true;
     });
     host.life.alive = false;
     await host.world.run(() => false);
-    expect(answered).toBe(false);
+    expect(responded).toBe(false);
   });
 });

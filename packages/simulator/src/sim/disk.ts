@@ -205,14 +205,14 @@ export class SimDisk {
         const error = this.#takePlanned(kind, label);
         if (error === null) effect();
         else failed();
-        const answer = (): void => {
+        const respond = (): void => {
           if (error === null) return resolve();
           this.onError(life, label, error);
           reject(error);
         };
         if (life.pausedUntilMs > this.#world.nowMs)
-          this.#world.schedule(0, life, 'io done', answer);
-        else if (life.alive) answer();
+          this.#world.schedule(0, life, 'io done', respond);
+        else if (life.alive) respond();
       });
     });
   }

@@ -5,7 +5,7 @@ import { loadService, RpcError, type ProtoMethod, type RawMethod } from '@raftmq
 import { apiCall, requireOwnGroup, type ApiCall } from '../../cluster/forwarding/api-call.js';
 import { reportUnexpected, type ApiServices } from '../common/services.js';
 import { countCall } from '../common/api-probe.js';
-import { writeLongAnswer } from './long-answer.js';
+import { writeLongResponse } from './long-answer.js';
 import { ADMIN_NEEDS, type AdminMethod, type Names } from './permissions.js';
 
 const SERVICE = 'raftmq.admin.v1.Admin';
@@ -60,19 +60,19 @@ export function atLeader<Request extends object>(
       const call = apiCall(context, services.clock, services.settings.requestTimeoutMaxMs);
       const request = decodeRequest<Request>(requests, name, bytes);
       let code: number = statusCode.OK;
-      let answer: Buffer;
+      let response: Buffer;
       try {
         requireOwnGroup(call, services.ownGroup);
-        answer = await services.forwarder.unary(call, bytes, services.ownGroup, async () =>
-          writeLongAnswer(responses, shape(DONE, await handle(request)), services.clock),
+        response = await services.forwarder.unary(call, bytes, services.ownGroup, async () =>
+          writeLongResponse(responses, shape(DONE, await handle(request)), services.clock),
         );
       } catch (error) {
         const result = failure(services, name, call, error);
         code = result.code;
-        answer = responses.encode(shape(result));
+        response = responses.encode(shape(result));
       }
       countCall(probe, code, services.clock.monotonicMs() - startedMs);
-      return answer;
+      return response;
     },
   };
 }
@@ -90,9 +90,9 @@ export function here<Request extends object>(
     path,
     handler: async (bytes) => {
       const request = decodeRequest<Request>(requests, name, bytes);
-      const answer = await writeLongAnswer(response, await handle(request), services.clock);
+      const reply = await writeLongResponse(response, await handle(request), services.clock);
       countCall(probe, statusCode.OK, 0);
-      return answer;
+      return reply;
     },
   };
 }

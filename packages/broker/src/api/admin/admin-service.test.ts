@@ -8,7 +8,7 @@ import { adminMethods } from './admin-service.js';
 import { type AdminSource } from './admin-source.js';
 
 const service = loadService('raftmq.admin.v1.Admin');
-const noAnswer = async () => ({ messages: [], nextPosition: null, missingBytes: 3 });
+const noResponse = async () => ({ messages: [], nextPosition: null, missingBytes: 3 });
 let api: ApiFixture;
 let transfers: (number | null)[];
 let source: AdminSource;
@@ -71,13 +71,13 @@ beforeEach(() => {
     },
     queueStats: () => [{ queueId: 0, minOffset: 1, maxOffset: 5 }],
     queries: {
-      messages: { byId: noAnswer, byKey: noAnswer, list: noAnswer },
+      messages: { byId: noResponse, byKey: noResponse, list: noResponse },
       traces: { trace: () => Promise.reject(new MqError('MESSAGE_NOT_FOUND', 'no message')) },
     },
     groupProgress: () => Promise.resolve([progress]),
     moves: {} as AdminSource['moves'],
     needMoves: () => Promise.resolve(),
-    metadataExchange: { answer: () => Promise.reject(new Error('not asked')) },
+    metadataExchange: { respond: () => Promise.reject(new Error('not asked')) },
     copies: null as never,
     deadLetterResend: {
       page: (group, fromOffset, countMax) => {
@@ -99,11 +99,11 @@ afterEach(() => {
   api.forwarder.close();
 });
 
-async function call<Answer = { code: number; message: string }>(
+async function call<Response = { code: number; message: string }>(
   name: string,
   request: object,
   headers = {},
-): Promise<Answer> {
+): Promise<Response> {
   const codec = service.get(name)!;
   const method = adminMethods(api.services, source).find(
     (candidate) => candidate.path === codec.path,
@@ -113,7 +113,7 @@ async function call<Answer = { code: number; message: string }>(
     codec.request.encode(request),
     callContext(method.path, headers),
   );
-  return codec.response.decode(bytes) as Answer;
+  return codec.response.decode(bytes) as Response;
 }
 const put = (topic: object, createOnly = false) => call('PutTopic', { topic, createOnly });
 
@@ -364,9 +364,9 @@ describe('failures', () => {
 
   it('that nobody foresaw are counted and tell nothing of the inside', async () => {
     api.messaging.failures = [new TypeError('inside')];
-    const answer = await put({ name: 'orders' });
-    expect(answer.code).toBe(50001);
-    expect(answer.message).not.toContain('inside');
+    const response = await put({ name: 'orders' });
+    expect(response.code).toBe(50001);
+    expect(response.message).not.toContain('inside');
     api.messaging.failures = [new MqError('TOO_MANY_REQUESTS', 'busy')];
     expect(await put({ name: 'orders' })).toEqual({ code: 42900, message: 'busy' });
     expect(api.probe.unexpectedErrors).toBe(1);
@@ -381,13 +381,13 @@ describe('offsets and dead letters', () => {
     [{ target: 3, value: 9, queueId: 0 }, 0, { kind: 'offset', offset: 9 }],
   ])('resets as asked: %j', async (fields, queueId, target) => {
     api.addTopic({ name: 'orders' });
-    const answer = await call<{ result: object; queues: object[] }>('ResetOffset', {
+    const response = await call<{ result: object; queues: object[] }>('ResetOffset', {
       group: 'g',
       topic: 'orders',
       ...fields,
     });
-    expect(answer.result).toMatchObject({ code: 20000 });
-    expect(answer.queues).toEqual([{ queueId: queueId ?? 0, before: 5, after: 2 }]);
+    expect(response.result).toMatchObject({ code: 20000 });
+    expect(response.queues).toEqual([{ queueId: queueId ?? 0, before: 5, after: 2 }]);
     expect(api.messaging.resets).toEqual([
       { group: 'g', topic: 'orders', queueId, target, dryRun: false },
     ]);
@@ -399,8 +399,8 @@ describe('offsets and dead letters', () => {
       { group: 'g' },
       { group: 'g', topic: 'o', target: 9 },
     ]) {
-      const answer = await call<{ result: { code: number } }>('ResetOffset', wrong);
-      expect(answer.result.code).toBeGreaterThanOrEqual(40000);
+      const response = await call<{ result: { code: number } }>('ResetOffset', wrong);
+      expect(response.result.code).toBeGreaterThanOrEqual(40000);
     }
     expect(api.messaging.resets).toEqual([]);
   });

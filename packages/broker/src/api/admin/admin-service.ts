@@ -69,7 +69,7 @@ export function adminMethods(services: ApiServices, source: AdminSource): readon
       },
     ),
     atLeader<SyncMetadataRequest>(context, 'SyncMetadata', inResult, (request) =>
-      source.metadataExchange.answer(request),
+      source.metadataExchange.respond(request),
     ),
     atLeader<{ name: string }>(context, 'DeleteTopic', asResult, async ({ name }) => {
       checkTopicName(name);

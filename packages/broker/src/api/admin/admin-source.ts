@@ -76,6 +76,6 @@ export interface AdminSource {
   readonly moves: Pick<GroupMoves, 'readers' | 'join' | 'retire'>;
   /** @throws MqError PRECONDITION_FAILED while this broker group cannot take part in a move */
   readonly needMoves: () => Promise<void>;
-  readonly metadataExchange: Pick<MetadataExchange, 'answer'>;
+  readonly metadataExchange: Pick<MetadataExchange, 'respond'>;
   readonly copies: CopySource;
 }

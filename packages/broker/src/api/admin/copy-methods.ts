@@ -7,7 +7,7 @@ import { type AdminSource } from './admin-source.js';
 /** Read in one go: some milliseconds of the event loop. */
 const READ_BYTES = 1024 * 1024;
 /** Entries in one answer, unless one alone is larger. */
-const ANSWER_BYTES = 4 * READ_BYTES;
+const RESPONSE_BYTES = 4 * READ_BYTES;
 /** At once: each keeps old files of the log, and a snapshot of the rows. */
 const STATE_COPIES_MAX = 2;
 /** How long a replica may take until it has applied what the caller asks for. */
@@ -113,7 +113,7 @@ async function readLog(
   if (afterIndex < log.base.index || log.termAt(afterIndex) !== afterTerm) return { gone: true };
   const frames: Buffer[] = [];
   let sizeBytes = 0;
-  for (let index = afterIndex; index < last && sizeBytes < ANSWER_BYTES;) {
+  for (let index = afterIndex; index < last && sizeBytes < RESPONSE_BYTES;) {
     // Retention goes on between two reads.
     if (index < log.base.index) break;
     for (const { frame } of log.read(index + 1, last, READ_BYTES)) {

@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals';
 import { loadService } from '@raftmq/rpc';
 import { ManualClock } from '../../testing/single-node.js';
-import { writeLongAnswer } from './long-answer.js';
+import { writeLongResponse } from './long-answer.js';
 
 const { response } = loadService('raftmq.admin.v1.Admin').get('ListTopics')!;
 
@@ -12,11 +12,11 @@ test('a long list is made and written in turns, and read as one answer', async (
     for (; made < 1_000; made++) yield { topic: { name: `t-${made}` }, queues: [{ queueId: 3 }] };
   }
   const result = { code: 20000, message: 'OK' };
-  const writing = writeLongAnswer(response, { result, topics: topics() }, clock);
+  const writing = writeLongResponse(response, { result, topics: topics() }, clock);
   expect(made).toBeLessThan(100);
   await clock.advance(1);
-  const answer = response.decode(await writing) as { result: object; topics: object[] };
-  expect(answer.result).toEqual(result);
-  expect(answer.topics).toHaveLength(1_000);
-  expect(answer.topics[999]).toMatchObject({ topic: { name: 't-999' }, queues: [{ queueId: 3 }] });
+  const reply = response.decode(await writing) as { result: object; topics: object[] };
+  expect(reply.result).toEqual(result);
+  expect(reply.topics).toHaveLength(1_000);
+  expect(reply.topics[999]).toMatchObject({ topic: { name: 't-999' }, queues: [{ queueId: 3 }] });
 });

@@ -9,14 +9,14 @@ const ENTRIES_PER_PART = 64;
  * make that message when they stand one behind the other, and a list grows with each.
  * @param answer its lists may be made while they are written
  */
-export async function writeLongAnswer(
+export async function writeLongResponse(
   codec: ProtoMethod['response'],
-  answer: object,
+  response: object,
   clock: Clock,
 ): Promise<Buffer> {
-  const lists = Object.entries(answer).filter(([, value]) => isList(value));
+  const lists = Object.entries(response).filter(([, value]) => isList(value));
   const parts = [
-    codec.encode({ ...answer, ...Object.fromEntries(lists.map(([name]) => [name, []])) }),
+    codec.encode({ ...response, ...Object.fromEntries(lists.map(([name]) => [name, []])) }),
   ];
   for (const [name, list] of lists as [string, Iterable<unknown>][]) {
     let part: unknown[] = [];

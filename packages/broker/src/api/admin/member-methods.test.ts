@@ -8,7 +8,7 @@ import { callContext, callUnary, ApiFixture, settle } from '../../testing/api-fi
 import { adminContext } from './admin-method.js';
 import { memberMethods } from './member-methods.js';
 
-interface Answer {
+interface Response {
   readonly result: { readonly code: number; readonly message: string };
   readonly clientId: string;
   readonly consumed: boolean;
@@ -78,7 +78,7 @@ function connect(clientId: string, language: string, type = 2) {
   return { commands, say, close: () => listener!.closed?.(null) };
 }
 
-async function ask(name: string, request: object = {}): Promise<Answer> {
+async function ask(name: string, request: object = {}): Promise<Response> {
   const search = async () => ({ messages, nextPosition: null, missingBytes: 0 });
   const queries = { byId: search, byKey: search, list: search };
   const { path, request: requests, response } = service.get(name)!;
@@ -91,7 +91,7 @@ async function ask(name: string, request: object = {}): Promise<Answer> {
     timeoutMs: 5_000,
     ...request,
   });
-  return response.decode(await callUnary(method, bytes, callContext(path))) as Answer;
+  return response.decode(await callUnary(method, bytes, callContext(path))) as Response;
 }
 
 describe('VerifyMessage', () => {
@@ -102,7 +102,7 @@ describe('VerifyMessage', () => {
       [20000, true],
       [60000, false],
     ] as const) {
-      const answer = ask('VerifyMessage');
+      const response = ask('VerifyMessage');
       await settle();
       const trial = decodeVerifyMessage(able.commands.pop()!)!;
       expect(trial.message).toMatchObject({ messageId: 'M1', body: Buffer.from('body') });
@@ -111,7 +111,7 @@ describe('VerifyMessage', () => {
       able.say({ verifyMessageResult: { nonce: 'old' } });
       const status = { code, message: 'so it went' };
       able.say({ status, verifyMessageResult: { nonce: trial.nonce } });
-      expect(await answer).toMatchObject({
+      expect(await response).toMatchObject({
         result: { code: 20000 },
         clientId: 'able',
         consumed,
@@ -129,10 +129,10 @@ describe('VerifyMessage', () => {
     [50100, 'verifyMessageCommand', 50500, 'refuses with NOT_IMPLEMENTED'],
   ])('a client that answers %d in %s refuses', async (code, field, result, words) => {
     const { commands, say } = connect('c', 'HTTP');
-    const answer = ask('VerifyMessage', { clientId: 'c' });
+    const response = ask('VerifyMessage', { clientId: 'c' });
     await settle();
     say({ status: { code }, [field]: { nonce: decodeVerifyMessage(commands[0]!)!.nonce } });
-    const refused = (await answer).result;
+    const refused = (await response).result;
     expect(refused.code).toBe(result);
     expect(refused.message).toContain(words);
   });
@@ -162,12 +162,12 @@ describe('PrintStack', () => {
 
   it('brings what the client says; one question at a time', async () => {
     const { commands, say } = connect('c', 'JAVA');
-    const answer = ask('PrintStack');
+    const response = ask('PrintStack');
     await settle();
     expect((await ask('PrintStack')).result.code).toBe(42900);
     const nonce = nonceOf(commands[0]!);
     say({ status: { code: 20000 }, threadStackTrace: { nonce, threadStackTrace: 'main\n\tat x' } });
-    expect(await answer).toMatchObject({ clientId: 'c', stack: 'main\n\tat x' });
+    expect(await response).toMatchObject({ clientId: 'c', stack: 'main\n\tat x' });
     expect(commands).toHaveLength(1);
   });
 

@@ -11,7 +11,7 @@ import {
 import { type RawMethod } from '@raftmq/rpc';
 import { type MemberLink, type ReachableMember } from '../../cluster/peers/member-finder.js';
 import { type FoundMessage } from '../../leader/query/found-message.js';
-import { type ClientAnswer } from '../../cluster/clients/client-questions.js';
+import { type ClientResponse } from '../../cluster/clients/client-questions.js';
 import { telemetryCommandCodec } from '../../cluster/clients/telemetry-command.js';
 import { atLeader, inResult, type AdminContext } from './admin-method.js';
 import { type QuerySource } from './admin-source.js';
@@ -30,7 +30,7 @@ interface VerifyRequest extends MemberRequest {
   readonly topic: string;
 }
 
-interface MemberAnswer extends ClientAnswer {
+interface MemberResponse extends ClientResponse {
   readonly member: ReachableMember;
   readonly clientIds: readonly string[];
 }
@@ -61,24 +61,24 @@ export function memberMethods(
       const { entry, position, sizeBytes } = await messageInQueue(messages, messageId, topic);
       const start = position - entry.position;
       const record = entry.frame.subarray(start, start + sizeBytes);
-      const answer = await ask(members, request, able.verify, (nonce) =>
+      const response = await ask(members, request, able.verify, (nonce) =>
         encodeVerifyMessage(record, nonce),
       );
-      if (answer.code !== statusCode.OK && answer.code !== statusCode.FAILED_TO_CONSUME_MESSAGE)
-        throw refusal(answer);
+      if (response.code !== statusCode.OK && response.code !== statusCode.FAILED_TO_CONSUME_MESSAGE)
+        throw refusal(response);
       return {
-        clientId: answer.member.clientId,
-        consumed: answer.code === statusCode.OK,
-        reason: answer.text,
-        clientIds: answer.clientIds,
+        clientId: response.member.clientId,
+        consumed: response.code === statusCode.OK,
+        reason: response.text,
+        clientIds: response.clientIds,
       };
     }),
     atLeader<MemberRequest>(context, 'PrintStack', inResult, async (request) => {
-      const answer = await ask(members, request, able.stack, (nonce) =>
+      const response = await ask(members, request, able.stack, (nonce) =>
         telemetryCommandCodec().encode({ printThreadStackTraceCommand: { nonce } }),
       );
-      if (answer.code !== statusCode.OK) throw refusal(answer);
-      const { member, clientIds, text } = answer;
+      if (response.code !== statusCode.OK) throw refusal(response);
+      const { member, clientIds, text } = response;
       return { clientId: member.clientId, stack: text, clientIds };
     }),
   ];
@@ -90,10 +90,10 @@ async function messageInQueue(
   messageId: string,
   topic: string,
 ): Promise<FoundMessage> {
-  const answer = await messages.byId(messageId, topic);
-  const found = answer.messages.find(({ state }) => state === 'VISIBLE');
+  const response = await messages.byId(messageId, topic);
+  const found = response.messages.find(({ state }) => state === 'VISIBLE');
   if (found !== undefined) return found;
-  const [other] = answer.messages;
+  const [other] = response.messages;
   if (other !== undefined) {
     throw new MqError(
       'PRECONDITION_FAILED',
@@ -101,9 +101,9 @@ async function messageInQueue(
     );
   }
   const unsearched =
-    answer.missingBytes === 0
+    response.missingBytes === 0
       ? ''
-      : `; but ${answer.missingBytes} bytes of the log could not be searched, because their index is being made again`;
+      : `; but ${response.missingBytes} bytes of the log could not be searched, because their index is being made again`;
   throw new MqError(
     'MESSAGE_NOT_FOUND',
     `message ${messageId} is not here: it was never stored, or retention has deleted it${unsearched}`,
@@ -115,14 +115,14 @@ async function ask(
   { group, clientId, timeoutMs }: MemberRequest,
   languages: ReadonlySet<string>,
   command: (nonce: string) => Buffer,
-): Promise<MemberAnswer> {
+): Promise<MemberResponse> {
   checkGroupName(group);
   const connected = await members.find(group);
   const member = choose(connected, group, clientId, languages);
   const nonce = randomUUID();
   const question = { clientId: member.clientId, nonce, command: command(nonce), timeoutMs };
-  const answer = await members.ask(member.nodeId, question);
-  return { ...answer, member, clientIds: connected.map((one) => one.clientId) };
+  const response = await members.ask(member.nodeId, question);
+  return { ...response, member, clientIds: connected.map((one) => one.clientId) };
 }
 
 /** The client that was named; else a push consumer rather than another one, of an SDK that can do it. */
@@ -150,7 +150,7 @@ function choose(
 }
 
 /** A client that answered something else than what it was asked for. */
-function refusal({ member, code, text }: MemberAnswer): MqError {
+function refusal({ member, code, text }: MemberResponse): MqError {
   const { clientId, language } = member;
   const words = text === '' ? '' : `: ${text}`;
   switch (code) {

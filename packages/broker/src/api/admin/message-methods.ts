@@ -2,8 +2,8 @@ import { MqError } from '@raftmq/base';
 import { checkTopicName } from '@raftmq/protocol';
 import { type RawMethod } from '@raftmq/rpc';
 import { type FoundMessage } from '../../leader/query/found-message.js';
-import { type ListQuery, type QueryAnswer } from '../../leader/query/message-queries.js';
-import { type TraceAnswer } from '../../leader/query/message-trace.js';
+import { type ListQuery, type QueryResponse } from '../../leader/query/message-queries.js';
+import { type TraceResponse } from '../../leader/query/message-trace.js';
 import { atLeader, inResult, type AdminContext } from './admin-method.js';
 import { type QuerySource } from './admin-source.js';
 
@@ -42,14 +42,14 @@ export function messageMethods(
       async ({ messageId, topic, bodySizeMax }) => {
         checkMessageId(messageId);
         if (topic !== '') checkTopicName(topic);
-        return wireAnswer(await messages.byId(messageId, topic), bodySizeMax);
+        return wireResponse(await messages.byId(messageId, topic), bodySizeMax);
       },
     ),
     atLeader<QueryRequest>(context, 'QueryMessages', inResult, async (request) => {
       const { topic, key, fromTimestamp, throughTimestamp, beforePosition, bodySizeMax } = request;
       checkTopicName(topic);
       if (key === '') throw new MqError('BAD_REQUEST', 'a query by key needs a key');
-      const answer = await messages.byKey({
+      const response = await messages.byKey({
         topic,
         key,
         fromMs: fromTimestamp,
@@ -57,18 +57,18 @@ export function messageMethods(
         beforePosition: beforePosition === 0 ? null : beforePosition,
         countMax: countOf(request.countMax),
       });
-      return wireAnswer(answer, bodySizeMax);
+      return wireResponse(response, bodySizeMax);
     }),
     atLeader<ListRequest>(context, 'ListMessages', inResult, async (request) => {
       const { topic, queueId, countMax, bodySizeMax } = request;
       checkTopicName(topic);
-      const answer = await messages.list({
+      const response = await messages.list({
         topic,
         queueId: queueId < 0 ? null : queueId,
         start: startOf(request),
         countMax: countOf(countMax),
       });
-      return { ...wireAnswer(answer, bodySizeMax), nextOffsets: answer.nextOffsets };
+      return { ...wireResponse(response, bodySizeMax), nextOffsets: response.nextOffsets };
     }),
     atLeader<{ position: number; fromPosition: number }>(
       context,
@@ -113,8 +113,8 @@ function startOf({ start, startValue, offsets }: ListRequest): ListQuery['start'
   }
 }
 
-function wireAnswer(
-  { messages, nextPosition, missingBytes }: QueryAnswer,
+function wireResponse(
+  { messages, nextPosition, missingBytes }: QueryResponse,
   bodySizeMax: number,
 ): object {
   return {
@@ -124,7 +124,7 @@ function wireAnswer(
   };
 }
 
-function wireTrace({ found, events, groups, nextPosition, missingBytes }: TraceAnswer): object {
+function wireTrace({ found, events, groups, nextPosition, missingBytes }: TraceResponse): object {
   return {
     message: wireMessage(found, 0),
     events: events.map(({ timeMs, ...event }) => ({ ...event, timestamp: timeMs })),

@@ -161,12 +161,12 @@ export class ReplicaChanges {
   async #checkVersions(): Promise<void> {
     const { peers, driver } = this.#options;
     if (driver.status().members.some(({ address }) => address !== '')) return;
-    const answers = await peers.askOthers<{ features: readonly string[] }>(
+    const responses = await peers.askOthers<{ features: readonly string[] }>(
       'GetFeatures',
       {},
       ASK_TIMEOUT_MS,
     );
-    const old = answers.find(({ answer }) => !answer.features.includes(feature.MEMBERS));
+    const old = responses.find(({ response }) => !response.features.includes(feature.MEMBERS));
     if (old !== undefined)
       throw refused(
         `replica ${old.nodeId} has a version with which replicas cannot change: update it first`,

@@ -79,12 +79,12 @@ async function ackPart(
 ): Promise<readonly Status[]> {
   let overall: Status;
   try {
-    const answer = decodeAckMessageResponse(
+    const response = decodeAckMessageResponse(
       await services.forwarder.unary(call, part, brokerGroup, atLeader),
     );
-    if (answer.entries.length === entries.length)
-      return answer.entries.map((entry) => entry.status);
-    overall = answer.status;
+    if (response.entries.length === entries.length)
+      return response.entries.map((entry) => entry.status);
+    overall = response.status;
   } catch (error) {
     overall = statusOf(error, call.language);
   }

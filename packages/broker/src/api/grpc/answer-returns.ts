@@ -44,7 +44,7 @@ const REPEATING: ReadonlySet<ClientLanguage> = new Set([
  * Gives back the messages of a ReceiveMessage answer that its client does not get. That is the part of the replica that the
  * client is connected to, whichever one handed them out.
  */
-export class AnswerReturns {
+export class UndeliveredReturns {
   readonly #services: ApiServices;
   readonly #call: ApiCall;
   readonly #request: ReceiveMessageRequest;
@@ -86,7 +86,7 @@ export class AnswerReturns {
     else if (autoRenew || hops > 0) {
       const { clock } = this.#services;
       const sentAtMs = clock.monotonicMs();
-      context.watchAnswer((loss) => {
+      context.watchResponse((loss) => {
         if (loss === 'cut off') cutOff();
         // A replica does not hang up while it passes answers on: it was killed.
         else if (autoRenew && (loss === 'broken' || hops > 0))

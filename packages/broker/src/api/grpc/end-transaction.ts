@@ -33,8 +33,8 @@ export function endTransaction(services: ApiServices): RawMethod {
     if (request.resolution === transactionResolution.UNSPECIFIED) {
       return encodeStatusResponse(OK_STATUS);
     }
-    const answer = decide(services, call, bytes, request, topic);
-    return isFragile(call, request) ? withoutLateness(answer) : answer;
+    const response = decide(services, call, bytes, request, topic);
+    return isFragile(call, request) ? withoutLateness(response) : response;
   });
 }
 
@@ -64,9 +64,9 @@ function isFragile({ language, hops }: ApiCall, { source }: EndTransactionReques
 async function withoutLateness(pending: Promise<Buffer>): Promise<Buffer> {
   let status: Status;
   try {
-    const answer = await pending;
-    if (peekStatusCode(answer) !== statusCode.INVALID_TRANSACTION_ID) return answer;
-    status = decodeStatusResponse(answer);
+    const response = await pending;
+    if (peekStatusCode(response) !== statusCode.INVALID_TRANSACTION_ID) return response;
+    status = decodeStatusResponse(response);
   } catch (error) {
     const isLate =
       isMqError(error) &&
@@ -141,9 +141,9 @@ async function firstToKnow(
   let unknownPeer: Buffer | null = null;
   let failure: unknown = null;
   const knowing = asked.map(async (pending) => {
-    let answer: Buffer;
+    let response: Buffer;
     try {
-      answer = await pending.catch((error: unknown) => {
+      response = await pending.catch((error: unknown) => {
         if (isMqError(error) && error.code === 'INVALID_TRANSACTION_ID')
           return encodeStatusResponse(statusOf(error, language));
         throw error;
@@ -152,8 +152,8 @@ async function firstToKnow(
       failure = error;
       throw error;
     }
-    if (!isUnknown(answer)) return answer;
-    unknownPeer = answer;
+    if (!isUnknown(response)) return response;
+    unknownPeer = response;
     throw new MqError('INVALID_TRANSACTION_ID', 'not known there');
   });
   try {
@@ -164,7 +164,7 @@ async function firstToKnow(
   }
 }
 
-function isUnknown(answer: Buffer): boolean {
-  if (peekStatusCode(answer) !== statusCode.INVALID_TRANSACTION_ID) return false;
-  return decodeStatusResponse(answer).message.startsWith(UNKNOWN_TRANSACTION);
+function isUnknown(response: Buffer): boolean {
+  if (peekStatusCode(response) !== statusCode.INVALID_TRANSACTION_ID) return false;
+  return decodeStatusResponse(response).message.startsWith(UNKNOWN_TRANSACTION);
 }

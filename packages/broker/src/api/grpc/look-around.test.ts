@@ -29,13 +29,13 @@ let asked: string[];
 /** Until when other broker groups could answer. */
 let latestMs: number;
 /** What a broker group answers. */
-let answers: Record<string, () => readonly Buffer[]>;
+let responses: Record<string, () => readonly Buffer[]>;
 
 beforeEach(() => {
   asked = [];
   latestMs = 0;
   const nothing = (): readonly Buffer[] => [encodeStatusResponse(NOTHING)];
-  answers = { 'broker-b': nothing, 'broker-c': nothing };
+  responses = { 'broker-b': nothing, 'broker-c': nothing };
   const group = (name: string, host: string) => ({
     group: name,
     leaderId: 0,
@@ -56,7 +56,7 @@ beforeEach(() => {
         const { brokerName, longPollingMs } = decodeReceiveMessageRequest(request);
         expect(brokerName).toBe(name);
         asked.push(`${name} ${longPollingMs}`);
-        yield* answers[name]!();
+        yield* responses[name]!();
       }
       return { serverStream } as unknown as RpcChannel;
     },
@@ -111,7 +111,7 @@ async function receive(
 }
 
 test('a message in another broker group is found at once', async () => {
-  answers['broker-c'] = withMessage;
+  responses['broker-c'] = withMessage;
   expect(await receive()).toEqual([statusCode.OK, 'id-a']);
   expect(asked).toEqual(['broker-b 0', 'broker-c 0']);
 });
@@ -129,10 +129,10 @@ test('a message here takes no look elsewhere', async () => {
 });
 
 test('a broker group that fails is left out', async () => {
-  answers['broker-b'] = () => {
+  responses['broker-b'] = () => {
     throw new RpcError('UNAVAILABLE', 'down', { neverBegun: true });
   };
-  answers['broker-c'] = () => [
+  responses['broker-c'] = () => [
     encodeStatusResponse({ code: statusCode.TOPIC_NOT_FOUND, message: '' }),
   ];
   expect(await receive()).toEqual([statusCode.MESSAGE_NOT_FOUND]);

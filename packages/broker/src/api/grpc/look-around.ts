@@ -27,14 +27,14 @@ export async function lookAround(
     const isLast = turns.length === 0;
     const pollingMs = looks < groups.length ? 0 : isLast ? leftMs : Math.min(LOOK_MS, leftMs);
     leftMs -= pollingMs;
-    const answer = new WriterOfFinds(writer, group === first);
+    const response = new WriterOfFinds(writer, group === first);
     try {
-      const code = await receive(group, pollingMs, answer);
+      const code = await receive(group, pollingMs, response);
       // Without a word: the client is gone.
-      if (answer.passes || answer.isSilent) return code;
-      if (answer.isEmpty) turns.push(group);
+      if (response.passes || response.isSilent) return code;
+      if (response.isEmpty) turns.push(group);
     } catch (error) {
-      if (group === first || answer.passes || !isMqError(error)) throw error;
+      if (group === first || response.passes || !isMqError(error)) throw error;
     }
   }
   return null;

@@ -34,7 +34,7 @@ class Relay {
   /** Pieces that came from the one that connected. */
   heard = 0;
   /** Towards the one that connected. */
-  swallowsAnswers = false;
+  swallowsResponses = false;
   swallowsRequests = false;
 
   private constructor(toPort: number) {
@@ -46,7 +46,7 @@ class Relay {
         this.heard++;
         if (!this.swallowsRequests) far.write(bytes);
       });
-      far.on('data', (bytes) => void (this.swallowsAnswers || near.write(bytes)));
+      far.on('data', (bytes) => void (this.swallowsResponses || near.write(bytes)));
       for (const socket of [near, far]) socket.on('error', () => undefined);
     });
   }
@@ -182,7 +182,7 @@ describe.each(places)('a client that is connected to the %s', (place) => {
     const relay = await Relay.open(ports[place]);
     void poll(relay.port, request(true, 'new each time'));
     await until('the poll', () => store.service.waitingPolls === 1);
-    relay.swallowsAnswers = true;
+    relay.swallowsResponses = true;
     relay.swallowsRequests = true;
     await store.send('a');
     await until('that the answer is missed', () => lost() > 0);
@@ -207,8 +207,8 @@ test('a machine that vanished holds nothing any more', async () => {
   const relay = await Relay.open(ports.leader);
   const channel = channelTo(relay.port);
   await store.send('a');
-  const answer = channel.serverStream(PATH, request(true, null), { deadlineMs: null, headers });
-  for await (const part of answer) void part;
+  const response = channel.serverStream(PATH, request(true, null), { deadlineMs: null, headers });
+  for await (const part of response) void part;
   void poll(relay.port, request(true, null));
   channel.bidi(TELEMETRY, { deadlineMs: null, headers }).listen(deaf);
   await until('poll and stream', () => {
@@ -219,7 +219,7 @@ test('a machine that vanished holds nothing any more', async () => {
   await until('two answers to pings', () => relay.heard >= heard + 2);
   // It is at work on the message, and its last heartbeat is a while ago.
   await leader.clock.advance(LOST_SILENCE_MS);
-  relay.swallowsAnswers = true;
+  relay.swallowsResponses = true;
   relay.swallowsRequests = true;
   await until('the end of both', () => {
     return store.service.waitingPolls === 0 && leader.registry.streams === 0;
@@ -237,7 +237,7 @@ test('a client that leaves while the answer is between leader and follower gives
   const caller = new AbortController();
   const end = poll(ports.follower, request(false, null), caller.signal);
   await until('the poll', () => store.service.waitingPolls === 1);
-  link.swallowsAnswers = true;
+  link.swallowsResponses = true;
   await store.send('a');
   await until('the lease', () => store.service.probe.messagesDelivered === 1);
   caller.abort();
@@ -249,7 +249,7 @@ test('a client that leaves while the answer is between leader and follower gives
 test('a push consumer has not got what a replica was passing on when it was killed', async () => {
   void poll(ports.follower, request(true, 'new each time'));
   await until('the poll', () => store.service.waitingPolls === 1);
-  link.swallowsAnswers = true;
+  link.swallowsResponses = true;
   await store.send('a');
   await until('the lease', () => store.service.probe.messagesDelivered === 1);
   link.hangUp();

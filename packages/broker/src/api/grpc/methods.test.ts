@@ -28,7 +28,7 @@ import {
   type OutgoingMessage,
   type ReceiveMessageRequest,
 } from '@raftmq/protocol';
-import { type AnswerWatch } from '@raftmq/rpc';
+import { type ResponseWatch } from '@raftmq/rpc';
 import { type DeliveredMessage } from '../../messaging.js';
 import { ackMessage } from './ack-message.js';
 import { changeInvisibleDuration } from './change-invisible-duration.js';
@@ -92,10 +92,10 @@ describe('SendMessage', () => {
   };
 
   it('stores and answers one entry per message, with the ids of the client', async () => {
-    const answer = await send([message(), message({ messageId: 'm2' })]);
-    expect(answer.status.code).toBe(statusCode.OK);
+    const response = await send([message(), message({ messageId: 'm2' })]);
+    expect(response.status.code).toBe(statusCode.OK);
     expect(
-      answer.entries.map(({ messageId, transactionId, offset }) => [
+      response.entries.map(({ messageId, transactionId, offset }) => [
         messageId,
         transactionId,
         offset,
@@ -120,9 +120,9 @@ describe('SendMessage', () => {
       [statusCode.OK, 'm1', 'm1', 3],
       [statusCode.OK, 'm2', 'm2', 9],
     ];
-    const answer = await send([message(), message({ messageId: 'm2' })]);
-    expect(answer.status.code).toBe(statusCode.OK);
-    expect(places(answer)).toEqual(expected);
+    const response = await send([message(), message({ messageId: 'm2' })]);
+    expect(response.status.code).toBe(statusCode.OK);
+    expect(places(response)).toEqual(expected);
     expect(api.probe.inByTopic.get('orders')).toBe(1);
 
     // In parts: each one has outcomes of its own.
@@ -138,8 +138,8 @@ describe('SendMessage', () => {
   });
 
   it('asks for a client id before anything else', async () => {
-    const answer = await send([message()], {});
-    expect(answer.status.code).toBe(statusCode.CLIENT_ID_REQUIRED);
+    const response = await send([message()], {});
+    expect(response.status.code).toBe(statusCode.CLIENT_ID_REQUIRED);
     expect(api.messaging.sent).toEqual([]);
   });
 
@@ -152,9 +152,9 @@ describe('SendMessage', () => {
       statusCode.MESSAGE_PROPERTY_CONFLICT_WITH_TYPE,
     ],
   ])('refuses %s and stores nothing', async (_, bad, code) => {
-    const answer = await send([bad]);
-    expect(answer.status.code).toBe(code);
-    expect(answer.entries).toEqual([]);
+    const response = await send([bad]);
+    expect(response.status.code).toBe(code);
+    expect(response.entries).toEqual([]);
     expect(api.messaging.sent).toEqual([]);
   });
 
@@ -180,8 +180,8 @@ describe('SendMessage', () => {
 
   it('creates an unknown topic of the type of the message when told to', async () => {
     api = new ApiFixture({ autoCreateTopic: true });
-    const answer = await send([message({ messageGroup: 'g', messageType: messageType.FIFO })]);
-    expect(answer.status.code).toBe(statusCode.OK);
+    const response = await send([message({ messageGroup: 'g', messageType: messageType.FIFO })]);
+    expect(response.status.code).toBe(statusCode.OK);
     expect(api.messaging.topic('orders')).toEqual({
       name: 'orders',
       type: 'FIFO',
@@ -193,8 +193,8 @@ describe('SendMessage', () => {
   it('stores transactional messages apart, all of a call or none', async () => {
     api.addTopic({ name: 'orders', type: 'MIXED' });
     const half = message({ messageType: messageType.TRANSACTION, transactionRecoveryMs: 9_000 });
-    const answer = await send([half]);
-    expect(answer.entries).toMatchObject([{ messageId: 'm1', transactionId: 'm1', offset: 1 }]);
+    const response = await send([half]);
+    expect(response.entries).toMatchObject([{ messageId: 'm1', transactionId: 'm1', offset: 1 }]);
     expect(api.messaging.transactions.halves).toMatchObject([
       { topic: 'orders', clientId: 'c1', message: { transactionRecoveryMs: 9_000 } },
     ]);
@@ -233,12 +233,12 @@ describe('SendMessage', () => {
     const fifo = (messageId: string, messageGroup: string) =>
       message({ messageId, messageGroup, messageType: messageType.FIFO });
     api.messaging.failures = [undefined, new MqError('TOO_MANY_REQUESTS', 'busy')];
-    const answer = await send([fifo('a1', 'a'), fifo('b1', 'b'), fifo('a2', 'a')]);
+    const response = await send([fifo('a1', 'a'), fifo('b1', 'b'), fifo('a2', 'a')]);
     expect(
       api.messaging.sent.map(({ messages }) => messages.map((stored) => stored.messageId)),
     ).toEqual([['a1', 'a2']]);
-    expect(answer.status.code).toBe(statusCode.MULTIPLE_RESULTS);
-    expect(answer.entries.map(({ status, offset }) => [status.code, offset])).toEqual([
+    expect(response.status.code).toBe(statusCode.MULTIPLE_RESULTS);
+    expect(response.entries.map(({ status, offset }) => [status.code, offset])).toEqual([
       [statusCode.OK, 7],
       [statusCode.TOO_MANY_REQUESTS, 0],
       [statusCode.OK, 8],
@@ -255,10 +255,10 @@ describe('SendMessage', () => {
   });
 
   it('answers bytes that are no request', async () => {
-    const answer = decodeStatusResponse(
+    const response = decodeStatusResponse(
       await callUnary(sendMessage(api.services), Buffer.from([0x0a, 0xff, 0xff])),
     );
-    expect(answer.code).toBe(statusCode.BAD_REQUEST);
+    expect(response.code).toBe(statusCode.BAD_REQUEST);
   });
 
   it('replaces codes that make the Rust SDK panic', async () => {
@@ -492,14 +492,14 @@ describe('ReceiveMessage', () => {
     async (...row) => {
       const [loss, language, afterMs, invisibleMs] = row;
       api.messaging.nextDelivery = [delivered('m1')];
-      let watch: AnswerWatch = () => undefined;
+      let watch: ResponseWatch = () => undefined;
       const method = receiveMessage(api.services);
       const headers = { 'x-mq-client-id': 'c1', 'x-mq-language': language };
       const context = callContext(method.path, headers);
       await callStream(
         method,
         encodeReceiveMessageRequest({ ...receiveRequest, autoRenew: true, attemptId: 'a' }),
-        { ...context, watchAnswer: (told) => (watch = told) },
+        { ...context, watchResponse: (told) => (watch = told) },
       );
       await api.clock.advance(afterMs);
       watch(loss);
@@ -538,14 +538,14 @@ describe('acknowledging', () => {
 
   it('answers each entry in order, and what they have in common', async () => {
     api.messaging.ackOutcomes = [null, new MqError('INVALID_RECEIPT_HANDLE')];
-    const answer = decodeAckMessageResponse(
+    const response = decodeAckMessageResponse(
       await callUnary(
         ackMessage(api.services),
         encodeAckMessageRequest({ group, topic, entries: [entry('h1'), entry('h2')] }),
       ),
     );
-    expect(answer.status.code).toBe(statusCode.MULTIPLE_RESULTS);
-    expect(answer.entries.map(({ receiptHandle, status }) => [receiptHandle, status.code])).toEqual(
+    expect(response.status.code).toBe(statusCode.MULTIPLE_RESULTS);
+    expect(response.entries.map(({ receiptHandle, status }) => [receiptHandle, status.code])).toEqual(
       [
         ['h1', statusCode.OK],
         ['h2', statusCode.INVALID_RECEIPT_HANDLE],
@@ -597,10 +597,10 @@ describe('acknowledging', () => {
       maxDeliveryAttempts: 2,
       liteTopic: null,
     });
-    const answer = decodeStatusResponse(
+    const response = decodeStatusResponse(
       await callUnary(forwardMessageToDeadLetterQueue(api.services), request),
     );
-    expect(answer.code).toBe(statusCode.OK);
+    expect(response.code).toBe(statusCode.OK);
     expect(api.messaging.deadLetters).toEqual([{ messageId: 'm', receiptHandle: 'h' }]);
   });
 });
@@ -699,11 +699,11 @@ describe('routes', () => {
     api.addTopic({ name: 'ns%orders' });
     const method = queryRoute(api.services);
     const context = callContext(method.path, { 'x-mq-client-id': 'c', 'x-mq-namespace': 'ns' });
-    const answer = decodeQueryRouteResponse(
+    const response = decodeQueryRouteResponse(
       await callUnary(method, encodeQueryRouteRequest(topic, nowhere), context),
     );
-    expect(answer.status.code).toBe(statusCode.OK);
-    expect(answer.queues[0]?.topic).toEqual(topic);
+    expect(response.status.code).toBe(statusCode.OK);
+    expect(response.queues[0]?.topic).toEqual(topic);
   });
 
   it('assigns by the flag of the group, and never an empty list', async () => {

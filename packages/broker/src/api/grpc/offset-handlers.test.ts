@@ -179,11 +179,11 @@ describe('UpdateOffset, GetOffset, QueryOffset', () => {
 
   it('needs a topic, and names that are allowed', async () => {
     const wrong = { ...queue, topic: { namespace: '', name: 'a b' } };
-    const answer = await callUnary(
+    const response = await callUnary(
       getOffset(api.services),
       encodeGroupOffsetRequest({ group, ...wrong, offset: 0 }),
     );
-    expect(decodeStatusResponse(answer).code).toBe(statusCode.ILLEGAL_TOPIC);
+    expect(decodeStatusResponse(response).code).toBe(statusCode.ILLEGAL_TOPIC);
   });
 });
 

@@ -1,7 +1,7 @@
 import { isMqError } from '@raftmq/base';
 import { type ProtoHandlers } from '@raftmq/rpc';
 import { FEATURES } from '../../cluster/metadata/metadata-sync.js';
-import { MEMBERS_MAX, type AskClientAnswer } from '../../cluster/peers/member-finder.js';
+import { MEMBERS_MAX, type AskClientResponse } from '../../cluster/peers/member-finder.js';
 import { PRODUCERS_MAX } from '../../cluster/peers/producer-finder.js';
 import { type ClientQuestion } from '../../cluster/clients/client-questions.js';
 import { type ApiServices } from '../common/services.js';
@@ -30,7 +30,7 @@ export function peerHandlers({
       }),
     },
     AskClient: {
-      unary: async (question: ClientQuestion): Promise<AskClientAnswer> => {
+      unary: async (question: ClientQuestion): Promise<AskClientResponse> => {
         try {
           return { error: '', ...(await questions.ask(question)) };
         } catch (error) {

@@ -36,16 +36,16 @@ export function unaryMethod(
     handler: async (request, context) => {
       const startedMs = clock.monotonicMs();
       const call = apiCall(context, clock, services.settings.requestTimeoutMaxMs);
-      let answer: Buffer;
+      let response: Buffer;
       try {
         requireClientId(call);
         requireOwnGroup(call, services.ownGroup);
-        answer = await handle(call, request);
+        response = await handle(call, request);
       } catch (error) {
-        answer = encodeStatusResponse(failureStatus(services, method, call, error));
+        response = encodeStatusResponse(failureStatus(services, method, call, error));
       }
-      countCall(probe, peekStatusCode(answer) ?? 0, clock.monotonicMs() - startedMs);
-      return answer;
+      countCall(probe, peekStatusCode(response) ?? 0, clock.monotonicMs() - startedMs);
+      return response;
     },
   };
 }

@@ -21,7 +21,7 @@ export function queryAssignment(services: ApiServices): RawMethod {
     const { topic, group } = decodeQueryAssignmentRequest(request);
     const name = topicOf(topic, call);
     const groupName = groupOf(group, call);
-    const answer = (groups: readonly TopicGroup[]): Buffer => {
+    const respond = (groups: readonly TopicGroup[]): Buffer => {
       const { fifo } = groupBehaviour(services, groupName);
       const shown = atRouteAddress(groups, services.settings.routeAddress);
       const queues = assignedQueues(topic, shown, fifo, isNodeSdk(call));
@@ -29,11 +29,11 @@ export function queryAssignment(services: ApiServices): RawMethod {
       return encodeQueryAssignmentResponse({ status: OK_STATUS, queues });
     };
     const groups = await services.directory.groupsOf(name);
-    if (groups.length > 0) return answer(groups);
+    if (groups.length > 0) return respond(groups);
     return services.forwarder.unary(call, request, services.ownGroup, async () => {
       const own = services.directory.own(name);
       if (own === null) throw topicNotFound(name);
-      return answer([own]);
+      return respond([own]);
     });
   });
 }

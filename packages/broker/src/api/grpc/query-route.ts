@@ -29,17 +29,17 @@ export function queryRoute(services: ApiServices): RawMethod {
       role.leaderId !== null &&
       metadata.topic(name) === null &&
       metadata.clusterTopic(name) === null;
-    if (groups.length > 0 && !mayLag) return answer(services, call, topic, groups);
+    if (groups.length > 0 && !mayLag) return respond(services, call, topic, groups);
     return services.forwarder.unary(call, request, services.ownGroup, async () => {
       if (groups.length === 0) await createOnDemand(services, name, 'NORMAL');
       const created = await services.directory.groupsOf(name);
       if (created.length === 0) throw topicNotFound(name);
-      return answer(services, call, topic, created);
+      return respond(services, call, topic, created);
     });
   });
 }
 
-function answer(
+function respond(
   { settings }: ApiServices,
   call: ApiCall,
   topic: Resource,

@@ -3,7 +3,7 @@ import {
   consumeLimits,
   decodeReceiveMessageRequest,
   encodeReceiveDeliveryTimestamp,
-  AnswerRoom,
+  ResponseBudget,
   encodeReceiveMessagePart,
   encodeReceiveMessageRequest,
   encodeStatusResponse,
@@ -20,7 +20,7 @@ import {
 } from '@raftmq/protocol';
 import { type RawMethod, type StreamWriter } from '@raftmq/rpc';
 import { READABLE, type DeliveredMessage } from '../../messaging.js';
-import { AnswerReturns, PassingWriter } from './answer-returns.js';
+import { UndeliveredReturns, PassingWriter } from './answer-returns.js';
 import { digestFor, type ApiCall } from '../../cluster/forwarding/api-call.js';
 import { isNotAvailable } from '../../cluster/forwarding/forwarder.js';
 import { groupWithTopic } from '../common/find-topic.js';
@@ -67,12 +67,12 @@ export function receiveMessage(services: ApiServices): RawMethod {
       if (others.length === 0)
         return receiveFrom(services, call, request, checked, bytes, group, writer);
       const waitMs = Math.min(checked.pollingMs, timeToWaitMs(services, call));
-      const code = await lookAround([group, ...others], waitMs, writer, (at, pollingMs, answer) => {
+      const code = await lookAround([group, ...others], waitMs, writer, (at, pollingMs, response) => {
         const part = { ...request, brokerName: at, longPollingMs: pollingMs };
         const lateMs = Math.min(pollingMs + LATE_MS, timeToWaitMs(services, call));
         const own = at === group ? call : { ...call, deadlineMs: services.clock.wallMs() + lateMs };
         const encoded = encodeReceiveMessageRequest(part);
-        return receiveFrom(services, own, part, { ...checked, pollingMs }, encoded, at, answer);
+        return receiveFrom(services, own, part, { ...checked, pollingMs }, encoded, at, response);
       });
       if (code !== null) return code;
       writeFailure(writer, NO_MESSAGE, services.clock.wallMs());
@@ -95,7 +95,7 @@ function receiveFrom(
   group: string,
   writer: StreamWriter<Buffer>,
 ): Promise<number> {
-  const returns = new AnswerReturns(services, call, request, group);
+  const returns = new UndeliveredReturns(services, call, request, group);
   const passing = new PassingWriter(writer);
   let code: number = statusCode.OK;
   const here = (): Promise<void> =>
@@ -219,7 +219,7 @@ async function deliver(
   { topic, group }: { readonly topic: string; readonly group: string },
   messages: readonly DeliveredMessage[],
   writer: StreamWriter<Buffer>,
-  returns: AnswerReturns,
+  returns: UndeliveredReturns,
 ): Promise<number> {
   if (messages.length === 0) {
     probe.received(topic, group, 0, 0);
@@ -250,7 +250,7 @@ async function writeMessages(
   nowMs: number,
 ): Promise<number> {
   writer.write(encodeStatusResponse(OK_STATUS));
-  const room = new AnswerRoom(messages.length);
+  const room = new ResponseBudget(messages.length);
   for (let i = 0; i < messages.length; i++) {
     if (writer.closed) return i;
     // One frame per message: clients of several languages refuse frames above 4 MiB, which a body alone may reach.

@@ -60,10 +60,10 @@ async function send(
   }));
   const request = encodeSendMessageRequest(topic, messages);
   const context = callContext(method.path, { 'x-mq-client-id': 'c1', ...headers });
-  const answer = decodeSendMessageResponse(await callUnary(method, request, context));
+  const response = decodeSendMessageResponse(await callUnary(method, request, context));
   for (const { messages: stored } of api.messaging.sent.splice(0))
     for (const { messageGroup } of stored) lying.get('broker-a')!.push(messageGroup!);
-  return answer;
+  return response;
 }
 
 const homes = (): ReadonlyMap<string, readonly string[]> =>

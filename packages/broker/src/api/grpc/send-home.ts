@@ -88,15 +88,15 @@ export async function sendApart(
     const places = homes.flatMap((home, i) => (home === group ? [i] : []));
     const part = partOfSendRequest(request, (i) => homes[i] === group);
     const nothing = { messageId: '', transactionId: '', offset: 0, recallHandle: '' };
-    let answer: (at: number) => SendResultEntry;
+    let respond: (at: number) => SendResultEntry;
     try {
       const { status, entries: found } = decodeSendMessageResponse(await send(part, group));
-      answer = (at) => found[at] ?? { ...nothing, status };
+      respond = (at) => found[at] ?? { ...nothing, status };
     } catch (error) {
       const failure = { ...nothing, ...fail(error) };
-      answer = () => failure;
+      respond = () => failure;
     }
-    places.forEach((place, at) => (entries[place] = answer(at)));
+    places.forEach((place, at) => (entries[place] = respond(at)));
   };
   await Promise.all([...new Set(homes)].map(sendPart));
   return encodeSendMessageResponse({

@@ -43,10 +43,10 @@ export function syncLiteSubscription(services: ApiServices): RawMethod {
       return encodeStatusResponse(OK_STATUS);
     };
     const groups = await targets(services, topic, call.hops > 0);
-    const answers = await Promise.all(
+    const responses = await Promise.all(
       groups.map((target) => services.forwarder.unary(call, bytes, target, atLeader)),
     );
-    return answers.find((answer) => peekStatusCode(answer) !== statusCode.OK) ?? answers[0]!;
+    return responses.find((response) => peekStatusCode(response) !== statusCode.OK) ?? responses[0]!;
   });
 }
 

@@ -6,7 +6,7 @@ import { fitBackoff } from './node-backoff.js';
 import { endTelemetry, pushGroupSettings, repeatSettings, telemetry } from './telemetry.js';
 import { telemetryCommandCodec } from '../../cluster/clients/telemetry-command.js';
 
-interface Answer {
+interface Response {
   readonly status: { readonly code: number; readonly message: string };
   readonly settings: {
     readonly backoffPolicy: {
@@ -22,7 +22,7 @@ interface Answer {
 
 /** One Telemetry stream as the server sees it. */
 class FakeStream implements RpcStream<Buffer, Buffer> {
-  readonly sent: Answer[] = [];
+  readonly sent: Response[] = [];
   listener: StreamListener<Buffer> | null = null;
   ended = false;
   failure: Error | null = null;
@@ -38,7 +38,7 @@ class FakeStream implements RpcStream<Buffer, Buffer> {
   }
 
   write(message: Buffer): boolean {
-    this.sent.push(telemetryCommandCodec().decode(message) as unknown as Answer);
+    this.sent.push(telemetryCommandCodec().decode(message) as unknown as Response);
     return true;
   }
 
@@ -117,7 +117,7 @@ describe('settings', () => {
     const stream = open();
     stream.receive(consumer());
     stream.receive(consumer('a || b'));
-    expect(stream.sent.map((answer) => answer.status.code)).toEqual([20000, 20000]);
+    expect(stream.sent.map((response) => response.status.code)).toEqual([20000, 20000]);
     expect(api.registry.describe('c1')).toEqual({
       clientType: 2,
       group: 'workers',
@@ -289,8 +289,8 @@ describe('streams', () => {
 });
 
 describe('a group that changes', () => {
-  const waits = (answer: Answer | undefined): number | undefined =>
-    answer?.settings?.backoffPolicy.customizedBackoff?.next.length;
+  const waits = (response: Response | undefined): number | undefined =>
+    response?.settings?.backoffPolicy.customizedBackoff?.next.length;
   const workers = { name: 'workers', fifo: false, maxAttempts: 17 };
   const list = { kind: 'list', waitsMs: [1_000, 2_000] } as const;
   const put = (config: GroupConfig): void => {

@@ -171,7 +171,7 @@ class TelemetrySession implements ClientStream {
     if (this.#settings === null || !this.#attached || this.#stream.closed) return;
     if (this.#stream.pendingBytes > UNREAD_BYTES_MAX) return;
     const before = this.#told;
-    const now = this.#answerTo(this.#settings);
+    const now = this.#responseTo(this.#settings);
     const command = telemetryCommandCodec().encode({ status: OK_STATUS, settings: now });
     if (this.#reply?.equals(command) === true) return;
     if (this.#call.language === 'CPP' && !differsBeyondWaits(before, now)) return;
@@ -216,7 +216,7 @@ class TelemetrySession implements ClientStream {
     const { settings } = command;
     if (command.command !== 'settings' || settings === null || settings === undefined) {
       // Answers to commands that were never sent, or too late, and commands of newer clients.
-      if (!questions.answered(this.#call.clientId, command)) probe.telemetryIgnored++;
+      if (!questions.responded(this.#call.clientId, command)) probe.telemetryIgnored++;
       return;
     }
     this.#countSettings();
@@ -225,13 +225,13 @@ class TelemetrySession implements ClientStream {
     if (filters !== null && description.group !== null && filters.size > 0)
       this.#services.subscriptions.declared(this.#call.clientId, description.group, filters);
     this.#settings = settings;
-    this.#told = this.#answerTo(settings);
+    this.#told = this.#responseTo(settings);
     const first = this.#reply === null;
     this.#reply = this.#write({ status: OK_STATUS, settings: this.#told });
     if (first && isNodeSdk(this.#call)) this.#scheduleRepeats();
   }
 
-  #answerTo(settings: SettingsMessage): SettingsMessage {
+  #responseTo(settings: SettingsMessage): SettingsMessage {
     const group = settings.subscription?.group;
     const behaviour = group
       ? groupBehaviour(this.#services, groupOf(resourceOf(group), this.#call))

@@ -113,9 +113,9 @@ describe('SendMessage with a delivery time', () => {
 
 describe('RecallMessage', () => {
   it('answers with the id of the message', async () => {
-    const answer = await recall('handle');
-    expect(answer.status.code).toBe(statusCode.OK);
-    expect(answer.messageId).toBe('recalled-id');
+    const response = await recall('handle');
+    expect(response.status.code).toBe(statusCode.OK);
+    expect(response.messageId).toBe('recalled-id');
     expect(api.messaging.recalled).toEqual([{ topic: 'later', handle: 'handle' }]);
   });
 

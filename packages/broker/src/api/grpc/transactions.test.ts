@@ -27,7 +27,7 @@ function open(options: ApiFixtureOptions = {}): void {
 }
 
 /** A cluster of three groups with the topic; this one is `broker-a`. */
-function openThree(answers: Readonly<Record<string, Status | Error>>): void {
+function openThree(responses: Readonly<Record<string, Status | Error>>): void {
   forwarded = [];
   const group = (name: string, host: string) => ({
     group: name,
@@ -39,9 +39,9 @@ function openThree(answers: Readonly<Record<string, Status | Error>>): void {
     ({
       unary: (path: string) => {
         forwarded.push(`${address}${path}`);
-        const answer = answers[address]!;
-        if (answer instanceof Error) return Promise.reject(answer);
-        return Promise.resolve(encodeStatusResponse(answer));
+        const response = responses[address]!;
+        if (response instanceof Error) return Promise.reject(response);
+        return Promise.resolve(encodeStatusResponse(response));
       },
     }) as unknown as RpcChannel;
   open({

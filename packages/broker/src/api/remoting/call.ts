@@ -57,7 +57,7 @@ export interface Call {
   readonly deadlineMs: number;
 }
 
-type Answer = FrameContent | Promise<FrameContent>;
+type Response = FrameContent | Promise<FrameContent>;
 
 /** How one kind of request is answered. What these throw becomes the answer. */
 export type Method =
@@ -67,11 +67,11 @@ export type Method =
         services: RemotingServices,
         call: Call,
         connection: RemotingConnection,
-      ) => Answer;
+      ) => Response;
     }
   | {
       /** By the leader; maybe more than once, see `Forwarder`. */
-      readonly atLeader: (services: RemotingServices, call: Call) => Answer;
+      readonly atLeader: (services: RemotingServices, call: Call) => Response;
       /** First, where the client is connected. @returns fields that the leader shall see with those of the request */
       readonly before?: (
         services: RemotingServices,

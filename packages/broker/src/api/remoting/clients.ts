@@ -1,5 +1,5 @@
 import { isMqError, MqError } from '@raftmq/base';
-import { jsonAnswer, retryTopic, SUCCESS, TOOLS_GROUP, Values } from '@raftmq/protocol';
+import { jsonResponse, retryTopic, SUCCESS, TOOLS_GROUP, Values } from '@raftmq/protocol';
 import { type FrameContent, type RemotingConnection } from '@raftmq/rpc';
 import { type Membership } from '../../cluster/clients/remoting-clients.js';
 import { type QueueClaim } from '../../cluster/clients/orderly-lock-table.js';
@@ -25,13 +25,13 @@ export const clientMethods: Methods = {
           'PRECONDITION_FAILED',
           `no member of group ${group} has sent a heartbeat yet`,
         );
-      return jsonAnswer({ consumerIdList });
+      return jsonResponse({ consumerIdList });
     },
   },
   LOCK_BATCH_MQ: {
     async atLeader(services, call) {
       const { claim, named } = claimOf(services, call);
-      return jsonAnswer({
+      return jsonResponse({
         lockOKMQSet: (await services.owners.lock(claim)).map((queue) => named.get(queue)),
       });
     },

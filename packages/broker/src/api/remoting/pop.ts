@@ -1,10 +1,10 @@
 import { MqError } from '@raftmq/base';
 import {
-  answerCode,
+  responseCode,
   consumeLimits,
-  fieldsAnswer,
+  fieldsResponse,
   isGroupTopic,
-  jsonAnswer,
+  jsonResponse,
   recordOfDelivery,
   storedQueueId,
   storedQueueOffset,
@@ -45,7 +45,7 @@ export const popMethods: Methods = {
         invisibleTime,
         false,
       );
-      return fieldsAnswer({ popTime: clock.wallMs(), invisibleTime, reviveQid: 0 });
+      return fieldsResponse({ popTime: clock.wallMs(), invisibleTime, reviveQid: 0 });
     },
   },
 };
@@ -69,10 +69,10 @@ async function assignment(services: RemotingServices, { request }: Call): Promis
     const members = (await memberIds(services, body.group())).sort();
     const place = members.indexOf(body.text('clientId'));
     // It keeps what it has.
-    if (place < 0) return jsonAnswer({});
+    if (place < 0) return jsonResponse({});
     queues = shareOf(queues, place, members.length, body.text('strategyName', 'AVG'));
   }
-  return jsonAnswer({
+  return jsonResponse({
     messageQueueAssignments: queues.map((messageQueue) => ({ messageQueue, mode })),
   });
 }
@@ -131,7 +131,7 @@ async function pop(services: RemotingServices, call: Call): Promise<FrameContent
     return recordOfDelivery(record, `POP_CK\x01${words.join(' ')}\x02`, deliveryAttempt - 1) ?? [];
   });
   // Without a startOffsetInfo clients write a POP_CK of their own over ours.
-  const answer = fieldsAnswer({
+  const response = fieldsResponse({
     popTime,
     invisibleTime,
     reviveQid: 0,
@@ -140,8 +140,8 @@ async function pop(services: RemotingServices, call: Call): Promise<FrameContent
   });
   const body = handOut(services, { topic, group }, records);
   return records.length === 0
-    ? { ...answer, code: answerCode.POLLING_TIMEOUT }
-    : { body, ...answer };
+    ? { ...response, code: responseCode.POLLING_TIMEOUT }
+    : { body, ...response };
 }
 
 function targetOf(fields: Values): AckTarget {

@@ -1,8 +1,8 @@
 import { isMqError, MqError } from '@raftmq/base';
 import {
-  answerCode,
+  responseCode,
   consumeLimits,
-  fieldsAnswer,
+  fieldsResponse,
   filterType,
   parseMessageFilter,
   recordForClassic,
@@ -37,11 +37,11 @@ export const pullMethods: Methods = {
   UPDATE_CONSUMER_OFFSET: { atLeader: commitOffset },
   GET_MIN_OFFSET: {
     atLeader: async (services, call) =>
-      fieldsAnswer({ offset: await offsetOf(services, call, { kind: 'beginning' }) }),
+      fieldsResponse({ offset: await offsetOf(services, call, { kind: 'beginning' }) }),
   },
   GET_MAX_OFFSET: {
     atLeader: async (services, call) =>
-      fieldsAnswer({ offset: await offsetOf(services, call, { kind: 'end' }) }),
+      fieldsResponse({ offset: await offsetOf(services, call, { kind: 'end' }) }),
   },
   SEARCH_OFFSET_BY_TIMESTAMP: { atLeader: offsetByTime },
   GET_EARLIEST_MSG_STORETIME: { atLeader: earliestTime },
@@ -125,7 +125,7 @@ async function pull(services: RemotingServices, call: Call): Promise<FrameConten
     services.subscriptions.used(call.peer, group, topic, filter.key);
   const resetTo = keptOffsets.hearReset(queue);
   if (resetTo !== null)
-    return pullAnswer(services, queue, answerCode.PULL_OFFSET_MOVED, resetTo, []);
+    return pullResponse(services, queue, responseCode.PULL_OFFSET_MOVED, resetTo, []);
   if ((flags & pullFlag.COMMITS) !== 0) {
     keptOffsets.commit(queue, fields.integer('commitOffset')).catch((error: unknown) => {
       // The client commits every few seconds anyway.
@@ -145,15 +145,15 @@ async function pull(services: RemotingServices, call: Call): Promise<FrameConten
         ? 0
         : pollingMs(services, call, fields.integer('suspendTimeoutMillis')),
   });
-  let code: number = answerCode.SUCCESS;
-  if (misplaced !== null) code = answerCode.PULL_OFFSET_MOVED;
-  else if (nextOffset === offset) code = answerCode.PULL_NOT_FOUND;
-  else if (records.length === 0) code = answerCode.PULL_RETRY_IMMEDIATELY;
+  let code: number = responseCode.SUCCESS;
+  if (misplaced !== null) code = responseCode.PULL_OFFSET_MOVED;
+  else if (nextOffset === offset) code = responseCode.PULL_NOT_FOUND;
+  else if (records.length === 0) code = responseCode.PULL_RETRY_IMMEDIATELY;
   if (misplaced === null) services.probe.traffic.notePull(queue, nextOffset);
-  return pullAnswer(services, queue, code, nextOffset, handOut(services, queue, records));
+  return pullResponse(services, queue, code, nextOffset, handOut(services, queue, records));
 }
 
-function pullAnswer(
+function pullResponse(
   { stored }: RemotingServices,
   { topic, queueId }: GroupQueue,
   code: number,
@@ -176,16 +176,16 @@ async function committedOffset(services: RemotingServices, call: Call): Promise<
   const offset = await consumers.committedOffset(queue);
   // Who asks begins here.
   keptOffsets.hearReset(queue);
-  if (offset !== null) return fieldsAnswer({ offset });
+  if (offset !== null) return fieldsResponse({ offset });
   // Members of version 5 read such a queue from its first message: the client must not choose its end.
   if (services.messaging.shares.isShared(queue))
-    return fieldsAnswer({ offset: await offsetOf(services, call, { kind: 'beginning' }) });
+    return fieldsResponse({ offset: await offsetOf(services, call, { kind: 'beginning' }) });
   if (
     call.fields.flag('setZeroIfNotFound', true) &&
     services.stored.isYoung(queue.topic, queue.queueId, YOUNG_BYTES)
   )
-    return fieldsAnswer({ offset: 0 });
-  return { code: answerCode.QUERY_NOT_FOUND, remark: 'the group has no offset in this queue yet' };
+    return fieldsResponse({ offset: 0 });
+  return { code: responseCode.QUERY_NOT_FOUND, remark: 'the group has no offset in this queue yet' };
 }
 
 async function commitOffset(services: RemotingServices, call: Call): Promise<FrameContent> {
@@ -221,7 +221,7 @@ async function offsetByTime(services: RemotingServices, call: Call): Promise<Fra
     kind: 'timestamp',
     timestampMs: call.fields.integer('timestamp') + step,
   });
-  return fieldsAnswer({ offset: Math.max(0, offset - step) });
+  return fieldsResponse({ offset: Math.max(0, offset - step) });
 }
 
 async function earliestTime(services: RemotingServices, call: Call): Promise<FrameContent> {
@@ -231,5 +231,5 @@ async function earliestTime(services: RemotingServices, call: Call): Promise<Fra
     call.fields.integer('queueId'),
     offset,
   );
-  return fieldsAnswer({ timestamp: storedAtMs || -1 });
+  return fieldsResponse({ timestamp: storedAtMs || -1 });
 }

@@ -1,6 +1,6 @@
 import { errorTable, isMqError, MqError } from '@raftmq/base';
 import { FORWARDED_GROUP_HEADER } from '@raftmq/auth';
-import { answerCode, failureAnswer, requestCode, statusCode, statusOf, unsupportedAnswer, Values } from '@raftmq/protocol';
+import { responseCode, failureResponse, requestCode, statusCode, statusOf, unsupportedResponse, Values } from '@raftmq/protocol';
 import {
   decodeFrame,
   encodeFrame,
@@ -45,7 +45,7 @@ const METHODS: Methods = {
 const TIMEOUT_MS = 28_000;
 /** Larger requests need room in memory, whatever they ask for. */
 const SMALL_BYTES_MAX = 8 * 1024;
-const ANSWER_FRAME_PATH = `/${PEER_SERVICE}/AnswerFrame`;
+const RESPONSE_FRAME_PATH = `/${PEER_SERVICE}/AnswerFrame`;
 
 interface Known {
   readonly name: string;
@@ -71,7 +71,7 @@ export class RemotingApi {
   readonly handler: RemotingHandler = (request, connection) => {
     const deadlineMs = this.#services.clock.wallMs() + TIMEOUT_MS;
     const { peer, signal } = connection;
-    return this.#answer(
+    return this.#respond(
       { request, fields: new Values(request.fields), peer, signal, deadlineMs },
       connection,
     );
@@ -89,8 +89,8 @@ export class RemotingApi {
       },
       AskClassicClient: {
         async unary(question: FrameQuestion): Promise<object> {
-          const answer = await classic.askHere(question);
-          return answer === null ? {} : { frame: encodeFrame(answer) };
+          const response = await classic.askHere(question);
+          return response === null ? {} : { frame: encodeFrame(response) };
         },
       },
       NoteQueueOwner: {
@@ -103,14 +103,14 @@ export class RemotingApi {
   }
 
   /** @param connection null = another replica passed it on */
-  async #answer(call: Call, connection: RemotingConnection | null): Promise<FrameContent> {
+  async #respond(call: Call, connection: RemotingConnection | null): Promise<FrameContent> {
     const services = this.#services;
     const { clock, memory, probe } = services;
     const { code, sizeBytes } = call.request;
     const known = this.#known.get(code);
     if (known === undefined) {
       countCall(probe.method('Remoting.unknown'), errorTable.UNSUPPORTED.status, 0);
-      return unsupportedAnswer(code, services.hint());
+      return unsupportedResponse(code, services.hint());
     }
     const { name, method } = known;
     const startedMs = clock.monotonicMs();
@@ -131,7 +131,7 @@ export class RemotingApi {
             'the request failed in an unexpected way; the log of the broker says more',
           );
       status = statusOf(failure, 'OTHER').code;
-      return failureAnswer(failure);
+      return failureResponse(failure);
     } finally {
       if (hasRoom) memory.leave(sizeBytes);
       countCall(probe.method(name), status, clock.monotonicMs() - startedMs);
@@ -168,13 +168,13 @@ export class RemotingApi {
   ): Promise<FrameContent> {
     const { forwarder, ownGroup, clock } = this.#services;
     const context: CallContext = {
-      path: ANSWER_FRAME_PATH,
+      path: RESPONSE_FRAME_PATH,
       peer,
       deadlineMs,
       signal,
       header: () => null,
       headers: () => ({}),
-      watchAnswer: () => undefined,
+      watchResponse: () => undefined,
       sendInitialMetadata: () => undefined,
     };
     const wrap = (content: FrameContent): Buffer =>
@@ -193,12 +193,12 @@ export class RemotingApi {
     const { peer, deadlineMs } = apiCall(context, clock, TIMEOUT_MS);
     const request = wholeFrame(frame);
     if (messaging.role.writable && context.header(FORWARDED_GROUP_HEADER) === ownGroup) {
-      const answer = await this.#answer(
+      const response = await this.#respond(
         { request, fields: new Values(request.fields), peer, signal: context.signal, deadlineMs },
         null,
       );
-      if (answer.code !== answerCode.SERVICE_NOT_AVAILABLE || this.#services.disk.refusal !== null)
-        return { frame: encodeFrame(answer) };
+      if (response.code !== responseCode.SERVICE_NOT_AVAILABLE || this.#services.disk.refusal !== null)
+        return { frame: encodeFrame(response) };
     }
     throw new RpcError('UNAVAILABLE', 'this replica does not lead that group');
   }

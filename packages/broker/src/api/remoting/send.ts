@@ -1,6 +1,6 @@
 import { MqError } from '@raftmq/base';
 import {
-  answerCode,
+  responseCode,
   classicMessage,
   decodeSendHeader,
   decodeSendParts,
@@ -8,7 +8,7 @@ import {
   deliveryDelayMs,
   encodeOffsetMessageId,
   encodeOffsetMessageIds,
-  fieldsAnswer,
+  fieldsResponse,
   formatStoredHost,
   isGroupTopic,
   messageType,
@@ -103,7 +103,7 @@ async function store(services: RemotingServices, call: Call): Promise<FrameConte
       fresh.length,
       fresh.reduce((sum, { body }) => sum + body.length, 0),
     );
-  return sendAnswer(services, topic, messages, result);
+  return sendResponse(services, topic, messages, result);
 }
 
 function chosenQueueOf({ queueId }: SendHeader): number | undefined {
@@ -193,7 +193,7 @@ function numberIn(properties: SendPart['properties'], name: string): number | nu
   throw new MqError('ILLEGAL_DELIVERY_TIME', `the property ${name} has to be a whole number`);
 }
 
-function sendAnswer(
+function sendResponse(
   { stored, storeHost, ownGroup }: RemotingServices,
   topic: string,
   messages: readonly SentMessage[],
@@ -222,7 +222,7 @@ function sendAnswer(
     fields['recallHandle'] = Buffer.from(
       `v1 ${topic} ${ownGroup} 0 ${outcome.recallHandle}`,
     ).toString('base64url');
-  return { code: answerCode.SUCCESS, fields };
+  return { code: responseCode.SUCCESS, fields };
 }
 
 /** Clients read the broker group out of a handle: ours is the last word in one of their form. */
@@ -231,7 +231,7 @@ async function recall({ messaging }: RemotingServices, { fields }: Call): Promis
     .toString()
     .split(' ')
     .at(-1)!;
-  return fieldsAnswer({ msgId: await messaging.timers.recall(fields.topic(), handle) });
+  return fieldsResponse({ msgId: await messaging.timers.recall(fields.topic(), handle) });
 }
 
 async function endTransaction(
@@ -275,7 +275,7 @@ async function reply(
   const name = parseProperties(header.properties).get(REPLY_TO);
   const [client] = name === undefined ? [] : await classic.find({ kind: 'client', name });
   const { producerGroup, topic, queueId, flag, properties } = header;
-  const content = fieldsAnswer({
+  const content = fieldsResponse({
     producerGroup,
     topic,
     queueId,
@@ -295,11 +295,11 @@ async function reply(
     code: requestCode.PUSH_REPLY_MESSAGE_TO_CLIENT,
     body: request.body,
   });
-  const answer = client === undefined ? null : await classic.ask(client, frame, REPLY_TIMEOUT_MS);
-  if (answer?.code !== answerCode.SUCCESS)
+  const response = client === undefined ? null : await classic.ask(client, frame, REPLY_TIMEOUT_MS);
+  if (response?.code !== responseCode.SUCCESS)
     throw new MqError(
       'PRECONDITION_FAILED',
       `the reply did not reach client ${name}: it is not connected to this broker group, or does not answer`,
     );
-  return fieldsAnswer({ msgId: encodeOffsetMessageId(storeHost, 0), queueId, queueOffset: 0 });
+  return fieldsResponse({ msgId: encodeOffsetMessageId(storeHost, 0), queueId, queueOffset: 0 });
 }

@@ -1,13 +1,13 @@
 import { MqError } from '@raftmq/base';
 import {
   isGroupTopic,
-  jsonAnswer,
+  jsonResponse,
   noGroup,
   noTopic,
   protocolLimits,
   retryTopic,
   settingIn,
-  settingsAnswer,
+  settingsResponse,
   SUCCESS,
   TRACE_TOPIC,
   Values,
@@ -42,11 +42,11 @@ export const configMethods: Methods = {
     },
   },
   GET_TOPIC_CONFIG: {
-    atLeader: (services, call) => jsonAnswer(topicConfig(services, namedTopic(services, call))),
+    atLeader: (services, call) => jsonResponse(topicConfig(services, namedTopic(services, call))),
   },
   GET_ALL_TOPIC_CONFIG: {
     atLeader: (services) =>
-      jsonAnswer({
+      jsonResponse({
         topicConfigTable: byName(services.messaging.metadata.topics(), (topic) =>
           topicConfig(services, topic),
         ),
@@ -65,12 +65,12 @@ export const configMethods: Methods = {
     atLeader({ messaging }, { fields }) {
       const group = messaging.metadata.group(fields.group('group'));
       if (group === null) throw noGroup(fields.group('group'));
-      return jsonAnswer(groupConfig(group));
+      return jsonResponse(groupConfig(group));
     },
   },
   GET_ALL_SUBSCRIPTIONGROUP_CONFIG: {
     atLeader: ({ messaging }) =>
-      jsonAnswer({ subscriptionGroupTable: byName(messaging.metadata.groups(), groupConfig) }),
+      jsonResponse({ subscriptionGroupTable: byName(messaging.metadata.groups(), groupConfig) }),
   },
   SET_MESSAGE_REQUEST_MODE: { atLeader: putMode },
   GET_BROKER_CONFIG: { here: brokerConfig },
@@ -167,7 +167,7 @@ function brokerConfig({ settings, messaging }: RemotingServices): FrameContent {
   const { namesrvAddr, flushDiskType, messageDelayLevel, defaultMessageRequestMode } = settings;
   const leads = messaging.role.writable;
   const master = settings.brokerRole === 'ASYNC' ? 'ASYNC_MASTER' : 'SYNC_MASTER';
-  return settingsAnswer({
+  return settingsResponse({
     brokerClusterName: settings.cluster,
     brokerName: settings.group,
     brokerId: leads ? 0 : settings.nodeId + 1,

@@ -1,9 +1,9 @@
 import { MqError } from '@raftmq/base';
 import {
-  answerCode,
+  responseCode,
   decodeOffsetMessageId,
-  fieldsAnswer,
-  jsonAnswer,
+  fieldsResponse,
+  jsonResponse,
   recordForClassic,
   SUCCESS,
 } from '@raftmq/protocol';
@@ -27,7 +27,7 @@ export const insightMethods: Methods = {
   INVOKE_BROKER_TO_RESET_OFFSET: { atLeader: resetOffset },
   QUERY_TOPIC_CONSUME_BY_WHO: {
     atLeader: ({ messaging }, { fields }) =>
-      jsonAnswer({ groupList: messaging.metadata.readersOf(fields.text('topic')) }),
+      jsonResponse({ groupList: messaging.metadata.readersOf(fields.text('topic')) }),
   },
   VIEW_MESSAGE_BY_ID: {
     atLeader: async (services, { fields }) => ({
@@ -44,7 +44,7 @@ export const insightMethods: Methods = {
   QUERY_TOPICS_BY_CONSUMER: {
     async atLeader({ admin }, { fields }) {
       const queues = await admin.groupProgress(fields.group('group'));
-      return jsonAnswer({ topicList: [...new Set(queues.map(({ topic }) => topic))] });
+      return jsonResponse({ topicList: [...new Set(queues.map(({ topic }) => topic))] });
     },
   },
 };
@@ -155,11 +155,11 @@ async function queryMessages(
     .map((found) => recordForClassic(recordOf(found)));
   if (body.length === 0)
     return {
-      code: answerCode.QUERY_NOT_FOUND,
+      code: responseCode.QUERY_NOT_FOUND,
       remark: `no message of topic ${topic} has this key`,
     };
   return {
-    ...fieldsAnswer({ indexLastUpdateTimestamp: clock.wallMs(), indexLastUpdatePhyoffset: 0 }),
+    ...fieldsResponse({ indexLastUpdateTimestamp: clock.wallMs(), indexLastUpdatePhyoffset: 0 }),
     body,
   };
 }
@@ -175,7 +175,7 @@ async function consumerConnections(
   const members = await classic.members(fields.group());
   if (members.length === 0)
     return {
-      code: answerCode.CONSUMER_NOT_ONLINE,
+      code: responseCode.CONSUMER_NOT_ONLINE,
       remark: `no classic member of group ${fields.group()} is connected`,
     };
   const { consumeType, messageModel, consumeFromWhere, subscriptions } = members[0]!;
@@ -185,7 +185,7 @@ async function consumerConnections(
       { ...one, tagsSet: classicFilter(one.expressionType, one.subString).tags ?? [] },
     ]),
   );
-  return jsonAnswer({
+  return jsonResponse({
     connectionSet: members.map(connectionOf),
     consumeType,
     messageModel,
@@ -202,7 +202,7 @@ async function producerConnections(
   const producers = await classic.find({ kind: 'producer', name });
   if (producers.length === 0)
     throw new MqError('PRECONDITION_FAILED', `no producer of group ${name} is connected`);
-  return jsonAnswer({ connectionSet: producers.map(connectionOf) });
+  return jsonResponse({ connectionSet: producers.map(connectionOf) });
 }
 
 function allProducers({ classic }: RemotingServices): FrameContent {
@@ -220,7 +220,7 @@ function allProducers({ classic }: RemotingServices): FrameContent {
       lastUpdateTimestamp: seenAtMs,
     });
   }
-  return jsonAnswer({ data: Object.fromEntries(groups) });
+  return jsonResponse({ data: Object.fromEntries(groups) });
 }
 
 /** Asks the member that the call names, and gives its answer as it is. */
@@ -236,10 +236,10 @@ async function relay(
       'PRECONDITION_FAILED',
       `client ${id} of group ${fields.group()} is not connected`,
     );
-  const answer = await classic.ask(member, encodeFrame(request), RELAY_TIMEOUT_MS);
+  const response = await classic.ask(member, encodeFrame(request), RELAY_TIMEOUT_MS);
   return (
-    answer ?? {
-      code: answerCode.CONSUME_MSG_TIMEOUT,
+    response ?? {
+      code: responseCode.CONSUME_MSG_TIMEOUT,
       remark: `client ${id} did not answer within ${RELAY_TIMEOUT_MS} ms`,
     }
   );

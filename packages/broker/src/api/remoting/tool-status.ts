@@ -1,5 +1,5 @@
 import { MqError, type Meter, type MeterWindow } from '@raftmq/base';
-import { fieldsAnswer, jsonAnswer } from '@raftmq/protocol';
+import { fieldsResponse, jsonResponse } from '@raftmq/protocol';
 import { REMOTING_VERSION, type FrameContent } from '@raftmq/rpc';
 import { TIMER_RATE_WINDOW } from '../../leader/timers/probe.js';
 import { BROKER_WINDOWS, DAY, HOUR, MINUTE, type Traffic } from '../common/traffic.js';
@@ -75,7 +75,7 @@ function statistics({ probe, clock }: RemotingServices, { fields }: Call): Frame
     const { calls, seconds, [figure]: sum } = meter.within(window, clock.wallMs());
     return { sum, tps: sum / seconds, avgpt: calls === 0 ? 0 : sum / calls };
   };
-  return jsonAnswer({ statsMinute: show(MINUTE), statsHour: show(HOUR), statsDay: show(DAY) });
+  return jsonResponse({ statsMinute: show(MINUTE), statsHour: show(HOUR), statsDay: show(DAY) });
 }
 
 async function runtimeInfo(services: RemotingServices): Promise<FrameContent> {
@@ -84,7 +84,7 @@ async function runtimeInfo(services: RemotingServices): Promise<FrameContent> {
   const { firstPosition, endPosition, firstMs } = await stored.extent();
   const nowMs = clock.wallMs();
   const sends = [...probe.methods.values()].filter(({ method }) => SEND_METHOD.test(method));
-  const { fields: table } = fieldsAnswer({
+  const { fields: table } = fieldsResponse({
     ...Object.fromEntries(NO_SUCH_PARTS.map((name) => [name, 0])),
     ...NOT_MEASURED,
     ...trafficInfo(probe.traffic, nowMs),
@@ -107,7 +107,7 @@ async function runtimeInfo(services: RemotingServices): Promise<FrameContent> {
     consumeQueueDiskRatio: disk.usedPercent / 100,
     commitLogDirCapacity: `Total : ${gibText(disk.totalBytes)}, Free : ${gibText(disk.freeBytes)}.`,
   });
-  return jsonAnswer({ table });
+  return jsonResponse({ table });
 }
 
 function trafficInfo(
@@ -166,7 +166,7 @@ function haStatus({ admin, messaging }: RemotingServices): FrameContent {
       inSync: state === 'replicate',
       transferFromWhere: nextIndex,
     }));
-  return jsonAnswer({
+  return jsonResponse({
     master: messaging.role.writable,
     masterCommitLogMaxOffset: lastIndex,
     inSyncSlaveNums: followers.filter(({ inSync }) => inSync).length,

@@ -13,7 +13,7 @@ export interface ClientQuestion {
   readonly timeoutMs: number;
 }
 
-export interface ClientAnswer {
+export interface ClientResponse {
   /** Code of the client's Status. */
   readonly code: number;
   /** What it had to say: its stacks, or why it failed. */
@@ -24,7 +24,7 @@ interface OpenQuestion {
   readonly nonce: string;
   readonly stream: ClientStream;
   readonly cancelTimeout: CancelTimer;
-  readonly resolve: (answer: ClientAnswer) => void;
+  readonly resolve: (response: ClientResponse) => void;
   readonly reject: (error: MqError) => void;
 }
 
@@ -46,7 +46,7 @@ export class ClientQuestions {
    * @throws MqError BAD_REQUEST for the time, TOO_MANY_REQUESTS while the client owes another answer, PRECONDITION_FAILED when it has no stream here,
    *   does not read it or loses it, REQUEST_TIMEOUT, PAYLOAD_TOO_LARGE for its answer
    */
-  async ask({ clientId, nonce, command, timeoutMs }: ClientQuestion): Promise<ClientAnswer> {
+  async ask({ clientId, nonce, command, timeoutMs }: ClientQuestion): Promise<ClientResponse> {
     if (timeoutMs < 1 || timeoutMs > TIMEOUT_MAX_MS) {
       throw new MqError(
         'BAD_REQUEST',
@@ -71,7 +71,7 @@ export class ClientQuestions {
   }
 
   /** A client sent a command. @returns whether it is the answer that was waited for */
-  answered(clientId: string, command: TelemetryCommand): boolean {
+  responded(clientId: string, command: TelemetryCommand): boolean {
     const { status, threadStackTrace: stack, verifyMessageResult, verifyMessageCommand } = command;
     // The Node.js SDK refuses in the field of the question.
     const nonce = (stack ?? verifyMessageResult ?? verifyMessageCommand)?.nonce;

@@ -148,7 +148,7 @@ export class ClassicClients {
     );
     this.#sharing(consumerGroup, sharing.length > 0);
     for (const { connection } of sharing)
-      connection.tell({ code: requestCode.NOTIFY_CONSUMER_IDS_CHANGED, fields: { consumerGroup } });
+      connection.invokeOneway({ code: requestCode.NOTIFY_CONSUMER_IDS_CHANGED, fields: { consumerGroup } });
   }
 
   /** The connection is open. */

@@ -40,8 +40,8 @@ export class ClassicFinder {
           WAY_MS,
         );
     const found = new Map<string, ReachableClient>();
-    for (const replica of [...others, { nodeId, answer: { clients: this.here.find(search) } }]) {
-      for (const client of replica.answer.clients)
+    for (const replica of [...others, { nodeId, response: { clients: this.here.find(search) } }]) {
+      for (const client of replica.response.clients)
         found.set(`${client.group} ${client.clientId || client.address}`, {
           ...client,
           nodeId: replica.nodeId,
@@ -63,13 +63,13 @@ export class ClassicFinder {
   ): Promise<FrameContent | null> {
     const question = { address, frame, timeoutMs };
     if (nodeId === this.#peers.nodeId) return this.askHere(question);
-    const answer = await this.#peers.ask<{ frame: Buffer }>(
+    const response = await this.#peers.ask<{ frame: Buffer }>(
       nodeId,
       'AskClassicClient',
       question,
       timeoutMs + WAY_MS,
     );
-    return answer === null ? null : decodeFrame(answer.frame);
+    return response === null ? null : decodeFrame(response.frame);
   }
 
   /** As {@link ask}, for a client of this replica. */
@@ -77,8 +77,8 @@ export class ClassicFinder {
     const connection = this.here.connection(address);
     const request = decodeFrame(frame);
     if (connection === undefined || request === null) return null;
-    if (timeoutMs > 0) return connection.ask(request, timeoutMs);
-    return connection.tell(request) ? SUCCESS : null;
+    if (timeoutMs > 0) return connection.invoke(request, timeoutMs);
+    return connection.invokeOneway(request) ? SUCCESS : null;
   }
 
   /** The way to producers of both protocols. */

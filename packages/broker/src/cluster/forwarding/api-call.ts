@@ -61,7 +61,7 @@ export function callOnBehalf(call: ApiCall, path: string, deadlineMs: number): A
       signal: NEVER,
       header: (name) => context.header(name),
       headers: () => context.headers(),
-      watchAnswer: () => undefined,
+      watchResponse: () => undefined,
       sendInitialMetadata: () => undefined,
     },
   };

@@ -26,7 +26,7 @@ interface Made {
 /** Answers by address: a value, a failure, or a promise of one. */
 class FakePeers {
   readonly calls: Made[] = [];
-  answers = new Map<string, (made: Made) => Promise<Buffer>>();
+  responses = new Map<string, (made: Made) => Promise<Buffer>>();
   streams = new Map<string, (made: Made) => AsyncIterable<Buffer>>();
 
   channel(address: string): RpcChannel {
@@ -34,7 +34,7 @@ class FakePeers {
       unary: (path: string, bytes: Buffer, settings: CallSettings) => {
         const made = { address, path, request: bytes, settings };
         this.calls.push(made);
-        return this.answers.get(address)!(made);
+        return this.responses.get(address)!(made);
       },
       serverStream: (path: string, bytes: Buffer, settings: CallSettings) => {
         const made = { address, path, request: bytes, settings };
@@ -78,7 +78,7 @@ describe('a call with one answer', () => {
   it('goes to the leader with the same bytes, the headers of the client, and a count of hops', async () => {
     make();
     api.follow(1);
-    peers.answers.set('10.0.0.1:8081', () => Promise.resolve(ok));
+    peers.responses.set('10.0.0.1:8081', () => Promise.resolve(ok));
     expect(await unary()).toBe(ok);
     expect(peers.calls).toHaveLength(1);
     const { path, request: sent, settings } = peers.calls[0]!;
@@ -96,12 +96,12 @@ describe('a call with one answer', () => {
   it('says how long the call was held here, which the leader adds to its own time', async () => {
     make();
     api.follow(null);
-    const answer = unary();
+    const response = unary();
     await api.clock.advance(300);
     api.follow(1);
-    peers.answers.set('10.0.0.1:8081', () => Promise.resolve(ok));
+    peers.responses.set('10.0.0.1:8081', () => Promise.resolve(ok));
     await api.clock.advance(100);
-    expect(await answer).toBe(ok);
+    expect(await response).toBe(ok);
     const passedOn = call({ ...peers.calls[0]!.settings.headers });
     const heldMs = api.clock.monotonicMs() - passedOn.madeAtMs;
     expect(heldMs).toBeGreaterThanOrEqual(300);
@@ -120,13 +120,13 @@ describe('a call with one answer', () => {
   it('waits for a leader that is elected, and then for it to become writable', async () => {
     make();
     api.follow(null);
-    const answer = unary(call(), () => Promise.resolve(ok));
+    const response = unary(call(), () => Promise.resolve(ok));
     await api.clock.advance(300);
     api.messaging.role = { role: 'leader', term: 3, leaderId: 0, writable: false };
     await api.clock.advance(300);
     api.lead();
     await api.clock.advance(60);
-    expect(await answer).toBe(ok);
+    expect(await response).toBe(ok);
     expect(api.forwarder.counts.held).toBe(1);
   });
 
@@ -136,20 +136,20 @@ describe('a call with one answer', () => {
   ])('tries again when the leader %s, and finds the next one', async (_, first) => {
     make();
     api.follow(1);
-    peers.answers.set('10.0.0.1:8081', first);
-    peers.answers.set('10.0.0.2:8081', () => Promise.resolve(ok));
-    const answer = unary();
+    peers.responses.set('10.0.0.1:8081', first);
+    peers.responses.set('10.0.0.2:8081', () => Promise.resolve(ok));
+    const response = unary();
     await api.clock.advance(120);
     api.follow(2, 3);
     await api.clock.advance(60);
-    expect(await answer).toBe(ok);
+    expect(await response).toBe(ok);
     expect(peers.calls.map((made) => made.address).at(-1)).toBe('10.0.0.2:8081');
   });
 
   it('takes the call back from a leader that was replaced and does not answer, after a grace', async () => {
     make();
     api.follow(1);
-    peers.answers.set(
+    peers.responses.set(
       '10.0.0.1:8081',
       ({ settings }) =>
         new Promise((_, reject) => {
@@ -158,14 +158,14 @@ describe('a call with one answer', () => {
           );
         }),
     );
-    peers.answers.set('10.0.0.2:8081', () => Promise.resolve(ok));
-    const answer = unary();
+    peers.responses.set('10.0.0.2:8081', () => Promise.resolve(ok));
+    const response = unary();
     await api.clock.advance(1_000);
     api.follow(2, 3);
     await api.clock.advance(200);
     expect(peers.calls).toHaveLength(1);
     await api.clock.advance(300);
-    expect(await answer).toBe(ok);
+    expect(await response).toBe(ok);
     expect(peers.calls.map((made) => made.address)).toEqual(['10.0.0.1:8081', '10.0.0.2:8081']);
   });
 
@@ -173,7 +173,7 @@ describe('a call with one answer', () => {
     make();
     api.follow(1);
     const suspect = jest.spyOn(api.directory, 'suspect');
-    peers.answers.set('10.0.0.1:8081', () => new Promise(() => undefined));
+    peers.responses.set('10.0.0.1:8081', () => new Promise(() => undefined));
     void unary();
     await api.clock.advance(400);
     expect(suspect).not.toHaveBeenCalled();
@@ -183,9 +183,9 @@ describe('a call with one answer', () => {
 
   it('moves on when leadership is lost here, and answers locally when it comes here', async () => {
     make();
-    peers.answers.set('10.0.0.1:8081', () => Promise.reject(unavailable()));
+    peers.responses.set('10.0.0.1:8081', () => Promise.reject(unavailable()));
     let attempts = 0;
-    const answer = unary(call(), () => {
+    const response = unary(call(), () => {
       attempts++;
       if (attempts > 1) return Promise.resolve(ok);
       api.follow(1);
@@ -195,7 +195,7 @@ describe('a call with one answer', () => {
     expect(peers.calls.length).toBeGreaterThan(0);
     api.lead();
     await api.clock.advance(60);
-    expect(await answer).toBe(ok);
+    expect(await response).toBe(ok);
   });
 
   it('gives up after the hold, and earlier when the deadline of the call is nearer', async () => {
@@ -218,16 +218,16 @@ describe('a call with one answer', () => {
     api.follow(1);
     const ends: unknown[] = [];
     const end = (error: unknown): unknown => ends.push((error as MqError).code);
-    peers.answers.set('10.0.0.1:8081', () =>
+    peers.responses.set('10.0.0.1:8081', () =>
       Promise.reject(new RpcError('UNAVAILABLE', 'connection refused', { neverBegun: true })),
     );
     unary().catch(end);
     await api.clock.advance(500);
-    peers.answers.set('10.0.0.1:8081', () => Promise.reject(unavailable()));
+    peers.responses.set('10.0.0.1:8081', () => Promise.reject(unavailable()));
     unary().catch(end);
     await api.clock.advance(500);
     let calls = 0;
-    peers.answers.set('10.0.0.1:8081', () =>
+    peers.responses.set('10.0.0.1:8081', () =>
       calls++ === 0
         ? Promise.reject(unavailable())
         : Promise.resolve(
@@ -242,12 +242,12 @@ describe('a call with one answer', () => {
   it('hands through what is no reason to try again', async () => {
     make();
     api.follow(1);
-    peers.answers.set('10.0.0.1:8081', () =>
+    peers.responses.set('10.0.0.1:8081', () =>
       Promise.reject(new RpcError('DEADLINE_EXCEEDED', 'late')),
     );
     await expect(unary()).rejects.toMatchObject({ code: 'REQUEST_TIMEOUT' });
     const full = encodeStatusResponse({ code: statusCode.TOO_MANY_REQUESTS, message: 'full' });
-    peers.answers.set('10.0.0.1:8081', () => Promise.resolve(full));
+    peers.responses.set('10.0.0.1:8081', () => Promise.resolve(full));
     expect(await unary()).toBe(full);
   });
 

@@ -219,12 +219,12 @@ export class Forwarder {
   ): Promise<Buffer | null> {
     const entry = this.#started(group, address, SUSPECT_AFTER_MS);
     try {
-      const answer = await this.#options.channel(address).unary(call.context.path, request, {
+      const response = await this.#options.channel(address).unary(call.context.path, request, {
         deadlineMs: call.deadlineMs - DEADLINE_MARGIN_MS,
         headers: forwardedHeaders(call, group, this.#options.clock.monotonicMs()),
         signal: entry.cancellation,
       });
-      return this.#isRefusal(answer, group) || this.#isTooLate(call, answer) ? null : answer;
+      return this.#isRefusal(response, group) || this.#isTooLate(call, response) ? null : response;
     } catch (error) {
       if (!isRpcError(error) || !error.neverBegun) this.#lost.add(call);
       return this.#failed(error, group, entry);
@@ -272,15 +272,15 @@ export class Forwarder {
     }
   }
 
-  #isRefusal(answer: Buffer, group: string): boolean {
-    if (peekStatusCode(answer) !== errorTable.HA_NOT_AVAILABLE.status) return false;
+  #isRefusal(response: Buffer, group: string): boolean {
+    if (peekStatusCode(response) !== errorTable.HA_NOT_AVAILABLE.status) return false;
     this.#options.suspect(group);
     return true;
   }
 
   /** "Too many requests" sounds as if nothing was done; but a leader before this one may have done it. */
-  #isTooLate(call: ApiCall, answer: Buffer): boolean {
-    return this.#lost.has(call) && peekStatusCode(answer) === errorTable.TOO_MANY_REQUESTS.status;
+  #isTooLate(call: ApiCall, response: Buffer): boolean {
+    return this.#lost.has(call) && peekStatusCode(response) === errorTable.TOO_MANY_REQUESTS.status;
   }
 
   /** Decides about a call that failed: null = try again, otherwise throws. */

@@ -29,7 +29,7 @@ export interface SyncMetadataRequest {
   readonly forgotten: number;
 }
 
-export interface SyncMetadataAnswer {
+export interface SyncMetadataResponse {
   readonly joined: boolean;
   readonly open: boolean;
   readonly buckets: readonly number[];
@@ -48,7 +48,7 @@ export interface MetadataExchangeOptions {
 }
 
 /** An answer ends behind the bucket that reaches it. */
-const RECORDS_PER_ANSWER = 1_000;
+const RECORDS_PER_RESPONSE = 1_000;
 const KEY_LENGTH_MAX = 600;
 const COUNTER_MAX = 2 ** 50;
 
@@ -65,7 +65,7 @@ export class MetadataExchange {
 
   /** Asks the other broker group, until all is equal that both can read. */
   async run(
-    ask: (request: SyncMetadataRequest) => Promise<SyncMetadataAnswer>,
+    ask: (request: SyncMetadataRequest) => Promise<SyncMetadataResponse>,
   ): Promise<OtherState> {
     const { cluster, brokerGroup, metadata } = this.#options;
     const { table } = metadata;
@@ -73,24 +73,24 @@ export class MetadataExchange {
     for (let fromBucket = 0; ;) {
       const sums = encodeSums(table.sums);
       const { forgotten } = table;
-      const answer = await ask({ cluster, brokerGroup, sums, fromBucket, records, forgotten });
-      if (!answer.open) return 'closed';
-      const theirs = answer.records.map(fromWire);
+      const response = await ask({ cluster, brokerGroup, sums, fromBucket, records, forgotten });
+      if (!response.open) return 'closed';
+      const theirs = response.records.map(fromWire);
       const versions = new Map(theirs.map(({ key, version }) => [key, version]));
-      records = answer.buckets.flatMap((bucket) =>
+      records = response.buckets.flatMap((bucket) =>
         [...table.inBucket(bucket)]
           .filter(({ key, version }) => isNewer(version, versions.get(key) ?? null))
           .flatMap((record) => withHomes(table, record)),
       );
-      await this.#take(theirs, answer.forgotten);
-      const last = answer.buckets.at(-1);
-      if (last === undefined) return answer.joined ? 'joined' : 'new';
+      await this.#take(theirs, response.forgotten);
+      const last = response.buckets.at(-1);
+      if (last === undefined) return response.joined ? 'joined' : 'new';
       fromBucket = Math.max(last, fromBucket) + 1;
     }
   }
 
   /** Answers another broker group. @throws MqError BAD_REQUEST for one of another cluster */
-  async answer(request: SyncMetadataRequest): Promise<SyncMetadataAnswer> {
+  async respond(request: SyncMetadataRequest): Promise<SyncMetadataResponse> {
     const { cluster, brokerGroup, metadata } = this.#options;
     if (request.cluster !== cluster || request.brokerGroup === brokerGroup) {
       throw new MqError(
@@ -109,7 +109,7 @@ export class MetadataExchange {
       if (sums.compare(request.sums, at * 8, at * 8 + 8, at * 8, at * 8 + 8) === 0) continue;
       buckets.push(at);
       for (const record of table.inBucket(at)) records.push(...withHomes(table, record));
-      if (records.length >= RECORDS_PER_ANSWER) break;
+      if (records.length >= RECORDS_PER_RESPONSE) break;
     }
     return { open, joined: table.joined, buckets, records, forgotten: table.forgotten };
   }

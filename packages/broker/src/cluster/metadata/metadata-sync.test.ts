@@ -13,17 +13,17 @@ const orders = { name: 'orders', type: 'NORMAL', queues: 2, permission: 6 } as c
 interface Member {
   readonly fixture: ServiceFixture;
   readonly sync: MetadataSync;
-  answers: boolean;
+  responses: boolean;
 }
 
 /** By address, which is `<name>:1`. */
 const members = new Map<string, Member>();
 let registered: string[] = [];
-let nameserverAnswers = true;
+let nameserverResponses = true;
 
 const nameservers = {
   cluster: async (): Promise<GroupRoute[]> => {
-    if (!nameserverAnswers) throw new Error('connection refused');
+    if (!nameserverResponses) throw new Error('connection refused');
     return registered.map((group) => ({
       cluster: 'c',
       group,
@@ -47,8 +47,8 @@ const nameservers = {
 const channel = (address: string): RpcChannel => {
   const unary = async (_method: string, request: SyncMetadataRequest): Promise<object> => {
     const member = members.get(address);
-    if (member?.answers !== true) throw new RpcError('UNAVAILABLE', 'connection refused');
-    return { result: { code: statusCode.OK }, ...(await member.sync.exchange.answer(request)) };
+    if (member?.responses !== true) throw new RpcError('UNAVAILABLE', 'connection refused');
+    return { result: { code: statusCode.OK }, ...(await member.sync.exchange.respond(request)) };
   };
   return { service: () => ({ unary }) } as unknown as RpcChannel;
 };
@@ -75,7 +75,7 @@ async function start(name: string, options: Partial<MetadataSyncOptions> = {}): 
     ...options,
   });
   service.metadata.holdBack(() => sync.refusal());
-  const member = { fixture, sync, answers: true };
+  const member = { fixture, sync, responses: true };
   members.set(`${name}:1`, member);
   if (!registered.includes(name)) registered.push(name);
   sync.start();
@@ -98,7 +98,7 @@ afterEach(() => {
   for (const { sync } of members.values()) sync.stop();
   members.clear();
   registered = [];
-  nameserverAnswers = true;
+  nameserverResponses = true;
 });
 
 test('a new broker group makes nothing before it has what the others have', async () => {
@@ -106,12 +106,12 @@ test('a new broker group makes nothing before it has what the others have', asyn
   await until(() => joined(a));
   await a.fixture.service.metadata.putTopic(orders);
   await a.fixture.service.metadata.putGroup({ name: 'billing', fifo: true, maxAttempts: 5 });
-  a.answers = false;
+  a.responses = false;
   const b = await start('b');
   await until(() => b.sync.waitsFor === 'no answer from a');
   expect(await codeOf(b.fixture.service.metadata.putTopic(orders))).toBe('HA_NOT_AVAILABLE');
   expect(joined(b)).toBe(false);
-  a.answers = true;
+  a.responses = true;
   await until(() => joined(b));
   expect(b.sync.waitsFor).toBeNull();
   expect(topicAt(b)).toEqual(orders);
@@ -133,10 +133,10 @@ test('the first broker groups of a cluster do not wait for each other', async ()
 });
 
 test('without an answer of any NameServer nobody knows whether there are others', async () => {
-  nameserverAnswers = false;
+  nameserverResponses = false;
   const a = await start('a');
   await until(() => a.sync.waitsFor?.startsWith('no NameServer answers') === true);
-  nameserverAnswers = true;
+  nameserverResponses = true;
   await until(() => joined(a));
 });
 
@@ -146,25 +146,25 @@ test('what changes while a broker group is away reaches it later, also without N
   await a.fixture.service.metadata.putTopic(orders);
   await until(() => topicAt(b) !== null);
   await b.fixture.publish(testMessage('old'), 'orders');
-  b.answers = false;
+  b.responses = false;
   await a.fixture.service.metadata.deleteTopic('orders');
-  [nameserverAnswers, registered] = [false, []];
-  b.answers = true;
+  [nameserverResponses, registered] = [false, []];
+  b.responses = true;
   await until(() => topicAt(b) === null);
   const { metadata } = a.fixture.service;
   const names = (): string[] => metadata.brokerGroups().map(({ name }) => name);
   expect(names()).toEqual(['a', 'b']);
   expect(await codeOf(metadata.forgetBrokerGroup('c'))).toBe('BAD_REQUEST');
   b.sync.stop();
-  b.answers = false;
+  b.responses = false;
   await metadata.forgetBrokerGroup('b');
   expect(names()).toEqual(['a']);
 });
 
 test('nothing new is written while a replica of the group cannot read it', async () => {
   let features: readonly string[] = [];
-  const askOthers = async (): Promise<{ nodeId: number; answer: never }[]> => [
-    { nodeId: 1, answer: { features } as never },
+  const askOthers = async (): Promise<{ nodeId: number; response: never }[]> => [
+    { nodeId: 1, response: { features } as never },
   ];
   const a = await start('a', { peers: { askOthers }, peerCount: 1 });
   await until(() => a.sync.refusal() === null);

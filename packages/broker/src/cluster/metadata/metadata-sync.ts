@@ -18,7 +18,7 @@ import { type PeerCalls } from '../peers/peer-calls.js';
 import {
   MetadataExchange,
   type OtherState,
-  type SyncMetadataAnswer,
+  type SyncMetadataResponse,
   type SyncMetadataRequest,
 } from './metadata-exchange.js';
 
@@ -221,12 +221,12 @@ export class MetadataSync {
 
   async #featuresOfOthers(): Promise<readonly (readonly string[])[]> {
     const { peers } = this.#options;
-    const answers = await peers.askOthers<{ features: readonly string[] }>(
+    const responses = await peers.askOthers<{ features: readonly string[] }>(
       'GetFeatures',
       {},
       CALL_TIMEOUT_MS,
     );
-    return answers.map(({ answer }) => answer.features);
+    return responses.map(({ response }) => response.features);
   }
 
   /** Tells the cluster where this broker group is, or that it is not to be expected any more. */
@@ -272,13 +272,13 @@ export class MetadataSync {
     let failure: unknown = new Error('it has no address');
     for (const address of other.addresses) {
       const admin = channel(address).service('raftmq.admin.v1.Admin');
-      const ask = async (request: SyncMetadataRequest): Promise<SyncMetadataAnswer> => {
-        const answer = await admin.unary<WireAnswer>('SyncMetadata', request, {
+      const ask = async (request: SyncMetadataRequest): Promise<SyncMetadataResponse> => {
+        const response = await admin.unary<WireResponse>('SyncMetadata', request, {
           deadlineMs: Date.now() + CALL_TIMEOUT_MS,
         });
-        const { code = 0, message = '' } = answer.result ?? {};
+        const { code = 0, message = '' } = response.result ?? {};
         if (code !== statusCode.OK) throw new Error(message);
-        return answer;
+        return response;
       };
       try {
         const state = await this.exchange.run(ask);
@@ -328,6 +328,6 @@ export class MetadataSync {
   }
 }
 
-interface WireAnswer extends SyncMetadataAnswer {
+interface WireResponse extends SyncMetadataResponse {
   readonly result: { readonly code: number; readonly message: string } | null;
 }

@@ -15,13 +15,13 @@ const route = (group: string, leaderId: number, topic = 'orders'): RemoteGroupRo
 
 let api: ApiFixture;
 let asked: string[];
-let answer: () => Promise<readonly RemoteGroupRoute[]>;
+let respond: () => Promise<readonly RemoteGroupRoute[]>;
 function make(): void {
   asked = [];
   api = new ApiFixture({
     lookup: (topic) => {
       asked.push(topic);
-      return answer();
+      return respond();
     },
   });
 }
@@ -34,7 +34,7 @@ describe('the groups of a topic', () => {
   it('are this group and those that a NameServer knows, in a stable order', async () => {
     make();
     api.addTopic({ name: 'orders' });
-    answer = () => Promise.resolve([route('broker-b', 1), route('broker-a', 2), route('aaa', 0)]);
+    respond = () => Promise.resolve([route('broker-b', 1), route('broker-a', 2), route('aaa', 0)]);
     expect(await names()).toEqual(['aaa', 'broker-a', 'broker-b']);
     const [, , other] = await api.directory.groupsOf('orders');
     expect(other).toEqual({
@@ -55,12 +55,12 @@ describe('the groups of a topic', () => {
     const complained = jest.spyOn(silentLogger, 'error');
     make();
     api.addTopic({ name: 'orders' });
-    answer = () => Promise.resolve([route('broker-b', 1)]);
+    respond = () => Promise.resolve([route('broker-b', 1)]);
     await names();
     expect(complained).not.toHaveBeenCalled();
     const [own] = (await api.directory.groupsOf('orders'))[0]!.replicas;
     const shared = { nodeId: 0, grpcAddress: `${own!.host}:${own!.port}` };
-    answer = () => Promise.resolve([{ ...route('broker-b', 1), replicas: [shared] }]);
+    respond = () => Promise.resolve([{ ...route('broker-b', 1), replicas: [shared] }]);
     await api.clock.advance(5_001);
     await names();
     await settle();
@@ -73,10 +73,10 @@ describe('the groups of a topic', () => {
 
   it('come from the cache, which is refreshed in the background when it is old', async () => {
     make();
-    answer = () => Promise.resolve([route('broker-b', 0)]);
+    respond = () => Promise.resolve([route('broker-b', 0)]);
     expect(await names()).toEqual(['broker-b']);
     await api.clock.advance(5_001);
-    answer = () => Promise.resolve([route('broker-c', 0)]);
+    respond = () => Promise.resolve([route('broker-c', 0)]);
     expect(await names()).toEqual(['broker-b']);
     await settle();
     expect(await names()).toEqual(['broker-c']);
@@ -91,7 +91,7 @@ describe('the groups of a topic', () => {
       { name: 'broker-a', replicas },
       { name: 'broker-b', replicas },
     );
-    answer = () => Promise.resolve([]);
+    respond = () => Promise.resolve([]);
     expect(await names()).toEqual(['broker-a', 'broker-b']);
     expect(api.directory.leaderAddress('broker-b')).toBe('10.1.0.0:80');
     await api.clock.advance(40_000);
@@ -102,9 +102,9 @@ describe('the groups of a topic', () => {
 
   it('outlive their NameServers', async () => {
     make();
-    answer = () => Promise.resolve([route('broker-b', 0)]);
+    respond = () => Promise.resolve([route('broker-b', 0)]);
     await names();
-    answer = () => Promise.reject(new Error('gone'));
+    respond = () => Promise.reject(new Error('gone'));
     await api.clock.advance(60_000);
     expect(await names()).toEqual(['broker-b']);
     await settle();
@@ -113,12 +113,12 @@ describe('the groups of a topic', () => {
 
   it('are asked for again soon while the topic is unknown everywhere', async () => {
     make();
-    answer = () => Promise.resolve([]);
+    respond = () => Promise.resolve([]);
     expect(await names()).toEqual([]);
     expect(await names()).toEqual([]);
     expect(asked).toHaveLength(1);
     await api.clock.advance(300);
-    answer = () => Promise.resolve([route('broker-b', 0)]);
+    respond = () => Promise.resolve([route('broker-b', 0)]);
     expect(await names()).toEqual(['broker-b']);
   });
 
@@ -129,7 +129,7 @@ describe('the groups of a topic', () => {
       ...route('broker-d', 0),
       topic: { ...route('x', 0).topic!, type: 'NEW' },
     };
-    answer = () =>
+    respond = () =>
       Promise.resolve([broken, unknownType, { ...route('broker-e', -1), topic: null }]);
     expect(await names()).toEqual([]);
   });
@@ -148,9 +148,9 @@ describe('leaders', () => {
 
   it('of other groups are asked for again when a call to them failed, but not in a rush', async () => {
     make();
-    answer = () => Promise.resolve([route('broker-b', 0)]);
+    respond = () => Promise.resolve([route('broker-b', 0)]);
     await names();
-    answer = () => Promise.resolve([route('broker-b', 1)]);
+    respond = () => Promise.resolve([route('broker-b', 1)]);
     api.directory.suspect('broker-b');
     api.directory.suspect('broker-b');
     api.directory.suspect('unheard-of');

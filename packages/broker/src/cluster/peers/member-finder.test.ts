@@ -39,7 +39,7 @@ beforeEach(() => {
     nodeId: 0,
     ask,
     askOthers: async (method: string, request: object) => [
-      { nodeId: 1, answer: await ask(1, method, request) },
+      { nodeId: 1, response: await ask(1, method, request) },
     ],
   } as unknown as PeerCalls;
   finder = new MemberFinder(own, new ClientQuestions(own, clock), peers);
@@ -51,8 +51,8 @@ afterEach(() => {
 function connect(replica: number, clientId: string, group: string | null): void {
   const send = (command: Buffer): boolean => {
     const verifyMessageResult = { nonce: command.toString() };
-    const answer = { status: { code: 20000, message: `${clientId} at ${replica}` } };
-    setImmediate(() => there.answered(clientId, { ...answer, verifyMessageResult }));
+    const response = { status: { code: 20000, message: `${clientId} at ${replica}` } };
+    setImmediate(() => there.responded(clientId, { ...response, verifyMessageResult }));
     return true;
   };
   const stream: ClientStream = { language: 'JAVA', displace: () => undefined, send };

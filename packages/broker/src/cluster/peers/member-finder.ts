@@ -1,6 +1,6 @@
 import { errorTable, MqError, type ErrorCode } from '@raftmq/base';
 import {
-  type ClientAnswer,
+  type ClientResponse,
   type ClientQuestion,
   type ClientQuestions,
 } from '../clients/client-questions.js';
@@ -27,11 +27,11 @@ export interface MemberLink {
    * Hands a member a command and waits for its answer.
    * @throws MqError as {@link ClientQuestions.ask}; HA_NOT_AVAILABLE when the replica does not answer
    */
-  ask(nodeId: number, question: ClientQuestion): Promise<ClientAnswer>;
+  ask(nodeId: number, question: ClientQuestion): Promise<ClientResponse>;
 }
 
 /** What a replica answers to AskClient: `error` is the code of the failure, '' when the client answered. */
-export interface AskClientAnswer extends ClientAnswer {
+export interface AskClientResponse extends ClientResponse {
   readonly error: string;
 }
 
@@ -55,24 +55,24 @@ export class MemberFinder implements MemberLink {
     );
     const found = new Map<string, ReachableMember>();
     // A client that changed to another replica may be known at both for a moment.
-    for (const { nodeId, answer } of others)
-      for (const member of answer.members) found.set(member.clientId, { ...member, nodeId });
+    for (const { nodeId, response } of others)
+      for (const member of response.members) found.set(member.clientId, { ...member, nodeId });
     for (const member of own) found.set(member.clientId, { ...member, nodeId: this.#peers.nodeId });
     return [...found.values()];
   }
 
-  async ask(nodeId: number, question: ClientQuestion): Promise<ClientAnswer> {
+  async ask(nodeId: number, question: ClientQuestion): Promise<ClientResponse> {
     if (nodeId === this.#peers.nodeId) return this.#questions.ask(question);
     const timeoutMs = question.timeoutMs + WAY_MS;
-    const answer = await this.#peers.ask<AskClientAnswer>(nodeId, 'AskClient', question, timeoutMs);
-    if (answer === null) {
+    const response = await this.#peers.ask<AskClientResponse>(nodeId, 'AskClient', question, timeoutMs);
+    if (response === null) {
       throw new MqError(
         'HA_NOT_AVAILABLE',
         `replica ${nodeId}, to which client ${question.clientId} is connected, did not answer`,
       );
     }
-    if (answer.error === '') return answer;
-    const known = answer.error in errorTable;
-    throw new MqError(known ? (answer.error as ErrorCode) : 'INTERNAL_ERROR', answer.text);
+    if (response.error === '') return response;
+    const known = response.error in errorTable;
+    throw new MqError(known ? (response.error as ErrorCode) : 'INTERNAL_ERROR', response.text);
   }
 }

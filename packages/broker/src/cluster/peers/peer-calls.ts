@@ -52,15 +52,15 @@ export class PeerCalls {
     method: string,
     request: object,
     timeoutMs: number,
-  ): Promise<readonly { readonly nodeId: number; readonly answer: T }[]> {
+  ): Promise<readonly { readonly nodeId: number; readonly response: T }[]> {
     const others = this.#options.replicas().filter(({ nodeId }) => nodeId !== this.nodeId);
-    const answers = await Promise.all(
+    const responses = await Promise.all(
       others.map(async ({ nodeId }) => ({
         nodeId,
-        answer: await this.ask<T>(nodeId, method, request, timeoutMs),
+        response: await this.ask<T>(nodeId, method, request, timeoutMs),
       })),
     );
-    return answers.flatMap(({ nodeId, answer }) => (answer === null ? [] : [{ nodeId, answer }]));
+    return responses.flatMap(({ nodeId, response }) => (response === null ? [] : [{ nodeId, response }]));
   }
 }
 

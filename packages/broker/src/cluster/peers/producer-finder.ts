@@ -26,8 +26,8 @@ export class ProducerFinder implements ProducerLink {
       { topic, countMax: PRODUCERS_MAX },
       FIND_TIMEOUT_MS,
     );
-    return [{ nodeId, answer: { clientIds: own } }, ...others].flatMap((found) =>
-      found.answer.clientIds.map((clientId) => ({ clientId, nodeId: found.nodeId })),
+    return [{ nodeId, response: { clientIds: own } }, ...others].flatMap((found) =>
+      found.response.clientIds.map((clientId) => ({ clientId, nodeId: found.nodeId })),
     );
   }
 
@@ -35,12 +35,12 @@ export class ProducerFinder implements ProducerLink {
     if (nodeId === this.#peers.nodeId)
       return this.#registry.streamOf(clientId)?.send(command) ?? false;
     const request = { clientId, command };
-    const answer = await this.#peers.ask<{ written: boolean }>(
+    const response = await this.#peers.ask<{ written: boolean }>(
       nodeId,
       'HandCommand',
       request,
       HAND_TIMEOUT_MS,
     );
-    return answer?.written === true;
+    return response?.written === true;
   }
 }

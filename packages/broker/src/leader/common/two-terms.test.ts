@@ -27,7 +27,7 @@ beforeEach(async () => {
 
 afterEach(() => fixture.service.stop());
 
-async function diskAnswers(): Promise<void> {
+async function diskResponses(): Promise<void> {
   for (const resolve of reads.splice(0)) resolve();
   await settle();
   await settle();
@@ -58,7 +58,7 @@ test('a message that the other leader moved to the dead-letter queue has one cop
   await settle();
   expect(reads).toHaveLength(1);
   await anotherTerm({ kind: 'dead-letter', group: 'g', topic: 'T', queueId: 0, offset: 0 });
-  await diskAnswers();
+  await diskResponses();
   await moving;
   expect(endOf('%DLQ%g')).toBe(0);
 });
@@ -71,7 +71,7 @@ test('a message that is acknowledged while it is read for the dead-letter queue 
   const moving = codeOf(fixture.receive());
   await settle();
   expect(await fixture.ack('g', late!.handle)).toEqual([null]);
-  await diskAnswers();
+  await diskResponses();
   await moving;
   expect(endOf('%DLQ%g')).toBe(0);
 });
@@ -87,7 +87,7 @@ test('a dead letter that is asked for in both terms is sent again once', async (
   await anotherTerm();
   both.push(deadLetterResend.resend('g', [0]));
   await settle();
-  await diskAnswers();
+  await diskResponses();
   await Promise.all(both);
   expect(endOf('T')).toBe(2);
 });
@@ -107,7 +107,7 @@ test('a call that ends with its term does not take the guard of a later one alon
   await calls[0];
   calls.push(deadLetterResend.resend('g', [0]));
   await settle();
-  await diskAnswers();
+  await diskResponses();
   const codes = (await Promise.all(calls)).map(([outcome]) => outcome!.error?.code ?? 'OK');
   expect(codes).toEqual(['HA_NOT_AVAILABLE', 'OK', 'REQUEST_TIMEOUT']);
   expect(endOf('T')).toBe(2);

@@ -20,13 +20,13 @@ export interface QuerySource {
   readonly messageIndex: Pick<MessageIndex, 'find'>;
   readonly settings: {
     readonly queryMessagesMax: number;
-    readonly queryAnswerBytesMax: number;
+    readonly queryResponseBytesMax: number;
     readonly traceScanBytesMax: number;
     readonly queriesMax: number;
   };
 }
 
-export interface QueryAnswer {
+export interface QueryResponse {
   readonly messages: readonly FoundMessage[];
   /** Where the query goes on; null when it has seen everything. */
   readonly nextPosition: number | null;
@@ -34,7 +34,7 @@ export interface QueryAnswer {
   readonly missingBytes: number;
 }
 
-interface ListAnswer extends QueryAnswer {
+interface ListResponse extends QueryResponse {
   /** Where the list goes on, for each of its queues. */
   readonly nextOffsets?: readonly number[];
 }
@@ -100,9 +100,9 @@ export class MessageQueries {
    * sent twice, or copied to a dead-letter queue.
    * @param topic only there; '' = anywhere
    */
-  byId(messageId: string, topic: string): Promise<QueryAnswer> {
+  byId(messageId: string, topic: string): Promise<QueryResponse> {
     return this.guarded(async () => {
-      const answer = await this.#search(messageIdTerm(messageId), {
+      const response = await this.#search(messageIdTerm(messageId), {
         continueAt: null,
         ascending: true,
         countMax: this.#source.settings.queryMessagesMax,
@@ -110,19 +110,19 @@ export class MessageQueries {
         matches: ({ message }) => topic === '' || message.topic === topic,
         over: () => false,
       });
-      if (answer.messages.length > 0) return answer;
+      if (response.messages.length > 0) return response;
       const place = decodeOffsetMessageId(messageId);
-      if (place === null) return answer;
+      if (place === null) return response;
       const found = await readFoundMessage(this.#source, place.position);
       const right =
         found?.message.storeHost === place.storeHost &&
         (topic === '' || found.message.topic === topic);
-      return right ? { messages: [found], nextPosition: null, missingBytes: 0 } : answer;
+      return right ? { messages: [found], nextPosition: null, missingBytes: 0 } : response;
     });
   }
 
   /** Messages of a topic with a key, newest first. @throws MqError TOPIC_NOT_FOUND */
-  byKey(query: KeyQuery): Promise<QueryAnswer> {
+  byKey(query: KeyQuery): Promise<QueryResponse> {
     const { topic, key, fromMs, throughMs, beforePosition } = query;
     return this.guarded(async () => {
       this.#needTopic(topic);
@@ -149,7 +149,7 @@ export class MessageQueries {
    * Messages of a topic in the order in which they were stored, without consuming them.
    * @throws MqError TOPIC_NOT_FOUND, BAD_REQUEST for a queue that the topic does not have
    */
-  list(query: ListQuery): Promise<ListAnswer> {
+  list(query: ListQuery): Promise<ListResponse> {
     return this.guarded(() => this.#list(query));
   }
 
@@ -232,7 +232,7 @@ export class MessageQueries {
     throw new MqError('TOPIC_NOT_FOUND', `topic ${topic} does not exist`);
   }
 
-  async #search(term: Term, search: Search): Promise<QueryAnswer> {
+  async #search(term: Term, search: Search): Promise<QueryResponse> {
     const { log, messageIndex, settings } = this.#source;
     const { continueAt, ascending, countMax, read, matches, over } = search;
     const messages: FoundMessage[] = [];
@@ -255,7 +255,7 @@ export class MessageQueries {
           if (!matches(found)) continue;
           const full =
             messages.length >= countMax ||
-            (messages.length > 0 && sizeBytes + found.sizeBytes > settings.queryAnswerBytesMax);
+            (messages.length > 0 && sizeBytes + found.sizeBytes > settings.queryResponseBytesMax);
           if (full) {
             const nextPosition = ascending ? position : position + 1;
             return { messages, nextPosition, missingBytes };
@@ -271,7 +271,7 @@ export class MessageQueries {
     return { messages, nextPosition: ascending ? from : end, missingBytes };
   }
 
-  async #list(query: ListQuery): Promise<ListAnswer> {
+  async #list(query: ListQuery): Promise<ListResponse> {
     const { queueIndex, settings } = this.#source;
     const { topic, queueId } = query;
     const queues = this.#needTopic(topic);
@@ -302,7 +302,7 @@ export class MessageQueries {
       sizeBytes += found?.sizeBytes ?? 0;
       const full =
         messages.length === countMax ||
-        (messages.length > 0 && sizeBytes > settings.queryAnswerBytesMax);
+        (messages.length > 0 && sizeBytes > settings.queryResponseBytesMax);
       if (full) return { messages, nextPosition: position, nextOffsets, missingBytes: 0 };
       nextOffsets[at] = offset + 1;
       if (found !== null) messages.push(found);

@@ -29,7 +29,7 @@ export interface GroupConsumeStatus {
   readonly status: ConsumeStatus;
 }
 
-export interface TraceAnswer {
+export interface TraceResponse {
   readonly found: FoundMessage;
   /** In the order of the log. */
   readonly events: readonly TraceEvent[];
@@ -62,7 +62,7 @@ export class MessageTraces {
    * @param continueAt the `nextPosition` of the answer before; null at first
    * @throws MqError MESSAGE_NOT_FOUND
    */
-  trace(position: number, continueAt: number | null): Promise<TraceAnswer> {
+  trace(position: number, continueAt: number | null): Promise<TraceResponse> {
     return this.#queries.guarded(async () => {
       const found = await readFoundMessage(this.#source, position);
       if (found === null) {
@@ -91,7 +91,7 @@ export class MessageTraces {
   async #scan(
     target: TraceTarget,
     fromPosition: number,
-  ): Promise<Pick<TraceAnswer, 'events' | 'nextPosition' | 'missingBytes'>> {
+  ): Promise<Pick<TraceResponse, 'events' | 'nextPosition' | 'missingBytes'>> {
     const { log, messageIndex, settings } = this.#source;
     const term = queueRangeTerm(target.topic, target.queueId, target.queueOffset);
     const events: TraceEvent[] = [];

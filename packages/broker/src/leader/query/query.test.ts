@@ -25,7 +25,7 @@ import { MessageTraces, type TraceEvent } from './message-trace.js';
 const topic = { name: 'T', type: 'NORMAL', queues: 2, permission: 6 } as const;
 const settings = {
   queryMessagesMax: 5,
-  queryAnswerBytesMax: 1_000_000,
+  queryResponseBytesMax: 1_000_000,
   traceScanBytesMax: 100_000_000,
   queriesMax: 2,
 };

@@ -8,7 +8,7 @@ export const querySettings = {
     max: 10_000,
     doc: 'Messages in the answer to a query by id or key. Further hits of a key are asked for with the next position.',
   }),
-  queryAnswerBytesMax: bytes({
+  queryResponseBytesMax: bytes({
     default: 3 * 1024 * 1024,
     min: 64 * 1024,
     max: 64 * 1024 * 1024,

@@ -12,7 +12,7 @@ export interface PlacedLease {
 }
 
 /** What one receive call was given. */
-interface Answer {
+interface Response {
   readonly group: string;
   readonly topic: string;
   readonly firstQueueId: number;
@@ -43,7 +43,7 @@ const TOGETHER_MS = 100;
 const LOST_MAX = 2;
 
 /** Answers of one generation; two are kept. */
-const ANSWERS_MAX = 32 * 1024;
+const RESPONSES_MAX = 32 * 1024;
 
 /**
  * What receive calls were given lately, by the name of the client's attempt. A client that waited for an answer in vain
@@ -63,8 +63,8 @@ const ANSWERS_MAX = 32 * 1024;
  */
 export class Attempts {
   readonly #options: AttemptsOptions;
-  #answers = new Map<string, Answer>();
-  #before = new Map<string, Answer>();
+  #responses = new Map<string, Response>();
+  #before = new Map<string, Response>();
   readonly #open = new Map<string, OpenCall>();
 
   constructor(options: AttemptsOptions) {
@@ -74,7 +74,7 @@ export class Attempts {
   /** Leadership begins: auto-renewed leases that are out may have been answered by nobody. */
   start(): void {
     this.stop();
-    this.#answers = new Map();
+    this.#responses = new Map();
     this.#before = new Map();
     for (const { group, topic, queueId, state } of this.#options.tables.deliveries()) {
       for (const { clientId, leaseId, attemptId } of state.renewable()) {
@@ -113,7 +113,7 @@ export class Attempts {
   }
 
   /** The call gets these leases. */
-  answered(call: ReceiveCall, leases: PlacedLease[]): void {
+  responded(call: ReceiveCall, leases: PlacedLease[]): void {
     const { attemptKey: key, group, topic, madeAtMs } = call;
     const firstQueueId = leases[0]!.queueId;
     if (key === null) return;
@@ -130,8 +130,8 @@ export class Attempts {
     const { attemptKey: key, madeAtMs } = call;
     if (key === null) return null;
     const open = this.#open.get(key);
-    const answer = this.#find(key);
-    const lastMadeAtMs = Math.max(open?.call.madeAtMs ?? -Infinity, answer?.madeAtMs ?? -Infinity);
+    const response = this.#find(key);
+    const lastMadeAtMs = Math.max(open?.call.madeAtMs ?? -Infinity, response?.madeAtMs ?? -Infinity);
     if (lastMadeAtMs > madeAtMs + TOGETHER_MS) throw madeAgain();
     if (open !== undefined) {
       open.call.replaced();
@@ -139,17 +139,17 @@ export class Attempts {
       if (this.#open.get(key) === open)
         return new Promise<void>((resolve) => open.over.push(resolve));
     }
-    if (answer !== null) {
-      const isUnread = answer.times > LOST_MAX;
+    if (response !== null) {
+      const isUnread = response.times > LOST_MAX;
       const given = this.#giveBack(
-        answer,
-        isUnread ? answer.leases : this.#notRepeated(answer),
+        response,
+        isUnread ? response.leases : this.#notRepeated(response),
         isUnread,
       );
       if (given !== null) return given;
-      if (answer.times >= LOST_MAX) call.batchSizeMax = 1;
+      if (response.times >= LOST_MAX) call.batchSizeMax = 1;
     }
-    call.firstQueueId = answer?.firstQueueId ?? null;
+    call.firstQueueId = response?.firstQueueId ?? null;
     this.#open.set(key, { call, over: [] });
     return null;
   }
@@ -159,12 +159,12 @@ export class Attempts {
    * @returns null when it holds nothing
    */
   ended(call: ReceiveCall): Promise<void> | null {
-    const answer = this.#find(call.attemptKey);
-    return answer === null ? null : this.#giveBack(answer, answer.leases);
+    const response = this.#find(call.attemptKey);
+    return response === null ? null : this.#giveBack(response, response.leases);
   }
 
   /** Leases but for those of a queue that hands its batch out again by itself. */
-  #notRepeated({ group, topic, firstQueueId, leases }: Answer): PlacedLease[] {
+  #notRepeated({ group, topic, firstQueueId, leases }: Response): PlacedLease[] {
     const { tables } = this.#options;
     const type = tables.topics.get(topic)?.config.type;
     // Where priorities or subscriptions say what is looked at, that may be another queue.
@@ -180,8 +180,8 @@ export class Attempts {
    * @param failed it counts as an attempt, and they wait for the next one
    * @returns null when nothing of the leases is open
    */
-  #giveBack(answer: Answer, leases: readonly PlacedLease[], failed = false): Promise<void> | null {
-    const { group, topic } = answer;
+  #giveBack(response: Response, leases: readonly PlacedLease[], failed = false): Promise<void> | null {
+    const { group, topic } = response;
     const { tables } = this.#options;
     const policy = tables.groups.get(group)?.config.retryPolicy ?? defaultRetryPolicy;
     const records: ProposedRecord[] = [];
@@ -193,31 +193,31 @@ export class Attempts {
       const waitMs = failed ? retryWaitMs(policy, attempts) : null;
       records.push(returnRecord({ group, topic, queueId }, leaseId, offsets, waitMs));
     }
-    return records.length === 0 ? null : this.#propose(answer, leases, records);
+    return records.length === 0 ? null : this.#propose(response, leases, records);
   }
 
   async #propose(
-    answer: Answer,
+    response: Response,
     leases: readonly PlacedLease[],
     records: readonly ProposedRecord[],
   ): Promise<void> {
     const { proposer, probe } = this.#options;
     await proposer.propose(records);
-    answer.leases = answer.leases.filter((lease) => !leases.includes(lease));
+    response.leases = response.leases.filter((lease) => !leases.includes(lease));
     probe.deliveriesAborted++;
   }
 
-  #find(key: string | null): Answer | null {
+  #find(key: string | null): Response | null {
     if (key === null) return null;
-    return this.#answers.get(key) ?? this.#before.get(key) ?? null;
+    return this.#responses.get(key) ?? this.#before.get(key) ?? null;
   }
 
-  #put(key: string, answer: Answer): void {
-    if (this.#answers.size >= ANSWERS_MAX) {
-      this.#before = this.#answers;
-      this.#answers = new Map();
+  #put(key: string, response: Response): void {
+    if (this.#responses.size >= RESPONSES_MAX) {
+      this.#before = this.#responses;
+      this.#responses = new Map();
     }
-    this.#answers.set(key, answer);
+    this.#responses.set(key, response);
   }
 }
 

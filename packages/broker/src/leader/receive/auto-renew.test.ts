@@ -212,10 +212,10 @@ describe('a call that is made again before its first one is answered', () => {
     fixture.node.expire();
     expect(await first.code).toBe('REQUEST_TIMEOUT');
     const again = codeOf(poll('client', 'attempt-1'));
-    let answered = false;
-    void again.then(() => (answered = true));
+    let responded = false;
+    void again.then(() => (responded = true));
     await fixture.clock.advance(10_000);
-    expect(answered).toBe(false);
+    expect(responded).toBe(false);
     fixture.state.roleChanged({ role: 'follower', term: ++term, leaderId: 1, writable: false });
     expect(await again).toBe('HA_NOT_AVAILABLE');
   });

@@ -83,7 +83,7 @@ export class Leases {
     this.#options.probe.messagesDelivered += messages.length;
     const { attemptId, autoRenew } = call.request;
     if (attemptId !== null || autoRenew) this.#remember(call, plans, grants);
-    call.answer(messages);
+    call.respond(messages);
     return true;
   }
 
@@ -95,9 +95,9 @@ export class Leases {
   ): void {
     const { attempts, renewals } = this.#options;
     const leases = leasesOf(plans, grants);
-    attempts.answered(call, leases);
+    attempts.responded(call, leases);
     if (!call.request.autoRenew) return;
-    for (const { leaseId } of leases) renewals.answered(leaseId);
+    for (const { leaseId } of leases) renewals.responded(leaseId);
   }
 
   #returnAll(calls: readonly LoadedCall[], grants: readonly DeliveryGrant[]): void {
@@ -152,7 +152,7 @@ export class Leases {
     probe.deliveriesAborted++;
     call.underWay++;
     const returned = proposer.propose(records).catch((error: unknown) => {
-      attempts.answered(call, leasesOf(plans, grants));
+      attempts.responded(call, leasesOf(plans, grants));
       logger.debug(
         { error: String(error) },
         'messages could not be given back; they become visible in time',

@@ -79,7 +79,7 @@ export class Puller {
       // A scan is cut off after so many entries: the next one goes on, once others have had their turn.
       return found.more ? 0 : Infinity;
     }
-    void this.#answer(call, found.candidates, found.endOffset);
+    void this.#respond(call, found.candidates, found.endOffset);
     return null;
   }
 
@@ -99,7 +99,7 @@ export class Puller {
     }
   }
 
-  async #answer(
+  async #respond(
     call: PullCall,
     candidates: readonly Candidate[],
     endOffset: number,
@@ -184,6 +184,6 @@ class PullCall extends WaitingCall<PullResult> {
   }
 
   found(records: readonly Buffer[]): void {
-    this.answer({ records, nextOffset: this.nextOffset, misplaced: null });
+    this.respond({ records, nextOffset: this.nextOffset, misplaced: null });
   }
 }

@@ -21,10 +21,10 @@ afterEach(() => fixture.service.stop());
 async function pull(offset: number, pollingMs = 0): Promise<{ bodies: string[]; next: number }> {
   const { signal } = new AbortController();
   const request = { ...QUEUE, offset, batchSize: 4, pollingMs, filter: ALL_MESSAGES, signal };
-  const answer = fixture.service.consumers.pull(request);
+  const response = fixture.service.consumers.pull(request);
   await settle();
   await fixture.clock.advance(pollingMs === 0 ? 1 : HOLD_MS / 2);
-  const { records, nextOffset } = await answer;
+  const { records, nextOffset } = await response;
   return { bodies: records.map((record) => storedBody(record).toString()), next: nextOffset };
 }
 

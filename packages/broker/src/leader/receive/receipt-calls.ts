@@ -34,7 +34,7 @@ export class ReceiptCalls implements ReceiptMessaging {
   ): Promise<readonly (MqError | null)[]> {
     const { leadership, secret, proposer, probe } = this.#options;
     leadership.need();
-    const answers: (MqError | null)[] = new Array<MqError | null>(targets.length).fill(null);
+    const responses: (MqError | null)[] = new Array<MqError | null>(targets.length).fill(null);
     /** By queue id; those of the group's retry topic by its complement. */
     const byQueue = new Map<number, { readonly at: number[]; readonly targets: LeasedOffset[] }>();
     for (let i = 0; i < targets.length; i++) {
@@ -42,7 +42,7 @@ export class ReceiptCalls implements ReceiptMessaging {
       const own = secret.parse(receiptHandle, group, topic);
       const receipt = own ?? secret.parse(receiptHandle, group, retryTopic(group));
       if (receipt === null) {
-        answers[i] = forgedReceipt();
+        responses[i] = forgedReceipt();
         continue;
       }
       const key = own === null ? ~receipt.queueId : receipt.queueId;
@@ -65,14 +65,14 @@ export class ReceiptCalls implements ReceiptMessaging {
       for (const queue of byQueue.values()) {
         const outcomes = results[record++]!;
         for (let i = 0; i < queue.at.length; i++)
-          answers[queue.at[i]!] = receiptError(outcomes[i]!);
+          responses[queue.at[i]!] = receiptError(outcomes[i]!);
       }
     }
-    for (const answer of answers) {
-      if (answer === null) probe.messagesAcked++;
+    for (const response of responses) {
+      if (response === null) probe.messagesAcked++;
       else probe.staleReceipts++;
     }
-    return answers;
+    return responses;
   }
 
   async changeInvisible(

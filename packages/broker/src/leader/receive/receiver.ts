@@ -91,7 +91,7 @@ export class Receiver implements ReceiveServer {
     if (request.signal.aborted) return [];
     const lite = tables.topics.get(request.topic)?.config.type === 'LITE';
     let call!: ReceiveCall;
-    const answer = new Promise<readonly DeliveredMessage[]>((resolve, reject) => {
+    const response = new Promise<readonly DeliveredMessage[]>((resolve, reject) => {
       call = new ReceiveCall(request, sinceMs, lite, this, polls, { resolve, reject });
     });
     try {
@@ -108,19 +108,19 @@ export class Receiver implements ReceiveServer {
     } catch (error) {
       call.failed(error);
     }
-    return answer;
+    return response;
   }
 
   /** What an answer under the call's name still holds is given back first: "nothing" is the end of that name. */
   foundNothing(call: ReceiveCall): void {
     const given = this.attempts.ended(call);
-    if (given === null) return call.answer([]);
+    if (given === null) return call.respond([]);
     call.underWay++;
-    const answered = given.then(
-      () => call.answer([]),
+    const responded = given.then(
+      () => call.respond([]),
       (error: unknown) => call.failed(error),
     );
-    void answered.then(() => call.landed());
+    void responded.then(() => call.landed());
   }
 
   attempt(call: ReceiveCall): number | null {

@@ -47,7 +47,7 @@ export class Renewals {
   readonly #seen = new Map<string, number>();
   #startedAtMs = 0;
   /** Leases that this leader gave to their calls, and of which the log does not say so yet. */
-  #answered = new Set<number>();
+  #responded = new Set<number>();
   /** Goodbyes since the last look, by client. */
   #goodbyes = new Map<string, Goodbye>();
   #cancel: CancelTimer = () => undefined;
@@ -62,7 +62,7 @@ export class Renewals {
   /** This replica leads now. Clients it has not heard of yet count as alive for as long as a silent one would. */
   start(): void {
     this.stop();
-    this.#answered = new Set();
+    this.#responded = new Set();
     this.#goodbyes = new Map();
     this.#busy = false;
     this.#startedAtMs = this.#options.clock.monotonicMs();
@@ -77,8 +77,8 @@ export class Renewals {
   }
 
   /** An auto-renewed lease went out to the call that asked for it. */
-  answered(leaseId: number): void {
-    this.#answered.add(leaseId);
+  responded(leaseId: number): void {
+    this.#responded.add(leaseId);
   }
 
   seen(clientId: string): void {
@@ -131,9 +131,9 @@ export class Renewals {
     const nowWallMs = clock.wallMs();
     const nowMs = clock.monotonicMs();
     const batch = new RenewBatch();
-    const answered = this.#answered;
+    const responded = this.#responded;
     // Only those that are still there, and not known yet, are kept for the next time.
-    this.#answered = new Set();
+    this.#responded = new Set();
     const goodbyes = this.#goodbyes;
     this.#goodbyes = new Map();
     let looks = 0;
@@ -148,8 +148,8 @@ export class Renewals {
           continue;
         }
         const fresh =
-          !lease.known && (answered.has(lease.leaseId) || this.#answered.has(lease.leaseId));
-        if (fresh) this.#answered.add(lease.leaseId);
+          !lease.known && (responded.has(lease.leaseId) || this.#responded.has(lease.leaseId));
+        if (fresh) this.#responded.add(lease.leaseId);
         const has = fresh || lease.known;
         const totalMs = has ? consumeLimits.renewTotalMsMax : unseenMs;
         const confirm = fresh && nowWallMs - lease.grantedAtMs >= consumeLimits.renewScanMs;

@@ -19,8 +19,8 @@ function numbers(from: number, end: number): string[] {
   return Array.from({ length: end - from }, (_, i) => String(from + i));
 }
 
-function bodies(answers: readonly (readonly SeenMessage[])[]): string[] {
-  return answers.flat().map(({ body }) => body);
+function bodies(responses: readonly (readonly SeenMessage[])[]): string[] {
+  return responses.flat().map(({ body }) => body);
 }
 
 test('calls that wait for one queue are served by one proposal, in order and without overlap', async () => {
@@ -37,8 +37,8 @@ test('calls that wait for one queue are served by one proposal, in order and wit
   for (const body of numbers(1, 37)) void fixture.send(body);
   const before = fixture.node.proposed;
   await settle();
-  const answers = await Promise.all(polls);
-  expect(bodies(answers).sort((a, b) => Number(a) - Number(b))).toEqual(numbers(0, 37));
+  const responses = await Promise.all(polls);
+  expect(bodies(responses).sort((a, b) => Number(a) - Number(b))).toEqual(numbers(0, 37));
   // 36 sends, and one delivery for nine calls.
   expect(fixture.node.proposed - before).toBe(1);
 });
@@ -55,7 +55,7 @@ test('what a call in the middle leaves behind when its caller goes away comes ag
   gone.abort();
   fixture.node.hold = false;
   fixture.node.commit();
-  expect((await Promise.all(polls)).map((answer) => answer.map(({ body }) => body))).toEqual([
+  expect((await Promise.all(polls)).map((response) => response.map(({ body }) => body))).toEqual([
     ['0', '1', '2', '3'],
     [],
     ['8', '9', '10', '11'],
@@ -135,9 +135,9 @@ test('random calls, departures, refusals and expiries lose nothing and hand out 
       const acked = got.filter(() => prng.chance(0.7));
       if (acked.length === 0) return;
       const targets = acked.map(({ handle }) => ({ messageId: '', receiptHandle: handle }));
-      const answers = await fixture.service.receipts.ack('g', 'T', targets).catch(() => null);
+      const responses = await fixture.service.receipts.ack('g', 'T', targets).catch(() => null);
       acked.forEach(({ body }, i) => {
-        if (answers?.[i] === null) done.add(body);
+        if (responses?.[i] === null) done.add(body);
       });
     };
     const running = new Set<Promise<void>>();

@@ -220,30 +220,30 @@ describe.each([
   });
 
   test('a waiting call is answered by a message that it asked for, not by another', async () => {
-    const answers: number[][] = [];
-    const waiting = receive(sql('n = 7'), { pollingMs: 5_000 }).then((got) => answers.push(got));
+    const responses: number[][] = [];
+    const waiting = receive(sql('n = 7'), { pollingMs: 5_000 }).then((got) => responses.push(got));
     await settle();
     await send(1, 6);
     await clock.advance(100);
-    expect(answers).toEqual([]);
+    expect(responses).toEqual([]);
     await send(1, 7);
     await clock.advance(100);
     await waiting;
-    expect(answers).toEqual([[7]]);
+    expect(responses).toEqual([[7]]);
   });
 });
 
 test('a waiting call still ends at its time when nothing that comes fits', async () => {
   log.warm = () => false;
-  const answers: number[][] = [];
-  void receive(sql('n = -1'), { pollingMs: 1_000 }).then((got) => answers.push(got));
+  const responses: number[][] = [];
+  void receive(sql('n = -1'), { pollingMs: 1_000 }).then((got) => responses.push(got));
   for (let i = 0; i < 9; i++) {
     await send(200, i * 200);
     await clock.advance(100);
   }
-  expect(answers).toEqual([]);
+  expect(responses).toEqual([]);
   await clock.advance(120);
-  expect(answers).toEqual([[]]);
+  expect(responses).toEqual([[]]);
 });
 
 test('a call whose time passes while it reads is answered, and the next one goes on behind', async () => {

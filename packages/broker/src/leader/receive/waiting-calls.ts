@@ -15,7 +15,7 @@ export interface WaitingRequest {
 
 /** Who made the call, and hears of its end once. */
 export interface WaitingCaller<T> {
-  readonly resolve: (answer: T) => void;
+  readonly resolve: (response: T) => void;
   readonly reject: (error: unknown) => void;
 }
 
@@ -62,8 +62,8 @@ export abstract class WaitingCall<T> implements Poll {
     this.timedOut();
   }
 
-  answer(answer: T): void {
-    if (this.#settle()) this.#caller.resolve(answer);
+  respond(response: T): void {
+    if (this.#settle()) this.#caller.resolve(response);
   }
 
   failed(error: unknown): void {
@@ -158,7 +158,7 @@ export class ReceiveCall extends WaitingCall<readonly DeliveredMessage[]> {
   /** Nobody listens any more: what an answer still holds is left to the call that comes after this one. */
   override handleEvent(): void {
     this.leave();
-    this.answer([]);
+    this.respond([]);
   }
 
   /** Its attempt is made again. Should someone listen all the same, "nothing" would be the end of the attempt's name. */

@@ -54,7 +54,7 @@ interface OpenCall extends SendCall {
   /** Settles with the commit: until then the call is under way. */
   readonly result: Promise<SendResult>;
   /** What its sender waits for: the same, or earlier with asynchronous replication. */
-  readonly answer: Promise<SendResult>;
+  readonly response: Promise<SendResult>;
 }
 
 /** A place that may hold a message: in a call under way, or in the log. */
@@ -102,7 +102,7 @@ export class OnceOnly {
   /** @throws MqError of the proposal, which may be that of an earlier call with the same messages */
   send(call: SendCall): Promise<SendResult> {
     const { recent } = this.#options;
-    if (recent === null) return this.#propose(call).answer;
+    if (recent === null) return this.#propose(call).response;
     const hashes = this.#hash(call, recent);
     const isKnown = this.#isKnown(hashes, call.messages.length, recent);
     return isKnown ? this.#sendAgain(call, recent) : this.#store(call, hashes);
@@ -209,7 +209,7 @@ export class OnceOnly {
       }
       table.add(hashes[2 * i]!, hashes[2 * i + 1]!, number, i, 0);
     }
-    return open.answer;
+    return open.response;
   }
 
   #growUnderWay(): IdTable {
@@ -228,10 +228,10 @@ export class OnceOnly {
       const { messageGroup } = messages[0]!;
       proposal = new SendProposal(prepared, queueId, messageGroup, offsets, resolve, reject);
     });
-    const answer =
+    const response =
       proposer.acknowledgesEarly === true ? Promise.race([result, proposal.stored()]) : result;
     proposer.propose(proposal);
-    return { topic, queueId, messages, prepared, result, answer };
+    return { topic, queueId, messages, prepared, result, response };
   }
 
   #hash({ messages, topic }: SendCall, recent: RecentSends): Uint32Array {

@@ -21,7 +21,7 @@ class GatedStore extends MemoryStateStore {
     return rows;
   }
 
-  async answer(): Promise<void> {
+  async respond(): Promise<void> {
     this.gated = false;
     for (const open of this.gates.splice(0)) open();
     await settle();
@@ -85,7 +85,7 @@ test('a timer that is over while it is loaded does not come back', async () => {
   const claimed = window.claim(timer);
   expect(claimed).not.toBeNull();
   over(timer);
-  await store.answer();
+  await store.respond();
   await load;
   await cover();
   expect(due(NOW_MS + 10_000)).toEqual([2]);
@@ -98,7 +98,7 @@ test('a timer that is put while others are loaded is not passed over', async () 
   await settle();
   put(NOW_MS + 500);
   put(NOW_MS + 1_500);
-  await store.answer();
+  await store.respond();
   await load;
   await cover();
   expect(due(NOW_MS + 10_000)).toEqual([2, 1, 3]);
@@ -134,7 +134,7 @@ test('a timer that is released while others are loaded is not passed over', asyn
   expect(load).not.toBeNull();
   await settle();
   window.release(claimed);
-  await store.answer();
+  await store.respond();
   await load;
   await cover(NOW_MS + 4_000);
   expect(due(NOW_MS + 10_000)).toContain(first.id);
@@ -177,7 +177,7 @@ test('what a reset interrupts does not count', async () => {
   const load = window.cover(NOW_MS);
   await settle();
   window.reset();
-  await store.answer();
+  await store.respond();
   await load;
   expect(window.size).toBe(0);
   await cover();

@@ -369,16 +369,16 @@ describe('exactly once', () => {
     await checkpoint();
     follow();
     const range = stateStore.coldRange.bind(stateStore);
-    let answer: () => void = () => undefined;
+    let respond: () => void = () => undefined;
     stateStore.coldRange = async (...args) => {
       const rows = await range(...args);
-      await new Promise<void>((resolve) => (answer = resolve));
+      await new Promise<void>((resolve) => (respond = resolve));
       return rows;
     };
     await lead();
     await service.timers.recall('T', await send('b', 900));
     stateStore.coldRange = range;
-    answer();
+    respond();
     await clock.advance(5_000);
     expect(bodies()).toEqual(['a']);
     expect(state.tables.timers.pending).toBe(0);

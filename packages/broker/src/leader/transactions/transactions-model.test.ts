@@ -216,7 +216,7 @@ class World implements ProducerLink {
     if (this.prng.chance(0.1)) return Promise.resolve(false);
     const { message, transactionId } = decodeRecoverOrphanedTransaction(command)!;
     this.asked++;
-    for (let answers = this.prng.integer(0, 2); answers > 0; answers--) {
+    for (let responses = this.prng.integer(0, 2); responses > 0; responses--) {
       if (this.prng.chance(0.6)) continue;
       this.end(`${message.topic.name}/${transactionId}`, this.prng.chance(0.5), 2);
     }

@@ -638,14 +638,14 @@ describe('parked transactions', () => {
     await clock.advance(6_100 + 30_100);
     const { cold } = state.tables;
     const get = cold.get.bind(cold);
-    let answers: () => void = () => undefined;
-    const disk = new Promise<void>((resolve) => (answers = resolve));
+    let responses: () => void = () => undefined;
+    const disk = new Promise<void>((resolve) => (responses = resolve));
     cold.get = (key) => disk.then(() => get(key));
     await clock.advance(30_000);
     follow();
     lead();
     await clock.advance(1_000);
-    answers();
+    responses();
     await settle();
     expect(await stateOf('a')).toBe('parked');
     expect(visible(PARKED_TRANSACTIONS_TOPIC)).toHaveLength(1);

@@ -71,11 +71,11 @@ test('what would cost too much is estimated, and exact after some answers', () =
   fill(blocks * 1_024);
   const spent = new Looks();
   while (spent.share(Infinity) > 16);
-  const answers = [count(0, blocks * 1_024, spent)];
+  const responses = [count(0, blocks * 1_024, spent)];
   expect(read).toBe(16 * 1_024);
-  while (answers.at(-1)!.isEstimate) answers.push(count(0, blocks * 1_024, spent));
-  expect(answers).toHaveLength(blocks / 16);
-  expect(answers.at(-1)!.messages).toBe(blocks * 102.4);
-  for (const { messages } of answers)
+  while (responses.at(-1)!.isEstimate) responses.push(count(0, blocks * 1_024, spent));
+  expect(responses).toHaveLength(blocks / 16);
+  expect(responses.at(-1)!.messages).toBe(blocks * 102.4);
+  for (const { messages } of responses)
     expect(Math.abs(messages / (blocks * 102.4) - 1)).toBeLessThan(0.01);
 });

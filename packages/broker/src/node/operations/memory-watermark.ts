@@ -62,7 +62,7 @@ export class MemoryWatermark {
   readonly #options: MemoryWatermarkOptions;
   #requestBytes = 0;
   /** Bytes of sends answered in about the last OVERLOAD_WAIT_MS: a sum that fades. */
-  #answeredBytes = 0;
+  #respondedBytes = 0;
   #lookedAtMs = 0;
   #waitingBytesMax = Infinity;
   #full = false;
@@ -125,7 +125,7 @@ export class MemoryWatermark {
 
   leave(sizeBytes: number): void {
     this.#requestBytes -= sizeBytes;
-    this.#answeredBytes += sizeBytes;
+    this.#respondedBytes += sizeBytes;
   }
 
   #refuse(): MqError {
@@ -150,10 +150,10 @@ export class MemoryWatermark {
 
   #look(): void {
     const nowMs = this.#options.clock.monotonicMs();
-    this.#answeredBytes *= Math.exp((this.#lookedAtMs - nowMs) / OVERLOAD_WAIT_MS);
+    this.#respondedBytes *= Math.exp((this.#lookedAtMs - nowMs) / OVERLOAD_WAIT_MS);
     this.#lookedAtMs = nowMs;
     this.#waitingBytesMax = this.hasRefused(OVERLOAD_MS)
-      ? Math.max(OVERLOAD_BYTES_MIN, this.#answeredBytes)
+      ? Math.max(OVERLOAD_BYTES_MIN, this.#respondedBytes)
       : Infinity;
     this.#full = this.#isFull() && !this.#hasRoomAfterCollecting(nowMs);
     if (this.#toldRefused === null || nowMs - this.#refusedAtMs < QUIET_MS) return;

@@ -88,7 +88,7 @@ test('a decision is made by rows as they are, even when a checkpoint comes betwe
   cold.saved();
   cold.put('a/2', Buffer.from('two'));
   while (decided.length === 0) {
-    for (const answer of reads.splice(0)) answer();
+    for (const respond of reads.splice(0)) respond();
     await Promise.resolve();
   }
   await deciding;

@@ -28,8 +28,8 @@ export function resetFrame(streamId: number, code: number): Buffer {
 }
 
 /** @param opaque eight bytes; those of the PING that is answered when `answers` */
-export function pingFrame(opaque: Buffer, answers: boolean): Buffer {
-  const bytes = frame(frameType.PING, answers ? frameFlag.ACK : 0, 0, opaque.length);
+export function pingFrame(opaque: Buffer, responses: boolean): Buffer {
+  const bytes = frame(frameType.PING, responses ? frameFlag.ACK : 0, 0, opaque.length);
   opaque.copy(bytes, FRAME_HEADER_BYTES);
   return bytes;
 }

@@ -20,9 +20,9 @@ import { type Entry } from '@raftmq/raft';
 export function clientNetwork(
   world: World,
   random: Prng,
-  { clientLatencyMs: latencyMs, clientTimeoutMs: timeoutMs, answerLoss }: BrokerScenario,
+  { clientLatencyMs: latencyMs, clientTimeoutMs: timeoutMs, responseLoss }: BrokerScenario,
 ): ClientNetwork {
-  return new ClientNetwork(world, random.fork('clients'), { latencyMs, timeoutMs, answerLoss });
+  return new ClientNetwork(world, random.fork('clients'), { latencyMs, timeoutMs, responseLoss });
 }
 
 /** What a broker group shares with the others of its cluster. */

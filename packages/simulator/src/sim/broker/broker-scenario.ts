@@ -34,7 +34,7 @@ export interface BrokerScenario {
   readonly bodyBytesMax: number;
   readonly tagNames: readonly string[];
   /** Share of answers that never reach their client. */
-  readonly answerLoss: number;
+  readonly responseLoss: number;
   readonly clientLatencyMs: number;
   readonly clientTimeoutMs: number;
   readonly resendMax: number;
@@ -155,7 +155,7 @@ export function drawBrokerScenario(seed: number, random: Prng): BrokerScenario {
     messagesPerSendMax: random.pick([1, 3, 8]),
     bodyBytesMax: random.pick([10, 300]),
     tagNames: ['a', 'b', 'c'],
-    answerLoss: random.pick([0, 0.05, 0.3]),
+    responseLoss: random.pick([0, 0.05, 0.3]),
     clientLatencyMs: unitMs * random.pick([0.001, 0.01, 0.05]),
     clientTimeoutMs: unitMs * random.pick([1, 3, 10]),
     delayMaxMs: unitMs * random.pick([0.5, 5, 30]),

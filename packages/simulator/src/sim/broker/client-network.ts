@@ -17,7 +17,7 @@ interface ClientTimes {
   readonly latencyMs: number;
   readonly timeoutMs: number;
   /** Share of answers that get lost. */
-  readonly answerLoss: number;
+  readonly responseLoss: number;
 }
 
 export interface ClientCall<T> {
@@ -54,7 +54,7 @@ export class ClientNetwork {
 
   /** Nothing is lost from here on. */
   heal(): void {
-    this.#times = { ...this.#times, answerLoss: 0 };
+    this.#times = { ...this.#times, responseLoss: 0 };
   }
 
   /** Calls that one of the servers has not answered: their labels. */
@@ -100,8 +100,8 @@ export class ClientNetwork {
    * the first call arrives after that one. Not those that wait for messages: what they are given has to reach somebody.
    */
   #heldBackMs({ patienceMs }: ClientCall<unknown>): number {
-    const { answerLoss, timeoutMs } = this.#times;
-    if (answerLoss === 0 || patienceMs !== undefined || !this.#held.chance(HELD_BACK)) return 0;
+    const { responseLoss, timeoutMs } = this.#times;
+    if (responseLoss === 0 || patienceMs !== undefined || !this.#held.chance(HELD_BACK)) return 0;
     return this.#held.next() * 2 * timeoutMs;
   }
 
@@ -123,21 +123,21 @@ export class ClientNetwork {
     };
     const calls = this.#open.get(node) ?? new Set<OpenCall>();
     this.#open.set(node, calls.add(open));
-    const answer = (outcome: CallOutcome<T>): void => {
+    const respond = (outcome: CallOutcome<T>): void => {
       if (!life.alive) return;
       calls.delete(open);
-      if (this.#random.chance(this.#times.answerLoss)) return;
+      if (this.#random.chance(this.#times.responseLoss)) return;
       this.#later(this.#latency(), () => settle(outcome));
     };
     // Through the process's own queue: a stopped process finds the request when it goes on.
     this.#world.schedule(0, life, call.label, () => {
       const application = node.application;
       if (application === null || !node.serving)
-        return answer({ kind: 'refused', code: 'NOT_CONNECTED' });
+        return respond({ kind: 'refused', code: 'NOT_CONNECTED' });
       open.running = true;
       call.run(application.messaging, signal).then(
-        (value) => answer({ kind: 'ok', value }),
-        (error: unknown) => answer(this.#failure(call.label, error)),
+        (value) => respond({ kind: 'ok', value }),
+        (error: unknown) => respond(this.#failure(call.label, error)),
       );
     });
   }

@@ -200,12 +200,12 @@ export class Consumer extends SimClient {
               error ?? world.report('receipt-genuine', `an edited handle of ${this.name} counts`),
             () => undefined,
           );
-          const answers = await messaging.receipts.ack(
+          const responses = await messaging.receipts.ack(
             config.name,
             topic,
             deliveries.map(targetOf),
           );
-          watch.acked(config.name, deliveries, answers);
+          watch.acked(config.name, deliveries, responses);
         },
       });
     const tries = this.#diligent ? 3 : this.random.integer(1, 2);

@@ -6,7 +6,7 @@ import { type Scenario } from './scenario.js';
 /** The monotonic clocks of the nodes are off by up to 1 %. */
 const PACE = 1.011;
 
-interface Answers {
+interface Responses {
   lastMs: number;
   term: number;
   /** The highest in that term. */
@@ -22,7 +22,7 @@ export class BackedByMajority implements Invariant {
   readonly #world: World;
   readonly #scenario: Scenario;
   /** By leader and follower. */
-  readonly #answers = new Map<NodeId, Map<NodeId, Answers>>();
+  readonly #responses = new Map<NodeId, Map<NodeId, Responses>>();
   /** By term and index, of entries with records. */
   readonly #sealedMs = new Map<number, number>();
 
@@ -34,10 +34,10 @@ export class BackedByMajority implements Invariant {
   sent(message: PeerMessage): void {
     if (message.kind !== 'append-response') return;
     const { from, to, term, success } = message;
-    if (!this.#answers.has(to)) this.#answers.set(to, new Map());
-    const answers = this.#answers.get(to)!;
-    const known = answers.get(from) ?? { lastMs: 0, term, matchIndex: 0 };
-    answers.set(from, known);
+    if (!this.#responses.has(to)) this.#responses.set(to, new Map());
+    const responses = this.#responses.get(to)!;
+    const known = responses.get(from) ?? { lastMs: 0, term, matchIndex: 0 };
+    responses.set(from, known);
     known.lastMs = this.#world.nowMs;
     if (!success || term < known.term) return;
     known.matchIndex = Math.max(term === known.term ? known.matchIndex : 0, message.matchIndex);
@@ -71,8 +71,8 @@ export class BackedByMajority implements Invariant {
   }
 
   /** What so many followers have reached that they are a majority with their leader. */
-  #ofMost(leader: NodeId, field: keyof Answers): number {
-    const values = [...(this.#answers.get(leader)?.values() ?? [])].map((one) => one[field]);
+  #ofMost(leader: NodeId, field: keyof Responses): number {
+    const values = [...(this.#responses.get(leader)?.values() ?? [])].map((one) => one[field]);
     return [Infinity, ...values.sort((a, b) => b - a)][this.#scenario.nodeCount >> 1] ?? -Infinity;
   }
 }

@@ -72,7 +72,7 @@ export class Seat {
     });
     const tookPart = book.takesPart;
     for (const peer of peers)
-      book.answered(peer, true, hasBegun(), () => (this.isStandingSaved = true));
+      book.responded(peer, true, hasBegun(), () => (this.isStandingSaved = true));
     this.isStandingSaved = book.takesPart === tookPart;
     if (forgetPeers) {
       const { term } = await new FileHardStateStore({ ...place, logger: silentLogger }).load();

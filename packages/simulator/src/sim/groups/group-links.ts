@@ -2,7 +2,7 @@ import { MqError, type Prng } from '@raftmq/base';
 import {
   FEATURES,
   MetadataSync,
-  type SyncMetadataAnswer,
+  type SyncMetadataResponse,
   type SyncMetadataRequest,
 } from '@raftmq/broker/internal';
 import { statusCode, type GroupRoute } from '@raftmq/protocol';
@@ -91,7 +91,7 @@ export class GroupLinks {
           own().flatMap(({ id, serving }) =>
             id === life.node || !serving
               ? []
-              : [{ nodeId: id, answer: { features: FEATURES } as T }],
+              : [{ nodeId: id, response: { features: FEATURES } as T }],
           ),
       },
       peerCount: own().length - 1,
@@ -134,17 +134,17 @@ export class GroupLinks {
       .flatMap(({ nodes }) => nodes)
       .find(({ id }) => address === `${hostOf(id)}:1`)!;
     const unary = async (_method: string, request: SyncMetadataRequest): Promise<object> => {
-      const answer = await this.#ask(node, request);
+      const response = await this.#ask(node, request);
       // Nothing goes on in a process that is gone.
       if (!isAlive()) return new Promise(() => undefined);
-      if (answer === null) throw new Error('no answer');
-      return { result: { code: statusCode.OK }, ...answer };
+      if (response === null) throw new Error('no answer');
+      return { result: { code: statusCode.OK }, ...response };
     };
     return { service: () => ({ unary }) } as unknown as RpcChannel;
   }
 
   /** @returns null when there is no answer */
-  async #ask(node: BrokerNode, request: SyncMetadataRequest): Promise<SyncMetadataAnswer | null> {
+  async #ask(node: BrokerNode, request: SyncMetadataRequest): Promise<SyncMetadataResponse | null> {
     const { network, unitMs, plant } = this.#options;
     if (this.#isCut) {
       await new Promise<void>((resolve) => {
@@ -157,7 +157,7 @@ export class GroupLinks {
       run: async ({ role }) => {
         // Others pass it on to the leader, whose address is asked next.
         if (!role.writable) throw new MqError('HA_NOT_AVAILABLE', 'not the leader');
-        return node.application!.sync!.exchange.answer(plantInRecords(plant, request));
+        return node.application!.sync!.exchange.respond(plantInRecords(plant, request));
       },
     });
     if (outcome.kind !== 'ok' || this.#isCut) return null;

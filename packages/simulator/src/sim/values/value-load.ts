@@ -143,7 +143,7 @@ export class ValueLoad implements Load<HashStateMachine> {
   }
 
   /** @internal */
-  answered(
+  responded(
     node: HashNode,
     values: readonly number[],
     results: readonly unknown[],
@@ -254,7 +254,7 @@ class ValueProposal implements Proposal {
   }
 
   committed(results: readonly unknown[], from: number): void {
-    this.#workload.answered(this.#node, this.#values, results, from);
+    this.#workload.responded(this.#node, this.#values, results, from);
   }
 
   rejected(reason: RejectReason): void {
