@@ -10,12 +10,12 @@ import { decodeStatusResponse, NAMESRV_SERVICE, requestCode } from '@raftmq/prot
 import { HEALTH_SERVICE, loadService, RpcChannel, type RpcError } from '@raftmq/rpc';
 import { eventually } from '@raftmq/simulator';
 import {
-  ClassicClient,
+  TestRemotingClient,
   heartbeatOf,
   pullFields,
   sendFields,
   type RequestName,
-} from './classic-client.js';
+} from './remoting-client.js';
 import { LocalGroup } from './local-group.js';
 import { metricSum } from './mutated-frames.js';
 
@@ -49,8 +49,8 @@ function channelTo(address: string, sign?: ClusterSecret['signCall']): RpcChanne
   return channel;
 }
 
-function classicTo(address: string): ClassicClient {
-  const client = new ClassicClient(address);
+function remotingTo(address: string): TestRemotingClient {
+  const client = new TestRemotingClient(address);
   closers.push(() => client.socket.destroy());
   return client;
 }
@@ -134,7 +134,7 @@ describe('a policy', () => {
   });
 
   test.each(['broker', 'namesrv'])('refuses every classic request at the %s', async (node) => {
-    const client = classicTo(addressOf(node));
+    const client = remotingTo(addressOf(node));
     const names = Object.keys(requestCode) as RequestName[];
     // Twice: once with each kind of header.
     for (const name of names.flatMap((one) => [one, one]))
@@ -152,7 +152,7 @@ describe('a policy', () => {
       seen.push(`${who.join(' ')}${attempt.isBroker ? ' by broker' : ''}: ${needs.join(', ')}`);
       return new MqError('UNAUTHORIZED', 'no');
     };
-    const [channel, client] = [channelTo(broker.grpcAddress), classicTo(broker.grpcAddress)];
+    const [channel, client] = [channelTo(broker.grpcAddress), remotingTo(broker.grpcAddress)];
     const [topic, group] = [{ name: 't' }, { name: 'g' }];
     const ann = { ...CLIENT, authorization: 'ann', 'x-mq-namespace': 'ns' };
     await outcomeOf(channel, [MESSAGING, 'SendMessage'], { messages: [{ topic }] }, ann);
@@ -245,7 +245,7 @@ describe('the secret', () => {
     };
     const allPassOn = async (): Promise<void> => {
       await eventually(() => LocalGroup.ids.every((id) => group.broker(id).isReady), 'all serve');
-      for (const id of LocalGroup.ids) await classicTo(group.endpointOf(id)).send('t', 'body');
+      for (const id of LocalGroup.ids) await remotingTo(group.endpointOf(id)).send('t', 'body');
       expect(await sum(LocalGroup.ids, /access_refused_total/)).toBe(0);
     };
     await restart(0, 'a', true);
@@ -255,7 +255,7 @@ describe('the secret', () => {
     await restart(2, 'ba');
     await restart(0, 'ab');
     await eventually(() => LocalGroup.ids.every((id) => group.broker(id).isReady), 'all serve');
-    for (const id of LocalGroup.ids) await classicTo(group.endpointOf(id)).send('t', 'body');
+    for (const id of LocalGroup.ids) await remotingTo(group.endpointOf(id)).send('t', 'body');
     expect(await sum(LocalGroup.ids, /access_unsigned_total/)).toBe(0);
 
     await restart(0, 'c');

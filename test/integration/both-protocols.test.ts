@@ -2,20 +2,20 @@ import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { AdminClient, SimpleConsumer, type MessageView } from '@raftmq/client';
 import { requestCode } from '@raftmq/protocol';
 import { eventually } from '@raftmq/simulator';
-import { ClassicClient, messagesIn, pullFields, type Fields } from './classic-client.js';
+import { TestRemotingClient, messagesIn, pullFields, type Fields } from './remoting-client.js';
 import { LocalGroup } from './local-group.js';
 
 /* A group with members of both protocols. No hold ends by time here: that is in queue-shares.test.ts. */
 
 let group: LocalGroup;
 let admin: AdminClient;
-let sender: ClassicClient;
+let sender: TestRemotingClient;
 const closers: (() => unknown)[] = [];
 
 beforeAll(async () => {
   group = await LocalGroup.start({ pulledQueueHoldMs: '600000', messageDelayLevel: '1s' });
   admin = new AdminClient({ endpoints: group.endpoints });
-  sender = new ClassicClient(group.endpointOf(await group.follower()));
+  sender = new TestRemotingClient(group.endpointOf(await group.follower()));
 });
 
 afterAll(async () => {
@@ -35,8 +35,8 @@ async function makeTopic(name: string, queues: number, bodiesEach: string[] = []
 }
 
 /** A classic member of group `name`: known at every replica, and talking to a follower. */
-async function classicMember(name: string, topics = [name], messageModel = 'CLUSTERING') {
-  const all = LocalGroup.ids.map((id) => new ClassicClient(group.endpointOf(id)));
+async function remotingMember(name: string, topics = [name], messageModel = 'CLUSTERING') {
+  const all = LocalGroup.ids.map((id) => new TestRemotingClient(group.endpointOf(id)));
   const leave = (): void => all.forEach(({ socket }) => socket.destroy());
   closers.push(leave);
   const subscriptionDataSet = [...topics, `%RETRY%${name}`].map((topic) => ({ topic }));
@@ -90,23 +90,23 @@ async function receive(consumer: SimpleConsumer, count: number): Promise<Message
 
 test('each message comes to one side, and the queues of whoever leaves go to the other', async () => {
   await makeTopic('both', 4, ['a', 'b']);
-  const classic = await classicMember('both');
-  expect(await classic.members()).toEqual(['old']);
-  expect(bodies([...(await classic.pull(0)), ...(await classic.pull(1))])).toEqual([
+  const remoting = await remotingMember('both');
+  expect(await remoting.members()).toEqual(['old']);
+  expect(bodies([...(await remoting.pull(0)), ...(await remoting.pull(1))])).toEqual([
     'a0',
     'a1',
     'b0',
     'b1',
   ]);
-  const notices = classic.notices();
+  const notices = remoting.notices();
 
   const v5 = await v5Member('both');
   const got = await receive(v5, 4);
   expect(bodies(got)).toEqual(['a2', 'a3', 'b2', 'b3']);
-  await eventually(() => classic.notices() > notices, 'the classic member is told');
-  expect(await classic.members()).toEqual(['old', '~v5-0']);
+  await eventually(() => remoting.notices() > notices, 'the classic member is told');
+  expect(await remoting.members()).toEqual(['old', '~v5-0']);
   expect(
-    await classic.client.json(
+    await remoting.client.json(
       'QUERY_ASSIGNMENT',
       {},
       { topic: 'both', consumerGroup: 'both', clientId: 'old' },
@@ -117,38 +117,38 @@ test('each message comes to one side, and the queues of whoever leaves go to the
 
   // A queue that goes to the classic side waits for its leases, and what they consumed does not come again.
   await sender.send('both', 'c2', {}, { e: 2 });
-  expect(await classic.pull(2)).toEqual([]);
+  expect(await remoting.pull(2)).toEqual([]);
   for (const message of got) await v5.ack(message);
   expect(await v5.receive(32, 600_000)).toEqual([]);
-  expect(bodies(await classic.pull(2))).toEqual(['c2']);
+  expect(bodies(await remoting.pull(2))).toEqual(['c2']);
   await v5.close();
-  await eventually(async () => (await classic.members()).length === 1, 'the stand-in is gone');
-  await classic.commit(3, 0);
-  expect(await classic.committed(3)).toBe(2);
+  await eventually(async () => (await remoting.members()).length === 1, 'the stand-in is gone');
+  await remoting.commit(3, 0);
+  expect(await remoting.committed(3)).toBe(2);
 
-  await classic.commit(0, 2);
-  await classic.commit(1, 1);
-  classic.leave();
+  await remoting.commit(0, 2);
+  await remoting.commit(1, 1);
+  remoting.leave();
   expect(bodies(await receive(await v5Member('both'), 2))).toEqual(['b1', 'c2']);
 });
 
 test('a classic member begins at the first message of a queue that version 5 has not come to', async () => {
   await makeTopic('begins', 2, ['a']);
-  const classic = await classicMember('begins');
-  await classic.pull(1);
+  const remoting = await remotingMember('begins');
+  await remoting.pull(1);
   await receive(await v5Member('begins'), 1);
-  expect(await classic.committed(1, { setZeroIfNotFound: false })).toBe(0);
+  expect(await remoting.committed(1, { setZeroIfNotFound: false })).toBe(0);
 });
 
 test('no queue is left to a member that does not read its topic, and broadcasting takes none', async () => {
   await makeTopic('part', 2, ['a']);
   await makeTopic('rest', 2);
-  const classic = await classicMember('part', ['part', 'rest']);
+  const remoting = await remotingMember('part', ['part', 'rest']);
   await receive(await v5Member('part'), 2);
-  expect(await classic.members()).toEqual(['old']);
+  expect(await remoting.members()).toEqual(['old']);
 
   await makeTopic('cast', 1, ['a']);
-  const listener = await classicMember('cast', ['cast'], 'BROADCASTING');
+  const listener = await remotingMember('cast', ['cast'], 'BROADCASTING');
   expect(bodies(await listener.pull(0))).toEqual(['a0']);
   expect(bodies(await receive(await v5Member('cast'), 1))).toEqual(['a0']);
 });
@@ -157,17 +157,17 @@ test('retries that the last classic member leaves behind come to version 5, whic
   await admin.putGroup({ name: 'left', fifo: false, maxAttempts: 2 }, true);
   await makeTopic('left', 1, ['a', 'b']);
   await makeTopic('other', 1, ['c']);
-  const classic = await classicMember('left', ['left', 'other']);
+  const remoting = await remotingMember('left', ['left', 'other']);
   const retries = { topic: '%RETRY%left' };
-  const failed = [...(await classic.pull(0)), ...(await classic.pull(0, { topic: 'other' }))];
+  const failed = [...(await remoting.pull(0)), ...(await remoting.pull(0, { topic: 'other' }))];
   for (const { physicalOffset: offset } of failed)
-    await classic.client.ok('CONSUMER_SEND_MSG_BACK', { group: 'left', offset });
-  await classic.commit(0, 2);
-  await eventually(async () => (await classic.pull(0, retries)).length === 3, 'they are due');
+    await remoting.client.ok('CONSUMER_SEND_MSG_BACK', { group: 'left', offset });
+  await remoting.commit(0, 2);
+  await eventually(async () => (await remoting.pull(0, retries)).length === 3, 'they are due');
   const v5 = await v5Member('left');
   expect(await v5.receive(32, 600_000)).toEqual([]);
 
-  classic.leave();
+  remoting.leave();
   const [a, b, c] = await receive(v5, 3);
   expect([a, b, c]).toMatchObject(
     ['left', 'left', 'other'].map((topic, i) => ({
@@ -194,14 +194,14 @@ test('retries that the last classic member leaves behind come to version 5, whic
 test('the next leader leases nothing from a queue that an orderly classic member has locked', async () => {
   await admin.putGroup({ name: 'steps', fifo: true, maxAttempts: 3 }, true);
   await makeTopic('steps', 2, ['a']);
-  const classic = await classicMember('steps');
+  const remoting = await remotingMember('steps');
   const mqSet = [{ topic: 'steps', brokerName: 'broker-a', queueId: 0 }];
-  await classic.client.ok('LOCK_BATCH_MQ', {}, { consumerGroup: 'steps', clientId: 'old', mqSet });
+  await remoting.client.ok('LOCK_BATCH_MQ', {}, { consumerGroup: 'steps', clientId: 'old', mqSet });
   await group.stop(await group.leader());
   const v5 = await v5Member('steps');
   expect(bodies(await receive(v5, 1))).toEqual(['a1']);
   expect(await v5.receive(32, 600_000)).toEqual([]);
-  expect(await classic.members()).toEqual(['old', '~v5-0']);
-  classic.leave();
+  expect(await remoting.members()).toEqual(['old', '~v5-0']);
+  remoting.leave();
   expect(bodies(await receive(v5, 1))).toEqual(['a0']);
 });

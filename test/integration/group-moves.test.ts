@@ -3,7 +3,7 @@ import { AdminClient, Producer, SimpleConsumer } from '@raftmq/client';
 import { responseCode } from '@raftmq/protocol';
 import { DevCluster, eventually } from '@raftmq/simulator';
 import { addGroup } from './added-group.js';
-import { ClassicClient, sendFields } from './classic-client.js';
+import { TestRemotingClient, sendFields } from './remoting-client.js';
 
 const MESSAGE_GROUPS = Array.from({ length: 16 }, (_, i) => `order-${i}`);
 const ends: (() => Promise<void>)[] = [];
@@ -30,11 +30,11 @@ test('a broker group joins and the first one retires, under a backlog of ordered
       ),
     ]);
   await send('1');
-  const classic = new ClassicClient(first.endpoints.split(';')[0]!);
-  ends.push(async () => void classic.socket.destroy());
-  const sendClassic = async (): Promise<number> =>
-    (await classic.call('SEND_MESSAGE_V2', sendFields('notes'), Buffer.from('x'))).code;
-  expect(await sendClassic()).toBe(responseCode.SUCCESS);
+  const remoting = new TestRemotingClient(first.endpoints.split(';')[0]!);
+  ends.push(async () => void remoting.socket.destroy());
+  const sendRemoting = async (): Promise<number> =>
+    (await remoting.call('SEND_MESSAGE_V2', sendFields('notes'), Buffer.from('x'))).code;
+  expect(await sendRemoting()).toBe(responseCode.SUCCESS);
   await expect(retire()).rejects.toThrow('no other one would take its messages');
 
   const second = await addGroup(first, 'broker-b', 1);
@@ -49,7 +49,7 @@ test('a broker group joins and the first one retires, under a backlog of ordered
       ),
     'it says what it waits for',
   );
-  expect(await sendClassic()).toBe(responseCode.SUCCESS);
+  expect(await sendRemoting()).toBe(responseCode.SUCCESS);
   await eventually(
     () =>
       retire('--abandon', 'old-routes', '--timeout', '1').then(
@@ -58,7 +58,7 @@ test('a broker group joins and the first one retires, under a backlog of ordered
       ),
     'it says what else it waits for',
   );
-  expect(await sendClassic()).toBe(responseCode.NO_PERMISSION);
+  expect(await sendRemoting()).toBe(responseCode.NO_PERMISSION);
   await send('3');
 
   const consumer = new SimpleConsumer({

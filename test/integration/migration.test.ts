@@ -6,19 +6,19 @@ import { Migration } from '@raftmq/cli';
 import { fieldsResponse, jsonResponse, requestCode } from '@raftmq/protocol';
 import { RemotingClient, RpcServer, type Frame, type FrameContent } from '@raftmq/rpc';
 import { DevCluster, eventually, RAFTMQ, raftmq } from '@raftmq/simulator';
-import { batchOf, ClassicClient, heartbeatOf, pullFields } from './classic-client.js';
+import { batchOf, TestRemotingClient, heartbeatOf, pullFields } from './remoting-client.js';
 
-/* RaftMQ stands in for the old cluster. With Apache RocketMQ: test/conformance/classic/migration.ts. */
+/* RaftMQ stands in for the old cluster. With Apache RocketMQ: test/conformance/remoting/migration.ts. */
 
 let clusters: DevCluster[];
-let old: ClassicClient;
-let fresh: ClassicClient;
+let old: TestRemotingClient;
+let fresh: TestRemotingClient;
 const namesrv = (i: number): string => clusters[i]!.ready().namesrv[0]!;
 
 beforeAll(async () => {
   clusters = await Promise.all([0, 1].map(() => DevCluster.start({ replicas: 1 })));
-  old = new ClassicClient(clusters[0]!.endpointOf(0));
-  fresh = new ClassicClient(clusters[1]!.endpointOf(0));
+  old = new TestRemotingClient(clusters[0]!.endpointOf(0));
+  fresh = new TestRemotingClient(clusters[1]!.endpointOf(0));
 }, 120_000);
 afterAll(async () => {
   for (const { socket } of [old, fresh]) socket.destroy();

@@ -3,14 +3,14 @@ import { propertyName, requestCode, TTL_PROPERTY } from '@raftmq/protocol';
 import { decodeFrame, encodeFrame } from '@raftmq/rpc';
 import {
   batchOf,
-  ClassicClient,
+  TestRemotingClient,
   heartbeatOf,
   pullFields,
   requestOf,
   sendFields,
   type Fields,
   type RequestName,
-} from './classic-client.js';
+} from './remoting-client.js';
 
 const NAME = 'Mutated';
 const FRAMES_PER_CONNECTION = 25;
@@ -123,7 +123,7 @@ export async function sendMutatedFrames(
 ): Promise<number> {
   const connections = Math.ceil(count / FRAMES_PER_CONNECTION);
   for (let i = 0; i < connections; i++) {
-    const client = new ClassicClient(prng.pick(addresses));
+    const client = new TestRemotingClient(prng.pick(addresses));
     const closed = new Promise((resolve) => client.socket.on('close', resolve));
     for (let left = FRAMES_PER_CONNECTION - 1; left > 0; left--) {
       const frame = oddFrame(prng);

@@ -77,10 +77,10 @@ function wordsOf(context: CallContext): string {
   return callWords(context.path, (name) => context.header(name));
 }
 
-const classicNames = new Map<number, keyof typeof requestCode>();
+const remotingNames = new Map<number, keyof typeof requestCode>();
 for (const [name, code] of Object.entries(requestCode) as [keyof typeof requestCode, number][]) {
   // A compact header has 16 bits for the code.
-  classicNames.set(code, name).set(code & 0xffff, name);
+  remotingNames.set(code, name).set(code & 0xffff, name);
 }
 
 /** A classic request. Brokers make none: they pass them on inside a gRPC call. */
@@ -97,7 +97,7 @@ export class RemotingAuthRequest implements AuthRequest {
   }
 
   get method(): string {
-    return classicNames.get(this.#request.code) ?? String(this.#request.code);
+    return remotingNames.get(this.#request.code) ?? String(this.#request.code);
   }
 
   credentials(): Readonly<Record<string, string>> {
@@ -105,7 +105,7 @@ export class RemotingAuthRequest implements AuthRequest {
   }
 
   permissions(): readonly Permission[] {
-    const name = classicNames.get(this.#request.code);
+    const name = remotingNames.get(this.#request.code);
     return (name === undefined ? UNKNOWN_REQUEST_PERMISSIONS : REMOTING_PERMISSIONS[name])(this.#request);
   }
 }

@@ -198,7 +198,7 @@ export interface ReceiveRequest {
    */
   readonly ageMs?: number;
   /** The caller is a classic member, which is in the member list under its own name and reads `%RETRY%group` itself. */
-  readonly isClassic?: true;
+  readonly isRemoting?: true;
   /** Aborted when the caller is gone: what it would have got stays visible. */
   readonly signal: CancelSignal;
 }

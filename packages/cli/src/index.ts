@@ -1,4 +1,4 @@
 export { loopbackPortIsFree, PortAllocator, type BrokerPorts } from './dev/ports.js';
 export { V8_THREADS } from './dev/node-process.js';
-export { ClassicBroker } from './migrate/classic-broker.js';
+export { RemotingBroker } from './migrate/remoting-broker.js';
 export { Migration } from './migrate/migration.js';

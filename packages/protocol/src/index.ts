@@ -261,7 +261,7 @@ export {
   type Standing,
   type TopicReader,
 } from './model/retirement.js';
-export { recordForClassic } from './stored/repack.js';
+export { recordForRemoting } from './stored/repack.js';
 export {
   responseCode,
   failureResponse,
@@ -270,7 +270,7 @@ export {
   unsupportedResponse,
 } from './remoting/codes.js';
 export {
-  classicMessage,
+  remotingMessage,
   decodeSendHeader,
   decodeSendParts,
   BORN_AT_PROPERTY,

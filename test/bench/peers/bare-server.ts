@@ -7,7 +7,7 @@ import { once } from 'node:events';
 import { openSync, readSync, writeSync } from 'node:fs';
 import { createServer, type Socket } from 'node:net';
 import {
-  classicMessage,
+  remotingMessage,
   decodeSendHeader,
   fieldsResponse,
   jsonResponse,
@@ -31,7 +31,7 @@ const OPAQUE_END = 17;
 function record(): Buffer {
   const part = { flag: 0, body: Buffer.alloc(1024), properties: new Map<string, string>() };
   const header = { sysFlag: 0, bornTimestampMs: 1, retries: 0 };
-  const message = classicMessage(part, header, '127.0.0.1:1', '');
+  const message = remotingMessage(part, header, '127.0.0.1:1', '');
   const prepared = prepareStoredMessage(message, BACKLOG.topic);
   const bytes = Buffer.alloc(prepared.sizeBytes);
   const place = { queueId: 0, queueOffset: 0, physicalOffset: 0, storeTimestampMs: 1 };

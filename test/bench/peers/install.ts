@@ -8,7 +8,7 @@ export const HOME = join(CHECKOUT, '.build', 'peers');
 const SOURCES = join(CHECKOUT, 'test', 'bench', 'peers', 'java');
 
 /** Classes in `java/`, and the version of their jars. Those of Kafka and RocketMQ have the server, too. */
-export const JARS = { Kafka: '4.4.0', Classic: '5.5.0', Nats: '2.21.1', Rabbit: '5.38.0' };
+export const JARS = { Kafka: '4.4.0', Remoting: '5.5.0', Nats: '2.21.1', Rabbit: '5.38.0' };
 export const NATS_VERSION = '2.15.3';
 export const RABBIT_VERSION = '4.2.5';
 
@@ -26,7 +26,7 @@ export function install(client: JavaClient): void {
   const goal = 'org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies';
   const wanted = [`-P${client}`, `-Dpeer.version=${JARS[client]}`, `-DoutputDirectory=${folder}`];
   run('mvn', '-q', '-B', '-f', SOURCES, goal, ...wanted);
-  const names = ['Load', client, ...(client === 'Classic' ? ['Pulls'] : [])];
+  const names = ['Load', client, ...(client === 'Remoting' ? ['Pulls'] : [])];
   const sources = names.map((name) => join(SOURCES, `${name}.java`));
   run('javac', '-proc:none', '-cp', classPath(client), '-d', folder, ...sources);
   if (client === 'Nats' && !existsSync(join(HOME, 'nats-server')))

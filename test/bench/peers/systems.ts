@@ -133,7 +133,7 @@ export async function rocketMq(
 ): Promise<void> {
   await launch(
     'namesrv',
-    java('Classic', 'org.apache.rocketmq.namesrv.NamesrvStartup'),
+    java('Remoting', 'org.apache.rocketmq.namesrv.NamesrvStartup'),
     /boot success/,
   );
   for (const [id, settings] of brokers.entries()) {
@@ -149,7 +149,7 @@ export async function rocketMq(
     });
     await launch(
       name,
-      java('Classic', ...jvmFlags, 'org.apache.rocketmq.broker.BrokerStartup', '-c', file),
+      java('Remoting', ...jvmFlags, 'org.apache.rocketmq.broker.BrokerStartup', '-c', file),
       /boot success/,
     );
   }
@@ -168,14 +168,14 @@ export const SYSTEMS: Readonly<Record<string, System>> = {
   },
   'raftmq-classic': {
     title: 'RaftMQ, classic client',
-    client: 'Classic',
+    client: 'Remoting',
     address: `${HOST}:9876`,
     reads: ['pull'],
     start: raftMq,
   },
   rocketmq: {
-    title: `Apache RocketMQ ${JARS.Classic}`,
-    client: 'Classic',
+    title: `Apache RocketMQ ${JARS.Remoting}`,
+    client: 'Remoting',
     address: `${HOST}:9876`,
     reads: ['pull'],
     start: () => rocketMq(SYNC_GROUP),

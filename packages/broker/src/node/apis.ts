@@ -21,7 +21,7 @@ import { type BrokerSettings } from '../config/settings.js';
 import { ClientQuestions } from '../cluster/clients/client-questions.js';
 import { ClientRegistry } from '../cluster/clients/client-registry.js';
 import { SubscriptionWatch } from '../cluster/clients/subscription-watch.js';
-import { ClassicFinder } from '../cluster/clients/remoting-finder.js';
+import { RemotingFinder } from '../cluster/clients/remoting-finder.js';
 
 export interface ApisOptions {
   readonly settings: BrokerSettings;
@@ -41,7 +41,7 @@ export interface Apis extends ApiServices {
   readonly peers: PeerCalls;
   readonly leaderWatch: LeaderWatch;
   readonly disk: DiskWatermark;
-  readonly classic: ClassicFinder;
+  readonly remoting: RemotingFinder;
   readonly channel: (address: string) => RpcChannel;
   /** null without NameServers. */
   readonly nameservers: NameserverClient | null;
@@ -123,7 +123,7 @@ export function openApis(options: ApisOptions): Apis {
     directory,
     producers: new ProducerFinder(registry, peers),
     members: new MemberFinder(registry, questions, peers),
-    classic: new ClassicFinder(peers),
+    remoting: new RemotingFinder(peers),
     questions,
     lostClients,
     topicSpread: new TopicSpread({

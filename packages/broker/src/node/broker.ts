@@ -223,7 +223,7 @@ export class Broker {
       draining: () => this.#draining,
     });
     this.#services = services;
-    this.#messaging.transactions.connect(services.classic.producersWith(services.producers));
+    this.#messaging.transactions.connect(services.remoting.producersWith(services.producers));
     const metadataSync = openMetadataSync({
       settings,
       addresses: this.#addresses,

@@ -41,7 +41,7 @@ import { MessageTraces } from '../leader/query/message-trace.js';
 import { type MetadataSync } from '../cluster/metadata/metadata-sync.js';
 import { type Replica } from './replica.js';
 import { type BrokerSettings } from '../config/settings.js';
-import { QueueOwners } from '../cluster/clients/orderly-lock-table.js';
+import { OrderlyLockTable } from '../cluster/clients/orderly-lock-table.js';
 import { RemotingApi } from '../api/remoting/remoting-api.js';
 
 /** Part of the clean stop that open calls get to finish. */
@@ -175,8 +175,8 @@ export class Servers {
 
   #remotingApi(api: Apis, admin: AdminSource): RemotingApi {
     const { shares } = this.#parts.messaging;
-    api.classic.here.watchSharing((group, isSharing) => shares.setClassic(group, isSharing));
-    shares.watch((group) => api.classic.here.notify(group));
+    api.remoting.here.watchSharing((group, isSharing) => shares.setRemoting(group, isSharing));
+    shares.watch((group) => api.remoting.here.notify(group));
     return new RemotingApi({
       ...api,
       admin,
@@ -185,7 +185,7 @@ export class Servers {
       settings: this.#parts.settings,
       messaging: this.#parts.messaging,
       stored: this.#querySource().messages,
-      owners: new QueueOwners(this.#parts.clock, api.peers, shares),
+      owners: new OrderlyLockTable(this.#parts.clock, api.peers, shares),
       storeHost: this.#parts.addresses.storeHost,
       delayLevelsMs: parseDelayLevels(this.#parts.settings.messageDelayLevel),
       hint: () => this.#hint(),

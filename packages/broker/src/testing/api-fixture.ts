@@ -227,7 +227,7 @@ export class ApiFixture {
       messaging,
       forwarder: this.forwarder,
       directory: this.directory,
-      classic: { members: () => Promise.resolve([]) },
+      remoting: { members: () => Promise.resolve([]) },
       topicSpread: { create: options.spread ?? (async () => []) },
       registry: this.registry,
       subscriptions: this.subscriptions,

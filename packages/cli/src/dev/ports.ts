@@ -17,7 +17,7 @@ type PortProbe = (port: number) => Promise<boolean>;
 const REMOTING_BASE = 10_911;
 const RAFT_BASE = 10_912;
 /** Remoting and Raft share a neighbourhood, so blocks keep a distance there. */
-const CLASSIC_STRIDE = 10;
+const REMOTING_STRIDE = 10;
 const METRICS_BASE = 5_557;
 const BLOCKS_MAX = 500;
 /** "Any" ports come from below the range that the kernel hands to outgoing connections. */
@@ -53,8 +53,8 @@ export class PortAllocator {
     for (let block = 0; block < BLOCKS_MAX; block++) {
       const ports = {
         grpc: grpcBase + block,
-        remoting: REMOTING_BASE + block * CLASSIC_STRIDE,
-        raft: RAFT_BASE + block * CLASSIC_STRIDE,
+        remoting: REMOTING_BASE + block * REMOTING_STRIDE,
+        raft: RAFT_BASE + block * REMOTING_STRIDE,
         metrics: METRICS_BASE + block,
       };
       if (await this.#take([ports.grpc, ...withVipPort(ports.remoting), ports.raft, ports.metrics]))

@@ -1,5 +1,5 @@
 import { checkGroupName, checkTopicName, groupOfGroupTopic } from '@raftmq/protocol';
-import { type ClassicBroker } from './classic-broker.js';
+import { type RemotingBroker } from './remoting-broker.js';
 
 export interface TopicEntry {
   readonly topicName: string;
@@ -26,7 +26,7 @@ export interface Catalogue {
 const SYSTEM_NAME = /^(RMQ_SYS_|rmq_sys_|(CID_)?DefaultHeartBeatSyncerTopic$|SCHEDULE_CONSUMER$)/;
 const RESERVED_LENGTH_MAX = 64;
 
-export async function readCatalogue(broker: ClassicBroker): Promise<Catalogue> {
+export async function readCatalogue(broker: RemotingBroker): Promise<Catalogue> {
   // Topics first: the group of a retry topic is known then.
   const { topicConfigTable } = await broker.json<{ topicConfigTable: Record<string, TopicEntry> }>(
     'GET_ALL_TOPIC_CONFIG',

@@ -9,7 +9,7 @@ import {
   type SendPart,
   type StoredMessage,
 } from '@raftmq/protocol';
-import { type ClassicBroker } from './classic-broker.js';
+import { type RemotingBroker } from './remoting-broker.js';
 
 /** The user property of a copy: `offset/topic/message id` of its original. */
 const MIGRATED_PROPERTY = 'raftmq-migrated';
@@ -36,7 +36,7 @@ export function originalOffset(message: StoredMessage): number | null {
 
 /** Stores messages of one queue in the same queue of `to`. When it fails, what is stored has no gap: one send at a time. */
 export async function sendCopies(
-  to: ClassicBroker,
+  to: RemotingBroker,
   messages: readonly StoredMessage[],
 ): Promise<void> {
   for (const batch of batchesOf(messages)) {

@@ -2,7 +2,7 @@ import { errorText, isMqError, MqError } from '@raftmq/base';
 import { checkGroupName, checkTopicName, groupOfGroupTopic } from '@raftmq/protocol';
 import { RemotingClient } from '@raftmq/rpc';
 import { queuesOf, readCatalogue, typeOf, type Catalogue, type TopicEntry } from './catalogue.js';
-import { ClassicBroker, type Queue } from './classic-broker.js';
+import { RemotingBroker, type Queue } from './remoting-broker.js';
 import { QueueCopy, type Pair } from './queue-copy.js';
 import { hasMembers, unfinishedAt } from './unfinished.js';
 
@@ -63,8 +63,8 @@ export class Migration {
 
   /** Equal names also show an old broker that is down, which its NameServers forget. */
   async #pairs(): Promise<Pair[]> {
-    const from = await ClassicBroker.find(this.#client, this.#options.from);
-    const to = await ClassicBroker.find(this.#client, this.#options.to);
+    const from = await RemotingBroker.find(this.#client, this.#options.from);
+    const to = await RemotingBroker.find(this.#client, this.#options.to);
     const [old, fresh] = [from, to].map((all) => all.map(({ name }) => name).join(', ') || 'none');
     if (old !== fresh || from.length === 0)
       throw new MqError(
@@ -136,7 +136,7 @@ export class Migration {
     await Promise.all(Array.from({ length: QUEUES_AT_ONCE }, work));
   }
 
-  #copyOf({ name }: ClassicBroker, queue: Queue): QueueCopy {
+  #copyOf({ name }: RemotingBroker, queue: Queue): QueueCopy {
     const key = `${name}/${queue.topic}/${queue.queueId}`;
     if (!this.#copies.has(key)) this.#copies.set(key, new QueueCopy(queue));
     return this.#copies.get(key)!;
@@ -156,7 +156,7 @@ function needLegal(name: string, check: (name: string) => void): void {
 }
 
 async function makeTopic(
-  to: ClassicBroker,
+  to: RemotingBroker,
   entry: TopicEntry,
   queues: number,
   made: TopicEntry | undefined,

@@ -1,5 +1,5 @@
 import { MqError } from '@raftmq/base';
-import { type ClassicBroker, type Queue } from './classic-broker.js';
+import { type RemotingBroker, type Queue } from './remoting-broker.js';
 import { originalOffset, sendCopies } from './copies.js';
 
 const READ_MESSAGES_MAX = 512;
@@ -8,8 +8,8 @@ const READS_A_TURN = 32;
 
 /** A broker group of the old cluster, and its namesake in the new one. */
 export interface Pair {
-  readonly from: ClassicBroker;
-  readonly to: ClassicBroker;
+  readonly from: RemotingBroker;
+  readonly to: RemotingBroker;
 }
 
 /**
@@ -78,7 +78,7 @@ export class QueueCopy {
   }
 
   /** A binary search: offsets differ by what retention took from the old queue. */
-  async #firstCopyFrom(to: ClassicBroker, oldOffset: number): Promise<number> {
+  async #firstCopyFrom(to: RemotingBroker, oldOffset: number): Promise<number> {
     let [low, high] = await this.#range(to);
     while (low < high) {
       const middle = Math.floor((low + high) / 2);
@@ -88,14 +88,14 @@ export class QueueCopy {
     return low;
   }
 
-  #range(to: ClassicBroker): Promise<[number, number]> {
+  #range(to: RemotingBroker): Promise<[number, number]> {
     return Promise.all([
       to.offset('GET_MIN_OFFSET', this.#queue),
       to.offset('GET_MAX_OFFSET', this.#queue),
     ]);
   }
 
-  async #originalOf(to: ClassicBroker, offset: number): Promise<number> {
+  async #originalOf(to: RemotingBroker, offset: number): Promise<number> {
     const [copy] = (await to.read(this.#queue, offset, 1)).messages;
     if (copy === undefined)
       throw new MqError(
@@ -108,7 +108,7 @@ export class QueueCopy {
     return original;
   }
 
-  #mismatch({ name }: ClassicBroker, what: string): MqError {
+  #mismatch({ name }: RemotingBroker, what: string): MqError {
     const { topic, queueId } = this.#queue;
     return new MqError(
       'PRECONDITION_FAILED',

@@ -1,6 +1,6 @@
 import { responseCode, retryTopic } from '@raftmq/protocol';
 import { queuesOf, type Catalogue } from './catalogue.js';
-import { type ClassicBroker, type Queue } from './classic-broker.js';
+import { type RemotingBroker, type Queue } from './remoting-broker.js';
 
 const LEVELS_TOPIC = 'SCHEDULE_TOPIC_XXXX';
 const HALVES = { topic: 'RMQ_SYS_TRANS_HALF_TOPIC', queueId: 0 };
@@ -11,7 +11,7 @@ const HALVES_GROUP = 'CID_RMQ_SYS_TRANS';
  * @param isWanted false for a topic or a group that stays behind
  */
 export async function unfinishedAt(
-  broker: ClassicBroker,
+  broker: RemotingBroker,
   catalogue: Catalogue,
   isWanted: (name: string) => boolean,
 ): Promise<string[]> {
@@ -43,7 +43,7 @@ export async function unfinishedAt(
 }
 
 /** Whether a member of the group is connected to the broker itself; those behind a proxy are not seen. */
-export async function hasMembers(broker: ClassicBroker, consumerGroup: string): Promise<boolean> {
+export async function hasMembers(broker: RemotingBroker, consumerGroup: string): Promise<boolean> {
   const { code, body } = await broker.call(
     'GET_CONSUMER_CONNECTION_LIST',
     { consumerGroup },
@@ -54,7 +54,7 @@ export async function hasMembers(broker: ClassicBroker, consumerGroup: string): 
 
 /** They lie in `%RETRY%group_topic` or `%RETRY%group+topic`, for which RaftMQ has no use. */
 async function popRetries(
-  broker: ClassicBroker,
+  broker: RemotingBroker,
   { allTopics, topics, groups }: Catalogue,
   isWanted: (name: string) => boolean,
 ): Promise<number> {
@@ -71,10 +71,10 @@ async function popRetries(
   return count;
 }
 
-async function backlogOf(broker: ClassicBroker, group: string, queue: Queue): Promise<number> {
+async function backlogOf(broker: RemotingBroker, group: string, queue: Queue): Promise<number> {
   return countFrom(broker, queue, (await broker.committedOffset(group, queue)) ?? 0);
 }
 
-async function countFrom(broker: ClassicBroker, queue: Queue, offset: number): Promise<number> {
+async function countFrom(broker: RemotingBroker, queue: Queue, offset: number): Promise<number> {
   return Math.max(0, (await broker.offset('GET_MAX_OFFSET', queue)) - offset);
 }

@@ -111,8 +111,8 @@ describe('ReceiveMessageResponse, message part', () => {
 
   test('gives keys with spaces back as a list, and splits those of classic producers', () => {
     expect(deliver({ ...sent, keys: ['a b', ' c ', 'd'] })['keys']).toEqual(['a b', ' c ', 'd']);
-    const classic = deliver({ ...sent, keys: [] }, { brokerProperties: ['KEYS', ' x  y '] });
-    expect(classic['keys']).toEqual(['x', 'y']);
+    const remoting = deliver({ ...sent, keys: [] }, { brokerProperties: ['KEYS', ' x  y '] });
+    expect(remoting['keys']).toEqual(['x', 'y']);
   });
 
   test('the message group is delivered twice: as a field and as a property', () => {

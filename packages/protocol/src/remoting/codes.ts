@@ -137,6 +137,6 @@ export function failureResponse({ code, message }: MqError): FrameContent {
 
 /** The answer to a request that this server does not know. @param directions what it is, and where the others are */
 export function unsupportedResponse(code: number, hint: string): FrameContent {
-  const remark = `request type ${code} not supported; docs/classic.md lists what is. ${hint}`;
+  const remark = `request type ${code} not supported; docs/remoting.md lists what is. ${hint}`;
   return { code: responseCode.REQUEST_CODE_NOT_SUPPORTED, remark };
 }

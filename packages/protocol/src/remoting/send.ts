@@ -142,7 +142,7 @@ const NOT_PASSED_ON: ReadonlySet<string> = new Set([
  * @param seed of the id for a message without one: the same at each try of a request, and for nothing else
  * @throws MqError ILLEGAL_MESSAGE_ID
  */
-export function classicMessage(
+export function remotingMessage(
   { flag, body, properties }: SendPart,
   header: Pick<SendHeader, 'sysFlag' | 'bornTimestampMs' | 'retries'>,
   bornHost: string,

@@ -1,6 +1,6 @@
 import { gunzipSync, deflateSync, gzipSync } from 'node:zlib';
 import { expect, test } from '@jest/globals';
-import { bodyForGrpc, recordForClassic } from './repack.js';
+import { bodyForGrpc, recordForRemoting } from './repack.js';
 import { encodeStoredMessage } from './stored-copy.js';
 import { decodeStoredMessage } from './stored-fields.js';
 import { UNKNOWN_HOST } from './stored-host.js';
@@ -27,14 +27,14 @@ test('each protocol gets a body packed as it can read it', () => {
   expect(
     gunzipSync(bodyForGrpc(packed(deflateSync('hello'), sysFlag.PACKING_ZLIB))).toString(),
   ).toBe('hello');
-  expect(recordForClassic(packed(gzipSync('hello'), 0))).toEqual(
+  expect(recordForRemoting(packed(gzipSync('hello'), 0))).toEqual(
     packed(deflateSync('hello'), sysFlag.PACKING_ZLIB),
   );
 });
 
 test('what cannot be unpacked reaches classic consumers as plain bytes', () => {
   const body = Buffer.from('no gzip');
-  expect(decodeStoredMessage(recordForClassic(packed(body, 0)))).toMatchObject({
+  expect(decodeStoredMessage(recordForRemoting(packed(body, 0)))).toMatchObject({
     body,
     gzip: false,
     tag: 't',

@@ -42,7 +42,7 @@ export function bodyForGrpc(record: Buffer): Buffer {
 }
 
 /** A record for classic consumers: itself, unless its body was packed with gzip. */
-export function recordForClassic(record: Buffer): Buffer {
+export function recordForRemoting(record: Buffer): Buffer {
   const flags = storedSysFlag(record);
   if ((flags & PACKING_BITS) !== sysFlag.COMPRESSED) return record;
   let body = storedBody(record);

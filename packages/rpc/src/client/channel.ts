@@ -1,7 +1,7 @@
 import { connect as connectPlain, isIP, type OnReadOpts, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { errorText, MqError, type CancelSignal } from '@raftmq/base';
-import { ResponseStream } from './answer-stream.js';
+import { ResponseStream } from './response-stream.js';
 import { type RpcStream, type StreamListener } from '../call.js';
 import { channelHost } from './channel-host.js';
 import { type ClientCall } from './client-call.js';

@@ -1,7 +1,7 @@
 import { type CancelSignal } from '@raftmq/base';
 import { type StreamListener } from '../call.js';
 import { isImpossible, RpcError, rpcStatus, rpcStatusName, type RpcStatus } from '../status.js';
-import { responseHead, readResponseHead, statusOfHttp } from './answer-head.js';
+import { responseHead, readResponseHead, statusOfHttp } from './response-head.js';
 import { type FrameBatch } from '../http2/frames/frame-batch.js';
 import { GrpcStream, type StreamOwner } from '../http2/grpc-stream.js';
 import { type HeaderField } from '../http2/hpack/header-field.js';

@@ -3,7 +3,7 @@ import { createPrng, type Prng } from '@raftmq/base';
 import { RpcChannel } from './channel.js';
 import { channelHost } from './channel-host.js';
 import { isRpcError } from '../status.js';
-import { RESPONSE_OK, RESPONSE_START, failedResponse, failedTrailers } from '../server/answer-blocks.js';
+import { RESPONSE_OK, RESPONSE_START, failedResponse, failedTrailers } from '../server/response-blocks.js';
 import { type Connection } from '../http2/connection.js';
 import { goAwayFrame } from '../http2/frames/control-frames.js';
 import { literalField } from '../http2/hpack/encoder.js';

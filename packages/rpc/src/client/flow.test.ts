@@ -2,7 +2,7 @@ import { setMaxListeners } from 'node:events';
 import { afterEach, expect, test } from '@jest/globals';
 import { failureOf } from '../testing/failure-of.js';
 import { Opened, rawCall } from '../testing/raw-channel.js';
-import { RESPONSE_START } from '../server/answer-blocks.js';
+import { RESPONSE_START } from '../server/response-blocks.js';
 import { goAwayFrame } from '../http2/frames/control-frames.js';
 import { frameFlag, frameType, setting, STREAM_ID_MAX } from '../http2/frames/protocol.js';
 import { settingsFrame } from '../http2/frames/settings.js';

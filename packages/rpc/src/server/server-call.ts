@@ -1,13 +1,13 @@
 import { Cancellation, type CancelSignal } from '@raftmq/base';
 import { type ResponseWatch, type CallContext, type RawMethod, type RawMethodOf } from '../call.js';
 import { isImpossible, RpcError, rpcStatus, type RpcStatus } from '../status.js';
-import { RESPONSE_OK, RESPONSE_START, CLOGGED, failedResponse, failedTrailers } from './answer-blocks.js';
+import { RESPONSE_OK, RESPONSE_START, CLOGGED, failedResponse, failedTrailers } from './response-blocks.js';
 import { type FrameBatch } from '../http2/frames/frame-batch.js';
 import { GrpcStream, type StreamOwner } from '../http2/grpc-stream.js';
 import { fieldKind, type HeaderField } from '../http2/hpack/header-field.js';
 import { type MessageEncoding } from '../http2/message-encoding.js';
 import { type ErrorCodeName, frameFlag } from '../http2/frames/protocol.js';
-import { type UnconfirmedResponses } from './unheard-answers.js';
+import { type UnconfirmedResponses } from './unconfirmed-responses.js';
 
 const NO_HEADERS: Readonly<Record<string, string>> = Object.freeze({});
 

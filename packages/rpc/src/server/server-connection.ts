@@ -1,7 +1,7 @@
 import { type Socket } from 'node:net';
 import { type RawMethod } from '../call.js';
 import { rpcStatus } from '../status.js';
-import { CLOGGED, failedResponse, refusals } from './answer-blocks.js';
+import { CLOGGED, failedResponse, refusals } from './response-blocks.js';
 import { Connection, type ConnectionHost } from '../http2/connection.js';
 import {
   goAwayFrame,
@@ -28,7 +28,7 @@ import {
   STREAM_ID_MAX,
 } from '../http2/frames/protocol.js';
 import { ServerCall, type ServerCallOwner, type ServerHandlers } from './server-call.js';
-import { UnconfirmedResponses } from './unheard-answers.js';
+import { UnconfirmedResponses } from './unconfirmed-responses.js';
 
 const NO_PREFACE = Buffer.alloc(0);
 const DRAIN_PING = Buffer.from('raftmq-d', 'latin1');

@@ -14,16 +14,16 @@ const opened = new Opened();
 afterEach(() => opened.close());
 
 /** A frame of the classic protocol; `compact` as its binary header has it. */
-function classicFrame(header: Buffer, compact: boolean): Buffer {
+function remotingFrame(header: Buffer, compact: boolean): Buffer {
   const prefix = Buffer.alloc(8);
   prefix.writeUInt32BE(4 + header.length, 0);
   prefix.writeUInt32BE(header.length, 4);
   prefix[4] = compact ? 1 : 0;
   return Buffer.concat([prefix, header]);
 }
-const inJson = classicFrame(Buffer.from('{"code":105,"opaque":-7,"flag":0}'), false);
+const inJson = remotingFrame(Buffer.from('{"code":105,"opaque":-7,"flag":0}'), false);
 // Code 105, language 7, version 479, opaque -7, flag 0, no remark, no fields.
-const inBytes = classicFrame(
+const inBytes = remotingFrame(
   Buffer.from('00690701dffffffff9000000000000000000000000', 'hex'),
   true,
 );

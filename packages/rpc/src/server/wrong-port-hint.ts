@@ -7,8 +7,8 @@ const HTTP1_WORD_MAX = 8;
  * The classic protocol of RocketMQ: size of what follows (4), kind of header (1), its size (3), header, body. The header
  * is JSON or binary, and has the number that the answer must repeat, `opaque`.
  */
-const CLASSIC_PREFIX_BYTES = 8;
-const CLASSIC_HEADER_BYTES_MAX = 4096;
+const REMOTING_PREFIX_BYTES = 8;
+const REMOTING_HEADER_BYTES_MAX = 4096;
 const JSON_HEADER = 0;
 const BINARY_HEADER = 1;
 const BINARY_OPAQUE_AT = 5;
@@ -24,7 +24,7 @@ export function wrongPortResponse(seen: Buffer, hint: string): Buffer | 'partial
   const word = seen.toString('latin1', 0, HTTP1_WORD_MAX);
   if (HTTP1.test(word)) return http1Response(hint);
   if (/^[A-Z]+$/.test(word) && word.length < HTTP1_WORD_MAX) return 'partial';
-  return classicResponse(seen, hint);
+  return remotingResponse(seen, hint);
 }
 
 function http1Response(hint: string): Buffer {
@@ -38,16 +38,16 @@ function http1Response(hint: string): Buffer {
   return Buffer.concat([Buffer.from(`${head.join('\r\n')}\r\n\r\n`), body]);
 }
 
-function classicResponse(seen: Buffer, hint: string): Buffer | 'partial' | null {
+function remotingResponse(seen: Buffer, hint: string): Buffer | 'partial' | null {
   // All sizes are far below 16 MiB, so the first byte alone tells it from text.
   if (seen[0] !== 0) return null;
-  if (seen.length < CLASSIC_PREFIX_BYTES) return 'partial';
+  if (seen.length < REMOTING_PREFIX_BYTES) return 'partial';
   const kind = seen[4];
   const headerBytes = seen.readUIntBE(5, 3);
-  const fits = headerBytes + 4 <= seen.readUInt32BE(0) && headerBytes <= CLASSIC_HEADER_BYTES_MAX;
+  const fits = headerBytes + 4 <= seen.readUInt32BE(0) && headerBytes <= REMOTING_HEADER_BYTES_MAX;
   if (!fits || (kind !== JSON_HEADER && kind !== BINARY_HEADER)) return null;
-  if (seen.length < CLASSIC_PREFIX_BYTES + headerBytes) return 'partial';
-  const header = seen.subarray(CLASSIC_PREFIX_BYTES, CLASSIC_PREFIX_BYTES + headerBytes);
+  if (seen.length < REMOTING_PREFIX_BYTES + headerBytes) return 'partial';
+  const header = seen.subarray(REMOTING_PREFIX_BYTES, REMOTING_PREFIX_BYTES + headerBytes);
   const opaque = kind === JSON_HEADER ? opaqueInJson(header) : opaqueInBinary(header);
   if (opaque === null) return null;
   const response = Buffer.from(
@@ -61,7 +61,7 @@ function classicResponse(seen: Buffer, hint: string): Buffer | 'partial' | null 
       version: 0,
     }),
   );
-  const prefix = Buffer.alloc(CLASSIC_PREFIX_BYTES);
+  const prefix = Buffer.alloc(REMOTING_PREFIX_BYTES);
   prefix.writeUInt32BE(4 + response.length, 0);
   prefix.writeUInt32BE(response.length, 4);
   return Buffer.concat([prefix, response]);

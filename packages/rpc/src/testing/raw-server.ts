@@ -1,5 +1,5 @@
 import { createServer, type AddressInfo, type Server } from 'node:net';
-import { RESPONSE_OK, RESPONSE_START } from '../server/answer-blocks.js';
+import { RESPONSE_OK, RESPONSE_START } from '../server/response-blocks.js';
 import { frameFlag, frameType, PREFACE } from '../http2/frames/protocol.js';
 import { settingsFrame } from '../http2/frames/settings.js';
 import { grpcMessage, rawFrame, RawPeer, type ReceivedFrame } from './raw-peer.js';

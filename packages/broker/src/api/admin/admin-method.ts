@@ -5,7 +5,7 @@ import { loadService, RpcError, type ProtoMethod, type RawMethod } from '@raftmq
 import { apiCall, requireOwnGroup, type ApiCall } from '../../cluster/forwarding/api-call.js';
 import { reportUnexpected, type ApiServices } from '../common/services.js';
 import { countCall } from '../common/api-probe.js';
-import { writeLongResponse } from './long-answer.js';
+import { writeLongResponse } from './long-response.js';
 import { ADMIN_NEEDS, type AdminMethod, type Names } from './permissions.js';
 
 const SERVICE = 'raftmq.admin.v1.Admin';

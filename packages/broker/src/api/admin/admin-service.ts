@@ -95,7 +95,7 @@ export function adminMethods(services: ApiServices, source: AdminSource): readon
         checkGroupName(name);
         if (messaging.metadata.group(name) === null) throw noGroup(name);
         needNoMembers(name, await services.members.find(name));
-        needNoMembers(name, await services.classic.members(name));
+        needNoMembers(name, await services.remoting.members(name));
         if (!dryRun) await messaging.metadata.deleteGroup(name);
       },
     ),

@@ -16,7 +16,7 @@ import { type ClientQuestions } from '../../cluster/clients/client-questions.js'
 import { type ClientRegistry } from '../../cluster/clients/client-registry.js';
 import { type SubscriptionWatch } from '../../cluster/clients/subscription-watch.js';
 import { type ApiCall } from '../../cluster/forwarding/api-call.js';
-import { type ClassicFinder } from '../../cluster/clients/remoting-finder.js';
+import { type RemotingFinder } from '../../cluster/clients/remoting-finder.js';
 
 /** Everything that handlers work with. Made once by the wiring. */
 export interface ApiServices {
@@ -48,7 +48,7 @@ export interface ApiServices {
   /** The same for members of consumer groups. */
   readonly members: MemberLink;
   /** The same for those that speak the classic protocol. */
-  readonly classic: Pick<ClassicFinder, 'members'>;
+  readonly remoting: Pick<RemotingFinder, 'members'>;
   /** What clients that are connected here are asked. */
   readonly questions: ClientQuestions;
   /** Those whose connections to a replica of this group went silent and broke. */

@@ -20,7 +20,7 @@ import {
 } from '@raftmq/protocol';
 import { type RawMethod, type StreamWriter } from '@raftmq/rpc';
 import { READABLE, type DeliveredMessage } from '../../messaging.js';
-import { UndeliveredReturns, PassingWriter } from './answer-returns.js';
+import { UndeliveredReturns, PassingWriter } from './undelivered-returns.js';
 import { digestFor, type ApiCall } from '../../cluster/forwarding/api-call.js';
 import { isNotAvailable } from '../../cluster/forwarding/forwarder.js';
 import { groupWithTopic } from '../common/find-topic.js';

@@ -13,13 +13,13 @@ import {
   type FrameContent,
   type RemotingConnection,
 } from '@raftmq/rpc';
-import { type ClassicFinder } from '../../cluster/clients/remoting-finder.js';
-import { type QueueOwners } from '../../cluster/clients/orderly-lock-table.js';
+import { type RemotingFinder } from '../../cluster/clients/remoting-finder.js';
+import { type OrderlyLockTable } from '../../cluster/clients/orderly-lock-table.js';
 import { type LiveSettings } from '../../config/live-settings.js';
 import { type BrokerSettings } from '../../config/settings.js';
 import { type MessagingService } from '../../leader/messaging-service.js';
 import { type MessageQueries } from '../../leader/query/message-queries.js';
-import { classicSender } from '../../leader/transactions/producers.js';
+import { remotingSender } from '../../leader/transactions/producers.js';
 import { type GroupQueue } from '../../messaging.js';
 import { type AdminSource } from '../admin/admin-source.js';
 import { createOnDemand } from '../common/find-topic.js';
@@ -35,8 +35,8 @@ export interface RemotingServices extends ApiServices {
     Readonly<Record<'usedPercent' | 'freeBytes' | 'totalBytes', number>>;
   readonly startedAtMs: number;
   readonly stored: MessageQueries;
-  readonly classic: ClassicFinder;
-  readonly owners: QueueOwners;
+  readonly remoting: RemotingFinder;
+  readonly owners: OrderlyLockTable;
   /** As in the messages that this replica stores. */
   readonly storeHost: StoredHost;
   /** Level n is at n - 1. */
@@ -86,7 +86,7 @@ export type Methods = { readonly [Name in keyof typeof requestCode]?: Method };
 
 /** The client id that messages of this request are stored with: the same when it is passed on once more, and never else. */
 export function senderOf({ peer, request }: Call, producerGroup = ''): string {
-  return classicSender(producerGroup, `${peer}#${request.opaque}`);
+  return remotingSender(producerGroup, `${peer}#${request.opaque}`);
 }
 
 /** Offsets and positions mean something else at another broker group. @throws MqError BAD_REQUEST */

@@ -9,9 +9,9 @@ import { openGroupTopic, type Call, type Methods, type RemotingServices } from '
 export const clientMethods: Methods = {
   HEART_BEAT: { here: heartbeat },
   UNREGISTER_CLIENT: {
-    here({ classic, subscriptions }, { fields, peer }) {
+    here({ remoting, subscriptions }, { fields, peer }) {
       const group = fields.text('consumerGroup', '');
-      classic.here.unregister(peer, fields.text('producerGroup', ''), group);
+      remoting.here.unregister(peer, fields.text('producerGroup', ''), group);
       subscriptions.gone(peer, group);
       return SUCCESS;
     },
@@ -49,10 +49,10 @@ export const clientMethods: Methods = {
  * topics. Stand-ins are sorted behind real ids, so the one queue of the retry topic stays with a classic member.
  */
 export async function memberIds(
-  { classic, messaging }: RemotingServices,
+  { remoting, messaging }: RemotingServices,
   group: string,
 ): Promise<string[]> {
-  const members = await classic.members(group);
+  const members = await remoting.members(group);
   const topics = new Set(members.flatMap((one) => one.subscriptions.map(({ topic }) => topic)));
   topics.delete(retryTopic(group));
   const length = messaging.shares.receivers(group, [...topics]);
@@ -77,7 +77,7 @@ async function heartbeat(
   };
   const consumers = body.objects('consumerDataSet').map(membershipOf);
   const producers = body.objects('producerDataSet').map((one) => one.label('groupName'));
-  services.classic.here.heartbeat(connection, identity, { consumers, producers, sizeBytes });
+  services.remoting.here.heartbeat(connection, identity, { consumers, producers, sizeBytes });
   // Consumers send it to every replica. Tools find a group by its retry topic.
   for (const { group, messageModel } of services.messaging.role.writable ? consumers : []) {
     if (messageModel === 'BROADCASTING' || group === TOOLS_GROUP) continue;

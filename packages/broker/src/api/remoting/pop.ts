@@ -17,7 +17,7 @@ import { READABLE, type AckTarget } from '../../messaging.js';
 import { groupBehaviour } from '../common/services.js';
 import { consumedQueue, type Call, type Methods, type RemotingServices } from './call.js';
 import { memberIds } from './clients.js';
-import { classicFilter, handOut, pollingMs } from './pull.js';
+import { remotingFilter, handOut, pollingMs } from './pull.js';
 
 /** Of a POP_CK, the words that clients read; our receipt handle follows them. */
 const HANDLE_AT = 8;
@@ -109,9 +109,9 @@ async function pop(services: RemotingServices, call: Call): Promise<FrameContent
     autoRenew: false,
     clientId: call.peer,
     pollingMs: pollingMs(services, call, fields.integer('pollTime')),
-    filter: classicFilter(fields.text('expType', ''), fields.text('exp', '')),
+    filter: remotingFilter(fields.text('expType', ''), fields.text('exp', '')),
     attemptId: null,
-    isClassic: true,
+    isRemoting: true,
   });
   const popTime = services.clock.wallMs();
   const records = messages.flatMap(({ record, receiptHandle, deliveryAttempt }) => {

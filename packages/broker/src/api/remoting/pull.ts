@@ -5,7 +5,7 @@ import {
   fieldsResponse,
   filterType,
   parseMessageFilter,
-  recordForClassic,
+  recordForRemoting,
   storedBodySizeBytes,
   SUCCESS,
   TOOLS_GROUP,
@@ -48,14 +48,14 @@ export const pullMethods: Methods = {
   CHECK_CLIENT_CONFIG: {
     here(_, { request }) {
       const subscription = Values.ofJson(request.body).object('subscriptionData');
-      classicFilter(subscription.text('expressionType', ''), subscription.text('subString', ''));
+      remotingFilter(subscription.text('expressionType', ''), subscription.text('subString', ''));
       return SUCCESS;
     },
   },
 };
 
 /** @throws MqError ILLEGAL_FILTER_EXPRESSION */
-export function classicFilter(type: string, expression: string): MessageFilter {
+export function remotingFilter(type: string, expression: string): MessageFilter {
   return parseMessageFilter(type === 'SQL92' ? filterType.SQL : filterType.TAG, expression || '*');
 }
 
@@ -77,18 +77,18 @@ export function handOut(
     records.length,
     records.reduce((sum, record) => sum + storedBodySizeBytes(record), 0),
   );
-  return records.map(recordForClassic);
+  return records.map(recordForRemoting);
 }
 
 /** Most pulls mean the filter of their client's last heartbeat. An older one would pass over messages that it wants now. */
 function subscriptionOf(
-  { classic }: RemotingServices,
+  { remoting }: RemotingServices,
   { request, fields, peer }: Call,
 ): Frame['fields'] | Promise<Frame['fields']> | void {
   if ((fields.integer('sysFlag') & pullFlag.NAMES_FILTER) !== 0) return;
   const [group, topic, version] = [fields.group(), fields.topic(), fields.integer('subVersion', 0)];
   const fits = (one: Subscription): boolean => one.topic === topic && one.subVersion >= version;
-  const membership = classic.here.membership(peer, group);
+  const membership = remoting.here.membership(peer, group);
   const fieldsOf = (found: Subscription): Frame['fields'] => ({
     subscription: found.subString,
     expressionType: found.expressionType,
@@ -99,7 +99,7 @@ function subscriptionOf(
   // Clients compare tags once more. That of Go says TAG whatever it means.
   if (request.language === 'JAVA' && fields.text('expressionType', 'TAG') === 'TAG')
     return { subscription: '*' };
-  return classic.members(group).then((members) => {
+  return remoting.members(group).then((members) => {
     const known = members.flatMap((member) => member.subscriptions.filter(fits));
     const found = known.find(({ subVersion }) => subVersion === version) ?? known[0];
     if (found !== undefined) return fieldsOf(found);
@@ -118,7 +118,7 @@ async function pull(services: RemotingServices, call: Call): Promise<FrameConten
   const { group, topic } = queue;
   const flags = fields.integer('sysFlag');
   const offset = fields.integer('queueOffset');
-  const filter = classicFilter(fields.text('expressionType', ''), fields.text('subscription', ''));
+  const filter = remotingFilter(fields.text('expressionType', ''), fields.text('subscription', ''));
   if (group === TOOLS_GROUP && metadata.group(group) === null)
     await metadata.putGroup(groupBehaviour(services, group));
   if (fields.text('messageModel', '') === 'CLUSTERING')

@@ -79,17 +79,17 @@ export class RemotingApi {
 
   /** This door's part of `raftmq.peer.v1.Peer`. */
   peerHandlers(): ProtoHandlers {
-    const { classic, owners } = this.#services;
+    const { remoting, owners } = this.#services;
     return {
       AnswerFrame: {
         unary: ({ frame }: { frame: Buffer }, context) => this.#passedOn(frame, context),
       },
       FindClassicClients: {
-        unary: (search: ClientSearch) => ({ clients: classic.here.find(search) }),
+        unary: (search: ClientSearch) => ({ clients: remoting.here.find(search) }),
       },
       AskClassicClient: {
         async unary(question: FrameQuestion): Promise<object> {
-          const response = await classic.askHere(question);
+          const response = await remoting.askHere(question);
           return response === null ? {} : { frame: encodeFrame(response) };
         },
       },

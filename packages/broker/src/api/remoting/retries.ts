@@ -1,6 +1,6 @@
 import { MqError } from '@raftmq/base';
 import {
-  classicMessage,
+  remotingMessage,
   deadLetterProperty,
   deadLetterReason,
   deadLetterTopic,
@@ -10,7 +10,7 @@ import {
   groupOfGroupTopic,
   parseStoredHost,
   propertyName,
-  recordForClassic,
+  recordForRemoting,
   retryTopic,
   retryWaitMs,
   SUCCESS,
@@ -73,7 +73,7 @@ async function sendBack(services: RemotingServices, call: Call): Promise<FrameCo
   const topic = isDead ? deadLetterTopic(group) : retryTopic(group);
   await openGroupTopic(services, group, topic);
   const sender = senderOf(call);
-  const copy = classicMessage(
+  const copy = remotingMessage(
     { flag: failed.flag ?? 0, body: failed.body, properties },
     { ...failed, retries },
     failed.bornHost,
@@ -90,7 +90,7 @@ async function sendBack(services: RemotingServices, call: Call): Promise<FrameCo
 /** The message at a position of the log, as classic clients read it. @throws MqError MESSAGE_NOT_FOUND */
 export async function recordAt({ stored }: RemotingServices, position: number): Promise<Buffer> {
   const record = await stored.at(position);
-  if (record !== null) return recordForClassic(record);
+  if (record !== null) return recordForRemoting(record);
   throw new MqError(
     'MESSAGE_NOT_FOUND',
     `no message is at position ${position} of the log, or not any more`,

@@ -1,7 +1,7 @@
 import { MqError } from '@raftmq/base';
 import {
   responseCode,
-  classicMessage,
+  remotingMessage,
   decodeSendHeader,
   decodeSendParts,
   delayOfLevel,
@@ -52,7 +52,7 @@ export const sendMethods: Methods = {
 };
 
 function noteProducer(
-  { classic, clock }: RemotingServices,
+  { remoting, clock }: RemotingServices,
   { request }: Call,
   connection: RemotingConnection,
 ): void {
@@ -63,7 +63,7 @@ function noteProducer(
     REPLY_TO,
     '',
   );
-  classic.here.produces(
+  remoting.here.produces(
     connection,
     { clientId, language, version, seenAtMs: clock.wallMs() },
     decodeSendHeader(request).producerGroup,
@@ -139,7 +139,7 @@ function sentMessage(
   // The reply goes to a topic that is named after it.
   if (properties.has(REPLY_TO)) properties.set('CLUSTER', services.settings.cluster);
   const chosenQueueId = chosenQueueOf(header);
-  const message = Object.assign(classicMessage(part, header, peer, seed), { chosenQueueId });
+  const message = Object.assign(remotingMessage(part, header, peer, seed), { chosenQueueId });
   const wait = isHalf ? decisionWait(properties) : timeWait(services, header, properties);
   if (wait === null) return message;
   if (header.isBatch)
@@ -268,12 +268,12 @@ async function endTransaction(
 
 /** A reply goes to the client that waits for it, and is not stored. */
 async function reply(
-  { classic, clock, storeHost }: RemotingServices,
+  { remoting, clock, storeHost }: RemotingServices,
   { request, peer }: Call,
 ): Promise<FrameContent> {
   const header = decodeSendHeader(request);
   const name = parseProperties(header.properties).get(REPLY_TO);
-  const [client] = name === undefined ? [] : await classic.find({ kind: 'client', name });
+  const [client] = name === undefined ? [] : await remoting.find({ kind: 'client', name });
   const { producerGroup, topic, queueId, flag, properties } = header;
   const content = fieldsResponse({
     producerGroup,
@@ -295,7 +295,7 @@ async function reply(
     code: requestCode.PUSH_REPLY_MESSAGE_TO_CLIENT,
     body: request.body,
   });
-  const response = client === undefined ? null : await classic.ask(client, frame, REPLY_TIMEOUT_MS);
+  const response = client === undefined ? null : await remoting.ask(client, frame, REPLY_TIMEOUT_MS);
   if (response?.code !== responseCode.SUCCESS)
     throw new MqError(
       'PRECONDITION_FAILED',

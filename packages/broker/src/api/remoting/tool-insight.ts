@@ -4,16 +4,16 @@ import {
   decodeOffsetMessageId,
   fieldsResponse,
   jsonResponse,
-  recordForClassic,
+  recordForRemoting,
   SUCCESS,
 } from '@raftmq/protocol';
 import { encodeFrame, type FrameContent } from '@raftmq/rpc';
-import { type ClassicClient } from '../../cluster/clients/remoting-clients.js';
+import { type RemotingClientInfo } from '../../cluster/clients/remoting-clients.js';
 import { recordOf } from '../../leader/query/found-message.js';
 import { type ResetTarget } from '../../messaging.js';
 import { MINUTE } from '../common/traffic.js';
 import { type Call, type Methods, type RemotingServices } from './call.js';
-import { classicFilter } from './pull.js';
+import { remotingFilter } from './pull.js';
 import { recordAt } from './retries.js';
 import { namedTopic } from './tool-config.js';
 import { rateOf } from './tool-status.js';
@@ -152,7 +152,7 @@ async function queryMessages(
       });
   const body = messages
     .filter(({ state }) => state === 'VISIBLE')
-    .map((found) => recordForClassic(recordOf(found)));
+    .map((found) => recordForRemoting(recordOf(found)));
   if (body.length === 0)
     return {
       code: responseCode.QUERY_NOT_FOUND,
@@ -164,15 +164,15 @@ async function queryMessages(
   };
 }
 
-function connectionOf({ clientId, address, language, version }: ClassicClient): object {
+function connectionOf({ clientId, address, language, version }: RemotingClientInfo): object {
   return { clientId, clientAddr: address, language, version };
 }
 
 async function consumerConnections(
-  { classic }: RemotingServices,
+  { remoting }: RemotingServices,
   { fields }: Call,
 ): Promise<FrameContent> {
-  const members = await classic.members(fields.group());
+  const members = await remoting.members(fields.group());
   if (members.length === 0)
     return {
       code: responseCode.CONSUMER_NOT_ONLINE,
@@ -182,7 +182,7 @@ async function consumerConnections(
   const subscriptionTable = Object.fromEntries(
     subscriptions.map((one) => [
       one.topic,
-      { ...one, tagsSet: classicFilter(one.expressionType, one.subString).tags ?? [] },
+      { ...one, tagsSet: remotingFilter(one.expressionType, one.subString).tags ?? [] },
     ]),
   );
   return jsonResponse({
@@ -195,19 +195,19 @@ async function consumerConnections(
 }
 
 async function producerConnections(
-  { classic }: RemotingServices,
+  { remoting }: RemotingServices,
   { fields }: Call,
 ): Promise<FrameContent> {
   const name = fields.label('producerGroup');
-  const producers = await classic.find({ kind: 'producer', name });
+  const producers = await remoting.find({ kind: 'producer', name });
   if (producers.length === 0)
     throw new MqError('PRECONDITION_FAILED', `no producer of group ${name} is connected`);
   return jsonResponse({ connectionSet: producers.map(connectionOf) });
 }
 
-function allProducers({ classic }: RemotingServices): FrameContent {
+function allProducers({ remoting }: RemotingServices): FrameContent {
   const groups = new Map<string, object[]>();
-  for (const { group, clientId, address, language, version, seenAtMs } of classic.here.find({
+  for (const { group, clientId, address, language, version, seenAtMs } of remoting.here.find({
     kind: 'producer',
     name: '',
   })) {
@@ -225,18 +225,18 @@ function allProducers({ classic }: RemotingServices): FrameContent {
 
 /** Asks the member that the call names, and gives its answer as it is. */
 async function relay(
-  { classic }: RemotingServices,
+  { remoting }: RemotingServices,
   { fields }: Call,
   request: FrameContent,
 ): Promise<FrameContent> {
   const id = fields.label('clientId');
-  const member = (await classic.members(fields.group())).find(({ clientId }) => clientId === id);
+  const member = (await remoting.members(fields.group())).find(({ clientId }) => clientId === id);
   if (member === undefined)
     throw new MqError(
       'PRECONDITION_FAILED',
       `client ${id} of group ${fields.group()} is not connected`,
     );
-  const response = await classic.ask(member, encodeFrame(request), RELAY_TIMEOUT_MS);
+  const response = await remoting.ask(member, encodeFrame(request), RELAY_TIMEOUT_MS);
   return (
     response ?? {
       code: responseCode.CONSUME_MSG_TIMEOUT,

@@ -20,7 +20,7 @@ const NOTE_TIMEOUT_MS = 300;
  * Locks of orderly classic consumers. The leader decides, and tells the other replicas before it answers, so that the next
  * leader knows. They are not in the log: a replica that was away learns of them with their next renewal.
  */
-export class QueueOwners {
+export class OrderlyLockTable {
   readonly #clock: Clock;
   readonly #peers: Pick<PeerCalls, 'askOthers'>;
   readonly #shares: Pick<QueueShares, 'locked'>;

@@ -29,7 +29,7 @@ interface Identity {
 }
 
 /** A client as the member of one group; `raftmq.peer.v1.ClassicClient`. */
-export interface ClassicClient extends Identity, Membership {
+export interface RemotingClientInfo extends Identity, Membership {
   /** `host:port` of its connection. */
   readonly address: string;
 }
@@ -61,7 +61,7 @@ const NO_MEMBERSHIP = {
 };
 
 /** The classic clients of this replica. One is known for as long as its connection lasts, which ends when it is silent. */
-export class ClassicClients {
+export class RemotingClients {
   readonly #byAddress = new Map<string, Client>();
   readonly #members = new Map<string, Set<Client>>();
   #sizeBytes = 0;
@@ -122,13 +122,13 @@ export class ClassicClients {
     return this.#byAddress.get(address)?.connection;
   }
 
-  find({ kind, name }: ClientSearch): ClassicClient[] {
+  find({ kind, name }: ClientSearch): RemotingClientInfo[] {
     const clients =
       kind === 'consumer' && name !== ''
         ? (this.#members.get(name) ?? [])
         : this.#byAddress.values();
     return [...clients].flatMap(({ connection, identity, consumers, producers }) => {
-      const member = (group: string): ClassicClient => ({
+      const member = (group: string): RemotingClientInfo => ({
         ...identity,
         ...(kind === 'consumer' ? consumers.get(group)! : NO_MEMBERSHIP),
         group,

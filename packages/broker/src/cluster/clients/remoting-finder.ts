@@ -2,10 +2,10 @@ import { SUCCESS } from '@raftmq/protocol';
 import { decodeFrame, type FrameContent } from '@raftmq/rpc';
 import { producerGroupOf, type ProducerLink } from '../../leader/transactions/producers.js';
 import { type PeerCalls } from '../peers/peer-calls.js';
-import { ClassicClients, type ClassicClient, type ClientSearch } from './remoting-clients.js';
+import { RemotingClients, type RemotingClientInfo, type ClientSearch } from './remoting-clients.js';
 
 /** A classic client, and the replica that it is connected to. */
-export interface ReachableClient extends ClassicClient {
+export interface ReachableClient extends RemotingClientInfo {
   readonly nodeId: number;
 }
 
@@ -20,8 +20,8 @@ export interface FrameQuestion {
 const WAY_MS = 1_000;
 
 /** The way to classic clients at all replicas of the group: one that started again has had no heartbeat yet. */
-export class ClassicFinder {
-  readonly here = new ClassicClients();
+export class RemotingFinder {
+  readonly here = new RemotingClients();
   readonly #peers: PeerCalls;
 
   constructor(peers: PeerCalls) {
@@ -34,7 +34,7 @@ export class ClassicFinder {
     const isHere = search.kind === 'client' && this.here.find(search).length > 0;
     const others = isHere
       ? []
-      : await this.#peers.askOthers<{ clients: ClassicClient[] }>(
+      : await this.#peers.askOthers<{ clients: RemotingClientInfo[] }>(
           'FindClassicClients',
           search,
           WAY_MS,

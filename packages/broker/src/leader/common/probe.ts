@@ -29,7 +29,7 @@ export interface MessagingProbe {
   /** Times that a member of version 5 joined or left a group with classic members. */
   sharesChanged: number;
   /** Sent back by classic members, and handed to those of version 5. */
-  classicRetriesReceived: number;
+  remotingRetriesReceived: number;
   offsetUpdates: number;
   /** Times that a group was put somewhere else. */
   offsetResets: number;
@@ -56,7 +56,7 @@ export function createMessagingProbe(): MessagingProbe {
     receivesRefused: 0,
     messagesPulled: 0,
     sharesChanged: 0,
-    classicRetriesReceived: 0,
+    remotingRetriesReceived: 0,
     offsetUpdates: 0,
     offsetResets: 0,
   };

@@ -34,7 +34,7 @@ export class LeftRetries {
     const { tables, receiver } = this.#options;
     const topic = retryTopic(request.group);
     const row = tables.topics.get(topic);
-    if (row === undefined || topic === request.topic || request.isClassic === true) return false;
+    if (row === undefined || topic === request.topic || request.isRemoting === true) return false;
     const deliveries = tables.groups.get(request.group)?.deliveries;
     return (
       deliveries !== undefined &&
@@ -58,7 +58,7 @@ export class LeftRetries {
         if (isMqError(error) && error.code === 'TOO_MANY_REQUESTS') return [];
         throw error;
       });
-    probe.classicRetriesReceived += messages.length;
+    probe.remotingRetriesReceived += messages.length;
     return messages.map((message) => {
       const failedIn = storedProperty(message.record, propertyName.RETRY_TOPIC) ?? '';
       return {

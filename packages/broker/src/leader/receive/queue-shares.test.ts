@@ -14,7 +14,7 @@ let fixture: ServiceFixture;
 beforeEach(async () => {
   fixture = await ServiceFixture.start({ pulledQueueHoldMs: HOLD_MS });
   await fixture.service.metadata.putTopic({ name: 'T', type: 'NORMAL', queues: 1, permission: 6 });
-  fixture.service.shares.setClassic('g', true);
+  fixture.service.shares.setRemoting('g', true);
 });
 afterEach(() => fixture.service.stop());
 
@@ -69,7 +69,7 @@ test('a lease that does not end holds a classic member up for the hold time only
 
 test('a member that polls no more has no share; one that is classic never had one', async () => {
   await fixture.receive({ clientId: 'silent' });
-  await fixture.receive({ clientId: 'pop', isClassic: true });
+  await fixture.receive({ clientId: 'pop', isRemoting: true });
   expect(fixture.service.shares.receivers('g', ['T', 'elsewhere'])).toBe(1);
   await fixture.clock.advance(3 * HOLD_MS + 1);
   expect(fixture.service.shares.receivers('g', ['T'])).toBe(0);
@@ -108,8 +108,8 @@ test.each([false, true])(
       () => service.keptOffsets.commit(QUEUE, offset),
       () => clock.advance(random.pick([HOLD_MS / 3, HOLD_MS])),
       async () => {
-        service.shares.setClassic('g', false);
-        service.shares.setClassic('g', true);
+        service.shares.setRemoting('g', false);
+        service.shares.setRemoting('g', true);
         state.roleChanged({ role: 'follower', term: ++term, leaderId: 1, writable: false });
         state.roleChanged({ role: 'leader', term: ++term, leaderId: 0, writable: true });
         await settle();

@@ -71,7 +71,7 @@ export class QueueShares {
   }
 
   /** Whether the group has classic members that share queues out. */
-  setClassic(group: string, hasMembers: boolean): void {
+  setRemoting(group: string, hasMembers: boolean): void {
     if (hasMembers === this.#groups.has(group)) return;
     if (hasMembers) this.#groups.set(group, new Map());
     else this.#groups.delete(group);
@@ -112,7 +112,7 @@ export class QueueShares {
     const nowMs = clock.monotonicMs();
     const untilMs = Math.max(nowMs, call.deadlineMs) + RECEIVER_HOLDS * settings.pulledQueueHoldMs;
     shares.sharedUntilMs = Math.max(shares.sharedUntilMs, untilMs + CATCH_UP_MS);
-    if (call.request.isClassic !== true) this.#noteReceiver(shares, call, nowMs, untilMs);
+    if (call.request.isRemoting !== true) this.#noteReceiver(shares, call, nowMs, untilMs);
     return (queueId) => endOf(shares.holds[queueId]) - nowMs;
   }
 

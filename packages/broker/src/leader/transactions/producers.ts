@@ -21,20 +21,20 @@ export const noProducers: ProducerLink = {
 };
 
 /** No name of a topic begins so. */
-const CLASSIC = 'classic:';
+const REMOTING = 'classic:';
 
 /** The client id that a classic send is stored with. @param request tells it from all others; without a space */
-export function classicSender(producerGroup: string, request = ''): string {
-  return `${CLASSIC}${producerGroup} ${request}`;
+export function remotingSender(producerGroup: string, request = ''): string {
+  return `${REMOTING}${producerGroup} ${request}`;
 }
 
-/** The producer group in a {@link classicSender}; null for other client ids, and for topics. */
+/** The producer group in a {@link remotingSender}; null for other client ids, and for topics. */
 export function producerGroupOf(sender: string): string | null {
-  return sender.startsWith(CLASSIC) ? sender.slice(CLASSIC.length, sender.lastIndexOf(' ')) : null;
+  return sender.startsWith(REMOTING) ? sender.slice(REMOTING.length, sender.lastIndexOf(' ')) : null;
 }
 
 /** Who may be asked about a half message: the producers of its topic; if a classic one sent it, those of that one's group. */
 export function audienceOf(half: { readonly topic: string; readonly clientId: string }): string {
   const group = producerGroupOf(half.clientId);
-  return group === null ? half.topic : classicSender(group);
+  return group === null ? half.topic : remotingSender(group);
 }

@@ -382,7 +382,7 @@ export function deliveryMetrics(source: MetricsSource): ProbedMetric[] {
     counter(
       'raftmq_classic_retries_received_total',
       'Messages that classic members sent back, handed to members of version 5.',
-      one(() => messaging.classicRetriesReceived),
+      one(() => messaging.remotingRetriesReceived),
       labels,
     ),
     counter(

@@ -1,6 +1,6 @@
 import { type Prng } from '@raftmq/base';
 import { type Entry } from '@raftmq/raft';
-import { BackedByMajority } from './answer-invariants.js';
+import { BackedByMajority } from './response-invariants.js';
 import { type Application } from './application.js';
 import { KeptLongEnough, LeaderStays, SteadyTime } from './calm-invariants.js';
 import { LeaderIsHeard, OneVote } from './election-invariants.js';

@@ -12,7 +12,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { say } from '../../say.js';
 import { serveBare } from './bare-server.js';
-import { BEGINNING_MS, Contender, LOADS, TURN_MS, type Tally } from './classic-turns.js';
+import { BEGINNING_MS, Contender, LOADS, TURN_MS, type Tally } from './remoting-turns.js';
 import { install } from './install.js';
 import { respondIsolated, startIsolated, workIsolated } from './isolated.js';
 import { started } from './loads.js';
@@ -161,7 +161,7 @@ if (values.write === true && values.only !== '') {
   say('--write replaces the whole table: leave out --only');
   process.exitCode = 2;
 } else if (values.isolated === undefined) {
-  install('Classic');
+  install('Remoting');
   const loads = Object.keys(LOADS).filter((load) => load.includes(values.only));
   void measure(loads, rounds).then((rates) => {
     const text = `${table(rates)}\n\n${rounds} rounds on ${new Date().toISOString().slice(0, 10)}, with ${THEIRS.title}: ${availableParallelism()} cores for servers and client together.`;

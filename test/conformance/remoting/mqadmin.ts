@@ -19,7 +19,7 @@ import { DIFFERENCES, unequalLines, type Step } from './mqadmin-differences.js';
 const ALIKE = { traceTopicEnable: true, enablePropertyFilter: true };
 
 async function play(namesrv: string): Promise<readonly string[]> {
-  const { lines, ended } = builtJava(JARS.Classic)(namesrv, 'Tools');
+  const { lines, ended } = builtJava(JARS.Remoting)(namesrv, 'Tools');
   await ended;
   return lines;
 }
@@ -90,8 +90,8 @@ function judge(ourLines: readonly string[], theirLines: readonly string[]): stri
 
 if (process.argv.includes('--isolated')) workIsolated(playBoth);
 else {
-  install('Classic');
-  javaWith(JARS.Classic, ['Tools.java']);
+  install('Remoting');
+  javaWith(JARS.Remoting, ['Tools.java']);
   const [ours, theirs] = runIsolated<string[][]>('--isolated');
   if (process.argv.includes('--show')) say(['RAFTMQ', ...ours!, 'ROCKETMQ', ...theirs!].join('\n'));
   const faults = judge(ours!, theirs!);

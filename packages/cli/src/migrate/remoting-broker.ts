@@ -32,7 +32,7 @@ interface Request {
 }
 
 /** The master of a broker group, of RocketMQ or RaftMQ. All calls throw MqError, whose text names the group. */
-export class ClassicBroker {
+export class RemotingBroker {
   readonly name: string;
   readonly cluster: string;
   readonly #client: RemotingClient;
@@ -51,7 +51,7 @@ export class ClassicBroker {
   static async find(
     client: RemotingClient,
     [first, ...others]: readonly string[],
-  ): Promise<ClassicBroker[]> {
+  ): Promise<RemotingBroker[]> {
     try {
       const response = await client.invoke(
         first ?? '',
@@ -63,11 +63,11 @@ export class ClassicBroker {
       return Object.values(
         bodyOf<{ brokerAddrTable: Record<string, BrokerData> }>(response).brokerAddrTable,
       )
-        .map((data) => new ClassicBroker(client, data))
+        .map((data) => new RemotingBroker(client, data))
         .sort((a, b) => (a.name < b.name ? -1 : 1));
     } catch (error) {
       if (!isMqError(error) || others.length === 0) throw error;
-      return ClassicBroker.find(client, others);
+      return RemotingBroker.find(client, others);
     }
   }
 

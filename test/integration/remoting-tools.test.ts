@@ -7,16 +7,16 @@ import { loopbackPortIsFree, PortAllocator } from '@raftmq/cli';
 import { SimpleConsumer } from '@raftmq/client';
 import { Namesrv, namesrvSettings } from '@raftmq/namesrv';
 import { eventually } from '@raftmq/simulator';
-import { batchOf, ClassicClient, pullFields, sendFields } from './classic-client.js';
+import { batchOf, TestRemotingClient, pullFields, sendFields } from './remoting-client.js';
 import { startBroker } from './local-group.js';
 
-/* What operators' tools ask, frame by frame, at the VIP port of one replica. The real ones: test/conformance/classic. */
+/* What operators' tools ask, frame by frame, at the VIP port of one replica. The real ones: test/conformance/remoting. */
 
 const dataDir = mkdtempSync(join(tmpdir(), 'raftmq-tools-'));
 let namesrv: Namesrv;
 let replica: Awaited<ReturnType<typeof startBroker>>;
-let names: ClassicClient;
-let broker: ClassicClient;
+let names: TestRemotingClient;
+let broker: TestRemotingClient;
 
 const route = (topic: string): Promise<unknown> => names.json('GET_ROUTEINFO_BY_TOPIC', { topic });
 
@@ -40,8 +40,8 @@ beforeAll(async () => {
     namesrvAddr: `127.0.0.1:${namesrv.port}`,
     remotingPort: String(remoting),
   });
-  names = new ClassicClient(`127.0.0.1:${namesrv.port}`);
-  broker = new ClassicClient(`127.0.0.1:${remoting - 2}`);
+  names = new TestRemotingClient(`127.0.0.1:${namesrv.port}`);
+  broker = new TestRemotingClient(`127.0.0.1:${remoting - 2}`);
 });
 
 afterAll(async () => {

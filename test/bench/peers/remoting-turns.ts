@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { setTimeout as pause } from 'node:timers/promises';
-import { ClassicBroker } from '@raftmq/cli';
+import { RemotingBroker } from '@raftmq/cli';
 import { RemotingClient } from '@raftmq/rpc';
 import { javaClient, useOf } from './loads.js';
 import { BACKLOG, QUEUES } from './bare-server.js';
@@ -87,7 +87,7 @@ export class Contender {
 
   /** Makes the topics and the backlog. */
   async prepare(): Promise<void> {
-    const client = javaClient('Classic', NAMESRV, 0);
+    const client = javaClient('Remoting', NAMESRV, 0);
     for (const { topic } of Object.values(LOADS)) await client.create(topic ?? BACKLOG.topic);
     await this.begin(batches(BACKLOG.topic));
     const endMs = performance.now() + BACKLOG_MS_MAX;
@@ -131,7 +131,7 @@ export class Contender {
   /** Starts a client, which runs until the end of its first turn. */
   async begin(load: Load): Promise<void> {
     this.#signalServers('SIGCONT');
-    const client = spawn('java', java('Classic', ...load.program).slice(1), {
+    const client = spawn('java', java('Remoting', ...load.program).slice(1), {
       stdio: ['ignore', 'pipe', 'inherit'],
     });
     const running = (this.#running = { load, client, pulled: 0, failures: 0, seconds: 0 });
@@ -144,7 +144,7 @@ export class Contender {
   }
 
   async #stored(topic: string): Promise<number> {
-    const [broker] = await ClassicBroker.find(this.#remoting, [NAMESRV]);
+    const [broker] = await RemotingBroker.find(this.#remoting, [NAMESRV]);
     const ends = await Promise.all(
       Array.from({ length: QUEUES }, (_, queueId) =>
         broker!.offset('GET_MAX_OFFSET', { topic, queueId }),

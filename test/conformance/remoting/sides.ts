@@ -48,7 +48,7 @@ export function contentOf({ tag, keys, own, body }: ReturnType<typeof messageOf>
 }
 
 /** @param program `Crossed.java` */
-export function classicSide(program: Running): Side {
+export function remotingSide(program: Running): Side {
   let orders = 0;
   const order = async (...words: readonly (string | number)[]): Promise<string> => {
     const start = `ANSWER ${++orders} `;

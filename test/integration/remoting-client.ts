@@ -82,7 +82,7 @@ export function messagesIn({ body }: Frame): StoredMessage[] {
 }
 
 /** One connection that speaks the classic protocol, frame by frame. It answers what it is asked with success. */
-export class ClassicClient {
+export class TestRemotingClient {
   /** Requests of the server. */
   readonly asked: Frame[] = [];
   readonly socket: Socket;

@@ -7,7 +7,7 @@ import { decodeOffsetMessageId, type StoredMessage } from '@raftmq/protocol';
 import { encodeFrame, type Frame } from '@raftmq/rpc';
 import { eventually } from '@raftmq/simulator';
 import {
-  ClassicClient,
+  TestRemotingClient,
   batchOf,
   heartbeatOf,
   messagesIn,
@@ -15,26 +15,26 @@ import {
   requestOf,
   sendFields,
   type Fields,
-} from './classic-client.js';
+} from './remoting-client.js';
 import { LocalGroup } from './local-group.js';
 import { metricSum, sendMutatedFrames } from './mutated-frames.js';
 
-/* The classic protocol frame by frame, at a follower unless a test says otherwise. The real clients: test/conformance/classic. */
+/* The classic protocol frame by frame, at a follower unless a test says otherwise. The real clients: test/conformance/remoting. */
 
 let namesrv: Namesrv;
 let group: LocalGroup;
 let admin: AdminClient;
 let producer: Producer;
-let client: ClassicClient;
+let client: TestRemotingClient;
 const closers: (() => unknown)[] = [];
 
-function clientAt(address: string): ClassicClient {
-  const made = new ClassicClient(address);
+function clientAt(address: string): TestRemotingClient {
+  const made = new TestRemotingClient(address);
   closers.push(() => made.socket.destroy());
   return made;
 }
 
-const atLeader = async (): Promise<ClassicClient> =>
+const atLeader = async (): Promise<TestRemotingClient> =>
   clientAt(group.endpointOf(await group.leader()));
 const bodies = (messages: readonly { body: Buffer }[]): string[] =>
   messages.map(({ body }) => body.toString());

@@ -12,13 +12,13 @@ import org.apache.rocketmq.common.message.Message;
 
 /** RocketMQ's classic client, for Apache RocketMQ and for RaftMQ. */
 @SuppressWarnings("deprecation")
-public class Classic extends Load {
+public class Remoting extends Load {
   private final DefaultMQProducer producer = new DefaultMQProducer("load");
   private final DefaultMQPullConsumer consumer = new DefaultMQPullConsumer("readers");
 
   public static void main(String[] args) throws Exception {
     System.setProperty("rocketmq.namesrv.addr", args[0]);
-    Classic load = new Classic();
+    Classic load = new Remoting();
     load.producer.setDefaultTopicQueueNums(QUEUES);
     load.producer.setSendMsgTimeout(10_000);
     load.producer.start();

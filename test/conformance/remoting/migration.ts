@@ -39,7 +39,7 @@ async function move(): Promise<boolean> {
       [RAFTMQ, 'migrate', '--from', OLD, '--to', fresh, '--until-safe'],
       OLD,
     );
-  const applications = builtJava(JARS.Classic)(OLD, 'Moving', fresh);
+  const applications = builtJava(JARS.Remoting)(OLD, 'Moving', fresh);
   await hear(applications, /^RUNNING/);
   const first = migrate();
   await hear(first, /^copied [1-9].*are connected/);
@@ -59,7 +59,7 @@ async function move(): Promise<boolean> {
 
 if (process.argv.includes('--isolated')) workIsolated(move);
 else {
-  install('Classic');
-  javaWith(JARS.Classic, ['Moving.java']);
+  install('Remoting');
+  javaWith(JARS.Remoting, ['Moving.java']);
   runIsolated('--isolated');
 }

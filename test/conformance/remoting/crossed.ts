@@ -15,7 +15,7 @@ import { DevCluster, eventually } from '@raftmq/simulator';
 import { say } from '../../say.js';
 import { javaWith, type Java } from './java.js';
 import {
-  classicSide,
+  remotingSide,
   contentOf,
   DELAY_MS,
   messageOf,
@@ -105,7 +105,7 @@ async function oneWay(stream: Stream, from: Pick<Side, 'send'>, to: Side): Promi
 /** @param killLeader resolves when every group that moves has called it, and the leader was killed */
 async function move(
   stream: Stream,
-  classic: Side,
+  remoting: Side,
   v5: Side,
   killLeader: () => Promise<void>,
 ): Promise<void> {
@@ -113,35 +113,35 @@ async function move(
   const countAt = (got: readonly Seen[], { name: side }: Side): number =>
     got.filter((one) => one.side === side).length;
   const isShared = (got: readonly Seen[], count: number): boolean =>
-    countAt(got, classic) === count / 2 && countAt(got, v5) === count / 2;
+    countAt(got, remoting) === count / 2 && countAt(got, v5) === count / 2;
   const round = async (count: number): Promise<Seen[]> =>
-    stream.consumed(await stream.send(classic, count));
+    stream.consumed(await stream.send(remoting, count));
   const settle = (): Promise<unknown> =>
     eventually(async () => isShared(await round(8), 8), `each side of ${name} has two queues`);
 
-  await classic.join(name, kind, NEVER);
+  await remoting.join(name, kind, NEVER);
   await round(COUNT);
   await v5.join(name, kind, NEVER);
   await settle();
   const steady = await round(5 * COUNT);
   const story = steady.map(({ side, n }) => `${n}@${side}`).join(' ');
   assert(isShared(steady, 5 * COUNT), `${name}: each side has to get a half, once: ${story}`);
-  await stream.send(classic, COUNT);
+  await stream.send(remoting, COUNT);
   await killLeader();
   await round(COUNT);
   await settle();
 
   // Another classic member, which fails with some messages and leaves before they come again.
-  await classic.leave(name);
+  await remoting.leave(name);
   let left = '';
   if (kind === 'normal') {
     const from = stream.sentCount;
-    await classic.join(name, kind, from);
+    await remoting.join(name, kind, from);
     const failed = await eventually(async () => {
-      await stream.send(classic, 4);
+      await stream.send(remoting, 4);
       return stream.seen(from).find(({ ok }) => !ok);
     }, 'the classic member fails');
-    await classic.leave(name);
+    await remoting.leave(name);
     const isRetry = ({ side, n, attempt }: Seen): boolean =>
       side === v5.name && n === failed.n && attempt === 2;
     await eventually(() => stream.seen(from).some(isRetry), 'the retry comes to version 5');
@@ -171,7 +171,7 @@ async function play(java: Java, cluster: DevCluster): Promise<boolean> {
   admin.close();
   const leader = await cluster.leader();
   const program = java(cluster.ready().namesrv.join(';'), 'Crossed');
-  const classic = classicSide(program);
+  const remoting = remotingSide(program);
   // The official SDK has no way to compress what it sends.
   const packer = new Producer({ endpoints: cluster.endpoints });
   const sendPacked: Side['send'] = async (topic, _, n) => {
@@ -190,11 +190,11 @@ async function play(java: Java, cluster: DevCluster): Promise<boolean> {
   try {
     await packer.start();
     const v5 = await v5Side(cluster.endpointOf((leader.id + 1) % 3), [...names.keys()]);
-    const stream = (name: string): Stream => new Stream(name, names.get(name)!, [classic, v5]);
+    const stream = (name: string): Stream => new Stream(name, names.get(name)!, [remoting, v5]);
     await Promise.all([
-      ...KINDS.map((kind) => oneWay(stream(`${kind}-to-v5`), classic, v5)),
-      ...KINDS.map((kind) => oneWay(stream(`${kind}-to-classic`), v5, classic)),
-      oneWay(stream('gzip-to-classic'), { send: sendPacked }, classic),
+      ...KINDS.map((kind) => oneWay(stream(`${kind}-to-v5`), remoting, v5)),
+      ...KINDS.map((kind) => oneWay(stream(`${kind}-to-classic`), v5, remoting)),
+      oneWay(stream('gzip-to-classic'), { send: sendPacked }, remoting),
     ]);
     let waiting = 0;
     let isKilled = false;
@@ -205,7 +205,7 @@ async function play(java: Java, cluster: DevCluster): Promise<boolean> {
       isKilled = true;
     };
     await Promise.all(
-      MOVING.map((kind) => move(stream(`${kind}-moving`), classic, v5, killLeader)),
+      MOVING.map((kind) => move(stream(`${kind}-moving`), remoting, v5, killLeader)),
     );
     return true;
   } catch (error) {

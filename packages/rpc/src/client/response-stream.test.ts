@@ -1,5 +1,5 @@
 import { beforeEach, expect, test } from '@jest/globals';
-import { ResponseStream } from './answer-stream.js';
+import { ResponseStream } from './response-stream.js';
 import { type ClientCall } from './client-call.js';
 import { RpcError } from '../status.js';
 
