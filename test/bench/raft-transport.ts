@@ -14,7 +14,7 @@ import { nodeDisk, silentLogger } from '@raftmq/base';
 import {
   ENTRY_HEADER_SIZE_BYTES,
   entryType,
-  PeerBook,
+  PeerRegistry,
   sealEntry,
   TcpTransport,
   type AppendRequest,
@@ -85,7 +85,7 @@ async function runTransport(settings: Settings): Promise<void> {
     cluster: 'bench',
     group: 'g',
     nodeId,
-    book: await openBook(nodeId),
+    peerRegistry: await openPeerRegistry(nodeId),
     hasLog: () => false,
     host: '127.0.0.1',
     port: 0,
@@ -103,7 +103,7 @@ async function runTransport(settings: Settings): Promise<void> {
     },
     peerConnected: () => (role === 'sender' ? send() : undefined),
     peerLost: () => undefined,
-    standing: () => undefined,
+    replicaState: () => undefined,
   });
   tell({ kind: 'listening', address: `127.0.0.1:${transport.port}` });
 
@@ -114,11 +114,11 @@ async function runTransport(settings: Settings): Promise<void> {
 }
 
 /** What the two sides know of each other: only this run. */
-function openBook(nodeId: NodeId): Promise<PeerBook> {
+function openPeerRegistry(nodeId: NodeId): Promise<PeerRegistry> {
   const directory = mkdtempSync(join(tmpdir(), 'raftmq-bench-'));
   process.on('exit', () => rmSync(directory, { recursive: true, force: true }));
   process.on('SIGTERM', () => process.exit());
-  return PeerBook.open({
+  return PeerRegistry.open({
     disk: nodeDisk,
     directory,
     logger: silentLogger,

@@ -14,7 +14,7 @@ afterAll(async () => {
 test('a broker group joins and the first one retires, under a backlog of ordered messages', async () => {
   const first = await DevCluster.start({ replicas: 1 });
   ends.push(() => first.stop());
-  const retire = (...flags: string[]): Promise<string> =>
+  const decommission = (...flags: string[]): Promise<string> =>
     first.admin('cluster', 'retire', 'broker-a', '--linger', '0', ...flags);
   await first.admin('topic', 'create', 'orders', '--type', 'FIFO', '--queues', '2');
   await first.admin('group', 'create', 'billing', '--fifo');
@@ -35,7 +35,7 @@ test('a broker group joins and the first one retires, under a backlog of ordered
   const sendRemoting = async (): Promise<number> =>
     (await remoting.call('SEND_MESSAGE_V2', sendFields('notes'), Buffer.from('x'))).code;
   expect(await sendRemoting()).toBe(responseCode.SUCCESS);
-  await expect(retire()).rejects.toThrow('no other one would take its messages');
+  await expect(decommission()).rejects.toThrow('no other one would take its messages');
 
   const second = await addGroup(first, 'broker-b', 1);
   ends.push(() => second.stop());
@@ -43,7 +43,7 @@ test('a broker group joins and the first one retires, under a backlog of ordered
   await send('2');
   await eventually(
     () =>
-      retire('--timeout', '1').then(
+      decommission('--timeout', '1').then(
         () => false,
         (error: Error) => /s for classic producers.*; \d+ messages of/.test(error.message),
       ),
@@ -52,7 +52,7 @@ test('a broker group joins and the first one retires, under a backlog of ordered
   expect(await sendRemoting()).toBe(responseCode.SUCCESS);
   await eventually(
     () =>
-      retire('--abandon', 'old-routes', '--timeout', '1').then(
+      decommission('--abandon', 'old-routes', '--timeout', '1').then(
         () => false,
         (error: Error) => error.message.includes('messages of notes, which nobody reads'),
       ),
@@ -79,7 +79,7 @@ test('a broker group joins and the first one retires, under a backlog of ordered
   }, 'all is consumed');
   expect(new Set(seen.values())).toEqual(new Set(['123']));
 
-  expect(await retire('--abandon', 'unread')).toContain('has left the cluster');
+  expect(await decommission('--abandon', 'unread')).toContain('has left the cluster');
   await send('4');
   const admin = new AdminClient({ endpoints: second.endpoints });
   ends.push(async () => admin.close());

@@ -22,9 +22,9 @@ test('a replica that lost its data directory comes back, catches up, is admitted
   expect(digests[0]).toMatch(/^[0-9a-f]{16,}$/);
   expect(new Set(digests).size).toBe(1);
   // Standing 1 = takes part, and the index of the entry with which it was admitted; see peer-book.ts.
-  const book = join(victim!.dataDir, 'raft', 'peers-b');
-  await eventually(() => readFileSync(book)[16] === 1, 'the replica is admitted');
-  expect(readFileSync(book).readBigInt64BE(24)).toBeGreaterThan(1n);
+  const peerRegistry = join(victim!.dataDir, 'raft', 'peers-b');
+  await eventually(() => readFileSync(peerRegistry)[16] === 1, 'the replica is admitted');
+  expect(readFileSync(peerRegistry).readBigInt64BE(24)).toBeGreaterThan(1n);
 
   // Without the other follower, acknowledgements need the one that came back.
   await cluster.admin('topic', 'create', 'Afterwards');

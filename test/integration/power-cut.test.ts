@@ -74,7 +74,7 @@ test('a replica that lost power elects nobody with one that is behind, and is br
   try {
     const endpoint = lagging!.grpc;
     const forgot = async (): Promise<boolean> =>
-      (await recoveries(endpoint)).get(victim!.id) === 'forgetful';
+      (await recoveries(endpoint)).get(victim!.id) === 'log-unverified';
     await eventually(forgot, 'the replica knows that it may have forgotten something');
     expect(await readyz(victim!)).toContain('recovering: ');
     // Several election timeouts, in which the two talk to each other all the time.
@@ -113,7 +113,7 @@ test('when all lose power, ASYNC_FLUSH waits for the last of them and loses noth
   const endpoint = followers[0]!.grpc;
   const both = async (): Promise<boolean> => {
     const known = await recoveries(endpoint);
-    return followers.every(({ id }) => known.get(id) === 'forgetful');
+    return followers.every(({ id }) => known.get(id) === 'log-unverified');
   };
   await eventually(both, 'both followers have lost power');
   const endsAt = Date.now() + 4_000;

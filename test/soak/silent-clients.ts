@@ -27,7 +27,7 @@ const clients = Number(values.clients);
 const endsAt = Date.now() + Number(values.minutes) * 60_000;
 
 const failures = new Map<string, number>();
-let standing = 0;
+let brokerGroupState = 0;
 let heartbeats = 0;
 
 function failed(what: string, error: Error | null): void {
@@ -46,12 +46,12 @@ async function client(id: number): Promise<void> {
     let stands = false;
     telemetry.listen({
       message: () => {
-        if (!stands) standing++;
+        if (!stands) brokerGroupState++;
         stands = true;
         resolve();
       },
       closed: (error) => {
-        if (stands) standing--;
+        if (stands) brokerGroupState--;
         failed('stream', error);
         resolve();
       },
@@ -69,7 +69,7 @@ async function client(id: number): Promise<void> {
 }
 
 function print(): void {
-  process.stdout.write(`${standing} of ${clients} streams stand, ${heartbeats} heartbeats\n`);
+  process.stdout.write(`${brokerGroupState} of ${clients} streams stand, ${heartbeats} heartbeats\n`);
   for (const [reason, count] of failures) process.stdout.write(`  ${count} times ${reason}\n`);
 }
 
@@ -82,7 +82,7 @@ async function main(): Promise<void> {
   print();
   while (Date.now() < endsAt) await new Promise((resolve) => setTimeout(resolve, 1_000));
   print();
-  process.exit(standing === clients && failures.size === 0 ? 0 : 1);
+  process.exit(brokerGroupState === clients && failures.size === 0 ? 0 : 1);
 }
 
 void main();

@@ -11,7 +11,7 @@ import { lostWithLeaders } from './failovers.js';
 import { type Finding, type Promises, type Rule } from './rules.js';
 
 /** All that was written down of one message. */
-export interface Life {
+export interface MessageHistory {
   readonly id: string;
   send: Send | null;
   /** In the order in which they came. */
@@ -24,7 +24,7 @@ export interface Life {
 
 /** A history sorted by message, and what the judges find in it. */
 export class Evidence {
-  readonly lives = new Map<string, Life>();
+  readonly messageHistories = new Map<string, MessageHistory>();
   /** In the order in which they came. */
   readonly deliveries: readonly Delivery[];
   readonly findings: Finding[] = [];
@@ -37,19 +37,19 @@ export class Evidence {
     this.#promises = promises;
     this.#blackouts = promises.blackoutLossMs > 0 ? only(events, 'blackout') : [];
     this.deliveries = only(events, 'delivery').sort((a, b) => a.toMs - b.toMs);
-    for (const send of only(events, 'send')) this.#life(send.id).send = send;
-    for (const delivery of this.deliveries) this.#life(delivery.id).deliveries.push(delivery);
+    for (const send of only(events, 'send')) this.#messageHistory(send.id).send = send;
+    for (const delivery of this.deliveries) this.#messageHistory(delivery.id).deliveries.push(delivery);
     for (const ack of only(events, 'ack')) {
-      const life = this.#life(ack.id);
-      if (ack.outcome === 'ok' && this.binds(ack) && ack.toMs < (life.ack?.toMs ?? Infinity))
-        life.ack = ack;
+      const messageHistory = this.#messageHistory(ack.id);
+      if (ack.outcome === 'ok' && this.binds(ack) && ack.toMs < (messageHistory.ack?.toMs ?? Infinity))
+        messageHistory.ack = ack;
     }
     for (const stored of only(events, 'stored')) {
-      const { places } = this.#life(stored.id);
+      const { places } = this.#messageHistory(stored.id);
       if (!places.some(({ queue, offset }) => queue === stored.queue && offset === stored.offset))
         places.push(stored);
     }
-    const undone = [...this.lives.values()].flatMap(({ send, places }) =>
+    const undone = [...this.messageHistories.values()].flatMap(({ send, places }) =>
       send?.outcome === 'ok' &&
       !places.some(({ offset }) => offset === send.offset) &&
       this.binds(send)
@@ -81,10 +81,10 @@ export class Evidence {
     });
   }
 
-  #life(id: string): Life {
-    let life = this.lives.get(id);
-    if (life === undefined)
-      this.lives.set(id, (life = { id, send: null, deliveries: [], ack: null, places: [] }));
-    return life;
+  #messageHistory(id: string): MessageHistory {
+    let messageHistory = this.messageHistories.get(id);
+    if (messageHistory === undefined)
+      this.messageHistories.set(id, (messageHistory = { id, send: null, deliveries: [], ack: null, places: [] }));
+    return messageHistory;
   }
 }

@@ -38,7 +38,7 @@ const stored = (n: number, offset = n): Stored => ({
   queue: 'q',
   offset,
 });
-const life = (n: number, other: Partial<Send> = {}): Event[] => [
+const messageHistory = (n: number, other: Partial<Send> = {}): Event[] => [
   send(n, other),
   delivery(n),
   stored(n),
@@ -51,7 +51,7 @@ const offset = (op: OffsetCall['op'], value: number, fromMs: number): Event => (
 const grouped = { messageGroup: 'g' };
 
 function broken(events: readonly Event[], promises = STRICT): Rule[] {
-  const { findings } = judge([...life(0), ...events], promises);
+  const { findings } = judge([...messageHistory(0), ...events], promises);
   return findings.filter(({ allowed }) => !allowed).map(({ rule }) => rule);
 }
 
@@ -60,25 +60,25 @@ test.each<[Rule, string, Event[]]>([
   ['lost', 'one that only a consumer saw', [send(1, { outcome: 'unknown' }), delivery(1)]],
   ['undelivered', 'a stored message', [send(1), stored(1)]],
   ['invented', 'one that nobody sent', [stored(1)]],
-  ['invented', 'a refused one', life(1, { outcome: 'refused' })],
-  ['invented', 'one that was rolled back', life(1, { decision: 'rollback' })],
-  ['duplicated', 'one at two offsets', [...life(1), stored(1, 2)]],
+  ['invented', 'a refused one', messageHistory(1, { outcome: 'refused' })],
+  ['invented', 'one that was rolled back', messageHistory(1, { decision: 'rollback' })],
+  ['duplicated', 'one at two offsets', [...messageHistory(1), stored(1, 2)]],
   [
     'repeated',
     'after its acknowledgement',
     [{ op: 'ack', id: 'm0', ...at(200) }, delivery(0, at(20_000))],
   ],
   ['repeated', 'while it is invisible', [delivery(0, at(5_000))]],
-  ['reordered', 'in a queue', [...life(1), ...life(2, at(500))]],
+  ['reordered', 'in a queue', [...messageHistory(1), ...messageHistory(2, at(500))]],
   [
     'reordered',
     'in a message group',
-    [send(1, grouped), stored(1), delivery(1, at(3_000)), ...life(2, grouped)],
+    [send(1, grouped), stored(1), delivery(1, at(3_000)), ...messageHistory(2, grouped)],
   ],
-  ['moved', 'against the receipt', life(1, { offset: 7 })],
-  ['moved', 'behind a hole', life(2)],
-  ['early', 'a delayed message', life(1, { dueMs: 2_000 })],
-  ['early', 'before its commit', life(1, { dueMs: 1_111, decision: 'commit' })],
+  ['moved', 'against the receipt', messageHistory(1, { offset: 7 })],
+  ['moved', 'behind a hole', messageHistory(2)],
+  ['early', 'a delayed message', messageHistory(1, { dueMs: 2_000 })],
+  ['early', 'before its commit', messageHistory(1, { dueMs: 1_111, decision: 'commit' })],
   ['rewound', 'behind a commit', [offset('commit-offset', 5, 0), offset('read-offset', 0, 20)]],
   ['rewound', 'to where nobody put it', [offset('read-offset', 5, 0)]],
   [
@@ -94,9 +94,9 @@ test.each<[string, Event[]]>([
   ['a send without an answer is not there', [send(1, { outcome: 'unknown' })]],
   [
     'a send without an answer takes effect late',
-    [...life(1), ...life(2, { ...at(500), outcome: 'unknown' })],
+    [...messageHistory(1), ...messageHistory(2, { ...at(500), outcome: 'unknown' })],
   ],
-  ['sends that overlap lie in any order', [...life(1), ...life(2, at(995))]],
+  ['sends that overlap lie in any order', [...messageHistory(1), ...messageHistory(2, at(995))]],
   ['a message comes again after its invisible time', [delivery(0, { ...at(10_100), attempt: 2 })]],
   [
     'a read that overlaps a commit gives the old offset',

@@ -21,14 +21,14 @@ export function judge(events: readonly Event[], promises: Promises): Verdict {
   const sends = { ok: 0, refused: 0, unknown: 0, unknownStored: 0 };
   let oldestLossMs = 0;
   const failoverLoss = { count: 0, longestMs: 0 };
-  for (const life of evidence.lives.values()) {
-    judgeMessage(evidence, life);
-    const { send, places } = life;
+  for (const messageHistory of evidence.messageHistories.values()) {
+    judgeMessage(evidence, messageHistory);
+    const { send, places } = messageHistory;
     if (send === null) continue;
     sends[send.outcome]++;
     if (send.outcome === 'unknown' && places.length > 0) sends.unknownStored++;
     const afterMs = evidence.failoverLosses.get(send);
-    if (afterMs !== undefined && places.length + life.deliveries.length === 0) {
+    if (afterMs !== undefined && places.length + messageHistory.deliveries.length === 0) {
       failoverLoss.count++;
       failoverLoss.longestMs = Math.max(failoverLoss.longestMs, Math.round(afterMs));
     }

@@ -1,11 +1,11 @@
-import { type Evidence, type Life } from './evidence.js';
+import { type Evidence, type MessageHistory } from './evidence.js';
 
 /** Brokers go by a clock of their own, which a new leader takes over by way of the network. */
 const CLOCK_TOLERANCE_MS = 100;
 
 /** What can be said of one message by itself. */
-export function judgeMessage(evidence: Evidence, life: Life): void {
-  const { id, send, deliveries, places } = life;
+export function judgeMessage(evidence: Evidence, messageHistory: MessageHistory): void {
+  const { id, send, deliveries, places } = messageHistory;
   const seen = [...deliveries, ...places];
   const first = deliveries[0];
   if (send === null) return evidence.find('invented', first?.toMs ?? null, `${id} was never sent`);
@@ -24,9 +24,9 @@ export function judgeMessage(evidence: Evidence, life: Life): void {
     evidence.find('lost', told[0]!.toMs, `${id} was ${how}`, binding.length === 0);
   }
   if (places.length > 0 && first === undefined)
-    evidence.find('undelivered', send.toMs, `${id} is at ${placesOf(life)}`);
-  if (places.length > 1) evidence.find('duplicated', send.toMs, `${id} is at ${placesOf(life)}`);
-  else judgeRepeats(evidence, life);
+    evidence.find('undelivered', send.toMs, `${id} is at ${placesOf(messageHistory)}`);
+  if (places.length > 1) evidence.find('duplicated', send.toMs, `${id} is at ${placesOf(messageHistory)}`);
+  else judgeRepeats(evidence, messageHistory);
 
   // Further attempts may come out of a queue for retries.
   const misled = binding
@@ -36,7 +36,7 @@ export function judgeMessage(evidence: Evidence, life: Life): void {
     evidence.find(
       'moved',
       misled.toMs,
-      `${id} had offset ${misled.offset} at its ${misled.op}, and is at ${placesOf(life)}`,
+      `${id} had offset ${misled.offset} at its ${misled.op}, and is at ${placesOf(messageHistory)}`,
     );
 
   const earlyMs = (send.dueMs ?? -Infinity) - (first?.toMs ?? Infinity);
@@ -44,7 +44,7 @@ export function judgeMessage(evidence: Evidence, life: Life): void {
     evidence.find('early', first!.toMs, `${id} came ${Math.round(earlyMs)} ms early`);
 }
 
-function judgeRepeats(evidence: Evidence, { id, deliveries, ack }: Life): void {
+function judgeRepeats(evidence: Evidence, { id, deliveries, ack }: MessageHistory): void {
   for (const [i, delivery] of deliveries.entries()) {
     if (ack !== null && delivery.fromMs > ack.toMs)
       return evidence.find(
@@ -65,6 +65,6 @@ function judgeRepeats(evidence: Evidence, { id, deliveries, ack }: Life): void {
   }
 }
 
-function placesOf({ places }: Life): string {
+function placesOf({ places }: MessageHistory): string {
   return places.map(({ queue, offset }) => `${offset} of ${queue}`).join(' and ');
 }

@@ -3,7 +3,7 @@ import { type Evidence } from './evidence.js';
 
 /** Each queue is a list without holes, to which every send added at some moment of its call. */
 export function judgeQueues(evidence: Evidence): void {
-  const places = [...evidence.lives.values()].flatMap((life) => life.places);
+  const places = [...evidence.messageHistories.values()].flatMap((messageHistory) => messageHistory.places);
   for (const [name, queue] of grouped(places, ({ workload, queue }) => `${workload}/${queue}`)) {
     queue.sort((a, b) => a.offset - b.offset);
     let before: Stored | undefined;
@@ -20,7 +20,7 @@ export function judgeQueues(evidence: Evidence): void {
       before = place;
     }
     const sends = queue
-      .map(({ id }) => evidence.lives.get(id)!)
+      .map(({ id }) => evidence.messageHistories.get(id)!)
       .flatMap(({ send, places }) =>
         send === null || send.dueMs !== undefined || places.length > 1 ? [] : [send],
       );
@@ -31,7 +31,7 @@ export function judgeQueues(evidence: Evidence): void {
 /** The messages of a message group come for the first time in the order of their sends. */
 export function judgeMessageGroups(evidence: Evidence): void {
   const sends = evidence.deliveries.flatMap((delivery) => {
-    const { send, deliveries } = evidence.lives.get(delivery.id)!;
+    const { send, deliveries } = evidence.messageHistories.get(delivery.id)!;
     return send?.messageGroup !== undefined && deliveries[0] === delivery ? [send] : [];
   });
   for (const group of grouped(sends, (send) => send.messageGroup!).values())

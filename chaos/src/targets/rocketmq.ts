@@ -40,8 +40,8 @@ const SETTINGS = {
  * @param installation a directory with its jars, or with `lib/`
  * @throws Error when they are not there
  */
-export function rocketMqTarget(installation: string, settings: object): Target {
-  const jars = resolve(installation, existsSync(join(installation, 'lib')) ? 'lib' : '.');
+export function rocketMqTarget(installSnapshot: string, settings: object): Target {
+  const jars = resolve(installSnapshot, existsSync(join(installSnapshot, 'lib')) ? 'lib' : '.');
   const version = /^rocketmq-proxy-(.+)\.jar$/m.exec(
     existsSync(jars) ? readdirSync(jars).join('\n') : '',
   )?.[1];

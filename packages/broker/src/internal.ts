@@ -14,7 +14,7 @@ export {
   type SyncMetadataRequest,
 } from './cluster/metadata/metadata-exchange.js';
 export { FEATURES, MetadataSync } from './cluster/metadata/metadata-sync.js';
-export { homesOf, type HomeSources } from './api/grpc/send-home.js';
+export { ownersOf, type PlacementSources } from './api/grpc/send-placement.js';
 export { MessagingService } from './leader/messaging-service.js';
 export { messagingServiceSettings, type MessagingServiceSettings } from './leader/settings.js';
 export { type ProducerLink } from './leader/transactions/producers.js';

@@ -12,7 +12,7 @@ import {
 import { Broker } from './node/broker.js';
 import { telemetryCommandCodec } from './cluster/clients/telemetry-command.js';
 import { runOnThreads, settingsOfGroups, type ReplicaOrder } from './node/group-threads.js';
-import { HeapKeeper } from './node/operations/heap-keeper.js';
+import { GcTuner } from './node/operations/gc-tuner.js';
 import { brokerSettings, checkBrokerSettings, type BrokerSettings } from './config/settings.js';
 
 const EXIT_FAILED = 1;
@@ -69,7 +69,7 @@ async function run(
   const dieOf = (what: string) => (error: unknown) => die(logger, what, error);
   process.on('uncaughtException', dieOf('uncaught exception'));
   process.on('unhandledRejection', dieOf('unhandled rejection'));
-  HeapKeeper.start();
+  GcTuner.start();
   // Takes a tenth of a second, which else all clients wait when the first of them opens its stream.
   telemetryCommandCodec();
   const onFatal = dieOf('the replica cannot go on');

@@ -5,12 +5,12 @@ import {
   type MessageType,
   type PublishMessage,
   type RetryPolicy,
-  type Standing,
+  type BrokerGroupState,
   type TopicType,
 } from '@raftmq/protocol';
 import { type RoleStatus } from '@raftmq/raft';
 
-export { type PublishMessage, type Standing, type TopicType } from '@raftmq/protocol';
+export { type PublishMessage, type BrokerGroupState, type TopicType } from '@raftmq/protocol';
 
 /** Bits of {@link TopicConfig.permission}. */
 export const READABLE = 4;
@@ -251,8 +251,8 @@ export interface Metadata {
   /** What the cluster knows of a topic, with or without queues here; null = nothing. */
   clusterTopic(name: string): ClusterTopic | null;
   /** The broker groups that message groups of a topic are hashed over; null = all that have it. */
-  homes(topic: string): readonly string[] | null;
-  standing(brokerGroup: string): Standing;
+  owners(topic: string): readonly string[] | null;
+  brokerGroupState(brokerGroup: string): BrokerGroupState;
   /** Broker groups of the cluster, also those that are down; none before this one has met any. */
   brokerGroups(): readonly KnownBrokerGroup[];
   /** One that is gone for good. @throws MqError BAD_REQUEST when it is not known */

@@ -335,9 +335,9 @@ describe('administration', () => {
         '"up":true,"lastIndex":10,"commitIndex":10,"appliedIndex":10,"digest":"d"}]}]}',
     );
     expect((await run('raft status')).data.split('\n')).toHaveLength(2);
-    fake.raft = [{ ...group, replicas: [{ ...replica, recovery: 'forgetful' }] }];
-    expect((await run('raft status')).data).toContain('follower (recovering: forgetful)');
-    expect((await run('raft status --json')).data).toContain('"recovery":"forgetful"');
+    fake.raft = [{ ...group, replicas: [{ ...replica, recovery: 'log-unverified' }] }];
+    expect((await run('raft status')).data).toContain('follower (recovering: log-unverified)');
+    expect((await run('raft status --json')).data).toContain('"recovery":"log-unverified"');
     fake.raft = [{ ...group, replicas: [{ ...replica, installedBytes: 70 }] }];
     expect((await run('raft status')).data).toContain('follower (installing: 70 bytes)');
   });

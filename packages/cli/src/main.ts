@@ -190,7 +190,7 @@ const COMMANDS: Readonly<Record<string, { readonly summary: string; readonly loa
   },
   'cluster retire': {
     summary: 'take a broker group out of the cluster, once it is consumed empty',
-    load: async () => (await import('./commands/cluster-moves.js')).clusterRetireCommand,
+    load: async () => (await import('./commands/cluster-moves.js')).clusterDecommissionCommand,
   },
   'cluster forget': {
     summary: 'no longer expect a broker group that is gone for good',

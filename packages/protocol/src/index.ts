@@ -258,9 +258,9 @@ export {
   type MoveProgress,
   type Remainder,
   type RemainderKind,
-  type Standing,
+  type BrokerGroupState,
   type TopicReader,
-} from './model/retirement.js';
+} from './model/decommission.js';
 export { recordForRemoting } from './stored/repack.js';
 export {
   responseCode,

@@ -37,7 +37,7 @@ export {
   type RoleStatus,
   type SealContext,
   type StateInbox,
-  type StandingStore,
+  type ReplicaStateStore,
   type StateMachine,
   type StateReader,
   type StateSource,
@@ -51,7 +51,7 @@ export { raftDriverSettings, type RaftDriverConfig } from './driver/settings.js'
 export { type RaftProbe } from './driver/probe.js';
 export { BootManifest } from './log/boot-manifest.js';
 export { imposeMembers, leaveOthers } from './log/impose-members.js';
-export { PeerBook, type PeerBookOptions } from './log/peer-book.js';
+export { PeerRegistry, type PeerRegistryOptions } from './log/peer-registry.js';
 export { FileHardStateStore } from './log/file-hard-state-store.js';
 export { messageSizeBytes } from './tcp/codec.js';
 export { TcpTransport } from './tcp/tcp-transport.js';

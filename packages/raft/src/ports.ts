@@ -76,7 +76,7 @@ export interface TransportReceiver {
   peerConnected(peer: NodeId): void;
   peerLost(peer: NodeId): void;
   /** What the peers know of this replica changed: whether it may vote and be counted (R22). */
-  standing(takesPart: boolean): void;
+  replicaState(takesPart: boolean): void;
 }
 
 /**
@@ -175,7 +175,7 @@ export interface Proposal {
 
 /** Whether this replica may have forgotten the end of its log (R23). Survives restarts. */
 export interface MemoryStore {
-  readonly forgetful: boolean;
+  readonly logUnverified: boolean;
   /**
    * A leader brought this replica up to date, or it leads. Resolves when that is durable; nobody has to wait for it, since
    * a replica that forgets it is only brought up to date once more.
@@ -184,7 +184,7 @@ export interface MemoryStore {
 }
 
 /** Whether this replica may vote and be counted (R22). Survives restarts. */
-export interface StandingStore {
+export interface ReplicaStateStore {
   readonly takesPart: boolean;
   /**
    * A leader admitted this replica with the entry at `index`. Resolves when that is durable.

@@ -31,7 +31,7 @@ export interface RestoreOptions {
 }
 
 /**
- * Writes a backup into new data directories. Each is as one that has taken over a state (`docs/adr/0011-installation.md`), and
+ * Writes a backup into new data directories. Each is as one that has taken over a state (`docs/adr/0011-install-snapshot.md`), and
  * with a log that ends where that state does; its first start does the rest.
  * @throws MqError DATA_DIRECTORY_MISMATCH when a directory holds something, DISK_FULL, DATA_DIRECTORY_LOCKED
  */

@@ -33,9 +33,9 @@ import { Renewals } from './receive/renewals.js';
 import { TopicRetention } from './retention/topic-retention.js';
 import { KeptQueues } from '../state/kept-queues.js';
 import { Sends } from './send/sends.js';
-import { FenceKeeper } from './reassignment/fence-manager.js';
+import { FenceManager } from './reassignment/fence-manager.js';
 import { GroupMoves } from './reassignment/group-moves.js';
-import { Homes, KINDS_OF_MOVES } from './placement/placement.js';
+import { Placement, KINDS_OF_MOVES } from './placement/placement.js';
 import { ClusterMetadata } from './metadata/cluster-metadata.js';
 import { TopicsAndGroups } from './metadata/topics-and-groups.js';
 import { Transactions } from './transactions/transactions.js';
@@ -78,8 +78,8 @@ export class MessagingService implements Messaging, StateListener {
   readonly timers: TimerService;
   /** What is shared with the other broker groups. */
   readonly cluster: ClusterMetadata;
-  readonly homes: Homes;
-  readonly fences: FenceKeeper;
+  readonly placement: Placement;
+  readonly fences: FenceManager;
   readonly moves: GroupMoves;
   readonly transactions: Transactions;
   readonly consumers: ConsumerCalls;
@@ -111,7 +111,7 @@ export class MessagingService implements Messaging, StateListener {
     const proposer = new RecordsProposer(options.proposer, offsets);
     const refusal = (): MqError | null => leadership.refusal();
     const lastStoreTimestampMs = (): number => tables.appliedAtMs;
-    this.homes = new Homes(tables.metadata, clock);
+    this.placement = new Placement(tables.metadata, clock);
     /** What most parts need. */
     const shared = {
       state,
@@ -126,7 +126,7 @@ export class MessagingService implements Messaging, StateListener {
       refusal,
       lastStoreTimestampMs,
       brokerGroup,
-      homes: this.homes,
+      placement: this.placement,
       probe: this.probe,
     };
     const queues = new DeliveryQueues(queueIndex, tables.lite);
@@ -141,7 +141,7 @@ export class MessagingService implements Messaging, StateListener {
     });
     const moving = { ...shared, queueIndex, names, cluster: this.cluster };
     this.moves = new GroupMoves(moving);
-    this.fences = new FenceKeeper({ ...moving, wake: (topic) => polls.wake(topic, null) });
+    this.fences = new FenceManager({ ...moving, wake: (topic) => polls.wake(topic, null) });
     for (const kind of KINDS_OF_MOVES)
       tables.metadata.watchKind(kind, (name) => this.#recordChanged(kind, name.split('/')[0]!));
     const secret = new ReceiptSecret({
@@ -308,7 +308,7 @@ export class MessagingService implements Messaging, StateListener {
   }
 
   #recordChanged(kind: string, name: string): void {
-    this.homes.changed(kind, name);
+    this.placement.changed(kind, name);
     this.fences.changed(kind, name);
   }
 

@@ -16,7 +16,7 @@ import { openApis, type Apis } from './apis.js';
 import { LiveSettings } from '../config/live-settings.js';
 import { MessagingService } from '../leader/messaging-service.js';
 import { DiskWatermark } from './operations/disk-watermark.js';
-import { v8Heap } from './operations/heap-keeper.js';
+import { v8Heap } from './operations/gc-tuner.js';
 import { memoryLimit, MemoryWatermark } from './operations/memory-watermark.js';
 import { type UnreadyReason } from './operations/readiness.js';
 import { RetentionLoop } from './operations/retention-loop.js';

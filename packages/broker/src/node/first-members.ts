@@ -5,7 +5,7 @@ import {
   leaveOthers,
   namedMembers,
   type LogStorage,
-  type PeerBook,
+  type PeerRegistry,
 } from '@raftmq/raft';
 import { configuredPeers, memberAddress, type NodeSettings } from '../config/node-settings.js';
 
@@ -81,11 +81,11 @@ export function namedPeers({ settings, log, logger }: Start): readonly number[] 
 /** With `forgetPeers`, writes into the log that this replica is the group: the lost ones are told so should they come back. */
 export async function goOnAlone(
   { settings, log, logger }: Start,
-  book: PeerBook,
+  peerRegistry: PeerRegistry,
   term: number,
 ): Promise<void> {
-  if (!settings.forgetPeers || !book.isAlone) return;
-  const lost = await leaveOthers(log, term, settings.nodeId, book.forgotten);
+  if (!settings.forgetPeers || !peerRegistry.isAlone) return;
+  const lost = await leaveOthers(log, term, settings.nodeId, peerRegistry.forgotten);
   if (lost.length === 0) return;
   logger.warn(
     { lost },

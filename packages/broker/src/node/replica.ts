@@ -32,11 +32,11 @@ import {
   BootManifest,
   type GroupClock,
   FileHardStateStore,
-  PeerBook,
+  PeerRegistry,
   RaftDriver,
   TcpTransport,
   type HardStateStore,
-  type PeerBookOptions,
+  type PeerRegistryOptions,
 } from '@raftmq/raft';
 import { type GroupAddresses } from '../cluster/nameservers/addresses.js';
 import { joinHostPort, type Peer } from '../config/node-settings.js';
@@ -120,7 +120,7 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
     onFailure: onFatal,
     // While it leads, consumers wait for what the others could give them.
     onDamage: (error): void => {
-      if (!book.isAlone) onFatal(error);
+      if (!peerRegistry.isAlone) onFatal(error);
     },
   });
   lifecycle.opened('commit log', async () => {
@@ -130,13 +130,13 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
   const hardState = await openHardState(options, mustExist);
   const beginning = backup === '' ? '' : await leaveBackedUpGroup(log, backup);
   const start = { settings, log, logger };
-  const book = await openPeerBook(options, {
+  const peerRegistry = await openPeerRegistry(options, {
     mustExist,
     named: namedPeers(start),
     joins: !mustExist && backup === '' && (await joinsGroup(start)),
     incarnation: () => identity.incarnation,
   });
-  await goOnAlone(start, book, (await hardState.load()).term);
+  await goOnAlone(start, peerRegistry, (await hardState.load()).term);
   // Only a directory that has all three, log, votes and peers, gets an identity: from then on none may be missing.
   const identity: Identity =
     known ?? (await createIdentity(nodeDisk, dataDir, expected, clock.wallMs(), beginning));
@@ -150,7 +150,7 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
     },
   });
   lifecycle.opened('queue index', () => queueIndex.close());
-  const hasPeers = !book.isAlone;
+  const hasPeers = !peerRegistry.isAlone;
   const stateStore = await openStateStore({ disk: nodeDisk, dataDir, hasPeers, logger });
   lifecycle.opened('state store', () => stateStore.close());
   await inbox.takeOver(log, stateStore);
@@ -186,21 +186,21 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
     clock,
     logger,
     settings,
-    saved: () => book.goneOn(),
+    saved: () => peerRegistry.goneOn(),
     onFatal,
   });
   lifecycle.opened('checkpoints', () => checkpoints.stop());
 
   const transport = openTransport(
     options,
-    book,
+    peerRegistry,
     (caller) => log.lastIndex > commonBeginning(identity.incarnation, caller),
   );
   state.setRouteWatch(options.changed);
   const stateSource = new SavedStateSource(stateStore, log, () => checkpoints.save());
   const driver = new RaftDriver({
     id: nodeId,
-    voters: book.founders === null ? [] : [nodeId, ...book.founders],
+    voters: peerRegistry.founders === null ? [] : [nodeId, ...peerRegistry.founders],
     onMembers: (members) => {
       options.addresses.follow(members);
       options.changed();
@@ -208,9 +208,9 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
     config: { ...settings, core: settings },
     log,
     hardState,
-    standing: book,
+    replicaState: peerRegistry,
     memory: manifest,
-    installation: { source: stateSource, inbox, received: options.installed },
+    installSnapshot: { source: stateSource, inbox, received: options.installed },
     transport,
     stateMachine: state,
     clock,
@@ -261,12 +261,12 @@ async function openHardState(options: ReplicaOptions, mustExist: boolean): Promi
 }
 
 /** What this replica and its peers know of each other. */
-async function openPeerBook(
+async function openPeerRegistry(
   options: ReplicaOptions,
-  found: Pick<PeerBookOptions, 'mustExist' | 'named' | 'joins' | 'incarnation'>,
-): Promise<PeerBook> {
+  found: Pick<PeerRegistryOptions, 'mustExist' | 'named' | 'joins' | 'incarnation'>,
+): Promise<PeerRegistry> {
   const { settings, peers, logger, lifecycle, onFatal } = options;
-  const book = await PeerBook.open({
+  const peerRegistry = await PeerRegistry.open({
     disk: nodeDisk,
     directory: `${settings.dataDir}/raft`,
     logger,
@@ -277,13 +277,13 @@ async function openPeerBook(
     session: randomBytes(8).toString('hex'),
     onFailure: onFatal,
   });
-  lifecycle.opened('peer book', () => book.close());
-  return book;
+  lifecycle.opened('peer book', () => peerRegistry.close());
+  return peerRegistry;
 }
 
 function openTransport(
   options: ReplicaOptions,
-  book: PeerBook,
+  peerRegistry: PeerRegistry,
   hasLog: (incarnation: string) => boolean,
 ): TcpTransport {
   const { settings, authorizer, peers, addresses, logger, clock } = options;
@@ -291,7 +291,7 @@ function openTransport(
     cluster: settings.cluster,
     group: settings.group,
     nodeId: settings.nodeId,
-    book,
+    peerRegistry,
     hasLog,
     host: settings.host,
     port: settings.raftPort,
@@ -301,7 +301,7 @@ function openTransport(
       sign: (words) => authorizer.secret?.sign(words, null) ?? '',
       refusalOf: (address, signature, words) => authorizer.refusalOfHello(address, signature, words),
     },
-    listensLater: book.isAlone,
+    listensLater: peerRegistry.isAlone,
     onDismissed: options.dismissed,
     clientAddressOf: (peer, address) => addresses.learn(peer, address),
     logger,

@@ -225,11 +225,11 @@ export class FakeMessaging
     this.seen.push(clientId);
   }
 
-  homes(topic: string): readonly string[] | null {
+  owners(topic: string): readonly string[] | null {
     return this.clusterTopic(topic)?.brokerGroups ?? null;
   }
 
-  standing(): 'active' {
+  brokerGroupState(): 'active' {
     return 'active';
   }
 

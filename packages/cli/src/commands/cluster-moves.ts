@@ -5,7 +5,7 @@ import {
   type Remainder,
   type RemainderKind,
   remainderKinds,
-  type Standing,
+  type BrokerGroupState,
 } from '@raftmq/protocol';
 import {
   type Command,
@@ -55,7 +55,7 @@ export const clusterJoinCommand: Command = {
 };
 
 /** `raftmq cluster retire`. */
-export const clusterRetireCommand: Command = {
+export const clusterDecommissionCommand: Command = {
   name: 'cluster retire',
   summary: 'Sends go to others; the broker group is consumed empty, and leaves the cluster.',
   positionals: ['BROKER_GROUP'],
@@ -99,7 +99,7 @@ function kindOf(word: string): RemainderKind {
 /** Takes steps until all broker groups know that the goal is reached, and says what changes meanwhile. */
 function follow(
   { positionals, options, output, signal }: CommandContext,
-  goal: Standing,
+  goal: BrokerGroupState,
   abandon: readonly RemainderKind[],
 ): Promise<void> {
   const name = positionals[0]!;
@@ -113,9 +113,9 @@ function follow(
       let state: string;
       let pauseMs = WAITING_PAUSE_MS;
       try {
-        const progress = await (goal === 'active' ? move.join() : move.retire(abandon));
+        const progress = await (goal === 'active' ? move.join() : move.decommission(abandon));
         const isMoving = progress.topicsMoving + progress.awaited.length > 0;
-        if (!isMoving && progress.standing === goal) return;
+        if (!isMoving && progress.brokerGroupState === goal) return;
         if (isMoving) pauseMs = MOVING_PAUSE_MS;
         state = describe(progress);
       } catch (error) {

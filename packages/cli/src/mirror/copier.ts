@@ -100,14 +100,14 @@ export class Copier {
       ? messages.map((one) => ({ ...one, messageType: messageType.TRANSACTION }))
       : messages;
     const names = writable.map(({ name }) => name);
-    const homes = copies.map(({ messageGroup, messageId }) =>
+    const owners = copies.map(({ messageGroup, messageId }) =>
       names.length < 2 ? names[0] : fifoBrokerGroup(messageGroup ?? messageId, names),
     );
     const parts = await Promise.all(
-      [...new Set(homes)].map((home) =>
+      [...new Set(owners)].map((home) =>
         this.#dispatcher.send(
           topic,
-          copies.filter((_, i) => homes[i] === home),
+          copies.filter((_, i) => owners[i] === home),
           writable.find(({ name }) => name === home),
         ),
       ),

@@ -304,7 +304,7 @@ export class Mirror {
     }));
     for (const name of new Set(copies.flatMap(({ origin }) => origin?.brokerGroup ?? []))) {
       if (active.brokerGroups.has(name) || this.#hasLeft.has(name)) continue;
-      this.#hasLeft.set(name, (await this.#from.admin.moveOf(name).standing()) === 'left');
+      this.#hasLeft.set(name, (await this.#from.admin.moveOf(name).brokerGroupState()) === 'left');
     }
     return copies.sort((a, b) => a.queueOffset - b.queueOffset);
   }

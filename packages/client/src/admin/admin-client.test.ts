@@ -88,7 +88,7 @@ class FakeCluster {
         group: this.brokerGroupOf(nodeId),
         nodeId,
         role: nodeId === 1 ? 'leader' : 'follower',
-        recovery: nodeId === 1 ? 'none' : 'forgetful',
+        recovery: nodeId === 1 ? 'none' : 'log-unverified',
         installedBytes: nodeId === 1 ? 0 : 5,
         // Node 0 was cut off and still believes in an older leader.
         term: nodeId === 1 ? 3 : 2,
@@ -191,7 +191,7 @@ describe('AdminClient', () => {
             id: 0,
             role: 'follower',
             up: true,
-            recovery: 'forgetful',
+            recovery: 'log-unverified',
             installedBytes: 5,
           }),
           {

@@ -119,7 +119,7 @@ export interface RaftReplicaStatus {
   /** Of the state as of `appliedIndex`; equal index means equal digest. */
   readonly digest: string;
   /**
-   * There while the replica has no full vote: `forgetful` when the end of its log may be missing after a power cut,
+   * There while the replica has no full vote: `log-unverified` when the end of its log may be missing after a power cut,
    * `lost-disk` when its disk is new to the group.
    */
   readonly recovery?: string;

@@ -2,7 +2,7 @@ import { MqError } from '@raftmq/base';
 import {
   type MoveProgress,
   type RemainderKind,
-  type Standing,
+  type BrokerGroupState,
   type TopicReader,
 } from '@raftmq/protocol';
 import { type AdminCalls, CHANGE_TIMEOUT_MS, checkResult } from './admin-calls.js';
@@ -12,7 +12,7 @@ import { type WireAdminResult } from './wire.js';
 
 interface Prepared {
   readonly readers: readonly TopicReader[];
-  readonly standing: Standing;
+  readonly brokerGroupState: BrokerGroupState;
 }
 
 /**
@@ -32,9 +32,9 @@ export class GroupMove {
   }
 
   /** As some broker group that is up knows it. */
-  async standing(): Promise<Standing> {
+  async brokerGroupState(): Promise<BrokerGroupState> {
     const [first] = await this.#calls.groups();
-    return (await this.#ask<Prepared>(first!, 'PrepareMove', { brokerGroup: this.#name })).standing;
+    return (await this.#ask<Prepared>(first!, 'PrepareMove', { brokerGroup: this.#name })).brokerGroupState;
   }
 
   /** Towards the standing `active`. */
@@ -43,7 +43,7 @@ export class GroupMove {
   }
 
   /** Towards the standing `left`. @param abandon what it does not wait for */
-  retire(abandon: readonly RemainderKind[] = []): Promise<MoveProgress> {
+  decommission(abandon: readonly RemainderKind[] = []): Promise<MoveProgress> {
     return this.#step('RetireFromCluster', (readers) => ({ readers, abandon }));
   }
 
@@ -61,15 +61,15 @@ export class GroupMove {
     const [, ...prepared] = await Promise.all(
       [own, ...others].map((group) => this.#ask<Prepared>(group, 'PrepareMove', { brokerGroup })),
     );
-    const { standing, topicsMoving, awaited, remains } = await this.#ask<MoveProgress>(
+    const { brokerGroupState, topicsMoving, awaited, remains } = await this.#ask<MoveProgress>(
       own,
       method,
       request(prepared.flatMap(({ readers }) => readers)),
     );
     const unaware = others.flatMap(({ group }, i) =>
-      prepared[i]!.standing === standing ? [] : group,
+      prepared[i]!.brokerGroupState === brokerGroupState ? [] : group,
     );
-    return { standing, topicsMoving, awaited: [...new Set([...awaited, ...unaware])], remains };
+    return { brokerGroupState, topicsMoving, awaited: [...new Set([...awaited, ...unaware])], remains };
   }
 
   async #ask<T>(group: GroupInfo, method: string, request: object): Promise<T> {

@@ -123,7 +123,7 @@ export interface WireRaftStatus {
   readonly group: string;
   readonly nodeId: number;
   readonly role: string;
-  /** `none`, `forgetful`, `lost-disk`; '' from an older replica. */
+  /** `none`, `log-unverified`, `lost-disk`; '' from an older replica. */
   readonly recovery: string;
   /** 0 = it takes over no state; also from an older replica. */
   readonly installedBytes: number;

@@ -93,7 +93,7 @@ export class AssignedFeed implements Feed {
         wanted.delete(key);
         continue;
       }
-      poller.retire();
+      poller.decommission();
       this.#pollers.delete(key);
     }
     for (const [key, queue] of wanted) {

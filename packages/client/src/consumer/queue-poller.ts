@@ -85,14 +85,14 @@ export class QueuePoller {
   }
 
   /** The poll under way is the last one. It is heard to its end: the broker keeps its messages for this consumer. */
-  retire(): void {
+  decommission(): void {
     this.#isAssigned = false;
     this.#options.cache.wakeAll();
   }
 
   /** Ends the poll that waits; messages on their way here become visible again when the consumer has left. */
   stop(): void {
-    this.retire();
+    this.decommission();
     this.#interrupt.abort();
   }
 

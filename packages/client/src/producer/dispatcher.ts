@@ -172,11 +172,11 @@ export class SendDispatcher {
       );
     }
     if (messageGroup !== null) {
-      const home = fifoBrokerGroup(
+      const owner = fifoBrokerGroup(
         messageGroup,
         writable.map(({ name }) => name),
       );
-      return writable.find(({ name }) => name === home)!;
+      return writable.find(({ name }) => name === owner)!;
     }
     const { pool } = this.#core.rpc;
     const start = this.#nextBroker++;

@@ -58,15 +58,15 @@ function mix(value: number): number {
  * Source: rendezvous hashing (Thaler and Ravishankar, "A Name-Based Mapping Scheme for Rendezvous").
  */
 export function fifoBrokerGroup(messageGroup: string, brokerGroups: readonly string[]): string {
-  let home = brokerGroups[0]!;
-  if (brokerGroups.length === 1) return home;
+  let owner = brokerGroups[0]!;
+  if (brokerGroups.length === 1) return owner;
   const hash = javaStringHashCode(messageGroup);
   let highest = -1;
   for (const name of brokerGroups) {
     const weight = mix(hash ^ mix(javaStringHashCode(name)));
-    if (weight < highest || (weight === highest && name > home)) continue;
-    home = name;
+    if (weight < highest || (weight === highest && name > owner)) continue;
+    owner = name;
     highest = weight;
   }
-  return home;
+  return owner;
 }

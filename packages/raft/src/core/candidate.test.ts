@@ -39,7 +39,7 @@ function respond(from: number, changes: Partial<VoteResponse>): Effects {
     term: 2,
     pre: true,
     granted: true,
-    forgetful: false,
+    logUnverified: false,
     wallMs: 0,
   } as const;
   return core.step({ kind: 'message', message: { ...response, ...changes } }, nowMs, 0);
@@ -207,13 +207,13 @@ test('a broken connection to the leader: within 50 ms, again every 50 to 100 ms,
 });
 
 describe('voters that may have forgotten something (R23)', () => {
-  const forgetful = { forgetful: true, wallMs: 1.7e12 } as const;
+  const logUnverified = { logUnverified: true, wallMs: 1.7e12 } as const;
 
   test('make no majority', () => {
     tickUntil('pre-candidate');
-    respond(2, forgetful);
-    respond(3, forgetful);
-    respond(4, forgetful);
+    respond(2, logUnverified);
+    respond(3, logUnverified);
+    respond(4, logUnverified);
     expect(core.role).toBe('pre-candidate');
     respond(5, { granted: false, term: 1 });
     expect(core.role).toBe('follower');
@@ -221,9 +221,9 @@ describe('voters that may have forgotten something (R23)', () => {
 
   test('elect a leader together with all others, who knows what that means', () => {
     tickUntil('pre-candidate');
-    for (const from of [2, 3, 4, 5]) respond(from, from === 5 ? {} : forgetful);
+    for (const from of [2, 3, 4, 5]) respond(from, from === 5 ? {} : logUnverified);
     expect(core.role).toBe('candidate');
-    for (const from of [2, 3, 4]) respond(from, { ...forgetful, pre: false });
+    for (const from of [2, 3, 4]) respond(from, { ...logUnverified, pre: false });
     expect(core.role).toBe('candidate');
     respond(5, { pre: false });
     expect(core.role).toBe('leader');
@@ -233,7 +233,7 @@ describe('voters that may have forgotten something (R23)', () => {
   test('are not needed where a majority has forgotten nothing', () => {
     becomeCandidate();
     respond(2, { pre: false });
-    respond(4, { ...forgetful, pre: false });
+    respond(4, { ...logUnverified, pre: false });
     expect(core.role).toBe('candidate');
     respond(3, { pre: false });
     expect(core.role).toBe('leader');

@@ -41,12 +41,12 @@ export function onVoteResponse(replica: Replica, response: VoteResponse): void {
   if (!asked || response.pre !== (replica.role === 'pre-candidate')) return;
   if (response.pre && response.granted && response.term !== replica.term + 1) return;
   if (replica.votes.has(response.from) || !replica.voters.includes(response.from)) return;
-  const yes = response.forgetful ? 'forgetful-yes' : 'yes';
+  const yes = response.logUnverified ? 'log-unverified-yes' : 'yes';
   count(replica, response.from, response.granted ? yes : 'no');
 }
 
 function ownVote(replica: Replica): Vote {
-  return replica.forgetful ? 'forgetful-yes' : 'yes';
+  return replica.logUnverified ? 'log-unverified-yes' : 'yes';
 }
 
 /** Takes an answer to the vote under way in, and goes on when that decides it. */

@@ -132,7 +132,7 @@ function accept(replica: Replica, request: AppendRequest, knownIndex: number): v
     sentAtMs: request.sentAtMs,
     readRound: request.readRound,
     recovery: replica.recovery,
-    forgetful: replica.forgetful,
+    logUnverified: replica.logUnverified,
   };
   if (writes || replica.effects.hardState !== null) replica.sendAfterSync(response);
   else replica.send(response);
@@ -160,7 +160,7 @@ function refuse(replica: Replica, request: AppendRequest): void {
     sentAtMs: request.sentAtMs,
     readRound: request.readRound,
     recovery: replica.recovery,
-    forgetful: replica.forgetful,
+    logUnverified: replica.logUnverified,
   };
   if (replica.effects.hardState !== null) replica.sendAfterSync(response);
   else replica.send(response);
@@ -182,6 +182,6 @@ export function refuseOldLeader(replica: Replica, request: AppendRequest | Appen
     sentAtMs: request.sentAtMs,
     readRound: request.readRound,
     recovery: replica.recovery,
-    forgetful: replica.forgetful,
+    logUnverified: replica.logUnverified,
   });
 }

@@ -19,7 +19,7 @@ export function becomeLeader(replica: Replica, byAll: boolean): void {
   const noopIndex = log.lastIndex + 1;
   replica.setRole('leader', replica.id);
   // Whatever it forgot and the group still has is in its log again, or nobody who has it had voted.
-  if (replica.forgetful) replica.endRecovery();
+  if (replica.logUnverified) replica.endRecovery();
   replica.leader = new LeaderState(
     replica.members,
     replica.id,
@@ -86,7 +86,7 @@ export function onAppendResponse(
 ): void {
   const progress = leader.progressOf(response.from);
   if (progress === undefined) return;
-  progress.standsAt(response.recovery, response.recovery === 0 || response.forgetful);
+  progress.standsAt(response.recovery, response.recovery === 0 || response.logUnverified);
   progress.responded(Math.min(response.sentAtMs, replica.nowMs), response.readRound);
   progress.link.responded(response.sentBytes, replica.nowMs);
   if (response.success) {

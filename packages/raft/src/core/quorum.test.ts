@@ -53,10 +53,10 @@ describe('quorumValue', () => {
   });
 });
 
-function votesOf(yes: number, forgetful: number, no: number): Vote[] {
+function votesOf(yes: number, logUnverified: number, no: number): Vote[] {
   return [
     ...Array<Vote>(yes).fill('yes'),
-    ...Array<Vote>(forgetful).fill('forgetful-yes'),
+    ...Array<Vote>(logUnverified).fill('log-unverified-yes'),
     ...Array<Vote>(no).fill('no'),
   ];
 }
@@ -79,14 +79,14 @@ describe('voteResult', () => {
   test('a vote of one who may have forgotten something counts only where all voted', () => {
     for (let voters = 1; voters <= 7; voters++) {
       for (let yes = 0; yes <= voters; yes++) {
-        for (let forgetful = 1; yes + forgetful <= voters; forgetful++) {
-          for (let no = 0; yes + forgetful + no <= voters; no++) {
-            const missing = voters - yes - forgetful - no;
-            const all = yes + forgetful === voters;
+        for (let logUnverified = 1; yes + logUnverified <= voters; logUnverified++) {
+          for (let no = 0; yes + logUnverified + no <= voters; no++) {
+            const missing = voters - yes - logUnverified - no;
+            const all = yes + logUnverified === voters;
             const canWin = (yes + missing) * 2 > voters || no === 0;
             const expected =
               yes * 2 > voters ? 'won' : all ? 'won-by-all' : canWin ? 'pending' : 'lost';
-            expect(voteResult(votesOf(yes, forgetful, no), voters)).toBe(expected);
+            expect(voteResult(votesOf(yes, logUnverified, no), voters)).toBe(expected);
           }
         }
       }

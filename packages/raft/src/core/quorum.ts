@@ -26,7 +26,7 @@ export function quorumValue(values: Float64Array, needed = majority(values.lengt
 }
 
 /** One answer: no, yes, or the yes of a replica that may have forgotten the end of its log (R23). */
-export type Vote = 'no' | 'yes' | 'forgetful-yes';
+export type Vote = 'no' | 'yes' | 'log-unverified-yes';
 /** `won-by-all`: without those who may have forgotten something it would not have been enough. */
 export type VoteResult = 'won' | 'won-by-all' | 'lost' | 'pending';
 
@@ -37,15 +37,15 @@ export type VoteResult = 'won' | 'won-by-all' | 'lost' | 'pending';
  * better than the winner's (R23).
  */
 export function voteResult(votes: Iterable<Vote>, voterCount: number): VoteResult {
-  let [yes, forgetful, no] = [0, 0, 0];
+  let [yes, logUnverified, no] = [0, 0, 0];
   for (const vote of votes) {
     if (vote === 'yes') yes++;
     else if (vote === 'no') no++;
-    else forgetful++;
+    else logUnverified++;
   }
-  assert(yes + forgetful + no <= voterCount, 'nobody votes twice');
+  assert(yes + logUnverified + no <= voterCount, 'nobody votes twice');
   if (yes >= majority(voterCount)) return 'won';
-  if (yes + forgetful === voterCount) return 'won-by-all';
+  if (yes + logUnverified === voterCount) return 'won-by-all';
   if (no === 0) return 'pending';
-  return voterCount - no - forgetful < majority(voterCount) ? 'lost' : 'pending';
+  return voterCount - no - logUnverified < majority(voterCount) ? 'lost' : 'pending';
 }

@@ -111,7 +111,7 @@ function install(cluster: Cluster, id: NodeId, coverage: Coverage): void {
 }
 
 function isSound({ disk }: TestNode): boolean {
-  return disk.takesPart && !disk.forgetful;
+  return disk.takesPart && !disk.logUnverified;
 }
 
 /** A machine loses power, and the end of its log with it, unless that could hit a majority at once. */

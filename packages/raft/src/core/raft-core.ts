@@ -26,7 +26,7 @@ import {
 } from './leader.js';
 import { type Member, type Membership } from './membership.js';
 import { type ProgressState } from './progress.js';
-import { onAdmission, onStanding } from './recovery.js';
+import { onAdmission, onReplicaState } from './recovery.js';
 import { Replica, type RaftCoreOptions } from './replica.js';
 import { startTransfer } from './transfer.js';
 import {
@@ -270,7 +270,7 @@ export class RaftCore {
         if (leader === null) return;
         return onFollowerConnected(replica, leader, input.peer);
       case 'standing':
-        return onStanding(replica, input.takesPart);
+        return onReplicaState(replica, input.takesPart);
       case 'read':
         if (leader !== null) return onRead(replica, leader, input.id);
         replica.effects.reads.push({ id: input.id, index: null });
@@ -335,5 +335,5 @@ export class RaftCore {
 
 function recoveryKind(recovery: number, lostDisk: boolean): RecoveryKind {
   if (recovery === 0) return 'none';
-  return lostDisk ? 'lost-disk' : 'forgetful';
+  return lostDisk ? 'lost-disk' : 'log-unverified';
 }

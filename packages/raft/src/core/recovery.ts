@@ -60,7 +60,7 @@ export function onAdmission(replica: Replica, admission: Admission): void {
  * What the peers know about this replica changed: they know it as another one, and so it has to recover; or all of them
  * know it as it is, in a group that is just beginning.
  */
-export function onStanding(replica: Replica, takesPart: boolean): void {
+export function onReplicaState(replica: Replica, takesPart: boolean): void {
   if (takesPart === !replica.lostDisk) return;
   if (takesPart) return endRecovery(replica);
   if (replica.role !== 'follower') replica.becomeFollower(replica.term, null);

@@ -27,7 +27,7 @@ export interface RaftCoreOptions {
   /** False = starts recovering: it lost its disk, or its group does not know it yet (R22). Default true. */
   readonly takesPart?: boolean;
   /** True = entries that it acknowledged may be missing at the end of its log; its votes are not (R23). Default false. */
-  readonly forgetful?: boolean;
+  readonly logUnverified?: boolean;
   /** Mistakes on purpose, for tests that must notice them; never set elsewhere. */
   readonly testOnlyBugs?: TestOnlyBugs;
 }
@@ -108,7 +108,7 @@ export class Replica {
     this.membership = options.log.membership ?? null;
     this.#nameMembers();
     if (options.takesPart === false) this.startRecovery(true);
-    else if (options.forgetful === true) this.startRecovery(false);
+    else if (options.logUnverified === true) this.startRecovery(false);
     // Appends and the term of their step are written side by side. When only the appends survived a power cut, that
     // term had a leader, and no vote of this replica in it has left: it may take the term from its log.
     const behindLog = options.hardState.term < this.log.lastTerm;
@@ -274,7 +274,7 @@ export class Replica {
   }
 
   /** It may lack entries that it acknowledged, but none of its votes: see recovery.ts (R23). */
-  get forgetful(): boolean {
+  get logUnverified(): boolean {
     return this.recovery !== 0 && !this.lostDisk;
   }
 

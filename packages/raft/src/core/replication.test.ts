@@ -120,7 +120,7 @@ test.each([
       granted: true,
       wallMs: 0,
     } as const;
-    step({ kind: 'message', message: { ...vote, forgetful: false } });
+    step({ kind: 'message', message: { ...vote, logUnverified: false } });
   }
   expect(core.role).toBe('leader');
   const respond = (matchIndex: number, success: boolean): Input => ({
@@ -139,7 +139,7 @@ test.each([
       sentAtMs: 5_000,
       readRound: 0,
       recovery,
-      forgetful: false,
+      logUnverified: false,
     },
   });
   step(respond(count, false));

@@ -7,11 +7,11 @@ export type NodeId = number;
  * What a replica recovers from, until a leader has brought it up to date:
  *
  *   none       it takes part
- *   forgetful  the end of its log may be missing, also what it acknowledged: it is counted, but its vote alone is worth
+ *   log-unverified  the end of its log may be missing, also what it acknowledged: it is counted, but its vote alone is worth
  *              nothing (R23)
  *   lost-disk  its votes may be missing as well: it neither votes nor counts (R22)
  */
-export type RecoveryKind = 'none' | 'forgetful' | 'lost-disk';
+export type RecoveryKind = 'none' | 'log-unverified' | 'lost-disk';
 
 export type Role = 'follower' | 'pre-candidate' | 'candidate' | 'leader';
 
@@ -42,7 +42,7 @@ export interface VoteResponse extends Routed {
   readonly pre: boolean;
   readonly granted: boolean;
   /** The sender may have forgotten the end of its log: its vote counts only where all replicas voted (R23). */
-  readonly forgetful: boolean;
+  readonly logUnverified: boolean;
   /** The group's time at the voter. 0 = it has heard no leader since it started, and knows nothing better than its clock. */
   readonly wallMs: number;
 }
@@ -109,7 +109,7 @@ export interface AppendResponse extends Routed {
   /** 0 = this replica takes part. Else the number of its recovery (R22, R23). */
   readonly recovery: number;
   /** It recovers, but remembers its votes: what it acknowledges counts (R23). After a lost disk it does not (R22). */
-  readonly forgetful: boolean;
+  readonly logUnverified: boolean;
 }
 
 /** A recovering replica takes part again: it holds a committed entry that was proposed after it was seen so (R22, R23). */

@@ -52,7 +52,7 @@ function respond(replica: Replica, request: VoteRequest, term: number, granted: 
     term,
     pre: request.pre,
     granted,
-    forgetful: replica.forgetful,
+    logUnverified: replica.logUnverified,
     wallMs: replica.knowsTime ? Math.floor(replica.wallMs) : 0,
   } as const;
   if (granted && !request.pre) replica.sendAfterSync(response);

@@ -18,7 +18,7 @@ export interface LeaderChange {
   readonly leaderlessMs: number;
 }
 
-interface Standing {
+interface ReplicaState {
   readonly term: number;
   readonly leaderId: NodeId | null;
 }
@@ -54,7 +54,7 @@ export class LeaderHistory {
   }
 
   /** After each step of the core. @param nowMs monotonic */
-  stepped(input: Input, { term, leaderId }: Standing, nowMs: number): void {
+  stepped(input: Input, { term, leaderId }: ReplicaState, nowMs: number): void {
     const { id, clock, logger } = this.#options;
     if (term === this.#term && leaderId === this.#leaderId) {
       this.#cause = null;

@@ -9,12 +9,12 @@ import {
   type LogStorage,
   type MemoryStore,
   type RoleStatus,
-  type StandingStore,
+  type ReplicaStateStore,
   type StateMachine,
   type Transport,
 } from '../ports.js';
 import { type GroupClock } from './group-clock.js';
-import { type InstallationParts } from './installation.js';
+import { type InstallSnapshotParts } from './install-snapshot.js';
 import { type Scheduler } from './scheduler.js';
 import { type RaftDriverConfig } from './settings.js';
 
@@ -31,11 +31,11 @@ export interface RaftDriverOptions {
   readonly log: LogStorage;
   readonly hardState: HardStateStore;
   /** Left out: this replica always takes part, and must never lose its disk (R22). */
-  readonly standing?: StandingStore;
+  readonly replicaState?: ReplicaStateStore;
   /** Left out: what this replica acknowledged survives power cuts (R23). */
   readonly memory?: MemoryStore;
   /** Left out: this replica neither gives nor takes a state; one that its leader's log outruns stays behind (R14). */
-  readonly installation?: InstallationParts;
+  readonly installSnapshot?: InstallSnapshotParts;
   readonly transport: Transport;
   readonly stateMachine: StateMachine;
   readonly clock: Clock;
@@ -58,7 +58,7 @@ export interface RaftDriverOptions {
 export interface RaftStatus extends RoleStatus {
   readonly id: NodeId;
   readonly votedFor: NodeId | null;
-  /** What it recovers from. While forgetful, and nobody leads, it waits for all replicas of its group (R23). */
+  /** What it recovers from. While log-unverified, and nobody leads, it waits for all replicas of its group (R23). */
   readonly recovery: RecoveryKind;
   readonly firstIndex: number;
   readonly lastIndex: number;

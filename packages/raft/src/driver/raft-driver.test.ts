@@ -358,15 +358,15 @@ describe('RaftDriver: the disk', () => {
     expect(second.fatals).toEqual([]);
     expect(second.machine.appliedIndex).toBe(6);
 
-    const forgetful = new Group(3, {}, saved, [5]);
-    const members = forgetful.members;
+    const logUnverified = new Group(3, {}, saved, [5]);
+    const members = logUnverified.members;
     members[0]!.log.memory.append(entries);
     for (const other of members.slice(1)) other.log.memory.append(entries.slice(0, 3));
-    forgetful.cut.add(0);
-    await forgetful.start();
-    await forgetful.until(() => members.slice(1).some(({ driver }) => driver.role.writable));
-    forgetful.cut.clear();
-    await forgetful.pass(3000);
+    logUnverified.cut.add(0);
+    await logUnverified.start();
+    await logUnverified.until(() => members.slice(1).some(({ driver }) => driver.role.writable));
+    logUnverified.cut.clear();
+    await logUnverified.pass(3000);
     expect(members[0]!.fatals).toMatchObject([{ code: 'LOG_CORRUPTED' }]);
     expect(members[0]!.log.memory.entries).toHaveLength(5);
   });
@@ -535,36 +535,36 @@ describe('RaftDriver: roles, reads and time', () => {
 
 describe('RaftDriver: after a power cut', () => {
   class TestMemory implements MemoryStore {
-    forgetful: boolean;
+    logUnverified: boolean;
     fails = false;
 
-    constructor(forgetful: boolean) {
-      this.forgetful = forgetful;
+    constructor(logUnverified: boolean) {
+      this.logUnverified = logUnverified;
     }
 
     async remembers(): Promise<void> {
       if (this.fails) throw new Error('EIO');
-      this.forgetful = false;
+      this.logUnverified = false;
     }
   }
 
-  const start = async (forgetful: readonly boolean[]): Promise<[Group, TestMemory[]]> => {
-    const memories = forgetful.map((each) => new TestMemory(each));
-    const group = new Group(forgetful.length, {}, undefined, [], memories);
+  const start = async (logUnverified: readonly boolean[]): Promise<[Group, TestMemory[]]> => {
+    const memories = logUnverified.map((each) => new TestMemory(each));
+    const group = new Group(logUnverified.length, {}, undefined, [], memories);
     for (const { driver } of group.members) await driver.start();
     return [group, memories];
   };
   const byAll = (group: Group): number[] =>
     group.members.map(({ driver }) => driver.probe.electionsByAll);
 
-  it('a forgetful replica is brought up to date by the leader that the others elect', async () => {
+  it('a log-unverified replica is brought up to date by the leader that the others elect', async () => {
     const [group, memories] = await start([false, true, false]);
-    expect(group.members[1]!.driver.status().recovery).toBe('forgetful');
+    expect(group.members[1]!.driver.status().recovery).toBe('log-unverified');
     await group.pass(4000);
     expect(group.members.map(({ driver }) => driver.status().recovery)).toEqual(
       Array(3).fill('none'),
     );
-    expect(memories[1]!.forgetful).toBe(false);
+    expect(memories[1]!.logUnverified).toBe(false);
     expect(byAll(group)).toEqual([0, 0, 0]);
   });
 
@@ -573,11 +573,11 @@ describe('RaftDriver: after a power cut', () => {
     group.cut.add(2);
     await group.pass(10_000);
     expect(group.members.some(({ driver }) => driver.role.role === 'leader')).toBe(false);
-    expect(memories[0]!.forgetful).toBe(true);
+    expect(memories[0]!.logUnverified).toBe(true);
     group.cut.clear();
     await group.pass(8000);
     expect(group.leader().driver.role.writable).toBe(true);
-    expect(memories.map(({ forgetful }) => forgetful)).toEqual([false, false, false]);
+    expect(memories.map(({ logUnverified }) => logUnverified)).toEqual([false, false, false]);
     expect(byAll(group).reduce((sum, count) => sum + count)).toBe(1);
   });
 

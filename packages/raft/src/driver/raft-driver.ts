@@ -21,7 +21,7 @@ import {
 import { Applier } from './applier.js';
 import { DiskWork } from './disk-work.js';
 import { EarlyAcks } from './early-acks.js';
-import { Installation } from './installation.js';
+import { InstallSnapshot } from './install-snapshot.js';
 import { type LeaderChange, LeaderHistory } from './leader-history.js';
 import { MemberWatch } from './member-watch.js';
 import { countRejected, countRole, createRaftProbe, type RaftProbe } from './probe.js';
@@ -67,7 +67,7 @@ export class RaftDriver {
   readonly #disk: DiskWork;
   readonly #recovery: Recovery;
   readonly #members: MemberWatch;
-  readonly #installation: Installation | null;
+  readonly #installSnapshot: InstallSnapshot | null;
   readonly #inputs = new RingQueue<Input>();
 
   #state: State = 'new';
@@ -108,7 +108,7 @@ export class RaftDriver {
       applySliceMs,
     });
     this.#recovery = new Recovery({
-      standing: options.standing,
+      replicaState: options.replicaState,
       memory: options.memory,
       logger: options.logger,
       probe,
@@ -118,7 +118,7 @@ export class RaftDriver {
       failed: (error) => this.#fail(error),
     });
     this.#members = new MemberWatch(options);
-    this.#installation = this.#openInstallation();
+    this.#installSnapshot = this.#openInstallSnapshot();
     this.#disk = new DiskWork({
       log,
       hardState,
@@ -140,7 +140,7 @@ export class RaftDriver {
    */
   async start(): Promise<void> {
     assert(this.#state === 'new', 'a driver is started once');
-    const { id, voters, random, config, standing, memory, testOnlyBugs } = this.#options;
+    const { id, voters, random, config, replicaState, memory, testOnlyBugs } = this.#options;
     const log = this.#log;
     const hardState = raised(await this.#options.hardState.load(), log);
     // The core is not told what is applied: after a power cut the log may end before it, and grows again from a leader.
@@ -151,8 +151,8 @@ export class RaftDriver {
       log,
       hardState,
       random,
-      takesPart: standing?.takesPart ?? true,
-      forgetful: memory?.forgetful ?? false,
+      takesPart: replicaState?.takesPart ?? true,
+      logUnverified: memory?.logUnverified ?? false,
       ...(testOnlyBugs === undefined ? {} : { testOnlyBugs }),
     });
     this.#options.time?.passed(log.lastStoreTimestampMs);
@@ -166,7 +166,7 @@ export class RaftDriver {
         received: (message) => this.#received(message),
         peerConnected: (peer) => this.#input({ kind: 'peer-connected', peer }),
         peerLost: (peer) => this.#input({ kind: 'peer-lost', peer }),
-        standing: (takesPart) => this.#input({ kind: 'standing', takesPart }),
+        replicaState: (takesPart) => this.#input({ kind: 'standing', takesPart }),
       });
     } catch (error) {
       await this.stop();
@@ -189,7 +189,7 @@ export class RaftDriver {
     countRejected(this.probe, 'unknown', this.#waiting.expire(Infinity));
     this.#reads.rejectAll();
     this.#transfer.fail('this replica is stopping');
-    await this.#installation?.stop();
+    await this.#installSnapshot?.stop();
     await this.#transport.stop();
     if (!dead) await this.#disk.idle();
     this.#state = 'stopped';
@@ -290,8 +290,8 @@ export class RaftDriver {
       durableIndex: core?.durableIndex ?? this.#log.lastIndex,
       commitIndex: core?.commitIndex ?? 0,
       appliedIndex: this.#applier.appliedIndex,
-      installedBytes: this.#installation?.receivedBytes ?? null,
-      installObstacle: this.#installation?.obstacle ?? null,
+      installedBytes: this.#installSnapshot?.receivedBytes ?? null,
+      installObstacle: this.#installSnapshot?.obstacle ?? null,
       queuedProposals: this.#queue.size,
       queuedBytes: this.#queue.bytes,
       waitingEntries: this.#waiting.size,
@@ -315,15 +315,15 @@ export class RaftDriver {
   #received(message: PeerMessage): void {
     this.probe.messagesReceived++;
     if (message.kind === 'state-request' || message.kind === 'state-block') {
-      if (this.#running()) this.#installation?.received(message);
+      if (this.#running()) this.#installSnapshot?.received(message);
     } else this.#input({ kind: 'message', message });
   }
 
-  #openInstallation(): Installation | null {
-    const { id, clock, logger, random, transport, config, installation: parts } = this.#options;
+  #openInstallSnapshot(): InstallSnapshot | null {
+    const { id, clock, logger, random, transport, config, installSnapshot: parts } = this.#options;
     if (parts === undefined) return null;
     const { electionTimeoutMinMs, minInflightBytes } = raftCoreConfig(config.core);
-    return new Installation({
+    return new InstallSnapshot({
       id,
       clock,
       logger,
@@ -390,7 +390,7 @@ export class RaftDriver {
     for (const result of reads) this.#reads.responded(result);
     this.#apply();
     this.#early?.stepped(core);
-    this.#installation?.stepped(core, effects);
+    this.#installSnapshot?.stepped(core, effects);
     if (reads.length > 0) this.#reads.applied(this.#applier.appliedIndex);
   }
 
@@ -569,7 +569,7 @@ export class RaftDriver {
     this.#tickAtMs = Infinity;
     this.#input({ kind: 'tick' });
     const nowMs = this.#clock.monotonicMs();
-    if (this.#running() && this.#installation?.mustHandOver(this.#core!, nowMs) === true)
+    if (this.#running() && this.#installSnapshot?.mustHandOver(this.#core!, nowMs) === true)
       this.#input({ kind: 'transfer', target: null });
     this.#guarded(() => this.#expire(nowMs));
     this.#scheduleTurnEnd();

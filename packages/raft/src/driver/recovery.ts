@@ -1,7 +1,7 @@
 import { LogRateLimiter, type Logger } from '@raftmq/base';
 import { type RaftCore } from '../core/raft-core.js';
 import { type Effects, type Message, type NodeId } from '../core/types.js';
-import { type MemoryStore, type StandingStore } from '../ports.js';
+import { type MemoryStore, type ReplicaStateStore } from '../ports.js';
 import { type RaftProbe } from './probe.js';
 
 /** How often a replica says that it waits for others. */
@@ -10,7 +10,7 @@ const WAIT_LOG_INTERVAL_MS = 10_000;
 const HELD_MAX = 1_024;
 
 export interface RecoveryOptions {
-  readonly standing: StandingStore | undefined;
+  readonly replicaState: ReplicaStateStore | undefined;
   readonly memory: MemoryStore | undefined;
   readonly logger: Logger;
   readonly probe: RaftProbe;
@@ -50,14 +50,14 @@ export class Recovery {
   /** A new role was published. */
   roleChanged(core: RaftCore, nowMs: number): void {
     if (core.role === 'leader' && core.electedByAll) this.#electedByAll(core);
-    else if (core.role === 'pre-candidate' && core.recovery === 'forgetful')
+    else if (core.role === 'pre-candidate' && core.recovery === 'log-unverified')
       this.#waits(core, nowMs);
   }
 
   #admitted(index: number): void {
-    const { standing, logger, send, failed } = this.#options;
+    const { replicaState, logger, send, failed } = this.#options;
     logger.info({ index }, 'a leader admitted this replica: it takes part again');
-    if (standing === undefined) return;
+    if (replicaState === undefined) return;
     const held: Message[] = [];
     this.#held = held;
     const release = (): void => {
@@ -65,12 +65,12 @@ export class Recovery {
       this.#held = null;
       send(held);
     };
-    standing.admitted(index).then(release).catch(failed);
+    replicaState.admitted(index).then(release).catch(failed);
   }
 
   #remembers(): void {
     const { memory, logger, failed } = this.#options;
-    if (memory?.forgetful !== true) return;
+    if (memory?.logUnverified !== true) return;
     logger.info({}, 'the log has again what this replica acknowledged: it takes part');
     memory.remembers().catch(failed);
   }

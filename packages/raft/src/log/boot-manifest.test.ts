@@ -29,7 +29,7 @@ type End = 'kill' | 'clean' | 'disk-failed' | 'clean after disk-failed';
 /** One run of a process. @returns what it found */
 async function run(changes: Partial<BootManifestOptions>, end: End): Promise<[string, boolean]> {
   const manifest = await open(changes);
-  const found: [string, boolean] = [manifest.lastRun, manifest.forgetful];
+  const found: [string, boolean] = [manifest.lastRun, manifest.logUnverified];
   if (end.includes('disk-failed')) manifest.diskFailed(new Error('EIO'));
   if (end.startsWith('clean')) manifest.flushed();
   await manifest.close();
@@ -47,7 +47,7 @@ describe('the last run', () => {
     end: End,
     now: Partial<BootManifestOptions>,
     lastRun: string,
-    forgetful: boolean,
+    logUnverified: boolean,
   ][] = [
     ['a clean stop', {}, 'clean', { bootId: 'boot-2' }, 'clean', false],
     ['a killed process', {}, 'kill', {}, 'same-boot', false],
@@ -75,9 +75,9 @@ describe('the last run', () => {
       true,
     ],
   ];
-  it.each(cases)('%s', async (_what, before, end, now, lastRun, forgetful) => {
+  it.each(cases)('%s', async (_what, before, end, now, lastRun, logUnverified) => {
     await run({ ...before, isKnown: false }, end);
-    expect(await run(now, 'kill')).toEqual([lastRun, forgetful]);
+    expect(await run(now, 'kill')).toEqual([lastRun, logUnverified]);
   });
 
   it('is judged by what a run before had left in memory, whatever the next one did', async () => {
@@ -119,7 +119,7 @@ describe('what was forgotten', () => {
     expect(await run({ bootId: 'boot-2' }, 'clean')).toEqual(['clean', true]);
     const manifest = await open({ bootId: 'boot-2' });
     await manifest.remembers();
-    expect(manifest.forgetful).toBe(false);
+    expect(manifest.logUnverified).toBe(false);
     await manifest.close();
     expect(await run({ bootId: 'boot-2' }, 'kill')).toEqual(['same-boot', false]);
   });

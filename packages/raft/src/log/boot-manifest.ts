@@ -27,7 +27,7 @@ const FORMAT: TwoSlotFormat = {
 };
 const CLEAN = 1;
 const UNSYNCED = 2;
-const FORGETFUL = 4;
+const LOG_UNVERIFIED = 4;
 const BOOT_ID_SIZE_BYTES_MAX = 64;
 const LAG_OFFSET = 66;
 const MARKER_NAME = 'disk-failed';
@@ -49,7 +49,7 @@ export type LastRun =
 interface Run {
   readonly clean: boolean;
   readonly unsynced: boolean;
-  readonly forgetful: boolean;
+  readonly logUnverified: boolean;
   readonly bootId: string;
   readonly lagMs: number;
 }
@@ -80,7 +80,7 @@ export class BootManifest implements MemoryStore {
   readonly #slots: TwoSlotFile;
   #lastRun: LastRun = 'none';
   #unsynced = false;
-  #forgetful = false;
+  #logUnverified = false;
   #lagMs = 0;
   #isFlushed = false;
   #hasFailed = false;
@@ -111,12 +111,12 @@ export class BootManifest implements MemoryStore {
   }
 
   /** Entries that this replica acknowledged may be missing at the end of its log. */
-  get forgetful(): boolean {
-    return this.#forgetful;
+  get logUnverified(): boolean {
+    return this.#logUnverified;
   }
 
   remembers(): Promise<void> {
-    this.#forgetful = false;
+    this.#logUnverified = false;
     return this.#save(false);
   }
 
@@ -164,8 +164,8 @@ export class BootManifest implements MemoryStore {
       this.#lastRun === 'power-cut' ||
       this.#lastRun === 'disk-failed' ||
       (this.#lastRun === 'unknown' && unsynced);
-    const suspect = forgets || last?.forgetful === true;
-    this.#forgetful = suspect && !trustLog;
+    const suspect = forgets || last?.logUnverified === true;
+    this.#logUnverified = suspect && !trustLog;
     // What the run before wrote may still be in memory: this run's own mode counts only after a clean stop.
     this.#unsynced = unsynced || (last !== null && last.unsynced && !last.clean);
     await this.#save(false);
@@ -180,7 +180,7 @@ export class BootManifest implements MemoryStore {
     const { logger } = this.#options;
     const fields = { lastRun: this.#lastRun };
     if (!suspect) return logger.info(fields, 'the log has what this replica acknowledged');
-    if (!this.#forgetful) {
+    if (!this.#logUnverified) {
       return logger.error(
         fields,
         'the end of the log may be missing, and is not looked for: trustLogAfterPowerCut is set. Take it back now.',
@@ -195,8 +195,8 @@ export class BootManifest implements MemoryStore {
 
   #save(clean: boolean): Promise<void> {
     const bootId = this.#options.bootId ?? '';
-    const [unsynced, forgetful] = [this.#unsynced, this.#forgetful];
-    return this.#slots.save(encode({ clean, unsynced, forgetful, bootId, lagMs: this.#lagMs }));
+    const [unsynced, logUnverified] = [this.#unsynced, this.#logUnverified];
+    return this.#slots.save(encode({ clean, unsynced, logUnverified, bootId, lagMs: this.#lagMs }));
   }
 }
 
@@ -212,9 +212,9 @@ function judge(
   return last.bootId !== '' && last.bootId === bootId ? 'same-boot' : 'power-cut';
 }
 
-function encode({ clean, unsynced, forgetful, bootId, lagMs }: Run): Buffer {
+function encode({ clean, unsynced, logUnverified, bootId, lagMs }: Run): Buffer {
   const payload = Buffer.alloc(FORMAT.payloadSizeBytes);
-  payload[0] = (clean ? CLEAN : 0) | (unsynced ? UNSYNCED : 0) | (forgetful ? FORGETFUL : 0);
+  payload[0] = (clean ? CLEAN : 0) | (unsynced ? UNSYNCED : 0) | (logUnverified ? LOG_UNVERIFIED : 0);
   assert(Buffer.byteLength(bootId) <= BOOT_ID_SIZE_BYTES_MAX, 'boot ids are short');
   payload[1] = payload.write(bootId, 2);
   payload.writeUInt16BE(lagMs, LAG_OFFSET);
@@ -226,7 +226,7 @@ function decode(payload: Buffer): Run {
   return {
     clean: (flags & CLEAN) !== 0,
     unsynced: (flags & UNSYNCED) !== 0,
-    forgetful: (flags & FORGETFUL) !== 0,
+    logUnverified: (flags & LOG_UNVERIFIED) !== 0,
     bootId: payload.toString('utf8', 2, 2 + payload[1]!),
     lagMs: payload.readUInt16BE(LAG_OFFSET),
   };

@@ -3,7 +3,7 @@ import { type NodeId } from '../core/types.js';
 import { type TwoSlotFormat } from './two-slot-file.js';
 
 /** Who a replica is, as far as its group has to know (R22). */
-export interface Life {
+export interface PeerEpoch {
   /** Random, made with the data directory. */
   readonly incarnation: string;
   /** Index of the entry with which a leader admitted it; 0 when it never had to recover. */
@@ -40,16 +40,16 @@ export const FORMAT: TwoSlotFormat = {
     'Without this knowledge this replica could vote for one that lost its disk. Restore the directory, or start this ' +
     'replica with an empty data directory.',
 };
-const STANDINGS = ['new', 'takes-part', 'recovering', 'dismissed'] as const;
+const REPLICA_STATES = ['new', 'takes-part', 'recovering', 'dismissed'] as const;
 const KNOWS_US = 1;
 const KNOWN = 2;
 const LATER = 4;
 const JOINED = 128;
 /** Longest incarnation or session, in bytes of UTF-8. */
-export const LIFE_TEXT_SIZE_BYTES_MAX = 64;
-const PEER_SIZE_BYTES_MAX = 23 + 2 * LIFE_TEXT_SIZE_BYTES_MAX;
+export const PEER_EPOCH_TEXT_SIZE_BYTES_MAX = 64;
+const PEER_SIZE_BYTES_MAX = 23 + 2 * PEER_EPOCH_TEXT_SIZE_BYTES_MAX;
 
-export type Standing = (typeof STANDINGS)[number];
+export type ReplicaState = (typeof REPLICA_STATES)[number];
 
 /** Where the two files lie, in three bytes each; 0 = not known. */
 export interface Place {
@@ -60,14 +60,14 @@ export interface Place {
 export interface Peer {
   /** The group began with it, and with this replica. */
   readonly isFounder: boolean;
-  life: Life | null;
+  peerEpoch: PeerEpoch | null;
   /** It has this replica, as it is now, on its disk. */
   knowsUs: boolean;
 }
 
 /** All that a peer book keeps. */
 export interface PeerRecord {
-  readonly standing: Standing;
+  readonly replicaState: ReplicaState;
   /** This replica is none of those that the group began with. */
   readonly joined: boolean;
   readonly place: Place;
@@ -79,22 +79,22 @@ export interface PeerRecord {
 /** Thirteen peers fit whatever their names are. Those beyond the room are left out, and met anew after a restart. */
 export function encodePeerRecord(record: PeerRecord): Buffer {
   const payload = Buffer.alloc(FORMAT.payloadSizeBytes);
-  payload[0] = STANDINGS.indexOf(record.standing) | (record.joined ? JOINED : 0);
+  payload[0] = REPLICA_STATES.indexOf(record.replicaState) | (record.joined ? JOINED : 0);
   payload.writeUIntBE(record.place.inodes, 2, 3);
   payload.writeUIntBE(record.place.made, 5, 3);
   let at = writeInt64(payload, record.admittedAt, 8);
   at = writeInt64(payload, record.starts, at);
-  for (const [id, { life, knowsUs, isFounder }] of record.peers) {
+  for (const [id, { peerEpoch, knowsUs, isFounder }] of record.peers) {
     if (at + PEER_SIZE_BYTES_MAX > payload.length) break;
     payload[1]!++;
     at = payload.writeUInt32BE(id, at);
     payload[at++] =
-      (knowsUs ? KNOWS_US : 0) | (life === null ? 0 : KNOWN) | (isFounder ? 0 : LATER);
-    at = writeInt64(payload, life?.admittedAt ?? 0, at);
-    at = writeInt64(payload, life?.starts ?? 0, at);
-    for (const text of [life?.incarnation ?? '', life?.session ?? '']) {
+      (knowsUs ? KNOWS_US : 0) | (peerEpoch === null ? 0 : KNOWN) | (isFounder ? 0 : LATER);
+    at = writeInt64(payload, peerEpoch?.admittedAt ?? 0, at);
+    at = writeInt64(payload, peerEpoch?.starts ?? 0, at);
+    for (const text of [peerEpoch?.incarnation ?? '', peerEpoch?.session ?? '']) {
       const size = payload.write(text, at + 1);
-      assert(size <= LIFE_TEXT_SIZE_BYTES_MAX, 'incarnations and sessions are short');
+      assert(size <= PEER_EPOCH_TEXT_SIZE_BYTES_MAX, 'incarnations and sessions are short');
       payload[at] = size;
       at += 1 + size;
     }
@@ -117,15 +117,15 @@ export function decodePeerRecord(payload: Buffer): PeerRecord {
     const admittedAt = readInt64(payload, at + 5);
     const starts = readInt64(payload, at + 13);
     at += 21;
-    const life: Life = { incarnation: text(), session: text(), admittedAt, starts };
+    const peerEpoch: PeerEpoch = { incarnation: text(), session: text(), admittedAt, starts };
     peers.set(id, {
-      life: (flags & KNOWN) === 0 ? null : life,
+      peerEpoch: (flags & KNOWN) === 0 ? null : peerEpoch,
       knowsUs: (flags & KNOWS_US) !== 0,
       isFounder: (flags & LATER) === 0,
     });
   }
   return {
-    standing: STANDINGS[payload[0]! & ~JOINED]!,
+    replicaState: REPLICA_STATES[payload[0]! & ~JOINED]!,
     joined: (payload[0]! & JOINED) !== 0,
     place: { inodes: payload.readUIntBE(2, 3), made: payload.readUIntBE(5, 3) },
     admittedAt: readInt64(payload, 8),

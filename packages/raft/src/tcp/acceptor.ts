@@ -6,7 +6,7 @@ import { FRAME_PREFIX_SIZE_BYTES, frameKind } from './frame.js';
 import {
   commonVersion,
   decodeHello,
-  decodeStanding,
+  decodeReplicaState,
   encodeResponse,
   helloWords,
   refusalOf,
@@ -140,7 +140,7 @@ export class Acceptor {
   ): void {
     const { self, probeOf, term, termJumpMax, received, amended } = this.#options;
     if (this.#live.get(hello.from)?.connection !== connection) return;
-    if (kind === frameKind.standing) return amended({ ...hello, ...decodeStanding(control) });
+    if (kind === frameKind.replicaState) return amended({ ...hello, ...decodeReplicaState(control) });
     const message = decodeMessage(kind, control, body);
     if (message.from !== hello.from || message.to !== self().nodeId) {
       throw new MqError(

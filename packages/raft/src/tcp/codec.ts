@@ -49,7 +49,7 @@ const TRANSFER = 2;
 const GRANTED = 2;
 const SUCCESS = 1;
 /** In answers to votes and to appends. */
-const FORGETFUL = 4;
+const LOG_UNVERIFIED = 4;
 /** Last byte of appends. */
 const NEEDS_INSTALL = 1;
 /** By the number on the wire. */
@@ -82,7 +82,7 @@ export function encodeHead(message: PeerMessage): Buffer {
       head[at] =
         (message.pre ? PRE : 0) |
         (message.granted ? GRANTED : 0) |
-        (message.forgetful ? FORGETFUL : 0);
+        (message.logUnverified ? LOG_UNVERIFIED : 0);
       writeInt64(head, message.wallMs, at + 1);
       break;
     case 'append-request':
@@ -189,7 +189,7 @@ function writeAppendResponse(head: Buffer, message: AppendResponse, at: number):
   at = head.writeDoubleBE(message.sentAtMs, at);
   at = writeInt64(head, message.readRound, at);
   at = writeInt64(head, message.recovery, at);
-  head[at++] = (message.success ? SUCCESS : 0) | (message.forgetful ? FORGETFUL : 0);
+  head[at++] = (message.success ? SUCCESS : 0) | (message.logUnverified ? LOG_UNVERIFIED : 0);
   assert(message.sentBytes !== null, 'this version says what came');
   writeInt64(head, message.sentBytes, at);
 }
@@ -224,7 +224,7 @@ function readVoteResponse(reader: ControlReader): VoteResponse {
   const flags = reader.byte();
   const pre = (flags & PRE) !== 0;
   const granted = (flags & GRANTED) !== 0;
-  const forgetful = (flags & FORGETFUL) !== 0;
+  const logUnverified = (flags & LOG_UNVERIFIED) !== 0;
   return {
     kind: 'vote-response',
     from,
@@ -232,7 +232,7 @@ function readVoteResponse(reader: ControlReader): VoteResponse {
     term,
     pre,
     granted,
-    forgetful,
+    logUnverified,
     wallMs: readTime(reader),
   };
 }
@@ -361,7 +361,7 @@ function readAppendResponse(reader: ControlReader): AppendResponse {
   const recovery = reader.number();
   const flags = reader.byte();
   const success = (flags & SUCCESS) !== 0;
-  const forgetful = (flags & FORGETFUL) !== 0;
+  const logUnverified = (flags & LOG_UNVERIFIED) !== 0;
   const sentBytes = reader.ended ? null : reader.number();
   return {
     kind: 'append-response',
@@ -377,7 +377,7 @@ function readAppendResponse(reader: ControlReader): AppendResponse {
     sentAtMs,
     readRound,
     recovery,
-    forgetful,
+    logUnverified,
   };
 }
 

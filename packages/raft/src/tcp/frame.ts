@@ -28,7 +28,7 @@ export const frameKind = {
   /** A sign of life. */
   alive: 4,
   /** The sender was admitted: its hello would say so now. */
-  standing: 5,
+  replicaState: 5,
   'vote-request': 16,
   'vote-response': 17,
   'append-request': 18,

@@ -1,6 +1,6 @@
 import { MqError, writeInt64 } from '@raftmq/base';
 import { type NodeId } from '../core/types.js';
-import { LIFE_TEXT_SIZE_BYTES_MAX, type Life } from '../log/peer-record.js';
+import { PEER_EPOCH_TEXT_SIZE_BYTES_MAX, type PeerEpoch } from '../log/peer-record.js';
 import {
   ControlReader,
   FRAME_PREFIX_SIZE_BYTES,
@@ -36,7 +36,7 @@ export interface Refusal {
 }
 
 /** First frame of a connection: who calls, and whom it believes to call. */
-export interface Hello extends Life {
+export interface Hello extends PeerEpoch {
   readonly cluster: string;
   readonly group: string;
   readonly from: NodeId;
@@ -80,7 +80,7 @@ export interface HelloResponse {
 }
 
 /** Who this replica is. */
-export interface Identity extends Life {
+export interface Identity extends PeerEpoch {
   readonly cluster: string;
   readonly group: string;
   readonly nodeId: NodeId;
@@ -127,7 +127,7 @@ export function decodeHello(kind: number, control: Buffer): Hello {
   const clientAddress = reader.ended ? '' : reader.text();
   const claim = readClaim(reader);
   const signature = reader.ended ? '' : reader.text();
-  const life = { incarnation, session, admittedAt, starts };
+  const peerEpoch = { incarnation, session, admittedAt, starts };
   return {
     cluster,
     group,
@@ -138,7 +138,7 @@ export function decodeHello(kind: number, control: Buffer): Hello {
     clientAddress,
     claim,
     signature,
-    ...life,
+    ...peerEpoch,
   };
 }
 
@@ -155,8 +155,8 @@ export function refusalOf(hello: Hello, self: Identity): string | null {
   if (hello.session === '') return 'the session is empty';
   // They are kept on disk with the peer, in a record of fixed size.
   for (const text of [hello.incarnation, hello.session]) {
-    if (Buffer.byteLength(text) > LIFE_TEXT_SIZE_BYTES_MAX)
-      return `an incarnation or a session is longer than ${LIFE_TEXT_SIZE_BYTES_MAX} bytes`;
+    if (Buffer.byteLength(text) > PEER_EPOCH_TEXT_SIZE_BYTES_MAX)
+      return `an incarnation or a session is longer than ${PEER_EPOCH_TEXT_SIZE_BYTES_MAX} bytes`;
   }
   if (hello.versionMin > PROTOCOL_VERSION_MAX || hello.versionMax < PROTOCOL_VERSION_MIN) {
     return `VERSION_UNSUPPORTED: the peer speaks raft protocol ${hello.versionMin} to ${hello.versionMax}, this node ${PROTOCOL_VERSION_MIN} to ${PROTOCOL_VERSION_MAX}: upgrade the older one step by step`;
@@ -200,14 +200,14 @@ export function decodeResponse(kind: number, control: Buffer): HelloResponse {
 }
 
 /** Tells a peer over a standing connection that this replica was admitted, or is somewhere else than it said. */
-export function encodeStanding(admittedAt: number, claim = NO_CLAIM): Buffer {
-  const frame = newFrame(frameKind.standing, 8 + claimSizeBytes(claim), 0);
+export function encodeReplicaState(admittedAt: number, claim = NO_CLAIM): Buffer {
+  const frame = newFrame(frameKind.replicaState, 8 + claimSizeBytes(claim), 0);
   writeClaim(frame, claim, writeInt64(frame, admittedAt, FRAME_PREFIX_SIZE_BYTES));
   return sealFrame(frame);
 }
 
 /** @throws MqError BAD_REQUEST */
-export function decodeStanding(control: Buffer): Pick<Hello, 'admittedAt' | 'claim'> {
+export function decodeReplicaState(control: Buffer): Pick<Hello, 'admittedAt' | 'claim'> {
   const reader = new ControlReader(control);
   return { admittedAt: reader.number(), claim: readClaim(reader) };
 }

@@ -5,7 +5,7 @@ import { closeReason, type Connection } from './connection.js';
 import {
   decodeResponse,
   encodeHello,
-  encodeStanding,
+  encodeReplicaState,
   helloWords,
   type Claim,
   type HelloResponse,
@@ -106,7 +106,7 @@ export class PeerLink {
     if (!this.#up || this.#told === this.#news()) return;
     const { self, claim } = this.#options;
     this.#told = this.#news();
-    this.#connection?.send(encodeStanding(self().admittedAt, claim()), []);
+    this.#connection?.send(encodeReplicaState(self().admittedAt, claim()), []);
   }
 
   #news(): string {

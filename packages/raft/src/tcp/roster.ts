@@ -1,6 +1,6 @@
 import { MEMBERS_MAX, namedMembers } from '../core/membership.js';
 import { type NodeId } from '../core/types.js';
-import { type PeerBook } from '../log/peer-book.js';
+import { type PeerRegistry } from '../log/peer-registry.js';
 import { type GroupView } from '../ports.js';
 import { NO_CLAIM, type Claim, type Hello, type Refusal } from './hello.js';
 
@@ -11,7 +11,7 @@ export interface RosterOptions {
   readonly nodeId: NodeId;
   /** `host:port` of the raft ports of members for which the log has no address. */
   readonly peers: ReadonlyMap<NodeId, string>;
-  readonly book: Pick<PeerBook, 'takesPart' | 'isSucceeded'>;
+  readonly peerRegistry: Pick<PeerRegistry, 'takesPart' | 'isSucceeded'>;
 }
 
 /**
@@ -30,7 +30,7 @@ export class Roster {
   follow(group: GroupView): void {
     this.#group = group;
     // One that is still learning has to be able to hear that it is not wanted any more.
-    if (!this.#options.book.takesPart) return;
+    if (!this.#options.peerRegistry.takesPart) return;
     for (const [id, claim] of this.#claims) {
       if (group.isRemoved(id) || !(this.isMember(id) || this.#isTrusted(claim)))
         this.#claims.delete(id);
@@ -39,10 +39,10 @@ export class Roster {
 
   /** What this replica says of itself. Until it takes part, its log may have the address of the one that it succeeds. */
   get claim(): Claim {
-    const { nodeId, book } = this.#options;
+    const { nodeId, peerRegistry } = this.#options;
     if (this.#group === null) return NO_CLAIM;
     const { lastTerm, lastIndex, membership } = this.#group;
-    const address = book.takesPart ? (this.#loggedAddress(nodeId) ?? '') : '';
+    const address = peerRegistry.takesPart ? (this.#loggedAddress(nodeId) ?? '') : '';
     return { address, lastTerm, lastIndex, hasChanged: membership !== null };
   }
 
@@ -67,7 +67,7 @@ export class Roster {
 
   /** Why a caller of this group is not talked to; null = it is. */
   refusalOf(hello: Hello): Refusal | null {
-    const { nodeId, book } = this.#options;
+    const { nodeId, peerRegistry } = this.#options;
     const { from, claim } = hello;
     if (this.#group?.isRemoved(from) === true)
       return { reason: `replica ${from} was removed from its group`, forGood: true };
@@ -79,7 +79,7 @@ export class Roster {
     }
     const address = this.#loggedAddress(from);
     const isElsewhere = this.#hasChanged && claim.address !== '' && claim.address !== address;
-    if (!isElsewhere || !book.takesPart || !book.isSucceeded(from, hello)) return null;
+    if (!isElsewhere || !peerRegistry.takesPart || !peerRegistry.isSucceeded(from, hello)) return null;
     return { reason: `replica ${from} was replaced by the one at ${address}`, forGood: true };
   }
 
@@ -90,7 +90,7 @@ export class Roster {
 
   /** Addresses come from a log that is still being fetched, not from the configuration. */
   get #mayBeOutdated(): boolean {
-    return !this.#options.book.takesPart && namedMembers(this.#group?.membership ?? null) !== null;
+    return !this.#options.peerRegistry.takesPart && namedMembers(this.#group?.membership ?? null) !== null;
   }
 
   get #hasChanged(): boolean {

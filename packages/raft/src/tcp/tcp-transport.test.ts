@@ -6,7 +6,7 @@ import { afterEach, describe, expect, test } from '@jest/globals';
 import { nodeDisk, silentLogger, systemClock } from '@raftmq/base';
 import { ENTRY_HEADER_SIZE_BYTES, entryType, sealEntry } from '../core/entry.js';
 import { type AppendRequest, type PeerMessage, type NodeId } from '../core/types.js';
-import { PeerBook } from '../log/peer-book.js';
+import { PeerRegistry } from '../log/peer-registry.js';
 import { encodeHead } from './codec.js';
 import { dial, type Connection } from './connection.js';
 import { FRAME_PREFIX_SIZE_BYTES, frameKind, newFrame, sealFrame } from './frame.js';
@@ -15,7 +15,7 @@ import {
   decodeHello,
   encodeResponse,
   encodeHello,
-  encodeStanding,
+  encodeReplicaState,
   type HelloResponse,
   type Identity,
 } from './hello.js';
@@ -32,17 +32,17 @@ interface Node {
   readonly received: PeerMessage[];
   /** `+1` connected to node 1, `-1` lost it. */
   readonly events: string[];
-  readonly standings: boolean[];
+  readonly replicaStates: boolean[];
   term: number;
 }
 
 /** A new book on a disk of its own; `directory` brings an old one back. */
-async function openBook(
+async function openPeerRegistry(
   nodeId: NodeId,
   peers: ReadonlyMap<NodeId, string>,
   directory = mkdtempSync(join(tmpdir(), 'raftmq-book-')),
-): Promise<PeerBook> {
-  const book = await PeerBook.open({
+): Promise<PeerRegistry> {
+  const peerRegistry = await PeerRegistry.open({
     disk: nodeDisk,
     directory,
     logger: silentLogger,
@@ -57,10 +57,10 @@ async function openBook(
     },
   });
   closers.push(async () => {
-    await book.close();
+    await peerRegistry.close();
     rmSync(directory, { recursive: true, force: true });
   });
-  return book;
+  return peerRegistry;
 }
 let sessions = 0;
 
@@ -73,7 +73,7 @@ async function startNode(
     cluster: 'c',
     group: 'g',
     nodeId,
-    book: await openBook(nodeId, peers),
+    peerRegistry: await openPeerRegistry(nodeId, peers),
     hasLog: () => false,
     host: '127.0.0.1',
     port: 0,
@@ -81,13 +81,13 @@ async function startNode(
     logger: silentLogger,
     ...options,
   });
-  const node: Node = { transport, received: [], events: [], standings: [], term: 1 };
+  const node: Node = { transport, received: [], events: [], replicaStates: [], term: 1 };
   await transport.start({
     term: () => node.term,
     received: (message) => void node.received.push(message),
     peerConnected: (peer) => void node.events.push(`+${peer}`),
     peerLost: (peer) => void node.events.push(`-${peer}`),
-    standing: (takesPart) => void node.standings.push(takesPart),
+    replicaState: (takesPart) => void node.replicaStates.push(takesPart),
   });
   closers.push(() => transport.stop());
   return node;
@@ -123,7 +123,7 @@ const vote = (from: NodeId, to: NodeId, term: number): PeerMessage => ({
   term,
   pre: false,
   granted: true,
-  forgetful: false,
+  logUnverified: false,
   wallMs: 0,
 });
 
@@ -411,9 +411,9 @@ test('peers know where clients reach each other, and one of an older version doe
 });
 
 describe('who is known as what (R22):', () => {
-  const hello = async (node: Node, life: Partial<Identity>): Promise<HelloResponse> => {
+  const hello = async (node: Node, peerEpoch: Partial<Identity>): Promise<HelloResponse> => {
     const { connection, responses, end } = unknownPeer(node);
-    connection.send(encodeHello({ ...peer, ...life }, 0), []);
+    connection.send(encodeHello({ ...peer, ...peerEpoch }, 0), []);
     await until(() => responses.length === 1, 'answered');
     connection.close();
     await until(() => end() !== undefined, 'gone');
@@ -437,7 +437,7 @@ describe('who is known as what (R22):', () => {
     connection.send(encodeHello(other, 0), []);
     await until(() => responses.length === 1, 'answered');
     expect(responses[0]!.known).toBe(false);
-    connection.send(encodeStanding(12), []);
+    connection.send(encodeReplicaState(12), []);
     connection.send(encodeHead(vote(1, 0, 1)), []);
     await until(() => node.received.length === 1, 'both were read');
     connection.close();
@@ -446,12 +446,12 @@ describe('who is known as what (R22):', () => {
 
   test('two new replicas take part when they know each other', async () => {
     const { a, b } = await startPair();
-    await until(() => a.standings.length === 1 && b.standings.length === 1, 'both take part');
-    expect([...a.standings, ...b.standings]).toEqual([true, true]);
+    await until(() => a.replicaStates.length === 1 && b.replicaStates.length === 1, 'both take part');
+    expect([...a.replicaStates, ...b.replicaStates]).toEqual([true, true]);
   });
 
   test('a new replica among others that have a log does not take part by itself', async () => {
     const { a, b } = await startPair({ hasLog: () => true });
-    expect([...a.standings, ...b.standings]).toEqual([]);
+    expect([...a.replicaStates, ...b.replicaStates]).toEqual([]);
   });
 });

@@ -2,8 +2,8 @@ import { createServer, type AddressInfo, type Server } from 'node:net';
 import { assert, errorText, MqError, systemClock, type Clock, type Logger } from '@raftmq/base';
 import { ENTRY_SIZE_BYTES_MAX } from '../core/entry.js';
 import { type NodeId, type PeerMessage } from '../core/types.js';
-import { type PeerBook } from '../log/peer-book.js';
-import { type Life } from '../log/peer-record.js';
+import { type PeerRegistry } from '../log/peer-registry.js';
+import { type PeerEpoch } from '../log/peer-record.js';
 import { type GroupView, type Transport, type TransportReceiver } from '../ports.js';
 import { Acceptor } from './acceptor.js';
 import { Connection, dial } from './connection.js';
@@ -17,7 +17,7 @@ export interface TcpTransportOptions {
   readonly group: string;
   readonly nodeId: NodeId;
   /** Who this replica is, and what it knows of its peers. Not closed by the transport. */
-  readonly book: PeerBook;
+  readonly peerRegistry: PeerRegistry;
   /** Whether this replica has entries, beyond those that a peer of this incarnation began with as well. */
   readonly hasLog: (incarnation: string) => boolean;
   readonly host: string;
@@ -86,7 +86,7 @@ export class TcpTransport implements Transport {
   #stopped = false;
 
   constructor(options: TcpTransportOptions) {
-    const { logger, book } = options;
+    const { logger, peerRegistry } = options;
     this.#roster = new Roster(options);
     this.#options = options;
     this.#limits = { ...tcpTransportLimits, ...options.limits };
@@ -106,7 +106,7 @@ export class TcpTransport implements Transport {
       term: () => this.#receiver?.term() ?? 0,
       accepted: (hello) => this.#accepted(hello),
       amended: (hello) => {
-        void book.meet(hello.from, lifeOf(hello));
+        void peerRegistry.meet(hello.from, peerEpochOf(hello));
         this.#heard(hello);
       },
       received: (message) => this.#received(message),
@@ -117,7 +117,7 @@ export class TcpTransport implements Transport {
       this.#acceptor.accept(connection, `${remoteAddress ?? '?'}:${remotePort ?? 0}`);
     });
     this.#server.maxConnections = CONNECTIONS_MAX;
-    book.onAdmitted = () => {
+    peerRegistry.onAdmitted = () => {
       for (const link of this.#links.values()) link.announce();
     };
   }
@@ -129,13 +129,13 @@ export class TcpTransport implements Transport {
 
   /** Random for this process; peers tell restarts by it. */
   get session(): string {
-    return this.#options.book.life.session;
+    return this.#options.peerRegistry.peerEpoch.session;
   }
 
   get #self(): Identity {
-    const { cluster, group, nodeId, book } = this.#options;
+    const { cluster, group, nodeId, peerRegistry } = this.#options;
     const clientAddress = this.#options.clientAddress?.() ?? '';
-    return { cluster, group, nodeId, clientAddress, ...book.life };
+    return { cluster, group, nodeId, clientAddress, ...peerRegistry.peerEpoch };
   }
 
   /** Counters per peer. */
@@ -170,7 +170,7 @@ export class TcpTransport implements Transport {
 
   follow(group: GroupView): void {
     this.#roster.follow(group);
-    this.#options.book.drop((id) => group.isRemoved(id));
+    this.#options.peerRegistry.drop((id) => group.isRemoved(id));
     this.#relink();
   }
 
@@ -233,10 +233,10 @@ export class TcpTransport implements Transport {
 
   #dismissed(reason: string): void {
     if (this.#stopped) return;
-    const { book, onDismissed } = this.#options;
+    const { peerRegistry, onDismissed } = this.#options;
     void this.stop();
     // The book reports its own failures.
-    book.dismiss().then(
+    peerRegistry.dismiss().then(
       () => onDismissed?.(reason),
       () => undefined,
     );
@@ -272,19 +272,19 @@ export class TcpTransport implements Transport {
   /** What the answer means for this replica comes first: it may be why it must not say anything more as a leader. */
   #connected(peer: NodeId, { known, hasLog }: HelloResponse): void {
     if (this.#stopped) return;
-    this.#options.book.responded(peer, known, hasLog, (takesPart) => {
-      if (!this.#stopped) this.#receiver?.standing(takesPart);
+    this.#options.peerRegistry.responded(peer, known, hasLog, (takesPart) => {
+      if (!this.#stopped) this.#receiver?.replicaState(takesPart);
     });
     this.#receiver?.peerConnected(peer);
   }
 
   async #accepted(hello: Hello): Promise<Pick<HelloResponse, 'known' | 'hasLog'>> {
-    const { book, logger, hasLog, clientAddressOf } = this.#options;
+    const { peerRegistry, logger, hasLog, clientAddressOf } = this.#options;
     clientAddressOf?.(hello.from, hello.clientAddress);
     this.#heard(hello);
     const link = this.#links.get(hello.from);
     if (link?.session !== null && link?.session !== hello.session) link?.peerRestarted();
-    const met = book.meet(hello.from, lifeOf(hello));
+    const met = peerRegistry.meet(hello.from, peerEpochOf(hello));
     if (met === null) {
       const { from, incarnation, starts } = hello;
       logger.warn({ peer: from, incarnation, starts }, 'a peer came back without what it had');
@@ -308,6 +308,6 @@ export class TcpTransport implements Transport {
   }
 }
 
-function lifeOf({ incarnation, admittedAt, starts, session }: Life): Life {
+function peerEpochOf({ incarnation, admittedAt, starts, session }: PeerEpoch): PeerEpoch {
   return { incarnation, admittedAt, starts, session };
 }

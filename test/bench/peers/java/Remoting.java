@@ -18,7 +18,7 @@ public class Remoting extends Load {
 
   public static void main(String[] args) throws Exception {
     System.setProperty("rocketmq.namesrv.addr", args[0]);
-    Classic load = new Remoting();
+    Remoting load = new Remoting();
     load.producer.setDefaultTopicQueueNums(QUEUES);
     load.producer.setSendMsgTimeout(10_000);
     load.producer.start();

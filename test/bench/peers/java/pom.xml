@@ -37,7 +37,7 @@
       </dependencies>
     </profile>
     <profile>
-      <id>Classic</id>
+      <id>Remoting</id>
       <dependencies>
         <dependency>
           <groupId>org.apache.rocketmq</groupId>

@@ -73,7 +73,7 @@ export interface AdminSource {
   readonly deadLetterResend: Pick<DeadLetterResend, 'page' | 'resend'>;
   readonly groupProgress: (group: string) => Promise<readonly GroupProgress[]>;
   readonly queries: QuerySource;
-  readonly moves: Pick<GroupMoves, 'readers' | 'join' | 'retire'>;
+  readonly moves: Pick<GroupMoves, 'readers' | 'join' | 'decommission'>;
   /** @throws MqError PRECONDITION_FAILED while this broker group cannot take part in a move */
   readonly needMoves: () => Promise<void>;
   readonly metadataExchange: Pick<MetadataExchange, 'respond'>;

@@ -3,7 +3,7 @@ import { type RawMethod } from '@raftmq/rpc';
 import { type AdminContext, atLeader, inResult } from './admin-method.js';
 import { type AdminSource } from './admin-source.js';
 
-interface RetireRequest {
+interface DecommissionRequest {
   readonly readers: readonly TopicReader[];
   readonly abandon: readonly RemainderKind[];
 }
@@ -14,13 +14,13 @@ export function moveMethods(context: AdminContext, source: AdminSource): readonl
     atLeader<{ brokerGroup: string }>(context, 'PrepareMove', inResult, async ({ brokerGroup }) => {
       await source.needMoves();
       return {
-        standing: context.services.messaging.metadata.standing(brokerGroup),
+        brokerGroupState: context.services.messaging.metadata.brokerGroupState(brokerGroup),
         readers: await source.moves.readers(),
       };
     }),
     atLeader(context, 'JoinCluster', inResult, () => source.moves.join()),
-    atLeader<RetireRequest>(context, 'RetireFromCluster', inResult, ({ readers, abandon }) =>
-      source.moves.retire(readers, abandon),
+    atLeader<DecommissionRequest>(context, 'RetireFromCluster', inResult, ({ readers, abandon }) =>
+      source.moves.decommission(readers, abandon),
     ),
   ];
 }

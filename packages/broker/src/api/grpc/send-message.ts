@@ -17,7 +17,7 @@ import { type SendOutcome } from '../../messaging.js';
 import { type ApiCall } from '../../cluster/forwarding/api-call.js';
 import { createOnDemand } from '../common/find-topic.js';
 import { unaryMethod } from './pipeline.js';
-import { homesOf, isWrongPlace, otherWritable, sendApart } from './send-home.js';
+import { ownersOf, isWrongPlace, otherWritable, sendApart } from './send-placement.js';
 import { reportUnexpected, type ApiServices } from '../common/services.js';
 
 /** Times that one call follows its messages to another broker group. */
@@ -30,26 +30,26 @@ export function sendMessage(services: ApiServices): RawMethod {
   const handle = async (
     call: ApiCall,
     request: Buffer,
-    home: string | null,
+    owner: string | null,
     moves = 0,
   ): Promise<Buffer> => {
     const nowMs = services.clock.wallMs();
     const send = decodeSendMessageRequest(request, { peer: call.peer, nowMs });
     validateSendContent(send, limits, nowMs);
     const topic = resolveTopic(send.topic, call.namespace);
-    let homes: readonly string[] | null = home === null ? null : [home];
+    let owners: readonly string[] | null = owner === null ? null : [owner];
     // What another broker passed on was decided there.
-    if (home === null && call.hops === 0 && send.messages.some(hasMessageGroup))
-      homes = await homesOf(services, topic, send.messages);
-    if (homes?.some((other) => other !== homes[0]) === true)
-      return sendApart(services, call, request, homes, (part, group) =>
+    if (owner === null && call.hops === 0 && send.messages.some(hasMessageGroup))
+      owners = await ownersOf(services, topic, send.messages);
+    if (owners?.some((other) => other !== owners[0]) === true)
+      return sendApart(services, call, request, owners, (part, group) =>
         handle(call, part, group, moves),
       );
     const { metadata } = services.messaging;
     const isHere = metadata.topic(topic) !== null;
-    const stays = isHere && (call.hops > 0 || metadata.standing(services.ownGroup) === 'active');
+    const stays = isHere && (call.hops > 0 || metadata.brokerGroupState(services.ownGroup) === 'active');
     const group =
-      homes?.[0] ?? (stays ? services.ownGroup : await otherWritable(services, topic, turn++));
+      owners?.[0] ?? (stays ? services.ownGroup : await otherWritable(services, topic, turn++));
     const hasMoved = (): boolean =>
       moves < MOVES_MAX && isWrongPlace(metadata, topic, send.messages, group);
     const store = async (): Promise<Buffer> => {

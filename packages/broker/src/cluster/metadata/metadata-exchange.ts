@@ -1,5 +1,5 @@
 import { MqError, type Logger } from '@raftmq/base';
-import { checkHomeRecord, homesKey } from '../../leader/placement/placement-records.js';
+import { checkPlacementRecord, placementKey } from '../../leader/placement/placement-records.js';
 import { type ClusterMetadata } from '../../leader/metadata/cluster-metadata.js';
 import { decodeClusterGroup, decodeClusterTopic } from '../../state/tables/config-codec.js';
 import {
@@ -80,7 +80,7 @@ export class MetadataExchange {
       records = response.buckets.flatMap((bucket) =>
         [...table.inBucket(bucket)]
           .filter(({ key, version }) => isNewer(version, versions.get(key) ?? null))
-          .flatMap((record) => withHomes(table, record)),
+          .flatMap((record) => withPlacement(table, record)),
       );
       await this.#take(theirs, response.forgotten);
       const last = response.buckets.at(-1);
@@ -108,7 +108,7 @@ export class MetadataExchange {
     for (let at = request.fromBucket; at < METADATA_BUCKETS; at++) {
       if (sums.compare(request.sums, at * 8, at * 8 + 8, at * 8, at * 8 + 8) === 0) continue;
       buckets.push(at);
-      for (const record of table.inBucket(at)) records.push(...withHomes(table, record));
+      for (const record of table.inBucket(at)) records.push(...withPlacement(table, record));
       if (records.length >= RECORDS_PER_RESPONSE) break;
     }
     return { open, joined: table.joined, buckets, records, forgotten: table.forgotten };
@@ -140,7 +140,7 @@ function isReadable({ key, version, value }: MetadataRecord): boolean {
   try {
     if (key.startsWith('topic/')) return `topic/${decodeClusterTopic(value).topic.name}` === key;
     if (key.startsWith('group/')) return `group/${decodeClusterGroup(value).name}` === key;
-    checkHomeRecord(key, value);
+    checkPlacementRecord(key, value);
     return true;
   } catch {
     return false;
@@ -154,12 +154,12 @@ function encodeSums(sums: Readonly<Uint32Array>): Buffer {
 }
 
 /** Who hears that a topic has another broker group hears of the move with it: else that one would be a home at once. */
-function withHomes(table: MetadataTable, record: MetadataRecord): readonly WireRecord[] {
+function withPlacement(table: MetadataTable, record: MetadataRecord): readonly WireRecord[] {
   const { key } = record;
-  const homes = key.startsWith('topic/')
-    ? table.row(homesKey(key.slice('topic/'.length)))
+  const placement = key.startsWith('topic/')
+    ? table.row(placementKey(key.slice('topic/'.length)))
     : undefined;
-  return (homes === undefined ? [record] : [record, homes.record]).map(toWire);
+  return (placement === undefined ? [record] : [record, placement.record]).map(toWire);
 }
 
 function toWire({ key, version, deletion, value }: MetadataRecord): WireRecord {

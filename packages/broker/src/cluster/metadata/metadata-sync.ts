@@ -9,7 +9,7 @@ import {
 import { statusCode, type GroupRoute, type NameserverClient } from '@raftmq/protocol';
 import { type RoleStatus } from '@raftmq/raft';
 import { isRpcError, type RpcChannel } from '@raftmq/rpc';
-import { newRecord, standingIn } from '../../leader/placement/placement-records.js';
+import { newRecord, brokerGroupStateIn } from '../../leader/placement/placement-records.js';
 import { type ClusterMetadata } from '../../leader/metadata/cluster-metadata.js';
 import { decodeBrokerGroup, encodeBrokerGroup } from '../../state/tables/config-codec.js';
 import { type ReplicaAddress } from '../../messaging.js';
@@ -234,7 +234,7 @@ export class MetadataSync {
     const { metadata, brokerGroup, replicas } = this.#options;
     const { table } = metadata;
     const key = `broker/${brokerGroup}`;
-    const value = standingIn(table, brokerGroup) === 'left' ? null : encodeBrokerGroup(replicas());
+    const value = brokerGroupStateIn(table, brokerGroup) === 'left' ? null : encodeBrokerGroup(replicas());
     const known = table.value(key);
     if (value === null ? known === null : known?.equals(value) === true) return;
     await metadata.merge([newRecord(table, key, value)], 0);

@@ -5,7 +5,7 @@ import {
   READABLE,
   type Messaging,
   type Metadata,
-  type Standing,
+  type BrokerGroupState,
   type TopicConfig,
 } from '../../messaging.js';
 import { type BrokerSettings } from '../../config/settings.js';
@@ -89,7 +89,7 @@ export function brokerRegistration(source: RegistrationSource): Registration {
     term,
     leaderId: leaderId ?? -1,
     topicsVersion,
-    topics: routeTopics(topics, metadata, metadata.standing(group)),
+    topics: routeTopics(topics, metadata, metadata.brokerGroupState(group)),
     topicsUnchanged: changed !== null,
     changedSinceVersion: knownVersion ?? 0,
     changedTopics: changed ?? [],
@@ -99,9 +99,9 @@ export function brokerRegistration(source: RegistrationSource): Registration {
 function* routeTopics(
   topics: readonly TopicConfig[],
   metadata: Metadata,
-  standing: Standing,
+  brokerGroupState: BrokerGroupState,
 ): Iterable<RouteTopic> {
-  if (standing === 'left') return;
+  if (brokerGroupState === 'left') return;
   for (const { name, type, queues, permission } of topics)
     yield {
       name,
@@ -109,6 +109,6 @@ function* routeTopics(
       // It may have been changed or deleted since; the next registration tells of that.
       readQueues: Math.max(queues, metadata.readQueues(name)),
       writeQueues: queues,
-      permission: standing === 'active' ? permission : permission & READABLE,
+      permission: brokerGroupState === 'active' ? permission : permission & READABLE,
     };
 }

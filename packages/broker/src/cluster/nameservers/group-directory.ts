@@ -42,7 +42,7 @@ export interface GroupDirectoryOptions {
   readonly ownPeers: () => readonly ReplicaAddress[];
   readonly metadata: Pick<
     Metadata,
-    'topic' | 'readQueues' | 'clusterTopic' | 'brokerGroups' | 'homes' | 'standing'
+    'topic' | 'readQueues' | 'clusterTopic' | 'brokerGroups' | 'owners' | 'brokerGroupState'
   >;
   /** null without NameServers: then this group is the whole cluster. */
   readonly lookup: RouteLookup | null;
@@ -56,7 +56,7 @@ interface CachedRoute {
   fetchedAtMs: number;
   pending: Promise<void> | null;
   /** Of the topic, when it was fetched. */
-  homes?: readonly string[] | null;
+  owners?: readonly string[] | null;
 }
 
 const CACHED_TOPICS_MAX = 10_000;
@@ -155,12 +155,12 @@ export class GroupDirectory {
     const { metadata, ownGroup } = this.#options;
     const others = await this.#othersOf(
       topicName,
-      own !== null && metadata.standing(ownGroup) === 'active',
+      own !== null && metadata.brokerGroupState(ownGroup) === 'active',
     );
     const groups = (own === null ? others : [...others, own]).flatMap((one) => {
-      const standing = metadata.standing(one.group);
-      if (standing === 'left') return [];
-      if (standing === 'active') return one;
+      const brokerGroupState = metadata.brokerGroupState(one.group);
+      if (brokerGroupState === 'left') return [];
+      if (brokerGroupState === 'active') return one;
       return { ...one, topic: { ...one.topic, permission: one.topic.permission & READABLE } };
     });
     return groups.length < 2 ? groups : [...groups].sort((a, b) => (a.group < b.group ? -1 : 1));
@@ -176,9 +176,9 @@ export class GroupDirectory {
     const ageMs = nowMs - cached.fetchedAtMs;
     const unknown = cached.groups.length === 0 && !hasOwn;
     // Messages are about to go to a home that the route does not have yet.
-    const homes = this.#options.metadata.homes(topicName);
-    const hasMoved = homes !== cached.homes;
-    const isBlind = hasMoved && homes?.some((name) => !this.knows(name)) === true;
+    const owners = this.#options.metadata.owners(topicName);
+    const hasMoved = owners !== cached.owners;
+    const isBlind = hasMoved && owners?.some((name) => !this.knows(name)) === true;
     if (isBlind || (unknown && ageMs > UNKNOWN_TOPIC_CACHE_MS)) {
       await this.#refresh(topicName);
       return this.#routes.get(topicName)?.groups ?? [];
@@ -193,7 +193,7 @@ export class GroupDirectory {
     const entry = this.#routes.get(topicName) ?? { groups: [], fetchedAtMs, pending: null };
     this.#routes.set(topicName, entry);
     entry.fetchedAtMs = fetchedAtMs;
-    entry.homes = this.#options.metadata.homes(topicName);
+    entry.owners = this.#options.metadata.owners(topicName);
     this.#take(topicName, entry, routes);
   }
 
@@ -267,7 +267,7 @@ export class GroupDirectory {
       .finally(() => {
         entry.fetchedAtMs = clock.monotonicMs();
         entry.pending = null;
-        entry.homes = this.#options.metadata.homes(topicName);
+        entry.owners = this.#options.metadata.owners(topicName);
       });
     return entry.pending;
   }

@@ -5,14 +5,14 @@ import {
   type GroupConfig,
   type KnownBrokerGroup,
   type Metadata,
-  type Standing,
+  type BrokerGroupState,
   type TopicConfig,
   type TopicReach,
 } from '../../messaging.js';
 import { decodeBrokerGroup, decodeClusterTopic } from '../../state/tables/config-codec.js';
 import { type Tables, type TopicRow } from '../../state/tables/tables.js';
 import { type Command } from '../../state/commands/index.js';
-import { type Homes } from '../placement/placement.js';
+import { type Placement } from '../placement/placement.js';
 import { groupGone, newGroup } from './group-behaviour.js';
 import { type ClusterMetadata } from './cluster-metadata.js';
 import { type Leadership } from '../common/leadership.js';
@@ -26,7 +26,7 @@ export interface TopicsAndGroupsOptions {
   readonly settings: MessagingSettings;
   readonly queueIndex: Pick<QueueIndex, 'minOffset'>;
   readonly cluster: Pick<ClusterMetadata, 'needShrinking'>;
-  readonly homes: Homes;
+  readonly placement: Placement;
   readonly groupDeleted: (group: string) => void;
 }
 
@@ -84,12 +84,12 @@ export class TopicsAndGroups implements Metadata {
     return topic;
   }
 
-  homes(topic: string): readonly string[] | null {
-    return this.#options.homes.wanted(topic);
+  owners(topic: string): readonly string[] | null {
+    return this.#options.placement.wanted(topic);
   }
 
-  standing(brokerGroup: string): Standing {
-    return this.#options.homes.standing(brokerGroup);
+  brokerGroupState(brokerGroup: string): BrokerGroupState {
+    return this.#options.placement.brokerGroupState(brokerGroup);
   }
 
   brokerGroups(): readonly KnownBrokerGroup[] {
@@ -122,7 +122,7 @@ export class TopicsAndGroups implements Metadata {
   }
 
   async putTopic(topic: TopicConfig, reach: TopicReach = {}): Promise<void> {
-    const { proposer, tables, cluster, homes } = this.#options;
+    const { proposer, tables, cluster, placement } = this.#options;
     this.#need();
     const { here = false, onDemand = false } = reach;
     const known = onDemand ? this.clusterTopic(topic.name) : null;
@@ -136,7 +136,7 @@ export class TopicsAndGroups implements Metadata {
       // Until the metadata is open, some replica may not be able to read this.
       ...((here || known !== null) && tables.metadata.isOpen ? { reach: 'here' } : {}),
     };
-    const move = homes.moveForPut(put.topic, this.clusterTopic(topic.name), put.reach === 'here');
+    const move = placement.moveForPut(put.topic, this.clusterTopic(topic.name), put.reach === 'here');
     const moves: Command[] =
       move === null ? [] : [{ kind: 'merge-metadata', records: [move], forgotten: 0 }];
     const [result] = await proposer.propose([put, ...moves].map((command) => ({ command })));

@@ -1,4 +1,4 @@
-import { type Standing } from '../../messaging.js';
+import { type BrokerGroupState } from '../../messaging.js';
 import { BinaryReader, BinaryWriter } from '../../state/common/binary.js';
 import {
   type MetadataRecord,
@@ -7,7 +7,7 @@ import {
 } from '../../state/tables/metadata-table.js';
 
 /** `homes/<topic>`: the broker groups that message groups are hashed over, ascending. Each version of it is a move. */
-export interface HomeLists {
+export interface PlacementLists {
   /** Before the first move. */
   readonly first: readonly string[];
   readonly wanted: readonly string[];
@@ -16,7 +16,7 @@ export interface HomeLists {
 /** The promise of a broker group: behind `ends` it stores nothing of message groups that this move gives to others. */
 export interface Fence {
   readonly move: MetadataVersion;
-  readonly homes: readonly string[];
+  readonly owners: readonly string[];
   /** By queue id; missing = 0. */
   readonly ends: readonly number[];
 }
@@ -34,15 +34,15 @@ export interface Fences {
 /** In the place of a consumer group: nothing is left for any. */
 export const EVERYBODY = '*';
 
-export const homesKey = (topic: string): string => `homes/${topic}`;
+export const placementKey = (topic: string): string => `homes/${topic}`;
 export const fencesKey = (topic: string, brokerGroup: string): string =>
   `fences/${topic}/${brokerGroup}`;
 /** Its value is the newest move before whose fence the consumer group has finished everything at that broker group. */
 export const finishedKey = (topic: string, brokerGroup: string, group: string): string =>
   `finished/${topic}/${brokerGroup}/${group}`;
-export const standingKey = (brokerGroup: string): string => `standing/${brokerGroup}`;
+export const brokerGroupStateKey = (brokerGroup: string): string => `standing/${brokerGroup}`;
 
-const standings: readonly Standing[] = ['active', 'retiring', 'left'];
+const brokerGroupStates: readonly BrokerGroupState[] = ['active', 'retiring', 'left'];
 
 /**
  * A record that is newer than all that the table has.
@@ -58,14 +58,14 @@ export function newRecord(
   return { key, version, deletion, value };
 }
 
-export function encodeHomes({ first, wanted }: HomeLists): Buffer {
+export function encodePlacement({ first, wanted }: PlacementLists): Buffer {
   const writer = new BinaryWriter();
   writeNames(writer, first);
   writeNames(writer, wanted);
   return writer.finish();
 }
 
-export function decodeHomes(value: Buffer): HomeLists {
+export function decodePlacement(value: Buffer): PlacementLists {
   const reader = readerOf(value);
   return { first: readNames(reader), wanted: readNames(reader) };
 }
@@ -75,9 +75,9 @@ export function encodeFences({ topicEpoch, isCut, list }: Fences): Buffer {
   writer.varint(topicEpoch);
   writer.flag(isCut);
   writer.varint(list.length);
-  for (const { move, homes, ends } of list) {
+  for (const { move, owners, ends } of list) {
     writer.bytes(encodeMove(move));
-    writeNames(writer, homes);
+    writeNames(writer, owners);
     writer.varint(ends.length);
     for (const end of ends) writer.varint(end);
   }
@@ -91,7 +91,7 @@ export function decodeFences(value: Buffer): Fences {
     isCut: reader.flag(),
     list: Array.from({ length: reader.count(3) }, () => ({
       move: decodeMove(reader.bytes()),
-      homes: readNames(reader),
+      owners: readNames(reader),
       ends: Array.from({ length: reader.count(1) }, () => reader.varint()),
     })),
   };
@@ -109,18 +109,18 @@ export function decodeMove(value: Buffer): MetadataVersion {
   return { counter: reader.varint(), brokerGroup: reader.text() };
 }
 
-export function encodeStanding(standing: Standing): Buffer {
-  return Buffer.of(standings.indexOf(standing));
+export function encodeBrokerGroupState(brokerGroupState: BrokerGroupState): Buffer {
+  return Buffer.of(brokerGroupStates.indexOf(brokerGroupState));
 }
 
 /** What the cluster knows of a broker group. */
-export function standingIn(table: MetadataTable, brokerGroup: string): Standing {
-  return standings[table.value(standingKey(brokerGroup))?.[0] ?? 0] ?? 'active';
+export function brokerGroupStateIn(table: MetadataTable, brokerGroup: string): BrokerGroupState {
+  return brokerGroupStates[table.value(brokerGroupStateKey(brokerGroup))?.[0] ?? 0] ?? 'active';
 }
 
 /** @throws MqError LOG_CORRUPTED for a record of one of these kinds that cannot be read */
-export function checkHomeRecord(key: string, value: Buffer): void {
-  if (key.startsWith('homes/')) decodeHomes(value);
+export function checkPlacementRecord(key: string, value: Buffer): void {
+  if (key.startsWith('homes/')) decodePlacement(value);
   else if (key.startsWith('fences/')) decodeFences(value);
   else if (key.startsWith('finished/')) decodeMove(value);
 }

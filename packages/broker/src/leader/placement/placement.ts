@@ -3,7 +3,7 @@ import { fifoBrokerGroup, groupOfGroupTopic } from '@raftmq/protocol';
 import {
   type ClusterTopic,
   type SentMessage,
-  type Standing,
+  type BrokerGroupState,
   type TopicConfig,
 } from '../../messaging.js';
 import { decodeClusterTopic } from '../../state/tables/config-codec.js';
@@ -13,7 +13,7 @@ import {
   type MetadataTable,
 } from '../../state/tables/metadata-table.js';
 import { type TopicRow } from '../../state/tables/tables.js';
-import { encodeHomes, homesKey, newRecord, standingIn } from './placement-records.js';
+import { encodePlacement, placementKey, newRecord, brokerGroupStateIn } from './placement-records.js';
 import { OldRoutes } from './old-routes.js';
 import { isGone, TopicMoves } from './topic-moves.js';
 
@@ -29,12 +29,12 @@ export const KINDS_OF_MOVES = [
 ] as const;
 
 /** Whether its messages may have message groups. */
-export function hasHomes({ type }: TopicConfig): boolean {
+export function hasPlacement({ type }: TopicConfig): boolean {
   return type === 'FIFO' || type === 'MIXED';
 }
 
 /** What this broker group may store and hand out while message groups move between broker groups; read from the records. */
-export class Homes {
+export class Placement {
   /** Homes of fences that are proposed, by topic: they bind from then on. */
   readonly promised = new Map<string, readonly string[]>();
   readonly oldRoutes: OldRoutes;
@@ -43,7 +43,7 @@ export class Homes {
   readonly #moves = new Map<string, TopicMoves | null>();
   /** Broker groups that records of topics name. */
   readonly #named = new WeakMap<Buffer, readonly string[] | null>();
-  #standing: Standing | null = null;
+  #brokerGroupState: BrokerGroupState | null = null;
 
   constructor(table: MetadataTable, clock: Clock) {
     this.oldRoutes = new OldRoutes(clock);
@@ -52,7 +52,7 @@ export class Homes {
 
   /** A record of that kind changed. @param name what its key names first */
   changed(kind: string, name: string): void {
-    this.#standing = null;
+    this.#brokerGroupState = null;
     if (kind === 'broker' || kind === 'standing' || kind === 'group') this.#moves.clear();
     else this.#moves.delete(name);
   }
@@ -63,12 +63,12 @@ export class Homes {
     if (moves !== undefined) return moves;
     const known = this.#table.row(`topic/${topic}`)?.record;
     if (known === undefined || known.value === null) return null;
-    const record = this.#table.row(homesKey(topic))?.record;
+    const record = this.#table.row(placementKey(topic))?.record;
     const holds =
       record !== undefined &&
       record.value !== null &&
       isSameVersion(record.deletion, known.deletion) &&
-      hasHomes(decodeClusterTopic(known.value).topic);
+      hasPlacement(decodeClusterTopic(known.value).topic);
     moves = holds ? new TopicMoves(this.#table, topic, record) : null;
     this.#moves.set(topic, moves);
     return moves;
@@ -77,7 +77,7 @@ export class Homes {
   /** The broker groups that message groups of a topic are hashed over; null = all that have it. */
   wanted(topic: string): readonly string[] | null {
     const moves = this.of(topic);
-    if (moves !== null) return moves.homes.wanted;
+    if (moves !== null) return moves.placement.wanted;
     const value = this.#table.value(`topic/${topic}`);
     if (value === null) return null;
     if (!this.#named.has(value)) this.#named.set(value, decodeClusterTopic(value).brokerGroups);
@@ -85,14 +85,14 @@ export class Homes {
   }
 
   /** @param brokerGroup left out: this one */
-  standing(brokerGroup = this.#table.brokerGroup): Standing {
-    if (brokerGroup !== this.#table.brokerGroup) return standingIn(this.#table, brokerGroup);
-    return (this.#standing ??= standingIn(this.#table, brokerGroup));
+  brokerGroupState(brokerGroup = this.#table.brokerGroup): BrokerGroupState {
+    if (brokerGroup !== this.#table.brokerGroup) return brokerGroupStateIn(this.#table, brokerGroup);
+    return (this.#brokerGroupState ??= brokerGroupStateIn(this.#table, brokerGroup));
   }
 
   /** Whether a broker group may get message groups. */
   isActive(brokerGroup: string): boolean {
-    return this.standing(brokerGroup) === 'active' && !isGone(this.#table, brokerGroup);
+    return this.brokerGroupState(brokerGroup) === 'active' && !isGone(this.#table, brokerGroup);
   }
 
   /** Names of the broker groups of the cluster, ascending. */
@@ -103,22 +103,22 @@ export class Homes {
 
   /** Whether this broker group takes such a message, which has no message group. */
   takes(message: Pick<SentMessage, 'chosenQueueId'>): boolean {
-    const standing = this.standing();
-    return standing === 'active' || (standing === 'retiring' && this.oldRoutes.lets(message));
+    const brokerGroupState = this.brokerGroupState();
+    return brokerGroupState === 'active' || (brokerGroupState === 'retiring' && this.oldRoutes.lets(message));
   }
 
   /** Why the messages are not stored here now; null = they may be proposed, in this very turn. */
   refusal(topic: TopicConfig, messages: readonly SentMessage[]): MqError | null {
-    const standing = this.standing();
+    const brokerGroupState = this.brokerGroupState();
     this.oldRoutes.note(messages[0]!);
-    if (!hasHomes(topic) && standing === 'active') return null;
+    if (!hasPlacement(topic) && brokerGroupState === 'active') return null;
     const moves = this.of(topic.name);
     const wanted = this.wanted(topic.name);
     const { brokerGroup } = this.#table;
     const promised = this.promised.get(topic.name);
     for (const message of messages) {
       const { messageGroup } = message;
-      if (messageGroup === null || standing === 'left') {
+      if (messageGroup === null || brokerGroupState === 'left') {
         if (this.takes(message) || groupOfGroupTopic(topic.name) !== null) continue;
         return new MqError(
           'HA_NOT_AVAILABLE',
@@ -127,13 +127,13 @@ export class Homes {
       }
       if (wanted === null) continue;
       // Also where no move is known: the sender may have heard of one sooner.
-      const home = fifoBrokerGroup(messageGroup, wanted);
+      const owner = fifoBrokerGroup(messageGroup, wanted);
       const isPromised =
         promised !== undefined && fifoBrokerGroup(messageGroup, promised) !== brokerGroup;
-      if (home === brokerGroup && !isPromised && moves?.takes(messageGroup) !== false) continue;
+      if (owner === brokerGroup && !isPromised && moves?.takes(messageGroup) !== false) continue;
       return new MqError(
         'HA_NOT_AVAILABLE',
-        `message group ${messageGroup} belongs to broker group ${home}, or moves there; try again`,
+        `message group ${messageGroup} belongs to broker group ${owner}, or moves there; try again`,
       );
     }
     return null;
@@ -149,8 +149,8 @@ export class Homes {
 
   /** Whether somebody waits to hear that a consumer group is past this offset. */
   isAwaited(topic: TopicRow, queueId: number, offset: number): boolean {
-    if (this.standing() !== 'active') return true;
-    if (!hasHomes(topic.config)) return false;
+    if (this.brokerGroupState() !== 'active') return true;
+    if (!hasPlacement(topic.config)) return false;
     return offset < (this.of(topic.config.name)?.own.list.at(-1)?.ends[queueId] ?? 0);
   }
 
@@ -158,8 +158,8 @@ export class Homes {
   move(topic: string, now: readonly string[], wanted: readonly string[]): MetadataRecord {
     const known = this.#table.row(`topic/${topic}`)?.record;
     const deletion = known?.value === null ? known.version : (known?.deletion ?? null);
-    const value = encodeHomes({ first: this.of(topic)?.homes.first ?? now, wanted });
-    return newRecord(this.#table, homesKey(topic), value, deletion);
+    const value = encodePlacement({ first: this.of(topic)?.placement.first ?? now, wanted });
+    return newRecord(this.#table, placementKey(topic), value, deletion);
   }
 
   /**
@@ -168,7 +168,7 @@ export class Homes {
    * @returns null = none
    */
   moveForPut(topic: TopicConfig, known: ClusterTopic | null, here: boolean): MetadataRecord | null {
-    if (!hasHomes(topic) || !this.#table.isOpen) return null;
+    if (!hasPlacement(topic) || !this.#table.isOpen) return null;
     const now = this.wanted(topic.name);
     const isHere = here && known?.brokerGroups !== null;
     const added = [this.#table.brokerGroup, ...(isHere ? [] : this.brokerGroups)];

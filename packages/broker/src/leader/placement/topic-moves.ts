@@ -8,15 +8,15 @@ import {
 } from '../../state/tables/metadata-table.js';
 import {
   decodeFences,
-  decodeHomes,
+  decodePlacement,
   decodeMove,
   EVERYBODY,
   type Fence,
   type Fences,
   fencesKey,
   finishedKey,
-  type HomeLists,
-  standingIn,
+  type PlacementLists,
+  brokerGroupStateIn,
 } from './placement-records.js';
 
 const NO_FENCES: Fences = { topicEpoch: 0, isCut: false, list: [] };
@@ -29,7 +29,7 @@ interface Arrival {
 
 /**
  * What the records about one topic mean for this broker group; made anew when one of them changes. A move is *agreed* when
- * every broker group that ever was a home has its fence for it. Two rules keep the order (`docs/adr/0021-moving-homes.md`):
+ * every broker group that ever was a home has its fence for it. Two rules keep the order (`docs/adr/0021-reassignment.md`):
  *
  * 1. A message group is stored here only when it is at home here by the last agreed move, and by all since.
  * 2. Behind the fence of a move that brought message groups, an ordered consumer group gets nothing before it has finished
@@ -38,7 +38,7 @@ interface Arrival {
 export class TopicMoves {
   /** `homes/<topic>`; its version is the newest move. */
   readonly record: MetadataRecord;
-  readonly homes: HomeLists;
+  readonly placement: PlacementLists;
   readonly own: Fences;
   /** Broker groups whose fence for the newest move is missing, this one included. */
   readonly awaited: readonly string[];
@@ -56,22 +56,22 @@ export class TopicMoves {
     this.#table = table;
     this.#topic = topic;
     this.record = record;
-    this.homes = decodeHomes(record.value!);
+    this.placement = decodePlacement(record.value!);
     this.own = this.#fencesOf(brokerGroup);
-    let binding = this.own.isCut ? null : [this.homes.first];
+    let binding = this.own.isCut ? null : [this.placement.first];
     for (const fence of this.own.list) {
       const from = this.#others(fence.move);
       if (!from.every((other) => this.#hasFence(other, fence.move))) {
-        binding?.push(fence.homes);
+        binding?.push(fence.owners);
         continue;
       }
-      if (binding?.some((before) => gains(brokerGroup, before, fence.homes)) ?? true)
+      if (binding?.some((before) => gains(brokerGroup, before, fence.owners)) ?? true)
         this.#arrivals.push({ fence, from });
-      binding = [fence.homes];
+      binding = [fence.owners];
     }
     const move = record.version;
     this.awaited = [brokerGroup, ...this.#others(move)].filter((one) => !this.#hasFence(one, move));
-    if (!this.isFenced) binding?.push(this.homes.wanted);
+    if (!this.isFenced) binding?.push(this.placement.wanted);
     this.#binding = binding;
   }
 
@@ -83,8 +83,8 @@ export class TopicMoves {
   /** Rule 1. */
   takes(messageGroup: string): boolean {
     if (this.#binding === null) return false;
-    for (const homes of this.#binding)
-      if (fifoBrokerGroup(messageGroup, homes) !== this.#table.brokerGroup) return false;
+    for (const owners of this.#binding)
+      if (fifoBrokerGroup(messageGroup, owners) !== this.#table.brokerGroup) return false;
     return true;
   }
 
@@ -115,10 +115,10 @@ export class TopicMoves {
    */
   #others(move: MetadataVersion): readonly string[] {
     const { brokerGroup } = this.#table;
-    const names = new Set([brokerGroup, ...this.homes.first]);
+    const names = new Set([brokerGroup, ...this.placement.first]);
     for (const name of names) {
       for (const fence of this.#fencesOf(name).list)
-        if (!isNewer(fence.move, move)) for (const home of fence.homes) names.add(home);
+        if (!isNewer(fence.move, move)) for (const owner of fence.owners) names.add(owner);
     }
     return [...names].filter((name) => name !== brokerGroup && !isGone(this.#table, name));
   }
@@ -146,7 +146,7 @@ export class TopicMoves {
 /** It has left the cluster, or was forgotten. */
 export function isGone(table: MetadataTable, brokerGroup: string): boolean {
   return (
-    standingIn(table, brokerGroup) === 'left' ||
+    brokerGroupStateIn(table, brokerGroup) === 'left' ||
     table.row(`broker/${brokerGroup}`)?.record.value === null
   );
 }

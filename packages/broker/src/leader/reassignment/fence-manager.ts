@@ -19,12 +19,12 @@ import {
   finishedKey,
   newRecord,
 } from '../placement/placement-records.js';
-import { type Homes } from '../placement/placement.js';
+import { type Placement } from '../placement/placement.js';
 import { type TopicMoves } from '../placement/topic-moves.js';
 
-interface FenceKeeperOptions {
+interface FenceManagerOptions {
   readonly tables: Tables;
-  readonly homes: Homes;
+  readonly placement: Placement;
   readonly cluster: Pick<ClusterMetadata, 'publish' | 'settle'>;
   readonly queueIndex: Pick<QueueIndex, 'minOffset'>;
   readonly leadership: Leadership;
@@ -42,8 +42,8 @@ const PAUSE_MS = 50;
 const RECORDS_PER_SWEEP = 500;
 
 /** The leader's part in moves of message groups: sets its fences, and tells the others which consumer groups have reached them. */
-export class FenceKeeper {
-  readonly #options: FenceKeeperOptions;
+export class FenceManager {
+  readonly #options: FenceManagerOptions;
   /** Topics to look at. */
   readonly #due = new Set<string>();
   /** Of these, where another broker group may have opened the way. */
@@ -52,14 +52,14 @@ export class FenceKeeper {
   #running = false;
   #sweep: Iterator<MetadataRecord>;
 
-  constructor(options: FenceKeeperOptions) {
+  constructor(options: FenceManagerOptions) {
     this.#options = options;
     this.#sweep = this.#records();
   }
 
   /** A term begins: what was proposed before is applied, or never will be. */
   start(): void {
-    this.#options.homes.promised.clear();
+    this.#options.placement.promised.clear();
     this.#lookAtAll();
   }
 
@@ -81,11 +81,11 @@ export class FenceKeeper {
 
   /** A record changed, while an entry is applied. */
   changed(kind: string, topic: string): void {
-    const { leadership, homes } = this.#options;
+    const { leadership, placement } = this.#options;
     if (!leadership.serves) return;
     // Who is gone is not waited for.
     if (kind === 'broker' || kind === 'standing') return this.#lookAtAll();
-    if (homes.of(topic) === null) return;
+    if (placement.of(topic) === null) return;
     this.#opened.add(topic);
     this.#due.add(topic);
     this.#arm(0);
@@ -93,7 +93,7 @@ export class FenceKeeper {
 
   applied({ touched }: StateNews): void {
     for (const { topic } of touched)
-      if (this.#options.homes.of(topic) !== null) this.#due.add(topic);
+      if (this.#options.placement.of(topic) !== null) this.#due.add(topic);
     if (this.#cancelTimer === null) this.#arm(PAUSE_MS);
   }
 
@@ -163,24 +163,24 @@ export class FenceKeeper {
   }
 
   async #look(topics: readonly string[]): Promise<void> {
-    const { homes, cluster } = this.#options;
-    const before = topics.map((topic) => homes.of(topic));
-    if (homes.promised.size > 0 || before.some((moves) => moves?.isFenced === false)) {
+    const { placement, cluster } = this.#options;
+    const before = topics.map((topic) => placement.of(topic));
+    if (placement.promised.size > 0 || before.some((moves) => moves?.isFenced === false)) {
       // Behind it every message is in its queue that was taken before the move was known.
       await cluster.settle();
-      homes.promised.clear();
+      placement.promised.clear();
     }
     const records = topics.flatMap((topic, i) => {
-      const moves = homes.of(topic);
+      const moves = placement.of(topic);
       // One that has changed meanwhile is due again.
       if (moves === null || moves.record !== before[i]?.record) return [];
       if (moves.isFenced)
         return [...this.#queuesHere(topic, moves), ...this.#finished(topic, moves)];
-      homes.promised.set(topic, moves.homes.wanted);
+      placement.promised.set(topic, moves.placement.wanted);
       return [this.#fence(topic, moves)];
     });
     await cluster.publish(records);
-    homes.promised.clear();
+    placement.promised.clear();
   }
 
   /** Where the topic was made anew, nothing lies before them. */
@@ -194,7 +194,7 @@ export class FenceKeeper {
     const { version: move, deletion } = moves.record;
     const topic = topics.get(name);
     const ends = Array.from(topic?.queues ?? [], (queue) => queue?.endOffset ?? 0);
-    const list = [...this.#ownFences(name, moves), { move, homes: moves.homes.wanted, ends }];
+    const list = [...this.#ownFences(name, moves), { move, owners: moves.placement.wanted, ends }];
     for (let { isCut } = moves.own; ; isCut = true) {
       const value = encodeFences({ topicEpoch: topic?.epoch ?? 0, isCut, list });
       if (list.length <= FENCES_MAX && value.length <= VALUE_BYTES_MAX)
@@ -204,12 +204,12 @@ export class FenceKeeper {
   }
 
   /** A home has queues, also when the record that gave it some lost against another change of the topic. */
-  #queuesHere(name: string, { homes }: TopicMoves): readonly MetadataRecord[] {
+  #queuesHere(name: string, { placement }: TopicMoves): readonly MetadataRecord[] {
     const { metadata } = this.#options.tables;
     const { brokerGroup } = metadata;
     const { record } = metadata.row(`topic/${name}`)!;
     const lacks = decodeClusterTopic(record.value!).brokerGroups?.includes(brokerGroup) === false;
-    return lacks && homes.wanted.includes(brokerGroup) ? [alsoAt(record, brokerGroup)] : [];
+    return lacks && placement.wanted.includes(brokerGroup) ? [alsoAt(record, brokerGroup)] : [];
   }
 
   /** Records for the ordered consumer groups that have reached another fence, or were put back. */

@@ -5,7 +5,7 @@ import {
   groupOfGroupTopic,
   type MoveProgress,
   type RemainderKind,
-  type Standing,
+  type BrokerGroupState,
   type TopicReader,
 } from '@raftmq/protocol';
 import { type Metadata } from '../../messaging.js';
@@ -13,15 +13,15 @@ import { type MetadataRecord } from '../../state/tables/metadata-table.js';
 import { type Tables } from '../../state/tables/tables.js';
 import { type Leadership } from '../common/leadership.js';
 import { alsoAt, type ClusterMetadata } from '../metadata/cluster-metadata.js';
-import { encodeStanding, newRecord, standingKey } from '../placement/placement-records.js';
-import { hasHomes, type Homes } from '../placement/placement.js';
+import { encodeBrokerGroupState, newRecord, brokerGroupStateKey } from '../placement/placement-records.js';
+import { hasPlacement, type Placement } from '../placement/placement.js';
 import { readersOf, remainsOf } from './remains.js';
 import { isGone } from '../placement/topic-moves.js';
 
 interface GroupMovesOptions {
   readonly tables: Tables;
-  readonly homes: Homes;
-  readonly names: Pick<Metadata, 'clusterTopic' | 'homes'>;
+  readonly placement: Placement;
+  readonly names: Pick<Metadata, 'clusterTopic' | 'owners'>;
   readonly cluster: Pick<ClusterMetadata, 'publish' | 'settle'>;
   readonly queueIndex: Pick<QueueIndex, 'minOffset'>;
   readonly leadership: Leadership;
@@ -61,18 +61,18 @@ export class GroupMoves {
     this.#need();
     const heirs = this.#heirs();
     // Who has not heard of its return takes message groups from it without asking. So it comes back as the home of none.
-    if (this.#options.homes.standing() === 'left' && heirs.length > 0) {
+    if (this.#options.placement.brokerGroupState() === 'left' && heirs.length > 0) {
       const progress = await this.#change((topic) => this.#handOver(topic, heirs));
-      if (progress.topicsMoving > 0) return { standing: 'left', ...progress, remains: [] };
+      if (progress.topicsMoving > 0) return { brokerGroupState: 'left', ...progress, remains: [] };
     }
     await this.#become('active');
     // Nobody would wait for its fences.
     if (isGone(metadata, brokerGroup))
-      return { standing: 'active', topicsMoving: 1, awaited: [brokerGroup], remains: [] };
+      return { brokerGroupState: 'active', topicsMoving: 1, awaited: [brokerGroup], remains: [] };
     const progress = await this.#change((topic) =>
       this.#move(topic, (now) => [brokerGroup, ...now.filter((name) => !isGone(metadata, name))]),
     );
-    return { standing: 'active', ...progress, remains: [] };
+    return { brokerGroupState: 'active', ...progress, remains: [] };
   }
 
   /**
@@ -81,38 +81,38 @@ export class GroupMoves {
    * @param abandon what may be lost
    * @throws MqError PRECONDITION_FAILED when no other broker group would take messages
    */
-  async retire(
+  async decommission(
     readers: readonly TopicReader[],
     abandon: readonly RemainderKind[],
   ): Promise<MoveProgress> {
-    const { homes, tables, cluster } = this.#options;
+    const { placement, tables, cluster } = this.#options;
     const { brokerGroup } = tables.metadata;
     this.#need();
     const heirs = this.#heirs();
     if (heirs.length === 0) {
       // The last two may have begun at the same moment.
-      if (homes.standing() === 'retiring') await this.#become('active');
+      if (placement.brokerGroupState() === 'retiring') await this.#become('active');
       throw new MqError(
         'PRECONDITION_FAILED',
         `broker group ${brokerGroup} cannot retire: no other one would take its messages; start one first`,
       );
     }
     const progress = await this.#change((topic) => this.#handOver(topic, heirs));
-    if (progress.topicsMoving > 0) return { standing: homes.standing(), ...progress, remains: [] };
-    if (homes.standing() === 'active') {
-      homes.oldRoutes.begin();
+    if (progress.topicsMoving > 0) return { brokerGroupState: placement.brokerGroupState(), ...progress, remains: [] };
+    if (placement.brokerGroupState() === 'active') {
+      placement.oldRoutes.begin();
       await this.#become('retiring');
     }
-    if (abandon.includes('old-routes')) homes.oldRoutes.end();
-    const since = tables.metadata.row(standingKey(brokerGroup));
+    if (abandon.includes('old-routes')) placement.oldRoutes.end();
+    const since = tables.metadata.row(brokerGroupStateKey(brokerGroup));
     // Asked first: when it is 0, what they let in is applied before the remains are counted.
-    const seconds = Math.ceil(homes.oldRoutes.leftMs / 1_000);
+    const seconds = Math.ceil(placement.oldRoutes.leftMs / 1_000);
     await cluster.settle();
     // A topic may have been made just before it stopped being active.
     const late = await this.#runYielding(this.#survey((topic) => this.#handOver(topic, heirs)));
     if (late.waiting.length > 0)
       return {
-        standing: homes.standing(),
+        brokerGroupState: placement.brokerGroupState(),
         topicsMoving: late.waiting.length,
         awaited: [],
         remains: [],
@@ -124,15 +124,15 @@ export class GroupMoves {
     if (seconds > 0) remains.unshift({ kind: 'old-routes', topic: '', group: '', count: seconds });
     remains.splice(REMAINS_MAX);
     // Unless somebody called it back meanwhile.
-    if (since === tables.metadata.row(standingKey(brokerGroup)) && homes.standing() !== 'active')
+    if (since === tables.metadata.row(brokerGroupStateKey(brokerGroup)) && placement.brokerGroupState() !== 'active')
       await this.#become(remains.length === 0 ? 'left' : 'retiring');
-    return { standing: homes.standing(), ...progress, remains };
+    return { brokerGroupState: placement.brokerGroupState(), ...progress, remains };
   }
 
   #heirs(): readonly string[] {
-    const { homes, tables } = this.#options;
-    return homes.brokerGroups.filter(
-      (name) => name !== tables.metadata.brokerGroup && homes.isActive(name),
+    const { placement, tables } = this.#options;
+    return placement.brokerGroups.filter(
+      (name) => name !== tables.metadata.brokerGroup && placement.isActive(name),
     );
   }
 
@@ -140,20 +140,20 @@ export class GroupMoves {
     const { names, tables } = this.#options;
     const { brokerGroup } = tables.metadata;
     const known = names.clusterTopic(name);
-    const now = names.homes(name) ?? [];
+    const now = names.owners(name) ?? [];
     if (known === null || !now.includes(brokerGroup) || groupOfGroupTopic(name) !== null) return [];
     const rest = now.filter((other) => heirs.includes(other));
     const wanted = rest.length > 0 ? rest : [fifoBrokerGroup(name, heirs)];
-    return hasHomes(known.topic) ? this.#move(name, () => wanted) : this.#queuesAt(name, wanted);
+    return hasPlacement(known.topic) ? this.#move(name, () => wanted) : this.#queuesAt(name, wanted);
   }
 
   #move(name: string, to: (now: readonly string[]) => readonly string[]): MetadataRecord[] {
-    const { names, homes } = this.#options;
-    const now = names.homes(name);
-    if (now === null || !hasHomes(names.clusterTopic(name)!.topic)) return [];
+    const { names, placement } = this.#options;
+    const now = names.owners(name);
+    if (now === null || !hasPlacement(names.clusterTopic(name)!.topic)) return [];
     const wanted = [...new Set(to(now))].sort();
     if (wanted.join() === now.join()) return [];
-    return [homes.move(name, now, wanted), ...this.#queuesAt(name, wanted)];
+    return [placement.move(name, now, wanted), ...this.#queuesAt(name, wanted)];
   }
 
   #queuesAt(name: string, brokerGroups: readonly string[]): readonly MetadataRecord[] {
@@ -171,14 +171,14 @@ export class GroupMoves {
   }
 
   *#survey(change: Change): Steps<{ waiting: string[]; underWay: number; awaited: string[] }> {
-    const { tables, homes } = this.#options;
+    const { tables, placement } = this.#options;
     const waiting: string[] = [];
     const awaited = new Set<string>();
     let underWay = 0;
     let looked = 0;
     for (const { key } of tables.metadata.records('topic')) {
       const topic = key.slice('topic/'.length);
-      const missing = homes.of(topic)?.awaited ?? [];
+      const missing = placement.of(topic)?.awaited ?? [];
       if (change(topic).length > 0) waiting.push(topic);
       else if (missing.length > 0) underWay++;
       for (const name of missing) awaited.add(name);
@@ -187,15 +187,15 @@ export class GroupMoves {
     return { waiting, underWay, awaited: [...awaited].sort() };
   }
 
-  async #become(standing: Standing): Promise<void> {
-    const { homes, tables, cluster, logger } = this.#options;
+  async #become(brokerGroupState: BrokerGroupState): Promise<void> {
+    const { placement, tables, cluster, logger } = this.#options;
     const { metadata } = tables;
     const { brokerGroup } = metadata;
-    if (homes.standing() === standing) return;
+    if (placement.brokerGroupState() === brokerGroupState) return;
     await cluster.publish([
-      newRecord(metadata, standingKey(brokerGroup), encodeStanding(standing)),
+      newRecord(metadata, brokerGroupStateKey(brokerGroup), encodeBrokerGroupState(brokerGroupState)),
     ]);
-    logger.info({ standing }, 'this broker group has another standing in its cluster');
+    logger.info({ brokerGroupState }, 'this broker group has another standing in its cluster');
   }
 
   #need(): void {

@@ -4,7 +4,7 @@ import { type QueueReader } from '../../state/lite/delivery-queues.js';
 import { deliveryEpoch } from '../../state/deliveries/group-deliveries.js';
 import { type GroupRow, type Tables, type TopicRow } from '../../state/tables/tables.js';
 import { type MessagingSettings } from '../common/settings.js';
-import { type Homes } from '../placement/placement.js';
+import { type Placement } from '../placement/placement.js';
 import { openEnd } from './older-queues.js';
 import { type PassedOver } from './passed-over.js';
 import {
@@ -31,7 +31,7 @@ export interface PlannerOptions {
   readonly queueIndex: QueueReader;
   readonly clock: Clock;
   readonly settings: MessagingSettings;
-  readonly homes: Homes;
+  readonly placement: Placement;
   readonly passedOver: PassedOver;
   readonly shares: QueueShares;
 }
@@ -191,11 +191,11 @@ export class Planner {
     { lite, queueId }: QueueLock,
   ): number {
     if (lite) return Infinity;
-    const { queueIndex, homes } = this.#options;
+    const { queueIndex, placement } = this.#options;
     const { filter } = call.request;
     return Math.min(
       openEnd({ topic, group, queueIndex, filter, locks: own.queues }, queueId),
-      homes.openEnd(topic, call.group, queueId),
+      placement.openEnd(topic, call.group, queueId),
     );
   }
 
@@ -226,7 +226,7 @@ export class Planner {
     lock: QueueLock,
     so: LookSoFar,
   ): SelectRequest {
-    const { tables, queueIndex, clock, settings, homes } = this.#options;
+    const { tables, queueIndex, clock, settings, placement } = this.#options;
     const { filter, attemptId } = call.request;
     const { committedOffset } = group.deliveries.progress(call.topic, lock.queueId);
     // The index has no tags of lite topics: records are asked instead.
@@ -241,7 +241,7 @@ export class Planner {
       recordAtHand: so.recordAtHand,
       openEnd: so.openEnd,
       skipRecordMin:
-        isLeaving(topic, lock) || homes.isAwaited(topic, lock.queueId, committedOffset)
+        isLeaving(topic, lock) || placement.isAwaited(topic, lock.queueId, committedOffset)
           ? 1
           : SKIP_RECORD_MIN,
       effort: so.effort,

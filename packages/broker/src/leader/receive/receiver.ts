@@ -8,7 +8,7 @@ import { type RecordsProposer } from '../common/proposals.js';
 import { type ReceiptSecret } from '../common/receipt-secret.js';
 import { type MessagingSettings } from '../common/settings.js';
 import { type DeadLetters } from '../dead-letters/dead-letters.js';
-import { type Homes } from '../placement/placement.js';
+import { type Placement } from '../placement/placement.js';
 import { groupGone, isPaused } from '../metadata/group-behaviour.js';
 import { type Attempts } from './attempts.js';
 import { Leases, type LoadedCall, type LoadedPlan } from './leases.js';
@@ -31,7 +31,7 @@ export interface ReceiverOptions {
   readonly secret: ReceiptSecret;
   readonly attempts: Attempts;
   readonly renewals: Renewals;
-  readonly homes: Homes;
+  readonly placement: Placement;
   readonly shares: QueueShares;
   readonly polls: PollRegistry;
   readonly leadership: Leadership;

@@ -60,7 +60,7 @@ async function lead(proposer: Proposer = node, remembers = true): Promise<void> 
     clock,
     probe,
     state,
-    homes: { refusal: () => null },
+    placement: { refusal: () => null },
     refusal: () => (leads ? null : (new Error('not leading') as never)),
   });
 }

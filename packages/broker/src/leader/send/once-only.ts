@@ -23,7 +23,7 @@ import {
   type NextOffsets,
   type Proposer,
 } from '../common/proposals.js';
-import { type Homes } from '../placement/placement.js';
+import { type Placement } from '../placement/placement.js';
 
 export interface OnceOnlyOptions {
   /** What was stored lately; null = every send is stored as it comes. */
@@ -35,7 +35,7 @@ export interface OnceOnlyOptions {
   readonly clock: Clock;
   readonly probe: MessagingProbe;
   readonly state: LogProgress;
-  readonly homes: Pick<Homes, 'refusal'>;
+  readonly placement: Pick<Placement, 'refusal'>;
   /** Why nothing can be stored now, null when it can. */
   readonly refusal: () => MqError | null;
 }
@@ -131,7 +131,7 @@ export class OnceOnly {
     const left = messages.filter((_, i) => isNew[i]);
     if (left.length > 0) {
       const refusal =
-        this.#options.refusal() ?? this.#options.homes.refusal(call.topic.config, left);
+        this.#options.refusal() ?? this.#options.placement.refusal(call.topic.config, left);
       if (refusal !== null) throw refusal;
       const rest = { ...call, messages: left, prepared: prepared.filter((_, i) => isNew[i]) };
       const stored = await this.#store(rest, this.#hash(rest, recent));

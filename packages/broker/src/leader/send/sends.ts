@@ -22,14 +22,14 @@ import { type Tables, type TopicRow } from '../../state/tables/tables.js';
 import { notLeading, type Leadership } from '../common/leadership.js';
 import { type MessagingProbe } from '../common/probe.js';
 import { type ReceiptSecret } from '../common/receipt-secret.js';
-import { type Homes } from '../placement/placement.js';
+import { type Placement } from '../placement/placement.js';
 import { type OnceOnly } from './once-only.js';
 import { type QueueChoice } from './queue-choice.js';
 
 export interface SendsOptions {
   readonly tables: Tables;
   readonly leadership: Leadership;
-  readonly homes: Pick<Homes, 'refusal'>;
+  readonly placement: Pick<Placement, 'refusal'>;
   readonly queueChoice: QueueChoice;
   readonly onceOnly: OnceOnly;
   /** Stores what waits for its time; what is due goes to the queue at once. */
@@ -71,12 +71,12 @@ export class Sends implements SendMessaging {
     clientId: string = '',
   ): Promise<SendResult> {
     assert(messages.length > 0, 'a send call has messages');
-    const { leadership, tables, homes } = this.#options;
+    const { leadership, tables, placement } = this.#options;
     if (!leadership.serves) throw notLeading();
     const topic = tables.topics.get(name);
     const sender = nameSalt(clientId) >>> 0;
     const way = wayOf(name, topic?.config, messages);
-    const refusal = homes.refusal(topic!.config, messages);
+    const refusal = placement.refusal(topic!.config, messages);
     if (refusal !== null) throw refusal;
     switch (way) {
       case 'one queue':

@@ -40,7 +40,7 @@ import {
 import { sendSizeBytes } from '../send/sends.js';
 import { OrphanChecker } from './checker.js';
 import { Decisions } from './decisions.js';
-import { OutcomeKeeper } from './outcome-keeper.js';
+import { OutcomeCleaner } from './outcome-cleaner.js';
 import { createTransactionProbe, type TransactionProbe } from './probe.js';
 import { type ProducerLink } from './producers.js';
 import { type TransactionSettings } from './settings.js';
@@ -82,7 +82,7 @@ export class Transactions implements TransactionMessaging {
   readonly #options: TransactionsOptions;
   readonly #decisions: Decisions;
   readonly #checker: OrphanChecker;
-  readonly #outcomes: OutcomeKeeper;
+  readonly #outcomes: OutcomeCleaner;
   /** Half messages that were proposed and are not applied yet. */
   #arriving = 0;
 
@@ -91,7 +91,7 @@ export class Transactions implements TransactionMessaging {
     const { probe } = this;
     this.#decisions = new Decisions({ ...options, probe });
     this.#checker = new OrphanChecker({ ...options, probe, decisions: this.#decisions });
-    this.#outcomes = new OutcomeKeeper(options);
+    this.#outcomes = new OutcomeCleaner(options);
   }
 
   /** Where producers are reached. */

@@ -48,7 +48,7 @@ export function raftMetrics({ raft, raftStatus, group }: MetricsSource): ProbedM
     ),
     gauge(
       'raftmq_raft_recovering',
-      '1 while this replica has no full vote: forgetful after a power cut or disk error with ASYNC_FLUSH, lost-disk when new.',
+      '1 while this replica has no full vote: log-unverified after a power cut or disk error with ASYNC_FLUSH, lost-disk when new.',
       () => recovering(group, raftStatus()),
       ['group', 'kind'],
     ),
@@ -414,7 +414,7 @@ function roles(group: string, status: RaftStatus): Sample[] {
 }
 
 function recovering(group: string, status: RaftStatus): Sample[] {
-  return (['forgetful', 'lost-disk'] as const).map((kind) => ({
+  return (['log-unverified', 'lost-disk'] as const).map((kind) => ({
     labels: { group, kind },
     value: status.recovery === kind ? 1 : 0,
   }));

@@ -1,6 +1,6 @@
 import { totalmem } from 'node:os';
 import { type CancelTimer, type Clock, type Logger, MqError } from '@raftmq/base';
-import { type Heap } from './heap-keeper.js';
+import { type Heap } from './gc-tuner.js';
 
 const LOOK_INTERVAL_MS = 100;
 /** While no send comes, and little is held: waking up is most of what an idle broker costs. */

@@ -151,7 +151,7 @@ describe('readiness', () => {
 
   it('tells what a recovering replica waits for', () => {
     const [known, details] = [role, () => readiness.reasons().map(({ detail }) => detail)];
-    recovery = 'forgetful';
+    recovery = 'log-unverified';
     role = follower;
     expect(reasons()).toEqual(['recovering']);
     expect(details()[0]).toContain('the leader brings this replica up to date');

@@ -9,7 +9,7 @@ export interface LiteStats {
 }
 
 /** What the tables offer to one of their parts. */
-export interface RowKeeper {
+export interface RowTracker {
   changed(row: { readonly key: string; changed: boolean; encode(): Buffer }): void;
   dropped(row: { readonly key: string }): void;
   /** The client may find something that was not there before. */
@@ -27,12 +27,12 @@ interface LiteParent {
 
 /** The replicated tables of lite topics and of who subscribes to them. Changes only while an entry is applied. */
 export class LiteTable {
-  readonly #keeper: RowKeeper;
+  readonly #keeper: RowTracker;
   readonly #parents = new Map<string, LiteParent>();
   /** The subscriptions of a client in all topics and groups. */
   readonly #ofClient = new Map<string, readonly LiteClientRow[]>();
 
-  constructor(keeper: RowKeeper) {
+  constructor(keeper: RowTracker) {
     this.#keeper = keeper;
   }
 

@@ -1,6 +1,6 @@
 import { type BinaryReader, BinaryWriter } from '../common/binary.js';
 import { openRow, rowVersion } from '../common/row-format.js';
-import { type RowKeeper as LiteRowKeeper } from '../lite/lite-table.js';
+import { type RowTracker as LiteRowTracker } from '../lite/lite-table.js';
 import { IdHash, nameSalt } from './id-table.js';
 
 /** When a record was written: counters grow past all that their broker group has seen; equal ones go by its name. */
@@ -56,7 +56,7 @@ export function isSameVersion(a: MetadataVersion | null, b: MetadataVersion | nu
 }
 
 /** What the tables offer to it. */
-export type RowKeeper = Pick<LiteRowKeeper, 'changed' | 'dropped'>;
+export type RowTracker = Pick<LiteRowTracker, 'changed' | 'dropped'>;
 
 interface Row {
   readonly key: string;
@@ -97,7 +97,7 @@ export class MetadataRow implements Row {
 export class MetadataTable implements Row {
   readonly key = 'shared/metadata';
   changed = false;
-  readonly #keeper: RowKeeper;
+  readonly #keeper: RowTracker;
   /** By key, for each kind. */
   readonly #kinds = new Map<string, Map<string, MetadataRow>>();
   readonly #buckets = Array.from({ length: METADATA_BUCKETS }, () => new Set<MetadataRow>());
@@ -110,7 +110,7 @@ export class MetadataTable implements Row {
   #deletions = 0;
   #forgotten = 0;
 
-  constructor(keeper: RowKeeper) {
+  constructor(keeper: RowTracker) {
     this.#keeper = keeper;
   }
 

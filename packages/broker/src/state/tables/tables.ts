@@ -6,7 +6,7 @@ import { readGroup, readTopic } from './config-codec.js';
 import { type DeliveryRow, type SavedRow } from '../deliveries/group-deliveries.js';
 import { ColdRows, type ColdStore } from './cold-rows.js';
 import { HalfTable, type HalfRow } from './half-table.js';
-import { MetadataTable, type RowKeeper } from './metadata-table.js';
+import { MetadataTable, type RowTracker } from './metadata-table.js';
 import { openRow } from '../common/row-format.js';
 import { GroupRow, QueueRow, SharedRow, TopicRow, type Row } from './table-rows.js';
 import { TimersRow, type TimerNews } from './timers-row.js';
@@ -82,7 +82,7 @@ export class Tables {
 
   constructor(coldStore: ColdStore) {
     this.cold = new ColdRows(coldStore, () => this.changed(this.cold));
-    const keeper: RowKeeper = {
+    const keeper: RowTracker = {
       changed: (row) => {
         this.unsaved.made(row.key);
         this.changed(row);

@@ -24,7 +24,7 @@ interface DiskWork {
 /** One replica: what is on its disk, and, while it runs, the core with its log. */
 export interface TestNode {
   readonly id: NodeId;
-  disk: { hardState: HardState; log: MemoryLog; takesPart: boolean; forgetful: boolean };
+  disk: { hardState: HardState; log: MemoryLog; takesPart: boolean; logUnverified: boolean };
   log: MemoryLog;
   /** What was on the disk that it lost, until it is admitted: its acknowledgements may still have been counted. */
   lost: MemoryLog | null;
@@ -87,7 +87,7 @@ export class Cluster {
     const log = new MemoryLog(entriesOfTerms(setup.terms));
     const term = setup.term ?? setup.terms.at(-1) ?? 0;
     const hardState = { term, votedFor: setup.votedFor ?? null };
-    const disk = { hardState, log, takesPart: true, forgetful: false };
+    const disk = { hardState, log, takesPart: true, logUnverified: false };
     this.nodes.set(id, { id, disk, log, lost: null, core: null, work: [], outrun: false });
   }
 
@@ -123,7 +123,7 @@ export class Cluster {
       random: createPrng(this.seed).fork(`node ${id} start ${this.#starts++}`),
       appliedIndex,
       takesPart: node.disk.takesPart,
-      forgetful: node.disk.forgetful,
+      logUnverified: node.disk.logUnverified,
     });
   }
 
@@ -164,7 +164,7 @@ export class Cluster {
     assert(node.core === null, 'a disk is lost while its node is down');
     const hardState = { term: 0, votedFor: null };
     node.lost ??= node.disk.log;
-    node.disk = { hardState, log: new MemoryLog(), takesPart: false, forgetful: false };
+    node.disk = { hardState, log: new MemoryLog(), takesPart: false, logUnverified: false };
   }
 
   /** The machine of a dead node lost power: its term and vote are there, its log ends behind `throughIndex`. */
@@ -176,7 +176,7 @@ export class Cluster {
     if (lost === null || (disk.takesPart && disk.log.lastIndex > lost.lastIndex))
       node.lost = disk.log.clone();
     node.disk.log.cutBehind(throughIndex);
-    node.disk.forgetful = true;
+    node.disk.logUnverified = true;
   }
 
   cut(from: NodeId, to: NodeId): void {
@@ -285,8 +285,8 @@ export class Cluster {
       node.lost = null;
       this.trace(`n${id}: admitted at ${effects.admittedAt}`, 'event');
     }
-    if (effects.remembers && node.disk.forgetful) {
-      node.disk.forgetful = false;
+    if (effects.remembers && node.disk.logUnverified) {
+      node.disk.logUnverified = false;
       node.lost = null;
       this.trace(`n${id}: takes part again`, 'event');
     }
@@ -439,7 +439,7 @@ function describe(message: Message): string {
       return `${head} ${kind} last=${message.lastIndex}@t${message.lastTerm}`;
     }
     case 'vote-response':
-      return `${head} ${message.pre ? 'pre-vote' : 'vote'} ${message.granted ? 'yes' : 'no'}${message.forgetful ? ' forgetful' : ''}`;
+      return `${head} ${message.pre ? 'pre-vote' : 'vote'} ${message.granted ? 'yes' : 'no'}${message.logUnverified ? ' log-unverified' : ''}`;
     case 'append-request': {
       const round = message.readRound === 0 ? '' : ` round=${message.readRound}`;
       const what =
@@ -453,7 +453,7 @@ function describe(message: Message): string {
     }
     case 'append-response': {
       const round = message.readRound === 0 ? '' : ` round=${message.readRound}`;
-      const as = message.recovery === 0 ? '' : message.forgetful ? ' forgetful' : ' recovering';
+      const as = message.recovery === 0 ? '' : message.logUnverified ? ' log-unverified' : ' recovering';
       if (message.success) return `${head} ok match=${message.matchIndex}${round}${as}`;
       return `${head} no prev=${message.matchIndex} has t${message.conflictTerm} from ${message.conflictFirstIndex}, last=${message.lastIndex}${round}${as}`;
     }

@@ -25,7 +25,7 @@ import { Cluster, describeEntries, type NodeSetup } from './cluster.js';
  *   crash 1                   restart 1
  *   install 3 from=1          a node starts anew with the state of another one
  *   wipe 1                    of a node that is down: restarts with an empty disk, recovering
- *   power-cut 1 through=5     of a node that is down: restarts without the entries behind 5, forgetful
+ *   power-cut 1 through=5     of a node that is down: restarts without the entries behind 5, log-unverified
  *   join 4                    a new node, which is no member yet
  *   add 1 id=4                remove 1 id=4               replace 1 id=3         asked of a leader
  *   isolate 1                 cut 1>2 2>1                 heal
@@ -277,7 +277,7 @@ class Interaction {
 
 const recoveryNames = {
   none: '',
-  forgetful: ' forgetful',
+  'log-unverified': ' log-unverified',
   'lost-disk': ' recovering',
 } as const satisfies Record<RecoveryKind, string>;
 

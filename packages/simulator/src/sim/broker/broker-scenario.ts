@@ -200,7 +200,7 @@ function clusterOf(base: Scenario, unitMs: number, random: Prng): Scenario {
   return {
     ...base,
     // Clients of a group that lost acknowledged messages could be promised nothing.
-    forgetful: 'minority',
+    logUnverified: 'minority',
     core: {
       ...base.core,
       maxUncommittedBytes: Math.max(65_536, base.core.maxUncommittedBytes!),

@@ -76,8 +76,8 @@ export class Cluster<A extends Application = Application> {
           random.fork(`node ${id}`),
         ),
     );
-    const { flushDiskType, forgetful } = scenario;
-    const mayLose = flushDiskType === 'ASYNC_FLUSH' && forgetful === 'any';
+    const { flushDiskType, logUnverified } = scenario;
+    const mayLose = flushDiskType === 'ASYNC_FLUSH' && logUnverified === 'any';
     const lost = mayLose ? (index: number): void => this.#lostBehind(index) : null;
     this.#members = [...this.nodes];
     this.nemesis = new Nemesis(world, random.fork('nemesis'), scenario, this.nodes, network);
@@ -254,8 +254,8 @@ export class Cluster<A extends Application = Application> {
 
   /** Whether the node's machine may lose power, with all that its disk does not have. */
   #mayForget(node: SimNode<A>): boolean {
-    const { forgetful, nodeCount } = this.scenario;
-    if (forgetful === 'any') return true;
+    const { logUnverified, nodeCount } = this.scenario;
+    if (logUnverified === 'any') return true;
     const others = this.nodes.filter((other) => other !== node && other.hasForgotten);
     return (others.length + 1) * 2 < nodeCount;
   }

@@ -4,7 +4,7 @@ import {
   BootManifest,
   GroupClock,
   FileHardStateStore,
-  type PeerBook,
+  type PeerRegistry,
   RaftDriver,
   type Entry,
   type Membership,
@@ -70,7 +70,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
   #clocks: readonly [group: Clock, machine: Clock] | null = null;
   #firstLogIndex = 1;
   #manifest: BootManifest | null = null;
-  #book: PeerBook | null = null;
+  #peerRegistry: PeerRegistry | null = null;
   #takesPart = false;
   readonly #power = new Power();
   #diskErrorPlanned = false;
@@ -204,7 +204,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
 
   /** It votes, and is counted; as of the end of the last process while none runs. */
   get takesPart(): boolean {
-    return this.seat.isStandingSaved && (this.#book?.takesPart ?? this.#takesPart);
+    return this.seat.isReplicaStateSaved && (this.#peerRegistry?.takesPart ?? this.#takesPart);
   }
 
   get invariants(): readonly Invariant[] {
@@ -243,7 +243,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
     this.#die('kill', true);
   }
 
-  /** The machine loses power; see {@link Scenario.forgetful}. */
+  /** The machine loses power; see {@link Scenario.log-unverified}. */
   powerCut(): void {
     if (this.#acknowledgesUnsynced) {
       if (!this.#around.mayForget()) return this.kill();
@@ -281,7 +281,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
       await driver.stop();
       await application.close();
       await log.close();
-      await this.#book?.close();
+      await this.#peerRegistry?.close();
       this.#manifest?.flushed();
       await this.#manifest?.close();
       if (life.alive) this.#die('stopped', true);
@@ -393,8 +393,8 @@ export class SimNode<A extends Application = Application> implements WatchedNode
       directory: `${this.#directory}/raft`,
       logger,
     });
-    const book = this.seat.needsBook
-      ? await this.seat.openBook({
+    const peerRegistry = this.seat.needsPeerRegistry
+      ? await this.seat.openPeerRegistry({
           disk,
           directory: `${this.#directory}/raft`,
           log,
@@ -408,7 +408,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
     for (const invariant of this.invariants) invariant.booted?.(this);
     this.#log = log;
     this.#manifest = manifest;
-    this.#book = book;
+    this.#peerRegistry = peerRegistry;
     const application = await this.#host.open({
       life,
       clock,
@@ -439,9 +439,9 @@ export class SimNode<A extends Application = Application> implements WatchedNode
       ),
       hardState: plant === 'vote-not-synced' ? new HastyHardStateStore(hardState) : hardState,
       time: groupClock,
-      ...(book === null ? {} : { standing: this.seat.standing(book) }),
+      ...(peerRegistry === null ? {} : { replicaState: this.seat.replicaState(peerRegistry) }),
       ...(manifest === null || plant === 'power-cuts-forgotten' ? {} : { memory: manifest }),
-      installation: { source: this.#source, inbox, received: () => this.#startAnew() },
+      installSnapshot: { source: this.#source, inbox, received: () => this.#startAnew() },
       transport: network.transport(life),
       stateMachine: machine,
       clock,
@@ -487,7 +487,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
   }
 
   #applied(entry: Entry, results: readonly unknown[], digest: string): void {
-    this.#book?.goneOn();
+    this.#peerRegistry?.goneOn();
     const first = entry.index === this.#around.committed.lastIndex + 1;
     for (const invariant of this.invariants) invariant.applied?.(this, entry, digest);
     if (first) this.#around.onCommitted(entry, results);
@@ -562,7 +562,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
     this.#source = null;
     this.#manifest = null;
     this.#takesPart = this.takesPart;
-    this.#book = null;
+    this.#peerRegistry = null;
     this.#stopping = false;
     this.#diskErrorPlanned = false;
     this.role = IDLE;

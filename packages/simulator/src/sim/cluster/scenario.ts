@@ -66,7 +66,7 @@ export interface Scenario {
    * With ASYNC_FLUSH, how many machines may be without what they had acknowledged at any one time: as long as it is a
    * minority, nothing is ever lost. A machine that would be one too many keeps its power, and only its process dies.
    */
-  readonly forgetful: 'minority' | 'any';
+  readonly logUnverified: 'minority' | 'any';
   readonly flushIntervalMs: number;
   readonly flushBytes: number;
   readonly segmentSizeBytes: number;
@@ -322,11 +322,11 @@ function forgetting(scenario: Scenario, unitMs: number, random: Prng): Scenario 
 function drawFlush(
   flushDiskType: Scenario['flushDiskType'],
   random: Prng,
-): Pick<Scenario, 'forgetful' | 'flushIntervalMs' | 'flushBytes'> {
-  const forgetful = random.chance(0.4) ? 'any' : 'minority';
-  if (flushDiskType === 'SYNC_FLUSH') return { forgetful, flushIntervalMs: 200, flushBytes: 4096 };
+): Pick<Scenario, 'logUnverified' | 'flushIntervalMs' | 'flushBytes'> {
+  const logUnverified = random.chance(0.4) ? 'any' : 'minority';
+  if (flushDiskType === 'SYNC_FLUSH') return { logUnverified, flushIntervalMs: 200, flushBytes: 4096 };
   const flushIntervalMs = random.pick([20, 200, 2000]);
-  return { forgetful, flushIntervalMs, flushBytes: random.pick([4096, 65_536]) };
+  return { logUnverified, flushIntervalMs, flushBytes: random.pick([4096, 65_536]) };
 }
 
 function drawNetwork(unitMs: number, random: Prng): NetworkTimes {

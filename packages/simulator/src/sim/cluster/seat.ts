@@ -3,15 +3,15 @@ import {
   FileHardStateStore,
   leaveOthers,
   namedMembers,
-  PeerBook,
+  PeerRegistry,
   type LogStorage,
   type NodeId,
-  type StandingStore,
+  type ReplicaStateStore,
 } from '@raftmq/raft';
 import { type Plant } from './plants.js';
 import { nodeIds, type Scenario } from './scenario.js';
 
-interface BookContext {
+interface PeerRegistryContext {
   readonly disk: Disk;
   readonly directory: string;
   readonly log: LogStorage;
@@ -23,7 +23,7 @@ interface BookContext {
 /** What the configuration of one machine says of its place in the group. */
 export class Seat {
   /** False while a new replica takes part, and would not know that after a crash. */
-  isStandingSaved = true;
+  isReplicaStateSaved = true;
   /** No process starts on it. */
   isEmpty = false;
   /** As the settings of these names. */
@@ -47,16 +47,16 @@ export class Seat {
   }
 
   /** Whether anything happens for which a replica has to know its standing. */
-  get needsBook(): boolean {
+  get needsPeerRegistry(): boolean {
     return this.#scenario.changesReplicas || this.#scenario.faults.includes('old-copy');
   }
 
   /** Peers say nothing here that it does not know by itself. */
-  async openBook({ log, hasBegun, ...place }: BookContext): Promise<PeerBook> {
+  async openPeerRegistry({ log, hasBegun, ...place }: PeerRegistryContext): Promise<PeerRegistry> {
     const isOther = (id: NodeId): boolean => id !== this.#id;
     const peers = this.voters.filter(isOther);
     const { forgetPeers } = this;
-    const book = await PeerBook.open({
+    const peerRegistry = await PeerRegistry.open({
       ...place,
       logger: silentLogger,
       mustExist: false,
@@ -70,20 +70,20 @@ export class Seat {
       incarnation: () => 'same',
       session: 'same',
     });
-    const tookPart = book.takesPart;
+    const tookPart = peerRegistry.takesPart;
     for (const peer of peers)
-      book.responded(peer, true, hasBegun(), () => (this.isStandingSaved = true));
-    this.isStandingSaved = book.takesPart === tookPart;
+      peerRegistry.responded(peer, true, hasBegun(), () => (this.isReplicaStateSaved = true));
+    this.isReplicaStateSaved = peerRegistry.takesPart === tookPart;
     if (forgetPeers) {
       const { term } = await new FileHardStateStore({ ...place, logger: silentLogger }).load();
-      await leaveOthers(log, term, this.#id, book.forgotten);
+      await leaveOthers(log, term, this.#id, peerRegistry.forgotten);
     }
-    return book;
+    return peerRegistry;
   }
 
   /** The book as the driver gets it. */
-  standing(book: PeerBook): StandingStore {
-    if (this.#plant !== 'admission-not-synced') return book;
-    return { takesPart: book.takesPart, admitted: async (index) => void book.admitted(index) };
+  replicaState(peerRegistry: PeerRegistry): ReplicaStateStore {
+    if (this.#plant !== 'admission-not-synced') return peerRegistry;
+    return { takesPart: peerRegistry.takesPart, admitted: async (index) => void peerRegistry.admitted(index) };
   }
 }

@@ -1,5 +1,5 @@
 import {
-  type HomeSources,
+  type PlacementSources,
   type MessagingService,
   type SyncMetadataRequest,
 } from '@raftmq/broker/internal';
@@ -21,21 +21,21 @@ export function plantInRecords<T extends Records>(plant: Plant | null, message: 
 }
 
 /** What a replica knows of the broker groups that have a topic, with a mistake planted. */
-export function plantInSources(plant: Plant | null, sources: HomeSources): HomeSources {
+export function plantInSources(plant: Plant | null, sources: PlacementSources): PlacementSources {
   if (plant !== 'homes-where-leaders-are') return sources;
-  return { ...sources, messaging: { metadata: { homes: () => null } } };
+  return { ...sources, messaging: { metadata: { owners: () => null } } };
 }
 
 /** Plants a mistake in how a replica takes part in moves. */
-export function plantInMoves(plant: Plant | null, { homes, moves }: MessagingService): void {
-  if (plant === 'new-home-hasty') homes.openEnd = () => Infinity;
+export function plantInMoves(plant: Plant | null, { placement, moves }: MessagingService): void {
+  if (plant === 'new-home-hasty') placement.openEnd = () => Infinity;
   if (plant === 'homes-unchecked' || plant === 'homes-where-leaders-are') {
-    const refusal = homes.refusal.bind(homes);
-    homes.refusal = (topic, messages) =>
-      topic.type === 'FIFO' && homes.standing() === 'active' ? null : refusal(topic, messages);
+    const refusal = placement.refusal.bind(placement);
+    placement.refusal = (topic, messages) =>
+      topic.type === 'FIFO' && placement.brokerGroupState() === 'active' ? null : refusal(topic, messages);
   }
   if (plant === 'retired-too-soon') {
-    const retire = moves.retire.bind(moves);
-    moves.retire = (readers, abandon) => retire(readers, [...abandon, 'backlog']);
+    const decommission = moves.decommission.bind(moves);
+    moves.decommission = (readers, abandon) => decommission(readers, [...abandon, 'backlog']);
   }
 }

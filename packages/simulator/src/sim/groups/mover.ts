@@ -32,7 +32,7 @@ export class Mover extends SimClient {
     await this.pause(unitMs * 3);
     while (!this.stopping) {
       const member = this.random.pick(this.#members);
-      await insist(() => this.#retire(member));
+      await insist(() => this.#decommission(member));
       if (!this.stopping || this.random.chance(0.5)) await insist(() => this.#join(member));
     }
   }
@@ -47,30 +47,30 @@ export class Mover extends SimClient {
     return outcome.kind === 'ok' && outcome.value.topicsMoving === 0;
   }
 
-  async #retire(member: WatchedMember): Promise<boolean> {
+  async #decommission(member: WatchedMember): Promise<boolean> {
     this.#asked = this.#members.find((other) => other !== member)!.nodes;
     const readers = await this.call({ label: 'readers', run: ({ moves }) => moves.readers() });
     if (readers.kind !== 'ok') return false;
     this.#asked = member.nodes;
     const outcome = await this.call({
       label: `retire ${member.brokerGroup}`,
-      run: (messaging) => this.#retireAt(member, messaging, readers.value),
+      run: (messaging) => this.#decommissionAt(member, messaging, readers.value),
     });
     this.state = `${member.brokerGroup} retires: ${JSON.stringify(outcome)}`;
     if (outcome.kind === 'refused') return outcome.code === 'PRECONDITION_FAILED';
-    return outcome.kind === 'ok' && outcome.value.standing === 'left';
+    return outcome.kind === 'ok' && outcome.value.brokerGroupState === 'left';
   }
 
-  async #retireAt(
+  async #decommissionAt(
     member: WatchedMember,
-    { moves, homes }: MessagingService,
+    { moves, placement }: MessagingService,
     readers: readonly TopicReader[],
   ): Promise<MoveProgress> {
-    const before = homes.standing();
-    const progress = await moves.retire(readers, ['dead-letters']);
+    const before = placement.brokerGroupState();
+    const progress = await moves.decommission(readers, ['dead-letters']);
     const hasLeft =
       before !== 'left' &&
-      progress.standing === 'left' &&
+      progress.brokerGroupState === 'left' &&
       progress.topicsMoving + progress.remains.length === 0;
     const lost = hasLeft ? this.#leftBehind(member, readers) : null;
     if (lost !== null)

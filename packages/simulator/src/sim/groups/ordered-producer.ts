@@ -1,4 +1,4 @@
-import { homesOf, type HomeSources, type MessagingService } from '@raftmq/broker/internal';
+import { ownersOf, type PlacementSources, type MessagingService } from '@raftmq/broker/internal';
 import { type BrokerNode } from '../broker/client-network.js';
 import { SimClient, type ClientTools } from '../broker/clients.js';
 import { newMessage } from '../broker/producer.js';
@@ -16,7 +16,7 @@ export interface WatchedMember extends Member {
 /** A message that was acknowledged. */
 interface Sent {
   readonly id: string;
-  readonly home: WatchedMember;
+  readonly owner: WatchedMember;
   /** Tells its topic from others of the name, in all broker groups. */
   readonly origin: string;
   /** Its home knew of a move. */
@@ -62,21 +62,21 @@ export class OrderedProducer extends SimClient {
       await this.pause(scenario.cluster.thinkMs);
       const messageGroup = `${this.name}-${this.random.integer(1, MESSAGE_GROUPS)}`;
 
-      const home = await this.#homeOf(messageGroup);
-      if (home !== null) await this.#send(messageGroup, home);
+      const owner = await this.#ownerOf(messageGroup);
+      if (owner !== null) await this.#send(messageGroup, owner);
     }
   }
 
   /** As any replica of any broker group sees it. */
-  async #homeOf(messageGroup: string): Promise<WatchedMember | null> {
+  async #ownerOf(messageGroup: string): Promise<WatchedMember | null> {
     const asked = this.random.pick(this.#members);
     this.#asked = [this.random.pick(asked.nodes)];
     const outcome = await this.call({
       label: `home of ${messageGroup}`,
       run: async (messaging) => {
         const sources = plantInSources(this.#plant, { messaging, directory: this });
-        const homes = await homesOf(sources, TOPIC, [{ messageGroup }]);
-        const name = homes?.[0] ?? this.#nearest(asked, messaging);
+        const owners = await ownersOf(sources, TOPIC, [{ messageGroup }]);
+        const name = owners?.[0] ?? this.#nearest(asked, messaging);
         return this.#members.find(({ brokerGroup }) => brokerGroup === name)!;
       },
     });
@@ -84,7 +84,7 @@ export class OrderedProducer extends SimClient {
   }
 
   /** What NameServers know. */
-  readonly groupsOf: HomeSources['directory']['groupsOf'] = async (name) =>
+  readonly groupsOf: PlacementSources['directory']['groupsOf'] = async (name) =>
     this.#members.flatMap(({ brokerGroup: group, nodes }) => {
       const leader = nodes.find(({ role }) => role.writable);
       const topic = leader?.application?.messaging.metadata.topic(name) ?? null;
@@ -106,11 +106,11 @@ export class OrderedProducer extends SimClient {
       for (const [i, one] of sent.entries()) {
         const before = sent[i - 1];
         if (before?.origin !== one.origin) continue;
-        const [earlier, later] = [before, one].map(({ id, home }) => placesOf(id, home)[0]);
+        const [earlier, later] = [before, one].map(({ id, owner }) => placesOf(id, owner)[0]);
         if (earlier === undefined || later === undefined) continue;
-        if (before.home !== one.home && !before.hasMoved && !one.hasMoved)
-          return `${before.id} of ${messageGroup} lies at ${before.home.brokerGroup}, and ${one.id} at ${one.home.brokerGroup}`;
-        if (before.home === one.home && earlier.index > later.index)
+        if (before.owner !== one.owner && !before.hasMoved && !one.hasMoved)
+          return `${before.id} of ${messageGroup} lies at ${before.owner.brokerGroup}, and ${one.id} at ${one.owner.brokerGroup}`;
+        if (before.owner === one.owner && earlier.index > later.index)
           return `${one.id} of ${messageGroup} lies before ${before.id}`;
       }
     }
@@ -122,26 +122,26 @@ export class OrderedProducer extends SimClient {
     if (this.#members.some(({ watch }) => watch.resetGroups.has(READER))) return null;
     for (const crossing of this.#crossings) {
       const [earlier, later] = crossing;
-      if (placesOf(earlier.id, earlier.home).length === 0 || this.#isConsumed(earlier))
+      if (placesOf(earlier.id, earlier.owner).length === 0 || this.#isConsumed(earlier))
         this.#crossings.delete(crossing);
       else if (
-        placesOf(later.id, later.home).some((place) =>
-          later.home.watch.referee.wasGranted(READER, place),
+        placesOf(later.id, later.owner).some((place) =>
+          later.owner.watch.referee.wasGranted(READER, place),
         )
       )
-        return `${later.id} is handed out at ${later.home.brokerGroup}, and ${earlier.id} still waits at ${earlier.home.brokerGroup}`;
+        return `${later.id} is handed out at ${later.owner.brokerGroup}, and ${earlier.id} still waits at ${earlier.owner.brokerGroup}`;
     }
     return null;
   }
 
-  #isConsumed({ id, home }: Sent): boolean {
-    return placesOf(id, home).some(({ queueId, queueOffset }) =>
-      home.watch.referee.delivery(READER, TOPIC, queueId)?.isConsumed(queueOffset),
+  #isConsumed({ id, owner }: Sent): boolean {
+    return placesOf(id, owner).some(({ queueId, queueOffset }) =>
+      owner.watch.referee.delivery(READER, TOPIC, queueId)?.isConsumed(queueOffset),
     );
   }
 
-  async #send(messageGroup: string, home: WatchedMember): Promise<void> {
-    const { nodes, watch } = home;
+  async #send(messageGroup: string, owner: WatchedMember): Promise<void> {
+    const { nodes, watch } = owner;
     const { scenario, world } = this.tools;
     const id = `${this.name}.${this.#sequence++}`;
     const message = { ...newMessage(id, world), messageGroup };
@@ -152,11 +152,11 @@ export class OrderedProducer extends SimClient {
         label: `send ${id}`,
         run: async (messaging) => {
           const origin = originOf(messaging);
-          const hasMoved = messaging.homes.of(TOPIC) !== null;
+          const hasMoved = messaging.placement.of(TOPIC) !== null;
           watch.sent(TOPIC, [id], await messaging.sends.send(TOPIC, [message]), before);
           return origin === null || origin !== originOf(messaging)
             ? null
-            : { id, home, origin, hasMoved };
+            : { id, owner, origin, hasMoved };
         },
       });
       if (outcome.kind === 'refused') watch.sends.refused([id]);
@@ -165,7 +165,7 @@ export class OrderedProducer extends SimClient {
         const sent = this.#sent.get(messageGroup) ?? [];
         this.#sent.set(messageGroup, sent);
         const last = sent.at(-1);
-        if (last?.origin === outcome.value.origin && last.home !== home)
+        if (last?.origin === outcome.value.origin && last.owner !== owner)
           this.#crossings.add([last, outcome.value]);
         sent.push(outcome.value);
         return;
@@ -185,11 +185,11 @@ function placesOf(id: string, { watch: { referee } }: WatchedMember): readonly L
  * The deletion that the topic came after, and where it was at first: broker groups that do not know of each other each make
  * their own. null = it is about to change.
  */
-function originOf({ cluster: { table }, homes, metadata }: MessagingService): string | null {
+function originOf({ cluster: { table }, placement, metadata }: MessagingService): string | null {
   const row = table.row(`topic/${TOPIC}`);
   if (row === undefined || table.pending.has(row)) return null;
   return JSON.stringify([
     row.record.deletion,
-    homes.of(TOPIC)?.homes.first ?? metadata.homes(TOPIC),
+    placement.of(TOPIC)?.placement.first ?? metadata.owners(TOPIC),
   ]);
 }

@@ -34,7 +34,7 @@ interface NoRoom {
   readonly retryAtMs: number;
 }
 
-export interface StateReceiverOptions extends StateTransferOptions {
+export interface SnapshotReceiverOptions extends StateTransferOptions {
   readonly inbox: StateInbox;
   readonly logger: Logger;
   /** Draws the number of a transfer. */
@@ -48,8 +48,8 @@ export interface StateReceiverOptions extends StateTransferOptions {
  * not come is asked for again. A transfer that breaks is begun anew when the leader next says that it is needed; after one
  * that found the disk full, this takes longer each time.
  */
-export class StateReceiver {
-  readonly #options: StateReceiverOptions;
+export class SnapshotReceiver {
+  readonly #options: SnapshotReceiverOptions;
   #transfer: Transfer | null = null;
   /** Until a transfer is complete. */
   #noRoom: NoRoom | null = null;
@@ -60,7 +60,7 @@ export class StateReceiver {
   #complete = false;
   #stopped = false;
 
-  constructor(options: StateReceiverOptions) {
+  constructor(options: SnapshotReceiverOptions) {
     this.#options = options;
     this.#pieceBytesMax = options.pieceBytesMin;
   }

@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
-import { HeapKeeper } from './heap-keeper.js';
+import { GcTuner } from './gc-tuner.js';
 
 const MIB = 1024 * 1024;
 
@@ -8,7 +8,7 @@ let totalMib: number;
 let busyMs: number;
 let growth: number[];
 let collections: number;
-let keeper: HeapKeeper;
+let keeper: GcTuner;
 
 beforeEach(() => {
   usedMib = 10;
@@ -16,7 +16,7 @@ beforeEach(() => {
   busyMs = 0;
   growth = [];
   collections = 0;
-  keeper = new HeapKeeper({
+  keeper = new GcTuner({
     statistics: () => ({ usedBytes: usedMib * MIB, totalBytes: totalMib * MIB }),
     busyMs: () => busyMs,
     setGrowthPercent: (percent) => growth.push(percent),

@@ -2,12 +2,12 @@ import { type Logger, type Prng } from '@raftmq/base';
 import { type RaftCore } from '../core/raft-core.js';
 import { type Effects, type StateMessage } from '../core/types.js';
 import { type StateInbox, type StateSource } from '../ports.js';
-import { StateReceiver } from './state-receiver.js';
-import { StateSender } from './state-sender.js';
+import { SnapshotReceiver } from './snapshot-receiver.js';
+import { SnapshotSender } from './snapshot-sender.js';
 import { type StateTransferOptions } from './state-transfer-options.js';
 
 /** What a driver needs to bring replicas back that no log can bring up to date (R14). */
-export interface InstallationParts {
+export interface InstallSnapshotParts {
   readonly source: StateSource;
   readonly inbox: StateInbox;
   /**
@@ -17,8 +17,8 @@ export interface InstallationParts {
   readonly received: () => void;
 }
 
-export interface InstallationOptions extends StateTransferOptions {
-  readonly parts: InstallationParts;
+export interface InstallSnapshotOptions extends StateTransferOptions {
+  readonly parts: InstallSnapshotParts;
   /** The state machine has no state that the log could go on from. */
   readonly stateMissing: boolean;
   readonly logger: Logger;
@@ -26,21 +26,21 @@ export interface InstallationOptions extends StateTransferOptions {
 }
 
 /**
- * Brings back replicas that no log can bring up to date (R14), by the state of another one: `docs/adr/0011-installation.md`.
+ * Brings back replicas that no log can bring up to date (R14), by the state of another one: `docs/adr/0011-install-snapshot.md`.
  * One whose log was outrun goes on as it is until the new state is there. One whose state is missing votes and
  * acknowledges, so that the group can have a leader to ask; should it be elected itself, it hands over.
  */
-export class Installation {
-  readonly #options: InstallationOptions;
+export class InstallSnapshot {
+  readonly #options: InstallSnapshotOptions;
   #handsOverAtMs = -Infinity;
-  readonly #receiver: StateReceiver;
-  readonly #sender: StateSender;
+  readonly #receiver: SnapshotReceiver;
+  readonly #sender: SnapshotSender;
 
-  constructor(options: InstallationOptions) {
+  constructor(options: InstallSnapshotOptions) {
     const { parts, random } = options;
     this.#options = options;
-    this.#sender = new StateSender({ ...options, source: parts.source });
-    this.#receiver = new StateReceiver({
+    this.#sender = new SnapshotSender({ ...options, source: parts.source });
+    this.#receiver = new SnapshotReceiver({
       ...options,
       inbox: parts.inbox,
       drawNumber: () => random.integer(1, 2 ** 32 - 1),
@@ -48,12 +48,12 @@ export class Installation {
     });
   }
 
-  /** See {@link StateReceiver.receivedBytes}. */
+  /** See {@link SnapshotReceiver.receivedBytes}. */
   get receivedBytes(): number | null {
     return this.#receiver.receivedBytes;
   }
 
-  /** See {@link StateReceiver.obstacle}. */
+  /** See {@link SnapshotReceiver.obstacle}. */
   get obstacle(): string | null {
     return this.#receiver.obstacle;
   }

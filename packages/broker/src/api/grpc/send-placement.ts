@@ -16,8 +16,8 @@ import { groupWithTopic } from '../common/find-topic.js';
 import { reportUnexpected, type ApiServices } from '../common/services.js';
 
 /** What is asked about a topic: the records of the cluster, and the routes of NameServers. */
-export interface HomeSources {
-  readonly messaging: { readonly metadata: Pick<Metadata, 'homes'> };
+export interface PlacementSources {
+  readonly messaging: { readonly metadata: Pick<Metadata, 'owners'> };
   readonly directory: {
     readonly groupsOf: (topic: string) => Promise<readonly Pick<TopicGroup, 'group' | 'topic'>[]>;
   };
@@ -28,8 +28,8 @@ export interface HomeSources {
  * whichever SDK chose it.
  * @returns null when nobody has the topic
  */
-export async function homesOf(
-  { messaging, directory }: HomeSources,
+export async function ownersOf(
+  { messaging, directory }: PlacementSources,
   topic: string,
   messages: readonly Pick<DecodedMessage, 'messageGroup'>[],
 ): Promise<readonly string[] | null> {
@@ -37,7 +37,7 @@ export async function homesOf(
   const groups = await directory.groupsOf(topic);
   // Routes forget a broker group that is down; it keeps its message groups.
   const names =
-    messaging.metadata.homes(topic) ??
+    messaging.metadata.owners(topic) ??
     groups.flatMap(({ group, topic: { permission } }) => (permission & WRITABLE ? [group] : []));
   if (names.length === 0) return null;
   return messages.map(({ messageGroup }) => fifoBrokerGroup(messageGroup ?? '', names));
@@ -51,22 +51,22 @@ export async function otherWritable(
 ): Promise<string> {
   const groups = await services.directory.groupsOf(topic);
   const writable = groups.filter(({ topic: { permission } }) => (permission & WRITABLE) !== 0);
-  const retires = services.messaging.metadata.standing(services.ownGroup) !== 'active';
-  const chosen = writable[retires ? turn % writable.length : 0];
+  const isDecommissioning = services.messaging.metadata.brokerGroupState(services.ownGroup) !== 'active';
+  const chosen = writable[isDecommissioning ? turn % writable.length : 0];
   return chosen?.group ?? groupWithTopic(services, topic, () => true);
 }
 
 /** Whether a broker group is the wrong one for some of the messages, by all that this replica knows. */
 export function isWrongPlace(
-  metadata: Pick<Metadata, 'homes' | 'standing'>,
+  metadata: Pick<Metadata, 'owners' | 'brokerGroupState'>,
   topic: string,
   messages: readonly Pick<DecodedMessage, 'messageGroup'>[],
   brokerGroup: string,
 ): boolean {
-  const names = metadata.homes(topic);
+  const names = metadata.owners(topic);
   return messages.some(({ messageGroup }) =>
     messageGroup === null || names === null
-      ? metadata.standing(brokerGroup) !== 'active'
+      ? metadata.brokerGroupState(brokerGroup) !== 'active'
       : fifoBrokerGroup(messageGroup, names) !== brokerGroup,
   );
 }
@@ -76,17 +76,17 @@ export async function sendApart(
   services: ApiServices,
   { language }: ApiCall,
   request: Buffer,
-  homes: readonly string[],
+  owners: readonly string[],
   send: (part: Buffer, group: string) => Promise<Buffer>,
 ): Promise<Buffer> {
-  const entries = new Array<SendResultEntry>(homes.length);
+  const entries = new Array<SendResultEntry>(owners.length);
   const fail = (error: unknown): Pick<SendResultEntry, 'status'> => {
     if (!isMqError(error)) reportUnexpected(services, 'SendMessage', error);
     return { status: statusOf(error, language) };
   };
   const sendPart = async (group: string): Promise<void> => {
-    const places = homes.flatMap((home, i) => (home === group ? [i] : []));
-    const part = partOfSendRequest(request, (i) => homes[i] === group);
+    const places = owners.flatMap((owner, i) => (owner === group ? [i] : []));
+    const part = partOfSendRequest(request, (i) => owners[i] === group);
     const nothing = { messageId: '', transactionId: '', offset: 0, recallHandle: '' };
     let respond: (at: number) => SendResultEntry;
     try {
@@ -98,7 +98,7 @@ export async function sendApart(
     }
     places.forEach((place, at) => (entries[place] = respond(at)));
   };
-  await Promise.all([...new Set(homes)].map(sendPart));
+  await Promise.all([...new Set(owners)].map(sendPart));
   return encodeSendMessageResponse({
     status: commonStatus(entries.map(({ status }) => status)),
     entries,

@@ -1,20 +1,20 @@
 import { crc32, MqError, type Disk, type FileOrigin, type Logger } from '@raftmq/base';
 import { type NodeId } from '../core/types.js';
-import { type StandingStore } from '../ports.js';
+import { type ReplicaStateStore } from '../ports.js';
 import {
   decodePeerRecord,
   encodePeerRecord,
   FORMAT,
-  type Life,
+  type PeerEpoch,
   type Peer,
   type PeerRecord,
   type Place,
-  type Standing,
+  type ReplicaState,
 } from './peer-record.js';
-import { Trail } from './trail.js';
+import { CopyMarker } from './copy-marker.js';
 import { TwoSlotFile } from './two-slot-file.js';
 
-export interface PeerBookOptions {
+export interface PeerRegistryOptions {
   readonly disk: Disk;
   /** `<data>/raft`. Created when missing. */
   readonly directory: string;
@@ -47,12 +47,12 @@ export interface PeerBookOptions {
  * - So does one whose files were copied: it may lack what it has promised since (`docs/adr/0016-copied-data.md`).
  * - What is known of a peer changes by an admission, or when the same data directory is started again.
  */
-export class PeerBook implements StandingStore {
-  readonly #options: PeerBookOptions;
+export class PeerRegistry implements ReplicaStateStore {
+  readonly #options: PeerRegistryOptions;
   readonly #slots: TwoSlotFile;
-  readonly #trail: Trail;
+  readonly #copyMarker: CopyMarker;
   readonly #peers = new Map<NodeId, Peer>();
-  #standing: Standing = 'new';
+  #replicaState: ReplicaState = 'new';
   #joined = false;
   #forgotten: readonly NodeId[] = [];
   #admittedAt = 0;
@@ -63,12 +63,12 @@ export class PeerBook implements StandingStore {
   /** Called when this replica was admitted, after `life` changed. */
   onAdmitted: () => void = () => undefined;
 
-  private constructor(options: PeerBookOptions) {
+  private constructor(options: PeerRegistryOptions) {
     this.#options = options;
     this.#slots = new TwoSlotFile(FORMAT, options);
-    this.#trail = new Trail(options.disk, options.directory);
+    this.#copyMarker = new CopyMarker(options.disk, options.directory);
     for (const peer of options.peers)
-      this.#peers.set(peer, { life: null, knowsUs: false, isFounder: true });
+      this.#peers.set(peer, { peerEpoch: null, knowsUs: false, isFounder: true });
   }
 
   /**
@@ -76,29 +76,29 @@ export class PeerBook implements StandingStore {
    * @throws MqError LOG_CORRUPTED, VERSION_UNSUPPORTED, DISK_FAILED; DATA_DIRECTORY_MISMATCH when the group was begun
    *   with other peers, or has dismissed this replica
    */
-  static async open(options: PeerBookOptions): Promise<PeerBook> {
-    const book = new PeerBook(options);
-    const payload = await book.#slots.load();
+  static async open(options: PeerRegistryOptions): Promise<PeerRegistry> {
+    const peerRegistry = new PeerRegistry(options);
+    const payload = await peerRegistry.#slots.load();
     try {
-      if (payload !== null) book.#take(decodePeerRecord(payload));
+      if (payload !== null) peerRegistry.#take(decodePeerRecord(payload));
       else if (options.joins === true) {
-        book.#joined = true;
-        book.#standing = 'recovering';
+        peerRegistry.#joined = true;
+        peerRegistry.#replicaState = 'recovering';
       }
-      await book.#findPlace();
-      book.#starts++;
-      if (book.isAlone) book.#standing = 'takes-part';
-      await book.#slots.save(book.#encode());
-      await book.#trail.begin();
+      await peerRegistry.#findPlace();
+      peerRegistry.#starts++;
+      if (peerRegistry.isAlone) peerRegistry.#replicaState = 'takes-part';
+      await peerRegistry.#slots.save(peerRegistry.#encode());
+      await peerRegistry.#copyMarker.begin();
     } catch (error) {
-      await book.close();
+      await peerRegistry.close();
       throw error;
     }
-    return book;
+    return peerRegistry;
   }
 
   /** What a hello says of this replica. */
-  get life(): Life {
+  get peerEpoch(): PeerEpoch {
     const { incarnation, session } = this.#options;
     return {
       incarnation: incarnation(),
@@ -109,7 +109,7 @@ export class PeerBook implements StandingStore {
   }
 
   get takesPart(): boolean {
-    return this.#standing === 'takes-part';
+    return this.#replicaState === 'takes-part';
   }
 
   /** The others that the group began with; null = this replica was not there. */
@@ -132,10 +132,10 @@ export class PeerBook implements StandingStore {
   }
 
   /** Whether a later one has taken the place of the peer that says this of itself. */
-  isSucceeded(id: NodeId, life: Life): boolean {
-    const known = this.#peers.get(id)?.life ?? null;
+  isSucceeded(id: NodeId, peerEpoch: PeerEpoch): boolean {
+    const known = this.#peers.get(id)?.peerEpoch ?? null;
     return (
-      known !== null && known.incarnation !== life.incarnation && known.admittedAt > life.admittedAt
+      known !== null && known.incarnation !== peerEpoch.incarnation && known.admittedAt > peerEpoch.admittedAt
     );
   }
 
@@ -147,7 +147,7 @@ export class PeerBook implements StandingStore {
 
   /** The group goes on without this replica: its data directory is not opened again. Durable when it resolves. */
   dismiss(): Promise<void> {
-    this.#standing = 'dismissed';
+    this.#replicaState = 'dismissed';
     return this.#save();
   }
 
@@ -155,12 +155,12 @@ export class PeerBook implements StandingStore {
    * A peer says who it is.
    * @returns null when it is known as another, later one, and has to recover; else resolves when it is known on disk
    */
-  meet(id: NodeId, life: Life): Promise<void> | null {
+  meet(id: NodeId, peerEpoch: PeerEpoch): Promise<void> | null {
     const peer = this.#peerOf(id);
-    if (peer.life !== null && isAnother(life, peer.life)) return null;
+    if (peer.peerEpoch !== null && isAnother(peerEpoch, peer.peerEpoch)) return null;
     // It may have called before, and be on its way to the disk only.
-    if (peer.life !== null && isSame(life, peer.life)) return this.#saved;
-    peer.life = life;
+    if (peer.peerEpoch !== null && isSame(peerEpoch, peer.peerEpoch)) return this.#saved;
+    peer.peerEpoch = peerEpoch;
     return this.#save();
   }
 
@@ -173,12 +173,12 @@ export class PeerBook implements StandingStore {
    */
   responded(id: NodeId, known: boolean, hasLog: boolean, tell: (takesPart: boolean) => void): void {
     const peer = this.#peerOf(id);
-    const standing = this.#standingAfter(peer, known, hasLog);
-    if (standing === this.#standing && known === peer.knowsUs) return;
+    const replicaState = this.#replicaStateAfter(peer, known, hasLog);
+    if (replicaState === this.#replicaState && known === peer.knowsUs) return;
     const before = this.takesPart;
     peer.knowsUs = known;
-    this.#standing = standing;
-    if (standing === 'recovering') {
+    this.#replicaState = replicaState;
+    if (replicaState === 'recovering') {
       const { logger } = this.#options;
       logger.warn({ peer: id, known }, 'this replica takes no part until a leader admits it');
     }
@@ -193,9 +193,9 @@ export class PeerBook implements StandingStore {
     saved.then(takePart, () => undefined);
   }
 
-  #standingAfter(peer: Peer, known: boolean, hasLog: boolean): Standing {
+  #replicaStateAfter(peer: Peer, known: boolean, hasLog: boolean): ReplicaState {
     if (!known) return 'recovering';
-    if (this.#standing !== 'new') return this.#standing;
+    if (this.#replicaState !== 'new') return this.#replicaState;
     if (hasLog) return 'recovering';
     const all = [...this.#peers.values()].every(
       (each) => each === peer || each.knowsUs || !each.isFounder,
@@ -205,7 +205,7 @@ export class PeerBook implements StandingStore {
 
   /** A leader admitted this replica with the entry at `index`. */
   admitted(index: number): Promise<void> {
-    this.#standing = 'takes-part';
+    this.#replicaState = 'takes-part';
     // Each admission comes with an entry of its own, and indexes come again only where a majority lost power (R23).
     this.#admittedAt = Math.max(index, this.#admittedAt + 1);
     this.onAdmitted();
@@ -217,12 +217,12 @@ export class PeerBook implements StandingStore {
    * another trail, and tools that replace only files that have changed replace the one that is touched here.
    */
   goneOn(): void {
-    this.#trail.goOn();
+    this.#copyMarker.goOn();
     this.#slots.touch().catch((error: unknown) => this.#options.onFailure(error));
   }
 
   async close(): Promise<void> {
-    await this.#trail.close();
+    await this.#copyMarker.close();
     await this.#slots.close();
   }
 
@@ -237,15 +237,15 @@ export class PeerBook implements StandingStore {
       now = await this.#lookAtFiles();
     }
     this.#place = now;
-    const isCopy = (await this.#trail.isMixed()) || isElsewhere(before, now);
+    const isCopy = (await this.#copyMarker.isMixed()) || isElsewhere(before, now);
     if (!isCopy || this.isAlone) return;
     if (trustCopy) {
       logger.error(
         { directory },
         'this data directory is a copy, and counts as if it were not: trustDataCopy is set. Take it back now.',
       );
-    } else if (this.#standing === 'takes-part') {
-      this.#standing = 'recovering';
+    } else if (this.#replicaState === 'takes-part') {
+      this.#replicaState = 'recovering';
       logger.warn(
         { directory },
         'this data directory is a copy, and may lack what the replica has acknowledged since: it takes no part until a leader ' +
@@ -262,7 +262,7 @@ export class PeerBook implements StandingStore {
   }
 
   #peerOf(id: NodeId): Peer {
-    const peer = this.#peers.get(id) ?? { life: null, knowsUs: false, isFounder: false };
+    const peer = this.#peers.get(id) ?? { peerEpoch: null, knowsUs: false, isFounder: false };
     this.#peers.set(id, peer);
     return peer;
   }
@@ -276,7 +276,7 @@ export class PeerBook implements StandingStore {
 
   #encode(): Buffer {
     return encodePeerRecord({
-      standing: this.#standing,
+      replicaState: this.#replicaState,
       joined: this.#joined,
       place: this.#place,
       admittedAt: this.#admittedAt,
@@ -288,14 +288,14 @@ export class PeerBook implements StandingStore {
   /** @throws MqError DATA_DIRECTORY_MISMATCH when it does not go with the configuration */
   #take(record: PeerRecord): void {
     const { peers, named, forgetPeers } = this.#options;
-    this.#standing = record.standing;
+    this.#replicaState = record.replicaState;
     this.#joined = record.joined && !forgetPeers;
     this.#place = record.place;
     this.#admittedAt = record.admittedAt;
     this.#starts = record.starts;
     this.#peers.clear();
     for (const [id, peer] of record.peers) this.#peers.set(id, peer);
-    if (record.standing === 'dismissed' && !(forgetPeers && this.isAlone)) {
+    if (record.replicaState === 'dismissed' && !(forgetPeers && this.isAlone)) {
       throw new MqError(
         'DATA_DIRECTORY_MISMATCH',
         'this replica was removed from its group, or replaced, and its data directory can be deleted. To use the machine ' +
@@ -342,18 +342,18 @@ function isElsewhere(before: Place, now: Place): boolean {
 }
 
 /** Whether `life` cannot be what `known` went on to be: another directory, or an old copy of the same one. */
-function isAnother(life: Life, known: Life): boolean {
-  if (life.admittedAt !== known.admittedAt) return life.admittedAt < known.admittedAt;
-  if (life.incarnation !== known.incarnation) return true;
-  if (life.starts !== known.starts) return life.starts < known.starts;
-  return life.session !== known.session;
+function isAnother(peerEpoch: PeerEpoch, known: PeerEpoch): boolean {
+  if (peerEpoch.admittedAt !== known.admittedAt) return peerEpoch.admittedAt < known.admittedAt;
+  if (peerEpoch.incarnation !== known.incarnation) return true;
+  if (peerEpoch.starts !== known.starts) return peerEpoch.starts < known.starts;
+  return peerEpoch.session !== known.session;
 }
 
-function isSame(life: Life, known: Life): boolean {
+function isSame(peerEpoch: PeerEpoch, known: PeerEpoch): boolean {
   return (
-    life.incarnation === known.incarnation &&
-    life.admittedAt === known.admittedAt &&
-    life.starts === known.starts &&
-    life.session === known.session
+    peerEpoch.incarnation === known.incarnation &&
+    peerEpoch.admittedAt === known.admittedAt &&
+    peerEpoch.starts === known.starts &&
+    peerEpoch.session === known.session
   );
 }

@@ -66,7 +66,7 @@ async function send(
   return response;
 }
 
-const homes = (): ReadonlyMap<string, readonly string[]> =>
+const owners = (): ReadonlyMap<string, readonly string[]> =>
   new Map(
     names.map((name) => [
       name,
@@ -76,13 +76,13 @@ const homes = (): ReadonlyMap<string, readonly string[]> =>
 
 test('a message group lies in one broker group, whichever the client chose', async () => {
   for (const messageGroup of messageGroups) await send([messageGroup]);
-  expect(lying).toEqual(homes());
+  expect(lying).toEqual(owners());
 });
 
 test('a call with several message groups is divided, and answered as one', async () => {
   const { status, entries } = await send(messageGroups);
   expect(status.code).toBe(statusCode.OK);
-  expect(lying).toEqual(homes());
+  expect(lying).toEqual(owners());
   expect(entries.map(({ messageId }) => messageId)).toEqual(messageGroups.map((m) => `id-${m}`));
   const isAway = entries.map(({ offset }) => offset >= 500);
   expect(messageGroups.filter((_, i) => isAway[i])).toEqual(lying.get('broker-b'));
@@ -92,9 +92,9 @@ test('what belongs to a broker group that is down is stored nowhere else', async
   isDown = true;
   const { entries } = await send(messageGroups);
   expect(messageGroups.filter((_, i) => entries[i]!.status.code === statusCode.OK)).toEqual(
-    homes().get('broker-a'),
+    owners().get('broker-a'),
   );
-  expect(lying.get('broker-a')).toEqual(homes().get('broker-a'));
+  expect(lying.get('broker-a')).toEqual(owners().get('broker-a'));
 });
 
 test('a broker group that no NameServer names any more keeps its message groups', async () => {
@@ -102,7 +102,7 @@ test('a broker group that no NameServer names any more keeps its message groups'
   api.messaging.placesByTopic.set('orders', names);
   const { entries } = await send(messageGroups);
   expect(messageGroups.filter((_, i) => entries[i]!.status.code === statusCode.OK)).toEqual(
-    homes().get('broker-a'),
+    owners().get('broker-a'),
   );
 });
 

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { DevCluster, eventually, raftmq, type ClusterNode } from '@raftmq/simulator';
 import { expectStored, send, settledDigests } from './group.js';
 
-// Replicas that their leader's log cannot bring up to date any more (docs/adr/0011-installation.md).
+// Replicas that their leader's log cannot bring up to date any more (docs/adr/0011-install-snapshot.md).
 
 const TOPIC = 'Installed';
 

@@ -13,8 +13,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { nodeDisk, silentLogger, type Disk } from '@raftmq/base';
-import { PeerBook, type PeerBookOptions } from './peer-book.js';
-import { type Life } from './peer-record.js';
+import { PeerRegistry, type PeerRegistryOptions } from './peer-registry.js';
+import { type PeerEpoch } from './peer-record.js';
 
 let root: string;
 beforeEach(() => {
@@ -22,8 +22,8 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(root, { recursive: true, force: true }));
 
-const open = (options: Partial<PeerBookOptions> = {}): Promise<PeerBook> =>
-  PeerBook.open({
+const open = (options: Partial<PeerRegistryOptions> = {}): Promise<PeerRegistry> =>
+  PeerRegistry.open({
     disk: nodeDisk,
     directory: join(root, 'raft'),
     logger: silentLogger,
@@ -40,27 +40,27 @@ const open = (options: Partial<PeerBookOptions> = {}): Promise<PeerBook> =>
   });
 
 /** Closes the book, as the process ends, and opens it again. */
-async function again(book: PeerBook): Promise<PeerBook> {
-  await book.close();
+async function again(peerRegistry: PeerRegistry): Promise<PeerRegistry> {
+  await peerRegistry.close();
   return open({ mustExist: true });
 }
 
 /** Whether the peer is known as what it says it is. */
-async function meets(book: PeerBook, id: number, life: Life): Promise<boolean> {
-  const met = book.meet(id, life);
+async function meets(peerRegistry: PeerRegistry, id: number, peerEpoch: PeerEpoch): Promise<boolean> {
+  const met = peerRegistry.meet(id, peerEpoch);
   await met;
   return met !== null;
 }
 
 /** What the answers of peers made of this replica; with `close`, all writes have ended. */
 async function told(
-  book: PeerBook,
+  peerRegistry: PeerRegistry,
   responses: readonly { readonly id: number; readonly known?: boolean; readonly hasLog?: boolean }[],
 ): Promise<boolean[]> {
   const heard: boolean[] = [];
   for (const { id, known = true, hasLog = false } of responses)
-    book.responded(id, known, hasLog, (takesPart) => heard.push(takesPart));
-  await book.close();
+    peerRegistry.responded(id, known, hasLog, (takesPart) => heard.push(takesPart));
+  await peerRegistry.close();
   return heard;
 }
 
@@ -92,7 +92,7 @@ async function aMoment(): Promise<void> {
   for (let i = 0; i < 20; i++) await new Promise((resolve) => setImmediate(resolve));
 }
 
-const life: Life = { incarnation: 'first', admittedAt: 0, starts: 3, session: 's3' };
+const peerEpoch: PeerEpoch = { incarnation: 'first', admittedAt: 0, starts: 3, session: 's3' };
 
 test('a group keeps the replicas that it began with, unless an operator gives some up', async () => {
   await (await open({ peers: [1, 2] })).close();
@@ -109,45 +109,45 @@ test('a group keeps the replicas that it began with, unless an operator gives so
 
 describe('a peer is known as', () => {
   test('what it was, over a restart of this replica', async () => {
-    let book = await open();
-    expect(await meets(book, 1, life)).toBe(true);
-    book = await again(book);
-    expect(await meets(book, 1, life)).toBe(true);
-    expect(await meets(book, 1, { ...life, incarnation: 'second' })).toBe(false);
-    expect(await meets(book, 2, { ...life, incarnation: 'of another' })).toBe(true);
-    await book.close();
+    let peerRegistry = await open();
+    expect(await meets(peerRegistry, 1, peerEpoch)).toBe(true);
+    peerRegistry = await again(peerRegistry);
+    expect(await meets(peerRegistry, 1, peerEpoch)).toBe(true);
+    expect(await meets(peerRegistry, 1, { ...peerEpoch, incarnation: 'second' })).toBe(false);
+    expect(await meets(peerRegistry, 2, { ...peerEpoch, incarnation: 'of another' })).toBe(true);
+    await peerRegistry.close();
   });
 
   test('the same when its process was started again; as another when it is an old copy', async () => {
-    let book = await open();
-    expect(await meets(book, 1, life)).toBe(true);
-    expect(await meets(book, 1, { ...life, starts: 4, session: 's4' })).toBe(true);
-    book = await again(book);
-    expect(await meets(book, 1, life)).toBe(false);
-    expect(await meets(book, 1, { ...life, starts: 4, session: 'a copy of then' })).toBe(false);
-    expect(await meets(book, 1, { ...life, starts: 5, session: 's5' })).toBe(true);
-    await book.close();
+    let peerRegistry = await open();
+    expect(await meets(peerRegistry, 1, peerEpoch)).toBe(true);
+    expect(await meets(peerRegistry, 1, { ...peerEpoch, starts: 4, session: 's4' })).toBe(true);
+    peerRegistry = await again(peerRegistry);
+    expect(await meets(peerRegistry, 1, peerEpoch)).toBe(false);
+    expect(await meets(peerRegistry, 1, { ...peerEpoch, starts: 4, session: 'a copy of then' })).toBe(false);
+    expect(await meets(peerRegistry, 1, { ...peerEpoch, starts: 5, session: 's5' })).toBe(true);
+    await peerRegistry.close();
   });
 
   test('another until it was admitted; from then on the one before is another', async () => {
-    let book = await open();
-    const second: Life = { incarnation: 'second', admittedAt: 0, starts: 1, session: 't1' };
-    expect(await meets(book, 1, life)).toBe(true);
-    expect(await meets(book, 1, second)).toBe(false);
-    expect(await meets(book, 1, { ...second, admittedAt: 40 })).toBe(true);
-    book = await again(book);
-    expect(await meets(book, 1, { ...life, starts: 9, session: 's9' })).toBe(false);
-    expect(await meets(book, 1, { ...second, admittedAt: 40, starts: 2 })).toBe(true);
-    expect(await meets(book, 1, { ...second, admittedAt: 30, starts: 8 })).toBe(false);
-    await book.close();
+    let peerRegistry = await open();
+    const second: PeerEpoch = { incarnation: 'second', admittedAt: 0, starts: 1, session: 't1' };
+    expect(await meets(peerRegistry, 1, peerEpoch)).toBe(true);
+    expect(await meets(peerRegistry, 1, second)).toBe(false);
+    expect(await meets(peerRegistry, 1, { ...second, admittedAt: 40 })).toBe(true);
+    peerRegistry = await again(peerRegistry);
+    expect(await meets(peerRegistry, 1, { ...peerEpoch, starts: 9, session: 's9' })).toBe(false);
+    expect(await meets(peerRegistry, 1, { ...second, admittedAt: 40, starts: 2 })).toBe(true);
+    expect(await meets(peerRegistry, 1, { ...second, admittedAt: 30, starts: 8 })).toBe(false);
+    await peerRegistry.close();
   });
 });
 
 describe('this replica', () => {
   test('takes part when all peers know it, over a restart too; some are not enough', async () => {
-    const book = await open();
-    expect(book.takesPart).toBe(false);
-    expect(await told(book, [{ id: 1 }, { id: 1 }])).toEqual([]);
+    const peerRegistry = await open();
+    expect(peerRegistry.takesPart).toBe(false);
+    expect(await told(peerRegistry, [{ id: 1 }, { id: 1 }])).toEqual([]);
     const second = await open({ mustExist: true });
     expect(second.takesPart).toBe(false);
     expect(await told(second, [{ id: 2 }])).toEqual([true]);
@@ -161,9 +161,9 @@ describe('this replica', () => {
     ['one peer has a log already', { id: 2, hasLog: true }],
   ])('recovers when it is new and %s, whatever comes later', async (_name, response) => {
     expect(await told(await open(), [{ id: 1 }, response, { id: 2 }, { id: 1 }])).toEqual([]);
-    const book = await open({ mustExist: true });
-    expect(book.takesPart).toBe(false);
-    expect(await told(book, [{ id: 1 }, { id: 2 }])).toEqual([]);
+    const peerRegistry = await open({ mustExist: true });
+    expect(peerRegistry.takesPart).toBe(false);
+    expect(await told(peerRegistry, [{ id: 1 }, { id: 2 }])).toEqual([]);
   });
 
   test('stops to take part when a peer knows it as another, until a leader admits it', async () => {
@@ -175,37 +175,37 @@ describe('this replica', () => {
         { id: 2, known: false },
       ]),
     ).toEqual([false]);
-    const book = await open({ mustExist: true });
-    expect(book.takesPart).toBe(false);
+    const peerRegistry = await open({ mustExist: true });
+    expect(peerRegistry.takesPart).toBe(false);
     let announced = 0;
-    book.onAdmitted = () => void announced++;
-    await book.admitted(17);
+    peerRegistry.onAdmitted = () => void announced++;
+    await peerRegistry.admitted(17);
     expect(announced).toBe(1);
-    expect(book.takesPart).toBe(true);
-    const next = await again(book);
+    expect(peerRegistry.takesPart).toBe(true);
+    const next = await again(peerRegistry);
     expect(next.takesPart).toBe(true);
-    expect(next.life).toEqual({ incarnation: 'me', session: 'now', admittedAt: 17, starts: 4 });
+    expect(next.peerEpoch).toEqual({ incarnation: 'me', session: 'now', admittedAt: 17, starts: 4 });
     // A majority lost power and entries: the index is one that was there before, and peers must see something newer.
     await next.admitted(9);
-    expect(next.life.admittedAt).toBe(18);
+    expect(next.peerEpoch.admittedAt).toBe(18);
     await next.close();
   });
 
   test('takes part from the beginning when it has no peers', async () => {
-    const book = await open({ peers: [] });
-    expect(book.takesPart).toBe(true);
-    await book.close();
+    const peerRegistry = await open({ peers: [] });
+    expect(peerRegistry.takesPart).toBe(true);
+    await peerRegistry.close();
   });
 });
 
 describe('while the disk is busy', () => {
   test('a peer that calls again is not known before its first call is on disk', async () => {
     const held = new HeldDisk();
-    const book = await open({ disk: held.disk });
+    const peerRegistry = await open({ disk: held.disk });
     held.hold();
     const known: string[] = [];
     const calls = ['first', 'again'].map(async (call) => {
-      await book.meet(1, life);
+      await peerRegistry.meet(1, peerEpoch);
       known.push(call);
     });
     await aMoment();
@@ -213,36 +213,36 @@ describe('while the disk is busy', () => {
     held.release();
     await Promise.all(calls);
     expect(known).toHaveLength(2);
-    await book.close();
+    await peerRegistry.close();
   });
 
   test('one that a peer knows as another by then does not begin to take part', async () => {
     const held = new HeldDisk();
-    const book = await open({ disk: held.disk });
+    const peerRegistry = await open({ disk: held.disk });
     const heard: boolean[] = [];
     const tell = (takesPart: boolean): void => void heard.push(takesPart);
-    book.responded(1, true, false, tell);
+    peerRegistry.responded(1, true, false, tell);
     held.hold();
-    book.responded(2, true, false, tell);
-    book.responded(1, false, false, tell);
+    peerRegistry.responded(2, true, false, tell);
+    peerRegistry.responded(1, false, false, tell);
     held.release();
-    await book.close();
-    expect(book.takesPart).toBe(false);
+    await peerRegistry.close();
+    expect(peerRegistry.takesPart).toBe(false);
     expect(heard).not.toContain(true);
   });
 });
 
 test('refuses missing and damaged files, and survives one that is damaged', async () => {
   await expect(open({ mustExist: true })).rejects.toMatchObject({ code: 'LOG_CORRUPTED' });
-  const book = await open();
-  await meets(book, 1, life);
-  await book.close();
+  const peerRegistry = await open();
+  await meets(peerRegistry, 1, peerEpoch);
+  await peerRegistry.close();
   const path = join(root, 'raft', 'peers-a');
   const bytes = readFileSync(path);
   bytes[100]! ^= 1;
   writeFileSync(path, bytes);
   const second = await open({ mustExist: true });
-  expect(await meets(second, 1, { ...life, incarnation: 'second' })).toBe(false);
+  expect(await meets(second, 1, { ...peerEpoch, incarnation: 'second' })).toBe(false);
   await second.close();
   writeFileSync(path, bytes);
   writeFileSync(join(root, 'raft', 'peers-b'), bytes);
@@ -255,7 +255,7 @@ test('refuses missing and damaged files, and survives one that is damaged', asyn
 describe('a copy of the data directory', () => {
   const all = [{ id: 1 }, { id: 2 }];
   /** The directory is replaced by a copy of itself, and opened. */
-  const openCopy = (options: Partial<PeerBookOptions> = {}): Promise<PeerBook> => {
+  const openCopy = (options: Partial<PeerRegistryOptions> = {}): Promise<PeerRegistry> => {
     cpSync(join(root, 'raft'), join(root, 'copy'), { recursive: true, preserveTimestamps: true });
     // Both exist at a time, or the file system would give the same inodes again.
     renameSync(join(root, 'raft'), join(root, `before ${Math.random()}`));
@@ -264,69 +264,69 @@ describe('a copy of the data directory', () => {
   };
 
   test('takes no part until a leader admits it, also after a restart; from then on it is the original', async () => {
-    let book = await open();
-    await told(book, all);
-    book = await open({ mustExist: true });
-    expect(book.takesPart).toBe(true);
-    await book.close();
-    book = await openCopy();
-    expect(book.takesPart).toBe(false);
-    book = await again(book);
-    expect(book.takesPart).toBe(false);
-    await book.admitted(7);
-    book = await again(book);
-    expect(book.takesPart).toBe(true);
-    await book.close();
+    let peerRegistry = await open();
+    await told(peerRegistry, all);
+    peerRegistry = await open({ mustExist: true });
+    expect(peerRegistry.takesPart).toBe(true);
+    await peerRegistry.close();
+    peerRegistry = await openCopy();
+    expect(peerRegistry.takesPart).toBe(false);
+    peerRegistry = await again(peerRegistry);
+    expect(peerRegistry.takesPart).toBe(false);
+    await peerRegistry.admitted(7);
+    peerRegistry = await again(peerRegistry);
+    expect(peerRegistry.takesPart).toBe(true);
+    await peerRegistry.close();
   });
 
   test('takes part when an operator says that nothing is missing, and in a group of one', async () => {
     await told(await open(), all);
-    let book = await openCopy({ trustCopy: true });
-    expect(book.takesPart).toBe(true);
-    book = await again(book);
-    expect(book.takesPart).toBe(true);
-    await book.close();
-    book = await openCopy({ peers: [], forgetPeers: true });
-    expect(book.takesPart).toBe(true);
-    await book.close();
+    let peerRegistry = await openCopy({ trustCopy: true });
+    expect(peerRegistry.takesPart).toBe(true);
+    peerRegistry = await again(peerRegistry);
+    expect(peerRegistry.takesPart).toBe(true);
+    await peerRegistry.close();
+    peerRegistry = await openCopy({ peers: [], forgetPeers: true });
+    expect(peerRegistry.takesPart).toBe(true);
+    await peerRegistry.close();
   });
 
   test('is noticed when it was written over later files, also one of the same run', async () => {
     const directory = join(root, 'raft');
     const copy = join(root, 'copy');
     await told(await open(), all);
-    let book = await open({ mustExist: true });
+    let peerRegistry = await open({ mustExist: true });
     cpSync(directory, copy, { recursive: true, preserveTimestamps: true });
-    book.goneOn();
-    book = await again(book);
-    expect(book.takesPart).toBe(true);
-    await book.close();
+    peerRegistry.goneOn();
+    peerRegistry = await again(peerRegistry);
+    expect(peerRegistry.takesPart).toBe(true);
+    await peerRegistry.close();
     for (const name of readdirSync(copy))
       writeFileSync(join(directory, name), readFileSync(join(copy, name)));
-    book = await open({ mustExist: true });
-    expect(book.takesPart).toBe(false);
-    book = await again(book);
-    expect(book.takesPart).toBe(false);
-    await book.admitted(7);
-    book = await again(book);
-    expect(book.takesPart).toBe(true);
-    await book.close();
+    peerRegistry = await open({ mustExist: true });
+    expect(peerRegistry.takesPart).toBe(false);
+    peerRegistry = await again(peerRegistry);
+    expect(peerRegistry.takesPart).toBe(false);
+    await peerRegistry.admitted(7);
+    peerRegistry = await again(peerRegistry);
+    expect(peerRegistry.takesPart).toBe(true);
+    await peerRegistry.close();
   });
 
   test('is noticed when a tool replaced only the files that had changed since, also in the same run', async () => {
     const file = join(root, 'raft', 'peers-a');
     await told(await open(), all);
-    let book = await open({ mustExist: true });
+    let peerRegistry = await open({ mustExist: true });
     const copy = readFileSync(file);
     utimesSync(file, 1, 1);
-    book.goneOn();
-    await book.close();
+    peerRegistry.goneOn();
+    await peerRegistry.close();
     expect(statSync(file).mtimeMs).toBeGreaterThan(1_000);
     writeFileSync(`${file}.new`, copy);
     renameSync(`${file}.new`, file);
-    book = await open({ mustExist: true });
-    expect(book.takesPart).toBe(false);
-    await book.close();
+    peerRegistry = await open({ mustExist: true });
+    expect(peerRegistry.takesPart).toBe(false);
+    await peerRegistry.close();
   });
 
   test('is known by the time at which its files were made, should their inodes be equal', async () => {

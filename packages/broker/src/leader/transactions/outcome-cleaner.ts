@@ -4,7 +4,7 @@ import { type Tables } from '../../state/tables/tables.js';
 import { type RecordsProposer } from '../common/proposals.js';
 import { type TransactionSettings } from './settings.js';
 
-export interface OutcomeKeeperOptions {
+export interface OutcomeCleanerOptions {
   readonly tables: Tables;
   readonly proposer: RecordsProposer;
   readonly clock: Clock;
@@ -17,12 +17,12 @@ const LOOK_MS = 10_000;
 const FORGET_MAX = 1_000;
 
 /** Forgets outcomes of transactions that are old, or too many, oldest first. On the leader. */
-export class OutcomeKeeper {
-  readonly #options: OutcomeKeeperOptions;
+export class OutcomeCleaner {
+  readonly #options: OutcomeCleanerOptions;
   #cancel: CancelTimer = () => undefined;
   #busy = false;
 
-  constructor(options: OutcomeKeeperOptions) {
+  constructor(options: OutcomeCleanerOptions) {
     this.#options = options;
   }
 

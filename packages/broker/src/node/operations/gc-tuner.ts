@@ -59,7 +59,7 @@ interface KeptHeap extends Pick<Heap, 'setGrowthPercent' | 'collect'> {
  * When nothing is allocated nothing is collected either, and what a burst took stays taken: after two quiet looks the
  * keeper collects once.
  */
-export class HeapKeeper {
+export class GcTuner {
   readonly #heap: KeptHeap;
   #growthPercent = 0;
   #busyMs = 0;
@@ -77,7 +77,7 @@ export class HeapKeeper {
     // V8 makes objects old at once where most from the same line of code lived long. Calls that wait for 20 s teach it that of
     // all calls: those of a millisecond then keep their messages alive, and every minor collection has to copy them.
     setFlagsFromString('--no-allocation-site-pretenuring');
-    const keeper = new HeapKeeper({
+    const keeper = new GcTuner({
       ...v8Heap(),
       busyMs: () => performance.eventLoopUtilization().active,
     });

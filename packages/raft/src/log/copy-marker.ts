@@ -6,7 +6,7 @@ const NAME = /^trail-(\d+)$/;
  * An empty file, `trail-N`, whose name changes while the replica works: a copy that is written over later files leaves two of
  * them. None says nothing: the directory is new, or of a version without it.
  */
-export class Trail {
+export class CopyMarker {
   readonly #disk: Disk;
   readonly #directory: string;
   /** Those that are there, ascending. */

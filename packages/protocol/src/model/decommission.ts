@@ -1,5 +1,5 @@
 /** A broker group that is `retiring` is given no more sends; one that has `left` is in no route. */
-export type Standing = 'active' | 'retiring' | 'left';
+export type BrokerGroupState = 'active' | 'retiring' | 'left';
 
 /**
  * What keeps a broker group from leaving. `unread`: messages of a topic that no consumer group reads; `old-routes`: classic
@@ -31,7 +31,7 @@ export interface Remainder extends TopicReader {
 
 /** How far a broker group is with joining or retiring. */
 export interface MoveProgress {
-  readonly standing: Standing;
+  readonly brokerGroupState: BrokerGroupState;
   /** Topics whose messages do not yet go where they are to go. */
   readonly topicsMoving: number;
   /** Broker groups that have yet to confirm a move. */

@@ -2,7 +2,7 @@ import { beforeEach, describe, expect, test } from '@jest/globals';
 import { createPrng, MqError, silentLogger, type Clock, type Logger } from '@raftmq/base';
 import { type PeerMessage, type StateMessage } from '../core/types.js';
 import { type StateInbox, type StateReader, type StateSource } from '../ports.js';
-import { Installation } from './installation.js';
+import { InstallSnapshot } from './install-snapshot.js';
 
 const RETRY_MS = 1_000;
 
@@ -76,11 +76,11 @@ let bytesPerMs: number;
 let freeAtMs: number;
 /** The longest that anything behind a block had to wait there. */
 let waitMaxMs: number;
-let giver: Installation;
-let taker: Installation;
+let giver: InstallSnapshot;
+let taker: InstallSnapshot;
 
-function member(id: number, stateMissing = false): Installation {
-  return new Installation({
+function member(id: number, stateMissing = false): InstallSnapshot {
+  return new InstallSnapshot({
     id,
     clock,
     logger,

@@ -22,7 +22,7 @@ interface Transfer {
   cancelTimer: CancelTimer;
 }
 
-export interface StateSenderOptions extends StateTransferOptions {
+export interface SnapshotSenderOptions extends StateTransferOptions {
   readonly source: StateSource;
 }
 
@@ -30,14 +30,14 @@ export interface StateSenderOptions extends StateTransferOptions {
  * Gives this replica's saved state to others, one transfer at a time for each of them. It keeps one block in memory, and
  * what the source has open; both go when the peer begins anew, or is not heard for a while.
  */
-export class StateSender {
-  readonly #options: StateSenderOptions;
+export class SnapshotSender {
+  readonly #options: SnapshotSenderOptions;
   readonly #transfers = new Map<NodeId, Transfer>();
   /** Reads and closes under way. */
   readonly #work = new Set<Promise<void>>();
   #stopped = false;
 
-  constructor(options: StateSenderOptions) {
+  constructor(options: SnapshotSenderOptions) {
     this.#options = options;
   }
 
