@@ -1,7 +1,7 @@
 import { mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createPrng, errorText, stopSignal } from '@raftmq/base';
-import { FAULTS } from './faults/catalogue.js';
+import { FAULTS } from './faults/catalog.js';
 import { HistoryWriter } from './history/files.js';
 import { judge } from './judges/judge.js';
 import { Network } from './machines/network.js';
@@ -99,7 +99,7 @@ async function tryTarget(
     network: new Network(createPrng(options.seed).fork('network')),
     shim,
     cutsPower: faults.some((name) => FAULTS.get(name)!.family === 'power'),
-    patienceMs: options.patienceMs,
+    timeoutMs: options.timeoutMs,
   };
   const plan = { ...options, target, faults, workloads, clients, historyDirectory, signal, say };
   say(`${target.title}: starting, with logs in ${site.logDirectory}`);

@@ -4,7 +4,7 @@ import { parseArgs } from 'node:util';
 import { count, errorText, ms, nearest } from '@raftmq/base';
 import { apacheSdkPath } from './clients/apache-sdk.js';
 import { CLIENTS, type ClientName } from './clients/sdk.js';
-import { FAMILIES, FAULTS } from './faults/catalogue.js';
+import { FAMILIES, FAULTS } from './faults/catalog.js';
 import { WORKLOADS, type Workload } from './history/events.js';
 import { targetElsewhere } from './targets/elsewhere.js';
 import { localTarget } from './targets/local.js';
@@ -63,7 +63,7 @@ const FLAGS = {
   set: { type: 'string', multiple: true },
   rate: { type: 'string', default: '200' },
   hold: { type: 'string', default: '5s' },
-  patience: { type: 'string', default: '150s' },
+  timeout: { type: 'string', default: '150s' },
   seed: { type: 'string' },
   out: { type: 'string' },
   rocketmq: { type: 'string' },
@@ -83,7 +83,7 @@ export interface Options {
   readonly rounds: number;
   readonly rate: number;
   readonly holdMs: number;
-  readonly patienceMs: number;
+  readonly timeoutMs: number;
   readonly seed: number;
   readonly directory: string;
   /** What repeats the run. */
@@ -134,7 +134,7 @@ export function readOptions(argv: readonly string[]): Options | null {
       values.rounds === undefined ? Infinity : number('rounds', values.rounds, count, 1, 100_000),
     rate,
     holdMs: number('hold', values.hold, ms, 100, 600_000),
-    patienceMs: number('patience', values.patience, ms, 10_000, 3_600_000),
+    timeoutMs: number('patience', values.timeout, ms, 10_000, 3_600_000),
     seed,
     directory: resolve(
       values.out ?? `raftmq-chaos/${new Date().toISOString().slice(0, 19).replaceAll(':', '-')}`,

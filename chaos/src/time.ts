@@ -11,14 +11,14 @@ export function nowMs(): number {
 /**
  * Asks until the answer is neither false, nor null, nor an error.
  * @param what completes "waited in vain for"
- * @throws Error after `patienceMs`, with the last error
+ * @throws Error after `timeoutMs`, with the last error
  */
 export async function until<T>(
   what: string,
-  patienceMs: number,
+  timeoutMs: number,
   ask: () => Promise<T | false | null> | T | false | null,
 ): Promise<T> {
-  const endMs = nowMs() + patienceMs;
+  const endMs = nowMs() + timeoutMs;
   for (;;) {
     let reason = '';
     try {
@@ -28,7 +28,7 @@ export async function until<T>(
       reason = `: ${errorText(error)}`;
     }
     if (nowMs() > endMs)
-      throw new Error(`waited ${patienceMs / 1000} s in vain for ${what}${reason}`);
+      throw new Error(`waited ${timeoutMs / 1000} s in vain for ${what}${reason}`);
     await sleep(LOOK_EVERY_MS);
   }
 }

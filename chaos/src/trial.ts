@@ -3,7 +3,7 @@ import { createPrng, errorText, type Prng } from '@raftmq/base';
 import { ClientProcess } from './clients/client-process.js';
 import { auditGroupOf, DELAY_MS_MAX, nameOf, type Job } from './clients/job.js';
 import { type ClientName } from './clients/sdk.js';
-import { FAULTS } from './faults/catalogue.js';
+import { FAULTS } from './faults/catalog.js';
 import { shuffled, type Blow, type Scene } from './faults/fault.js';
 import { only, type Event, type Workload } from './history/events.js';
 import { HistoryReader } from './history/files.js';
@@ -26,7 +26,7 @@ const WATCH_EVERY_MS = 500;
 /** Between two faults. */
 const CALM_MS_MAX = 1_000;
 /** A timer that is so late was not held up by work: the machine was suspended. */
-const STANDSTILL_MS_MIN = 5_000;
+const STALL_MS_MIN = 5_000;
 
 export interface TrialPlan {
   readonly target: Target;
@@ -67,7 +67,7 @@ export class Trial {
 
   /** @throws Error when the cluster does not serve before any fault; what goes wrong later is in the history */
   async run(): Promise<readonly Event[]> {
-    const { history, patienceMs } = this.#site;
+    const { history, timeoutMs } = this.#site;
     try {
       await this.#begin();
       void this.#watchLeader();
@@ -79,7 +79,7 @@ export class Trial {
       this.#isOver = true;
       await Promise.all(this.#processes.map((one) => one.close()));
     }
-    await until('equal replicas', patienceMs, () => this.#cluster.checkEqual?.()).catch(
+    await until('equal replicas', timeoutMs, () => this.#cluster.checkEqual?.()).catch(
       (error: unknown) => this.#trouble('diverged', error),
     );
     history.flush();
@@ -91,13 +91,13 @@ export class Trial {
     const cluster = this.#cluster;
     const trouble = await until(
       'all replicas',
-      this.#site.patienceMs,
+      this.#site.timeoutMs,
       async () => only(this.#read(), 'trouble')[0] ?? (await this.#startAndCheck()),
     );
     if (trouble !== undefined) throw new Error(trouble.text);
     for (const workload of this.#plan.workloads) {
       const name = nameOf(this.#prefix, workload);
-      await until(`topic ${name}`, this.#site.patienceMs, async () => {
+      await until(`topic ${name}`, this.#site.timeoutMs, async () => {
         await cluster.createTopic(name, TOPIC_TYPES[workload] ?? 'NORMAL');
         await cluster.createGroup(name, workload === 'order');
         await cluster.createGroup(auditGroupOf(this.#prefix, workload), false);
@@ -109,7 +109,7 @@ export class Trial {
 
   #startClient(client: Job['client']): void {
     const { workloads, rate, clients, seed, historyDirectory, target } = this.#plan;
-    const { logDirectory, history, patienceMs } = this.#site;
+    const { logDirectory, history, timeoutMs } = this.#site;
     const job = {
       client,
       library: client === 'audit' ? target.clients[0]! : client,
@@ -119,7 +119,7 @@ export class Trial {
       rate: rate / clients.length,
       refusalsBind: target.refusalsBind,
       seed,
-      patienceMs,
+      timeoutMs,
       historyDirectory,
     };
     this.#processes.push(new ClientProcess(job, logDirectory, history));
@@ -172,7 +172,7 @@ export class Trial {
   async #scene(random: Prng): Promise<Scene> {
     const cluster = this.#cluster;
     const { holdMs } = this.#plan;
-    const leader = await until('a leader', this.#site.patienceMs, () => cluster.leader());
+    const leader = await until('a leader', this.#site.timeoutMs, () => cluster.leader());
     const followers = shuffled(
       cluster.brokers.filter((one) => one !== leader),
       random,
@@ -191,7 +191,7 @@ export class Trial {
   }
 
   #whole(): Promise<void> {
-    return until('all replicas', this.#site.patienceMs, () => this.#startAndCheck());
+    return until('all replicas', this.#site.timeoutMs, () => this.#startAndCheck());
   }
 
   async #startAndCheck(): Promise<undefined> {
@@ -203,7 +203,7 @@ export class Trial {
   async #served(): Promise<void> {
     const fromMs = nowMs();
     for (const client of this.#plan.clients) {
-      await until(`a send of client ${client} to be acknowledged`, this.#site.patienceMs, () => {
+      await until(`a send of client ${client} to be acknowledged`, this.#site.timeoutMs, () => {
         this.#read();
         return (this.#servedMs.get(client) ?? 0) > fromMs;
       });
@@ -236,7 +236,7 @@ export class Trial {
       const fromMs = nowMs();
       await sleep(WATCH_EVERY_MS);
       const toMs = nowMs();
-      if (toMs - fromMs > STANDSTILL_MS_MIN)
+      if (toMs - fromMs > STALL_MS_MIN)
         this.#site.history.add({ op: 'standstill', fromMs, toMs });
     }
   }
@@ -252,7 +252,7 @@ export class Trial {
     let state = '';
     for (
       let newsMs = nowMs(), saidMs = newsMs, judgingMs = 0;
-      nowMs() - newsMs < this.#site.patienceMs;
+      nowMs() - newsMs < this.#site.timeoutMs;
     ) {
       await sleep(WATCH_EVERY_MS + 5 * judgingMs);
       for (const event of only(this.#read(), 'stored', 'end')) {

@@ -24,7 +24,7 @@ const ADMIN = 'raftmq.admin.v1.Admin';
 const PEER = 'raftmq.peer.v1.Peer';
 const ANY_PORTS = { host: '127.0.0.1', metricsPort: '0' };
 const CLIENT = { 'x-mq-client-id': 'c' };
-const PASSED_ON = { ...CLIENT, 'x-raftmq-forwarded': '1', 'x-raftmq-peer': '10.9.9.9:9' };
+const FORWARDED = { ...CLIENT, 'x-raftmq-forwarded': '1', 'x-raftmq-peer': '10.9.9.9:9' };
 const NO_BROKER = /UNAUTHENTICATED: .*only brokers of this cluster/;
 
 const directory = mkdtempSync(join(tmpdir(), 'raftmq-access-'));
@@ -160,7 +160,7 @@ describe('a policy', () => {
     const settings = { subscription: { group, subscriptions: [{ topic }] } };
     expect(await outcomeOf(channel, [MESSAGING, 'Telemetry'], { settings })).toBe('40100: no');
     const signed = channelTo(broker.grpcAddress, secretOf('a').signCall);
-    await outcomeOf(signed, [MESSAGING, 'AckMessage'], { group, topic }, PASSED_ON);
+    await outcomeOf(signed, [MESSAGING, 'AckMessage'], { group, topic }, FORWARDED);
     await outcomeOf(channel, [ADMIN, 'PutTopic'], { topic });
     await outcomeOf(channel, [ADMIN, 'ListGroups']);
     await outcomeOf(channelTo(addressOf('')), [NAMESRV_SERVICE, 'GetTopicRoute'], { topic: 't' });
@@ -207,8 +207,8 @@ describe('a policy', () => {
       for (const name of loadService(PEER).keys())
         expect(await outcomeOf(channel, [PEER, name])).toMatch(NO_BROKER);
       expect(await outcomeOf(channel, [ADMIN, 'SyncMetadata'])).toMatch(NO_BROKER);
-      expect(await outcomeOf(channel, [ADMIN, 'ListTopics'], {}, PASSED_ON)).toMatch(NO_BROKER);
-      expect(await outcomeOf(channel, [MESSAGING, 'QueryRoute'], route, PASSED_ON)).toMatch(
+      expect(await outcomeOf(channel, [ADMIN, 'ListTopics'], {}, FORWARDED)).toMatch(NO_BROKER);
+      expect(await outcomeOf(channel, [MESSAGING, 'QueryRoute'], route, FORWARDED)).toMatch(
         /^40100: only brokers/,
       );
       expect(await outcomeOf(channel, [ADMIN, 'ListTopics'])).toBe('answered');
@@ -243,13 +243,13 @@ describe('the secret', () => {
       const trustUnsignedBrokers = String(trusts);
       await group.start(id, { clusterSecretFile: secretFile(letters), trustUnsignedBrokers });
     };
-    const allPassOn = async (): Promise<void> => {
+    const allForward = async (): Promise<void> => {
       await eventually(() => LocalGroup.ids.every((id) => group.broker(id).isReady), 'all serve');
       for (const id of LocalGroup.ids) await remotingTo(group.endpointOf(id)).send('t', 'body');
       expect(await sum(LocalGroup.ids, /access_refused_total/)).toBe(0);
     };
     await restart(0, 'a', true);
-    await allPassOn();
+    await allForward();
     expect(await sum([0], /access_unsigned_total/)).toBeGreaterThan(0);
     await restart(1, 'ab');
     await restart(2, 'ba');

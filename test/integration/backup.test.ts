@@ -122,13 +122,13 @@ test('a group that begins with a backup goes on where the other one was', async 
   admin.close();
   await old.close();
 
-  const anew = await LocalGroup.start(FLAGS, async (directories) => {
+  const recreated = await LocalGroup.start(FLAGS, async (directories) => {
     const places = directories.flatMap((directory) => ['--data-dir', directory]);
     await command('restore', '--from', backup, ...places);
   });
-  closing.push(() => anew.close());
-  await anew.leader();
-  const status = new AdminClient({ endpoints: anew.endpoints });
+  closing.push(() => recreated.close());
+  await recreated.leader();
+  const status = new AdminClient({ endpoints: recreated.endpoints });
   closing.push(() => status.close());
   await eventually(async () => {
     const [group] = await status.raftStatus();
@@ -138,7 +138,7 @@ test('a group that begins with a backup goes on where the other one was', async 
   }, 'the replicas are equal');
 
   // Leases hold, and the old receipts for them; the rest comes to the group for the first time.
-  const goesOn = await consumerOf(anew.endpoints, 'billing', 'orders');
+  const goesOn = await consumerOf(recreated.endpoints, 'billing', 'orders');
   const rest = await take(goesOn, 10);
   expect(bodies([...rest, ...taken])).toEqual([...sent].sort());
   expect(rest.map((message) => message.deliveryAttempt)).toEqual(Array(10).fill(1));
@@ -158,10 +158,10 @@ test('a group that begins with a backup goes on where the other one was', async 
   const stored = load2!.queues.reduce((sum, { maxOffset }) => sum + maxOffset, 0);
   expect(stored).toBe(acknowledged.length);
 
-  const [timed] = await take(await consumerOf(anew.endpoints, 'readers', 'later'), 1);
+  const [timed] = await take(await consumerOf(recreated.endpoints, 'readers', 'later'), 1);
   expect(timed!.body.toString()).toBe('timed');
   expect(timed!.storeTimestampMs).toBeGreaterThanOrEqual(deliveryTimestampMs);
-  await producerOf(anew.endpoints, ['payments'], 'commit');
-  const [decided] = await take(await consumerOf(anew.endpoints, 'readers', 'payments'), 1);
+  await producerOf(recreated.endpoints, ['payments'], 'commit');
+  const [decided] = await take(await consumerOf(recreated.endpoints, 'readers', 'payments'), 1);
   expect(decided!.body.toString()).toBe('half');
 });

@@ -159,7 +159,7 @@ describe('a topic that is deleted and made anew', () => {
     const broadcast: string[] = [];
     const member = push({
       group: 'anew-readers',
-      subscriptions: { anew: '*' },
+      subscriptions: { recreated: '*' },
       messageModel: 'broadcasting',
       listener: (message) => void broadcast.push(text(message)),
     });

@@ -28,11 +28,11 @@ function change(
   at: Machine,
   kind: ReplicaChange['kind'],
   replica: string,
-  patienceMs = 60_000,
+  timeoutMs = 60_000,
 ): Promise<readonly number[]> {
   const admin = new AdminClient({ endpoints: at.endpoint });
   return admin
-    .changeReplicas({ brokerGroup: 'broker-a', kind, replicas: [replica], patienceMs })
+    .changeReplicas({ brokerGroup: 'broker-a', kind, replicas: [replica], timeoutMs })
     .finally(() => admin.close());
 }
 
@@ -102,18 +102,18 @@ test('a group grows from one replica to five, shrinks to another one, and is res
   await e.end('SIGTERM');
 
   // The log of the backup says that just these ids were removed.
-  const anew = await three();
+  const recreated = await three();
   await command(
     'restore',
     '--from',
     backup,
-    ...anew.flatMap((one) => ['--data-dir', one.directory]),
+    ...recreated.flatMap((one) => ['--data-dir', one.directory]),
   );
-  await Promise.all(anew.map((one) => one.start(peers(anew))));
-  await works(...anew);
+  await Promise.all(recreated.map((one) => one.start(peers(recreated))));
+  await works(...recreated);
   const f = await machines.newcomer(3);
-  await change(anew[0], 'add', f.line);
-  await works(...anew, f);
+  await change(recreated[0], 'add', f.line);
+  await works(...recreated, f);
   await expectAllSent(f);
 });
 

@@ -24,7 +24,7 @@ export class LiteClients {
   }
 
   /** Whether a message of this name may be sent. */
-  hasRoom(name: string): boolean {
+  hasCapacity(name: string): boolean {
     const { lites } = this.#tools.watch.referee;
     return lites.byName(LITE, name) !== null || [...lites.topics(LITE)].length < LITE_TOPICS_MAX;
   }

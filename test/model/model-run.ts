@@ -102,7 +102,7 @@ export class ModelRun implements ReplicaSurroundings {
       [1, 'checkpoint', () => this.#prng.pick(this.#replicas).save()],
       [0.4, 'failover', () => this.#failOver()],
       [0.4, 'restart', () => this.#restart()],
-      [0.1, 'topic anew', () => this.#topicAnew()],
+      [0.1, 'topic anew', () => this.#recreateTopic()],
     ];
     const total = operations.reduce((sum, [weight]) => sum + weight, 0);
     let draw = this.#prng.next() * total;
@@ -118,9 +118,9 @@ export class ModelRun implements ReplicaSurroundings {
   async compareReplicas(): Promise<void> {
     const [first, second] = this.#replicas;
     assert.equal(second!.state.digest(), first!.state.digest(), 'replicas differ');
-    const anew = await Replica.open(this);
-    assert.equal(anew.state.digest(), first!.state.digest(), 'the log gives another state');
-    anew.state.setListener(null);
+    const recreated = await Replica.open(this);
+    assert.equal(recreated.state.digest(), first!.state.digest(), 'the log gives another state');
+    recreated.state.setListener(null);
   }
 
   /** Everything that waits comes, and everything that came is consumed. */
@@ -219,7 +219,7 @@ export class ModelRun implements ReplicaSurroundings {
     const messages = fresh ? this.#some(this.#place(topic)) : again;
     const [first] = messages;
     const name = first!.liteTopic;
-    const room = typeof name !== 'string' || this.#lite.hasRoom(name);
+    const room = typeof name !== 'string' || this.#lite.hasCapacity(name);
     this.#lastSent.set(topic, messages);
     const ids = messages.map((message) => message.messageId);
     const before = this.watch.sends.attempt(topic, ids);
@@ -605,7 +605,7 @@ export class ModelRun implements ReplicaSurroundings {
     await settle();
   }
 
-  async #topicAnew(): Promise<void> {
+  async #recreateTopic(): Promise<void> {
     const topic = TOPICS[this.#prng.integer(0, 3)]!;
     await this.#service.metadata.deleteTopic(topic.name);
     await this.#service.metadata.putTopic(topic);

@@ -10,7 +10,7 @@ import {
   type ProducerLink,
 } from '@raftmq/broker/internal';
 import {
-  MemoryQueueIndex,
+  MemoryConsumeQueueStore,
   MemoryStateStore,
   unexpectedFatal,
   type ManualClock,
@@ -30,24 +30,24 @@ export class Replica {
   readonly state: BrokerStateMachine;
   readonly service: MessagingService;
   readonly #stateStore: MemoryStateStore;
-  readonly #queueIndex: MemoryQueueIndex;
+  readonly #consumeQueues: MemoryConsumeQueueStore;
   readonly #checkpoints: Checkpoints;
 
   private constructor(
     around: ReplicaSurroundings,
     state: BrokerStateMachine,
     stateStore: MemoryStateStore,
-    queueIndex: MemoryQueueIndex,
+    consumeQueues: MemoryConsumeQueueStore,
   ) {
     const { clock, node } = around;
     const logger = silentLogger;
     this.state = state;
     this.#stateStore = stateStore;
-    this.#queueIndex = queueIndex;
+    this.#consumeQueues = consumeQueues;
     this.service = new MessagingService({
       state,
       proposer: node,
-      queueIndex,
+      consumeQueues,
       log: node.log,
       clock,
       logger,
@@ -69,7 +69,7 @@ export class Replica {
     this.service.transactions.connect(around.producers);
     this.#checkpoints = new Checkpoints({
       state,
-      queueIndex,
+      consumeQueues,
       stateStore,
       log: node.log,
       // The model's time stands still while it waits for a checkpoint, which pauses between its steps.
@@ -84,12 +84,12 @@ export class Replica {
   static async open(
     around: ReplicaSurroundings,
     stateStore = new MemoryStateStore(),
-    queueIndex = new MemoryQueueIndex(),
+    consumeQueues = new MemoryConsumeQueueStore(),
   ): Promise<Replica> {
     const { log } = around.node;
     const state = await openBrokerState({
       stateStore,
-      queueIndex,
+      consumeQueues,
       log,
       logger: silentLogger,
       recentSends: new RecentSends(defaultsOf(stateSettings), Buffer.alloc(8, 3)),
@@ -98,7 +98,7 @@ export class Replica {
     });
     for (const entry of log.read(state.appliedIndex + 1, log.lastIndex)) state.apply(entry, null);
     state.applied();
-    return new Replica(around, state, stateStore, queueIndex);
+    return new Replica(around, state, stateStore, consumeQueues);
   }
 
   save(): Promise<void> {
@@ -109,7 +109,7 @@ export class Replica {
   restart(around: ReplicaSurroundings): Promise<Replica> {
     this.service.stop();
     this.state.setListener(null);
-    return Replica.open(around, this.#stateStore, this.#queueIndex);
+    return Replica.open(around, this.#stateStore, this.#consumeQueues);
   }
 
   lead(term: number): void {

@@ -95,7 +95,7 @@ class Checker {
   /** Newest sequence number handed out, by group. */
   readonly #newest = new Int32Array(groups).fill(-1);
   readonly broken: string[] = [];
-  handedOut = 0;
+  delivered = 0;
   again = 0;
 
   see(handed: readonly number[]): void {
@@ -103,7 +103,7 @@ class Checker {
       const group = handed[i]!;
       const sequence = handed[i + 1]!;
       const newest = this.#newest[group]!;
-      this.handedOut++;
+      this.delivered++;
       if (sequence <= newest) this.again++;
       else if (sequence === newest + 1) this.#newest[group] = sequence;
       else this.broken.push(`group ${group}: ${sequence} after ${newest}`);
@@ -258,7 +258,7 @@ async function check(): Promise<void> {
   const elapsed = seconds();
   say(
     `${messages} messages of ${groups} groups in ${elapsed} s (${Math.round(messages / Number(elapsed))}/s): ` +
-      `${checker.done} done in order, ${checker.handedOut - checker.done} handed out again, ${leaderKills} leader kills, ` +
+      `${checker.done} done in order, ${checker.delivered - checker.done} handed out again, ${leaderKills} leader kills, ` +
       `${members?.killed} consumers killed, ${members?.left} left; order broken ${checker.broken.length} times, ${messages - checker.done} lost`,
   );
   for (const line of checker.broken.slice(0, 10)) say(`  ${line}`);

@@ -122,12 +122,12 @@ async function main(): Promise<void> {
     await restore(directory);
     restoredAtMs = performance.now();
   };
-  const anew = await DevCluster.start({ set: SETTINGS, prepare, startMsMax: 1_800_000 });
+  const recreated = await DevCluster.start({ set: SETTINGS, prepare, startMsMax: 1_800_000 });
   try {
     say(`the new group is ready ${secondsSince(restoredAtMs).toFixed(1)} s later`);
-    await compareReplicas(anew.endpoints);
+    await compareReplicas(recreated.endpoints);
     for (const [group, got] of times) {
-      const came = await consume(anew.endpoints, group);
+      const came = await consume(recreated.endpoints, group);
       const [missing, twice] = [got.filter((n) => n === 0).length, got.filter((n) => n > 1).length];
       verdict(
         missing + twice === 0,
@@ -135,7 +135,7 @@ async function main(): Promise<void> {
       );
     }
   } finally {
-    await anew.stop();
+    await recreated.stop();
   }
 }
 

@@ -43,7 +43,7 @@ export async function consume(
   if (workload === 'push') {
     const take = (message: Incoming): void =>
       void note(message, { fromMs: nowMs(), toMs: nowMs() }, 0);
-    return until('a PushConsumer to start', work.patienceMs, () => sdk.listen(name, name, take));
+    return until('a PushConsumer to start', work.timeoutMs, () => sdk.listen(name, name, take));
   }
   for (;;) {
     const receiver = await until('a consumer to start', Infinity, () => sdk.receiver(name, name));
@@ -65,10 +65,10 @@ export async function consume(
 
 /** Moves the offset of a consumer group to the end of a queue again and again, or asks for it. */
 export async function useOffset(work: Work, op: 'commit-offset' | 'read-offset'): Promise<never> {
-  const { client, endpoints, history, patienceMs } = work;
+  const { client, endpoints, history, timeoutMs } = work;
   const topic = nameOf(work.prefix, 'offsets');
   const consumer = await started(new PullConsumer({ endpoints, group: `${topic}-pull` }));
-  const queue = (await until('a route', patienceMs, () => consumer.queues(topic)))[0]!;
+  const queue = (await until('a route', timeoutMs, () => consumer.queues(topic)))[0]!;
   for (;;) {
     await sleep(PAUSE_MS);
     if (op === 'read-offset') {
@@ -89,10 +89,10 @@ export async function useOffset(work: Work, op: 'commit-offset' | 'read-offset')
 
 /** Reads the topic of a workload from its beginning, in a consumer group that has read nothing yet. */
 export async function audit(
-  { sdk, prefix, history, patienceMs }: Work,
+  { sdk, prefix, history, timeoutMs }: Work,
   workload: Workload,
 ): Promise<never> {
-  const receiver = await until('a consumer to start', patienceMs, () =>
+  const receiver = await until('a consumer to start', timeoutMs, () =>
     sdk.receiver(nameOf(prefix, workload), auditGroupOf(prefix, workload)),
   );
   for (;;) {

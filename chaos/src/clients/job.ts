@@ -24,7 +24,7 @@ export interface Job {
   /** Whether the brokers' errors tell a message that was not stored from one that may be. */
   readonly refusalsBind: boolean;
   readonly seed: number;
-  readonly patienceMs: number;
+  readonly timeoutMs: number;
   readonly historyDirectory: string;
 }
 

@@ -7,14 +7,14 @@ import { type Outgoing, type Sender } from './sdk.js';
 
 const MESSAGE_GROUPS = 8;
 /** A send whose turn comes beyond is left out. */
-const UNDER_WAY_MAX = 2_000;
+const IN_FLIGHT_MAX = 2_000;
 const TRANSACTION_MS_MAX = 300;
 
 /** Sends at a steady rate, to each workload in turn, without waiting for answers. */
 export class Producing {
   readonly #work: Work;
   readonly #sender: Sender;
-  readonly #underWay = new Set<Promise<void>>();
+  readonly #inFlight = new Set<Promise<void>>();
   /** Message groups that have no send under way. */
   readonly #idleGroups: string[];
   readonly #timer: NodeJS.Timeout;
@@ -22,7 +22,7 @@ export class Producing {
 
   static async start(work: Work): Promise<Producing> {
     const topics = work.workloads.map((workload) => nameOf(work.prefix, workload));
-    const sender = await until('a producer to start', work.patienceMs, () =>
+    const sender = await until('a producer to start', work.timeoutMs, () =>
       work.sdk.sender(topics, (body) => {
         const { decision = 'unknown', dueMs = 0 } = contentOf(body);
         return nowMs() < dueMs ? 'unknown' : decision;
@@ -38,11 +38,11 @@ export class Producing {
     const burst = Math.ceil(work.rate / 200);
     this.#timer = setInterval(
       () => {
-        for (let i = 0; i < burst && this.#underWay.size < UNDER_WAY_MAX; i++) {
+        for (let i = 0; i < burst && this.#inFlight.size < IN_FLIGHT_MAX; i++) {
           const sending: Promise<void> = this.#next().then(
-            () => void this.#underWay.delete(sending),
+            () => void this.#inFlight.delete(sending),
           );
-          this.#underWay.add(sending);
+          this.#inFlight.add(sending);
         }
       },
       (burst * 1000) / work.rate,
@@ -52,7 +52,7 @@ export class Producing {
   /** Resolves when every send is in the history. */
   async stop(): Promise<void> {
     clearInterval(this.#timer);
-    await Promise.all(this.#underWay);
+    await Promise.all(this.#inFlight);
   }
 
   async #next(): Promise<void> {

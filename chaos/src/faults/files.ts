@@ -2,7 +2,7 @@ import { readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'nod
 import { relative, sep } from 'node:path';
 import { type Prng } from '@raftmq/base';
 import { type Machine } from '../machines/machine.js';
-import { filesBelow } from '../machines/power-cut.js';
+import { filesBelow } from '../machines/power-loss.js';
 import { until } from '../time.js';
 import { victimOf, type FaultKind, type FaultKinds } from './fault.js';
 
@@ -32,7 +32,7 @@ function damaging(
       victim.damagedFiles.push(path);
       victim.mayGiveUp = true;
       await victim.start();
-      await until(`${detail}, to come back or give up`, site.patienceMs, () =>
+      await until(`${detail}, to come back or give up`, site.timeoutMs, () =>
         victim.isRunning ? cluster.checkWhole() : undefined,
       );
       victim.mayGiveUp = false;

@@ -85,7 +85,7 @@ export const operatorFaults: FaultKinds = {
       const { victim, cluster, site, random } = scene;
       if (cluster.canAdd !== true) return { detail: 'no node id is left', struck: false };
       const change = (kind: 'add' | 'remove'): Promise<void> =>
-        until(`the group to ${kind} ${victim.name}`, site.patienceMs, () =>
+        until(`the group to ${kind} ${victim.name}`, site.timeoutMs, () =>
           cluster.changeMembers!(kind, victim),
         );
       await victim.kill();
@@ -93,7 +93,7 @@ export const operatorFaults: FaultKinds = {
       victim.wipe();
       await victim.start();
       const leader = random.chance(0.5)
-        ? await until('a leader', site.patienceMs, () => cluster.leader())
+        ? await until('a leader', site.timeoutMs, () => cluster.leader())
         : null;
       await Promise.all([
         change('add'),

@@ -101,7 +101,7 @@ interface Blackout extends Span {
 }
 
 /** The run itself did not run. No rule is excused by it, but a gap around it says nothing of the cluster. */
-interface Standstill extends Span {
+interface Stall extends Span {
   readonly op: 'standstill';
 }
 
@@ -129,7 +129,7 @@ export type Event =
   | OffsetCall
   | Fault
   | Blackout
-  | Standstill
+  | Stall
   | NodeState
   | Trouble;
 

@@ -6,7 +6,7 @@ import { type Prng } from '@raftmq/base';
 import { type NodeState } from '../history/events.js';
 import { type Server, type Site } from '../targets/target.js';
 import { nowMs, within } from '../time.js';
-import { dropUnsynced } from './power-cut.js';
+import { dropUnsynced } from './power-loss.js';
 import { Switches } from './shim.js';
 
 /** A server that is a process of this run, with a disk, a clock and a power switch of its own. */
@@ -95,7 +95,7 @@ export class Machine implements Server {
   }
 
   stop(): Promise<void> {
-    return within(this.#site.patienceMs, this.#end('SIGTERM'));
+    return within(this.#site.timeoutMs, this.#end('SIGTERM'));
   }
 
   async pause(): Promise<void> {

@@ -61,11 +61,11 @@ export function summarize(
 ): Summary {
   const { target, clients, workloads } = plan;
   const { fromMs, toMs } = spanOf(events);
-  const standstills = only(events, 'standstill');
+  const stalls = only(events, 'standstill');
   const effective = only(events, 'fault').filter((fault) => fault.struck);
   const struck = effective.filter(
     (fault) =>
-      !standstills.some(
+      !stalls.some(
         (still) => still.fromMs < fault.wholeMs + NEAR_MS && still.toMs > fault.fromMs - NEAR_MS,
       ),
   );

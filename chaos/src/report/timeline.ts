@@ -1,4 +1,4 @@
-import { FAMILIES, FAULTS } from '../faults/catalogue.js';
+import { FAMILIES, FAULTS } from '../faults/catalog.js';
 import { only, type Event, type NodeState, type Span } from '../history/events.js';
 import { spreadOf } from '../judges/gaps.js';
 import { type Finding } from '../judges/rules.js';

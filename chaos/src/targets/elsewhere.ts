@@ -39,13 +39,13 @@ export function targetElsewhere(endpoints: string, group: string, control: strin
   };
 }
 
-function controlled({ history, patienceMs }: Site, name: string, control: string): Server {
+function controlled({ history, timeoutMs }: Site, name: string, control: string): Server {
   let state: NodeState['state'] = 'up';
   const note = (): void => history.add({ op: 'node', atMs: nowMs(), node: name, state });
   const change = (verb: string, to: typeof state) => async (): Promise<void> => {
     if (state === to) return;
     await promisify(execFile)('sh', ['-c', `${control} "$@"`, 'sh', verb, name], {
-      timeout: patienceMs,
+      timeout: timeoutMs,
     });
     state = to;
     note();

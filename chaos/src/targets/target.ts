@@ -43,7 +43,7 @@ export interface Site {
   readonly shim: string | null;
   /** Whether writes have to be noted. */
   readonly cutsPower: boolean;
-  readonly patienceMs: number;
+  readonly timeoutMs: number;
 }
 
 export type TopicType = 'NORMAL' | 'FIFO' | 'TRANSACTION' | 'DELAY';

@@ -6,7 +6,7 @@ export { readBeginning } from './backup/restored.js';
 export { takeBackup } from './backup/take-backup.js';
 export { CommitLog, type CommitLogOptions } from './commitlog/commit-log.js';
 export { commitLogSettings } from './commitlog/settings.js';
-export { FileQueueIndex } from './consumequeue/queue-index.js';
+export { FileConsumeQueueStore } from './consumequeue/consume-queue-store.js';
 export { lockDataDirectory } from './directory-lock.js';
 export { commonBeginning, createIdentity, readIdentity, type Identity } from './identity.js';
 export { InstallInbox } from './install/install-inbox.js';
@@ -23,7 +23,7 @@ export {
   type KvPair,
   type LogByPosition,
   type PortableState,
-  type QueueIndex,
+  type ConsumeQueueStore,
   type QueueSlice,
   type RowChanges,
   type StateSnapshot,

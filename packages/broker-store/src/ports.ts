@@ -92,7 +92,7 @@ export interface QueueSlice {
  * Which message lies where: per queue a dense array of (position, size, tag hash), in memory at the tail and in a file
  * of fixed entries behind. Derived from the log: never synced on its own, cut back and appended again at recovery.
  */
-export interface QueueIndex {
+export interface ConsumeQueueStore {
   /** Smallest offset whose message the log still holds; 0 for an unknown queue. */
   minOffset(topic: string, queueId: number): number;
   /** Offset that the next message will get; 0 for an unknown queue. */

@@ -15,7 +15,7 @@ import {
   UsageError,
 } from './command.js';
 import { type Output, processOutput } from './output.js';
-import { withPatience } from './patience.js';
+import { withTimeout } from './retries.js';
 import { version } from './version.js';
 
 /** What `main` takes from the process; tests give their own. */
@@ -309,14 +309,14 @@ export async function main(
       ? work
       : Promise.race([work, interrupted(environment.signal)]);
     const explained = 'endpoints' in command.options && !command.measures;
-    return await (explained ? patiently(ended, parsed.options, output) : ended);
+    return await (explained ? withRetries(ended, parsed.options, output) : ended);
   } catch (error) {
     return report(error, output);
   }
 }
 
 /** Tells why a cluster lets `ended` wait. */
-function patiently(
+function withRetries(
   ended: Promise<number>,
   options: ParsedOptions,
   output: Output,
@@ -325,7 +325,7 @@ function patiently(
     const { withAdmin } = await import('./connection.js');
     return withAdmin(options, (admin) => admin.raftStatus());
   };
-  return withPatience(ended, { output, status });
+  return withTimeout(ended, { output, status });
 }
 
 /** Fails when somebody does not want to wait any longer. */

@@ -142,10 +142,10 @@ export class ClientCore {
   async #firstSettings(): Promise<void> {
     const responses = [...this.#brokers.values()].map(({ session }) => session.firstResponse);
     let timer: NodeJS.Timeout | undefined;
-    const patience = new Promise<void>((resolve) => {
+    const timeout = new Promise<void>((resolve) => {
       timer = setTimeout(resolve, clientLimits.settingsWaitMs);
     });
-    await Promise.race([Promise.all(responses), patience]);
+    await Promise.race([Promise.all(responses), timeout]);
     clearTimeout(timer);
   }
 

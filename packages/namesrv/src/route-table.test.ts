@@ -47,7 +47,7 @@ const register = (
 ): string => table.register(registration(change), stream, nowMs).refused;
 
 /** `term/leader: node node` of group g. */
-function sight(nowMs = 0): string {
+function view(nowMs = 0): string {
   const route = table.cluster(nowMs)[0];
   return route === undefined
     ? 'nothing'
@@ -59,7 +59,7 @@ describe('the leader', () => {
     register({ nodeId: 2, leaderId: 1 }, streams[2], 100);
     register({ nodeId: 0, leaderId: 1 }, streams[0], 300);
     register({ nodeId: 1, leaderId: 1 }, streams[1], 200);
-    expect(sight()).toBe('1/1: 1 0 2');
+    expect(view()).toBe('1/1: 1 0 2');
     expect(table.topicRoute('t', 450)).toEqual([
       {
         cluster: 'c',
@@ -79,26 +79,26 @@ describe('the leader', () => {
   test('of an older term never overwrites that of a newer one', () => {
     register({ nodeId: 1, term: 5, leaderId: 1 });
     register({ nodeId: 0, term: 4, leaderId: 0 });
-    expect(sight()).toBe('5/1: 1 0');
+    expect(view()).toBe('5/1: 1 0');
   });
 
   test('is unknown in a new term until somebody names it, then stays for that term', () => {
     register({ nodeId: 0, term: 3, leaderId: 0 });
     register({ nodeId: 1, term: 4, leaderId: -1 });
-    expect(sight()).toBe('4/-1: 0 1');
+    expect(view()).toBe('4/-1: 0 1');
     register({ nodeId: 1, term: 4, leaderId: 1 });
     register({ nodeId: 0, term: 4, leaderId: -1 });
     register({ nodeId: 2, term: 4, leaderId: 2 });
-    expect(sight()).toBe('4/1: 1 0 2');
+    expect(view()).toBe('4/1: 1 0 2');
   });
 
   test('that left is none, and is leader again when it comes back in its term', () => {
     register({ nodeId: 0, leaderId: 0 });
     register({ nodeId: 1, leaderId: 0 });
     table.streamClosed(streams[0]);
-    expect(sight()).toBe('1/-1: 1');
+    expect(view()).toBe('1/-1: 1');
     register({ nodeId: 0, leaderId: 0 });
-    expect(sight()).toBe('1/0: 0 1');
+    expect(view()).toBe('1/0: 0 1');
   });
 });
 
@@ -200,9 +200,9 @@ describe('a replica', () => {
     register({ nodeId: 0 });
     register({ nodeId: 1 });
     table.streamClosed(streams[1]);
-    expect(sight()).toBe('1/0: 0');
+    expect(view()).toBe('1/0: 0');
     table.streamClosed(streams[0]);
-    expect(sight()).toBe('nothing');
+    expect(view()).toBe('nothing');
     expect(table.topicRoute('t', 0)).toEqual([]);
   });
 
@@ -210,7 +210,7 @@ describe('a replica', () => {
     register({}, streams[0]);
     register({ startedAtMs: 2_000 }, streams[3]);
     table.streamClosed(streams[0]);
-    expect(sight()).toBe('1/0: 0');
+    expect(view()).toBe('1/0: 0');
   });
 
   test('of an older start never replaces one of a newer start', () => {
@@ -226,7 +226,7 @@ describe('a replica', () => {
     register({ nodeId: 1 }, streams[1], 60_000);
     expect(table.expire(119_999, 120_000)).toBe(0);
     expect(table.expire(120_000, 120_000)).toBe(1);
-    expect(sight()).toBe('1/-1: 1');
+    expect(view()).toBe('1/-1: 1');
     register({ nodeId: 1 }, streams[1], 170_000);
     expect(table.expire(180_000, 120_000)).toBe(0);
     expect(table.expire(290_000, 120_000)).toBe(1);
@@ -253,7 +253,7 @@ describe('refuses', () => {
     ['impossible values', { topics: [topic('t', -1)] }],
   ])('a wrong %s', (reason, change) => {
     expect(register(change, {})).toContain(reason);
-    expect(sight()).toBe('nothing');
+    expect(view()).toBe('nothing');
   });
 
   test('more groups than allowed, but not replicas of those it has', () => {

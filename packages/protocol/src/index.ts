@@ -261,7 +261,7 @@ export {
   type BrokerGroupState,
   type TopicReader,
 } from './model/decommission.js';
-export { recordForRemoting } from './stored/repack.js';
+export { recordForRemoting } from './stored/recompress.js';
 export {
   responseCode,
   failureResponse,

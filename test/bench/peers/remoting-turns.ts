@@ -72,17 +72,17 @@ interface Running {
 /** Runs in the namespaces of its system, whose NameServer is at port 9876. */
 export class Contender {
   readonly #servers: readonly string[];
-  readonly #standsStill: boolean;
+  readonly #isPaused: boolean;
   readonly #remoting = new RemotingClient();
   #running: Running | null = null;
 
   /**
    * @param servers their process ids
-   * @param standsStill its servers are stopped between its turns
+   * @param isPaused its servers are stopped between its turns
    */
-  constructor(servers: readonly string[], standsStill: boolean) {
+  constructor(servers: readonly string[], isPaused: boolean) {
     this.#servers = servers;
-    this.#standsStill = standsStill;
+    this.#isPaused = isPaused;
   }
 
   /** Makes the topics and the backlog. */
@@ -154,7 +154,7 @@ export class Contender {
   }
 
   #signalServers(name: 'SIGSTOP' | 'SIGCONT'): void {
-    for (const pid of this.#standsStill ? this.#servers : [])
+    for (const pid of this.#isPaused ? this.#servers : [])
       if (existsSync(`/proc/${pid}`)) process.kill(Number(pid), name);
   }
 }

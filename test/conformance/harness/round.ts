@@ -7,7 +7,7 @@ import { type Target } from './target.js';
 export type Results = ReadonlyMap<string, readonly string[]>;
 
 /** Longest wait of a program for what must come; a dozen of them share a machine that may be slow. */
-const PATIENCE_MS = 180_000;
+const TIMEOUT_MS = 180_000;
 const PROGRAM_TIMEOUT_MS = 300_000;
 const FACTS_MAX = 2_000;
 
@@ -48,7 +48,7 @@ async function runBatch(
     const options = [
       ...['--endpoints', target.endpoints(sdk.singleAddress, batch.indexOf(scenario))],
       ...['--topic', name(scenario), '--group', `group-${name(scenario)}`],
-      ...['--patience', String(PATIENCE_MS)],
+      ...['--patience', String(TIMEOUT_MS)],
       ...(kill ? ['--halt'] : []),
       ...EXTRA_OPTIONS,
     ];

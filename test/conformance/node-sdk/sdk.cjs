@@ -25,7 +25,7 @@ const topic = argument('topic', 'Conformance');
 const group = argument('group', `conformance-${Date.now()}`);
 const halt = process.argv.includes('--halt');
 /** Longest wait for what must come, in ms. */
-const PATIENCE_MS = Number(argument('patience', '60000'));
+const TIMEOUT_MS = Number(argument('patience', '60000'));
 /** How long a receive waits for messages; Apache RocketMQ's proxy refuses less than 2 s with the default timeout of 3 s. */
 const AWAIT_MS = Number(argument('await', '1000'));
 const INVALID_RECEIPT_HANDLE = 40013;
@@ -37,7 +37,7 @@ const range = (from, end) => Array.from({ length: end - from }, (_, i) => from +
 const body = (view) => view.body.toString('utf8');
 
 /** Waits until `done()` holds; says whether it did within `timeoutMs`. */
-async function until(done, timeoutMs = PATIENCE_MS) {
+async function until(done, timeoutMs = TIMEOUT_MS) {
   const endsAt = Date.now() + timeoutMs;
   while (!done()) {
     if (Date.now() > endsAt) return false;
@@ -52,7 +52,7 @@ const isFinal = ({ code }) =>
 
 /** Does `operation` until it succeeds, as an application would. `count(error)` hears of each failure. */
 async function persist(operation, count = () => {}) {
-  const endsAt = Date.now() + PATIENCE_MS;
+  const endsAt = Date.now() + TIMEOUT_MS;
   for (;;) {
     try {
       return await operation();
@@ -128,7 +128,7 @@ const startPush = (consume, options = {}) =>
 
 /** Receives and hands each message to `take`, acknowledging it unless `take` returns false, until `done()` holds. */
 async function receiveUntil(consumer, done, take, options = {}) {
-  const { timeoutMs = PATIENCE_MS, batch = 32, invisibleMs = 15_000 } = options;
+  const { timeoutMs = TIMEOUT_MS, batch = 32, invisibleMs = 15_000 } = options;
   const endsAt = Date.now() + timeoutMs;
   while (!done() && Date.now() < endsAt) {
     let views;
@@ -170,7 +170,7 @@ module.exports = {
   FilterType: { TAG: 1, SQL: 2 },
   TransactionResolution: { UNKNOWN: 0, COMMIT: 1, ROLLBACK: 2 },
   INVALID_RECEIPT_HANDLE,
-  PATIENCE_MS,
+  TIMEOUT_MS,
   logger,
   argument,
   endpoints,

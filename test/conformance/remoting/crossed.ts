@@ -174,7 +174,7 @@ async function play(java: Java, cluster: DevCluster): Promise<boolean> {
   const remoting = remotingSide(program);
   // The official SDK has no way to compress what it sends.
   const packer = new Producer({ endpoints: cluster.endpoints });
-  const sendPacked: Side['send'] = async (topic, _, n) => {
+  const sendCompressed: Side['send'] = async (topic, _, n) => {
     const { own, body, ...rest } = messageOf(n);
     const messageId = String(n).padStart(34, '0');
     const original = { messageId, bornTimestampMs: Date.now(), bornHost: 'packer', gzip: true };
@@ -194,7 +194,7 @@ async function play(java: Java, cluster: DevCluster): Promise<boolean> {
     await Promise.all([
       ...KINDS.map((kind) => oneWay(stream(`${kind}-to-v5`), remoting, v5)),
       ...KINDS.map((kind) => oneWay(stream(`${kind}-to-classic`), v5, remoting)),
-      oneWay(stream('gzip-to-classic'), { send: sendPacked }, remoting),
+      oneWay(stream('gzip-to-classic'), { send: sendCompressed }, remoting),
     ]);
     let waiting = 0;
     let isKilled = false;

@@ -14,10 +14,10 @@ import { CHECKOUT, javaWith, launch, type Running } from './java.js';
 
 /** Its pages ask this address, wherever they came from. */
 const HOME = 'http://localhost:8082/#/';
-const PATIENCE_MS = 60_000;
+const TIMEOUT_MS = 60_000;
 
 function hear({ lines }: Running, text: string): Promise<unknown> {
-  return eventually(() => lines.some((line) => line.includes(text)), text, 5 * PATIENCE_MS);
+  return eventually(() => lines.some((line) => line.includes(text)), text, 5 * TIMEOUT_MS);
 }
 
 async function visit(page: Page, application: Running): Promise<void> {
@@ -67,7 +67,7 @@ async function visit(page: Page, application: Running): Promise<void> {
     const response = await page.request.get(new URL('/dashboard/topicCurrent.query', HOME).href);
     return /"shop,[1-9]/.test(await response.text());
   };
-  await eventually(charted, 'figures for the chart of topics', 2 * PATIENCE_MS);
+  await eventually(charted, 'figures for the chart of topics', 2 * TIMEOUT_MS);
   say('OK figures for the chart of topics');
 }
 
@@ -80,7 +80,7 @@ async function main(): Promise<void> {
   const java = javaWith('5.5.0', ['Watched.java']);
   const browser = await chromium.launch({ executablePath: values.browser });
   const page = await browser.newPage();
-  page.setDefaultTimeout(PATIENCE_MS);
+  page.setDefaultTimeout(TIMEOUT_MS);
   const cluster = await DevCluster.start();
   const namesrv = cluster.ready().namesrv.join(';');
   const home = join(CHECKOUT, '.build', 'dashboard');

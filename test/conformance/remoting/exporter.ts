@@ -13,7 +13,7 @@ import { DevCluster, eventually } from '@raftmq/simulator';
 import { say } from '../../say.js';
 import { CHECKOUT, javaWith, launch } from './java.js';
 
-const PATIENCE_MS = 300_000;
+const TIMEOUT_MS = 300_000;
 const TASKS = [
   'TopicOffset',
   'Producer',
@@ -81,9 +81,9 @@ async function main(): Promise<void> {
   };
   try {
     const isUp = (): boolean => exporter.lines.some((line) => line.includes('Started Rocket'));
-    await eventually(isUp, 'the exporter starts', PATIENCE_MS);
+    await eventually(isUp, 'the exporter starts', TIMEOUT_MS);
     running.push(java(namesrv, 'Watched'));
-    await eventually(scrape, 'all figures are exported', PATIENCE_MS / 2);
+    await eventually(scrape, 'all figures are exported', TIMEOUT_MS / 2);
     say(`${new Set(page.match(/^rocketmq_\w+/gm)).size} metrics have values`);
   } finally {
     // At first there is no topic, which it takes for an error.

@@ -14,13 +14,13 @@ import { say } from '../../say.js';
 import { builtJava, javaWith, launch, type Running } from './java.js';
 
 const OLD = '127.0.0.1:9876';
-const PATIENCE_MS = 300_000;
+const TIMEOUT_MS = 300_000;
 
 async function hear({ lines }: Running, pattern: RegExp): Promise<void> {
   await eventually(
     () => lines.some((line) => pattern.test(line) || line.startsWith('FAILED')),
     String(pattern),
-    PATIENCE_MS,
+    TIMEOUT_MS,
   ).finally(() => say(lines.join('\n')));
   if (!lines.some((line) => pattern.test(line)))
     throw new Error(`it did not come to ${String(pattern)}`);

@@ -6,7 +6,7 @@ import { createPrng, errorText, isMqError, systemClock } from '@raftmq/base';
 import { type Broker } from '@raftmq/broker';
 import { AdminClient, Producer, SimpleConsumer } from '@raftmq/client';
 import { DevCluster, eventually } from '@raftmq/simulator';
-import { filesBelow } from '../../../chaos/src/machines/power-cut.js';
+import { filesBelow } from '../../../chaos/src/machines/power-loss.js';
 import { startBroker } from '../local-group.js';
 import { FILE_DAMAGES } from './mutations.js';
 

@@ -38,7 +38,7 @@ export interface RestoreOptions {
 export async function restoreBackup(options: RestoreOptions): Promise<void> {
   const { disk, directory, manifest, segments, dataDirectories, logger } = options;
   for (const one of dataDirectories) await needEmpty(disk, one);
-  await needRoom(options);
+  await requireSpace(options);
   const locks = [];
   try {
     for (const one of dataDirectories) {
@@ -72,7 +72,7 @@ async function needEmpty(disk: Disk, dataDirectory: string): Promise<void> {
   );
 }
 
-async function needRoom({ disk, directory, manifest, ...options }: RestoreOptions): Promise<void> {
+async function requireSpace({ disk, directory, manifest, ...options }: RestoreOptions): Promise<void> {
   const { segments, dataDirectories } = options;
   const state = await disk.open(stateFileOf(directory, manifest.index), { create: false });
   // The state is there twice while it is taken over.

@@ -18,10 +18,10 @@ export async function noteRestored(
   dataDirectory: string,
   { cluster, group, index, term, stateSha256, endPosition }: BackupManifest,
 ): Promise<void> {
-  const sum = crc32(
+  const checksum = crc32(
     Buffer.from(`${cluster}/${group}/${term}/${endPosition}/${stateSha256}`, 'utf8'),
   );
-  const beginning = `${index}.${sum.toString(16).padStart(8, '0')}`;
+  const beginning = `${index}.${checksum.toString(16).padStart(8, '0')}`;
   const restored: Restored = { cluster, group, beginning };
   await writeText(disk, dataDirectory, RESTORED, `${JSON.stringify(restored)}\n`);
   await disk.unlink(`${dataDirectory}/${RESTORING}`);

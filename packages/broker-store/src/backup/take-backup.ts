@@ -58,7 +58,7 @@ export async function takeBackup(options: TakeBackupOptions): Promise<BackupMani
   const log = new BackupLog(options, before !== null);
   await log.open();
   try {
-    if (log.lastIndex > committedIndex) await log.beginAnew(null);
+    if (log.lastIndex > committedIndex) await log.beginAgain(null);
     const { head, stateSha256 } = await takeState(options, Math.max(committedIndex, log.lastIndex));
     await log.follow(head);
     const path = stateFileOf(directory, head.appliedIndex);
@@ -145,7 +145,7 @@ class BackupLog {
   }
 
   /** @param base null = not known yet */
-  async beginAnew(base: StateHead['base'] | null): Promise<CommitLog | null> {
+  async beginAgain(base: StateHead['base'] | null): Promise<CommitLog | null> {
     if (this.#isNeeded)
       throw new MqError(
         'DATA_DIRECTORY_MISMATCH',
@@ -163,7 +163,7 @@ class BackupLog {
   /** Fetches what is missing through the entry that the state is of. */
   async follow({ appliedIndex, base }: StateHead): Promise<void> {
     const { from, progress } = this.#options;
-    let log = this.#log ?? (await this.beginAnew(base))!;
+    let log = this.#log ?? (await this.beginAgain(base))!;
     const hadIndex = log.lastIndex;
     let written = Promise.resolve();
     while (log.lastIndex < appliedIndex) {
@@ -176,7 +176,7 @@ class BackupLog {
           'the group has deleted log files that the backup needs next: run the command again',
         );
       if (bytes === null) {
-        log = (await this.beginAnew(base))!;
+        log = (await this.beginAgain(base))!;
         continue;
       }
       // The next ones are fetched while these are written.

@@ -1,6 +1,6 @@
 import { type Clock } from '@raftmq/base';
 import { ENTRY_HEADER_SIZE_BYTES, type Entry } from '@raftmq/raft';
-import { BLOCK_SIZE_BYTES, BlockSums } from './block-sums.js';
+import { BLOCK_SIZE_BYTES, BlockChecksums } from './block-checksums.js';
 import { ColdFrames, type LogBytes } from './cold-frames.js';
 import { decodeAt, recordOf } from './disk-reads.js';
 import { logCorrupted } from './scan.js';
@@ -32,7 +32,7 @@ export class ColdReader {
   readonly #parts: ColdFrames<LogBytes>;
   readonly #clock: Clock;
   /** By index, in the order in which they were read. */
-  readonly #sums = new Map<number, BlockSums>();
+  readonly #checksums = new Map<number, BlockChecksums>();
   #loads = new Map<number, Promise<Entry | null>>();
   /** Reads in place have used up their share of the time until then; on the monotonic clock. */
   #usedUntilMs = -Infinity;
@@ -77,10 +77,10 @@ export class ColdReader {
   async records(position: number, sizeBytes: number): Promise<Buffer | null> {
     const segment = this.#segments.ofPosition(position);
     const index = segment.indexAt(position);
-    const sums = this.#sums.get(index);
+    const checksums = this.#checksums.get(index);
     const payloadAt = segment.positionOf(index) + ENTRY_HEADER_SIZE_BYTES;
     const isSmall = sizeBytes < BLOCK_SIZE_BYTES;
-    const range = sums?.around(position - payloadAt, sizeBytes, isSmall ? READ_AHEAD_BYTES : 0);
+    const range = checksums?.around(position - payloadAt, sizeBytes, isSmall ? READ_AHEAD_BYTES : 0);
     const isInPlace = this.#clock.monotonicMs() >= this.#usedUntilMs && segment.file !== null;
     // A call may want many small ones of an entry: these share one read by a thread.
     if (range === undefined || range === null || (isSmall && !isInPlace)) {
@@ -93,7 +93,7 @@ export class ColdReader {
       ? this.#readInPlace(segment, from, range.end - range.from)
       : await segment.readHeld(from, range.end - range.from);
     if (frame === null || loads !== this.#loads) return null;
-    if (!sums!.match(frame, range.from, range.end))
+    if (!checksums!.match(frame, range.from, range.end))
       throw logCorrupted(
         segment.path,
         segment.offsetOf(from),
@@ -109,7 +109,7 @@ export class ColdReader {
   clear(): void {
     this.#frames.clear();
     this.#parts.clear();
-    this.#sums.clear();
+    this.#checksums.clear();
     this.#loads = new Map();
   }
 
@@ -127,11 +127,11 @@ export class ColdReader {
     const bytes = await segment.readHeld(position, segment.endOf(index) - position);
     if (bytes === null || loads !== this.#loads) return null;
     const isParted = bytes.length >= PARTED_BYTES_MIN && bytes.length <= PARTED_BYTES_MAX;
-    const sums = isParted ? new BlockSums(bytes.length - ENTRY_HEADER_SIZE_BYTES) : null;
-    const entry = decodeAt(segment, index, bytes, 0, position, sums?.take.bind(sums));
+    const checksums = isParted ? new BlockChecksums(bytes.length - ENTRY_HEADER_SIZE_BYTES) : null;
+    const entry = decodeAt(segment, index, bytes, 0, position, checksums?.take.bind(checksums));
     this.#frames.admit(entry);
-    if (sums !== null && this.#sums.set(index, sums).size > PARTED_ENTRIES_MAX)
-      this.#sums.delete(this.#sums.keys().next().value!);
+    if (checksums !== null && this.#checksums.set(index, checksums).size > PARTED_ENTRIES_MAX)
+      this.#checksums.delete(this.#checksums.keys().next().value!);
     return entry;
   }
 }

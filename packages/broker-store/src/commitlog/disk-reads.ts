@@ -50,9 +50,9 @@ export function decodeAt(
   bytes: Buffer,
   at: number,
   position: number,
-  sumOf?: Parameters<typeof readEntry>[1],
+  checksumOf?: Parameters<typeof readEntry>[1],
 ): Entry {
-  const entry = readEntry(at === 0 ? bytes : bytes.subarray(at), sumOf);
+  const entry = readEntry(at === 0 ? bytes : bytes.subarray(at), checksumOf);
   if (entry === null || entry.index !== index || entry.position !== position) {
     const what = 'the entry does not match its sum or its place';
     throw logCorrupted(segment.path, segment.offsetOf(position), index, what);

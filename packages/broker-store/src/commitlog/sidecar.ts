@@ -37,7 +37,7 @@ export interface Sidecar {
   readonly entryCount: number;
   readonly terms: readonly { readonly firstIndex: number; readonly term: number }[];
   readonly blockFirsts: readonly number[];
-  readonly blockSums: readonly number[];
+  readonly blockChecksums: readonly number[];
 }
 
 /** `…/00000000000000000000.idx` for the segment file of that name. */
@@ -138,11 +138,11 @@ function decodeTables(
     terms.push({ firstIndex: readInt64(tables, at), term: readInt64(tables, at + 8) });
   }
   const blockFirsts: number[] = [];
-  const blockSums: number[] = [];
+  const blockChecksums: number[] = [];
   for (let b = 0; b < blockCount; b++) {
     const at = termCount * TERM_SIZE_BYTES + b * BLOCK_ROW_SIZE_BYTES;
     blockFirsts.push(tables.readUInt32BE(at));
-    blockSums.push(tables.readUInt32BE(at + 4));
+    blockChecksums.push(tables.readUInt32BE(at + 4));
   }
   return {
     start: readInt64(header, 8),
@@ -152,7 +152,7 @@ function decodeTables(
     entryCount,
     terms,
     blockFirsts,
-    blockSums,
+    blockChecksums,
   };
 }
 
@@ -166,11 +166,11 @@ export function sidecarBlocks(
   sidecar: Sidecar,
   whenDamaged: (block: number, error: unknown) => Uint32Array,
 ): BlockSource {
-  const { entryCount, blockSums } = sidecar;
+  const { entryCount, blockChecksums } = sidecar;
   const blocksAt =
     HEADER_SIZE_BYTES +
     sidecar.terms.length * TERM_SIZE_BYTES +
-    blockSums.length * BLOCK_ROW_SIZE_BYTES;
+    blockChecksums.length * BLOCK_ROW_SIZE_BYTES;
   return (block) => {
     const count = Math.min(BLOCK_ENTRIES, entryCount - block * BLOCK_ENTRIES);
     let bytes: Buffer;
@@ -184,7 +184,7 @@ export function sidecarBlocks(
     } catch (error) {
       return whenDamaged(block, error);
     }
-    if (bytes.length !== count * 4 || crc32(bytes) !== blockSums[block])
+    if (bytes.length !== count * 4 || crc32(bytes) !== blockChecksums[block])
       return whenDamaged(block, null);
     const positions = new Uint32Array(count);
     for (let i = 0; i < count; i++) positions[i] = bytes.readUInt32BE(i * 4);

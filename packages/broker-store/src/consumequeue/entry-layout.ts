@@ -30,14 +30,14 @@ export const QUEUE_ENTRY_SIZE_BYTES = 20;
 const MAGIC = 0x524d5143;
 const FORMAT_VERSION = 2;
 /** Odd, so that a change of any one word changes the sum. */
-const SUM_FACTOR = 0x9e3779b1;
+const CHECKSUM_FACTOR = 0x9e3779b1;
 
-function mixed(sum: number, word: number): number {
-  const product = Math.imul(sum ^ word, SUM_FACTOR);
+function mixed(checksum: number, word: number): number {
+  const product = Math.imul(checksum ^ word, CHECKSUM_FACTOR);
   return product ^ (product >>> 15);
 }
 
-function sumOf(
+function checksumOf(
   offset: number,
   high: number,
   low: number,
@@ -58,8 +58,8 @@ export function firstDamaged(bytes: Buffer, fromOffset: number, writtenFrom: () 
   for (let at = 0, offset = fromOffset; at < bytes.length; at += QUEUE_ENTRY_SIZE_BYTES, offset++) {
     const high = view.getInt32(at);
     const low = view.getInt32(at + 4);
-    const sum = sumOf(offset, high, low, view.getInt32(at + 8), view.getInt32(at + 16));
-    if (sum === view.getInt32(at + 12)) continue;
+    const checksum = checksumOf(offset, high, low, view.getInt32(at + 8), view.getInt32(at + 16));
+    if (checksum === view.getInt32(at + 12)) continue;
     if ((high | low) !== 0 || offset >= (holeEnd ??= writtenFrom())) return offset;
   }
   return -1;
@@ -77,7 +77,7 @@ export function writeQueueEntry(
   writeInt32(target, sizeBytes, at + 8);
   writeInt32(
     target,
-    sumOf(offset, Math.floor(position / 2 ** 32), position | 0, sizeBytes, tagHash),
+    checksumOf(offset, Math.floor(position / 2 ** 32), position | 0, sizeBytes, tagHash),
     at + 12,
   );
   writeInt32(target, tagHash, at + 16);

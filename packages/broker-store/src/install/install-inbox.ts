@@ -33,7 +33,7 @@ export interface InstallInboxOptions {
   readonly directory: string;
   readonly logger: Logger;
   /** A mistake on purpose, for the simulator: the log is replaced although it goes on where the other one begins. */
-  readonly testOnlyAlwaysAnew?: boolean;
+  readonly testOnlyAlwaysRestart?: boolean;
 }
 
 /**
@@ -81,7 +81,7 @@ export class InstallInbox implements StateInbox {
     if (received === null) return CommitLog.open(options);
     if (!this.#logBegins) {
       const log = await CommitLog.open(options);
-      if (reaches(log, received) && this.#options.testOnlyAlwaysAnew !== true) return log;
+      if (reaches(log, received) && this.#options.testOnlyAlwaysRestart !== true) return log;
       await log.close();
       await this.#noteLogBegins();
     }
@@ -149,7 +149,7 @@ export class InstallInbox implements StateInbox {
     assert(file !== null, 'blocks come after the beginning');
     const { disk, directory } = this.#options;
     const { freeBytes } = await disk.usage(directory);
-    if (freeBytes < bytes.length + KEPT_FREE_BYTES) throw await this.#noRoom(bytes.length);
+    if (freeBytes < bytes.length + KEPT_FREE_BYTES) throw await this.#noSpace(bytes.length);
     await this.#unlessFull(() => file.write([bytes], this.#sizeBytes), bytes.length);
     this.#sizeBytes += bytes.length;
     this.#ended = block.kind === 'end';
@@ -180,12 +180,12 @@ export class InstallInbox implements StateInbox {
     } catch (error) {
       const { code } = error as NodeJS.ErrnoException;
       if (code !== 'ENOSPC' && code !== 'EDQUOT') throw error;
-      throw await this.#noRoom(nextBytes);
+      throw await this.#noSpace(nextBytes);
     }
   }
 
   /** Removes what has come. @returns the reason */
-  async #noRoom(nextBytes: number): Promise<MqError> {
+  async #noSpace(nextBytes: number): Promise<MqError> {
     const { disk, directory } = this.#options;
     const neededBytes = this.#sizeBytes + nextBytes + KEPT_FREE_BYTES;
     const file = this.#file;

@@ -32,7 +32,7 @@ export class Journal {
   async carryOut(done: KvPair): Promise<void> {
     const deletes: Buffer[] = [];
     for await (const { key, value } of this.#notes()) {
-      await this.#kv.write(unpack(value));
+      await this.#kv.write(decompress(value));
       deletes.push(key);
     }
     await this.#kv.write({ puts: [done], deletes });
@@ -57,7 +57,7 @@ function pack({ puts, deletes }: KvBatch): Buffer {
   return note;
 }
 
-function unpack(note: Buffer): KvBatch {
+function decompress(note: Buffer): KvBatch {
   const puts: KvPair[] = [];
   const deletes: Buffer[] = [];
   for (let at = 0; at < note.length;) {

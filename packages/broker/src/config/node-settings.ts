@@ -65,7 +65,7 @@ export const nodeSettings = {
       'Where the machine says which start of it this is. With ASYNC_FLUSH, a replica that was not stopped cleanly and ' +
       'finds another id than before may have lost what it acknowledged, and is brought up to date before it takes part.',
   }),
-  trustLogAfterPowerCut: flag({
+  trustLogAfterPowerLoss: flag({
     default: false,
     doc:
       'For a group with ASYNC_FLUSH that lost power and misses a replica for ever: start the others once with this, and ' +

@@ -16,7 +16,7 @@ import {
 import { openBrokerState } from '../state/recovery.js';
 import {
   ManualClock,
-  MemoryQueueIndex,
+  MemoryConsumeQueueStore,
   MemoryStateStore,
   settle,
   SingleNode,
@@ -44,19 +44,19 @@ const orderedGroup: GroupConfig = { name: 'og', fifo: true, maxAttempts: 3 };
 
 let clock: ManualClock;
 let node: SingleNode;
-let queueIndex: MemoryQueueIndex;
+let consumeQueues: MemoryConsumeQueueStore;
 let state: BrokerStateMachine;
 let service: MessagingService;
 
 async function start(overrides: Partial<MessagingServiceSettings> = {}): Promise<void> {
   clock = new ManualClock();
   node = new SingleNode(clock);
-  queueIndex = new MemoryQueueIndex();
+  consumeQueues = new MemoryConsumeQueueStore();
   const stateStore = new MemoryStateStore();
   const log = node.log;
   state = await openBrokerState({
     stateStore,
-    queueIndex,
+    consumeQueues,
     log,
     logger: silentLogger,
     onFatal: unexpectedFatal,
@@ -65,7 +65,7 @@ async function start(overrides: Partial<MessagingServiceSettings> = {}): Promise
   service = new MessagingService({
     state,
     proposer: node,
-    queueIndex,
+    consumeQueues,
     log,
     clock,
     logger: silentLogger,
@@ -312,7 +312,7 @@ describe('send, receive, ack', () => {
 
   test('messages that retention took are passed over', async () => {
     await sendAll('a', 'b', 'c');
-    queueIndex.forgetBelow('T', 0, 2);
+    consumeQueues.forgetBelow('T', 0, 2);
     expect((await receive()).map((m) => m.body)).toEqual(['c']);
     expect(await receive()).toEqual([]);
   });
@@ -533,7 +533,7 @@ describe('dead letters', () => {
       for (const { record } of got) dead.add(decodeStoredMessage(record).messageId);
     }
     expect([...dead].sort()).toEqual(['id-a', 'id-b', 'id-d', 'id-e']);
-    expect(queueIndex.maxOffset('%DLQ%g', 0)).toBe(4);
+    expect(consumeQueues.maxOffset('%DLQ%g', 0)).toBe(4);
   });
 
   test('a client moves a message itself; asking twice stores it once', async () => {
@@ -545,7 +545,7 @@ describe('dead letters', () => {
       service.receipts.forwardToDeadLetterQueue('og', 'T', handle),
     ]);
     await service.receipts.forwardToDeadLetterQueue('og', 'T', handle);
-    expect(queueIndex.maxOffset('%DLQ%og', 0)).toBe(1);
+    expect(consumeQueues.maxOffset('%DLQ%og', 0)).toBe(1);
     await sendAll('b');
     expect((await receive({ group: 'og' }))[0]!.body).toBe('b');
   });
@@ -564,7 +564,7 @@ describe('dead letters', () => {
     node.hold = false;
     node.commit();
     await service.receipts.forwardToDeadLetterQueue('g', 'T', target(got!.handle));
-    expect(queueIndex.maxOffset('%DLQ%g', 0)).toBe(1);
+    expect(consumeQueues.maxOffset('%DLQ%g', 0)).toBe(1);
   });
 
   test('a new leadership knows what came of a move without an answer', async () => {
@@ -580,7 +580,7 @@ describe('dead letters', () => {
     state.roleChanged({ role: 'leader', term: 3, leaderId: 0, writable: true });
     node.hold = false;
     await service.receipts.forwardToDeadLetterQueue('g', 'T', target(got!.handle));
-    expect(queueIndex.maxOffset('%DLQ%g', 0)).toBe(1);
+    expect(consumeQueues.maxOffset('%DLQ%g', 0)).toBe(1);
   });
 });
 
@@ -637,7 +637,7 @@ describe('ordered groups', () => {
     expect((await receive({ group: 'og', batchSize: 1 })).map((m) => [m.body, m.attempt])).toEqual([
       ['2', 1],
     ]);
-    expect(queueIndex.maxOffset('%DLQ%og', 0)).toBe(1);
+    expect(consumeQueues.maxOffset('%DLQ%og', 0)).toBe(1);
   });
 
   test('one behind messages that the filter refuses does so too', async () => {
@@ -663,7 +663,7 @@ describe('ordered groups', () => {
     expect((await next(2)).map((m) => [m.body, m.attempt])).toEqual([['a3', 3]]);
     await clock.advance(1_000);
     expect((await next(2)).map((m) => m.body)).toEqual(['a4']);
-    expect(queueIndex.maxOffset('%DLQ%og', 0)).toBe(1);
+    expect(consumeQueues.maxOffset('%DLQ%og', 0)).toBe(1);
   });
 });
 
@@ -713,14 +713,14 @@ describe('auto-renew', () => {
   test('renewing ends three hours after the delivery', async () => {
     await sendAll('a');
     await receive({ autoRenew: true, invisibleMs: 60_000 });
-    let handedOutAfterMs = 0;
-    for (let ms = 0; handedOutAfterMs === 0 && ms < 5 * 3_600_000; ms += 60_000) {
+    let deliveredAfterMs = 0;
+    for (let ms = 0; deliveredAfterMs === 0 && ms < 5 * 3_600_000; ms += 60_000) {
       await clock.advance(60_000);
       service.consumers.clientSeen('client');
-      if ((await receive({ clientId: 'other' })).length > 0) handedOutAfterMs = ms;
+      if ((await receive({ clientId: 'other' })).length > 0) deliveredAfterMs = ms;
     }
-    expect(handedOutAfterMs).toBeGreaterThan(3 * 3_600_000 - 120_000);
-    expect(handedOutAfterMs).toBeLessThan(3 * 3_600_000 + 120_000);
+    expect(deliveredAfterMs).toBeGreaterThan(3 * 3_600_000 - 120_000);
+    expect(deliveredAfterMs).toBeLessThan(3 * 3_600_000 + 120_000);
   });
 });
 
@@ -782,7 +782,7 @@ describe('limits and failures', () => {
       service.sends.send(topic.name, [message('new')]),
     ]);
     expect(done.map((d) => d.status)).toEqual(['fulfilled', 'rejected', 'fulfilled', 'fulfilled']);
-    expect(queueIndex.maxOffset('T', 0)).toBe(1);
+    expect(consumeQueues.maxOffset('T', 0)).toBe(1);
     expect((await receive()).map((m) => m.body)).toEqual(['new']);
     expect(await ack('g', old[0]!.handle)).toEqual(['INVALID_RECEIPT_HANDLE']);
   });

@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { MqError, type Clock, type Logger } from '@raftmq/base';
-import { type CommitLogReader, type QueueIndex } from '@raftmq/broker-store';
+import { type CommitLogReader, type ConsumeQueueStore } from '@raftmq/broker-store';
 import { UNKNOWN_HOST, type StoredHost } from '@raftmq/protocol';
 import { type RoleStatus } from '@raftmq/raft';
 import { DeliveryQueues } from '../state/lite/delivery-queues.js';
@@ -20,12 +20,12 @@ import { GroupOffsets } from './offsets/group-offsets.js';
 import { Leadership, notLeading } from './common/leadership.js';
 import { NextOffsets, RecordsProposer, type Proposer } from './common/proposals.js';
 import { offsetByTimestamp } from './offsets/offset-by-time.js';
-import { OnceOnly } from './send/once-only.js';
+import { SendDeduplicator } from './send/send-deduplicator.js';
 import { createMessagingProbe, type MessagingProbe } from './common/probe.js';
 import { Puller } from './receive/puller.js';
 import { QueueChoice } from './send/queue-choice.js';
 import { QueueShares } from './receive/queue-shares.js';
-import { LeftRetries } from './receive/left-retries.js';
+import { RetryTopicDrainer } from './receive/retry-topic-drainer.js';
 import { ReceiptCalls } from './receive/receipt-calls.js';
 import { ReceiptSecret } from './common/receipt-secret.js';
 import { Receiver } from './receive/receiver.js';
@@ -45,7 +45,7 @@ import { KeptOffsets } from './offsets/kept-offsets.js';
 export interface MessagingServiceOptions {
   readonly state: BrokerStateMachine;
   readonly proposer: Proposer;
-  readonly queueIndex: QueueIndex;
+  readonly consumeQueues: ConsumeQueueStore;
   readonly log: Pick<CommitLogReader, 'cachedRecord' | 'readRecord'>;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -104,7 +104,7 @@ export class MessagingService implements Messaging, StateListener {
   constructor(options: MessagingServiceOptions) {
     const { state, log, clock, logger, settings, brokerGroup } = options;
     const { tables } = state;
-    const queueIndex = (this.queues = new KeptQueues(options.queueIndex, tables));
+    const consumeQueues = (this.queues = new KeptQueues(options.consumeQueues, tables));
     const leadership = this.#leadership;
     const storeHost = options.storeHost ?? UNKNOWN_HOST;
     const offsets = new NextOffsets(tables);
@@ -129,17 +129,17 @@ export class MessagingService implements Messaging, StateListener {
       placement: this.placement,
       probe: this.probe,
     };
-    const queues = new DeliveryQueues(queueIndex, tables.lite);
+    const queues = new DeliveryQueues(consumeQueues, tables.lite);
     const polls = new PollRegistry(clock, settings);
     const groupDeleted = (group: string): void => this.#receiver.forgetGroup(group);
     this.cluster = new ClusterMetadata({ ...shared, groupDeleted });
     const names = new TopicsAndGroups({
       ...shared,
-      queueIndex,
+      consumeQueues,
       cluster: this.cluster,
       groupDeleted,
     });
-    const moving = { ...shared, queueIndex, names, cluster: this.cluster };
+    const moving = { ...shared, consumeQueues, names, cluster: this.cluster };
     this.moves = new GroupMoves(moving);
     this.fences = new FenceManager({ ...moving, wake: (topic) => polls.wake(topic, null) });
     for (const kind of KINDS_OF_MOVES)
@@ -154,10 +154,10 @@ export class MessagingService implements Messaging, StateListener {
       messageGroup: string | null,
       chosen: number | null,
     ): number => queueChoice.next(topic, messageGroup, chosen);
-    const deadLetters = new DeadLetters({ ...shared, queueIndex: queues });
+    const deadLetters = new DeadLetters({ ...shared, consumeQueues: queues });
     const groupOffsets = new GroupOffsets({
       ...shared,
-      queueIndex,
+      consumeQueues,
       wasReset: (queue) => this.keptOffsets.wasReset(queue),
     });
     this.#state = state;
@@ -170,7 +170,7 @@ export class MessagingService implements Messaging, StateListener {
       ...shared,
       recent: state.recentSends,
       // A send that is repeated must not bring back what was purged.
-      queueIndex: options.queueIndex,
+      consumeQueues: options.consumeQueues,
       proposer: options.proposer,
       offsets,
     };
@@ -184,13 +184,13 @@ export class MessagingService implements Messaging, StateListener {
     this.sends = new Sends({
       ...shared,
       queueChoice,
-      onceOnly: new OnceOnly(stored),
+      deduplicator: new SendDeduplicator(stored),
       timers: this.timers,
       transactions: this.transactions,
       secret,
     });
-    this.retention = new TopicRetention({ ...shared, queueIndex, cluster: this.cluster });
-    this.deadLetterResend = new DeadLetterResend({ ...shared, queueIndex });
+    this.retention = new TopicRetention({ ...shared, consumeQueues, cluster: this.cluster });
+    this.deadLetterResend = new DeadLetterResend({ ...shared, consumeQueues });
     this.#renewals = new Renewals({
       ...shared,
       clientsMax: settings.renewClientsMax,
@@ -202,7 +202,7 @@ export class MessagingService implements Messaging, StateListener {
     this.#receiver = new Receiver({
       ...shared,
       shares,
-      queueIndex: queues,
+      consumeQueues: queues,
       deadLetters,
       secret,
       polls,
@@ -213,7 +213,7 @@ export class MessagingService implements Messaging, StateListener {
       ...shared,
       queues,
       offsetByTime: (topic, queueId, timestampMs) =>
-        offsetByTimestamp({ queueIndex, log }, topic, queueId, timestampMs),
+        offsetByTimestamp({ consumeQueues, log }, topic, queueId, timestampMs),
       clientExpiryMs: settings.clientExpiryMs,
     });
     this.consumers = new ConsumerCalls({
@@ -223,9 +223,9 @@ export class MessagingService implements Messaging, StateListener {
       leadership,
       secret,
       receiver: this.#receiver,
-      puller: new Puller({ ...shared, queueIndex, polls }),
+      puller: new Puller({ ...shared, consumeQueues, polls }),
       shares,
-      leftRetries: new LeftRetries({ ...shared, receiver: this.#receiver }),
+      leftRetries: new RetryTopicDrainer({ ...shared, receiver: this.#receiver }),
       groupOffsets,
       lite: this.#lite,
       renewals: this.#renewals,

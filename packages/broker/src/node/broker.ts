@@ -268,12 +268,12 @@ export class Broker {
   }
 
   #openMessaging(): MessagingService {
-    const { state, driver, queueIndex, log } = this.#replica;
+    const { state, driver, consumeQueues, log } = this.#replica;
     const messaging = new MessagingService({
       state,
       proposer: driver,
       confirmLeading: () => driver.readIndex(),
-      queueIndex,
+      consumeQueues,
       log,
       clock: this.#groupClock,
       logger: this.#logger,
@@ -287,7 +287,7 @@ export class Broker {
   }
 
   #startLoops(): void {
-    const { checkpoints, log, driver, stateSource, state, queueIndex } = this.#replica;
+    const { checkpoints, log, driver, stateSource, state, consumeQueues } = this.#replica;
     checkpoints.start();
     const retention = new RetentionLoop({
       log,
@@ -296,7 +296,7 @@ export class Broker {
       saveDurably: () => checkpoints.saveDurably(),
       keepForInstalls: () => stateSource.keepFromIndex,
       findWaiting: (endPosition, sinceMs) =>
-        findWaiting(state.tables, queueIndex, endPosition, sinceMs),
+        findWaiting(state.tables, consumeQueues, endPosition, sinceMs),
       settings: this.#settings,
       // Retention may have been made longer while this replica was away.
       mayDelete: () => !this.#isUnready('catching-up') || this.#isUnready('disk-full'),

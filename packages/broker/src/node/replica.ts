@@ -15,7 +15,7 @@ import {
   type CommitLog,
   commonBeginning,
   createIdentity,
-  FileQueueIndex,
+  FileConsumeQueueStore,
   InstallInbox,
   KvStateStore,
   lockDataDirectory,
@@ -25,7 +25,7 @@ import {
   readIdentity,
   SavedStateSource,
   type Identity,
-  type QueueIndex,
+  type ConsumeQueueStore,
 } from '@raftmq/broker-store';
 import { type Authorizer } from '@raftmq/auth';
 import {
@@ -71,7 +71,7 @@ export interface ReplicaOptions {
 export interface Replica {
   readonly identity: Identity;
   readonly log: CommitLog;
-  readonly queueIndex: QueueIndex;
+  readonly consumeQueues: ConsumeQueueStore;
   readonly messageIndex: MessageIndex;
   readonly state: BrokerStateMachine;
   readonly checkpoints: Checkpoints;
@@ -141,7 +141,7 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
   const identity: Identity =
     known ?? (await createIdentity(nodeDisk, dataDir, expected, clock.wallMs(), beginning));
 
-  const queueIndex = await FileQueueIndex.open({
+  const consumeQueues = await FileConsumeQueueStore.open({
     disk: nodeDisk,
     directory: `${dataDir}/queues`,
     onDamage: (path, error) => {
@@ -149,7 +149,7 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
       onFatal(error);
     },
   });
-  lifecycle.opened('queue index', () => queueIndex.close());
+  lifecycle.opened('queue index', () => consumeQueues.close());
   const hasPeers = !peerRegistry.isAlone;
   const stateStore = await openStateStore({ disk: nodeDisk, dataDir, hasPeers, logger });
   lifecycle.opened('state store', () => stateStore.close());
@@ -158,7 +158,7 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
   const isOff = sendDedupWindowMs === 0 || sendDedupMax === 0;
   const state = await openBrokerState({
     stateStore,
-    queueIndex,
+    consumeQueues,
     log,
     logger,
     recentSends: isOff ? null : new RecentSends(settings, randomBytes(8)),
@@ -179,7 +179,7 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
   state.setTermSink(messageIndex);
   const checkpoints = new Checkpoints({
     state,
-    queueIndex,
+    consumeQueues,
     messageIndex,
     stateStore,
     log,
@@ -223,7 +223,7 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
   return {
     identity,
     log,
-    queueIndex,
+    consumeQueues,
     messageIndex,
     state,
     checkpoints,
@@ -243,7 +243,7 @@ async function openManifest(options: ReplicaOptions, isKnown: boolean): Promise<
     isKnown,
     bootId: await readBootId(settings.bootIdFile, logger),
     unsynced: settings.flushDiskType === 'ASYNC_FLUSH',
-    trustLog: settings.trustLogAfterPowerCut,
+    trustLog: settings.trustLogAfterPowerLoss,
     mark: (path, text) => writeFileSync(path, text),
   });
   lifecycle.opened('boot manifest', () => manifest.close());

@@ -97,7 +97,7 @@ export class Servers {
     const { settings, authorizer, services, disk, memory } = this.#parts;
     const { tlsCertFile, tlsKeyFile, dataDir } = settings;
     const progress = new ConsumerProgress(
-      { ...this.#parts.replica, queueIndex: this.#parts.messaging.queues },
+      { ...this.#parts.replica, consumeQueues: this.#parts.messaging.queues },
       services.subscriptions,
     );
     const admin = this.#adminSource(progress);
@@ -278,7 +278,7 @@ export class Servers {
 
   #adminSource(progress: ConsumerProgress): AdminSource {
     const { driver, state } = this.#parts.replica;
-    const queueIndex = this.#parts.messaging.queues;
+    const consumeQueues = this.#parts.messaging.queues;
     const { cluster, group, nodeId } = this.#parts.settings;
     return {
       cluster,
@@ -314,7 +314,7 @@ export class Servers {
       queueStats: (topic) =>
         queueStats(
           state.tables,
-          queueIndex,
+          consumeQueues,
           topic,
           this.#parts.messaging.metadata.readQueues(topic),
         ),
@@ -330,9 +330,9 @@ export class Servers {
 
   #querySource(): { messages: MessageQueries; traces: MessageTraces } {
     const { state, log, messageIndex } = this.#parts.replica;
-    const queueIndex = this.#parts.messaging.queues;
+    const consumeQueues = this.#parts.messaging.queues;
     const { tables } = state;
-    const source = { tables, queueIndex, log, messageIndex, settings: this.#parts.settings };
+    const source = { tables, consumeQueues, log, messageIndex, settings: this.#parts.settings };
     const messages = new MessageQueries(source);
     return { messages, traces: new MessageTraces(source, messages) };
   }

@@ -20,11 +20,11 @@ let expected: Buffer;
 
 beforeEach(async () => {
   fixture = await ServiceFixture.start();
-  const { state, queueIndex, node, clock } = fixture;
+  const { state, consumeQueues, node, clock } = fixture;
   stateStore = new MemoryStateStore();
   checkpoints = new Checkpoints({
     state,
-    queueIndex,
+    consumeQueues,
     stateStore,
     log: node.log,
     clock,

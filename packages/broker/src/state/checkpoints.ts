@@ -2,7 +2,7 @@ import { runYielding, type CancelTimer, type Clock, type Logger } from '@raftmq/
 import {
   type CommitLogReader,
   type MessageIndex,
-  type QueueIndex,
+  type ConsumeQueueStore,
   type RowChanges,
   type StateStore,
 } from '@raftmq/broker-store';
@@ -11,7 +11,7 @@ import { type BrokerStateMachine } from './state-machine.js';
 
 export interface CheckpointsOptions {
   readonly state: BrokerStateMachine;
-  readonly queueIndex: QueueIndex;
+  readonly consumeQueues: ConsumeQueueStore;
   readonly messageIndex?: Pick<MessageIndex, 'dropBelow'>;
   readonly stateStore: StateStore;
   readonly log: Pick<CommitLogReader, 'firstPosition' | 'makeDurable'>;
@@ -145,7 +145,7 @@ export class Checkpoints {
   }
 
   async #saveNow(): Promise<void> {
-    const { state, queueIndex, stateStore, log, clock, logger } = this.#options;
+    const { state, consumeQueues, stateStore, log, clock, logger } = this.#options;
     const startedAtMs = clock.monotonicMs();
     const { unsaved } = state.tables;
     for (
@@ -157,7 +157,7 @@ export class Checkpoints {
     this.#savedAppliedBytes = state.appliedBytes;
     const capture = state.capture();
     await log.makeDurable();
-    await queueIndex.flush();
+    await consumeQueues.flush();
     const cold = await runYielding(capture.cold, () => this.#pause());
     const rows = await runYielding(capture.rows, () => this.#pause());
     await stateStore.save(capture.appliedIndex, rows, cold);
@@ -182,10 +182,10 @@ export class Checkpoints {
   }
 
   async #followRetention(): Promise<void> {
-    const { log, queueIndex, messageIndex } = this.#options;
+    const { log, consumeQueues, messageIndex } = this.#options;
     this.#droppedBelow = log.firstPosition;
     messageIndex?.dropBelow(log.firstPosition);
-    await runYielding(queueIndex.dropBelow(log.firstPosition), () => this.#pause());
+    await runYielding(consumeQueues.dropBelow(log.firstPosition), () => this.#pause());
   }
 
   #flushIsDue(): boolean {

@@ -1,5 +1,5 @@
 import { assert, MqError } from '@raftmq/base';
-import { type InstalledAt, type QueueIndex } from '@raftmq/broker-store';
+import { type InstalledAt, type ConsumeQueueStore } from '@raftmq/broker-store';
 import { isStoredMessage, StoredView } from '@raftmq/protocol';
 import { ENTRY_HEADER_SIZE_BYTES, entryType, type Entry } from '@raftmq/raft';
 import { decodeCommand, isCommandOfKind } from './commands/index.js';
@@ -10,7 +10,7 @@ import { type Tables } from './tables/tables.js';
 export interface QueueFillOptions {
   /** Holds the rows that another replica gave. */
   readonly tables: Tables;
-  readonly queueIndex: QueueIndex;
+  readonly consumeQueues: ConsumeQueueStore;
   readonly recentSends: RecentSends | null;
   /** Applied index of these rows. */
   readonly throughIndex: number;
@@ -35,9 +35,9 @@ export class QueueFill {
 
   /** @throws MqError LOG_CORRUPTED when the rows are those of a log that the group no longer has */
   take(entry: Entry): void {
-    const { tables, queueIndex, recentSends, at } = this.#options;
+    const { tables, consumeQueues, recentSends, at } = this.#options;
     assert(entry.index <= this.throughIndex, 'what is behind the rows is applied to them');
-    fillQueues(entry, tables, queueIndex);
+    fillQueues(entry, tables, consumeQueues);
     const sends = this.#sends;
     if (sends !== null && entry.storeTimestampMs >= at.storeTimestampMs - recentSends!.windowMs)
       sends.take(entry);
@@ -51,7 +51,7 @@ export class QueueFill {
       );
     }
     sends?.end(entry.storeTimestampMs);
-    goOnBehindGone(tables, queueIndex);
+    goOnBehindGone(tables, consumeQueues);
   }
 }
 
@@ -63,7 +63,7 @@ export class QueueFill {
 export function fillQueues(
   entry: Entry,
   tables: Tables,
-  queueIndex: QueueIndex,
+  consumeQueues: ConsumeQueueStore,
   only: ReadonlySet<string> | null = null,
 ): void {
   if (entry.type !== entryType.records) return;
@@ -83,7 +83,7 @@ export function fillQueues(
         const liteName = topic.config.type === 'LITE' ? message.liteTopic() : null;
         const hash = message.indexHash(liteName);
         const { queueId, queueOffset } = message;
-        queueIndex.append(name, queueId, queueOffset, entry.position + at, sizeBytes, hash);
+        consumeQueues.append(name, queueId, queueOffset, entry.position + at, sizeBytes, hash);
       }
     }
     at += sizeBytes;
@@ -91,12 +91,12 @@ export function fillQueues(
 }
 
 /** Queues whose messages are all gone from the log: the next one gets the offset that their rows say. */
-export function goOnBehindGone(tables: Tables, queueIndex: QueueIndex): void {
+export function goOnBehindGone(tables: Tables, consumeQueues: ConsumeQueueStore): void {
   for (const [name, topic] of tables.topics) {
     for (const queue of topic.queues) {
       if (queue === undefined || queue.endOffset === 0) continue;
-      if (queueIndex.maxOffset(name, queue.queueId) === 0)
-        queueIndex.goOnAt(name, queue.queueId, queue.endOffset);
+      if (consumeQueues.maxOffset(name, queue.queueId) === 0)
+        consumeQueues.goOnAt(name, queue.queueId, queue.endOffset);
     }
   }
 }

@@ -1,5 +1,5 @@
 import { MqError, type Logger } from '@raftmq/base';
-import { type CommitLogReader, type QueueIndex, type StateStore } from '@raftmq/broker-store';
+import { type CommitLogReader, type ConsumeQueueStore, type StateStore } from '@raftmq/broker-store';
 import { type LogStorage } from '@raftmq/raft';
 import { fillQueues, goOnBehindGone, QueueFill, type QueueFillOptions } from './queue-fill.js';
 import { type RecentSends } from './recent-sends.js';
@@ -9,7 +9,7 @@ import { Tables } from './tables/tables.js';
 
 export interface RecoveryOptions {
   readonly stateStore: StateStore;
-  readonly queueIndex: QueueIndex;
+  readonly consumeQueues: ConsumeQueueStore;
   readonly log: Pick<CommitLogReader, keyof LogStorage | 'firstPosition'>;
   readonly logger: Logger;
   /** Empty; filled from the end of the log. Null, or left out = nothing is remembered. */
@@ -35,7 +35,7 @@ const REPAIR_READ_BYTES = 4 * 1024 * 1024;
  * @throws MqError LOG_CORRUPTED when the state is missing, and there is nobody to ask
  */
 export async function openBrokerState(options: RecoveryOptions): Promise<BrokerStateMachine> {
-  const { stateStore, queueIndex, log, logger, onFatal } = options;
+  const { stateStore, consumeQueues, log, logger, onFatal } = options;
   const saved = await stateStore.load();
   const { appliedIndex, installed } = saved;
   const recentSends = options.recentSends ?? null;
@@ -46,16 +46,16 @@ export async function openBrokerState(options: RecoveryOptions): Promise<BrokerS
       { appliedIndex, firstIndex: log.firstIndex },
       'the state is missing, and the log no longer has its beginning: this replica waits for the state of its leader',
     );
-    await cutQueues(tables, queueIndex);
-    return new BrokerStateMachine(tables, queueIndex, 0, onFatal, recentSends);
+    await cutQueues(tables, consumeQueues);
+    return new BrokerStateMachine(tables, consumeQueues, 0, onFatal, recentSends);
   }
   tables.load(saved.rows);
   if (installed !== undefined) {
     const fill = await beginFill(tables, options, { throughIndex: appliedIndex, at: installed });
     const fromIndex = log.firstIndex;
-    return new BrokerStateMachine(tables, queueIndex, fromIndex - 1, onFatal, recentSends, fill);
+    return new BrokerStateMachine(tables, consumeQueues, fromIndex - 1, onFatal, recentSends, fill);
   }
-  await cutQueues(tables, queueIndex);
+  await cutQueues(tables, consumeQueues);
   await fillShortQueues(tables, options, appliedIndex);
   if (recentSends !== null) {
     const bytesMax = options.sendDedupRebuildBytes ?? 0;
@@ -65,7 +65,7 @@ export async function openBrokerState(options: RecoveryOptions): Promise<BrokerS
     { appliedIndex, topics: tables.topics.size, groups: tables.groups.size },
     'state loaded',
   );
-  return new BrokerStateMachine(tables, queueIndex, appliedIndex, onFatal, recentSends);
+  return new BrokerStateMachine(tables, consumeQueues, appliedIndex, onFatal, recentSends);
 }
 
 function stateMissing(appliedIndex: number, firstIndex: number): MqError {
@@ -81,37 +81,37 @@ function stateMissing(appliedIndex: number, firstIndex: number): MqError {
 /** Empties the queues. @returns what fills them from the log; null when the log begins behind all that is in the rows */
 async function beginFill(
   tables: Tables,
-  { queueIndex, log, logger, recentSends = null }: RecoveryOptions,
+  { consumeQueues, log, logger, recentSends = null }: RecoveryOptions,
   rows: Pick<QueueFillOptions, 'throughIndex' | 'at'>,
 ): Promise<QueueFill | null> {
-  for (const [topic] of [...queueIndex.queues()]) await queueIndex.deleteTopic(topic);
+  for (const [topic] of [...consumeQueues.queues()]) await consumeQueues.deleteTopic(topic);
   const { throughIndex } = rows;
   if (throughIndex < log.firstIndex) {
-    goOnBehindGone(tables, queueIndex);
+    goOnBehindGone(tables, consumeQueues);
     return null;
   }
   const fromIndex = log.firstIndex;
   logger.info({ fromIndex, throughIndex }, 'queues are filled from the log as it is committed');
-  return new QueueFill({ tables, queueIndex, recentSends, ...rows });
+  return new QueueFill({ tables, consumeQueues, recentSends, ...rows });
 }
 
 async function fillShortQueues(
   tables: Tables,
-  { log, logger, queueIndex }: RecoveryOptions,
+  { log, logger, consumeQueues }: RecoveryOptions,
   appliedIndex: number,
 ): Promise<void> {
   const short = new Set([
-    ...shortQueues(tables, queueIndex),
-    ...headlessQueues(tables, queueIndex, log),
+    ...shortQueues(tables, consumeQueues),
+    ...headlessQueues(tables, consumeQueues, log),
   ]);
   if (short.size === 0) return;
   logger.warn(
     { queues: [...short] },
     'queue files are shorter than the state says; filling them from the log',
   );
-  await refillQueues(short, tables, log, queueIndex, appliedIndex);
-  if (log.firstIndex > 1 && log.lastIndex >= appliedIndex) goOnBehindGone(tables, queueIndex);
-  const left = shortQueues(tables, queueIndex);
+  await refillQueues(short, tables, log, consumeQueues, appliedIndex);
+  if (log.firstIndex > 1 && log.lastIndex >= appliedIndex) goOnBehindGone(tables, consumeQueues);
+  const left = shortQueues(tables, consumeQueues);
   if (left.size > 0)
     logger.error(
       { queues: [...left] },
@@ -120,20 +120,20 @@ async function fillShortQueues(
 }
 
 /** Cuts every queue back to its row; queues of unknown topics go away. */
-async function cutQueues(tables: Tables, queueIndex: QueueIndex): Promise<void> {
-  for (const [name, queueId] of [...queueIndex.queues()]) {
+async function cutQueues(tables: Tables, consumeQueues: ConsumeQueueStore): Promise<void> {
+  for (const [name, queueId] of [...consumeQueues.queues()]) {
     const topic = tables.topics.get(name);
-    if (topic === undefined) await queueIndex.deleteTopic(name);
-    else await queueIndex.truncate(name, queueId, topic.queues[queueId]?.endOffset ?? 0);
+    if (topic === undefined) await consumeQueues.deleteTopic(name);
+    else await consumeQueues.truncate(name, queueId, topic.queues[queueId]?.endOffset ?? 0);
   }
 }
 
-function shortQueues(tables: Tables, queueIndex: QueueIndex): Set<string> {
+function shortQueues(tables: Tables, consumeQueues: ConsumeQueueStore): Set<string> {
   const short = new Set<string>();
   for (const [name, topic] of tables.topics) {
     for (const queue of topic.queues) {
       if (queue === undefined) continue;
-      if (queueIndex.maxOffset(name, queue.queueId) < queue.endOffset) short.add(queue.key);
+      if (consumeQueues.maxOffset(name, queue.queueId) < queue.endOffset) short.add(queue.key);
     }
   }
   return short;
@@ -142,12 +142,12 @@ function shortQueues(tables: Tables, queueIndex: QueueIndex): Set<string> {
 /** Those whose first file may be missing: nothing shows that the messages before their beginning are gone from the log. */
 function* headlessQueues(
   tables: Tables,
-  queueIndex: QueueIndex,
+  consumeQueues: ConsumeQueueStore,
   log: RecoveryOptions['log'],
 ): Iterable<string> {
-  for (const [name, queueId] of queueIndex.queues()) {
-    if (queueIndex.minOffset(name, queueId) === 0) continue;
-    const [position = -1] = queueIndex.read(name, queueId, 0, 1).positions;
+  for (const [name, queueId] of consumeQueues.queues()) {
+    if (consumeQueues.minOffset(name, queueId) === 0) continue;
+    const [position = -1] = consumeQueues.read(name, queueId, 0, 1).positions;
     if (position >= log.firstPosition) yield tables.topics.get(name)!.queues[queueId]!.key;
   }
 }
@@ -157,15 +157,15 @@ async function refillQueues(
   short: ReadonlySet<string>,
   tables: Tables,
   log: Pick<CommitLogReader, keyof LogStorage>,
-  queueIndex: QueueIndex,
+  consumeQueues: ConsumeQueueStore,
   throughIndex: number,
 ): Promise<void> {
   const topics = new Set([...short].map((key) => key.split('/')[1]!));
-  for (const topic of topics) await queueIndex.deleteTopic(topic);
+  for (const topic of topics) await consumeQueues.deleteTopic(topic);
   let index = log.firstIndex;
   while (index <= Math.min(throughIndex, log.lastIndex)) {
     const entries = log.read(index, Math.min(throughIndex, log.lastIndex), REPAIR_READ_BYTES);
-    for (const entry of entries) fillQueues(entry, tables, queueIndex, topics);
+    for (const entry of entries) fillQueues(entry, tables, consumeQueues, topics);
     index += entries.length;
   }
 }

@@ -9,7 +9,7 @@ import { openBrokerState } from './recovery.js';
 import {
   ManualClock,
   MemoryLog,
-  MemoryQueueIndex,
+  MemoryConsumeQueueStore,
   MemoryStateStore,
   settle,
   SingleNode,
@@ -21,7 +21,7 @@ import { type BrokerStateMachine } from './state-machine.js';
 const settings = defaultsOf(stateSettings);
 
 interface Replica {
-  readonly queueIndex: MemoryQueueIndex;
+  readonly consumeQueues: MemoryConsumeQueueStore;
   readonly stateStore: MemoryStateStore;
   readonly state: BrokerStateMachine;
   readonly checkpoints: Checkpoints;
@@ -30,20 +30,20 @@ interface Replica {
 async function open(
   log: MemoryLog,
   clock: ManualClock,
-  queueIndex = new MemoryQueueIndex(),
+  consumeQueues = new MemoryConsumeQueueStore(),
   stateStore = new MemoryStateStore(),
 ): Promise<Replica> {
   const logger = silentLogger;
   const state = await openBrokerState({
     stateStore,
-    queueIndex,
+    consumeQueues,
     log,
     logger,
     onFatal: unexpectedFatal,
   });
   const checkpoints = new Checkpoints({
     state,
-    queueIndex,
+    consumeQueues,
     stateStore,
     log,
     clock,
@@ -51,7 +51,7 @@ async function open(
     settings,
     onFatal: unexpectedFatal,
   });
-  return { queueIndex, stateStore, state, checkpoints };
+  return { consumeQueues, stateStore, state, checkpoints };
 }
 
 /** Applies what the log has behind the state. */
@@ -59,7 +59,7 @@ function catchUp(state: BrokerStateMachine, log: MemoryLog, throughIndex = log.l
   for (const entry of log.read(state.appliedIndex + 1, throughIndex)) state.apply(entry, null);
 }
 
-function contents(index: MemoryQueueIndex): string {
+function contents(index: MemoryConsumeQueueStore): string {
   const queues = [...index.entries].filter(([, entries]) => entries.length > 0);
   return JSON.stringify(queues.sort(([a], [b]) => (a < b ? -1 : 1)));
 }
@@ -232,7 +232,7 @@ describe('the state machine', () => {
         if (load.prng.chance(0.1)) {
           // Killed somewhere behind its checkpoint.
           catchUp(restarted.state, log);
-          restarted = await open(log, load.clock, restarted.queueIndex, restarted.stateStore);
+          restarted = await open(log, load.clock, restarted.consumeQueues, restarted.stateStore);
           expect(restarted.state.appliedIndex).toBe(restarted.stateStore.appliedIndex);
           catchUp(restarted.state, log);
           expect(restarted.state.digest()).toBe(load.leader.state.digest());
@@ -241,12 +241,12 @@ describe('the state machine', () => {
       const rebuilt = await open(log, load.clock);
       catchUp(rebuilt.state, log);
       expect(rebuilt.state.digest()).toBe(load.leader.state.digest());
-      expect(contents(rebuilt.queueIndex)).toBe(contents(load.leader.queueIndex));
+      expect(contents(rebuilt.consumeQueues)).toBe(contents(load.leader.consumeQueues));
       catchUp(restarted.state, log);
       // Files of deleted topics go with the next checkpoint.
       await restarted.checkpoints.stop();
       await rebuilt.checkpoints.stop();
-      expect(contents(restarted.queueIndex)).toBe(contents(rebuilt.queueIndex));
+      expect(contents(restarted.consumeQueues)).toBe(contents(rebuilt.consumeQueues));
       // Every kind of change shows in the digest.
       expect(digests.size).toBeGreaterThan(200);
     },
@@ -295,7 +295,7 @@ describe('the state machine', () => {
     const message = prepareStoredMessage({ ...baseMessage, tag: 'TagA' }, 'T');
     expect(load.propose({ message, queueId: 0 }, { message, queueId: 0 })).toEqual([0, 1]);
     const { log } = load.node;
-    const slice = load.leader.queueIndex.read('T', 0, 0, 10);
+    const slice = load.leader.consumeQueues.read('T', 0, 0, 10);
     expect([...slice.sizesBytes]).toEqual([message.sizeBytes, message.sizeBytes]);
     expect(slice.tagHashes[0]).toBe(javaStringHashCode('TagA'));
     const record = log.cachedRecord(slice.positions[1]!, message.sizeBytes)!;
@@ -309,9 +309,9 @@ describe('the state machine', () => {
     const replica = await open(log, load.clock);
     catchUp(replica.state, log);
     await replica.checkpoints.stop();
-    const again = await open(log, load.clock, new MemoryQueueIndex(), replica.stateStore);
-    expect(contents(again.queueIndex)).toBe(contents(replica.queueIndex));
-    expect(contents(again.queueIndex)).not.toBe('[]');
+    const again = await open(log, load.clock, new MemoryConsumeQueueStore(), replica.stateStore);
+    expect(contents(again.consumeQueues)).toBe(contents(replica.consumeQueues));
+    expect(contents(again.consumeQueues)).not.toBe('[]');
   });
 
   test('a queue that has lost its first file is filled again from the log', async () => {
@@ -320,11 +320,11 @@ describe('the state machine', () => {
     load.command({ kind: 'put-topic', topic, ifMissing: false });
     load.propose(...load.messages('T', 0, 3));
     await load.leader.checkpoints.save();
-    const { queueIndex, stateStore } = load.leader;
-    queueIndex.entries.get('T/0')!.shift();
-    queueIndex.starts.set('T/0', 1);
-    await open(load.node.log, load.clock, queueIndex, stateStore);
-    expect(queueIndex.read('T', 0, 0, 9)).toMatchObject({ fromOffset: 0, count: 3 });
+    const { consumeQueues, stateStore } = load.leader;
+    consumeQueues.entries.get('T/0')!.shift();
+    consumeQueues.starts.set('T/0', 1);
+    await open(load.node.log, load.clock, consumeQueues, stateStore);
+    expect(consumeQueues.read('T', 0, 0, 9)).toMatchObject({ fromOffset: 0, count: 3 });
   });
 
   test('queue files that reach beyond the rows are cut back, those of unknown topics removed', async () => {
@@ -333,12 +333,12 @@ describe('the state machine', () => {
     load.command({ kind: 'put-topic', topic: config, ifMissing: false });
     load.propose(...load.messages('T', 0, 2));
     await load.leader.checkpoints.save();
-    const { queueIndex, stateStore } = load.leader;
-    queueIndex.append('T', 0, 2, 12_345, 1, 0);
-    queueIndex.append('T', 1, 0, 12_345, 1, 0);
-    queueIndex.append('ghost', 0, 0, 12_345, 1, 0);
-    await open(load.node.log, load.clock, queueIndex, stateStore);
-    expect([...queueIndex.entries].map(([key, entries]) => [key, entries.length])).toEqual([
+    const { consumeQueues, stateStore } = load.leader;
+    consumeQueues.append('T', 0, 2, 12_345, 1, 0);
+    consumeQueues.append('T', 1, 0, 12_345, 1, 0);
+    consumeQueues.append('ghost', 0, 0, 12_345, 1, 0);
+    await open(load.node.log, load.clock, consumeQueues, stateStore);
+    expect([...consumeQueues.entries].map(([key, entries]) => [key, entries.length])).toEqual([
       ['T/0', 2],
       ['T/1', 0],
     ]);
@@ -390,9 +390,9 @@ describe('the state machine', () => {
     load.command({ kind: 'delete-topic', name: 'T' });
     const { leaseId } = deliver();
     load.command({ kind: 'ack', ...name, targets: [{ offset: 0, leaseId }] });
-    const { state, checkpoints, queueIndex, stateStore } = load.leader;
+    const { state, checkpoints, consumeQueues, stateStore } = load.leader;
     await checkpoints.save();
-    const restarted = await open(load.node.log, load.clock, queueIndex, stateStore);
+    const restarted = await open(load.node.log, load.clock, consumeQueues, stateStore);
     expect(restarted.state.digest()).toBe(state.digest());
   });
 
@@ -403,9 +403,9 @@ describe('the state machine', () => {
     load.propose(...load.messages('T', 0, 3));
     await load.leader.checkpoints.save();
     load.command({ kind: 'delete-topic', name: 'T' });
-    expect(load.leader.queueIndex.maxOffset('T', 0)).toBe(3);
+    expect(load.leader.consumeQueues.maxOffset('T', 0)).toBe(3);
     await load.leader.checkpoints.save();
-    expect(load.leader.queueIndex.maxOffset('T', 0)).toBe(0);
+    expect(load.leader.consumeQueues.maxOffset('T', 0)).toBe(0);
     expect([...load.leader.stateStore.rows.keys()].filter((key) => key.includes('/T'))).toEqual([]);
   });
 
@@ -417,7 +417,7 @@ describe('the state machine', () => {
     // Unless there are others who can give theirs.
     const state = await openBrokerState({
       stateStore: new MemoryStateStore(),
-      queueIndex: new MemoryQueueIndex(),
+      consumeQueues: new MemoryConsumeQueueStore(),
       log: load.node.log,
       logger: silentLogger,
       mayBeMissing: true,
@@ -437,8 +437,8 @@ describe('the state machine', () => {
       const stateStore = given(leader.stateStore, node.log);
       for (let i = 0; i < 50; i++) load.step();
       node.log.firstIndex = prng.integer(2, throughIndex - 1);
-      const replica = await open(node.log, clock, new MemoryQueueIndex(), stateStore);
-      const { state, queueIndex, checkpoints } = replica;
+      const replica = await open(node.log, clock, new MemoryConsumeQueueStore(), stateStore);
+      const { state, consumeQueues, checkpoints } = replica;
       expect([state.tablesIndex, state.digest()]).toEqual([throughIndex, digest]);
       catchUp(state, node.log, prng.integer(node.log.firstIndex, throughIndex - 1));
       await checkpoints.save();
@@ -447,17 +447,17 @@ describe('the state machine', () => {
       await checkpoints.save();
       expect((await stateStore.load()).installed).toBeUndefined();
       expect(state.digest()).toBe(leader.state.digest());
-      for (const [topic, queueId] of leader.queueIndex.queues()) {
+      for (const [topic, queueId] of leader.consumeQueues.queues()) {
         const [from, end] = [
-          queueIndex.minOffset(topic, queueId),
-          queueIndex.maxOffset(topic, queueId),
+          consumeQueues.minOffset(topic, queueId),
+          consumeQueues.maxOffset(topic, queueId),
         ];
-        expect(end).toBe(leader.queueIndex.maxOffset(topic, queueId));
-        const own = queueIndex.read(topic, queueId, from, end);
-        expect(own).toEqual(leader.queueIndex.read(topic, queueId, from, end));
+        expect(end).toBe(leader.consumeQueues.maxOffset(topic, queueId));
+        const own = consumeQueues.read(topic, queueId, from, end);
+        expect(own).toEqual(leader.consumeQueues.read(topic, queueId, from, end));
         skipped += from;
         // What it lacks lies before its log.
-        const gone = leader.queueIndex.read(topic, queueId, 0, from).positions;
+        const gone = leader.consumeQueues.read(topic, queueId, 0, from).positions;
         const firstPosition = node.log.read(node.log.firstIndex, node.log.firstIndex)[0]!.position;
         expect(Math.max(-1, ...gone)).toBeLessThan(firstPosition);
       }
@@ -473,13 +473,13 @@ describe('the state machine', () => {
     const stateStore = given(leader.stateStore, node.log);
     node.log.firstIndex = node.log.lastIndex + 1;
     for (let i = 0; i < 50; i++) load.step();
-    const { state, queueIndex } = await open(node.log, clock, new MemoryQueueIndex(), stateStore);
+    const { state, consumeQueues } = await open(node.log, clock, new MemoryConsumeQueueStore(), stateStore);
     expect([state.appliedIndex, state.filling]).toEqual([node.log.firstIndex - 1, false]);
     catchUp(state, node.log);
     expect(state.digest()).toBe(leader.state.digest());
-    for (const [topic, queueId] of leader.queueIndex.queues())
-      expect(queueIndex.maxOffset(topic, queueId)).toBe(
-        leader.queueIndex.maxOffset(topic, queueId),
+    for (const [topic, queueId] of leader.consumeQueues.queues())
+      expect(consumeQueues.maxOffset(topic, queueId)).toBe(
+        leader.consumeQueues.maxOffset(topic, queueId),
       );
   });
 
@@ -490,17 +490,17 @@ describe('the state machine', () => {
     const { log } = load.node;
     const stateStore = given(load.leader.stateStore, log);
     stateStore.installed = { term: 77, storeTimestampMs: 0 };
-    const { state } = await open(log, load.clock, new MemoryQueueIndex(), stateStore);
+    const { state } = await open(log, load.clock, new MemoryConsumeQueueStore(), stateStore);
     expect(() => catchUp(state, log)).toThrow('of term 77');
   });
 
   test('checkpoints come by time, only when something changed, and one at the end', async () => {
     const load = await Load.start(5);
-    const { stateStore, checkpoints, queueIndex } = load.leader;
+    const { stateStore, checkpoints, consumeQueues } = load.leader;
     const clock = new ManualClock();
     const timed = new Checkpoints({
       state: load.leader.state,
-      queueIndex,
+      consumeQueues,
       stateStore,
       log: load.node.log,
       clock,
@@ -514,9 +514,9 @@ describe('the state machine', () => {
     expect(stateStore.appliedIndex).toBe(0);
     await clock.advance(200);
     expect(stateStore.appliedIndex).toBe(1);
-    const flushes = queueIndex.flushes;
+    const flushes = consumeQueues.flushes;
     await clock.advance(20_000);
-    expect(queueIndex.flushes).toBe(flushes);
+    expect(consumeQueues.flushes).toBe(flushes);
     expect(timed.savedIndex).toBe(1);
     load.step();
     await clock.advance(5_000);
@@ -547,11 +547,11 @@ describe('the state machine', () => {
 
   test('a checkpoint comes early when many rows have changed', async () => {
     const log = new MemoryLog();
-    const { state, queueIndex, stateStore } = await open(log, new ManualClock());
-    const load = new Load(7, { state, queueIndex, stateStore, checkpoints: null! }, log);
+    const { state, consumeQueues, stateStore } = await open(log, new ManualClock());
+    const load = new Load(7, { state, consumeQueues, stateStore, checkpoints: null! }, log);
     new Checkpoints({
       state,
-      queueIndex,
+      consumeQueues,
       stateStore,
       log,
       clock: load.clock,

@@ -1,5 +1,5 @@
 import { assert, atOnce, MqError, readUInt32, type Steps } from '@raftmq/base';
-import { type QueueIndex } from '@raftmq/broker-store';
+import { type ConsumeQueueStore } from '@raftmq/broker-store';
 import { isStoredMessage, StoredView } from '@raftmq/protocol';
 import {
   ENTRY_HEADER_SIZE_BYTES,
@@ -45,7 +45,7 @@ export class BrokerStateMachine implements StateMachine {
   readonly probe: StateProbe = createStateProbe();
   /** Follows the log like the tables, but is no part of the state: it is neither saved nor compared. Null = off. */
   readonly recentSends: RecentSends | null;
-  readonly #queueIndex: QueueIndex;
+  readonly #consumeQueues: ConsumeQueueStore;
   readonly #onFatal: (error: unknown) => void;
   readonly #context: { -readonly [K in keyof ApplyContext]: ApplyContext[K] };
   readonly #view = new StoredView();
@@ -74,7 +74,7 @@ export class BrokerStateMachine implements StateMachine {
    */
   constructor(
     tables: Tables,
-    queueIndex: QueueIndex,
+    consumeQueues: ConsumeQueueStore,
     appliedIndex: number,
     onFatal: (error: unknown) => void,
     recentSends: RecentSends | null = null,
@@ -82,7 +82,7 @@ export class BrokerStateMachine implements StateMachine {
   ) {
     this.tables = tables;
     this.recentSends = recentSends;
-    this.#queueIndex = queueIndex;
+    this.#consumeQueues = consumeQueues;
     this.#appliedIndex = appliedIndex;
     this.topicChanges = new TopicChanges(appliedIndex);
     this.#toldVersion = appliedIndex;
@@ -265,7 +265,7 @@ export class BrokerStateMachine implements StateMachine {
     assert(queueOffset === queue.endOffset, 'queue offsets are dense');
     const liteName = type === 'LITE' ? message.liteTopic() : null;
     const tagHash = message.indexHash(liteName);
-    this.#queueIndex.append(name, queueId, queueOffset, position, sizeBytes, tagHash);
+    this.#consumeQueues.append(name, queueId, queueOffset, position, sizeBytes, tagHash);
     queue.append(position, sizeBytes, tagHash);
     this.tables.changed(queue);
     this.tables.arrived(topic);
@@ -331,6 +331,6 @@ export class BrokerStateMachine implements StateMachine {
 
   #dropQueueFiles(topic: string): void {
     this.#doomed.delete(topic);
-    this.#queueIndex.deleteTopic(topic).catch(this.#onFatal);
+    this.#consumeQueues.deleteTopic(topic).catch(this.#onFatal);
   }
 }

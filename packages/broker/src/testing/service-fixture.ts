@@ -4,7 +4,7 @@ import { type PublishMessage, type ReceiveRequest } from '../messaging.js';
 import { openBrokerState } from '../state/recovery.js';
 import {
   ManualClock,
-  MemoryQueueIndex,
+  MemoryConsumeQueueStore,
   MemoryStateStore,
   settle,
   SingleNode,
@@ -39,7 +39,7 @@ export interface SeenMessage {
 export class ServiceFixture {
   readonly clock: ManualClock;
   readonly node: SingleNode;
-  readonly queueIndex: MemoryQueueIndex;
+  readonly consumeQueues: MemoryConsumeQueueStore;
   readonly state: BrokerStateMachine;
   readonly service: MessagingService;
   /** What a majority says when it is asked whether this replica still leads. */
@@ -48,18 +48,18 @@ export class ServiceFixture {
   private constructor(
     clock: ManualClock,
     node: SingleNode,
-    queueIndex: MemoryQueueIndex,
+    consumeQueues: MemoryConsumeQueueStore,
     state: BrokerStateMachine,
     overrides: Partial<MessagingServiceSettings>,
   ) {
     this.clock = clock;
     this.node = node;
-    this.queueIndex = queueIndex;
+    this.consumeQueues = consumeQueues;
     this.state = state;
     this.service = new MessagingService({
       state,
       proposer: node,
-      queueIndex,
+      consumeQueues,
       log: node.log,
       clock,
       logger: silentLogger,
@@ -74,16 +74,16 @@ export class ServiceFixture {
   static async start(overrides: Partial<MessagingServiceSettings> = {}): Promise<ServiceFixture> {
     const clock = new ManualClock();
     const node = new SingleNode(clock);
-    const queueIndex = new MemoryQueueIndex();
+    const consumeQueues = new MemoryConsumeQueueStore();
     const state = await openBrokerState({
       stateStore: new MemoryStateStore(),
-      queueIndex,
+      consumeQueues,
       log: node.log,
       logger: silentLogger,
       onFatal: unexpectedFatal,
     });
     node.machines.push(state);
-    const fixture = new ServiceFixture(clock, node, queueIndex, state, overrides);
+    const fixture = new ServiceFixture(clock, node, consumeQueues, state, overrides);
     state.roleChanged({ role: 'leader', term: 1, leaderId: 0, writable: true });
     await settle();
     return fixture;

@@ -3,7 +3,7 @@ import {
   type Checkpoint,
   type ColdRow,
   type InstalledAt,
-  type QueueIndex,
+  type ConsumeQueueStore,
   type QueueSlice,
   type RowChanges,
   type StateStore,
@@ -72,8 +72,8 @@ interface IndexEntry {
   readonly tagHash: number;
 }
 
-/** {@link QueueIndex} in memory. `flushed` is what would survive a power cut. */
-export class MemoryQueueIndex implements QueueIndex {
+/** {@link ConsumeQueueStore} in memory. `flushed` is what would survive a power cut. */
+export class MemoryConsumeQueueStore implements ConsumeQueueStore {
   readonly entries = new Map<string, IndexEntry[]>();
   readonly starts = new Map<string, number>();
   flushes = 0;

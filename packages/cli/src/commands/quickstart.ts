@@ -15,7 +15,7 @@ const CONSUMER_OPTIONS: OptionTable = {
   timeout: { value: 'TIME', doc: 'give up after so long', default: '60s' },
 };
 
-const SENDS_UNDER_WAY = 64;
+const SENDS_IN_FLIGHT = 64;
 const INVISIBLE_MS = 30_000;
 const AWAIT_MS = 1_000;
 const PROGRESS_EVERY_MS = 5_000;
@@ -81,7 +81,7 @@ const elapsed = (since: number): string => `${((performance.now() - since) / 100
 async function produce({ options, output, signal }: CommandContext): Promise<number> {
   const topic = options.text('topic');
   const count = options.integer('count', 1, 1e9);
-  const producer = await startPatiently(
+  const producer = await startWithRetries(
     () =>
       new Producer({ endpoints: options.text('endpoints'), tls: tlsOf(options), topics: [topic] }),
     (client) => client.start(),
@@ -106,7 +106,7 @@ async function produce({ options, output, signal }: CommandContext): Promise<num
       }
     }
   };
-  await Promise.all(Array.from({ length: Math.min(count, SENDS_UNDER_WAY) }, work));
+  await Promise.all(Array.from({ length: Math.min(count, SENDS_IN_FLIGHT) }, work));
   await producer.close();
   return sent;
 }
@@ -115,7 +115,7 @@ async function consume({ options, output, signal }: CommandContext): Promise<num
   const topic = options.text('topic');
   const count = options.integer('count', 1, 1e9);
   const endsAt = performance.now() + options.durationMs('timeout', 1_000, 86_400_000);
-  const consumer = await startPatiently(
+  const consumer = await startWithRetries(
     () =>
       new SimpleConsumer({
         endpoints: options.text('endpoints'),
@@ -159,7 +159,7 @@ async function consume({ options, output, signal }: CommandContext): Promise<num
 }
 
 /** Starts a client; one that does not find its topic yet is made anew for a while. */
-async function startPatiently<T>(make: () => T, start: (client: T) => Promise<void>): Promise<T> {
+async function startWithRetries<T>(make: () => T, start: (client: T) => Promise<void>): Promise<T> {
   for (let attempt = 1; ; attempt++) {
     const client = make();
     try {

@@ -4,7 +4,7 @@ import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
 import { type Output } from '../output.js';
 
 const NOTE_INTERVAL_MS = 2_000;
-const PATIENCE_MS_MAX = 3_600_000;
+const TIMEOUT_MS_MAX = 3_600_000;
 const DONE = { add: 'added', remove: 'removed', replace: 'replaced' } as const;
 const FORM = 'REPLICA reads as a line of peers: id@raftHost:raftPort@grpcHost:grpcPort.';
 
@@ -49,7 +49,7 @@ function changeCommand(
     name: `raft ${kind}`,
     notes: ['When it is interrupted, run it again: it goes on.', ...help.notes],
     options: {
-      patience: {
+      timeout: {
         value: 'TIME',
         default: '30s',
         doc: 'how long it may stand still; copying takes as long as it takes',
@@ -58,10 +58,10 @@ function changeCommand(
       ...JSON_OPTION,
     },
     run: async ({ positionals: [group = '', ...replicas], options, output }) => {
-      const patienceMs = options.durationMs('patience', 100, PATIENCE_MS_MAX);
+      const timeoutMs = options.durationMs('patience', 100, TIMEOUT_MS_MAX);
       const onProgress = progressNotes(output);
       const voters = await withAdmin(options, (admin) =>
-        admin.changeReplicas({ brokerGroup: group, kind, replicas, patienceMs, onProgress }),
+        admin.changeReplicas({ brokerGroup: group, kind, replicas, timeoutMs, onProgress }),
       );
       const ids = replicas.map(idOf).join(' and ');
       tellChange(

@@ -4,7 +4,7 @@ import { text } from 'node:stream/consumers';
 import { type ClusterPlan, type NodePlan } from './plan.js';
 
 /** What a NameServer knows of one broker group. */
-interface GroupSight {
+interface GroupView {
   readonly group: string;
   /** -1 while no leader is known. */
   readonly leaderId: number;
@@ -19,8 +19,8 @@ const RESPONSE_BYTES_MAX = 1024 * 1024;
  * calls itself ready. Any failure to ask is "not yet".
  */
 export async function clusterServes(plan: ClusterPlan): Promise<boolean> {
-  const sights = await askNameServer(plan.namesrv.grpc);
-  if (sights === null || !plan.brokers.every((broker) => isRegistered(broker, sights)))
+  const views = await askNameServer(plan.namesrv.grpc);
+  if (views === null || !plan.brokers.every((broker) => isRegistered(broker, views)))
     return false;
   const ready = await Promise.all(plan.brokers.map((broker) => whyUnready(broker)));
   return ready.every((reasons) => reasons === null);
@@ -35,9 +35,9 @@ export async function entriesToApply(plan: ClusterPlan): Promise<number> {
   );
 }
 
-function isRegistered(broker: NodePlan, sights: readonly GroupSight[]): boolean {
-  const sight = sights.find((candidate) => candidate.group === broker.group);
-  return sight !== undefined && sight.leaderId >= 0 && sight.nodeIds.includes(broker.id);
+function isRegistered(broker: NodePlan, views: readonly GroupView[]): boolean {
+  const view = views.find((candidate) => candidate.group === broker.group);
+  return view !== undefined && view.leaderId >= 0 && view.nodeIds.includes(broker.id);
 }
 
 /** @returns null when it is ready; '' when it does not answer */
@@ -62,10 +62,10 @@ function whyUnready(broker: NodePlan): Promise<string | null> {
  * Asks GetCluster with Node's own HTTP/2 client: the supervisor runs as long as the cluster, and must not hold a
  * gRPC library in memory for a handful of calls.
  */
-function askNameServer(address: string): Promise<readonly GroupSight[] | null> {
+function askNameServer(address: string): Promise<readonly GroupView[] | null> {
   return new Promise((resolve) => {
     const session = connect(`http://${address}`);
-    const finish = (response: readonly GroupSight[] | null): void => {
+    const finish = (response: readonly GroupView[] | null): void => {
       clearTimeout(timer);
       session.destroy();
       resolve(response);
@@ -96,9 +96,9 @@ function askNameServer(address: string): Promise<readonly GroupSight[] | null> {
  * Reads the groups out of a gRPC frame that holds a `raftmq.namesrv.v1.ClusterResponse`.
  * @returns null when it is not one
  */
-export function decodeClusterFrame(frame: Buffer): readonly GroupSight[] | null {
+export function decodeClusterFrame(frame: Buffer): readonly GroupView[] | null {
   if (frame.length < 5 || frame.length < 5 + frame.readUInt32BE(1)) return null;
-  const groups: GroupSight[] = [];
+  const groups: GroupView[] = [];
   try {
     for (const field of protoFields(frame.subarray(5, 5 + frame.readUInt32BE(1)))) {
       if (field.number === 1 && field.bytes !== null) groups.push(decodeGroup(field.bytes));
@@ -110,7 +110,7 @@ export function decodeClusterFrame(frame: Buffer): readonly GroupSight[] | null 
   return groups;
 }
 
-function decodeGroup(bytes: Buffer): GroupSight {
+function decodeGroup(bytes: Buffer): GroupView {
   let group = '';
   let leaderId = 0;
   const nodeIds: number[] = [];

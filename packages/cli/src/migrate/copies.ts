@@ -48,7 +48,7 @@ export async function sendCopies(
       producerGroup: 'raftmq-migrate',
       topic: first.topic,
       queueId: first.queueId,
-      sysFlag: packingOf(first),
+      sysFlag: compressionOf(first),
       bornTimestamp: first.bornTimestampMs,
       flag: parts[0]!.flag,
       properties: isBatch ? '' : formatProperties(parts[0]!.properties),
@@ -70,7 +70,7 @@ function batchesOf(messages: readonly StoredMessage[]): StoredMessage[][] {
     const before = messages[i - 1] ?? message;
     const ownBytes = message.body.length + Buffer.byteLength(formatProperties(message.properties));
     const isAlike =
-      packingOf(before) === packingOf(message) && before.reconsumeTimes === message.reconsumeTimes;
+      compressionOf(before) === compressionOf(message) && before.reconsumeTimes === message.reconsumeTimes;
     if (!isAlike || sizeBytes + ownBytes > BATCH_SIZE_BYTES_MAX) {
       batches.push([]);
       sizeBytes = 0;
@@ -81,8 +81,8 @@ function batchesOf(messages: readonly StoredMessage[]): StoredMessage[][] {
   return batches;
 }
 
-function packingOf(message: StoredMessage): number {
-  return message.sysFlag & (sysFlag.COMPRESSED | sysFlag.PACKING_MASK);
+function compressionOf(message: StoredMessage): number {
+  return message.sysFlag & (sysFlag.COMPRESSED | sysFlag.COMPRESSION_MASK);
 }
 
 function copyOf(message: StoredMessage): SendPart {

@@ -1,7 +1,7 @@
 import { errorText, isMqError, MqError } from '@raftmq/base';
 import { checkGroupName, checkTopicName, groupOfGroupTopic } from '@raftmq/protocol';
 import { RemotingClient } from '@raftmq/rpc';
-import { queuesOf, readCatalogue, typeOf, type Catalogue, type TopicEntry } from './catalogue.js';
+import { queuesOf, readCatalog, typeOf, type Catalog, type TopicEntry } from './catalog.js';
 import { RemotingBroker, type Queue } from './remoting-broker.js';
 import { QueueCopy, type Pair } from './queue-copy.js';
 import { hasMembers, unfinishedAt } from './unfinished.js';
@@ -46,10 +46,10 @@ export class Migration {
     const round: MigrationRound = { copied: 0, lag: 0, offsets: 0, obstacles: new Set() };
     await attempt(round, async () => {
       const pairs = await this.#pairs();
-      const catalogues = await Promise.all(pairs.map(({ from }) => readCatalogue(from)));
+      const catalogs = await Promise.all(pairs.map(({ from }) => readCatalog(from)));
       await Promise.all(
         pairs.map((pair, i) =>
-          attempt(round, () => this.#copy(round, pair, catalogues[i]!, catalogues)),
+          attempt(round, () => this.#copy(round, pair, catalogs[i]!, catalogs)),
         ),
       );
     });
@@ -88,15 +88,15 @@ export class Migration {
   async #copy(
     round: MigrationRound,
     pair: Pair,
-    old: Catalogue,
-    all: readonly Catalogue[],
+    old: Catalog,
+    all: readonly Catalog[],
   ): Promise<void> {
     const { from, to } = pair;
     const isWanted = (name: string): boolean =>
       !this.#options.except.some((left) => left === name || left === groupOfGroupTopic(name));
     // Before the queues: what has ceased to wait is in one of them.
     for (const sentence of await unfinishedAt(from, old, isWanted)) round.obstacles.add(sentence);
-    const made = await readCatalogue(to);
+    const made = await readCatalog(to);
     const groups = new Set<string>();
     for (const [name, group] of old.groups) {
       if (!isWanted(name)) continue;

@@ -1,5 +1,5 @@
 import { responseCode, retryTopic } from '@raftmq/protocol';
-import { queuesOf, type Catalogue } from './catalogue.js';
+import { queuesOf, type Catalog } from './catalog.js';
 import { type RemotingBroker, type Queue } from './remoting-broker.js';
 
 const LEVELS_TOPIC = 'SCHEDULE_TOPIC_XXXX';
@@ -12,13 +12,13 @@ const HALVES_GROUP = 'CID_RMQ_SYS_TRANS';
  */
 export async function unfinishedAt(
   broker: RemotingBroker,
-  catalogue: Catalogue,
+  catalog: Catalog,
   isWanted: (name: string) => boolean,
 ): Promise<string[]> {
   const { table } = await broker.json<{ table: Record<string, string> }>('GET_BROKER_RUNTIME_INFO');
   const figure = (name: string): number => Math.max(0, parseInt(table[name] ?? '0'));
   let delayed = figure('timerCongestNum') + figure('timerOffsetBehind');
-  for (let queueId = 0; queueId < queuesOf(catalogue.allTopics.get(LEVELS_TOPIC)); queueId++)
+  for (let queueId = 0; queueId < queuesOf(catalog.allTopics.get(LEVELS_TOPIC)); queueId++)
     delayed += await countFrom(
       broker,
       { topic: LEVELS_TOPIC, queueId },
@@ -27,12 +27,12 @@ export async function unfinishedAt(
   const counts = {
     'delayed messages, retries or leases that are not due yet': delayed,
     // Version 4 does not list the topic of the halves before its first check.
-    'transactions that it has not seen to their end': catalogue.allTopics.has(LEVELS_TOPIC)
+    'transactions that it has not seen to their end': catalog.allTopics.has(LEVELS_TOPIC)
       ? await backlogOf(broker, HALVES_GROUP, HALVES)
       : 0,
     'retries of POP or version 5 consumers, which have to be consumed there': await popRetries(
       broker,
-      catalogue,
+      catalog,
       isWanted,
     ),
     'bytes of messages that are in no queue yet': figure('dispatchBehindBytes'),
@@ -55,7 +55,7 @@ export async function hasMembers(broker: RemotingBroker, consumerGroup: string):
 /** They lie in `%RETRY%group_topic` or `%RETRY%group+topic`, for which RaftMQ has no use. */
 async function popRetries(
   broker: RemotingBroker,
-  { allTopics, topics, groups }: Catalogue,
+  { allTopics, topics, groups }: Catalog,
   isWanted: (name: string) => boolean,
 ): Promise<number> {
   let count = 0;

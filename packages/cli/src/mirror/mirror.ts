@@ -4,7 +4,7 @@ import { errorText, MqError } from '@raftmq/base';
 import { type ConsumerGroupInfo, type TopicInfo, PushConsumer, type ClientOptions } from '@raftmq/client';
 import { ClientCore, OffsetCalls, clientLimits, defaultProducerSettings } from '@raftmq/client/internal';
 import { clientType, deadLetterTopic, isGroupTopic, PARKED_TRANSACTIONS_TOPIC } from '@raftmq/protocol';
-import { type ClusterSight, MirrorSide, type SeenQueue } from './cluster-sight.js';
+import { type ClusterView, MirrorSide, type SeenQueue } from './cluster-view.js';
 import { Copier } from './copier.js';
 import { type Copy, translateOffsets } from './offsets.js';
 import { decodeOrigin, ORIGIN_PROPERTY } from './origin.js';
@@ -147,7 +147,7 @@ export class Mirror {
     return `${GROUP_PREFIX}${this.#options.name}${fifo ? '-ordered' : ''}`;
   }
 
-  #chosen({ topics }: ClusterSight): readonly TopicInfo[] {
+  #chosen({ topics }: ClusterView): readonly TopicInfo[] {
     const wanted = this.#options.topics;
     for (const name of wanted) {
       const type = topics.get(name)?.type;
@@ -166,7 +166,7 @@ export class Mirror {
   }
 
   /** @returns whether the standby takes its messages */
-  async #putTopic(topic: TopicInfo, standby: ClusterSight): Promise<boolean> {
+  async #putTopic(topic: TopicInfo, standby: ClusterView): Promise<boolean> {
     const there = standby.topics.get(topic.name);
     if (there === undefined)
       await this.#to.admin.putTopic({ ...topic, permission: READ_WRITE }, true);
@@ -181,8 +181,8 @@ export class Mirror {
 
   async #putGroups(
     topics: readonly TopicInfo[],
-    active: ClusterSight,
-    standby: ClusterSight,
+    active: ClusterView,
+    standby: ClusterView,
   ): Promise<void> {
     const names =
       this.#options.topics.length === 0
@@ -205,7 +205,7 @@ export class Mirror {
   }
 
   /** Has a consumer run for just these topics. */
-  async #read(fifo: boolean, topics: readonly string[], active: ClusterSight): Promise<void> {
+  async #read(fifo: boolean, topics: readonly string[], active: ClusterView): Promise<void> {
     const group = this.#group(fifo);
     if (active.lag(group, deadLetterTopic(group)) > 0)
       this.#trouble(
@@ -246,8 +246,8 @@ export class Mirror {
   /** @returns in how many queues there is more to do */
   async #moveOffsets(
     queues: SeenQueue[],
-    active: ClusterSight,
-    standby: ClusterSight,
+    active: ClusterView,
+    standby: ClusterView,
   ): Promise<number> {
     this.#hasLeft.clear();
     let behind = queues.length;
@@ -264,7 +264,7 @@ export class Mirror {
     return behind;
   }
 
-  async #moveIn(queue: SeenQueue, active: ClusterSight, standby: ClusterSight): Promise<boolean> {
+  async #moveIn(queue: SeenQueue, active: ClusterView, standby: ClusterView): Promise<boolean> {
     const { topic, minOffset, maxOffset } = queue;
     const groups = active.readers(topic).filter(isMirrored);
     // A commit would make one that is missing, with other settings.
@@ -288,7 +288,7 @@ export class Mirror {
   async #copies(
     { topic, brokerName, queueId }: SeenQueue,
     offset: number,
-    active: ClusterSight,
+    active: ClusterView,
   ): Promise<readonly Copy[]> {
     const { messages } = await this.#to.admin.listMessages({
       topic,

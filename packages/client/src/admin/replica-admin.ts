@@ -5,7 +5,7 @@ import { leaderFirst } from './replica-view.js';
 import { type WireAdminResult } from './wire.js';
 
 const POLL_MS = 100;
-const PATIENCE_MS = 30_000;
+const TIMEOUT_MS = 30_000;
 
 /** Replicas come, go, or get a successor, one after the other. */
 export interface ReplicaChange {
@@ -16,7 +16,7 @@ export interface ReplicaChange {
   /** Called about ten times a second. */
   readonly onProgress?: (replica: string, progress: ReplicaProgress) => void;
   /** How long it may stand still; default 30 s. Copying takes as long as it takes. */
-  readonly patienceMs?: number;
+  readonly timeoutMs?: number;
 }
 
 export interface ReplicaProgress {
@@ -49,14 +49,14 @@ async function changeOne(
   change: ReplicaChange,
   replica: string,
 ): Promise<readonly number[]> {
-  const { brokerGroup, kind, onProgress, patienceMs = PATIENCE_MS } = change;
+  const { brokerGroup, kind, onProgress, timeoutMs = TIMEOUT_MS } = change;
   for (let movedAtMs = performance.now(); ; await pause(POLL_MS)) {
     const progress = await ask(calls, addresses, { kind, replica });
     onProgress?.(replica, progress);
     const { stage, voters } = progress;
     if (stage === 'done') return voters;
     if (stage === 'learning' || stage === 'installing') movedAtMs = performance.now();
-    if (performance.now() - movedAtMs < patienceMs) continue;
+    if (performance.now() - movedAtMs < timeoutMs) continue;
     throw new MqError(
       'REQUEST_TIMEOUT',
       stage === 'connecting'

@@ -181,7 +181,7 @@ class QueueFeed {
         messages = await this.#pull(batch);
       } catch (error) {
         failed = true;
-        if (isMqError(error) && error.code === 'TOPIC_NOT_FOUND') this.#beginAnew();
+        if (isMqError(error) && error.code === 'TOPIC_NOT_FOUND') this.#beginAgain();
         if (!this.#signal.aborted)
           logger.warn({ queue: this.#key, error: errorText(error) }, 'pull failed');
       }
@@ -200,7 +200,7 @@ class QueueFeed {
   }
 
   /** The topic was deleted. One of its name that comes later is another one. */
-  #beginAnew(): void {
+  #beginAgain(): void {
     this.#place = { offset: 0, storedMs: 0 };
     this.#open = new Set();
   }

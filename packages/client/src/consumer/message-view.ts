@@ -2,7 +2,7 @@ import { gunzipSync } from 'node:zlib';
 import { bodyMatchesDigest, type ReceivedMessage } from '@raftmq/protocol';
 import { type BrokerTarget } from '../route-cache.js';
 
-const UNPACKED_BYTES_MAX = 64 * 1024 * 1024;
+const DECOMPRESSED_BYTES_MAX = 64 * 1024 * 1024;
 
 /** A message as a consumer sees it. It belongs to the receiver; its body is a view of what the network delivered. */
 export class MessageView {
@@ -46,11 +46,11 @@ export class MessageView {
     this.broker = broker;
     this.liteTopic = message.liteTopic;
     this.#received = message;
-    const unpacked = message.gzip ? unpack(message.body) : message.body;
+    const decompressed = message.gzip ? decompress(message.body) : message.body;
     const { bodyDigest } = message;
     this.corrupted =
-      unpacked === null || (bodyDigest !== null && !bodyMatchesDigest(message.body, bodyDigest));
-    this.body = unpacked ?? message.body;
+      decompressed === null || (bodyDigest !== null && !bodyMatchesDigest(message.body, bodyDigest));
+    this.body = decompressed ?? message.body;
   }
 
   /** A message as the broker sent it, with its body still packed. */
@@ -69,9 +69,9 @@ export class MessageView {
   }
 }
 
-function unpack(body: Buffer): Buffer | null {
+function decompress(body: Buffer): Buffer | null {
   try {
-    return gunzipSync(body, { maxOutputLength: UNPACKED_BYTES_MAX });
+    return gunzipSync(body, { maxOutputLength: DECOMPRESSED_BYTES_MAX });
   } catch {
     return null;
   }

@@ -12,7 +12,7 @@ import {
   type PullQueue,
   queueKey,
 } from './offset-calls.js';
-import { type Assigned, beginAnew, newAssigned } from './read-queue.js';
+import { type Assigned, beginAgain, newAssigned } from './read-queue.js';
 import { compileSubscription, type FilterInput } from './subscription.js';
 
 export interface PullConsumerOptions extends ClientOptions {
@@ -302,7 +302,7 @@ export class PullConsumer {
       if (!controller.signal.aborted) this.#fetched(assigned, pulled);
     } catch (error) {
       if (controller.signal.aborted) return;
-      if (isMqError(error) && error.code === 'TOPIC_NOT_FOUND') beginAnew(assigned);
+      if (isMqError(error) && error.code === 'TOPIC_NOT_FOUND') beginAgain(assigned);
       assigned.failure = isMqError(error)
         ? error
         : new MqError('INTERNAL_ERROR', errorText(error), { cause: error });

@@ -42,7 +42,7 @@ export function newAssigned(
 }
 
 /** The topic was deleted. One of its name that comes later is another one, and nothing in it is committed. */
-export function beginAnew(assigned: Assigned): void {
+export function beginAgain(assigned: Assigned): void {
   assigned.position = 0;
   assigned.next = { offset: 0, storedMs: 0 };
   assigned.committed = -1;

@@ -200,7 +200,7 @@ export class Producer {
         if (this.#closing) throw new MqError('PRECONDITION_FAILED', 'the producer is closing');
         const messages = inputs.map((input) => this.#outgoing(input, transaction));
         const sizeBytes = sizeOf(messages);
-        this.#checkRoom(messages.length, sizeBytes);
+        this.#checkCapacity(messages.length, sizeBytes);
         this.#pendingMessages += messages.length;
         this.#pendingBytes += sizeBytes;
         const first = messages[0]!;
@@ -233,7 +233,7 @@ export class Producer {
     return { ...message, messageType: messageType.TRANSACTION, transactionRecoveryMs: recoveryMs };
   }
 
-  #checkRoom(messages: number, sizeBytes: number): void {
+  #checkCapacity(messages: number, sizeBytes: number): void {
     if (this.#pendingMessages + messages > this.#pendingMessagesMax) {
       throw new MqError(
         'TOO_MANY_REQUESTS',

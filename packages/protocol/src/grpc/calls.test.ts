@@ -288,7 +288,7 @@ describe('QueryRoute and QueryAssignment', () => {
   });
 
   test('accept types are read packed and unpacked', () => {
-    const unpacked = Buffer.from('1204' + '28012803', 'hex');
-    expect(decodeQueryRouteResponse(unpacked).queues[0]!.acceptMessageTypes).toEqual([1, 3]);
+    const decompressed = Buffer.from('1204' + '28012803', 'hex');
+    expect(decodeQueryRouteResponse(decompressed).queues[0]!.acceptMessageTypes).toEqual([1, 3]);
   });
 });

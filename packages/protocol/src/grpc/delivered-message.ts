@@ -25,7 +25,7 @@ import {
 } from '../stored/stored-fields.js';
 import { sysFlag } from '../stored/stored-message.js';
 import { WireWriter } from './wire.js';
-import { bodyForGrpc, isRepackedForGrpc } from '../stored/repack.js';
+import { bodyForGrpc, isRecompressedForGrpc } from '../stored/recompress.js';
 
 /** One delivery of a stored message. */
 interface Delivery {
@@ -348,7 +348,7 @@ function writeSenderFields(
   writer.int(5, (flags & sysFlag.COMPRESSED) === 0 ? bodyEncoding.IDENTITY : bodyEncoding.GZIP);
   const digestMark = writer.size;
   if (digest === 'MD5') writer.text(2, hash('md5', body, 'hex').toUpperCase());
-  else writer.hexText(2, isRepackedForGrpc(record) ? bodyCrc(body) : storedBodyCrc(record));
+  else writer.hexText(2, isRecompressedForGrpc(record) ? bodyCrc(body) : storedBodyCrc(record));
   writer.int(1, digestType[digest]);
   writer.message(4, digestMark);
   writeSlot(writer, 3, slot.MESSAGE_ID, record);

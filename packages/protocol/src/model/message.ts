@@ -25,8 +25,8 @@ export interface PublishMessage {
   readonly bornHost: string;
   /** The body is gzip-compressed by the sender. */
   readonly gzip: boolean;
-  /** Not gzip but another kind of compression: the bits `sysFlag.PACKING_MASK`. Only classic producers have these three; left out = 0. */
-  readonly packing?: number;
+  /** Not gzip but another kind of compression: the bits `sysFlag.COMPRESSION_MASK`. Only classic producers have these three; left out = 0. */
+  readonly compression?: number;
   /** A number of the application's, 32 bits. */
   readonly flag?: number;
   /** Times that it was consumed in vain before this copy was made. */

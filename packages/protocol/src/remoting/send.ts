@@ -121,7 +121,7 @@ export function decodeSendParts(header: SendHeader, body: Buffer): SendPart[] {
 }
 
 /** Fields of a message, and what brokers and consumers wrote into one that is sent once more. */
-const NOT_PASSED_ON: ReadonlySet<string> = new Set([
+const NOT_FORWARDED: ReadonlySet<string> = new Set([
   propertyName.UNIQ_KEY,
   propertyName.TAGS,
   propertyName.KEYS,
@@ -156,9 +156,9 @@ export function remotingMessage(
     );
   const userProperties: string[] = [];
   for (const [name, value] of properties)
-    if (!NOT_PASSED_ON.has(name)) userProperties.push(name, value);
+    if (!NOT_FORWARDED.has(name)) userProperties.push(name, value);
   const bornAtMs = Number(properties.get(BORN_AT_PROPERTY));
-  const isPacked = (header.sysFlag & sysFlag.COMPRESSED) !== 0;
+  const isCompressed = (header.sysFlag & sysFlag.COMPRESSED) !== 0;
   return {
     messageId,
     body,
@@ -174,9 +174,9 @@ export function remotingMessage(
     bornTimestampMs:
       Number.isSafeInteger(bornAtMs) && bornAtMs >= 0 ? bornAtMs : header.bornTimestampMs,
     bornHost,
-    gzip: isPacked,
+    gzip: isCompressed,
     // Old clients name no kind, and mean zlib.
-    packing: isPacked ? header.sysFlag & sysFlag.PACKING_MASK || sysFlag.PACKING_ZLIB : 0,
+    compression: isCompressed ? header.sysFlag & sysFlag.COMPRESSION_MASK || sysFlag.COMPRESSION_ZLIB : 0,
     flag,
     retries: header.retries,
   };

@@ -262,7 +262,7 @@ export function decodeStoredMessage(record: Buffer): StoredMessage {
     bornTimestampMs: storedBornTimestampMs(record),
     bornHost: properties.get(propertyName.BORN_HOST) ?? storedBornHost(record),
     gzip: (flags & sysFlag.COMPRESSED) !== 0,
-    packing: flags & sysFlag.PACKING_MASK,
+    compression: flags & sysFlag.COMPRESSION_MASK,
     flag: readInt32(record, 16),
     topic: storedTopic(record),
     queueId: storedQueueId(record),

@@ -38,8 +38,8 @@ export const sysFlag = {
   BORN_HOST_IPV6: 0x10,
   STORE_HOST_IPV6: 0x20,
   /** Kind of compression; none of these bits = gzip. */
-  PACKING_MASK: 0x700,
-  PACKING_ZLIB: 0x300,
+  COMPRESSION_MASK: 0x700,
+  COMPRESSION_ZLIB: 0x300,
 } as const;
 
 /** Everything but body, topic and properties, with two IPv4 hosts. */
@@ -126,7 +126,7 @@ export function prepareStoredMessage(
     );
   }
   let flags = options.sysFlag ?? 0;
-  if (message.gzip) flags |= sysFlag.COMPRESSED | (message.packing ?? 0);
+  if (message.gzip) flags |= sysFlag.COMPRESSED | (message.compression ?? 0);
   if (storeHost.ipv6) flags |= sysFlag.STORE_HOST_IPV6;
   return {
     sizeBytes:

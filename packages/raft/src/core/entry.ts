@@ -123,7 +123,7 @@ export function readEntryHeader(bytes: Buffer, at = 0): EntryHeader | null {
 /**
  * Reads one whole frame: header, length and payload sum.
  * @param frame exactly one frame, or more bytes that start with one; the entry holds a view of it
- * @param sumOf gives the CRC-32 of the payload
+ * @param checksumOf gives the CRC-32 of the payload
  * @returns null when the frame is torn or damaged
  */
 export function readEntry(frame: Buffer, sumOf: (payload: Buffer) => number = crc32): Entry | null {

@@ -177,7 +177,7 @@ function confirmReads(replica: Replica, leader: LeaderState): void {
   const { reads } = leader;
   if (replica.commitIndex < leader.noopIndex) return;
   while (reads.size > 0) {
-    if (!reads.roundUnderWay) {
+    if (!reads.roundInFlight) {
       reads.startRound(replica.commitIndex);
       heartbeatAll(replica, leader);
     }
@@ -193,7 +193,7 @@ function heartbeatAll(replica: Replica, leader: LeaderState): void {
   leader.heartbeatDueMs = replica.nowMs + replica.config.heartbeatIntervalMs;
   for (const progress of leader.progress) {
     // A probe that was not sent yet is a heartbeat too.
-    const probes = progress.state === 'probe' && progress.hasRoom;
+    const probes = progress.state === 'probe' && progress.hasCapacity;
     if (!probes) sendHeartbeat(replica, leader, progress);
     replicateTo(replica, leader, progress);
   }

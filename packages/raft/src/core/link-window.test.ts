@@ -53,18 +53,18 @@ test('a slow disk is no slow link: only answers to requests without entries are 
 test('has no room until something arrives, whether it is durable or not', () => {
   const window = new LinkWindow(options);
   window.sent(options.minBytes - 1);
-  expect(window.hasRoom).toBe(true);
+  expect(window.hasCapacity).toBe(true);
   window.sent(1);
-  expect(window.hasRoom).toBe(false);
+  expect(window.hasCapacity).toBe(false);
   window.responded(1, 0);
-  expect(window.hasRoom).toBe(true);
+  expect(window.hasCapacity).toBe(true);
 });
 
 test('a follower of an older version gets whole entries, without a limit', () => {
   const window = new LinkWindow(options);
   window.responded(null, 0);
   window.sent(100 * options.minBytes);
-  expect([window.hasRoom, window.requestBytesMax]).toEqual([true, Infinity]);
+  expect([window.hasCapacity, window.requestBytesMax]).toEqual([true, Infinity]);
   window.reset();
   expect(window.requestBytesMax).toBe(options.minBytes / 4);
 });

@@ -53,7 +53,7 @@ export class LinkWindow {
     return this.#sentBytes;
   }
 
-  get hasRoom(): boolean {
+  get hasCapacity(): boolean {
     return !this.#takesParts || this.#sentBytes - this.#arrivedBytes < this.#limitBytes;
   }
 

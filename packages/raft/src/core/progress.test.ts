@@ -22,9 +22,9 @@ function replicating(): void {
 
 describe('probe', () => {
   test('one request at a time, without moving on', () => {
-    expect(progress.hasRoom).toBe(true);
+    expect(progress.hasCapacity).toBe(true);
     progress.sent(12, 50);
-    expect(progress.hasRoom).toBe(false);
+    expect(progress.hasCapacity).toBe(false);
     expect(progress.nextIndex).toBe(11);
     expect(progress.inflightBytes).toBe(0);
     expect(() => progress.sent(12, 50)).toThrow('window has room');
@@ -34,7 +34,7 @@ describe('probe', () => {
     progress.sent(10, 0);
     progress.refused(10, 7);
     expect(progress.nextIndex).toBe(7);
-    expect(progress.hasRoom).toBe(true);
+    expect(progress.hasCapacity).toBe(true);
   });
 
   test('a refusal of another probe is late, and so is one behind what is durable there', () => {
@@ -69,19 +69,19 @@ describe('replicate', () => {
     progress.sent(12, 1);
     progress.sent(15, 1);
     expect(progress.nextIndex).toBe(16);
-    expect(progress.hasRoom).toBe(false);
+    expect(progress.hasCapacity).toBe(false);
     progress.accepted(12, 1);
     expect(progress.inflightAppends).toBe(1);
     expect(progress.inflightBytes).toBe(1);
-    expect(progress.hasRoom).toBe(true);
+    expect(progress.hasCapacity).toBe(true);
   });
 
   test('stops at the bytes, which the last request may exceed', () => {
     progress.sent(11, 99);
-    expect(progress.hasRoom).toBe(true);
+    expect(progress.hasCapacity).toBe(true);
     progress.sent(12, 500);
     expect(progress.inflightBytes).toBe(599);
-    expect(progress.hasRoom).toBe(false);
+    expect(progress.hasCapacity).toBe(false);
     progress.accepted(12, 1);
     expect(progress.inflightBytes).toBe(0);
   });
@@ -128,7 +128,7 @@ describe('replicate', () => {
     progress.connectionLost();
     expect(progress.state).toBe('probe');
     expect(progress.nextIndex).toBe(11);
-    expect(progress.hasRoom).toBe(true);
+    expect(progress.hasCapacity).toBe(true);
   });
 
   test('a new connection forgets the match: the follower may be a new process', () => {
@@ -143,7 +143,7 @@ describe('replicate', () => {
 describe('needs-install', () => {
   test('sends nothing until the follower has what comes before the log', () => {
     progress.needsInstall();
-    expect(progress.hasRoom).toBe(false);
+    expect(progress.hasCapacity).toBe(false);
     expect(progress.isStaleRefusal(10)).toBe(true);
     progress.accepted(4, 6);
     expect(progress.state).toBe('needs-install');

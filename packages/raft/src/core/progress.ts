@@ -115,8 +115,8 @@ export class Progress {
   }
 
   /** A request with entries may be sent now. */
-  get hasRoom(): boolean {
-    return this.#mayWait && (this.#state !== 'replicate' || this.link.hasRoom);
+  get hasCapacity(): boolean {
+    return this.#mayWait && (this.#state !== 'replicate' || this.link.hasCapacity);
   }
 
   /** One more request may be without an answer. */

@@ -60,6 +60,6 @@ describe('when leadership ends', () => {
       { id: 2, index: null },
     ]);
     expect(reads.size).toBe(0);
-    expect(reads.roundUnderWay).toBe(false);
+    expect(reads.roundInFlight).toBe(false);
   });
 });

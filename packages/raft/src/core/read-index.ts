@@ -27,7 +27,7 @@ export class ReadIndex {
     return this.#waiting.length + this.#confirming.length;
   }
 
-  get roundUnderWay(): boolean {
+  get roundInFlight(): boolean {
     return this.#confirming.length > 0;
   }
 
@@ -44,7 +44,7 @@ export class ReadIndex {
    * @returns whether a round was started: the caller sends it to all followers
    */
   startRound(commitIndex: number): boolean {
-    if (this.roundUnderWay || this.#waiting.length === 0) return false;
+    if (this.roundInFlight || this.#waiting.length === 0) return false;
     assert(commitIndex >= this.#index, 'read indexes never go back');
     this.#round++;
     this.#index = commitIndex;
@@ -54,7 +54,7 @@ export class ReadIndex {
 
   /** A majority answered the round under way: its reads go to `results` with their index. */
   confirm(results: ReadResult[]): void {
-    assert(this.roundUnderWay, 'only a round under way can be confirmed');
+    assert(this.roundInFlight, 'only a round under way can be confirmed');
     for (const id of this.#confirming) results.push({ id, index: this.#index });
     this.#confirming = [];
   }

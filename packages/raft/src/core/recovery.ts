@@ -23,7 +23,7 @@ import { type Admission } from './types.js';
  *   this replica gave before can elect anybody any more. `docs/adr/0006-lost-disk.md` has the argument.
  * - The end of its log, when its machine lost power before a flush (R23): it remembers its votes, and what it
  *   acknowledges now it has, so it counts. But a candidate's log is not compared with what it forgot: its vote counts
- *   only where all voted (`voteResult`). `docs/adr/0010-power-cut.md` has the argument.
+ *   only where all voted (`voteResult`). `docs/adr/0010-power-loss.md` has the argument.
  */
 export function continueAdmission(replica: Replica, leader: LeaderState, progress: Progress): void {
   if (progress.recovery === 0) return;

@@ -321,18 +321,18 @@ export class Replica {
 
   /**
    * Draws the next election deadline: short while in a hurry, else from the ordinary range.
-   * @param electionUnderWay a vote was just asked for or given: even in a hurry, leave it the time to succeed
+   * @param electionInFlight a vote was just asked for or given: even in a hurry, leave it the time to succeed
    */
-  resetElectionTimer(electionUnderWay = false): void {
-    this.electionDeadlineMs = this.nowMs + this.#drawTimeoutMs(electionUnderWay);
+  resetElectionTimer(electionInFlight = false): void {
+    this.electionDeadlineMs = this.nowMs + this.#drawTimeoutMs(electionInFlight);
   }
 
-  #drawTimeoutMs(electionUnderWay: boolean): number {
+  #drawTimeoutMs(electionInFlight: boolean): number {
     const config = this.config;
     if (this.#hurry === 'none' || this.nowMs >= this.#hurryUntilMs) {
       return this.#random.integer(config.electionTimeoutMinMs, config.electionTimeoutMaxMs);
     }
-    if (this.#hurry === 'peer-lost' && !electionUnderWay) {
+    if (this.#hurry === 'peer-lost' && !electionInFlight) {
       return this.#drawRetryMs();
     }
     return this.#random.integer(config.firstElectionTimeoutMinMs, config.firstElectionTimeoutMaxMs);

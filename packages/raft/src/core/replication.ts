@@ -22,7 +22,7 @@ export function replicateTo(replica: Replica, leader: LeaderState, progress: Pro
   const fromIndex = progress.nextIndex;
   const lastIndex = Math.min(log.lastIndex, fromIndex + STEP_ENTRIES_MAX - 1);
   const endBytes = progress.link.sentBytes + STEP_BYTES_MAX;
-  while (progress.nextIndex <= lastIndex && progress.hasRoom) {
+  while (progress.nextIndex <= lastIndex && progress.hasCapacity) {
     if (progress.cut !== null) {
       sendPart(replica, leader, progress, progress.cut);
       continue;
@@ -35,7 +35,7 @@ export function replicateTo(replica: Replica, leader: LeaderState, progress: Pro
   }
   progress.feedAtIndex = log.lastIndex + (progress.nextIndex - fromIndex) / CATCH_UP_FACTOR;
   // The answer comes as soon as all of it has arrived, whatever the follower's disk does.
-  if (!progress.link.hasRoom && !progress.link.isAsked) sendHeartbeat(replica, leader, progress);
+  if (!progress.link.hasCapacity && !progress.link.isAsked) sendHeartbeat(replica, leader, progress);
 }
 
 /** No commit waits for a newcomer: while it is far behind it is fed step by step, and clients have the time in between. */
@@ -52,7 +52,7 @@ export function replicateNew(replica: Replica, leader: LeaderState, entry: Entry
   for (const progress of leader.progress) {
     const isNext = progress.nextIndex === entry.index && progress.cut === null;
     const fits = sizeBytes <= progress.link.requestBytesMax;
-    if (isNext && fits && progress.state === 'replicate' && progress.hasRoom) {
+    if (isNext && fits && progress.state === 'replicate' && progress.hasCapacity) {
       sendEntries(replica, leader, progress, entries, sizeBytes);
     } else {
       replicateTo(replica, leader, progress);
@@ -99,7 +99,7 @@ function noticeCompaction(replica: Replica, progress: Progress): void {
  * to date commits the no-op in one round, and a long search moves no data.
  */
 function probe(replica: Replica, leader: LeaderState, progress: Progress): void {
-  if (!progress.hasRoom) return;
+  if (!progress.hasCapacity) return;
   const { log } = replica;
   const { nextIndex } = progress;
   const carries = nextIndex >= leader.noopIndex && nextIndex <= log.lastIndex;

@@ -482,12 +482,12 @@ export class RaftDriver {
       core.canPropose &&
       this.#disk.appendsInFlight <
         (this.#queue.fillsEntry ? UNSYNCED_ENTRIES_MAX : this.#config.maxUnsyncedEntries) &&
-      this.#tailHasRoom() &&
+      this.#tailHasCapacity() &&
       core.leaseValid(nowMs)
     );
   }
 
-  #tailHasRoom(): boolean {
+  #tailHasCapacity(): boolean {
     const { uncommittedBytesMax, uncommittedEntriesMax } = this.#config;
     const { appliedIndex, appliedEndPosition } = this.#applier;
     return (

@@ -6,8 +6,8 @@ import { type StateTransferOptions } from './state-transfer-options.js';
 /** Requests in a row without an answer, after which the transfer is given up. */
 const OUTSTANDING_MAX = 10;
 /** A full disk is tried again after this time, then after twice as long, and so on. */
-const NO_ROOM_RETRY_MIN_MS = 5_000;
-const NO_ROOM_RETRY_MAX_MS = 5 * 60_000;
+const NO_SPACE_RETRY_MIN_MS = 5_000;
+const NO_SPACE_RETRY_MAX_MS = 5 * 60_000;
 
 /** A piece of a block takes at most this share of a retry time: heartbeats of the leader wait behind it (R17). */
 const PIECE_TIME_SHARE = 0.25;
@@ -28,7 +28,7 @@ interface Transfer {
 }
 
 /** The disk was full, once or several times in a row. */
-interface NoRoom {
+interface NoSpace {
   readonly reason: string;
   readonly retryAfterMs: number;
   readonly retryAtMs: number;
@@ -52,7 +52,7 @@ export class SnapshotReceiver {
   readonly #options: SnapshotReceiverOptions;
   #transfer: Transfer | null = null;
   /** Until a transfer is complete. */
-  #noRoom: NoRoom | null = null;
+  #noSpace: NoSpace | null = null;
   #cancelTimer: CancelTimer = () => undefined;
   #receivedBytes = 0;
   /** How much is asked for at once: as much as came in time. */
@@ -67,25 +67,25 @@ export class SnapshotReceiver {
 
   /** Bytes of state that came so far; null while none is being received, nor waited for because of {@link obstacle}. */
   get receivedBytes(): number | null {
-    const wanted = this.#transfer !== null || this.#complete || this.#noRoom !== null;
+    const wanted = this.#transfer !== null || this.#complete || this.#noSpace !== null;
     return wanted ? this.#receivedBytes : null;
   }
 
   /** Why no state is being received although this replica needs one; null = nothing is in the way. */
   get obstacle(): string | null {
-    return this.#transfer === null ? (this.#noRoom?.reason ?? null) : null;
+    return this.#transfer === null ? (this.#noSpace?.reason ?? null) : null;
   }
 
   /** This replica needs the state of `peer`. Does nothing while one is on its way, or was received. */
   needed(peer: NodeId): void {
     if (this.#transfer !== null || this.#complete || this.#stopped) return;
     const { clock, drawNumber, inbox, logger } = this.#options;
-    if (this.#noRoom !== null && clock.monotonicMs() < this.#noRoom.retryAtMs) return;
+    if (this.#noSpace !== null && clock.monotonicMs() < this.#noSpace.retryAtMs) return;
     const nothing = { block: 0, outstanding: 0, pieces: [], pieceBytes: 0, askedAtMs: 0 };
     const transfer = { number: drawNumber(), peer, ...nothing, busy: true };
     this.#transfer = transfer;
     this.#receivedBytes = 0;
-    if (this.#noRoom === null) {
+    if (this.#noSpace === null) {
       const message = 'the log cannot bring this replica up to date: it takes over the state';
       logger.warn({ peer }, message);
     }
@@ -148,21 +148,21 @@ export class SnapshotReceiver {
         if (this.#transfer !== transfer) return;
         const code = isMqError(error) ? error.code : null;
         if (code === 'BAD_REQUEST') this.#giveUp(errorText(error));
-        else if (code === 'DISK_FULL') this.#waitForRoom(errorText(error));
+        else if (code === 'DISK_FULL') this.#waitForSpace(errorText(error));
         else this.#options.failed(error);
       },
     );
   }
 
   /** Said once: until there is room, each attempt ends in the same way. */
-  #waitForRoom(reason: string): void {
+  #waitForSpace(reason: string): void {
     const { clock, logger } = this.#options;
-    const before = this.#noRoom;
+    const before = this.#noSpace;
     const retryAfterMs =
       before === null
-        ? NO_ROOM_RETRY_MIN_MS
-        : Math.min(2 * before.retryAfterMs, NO_ROOM_RETRY_MAX_MS);
-    this.#noRoom = { reason, retryAfterMs, retryAtMs: clock.monotonicMs() + retryAfterMs };
+        ? NO_SPACE_RETRY_MIN_MS
+        : Math.min(2 * before.retryAfterMs, NO_SPACE_RETRY_MAX_MS);
+    this.#noSpace = { reason, retryAfterMs, retryAtMs: clock.monotonicMs() + retryAfterMs };
     this.#receivedBytes = 0;
     const { peer } = this.#transfer!;
     this.#transfer = null;
@@ -203,7 +203,7 @@ export class SnapshotReceiver {
     const { peer } = this.#transfer!;
     this.#transfer = null;
     this.#complete = true;
-    this.#noRoom = null;
+    this.#noSpace = null;
     logger.info({ peer, bytes: this.#receivedBytes }, 'state received: this replica starts anew');
     received();
   }

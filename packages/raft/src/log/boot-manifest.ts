@@ -65,7 +65,7 @@ export interface BootManifestOptions {
   readonly bootId: string | null;
   /** From now on entries are acknowledged before they are on disk (ASYNC_FLUSH). */
   readonly unsynced: boolean;
-  /** An operator says that nothing is missing, or that it may be: see the setting `trustLogAfterPowerCut`. */
+  /** An operator says that nothing is missing, or that it may be: see the setting `trustLogAfterPowerLoss`. */
   readonly trustLog: boolean;
   /** Writes a small file at once, for a process that is about to end. Best effort: may throw. */
   readonly mark: (path: string, text: string) => void;
@@ -73,7 +73,7 @@ export interface BootManifestOptions {
 
 /**
  * Knows, after a start, whether the machine may have lost what this replica acknowledged (R23): the boot id of each run,
- * and how it ended. `docs/adr/0010-power-cut.md` tells what follows from it.
+ * and how it ended. `docs/adr/0010-power-loss.md` tells what follows from it.
  */
 export class BootManifest implements MemoryStore {
   readonly #options: BootManifestOptions;
@@ -183,7 +183,7 @@ export class BootManifest implements MemoryStore {
     if (!this.#logUnverified) {
       return logger.error(
         fields,
-        'the end of the log may be missing, and is not looked for: trustLogAfterPowerCut is set. Take it back now.',
+        'the end of the log may be missing, and is not looked for: trustLogAfterPowerLoss is set. Take it back now.',
       );
     }
     logger.warn(

@@ -328,11 +328,11 @@ export class PeerRegistry implements ReplicaStateStore {
 }
 
 function placeOf(origins: readonly FileOrigin[]): Place {
-  const sum = (values: readonly number[]): number =>
+  const checksum = (values: readonly number[]): number =>
     values.includes(0) ? 0 : 1 + (crc32(Buffer.from(values.join())) % 0xff_ffff);
   return {
-    inodes: sum(origins.map(({ inode }) => inode)),
-    made: sum(origins.map(({ createdAtMs }) => createdAtMs)),
+    inodes: checksum(origins.map(({ inode }) => inode)),
+    made: checksum(origins.map(({ createdAtMs }) => createdAtMs)),
   };
 }
 

@@ -173,27 +173,27 @@ export class TwoSlotFile {
 
   #encode(sequence: number, payload: Buffer): Buffer {
     const bytes = Buffer.alloc(this.#slotSizeBytes);
-    const sumAt = bytes.length - 4;
+    const checksumAt = bytes.length - 4;
     bytes.writeUInt32BE(this.#format.magic, 0);
     bytes.writeUInt32BE(this.#format.formatVersion, 4);
     writeInt64(bytes, sequence, 8);
     payload.copy(bytes, PAYLOAD_AT);
-    bytes.writeUInt32BE(crc32(bytes.subarray(0, sumAt)), sumAt);
+    bytes.writeUInt32BE(crc32(bytes.subarray(0, checksumAt)), checksumAt);
     return bytes;
   }
 
   #decode(path: string, bytes: Buffer): Slot | null {
-    const sumAt = this.#slotSizeBytes - 4;
+    const checksumAt = this.#slotSizeBytes - 4;
     if (bytes.length < this.#slotSizeBytes || bytes.readUInt32BE(0) !== this.#format.magic)
       return null;
-    if (bytes.readUInt32BE(sumAt) !== crc32(bytes.subarray(0, sumAt))) return null;
+    if (bytes.readUInt32BE(checksumAt) !== crc32(bytes.subarray(0, checksumAt))) return null;
     if (bytes.readUInt32BE(4) !== this.#format.formatVersion) {
       throw new MqError(
         'VERSION_UNSUPPORTED',
         `${path} was written by a newer version of RaftMQ; start that version`,
       );
     }
-    return { sequence: readInt64(bytes, 8), payload: bytes.subarray(PAYLOAD_AT, sumAt) };
+    return { sequence: readInt64(bytes, 8), payload: bytes.subarray(PAYLOAD_AT, checksumAt) };
   }
 
   #missing(): MqError {

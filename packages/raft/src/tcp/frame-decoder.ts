@@ -3,7 +3,7 @@ import {
   CONTROL_SIZE_BYTES_MAX,
   FRAME_MAGIC,
   FRAME_PREFIX_SIZE_BYTES,
-  headSum,
+  headChecksum,
   malformed,
 } from './frame.js';
 
@@ -99,7 +99,7 @@ export class FrameDecoder {
 
   #headDone(): void {
     const head = this.#head;
-    if (headSum(head, this.#headSize) !== head.readUInt32BE(12))
+    if (headChecksum(head, this.#headSize) !== head.readUInt32BE(12))
       throw malformed('its head is damaged');
     const bodySize = head.readUInt32BE(8);
     if (bodySize === 0) return this.#emit(NO_BODY);

@@ -58,12 +58,12 @@ export function newFrame(kind: number, controlSizeBytes: number, bodySizeBytes: 
 
 /** Writes the sum; the head is then ready to be sent. */
 export function sealFrame(frame: Buffer): Buffer {
-  frame.writeUInt32BE(headSum(frame, frame.length), 12);
+  frame.writeUInt32BE(headChecksum(frame, frame.length), 12);
   return frame;
 }
 
 /** Sum of a head of `sizeBytes`, leaving out the field that holds it. */
-export function headSum(head: Buffer, sizeBytes: number): number {
+export function headChecksum(head: Buffer, sizeBytes: number): number {
   return crc32(head.subarray(FRAME_PREFIX_SIZE_BYTES, sizeBytes), crc32(head.subarray(0, 12)));
 }
 

@@ -54,7 +54,7 @@ describe('after a failed attempt', () => {
     let nowMs = 1_000_000;
     jest.spyOn(performance, 'now').mockImplementation(() => nowMs);
     jest.spyOn(Math, 'random').mockReturnValue(0.5);
-    const dialled = jest.spyOn(channelHost, 'joined');
+    const dialed = jest.spyOn(channelHost, 'joined');
     const port = await freePort();
     const channel = opened.channelTo(`127.0.0.1:${port}`, {
       reconnectMinMs: 100,
@@ -65,12 +65,12 @@ describe('after a failed attempt', () => {
     for (const pauseMs of [100, 160, 256, 300, 300]) {
       expect(await ask()).toMatchObject({ message: reason, neverBegun: true });
       nowMs += pauseMs - 1;
-      const attempts = dialled.mock.calls.length;
+      const attempts = dialed.mock.calls.length;
       expect(await ask()).toMatchObject({ message: reason, neverBegun: true });
-      expect(dialled.mock.calls.length).toBe(attempts);
+      expect(dialed.mock.calls.length).toBe(attempts);
       nowMs += 1;
     }
-    expect(dialled.mock.calls.length).toBe(5);
+    expect(dialed.mock.calls.length).toBe(5);
     // It is there at last: the next call finds it, and breaks start from the smallest pause again.
     const raw = await RawServer.start('127.0.0.1', port);
     opened.add(() => raw.close());

@@ -203,7 +203,7 @@ export class ClientCall extends GrpcStream {
   }
 
   /** The server goes, and said that it did not begin this call. */
-  passedOver(): void {
+  skipped(): void {
     const details = `${this.connection.peer} goes away, and did not begin the call`;
     this.#settle(new RpcError('UNAVAILABLE', details, { neverBegun: true }));
   }

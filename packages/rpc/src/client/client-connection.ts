@@ -159,7 +159,7 @@ export class ClientConnection extends Connection implements ClientCallOwner {
     return true;
   }
 
-  protected passOver(): void {
+  protected skip(): void {
     // Nothing to remember.
   }
 
@@ -192,7 +192,7 @@ export class ClientConnection extends Connection implements ClientCallOwner {
     for (const stream of this.streams.values()) {
       if (stream.id <= lastId) continue;
       this.remove(stream);
-      (stream as ClientCall).passedOver();
+      (stream as ClientCall).skipped();
     }
     if (this.streams.size === 0) this.hangUp();
   }

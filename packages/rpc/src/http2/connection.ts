@@ -128,7 +128,7 @@ export abstract class Connection
   abstract isIdle(streamId: number): boolean;
   /** Whether what comes for this stream, which is over, may have been under way when we reset it. */
   abstract wasReset(streamId: number): boolean;
-  protected abstract passOver(streamId: number): void;
+  protected abstract skip(streamId: number): void;
   abstract goAwayReceived(lastStreamId: number, code: number): void;
   /** SETTINGS of the peer were read. */
   protected abstract settingsRead(): void;
@@ -264,7 +264,7 @@ export abstract class Connection
   }
 
   resetStream(streamId: number, code: ErrorCodeName): void {
-    this.passOver(streamId);
+    this.skip(streamId);
     this.outbox.control(resetFrame(streamId, errorCode[code]));
     const stream = this.streams.get(streamId);
     if (stream === undefined) return;
@@ -352,8 +352,8 @@ export abstract class Connection
     if (this.ended) {
       if (this.#hangUpMs === null || this.#hangUpMs < 0) this.#hangUpMs = nowMs;
       // The last answers may still be on their way to a slow reader.
-      const patienceMs = this.#socket.writableLength > 0 ? limits.keepaliveTimeoutMs : LINGER_MS;
-      if (nowMs - this.#hangUpMs > patienceMs) this.destroy();
+      const timeoutMs = this.#socket.writableLength > 0 ? limits.keepaliveTimeoutMs : LINGER_MS;
+      if (nowMs - this.#hangUpMs > timeoutMs) this.destroy();
       return;
     }
     this.resets.recover(elapsedMs);

@@ -1,6 +1,6 @@
 import { type RpcStream, type StreamListener } from '../call.js';
 import { type RpcStatus } from '../status.js';
-import { MESSAGE_PREFIX_BYTES, type MessageEncoding, unpack } from './message-encoding.js';
+import { MESSAGE_PREFIX_BYTES, type MessageEncoding, decompress } from './message-encoding.js';
 import { MessageSender, type SenderOwner } from './message-sender.js';
 import { type MessageMemory } from './message-memory.js';
 import { type MessageRefusal, PartialMessage } from './partial-message.js';
@@ -27,7 +27,7 @@ export interface StreamOwner extends SenderOwner, MessageMemory {
 const SHARED_COPY_BYTES_MAX = 32 * 1024;
 
 /** Why incoming bytes wait; bits. */
-const hold = { NO_LISTENER: 1, PAUSED: 2, UNPACKING: 4 } as const;
+const hold = { NO_LISTENER: 1, PAUSED: 2, DECOMPRESSION: 4 } as const;
 
 /**
  * One gRPC call on an HTTP/2 stream, as both ends have it: messages are cut out of DATA, and put into it
@@ -221,24 +221,24 @@ export abstract class GrpcStream extends MessageSender implements RpcStream<Buff
     if (flag === 0) this.messageReceived(message);
     else if (flag !== 1 || this.encoding === null)
       this.refuse('INTERNAL', 'a message is marked as compressed, and no encoding was named');
-    else if (this.connection.reserve(message.length)) this.#unpack(this.encoding, message);
+    else if (this.connection.reserve(message.length)) this.#decompress(this.encoding, message);
     else this.#refuseMessage('memory');
   }
 
-  #unpack(encoding: MessageEncoding, bytes: Buffer): void {
+  #decompress(encoding: MessageEncoding, bytes: Buffer): void {
     const { connection } = this;
-    this.#holds |= hold.UNPACKING;
-    unpack({
+    this.#holds |= hold.DECOMPRESSION;
+    decompress({
       encoding,
       bytes,
       sizeBytesMax: connection.messageBytesMax,
       isWanted: () => !this.deaf,
-      done: (unpacked, refusal) => {
+      done: (decompressed, refusal) => {
         connection.release(bytes.length);
         if (this.deaf) return;
-        if (unpacked !== null) {
-          this.messageReceived(unpacked);
-          this.release(hold.UNPACKING);
+        if (decompressed !== null) {
+          this.messageReceived(decompressed);
+          this.release(hold.DECOMPRESSION);
         } else if (refusal === 'size') {
           this.#refuseMessage('size');
         } else {

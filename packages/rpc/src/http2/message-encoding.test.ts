@@ -1,12 +1,12 @@
 import { gzipSync } from 'node:zlib';
 import { expect, test } from '@jest/globals';
-import { unpack } from './message-encoding.js';
+import { decompress } from './message-encoding.js';
 
 test('one message is unpacked at a time, and none that nobody waits for', async () => {
   const events: string[] = [];
-  const unpackOne = (name: string, wanted: boolean): Promise<void> =>
+  const decompressOne = (name: string, wanted: boolean): Promise<void> =>
     new Promise((resolve) =>
-      unpack({
+      decompress({
         encoding: 'gzip',
         bytes: gzipSync(name),
         sizeBytesMax: 100,
@@ -14,14 +14,14 @@ test('one message is unpacked at a time, and none that nobody waits for', async 
           events.push(`turn of ${name}`);
           return wanted;
         },
-        done: (unpacked, refusal) => {
-          events.push(`${name}: ${unpacked?.toString() ?? refusal}`);
+        done: (decompressed, refusal) => {
+          events.push(`${name}: ${decompressed?.toString() ?? refusal}`);
           resolve();
         },
       }),
     );
-  await Promise.all([unpackOne('a', true), unpackOne('b', false), unpackOne('c', true)]);
-  await unpackOne('d', true);
+  await Promise.all([decompressOne('a', true), decompressOne('b', false), decompressOne('c', true)]);
+  await decompressOne('d', true);
   expect(events).toEqual(
     ['a: a', 'b: unwanted', 'c: c', 'd: d'].flatMap((end) => [`turn of ${end[0]}`, end]),
   );

@@ -18,7 +18,7 @@ export function encodingOf(value: string): MessageEncoding | null | undefined {
 }
 
 /** A message to unpack, and who waits for it. */
-interface PackedMessage {
+interface CompressedMessage {
   readonly encoding: MessageEncoding;
   readonly bytes: Buffer;
   /** It is refused when there is more in it. */
@@ -26,32 +26,32 @@ interface PackedMessage {
   /** Asked when its turn comes: whether somebody still waits. */
   readonly isWanted: () => boolean;
   /** Gets the bytes, or null and why not. Called exactly once. */
-  readonly done: (unpacked: Buffer | null, refusal: UnpackRefusal | null) => void;
+  readonly done: (decompressed: Buffer | null, refusal: DecompressRefusal | null) => void;
 }
 
 /** Too much in it, no such format, or nobody waits any more. */
-type UnpackRefusal = 'size' | 'format' | 'unwanted';
+type DecompressRefusal = 'size' | 'format' | 'unwanted';
 
-const waiting = new RingQueue<PackedMessage>();
+const waiting = new RingQueue<CompressedMessage>();
 let busy = false;
 
 /**
  * Unpacks a message on another thread. The process unpacks one at a time: a hundred kilobytes may hold a hundred
  * megabytes, and all calls of a connection could send such at once.
  */
-export function unpack(packed: PackedMessage): void {
+export function decompress(packed: CompressedMessage): void {
   waiting.push(packed);
-  if (!busy) unpackNext();
+  if (!busy) decompressNext();
 }
 
-function unpackNext(): void {
+function decompressNext(): void {
   const next = waiting.shift();
   busy = next !== undefined;
   if (next === undefined) return;
-  const finish = (unpacked: Buffer | null, refusal: UnpackRefusal | null): void => {
+  const finish = (decompressed: Buffer | null, refusal: DecompressRefusal | null): void => {
     // First: whoever gets the message may fail.
-    setImmediate(unpackNext);
-    next.done(unpacked, refusal);
+    setImmediate(decompressNext);
+    next.done(decompressed, refusal);
   };
   if (!next.isWanted()) {
     finish(null, 'unwanted');
@@ -59,8 +59,8 @@ function unpackNext(): void {
   }
   const work = next.encoding === 'gzip' ? gunzip : inflate;
   const maxOutputLength = Math.min(Math.max(1, next.sizeBytesMax), constants.MAX_LENGTH);
-  work(next.bytes, { maxOutputLength }, (error, unpacked) => {
-    if (error === null) finish(unpacked, null);
+  work(next.bytes, { maxOutputLength }, (error, decompressed) => {
+    if (error === null) finish(decompressed, null);
     else finish(null, isTooLarge(error) ? 'size' : 'format');
   });
 }

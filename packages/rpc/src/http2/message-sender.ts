@@ -70,11 +70,11 @@ export abstract class MessageSender implements StreamWriter<Buffer> {
   write(message: Buffer): boolean {
     if (this.closed) return false;
     this.enqueue(message);
-    return this.#hasRoom;
+    return this.#hasCapacity;
   }
 
   drained(): Promise<void> {
-    if (this.closed || this.#hasRoom) return Promise.resolve();
+    if (this.closed || this.#hasCapacity) return Promise.resolve();
     return new Promise((resolve) => this.#waiting.push(resolve));
   }
 
@@ -119,7 +119,7 @@ export abstract class MessageSender implements StreamWriter<Buffer> {
     this.wake();
   }
 
-  get #hasRoom(): boolean {
+  get #hasCapacity(): boolean {
     return this.#pending < STREAM_MESSAGES_HIGH && this.#pendingBytes < STREAM_BYTES_HIGH;
   }
 
@@ -135,7 +135,7 @@ export abstract class MessageSender implements StreamWriter<Buffer> {
       this.#ended = true;
       this.writeEnd(batch);
     }
-    if (this.#waiting.length > 0 && this.#hasRoom) this.wake();
+    if (this.#waiting.length > 0 && this.#hasCapacity) this.wake();
   }
 
   #writeMessages(batch: FrameBatch): void {

@@ -38,7 +38,7 @@ export class PartialMessage {
     if (this.refused !== null) return end;
     const size = Math.min(this.#size - this.#bodyBytes, end - at);
     if (size > 0) {
-      if (!this.#makeRoom(this.#bodyBytes + size)) {
+      if (!this.#freeSpace(this.#bodyBytes + size)) {
         this.refused = 'memory';
         return end;
       }
@@ -69,7 +69,7 @@ export class PartialMessage {
     this.#body = NOTHING;
   }
 
-  #makeRoom(neededBytes: number): boolean {
+  #freeSpace(neededBytes: number): boolean {
     if (neededBytes <= this.#body.length) return true;
     const { wholeBytesMax } = this.#memory;
     const roomBytes =

@@ -64,7 +64,7 @@ export class RemotingConnection {
   #outboxBytes = 0;
   #pendingBytes = 0;
   #spareBytes = SPARE_BYTES;
-  #underWay = 0;
+  #inFlight = 0;
   #opaque = 0;
   #heard = false;
   #draining = false;
@@ -119,7 +119,7 @@ export class RemotingConnection {
   /** Hangs up as soon as all requests are answered. */
   drain(): void {
     this.#draining = true;
-    if (this.#underWay > 0) return;
+    if (this.#inFlight > 0) return;
     this.#flush();
     this.#socket.end();
   }
@@ -135,15 +135,15 @@ export class RemotingConnection {
     if (this.#closed || this.#socket.writableEnded) return;
     this.#heard = true;
     if ((frame.flag & frameFlag.RESPONSE) !== 0) return this.#questions.get(frame.opaque)?.(frame);
-    if (this.#underWay >= this.#host.limits.callsPerConnectionMax)
+    if (this.#inFlight >= this.#host.limits.callsPerConnectionMax)
       return this.#respond(
         frame,
-        this.#busy(`${this.#underWay} requests of this connection are under way`),
+        this.#busy(`${this.#inFlight} requests of this connection are under way`),
       );
-    this.#underWay++;
+    this.#inFlight++;
     this.#host.handler(frame, this).then(
       (response) => {
-        this.#underWay--;
+        this.#inFlight--;
         this.#respond(frame, response);
         if (this.#draining) this.drain();
       },

@@ -258,11 +258,11 @@ test('the text of a failure survives', async () => {
 
 test('grpc-js sends packed messages, large ones, and many at once', async () => {
   await start();
-  const packing = grpcClient({
+  const compression = grpcClient({
     'grpc.default_compression_algorithm': compressionAlgorithms.gzip,
   });
   const text = Buffer.alloc(2 * MIB, 'text ');
-  expect((await echo(packing, text)).equals(text)).toBe(true);
+  expect((await echo(compression, text)).equals(text)).toBe(true);
   const client = grpcClient();
   const sizes = [0, 1, 1024, 16_379, 16_384, 65_536, 4 * MIB, 4 * MIB + 1];
   const responses = await Promise.all(

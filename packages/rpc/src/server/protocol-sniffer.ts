@@ -99,18 +99,18 @@ export class ProtocolSniffer {
     if (this.#gone) return false;
     const seen = this.#seen.length === 0 ? bytes : Buffer.concat([this.#seen, bytes]);
     const header = this.#client === undefined ? readProxyHeader(seen) : null;
-    if (header === null) return this.#recognise(seen);
+    if (header === null) return this.#recognize(seen);
     if (header === 'partial') {
       this.#seen = Buffer.from(seen);
       return true;
     }
     this.#client = header.client;
     this.#seen = NOTHING;
-    return this.#recognise(seen.subarray(header.sizeBytes));
+    return this.#recognize(seen.subarray(header.sizeBytes));
   }
 
   /** @returns as `#received` */
-  #recognise(seen: Buffer): boolean {
+  #recognize(seen: Buffer): boolean {
     const client = this.#client ?? null;
     if (seen[0] === TLS_HANDSHAKE) {
       this.#handOver();

@@ -41,7 +41,7 @@ export interface ServerCallOwner extends StreamOwner {
   /** A header block of an answer, as this client takes it; ask in the order in which they leave. */
   responseBlock(block: Buffer): Buffer;
   /** What still comes for this stream was under way when it ended. */
-  passOver(streamId: number): void;
+  skip(streamId: number): void;
   /** Ends a stream without another word; what still comes for it is passed over. */
   resetStream(streamId: number, code: ErrorCodeName): void;
 }
@@ -259,7 +259,7 @@ export class ServerCall extends GrpcStream implements CallContext {
     if (!this.remoteEnded) {
       // The whole answer is there: the caller need not send the rest (RFC 9113, 8.1).
       batch.resetStream(this.id, 0);
-      this.connection.passOver(this.id);
+      this.connection.skip(this.id);
     }
     this.connection.remove(this);
     if (ok && this.#watch !== null) this.connection.unheard.written(this.id, this.#watch);

@@ -152,7 +152,7 @@ export class ServerConnection extends Connection implements ServerCallOwner {
     return this.#recentResets.has(streamId);
   }
 
-  passOver(streamId: number): void {
+  skip(streamId: number): void {
     this.#recentResets.add(streamId);
     if (this.#recentResets.size <= RECENT_RESETS_MAX) return;
     const [oldest] = this.#recentResets;
@@ -188,7 +188,7 @@ export class ServerConnection extends Connection implements ServerCallOwner {
     this.#seenStreamId = streamId;
     if (this.leaving) {
       // It has our word that this stream is not served, and may try again elsewhere.
-      this.passOver(streamId);
+      this.skip(streamId);
       this.outbox.control(resetFrame(streamId, errorCode.REFUSED_STREAM));
       return;
     }
@@ -234,7 +234,7 @@ export class ServerConnection extends Connection implements ServerCallOwner {
   #respond(streamId: number, ends: boolean, block: Buffer): void {
     this.outbox.control(headersFrame(streamId, true, this.responseBlock(block)));
     if (ends) return;
-    this.passOver(streamId);
+    this.skip(streamId);
     this.outbox.control(resetFrame(streamId, errorCode.NO_ERROR));
   }
 

@@ -233,7 +233,7 @@ export class BrokerWatch {
     if (!this.#options.wants(group, logged))
       this.#violate('filter', `${group} is given ${messageId}, which its filter refuses`);
     const queueId = this.referee.deliveryQueueOf(logged);
-    if (!this.referee.handedOut(group, logged, deliveryAttempt)) {
+    if (!this.referee.delivered(group, logged, deliveryAttempt)) {
       this.#violate(
         'one-live-receipt',
         `${group} is given ${messageId} (delivery ${deliveryAttempt}) without a lease of its own in the log`,

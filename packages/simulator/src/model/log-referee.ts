@@ -151,7 +151,7 @@ export class LogReferee {
   }
 
   /** A consumer was given this delivery: it must be in the log, and be given once. */
-  handedOut(group: string, message: LoggedMessage, attempt: number): boolean {
+  delivered(group: string, message: LoggedMessage, attempt: number): boolean {
     const key = grantKey(group, message, attempt);
     const left = this.#grants.get(key) ?? 0;
     if (left > 0) this.#grants.set(key, left - 1);

@@ -37,7 +37,7 @@ async function drive<T>(world: World, work: Promise<T>): Promise<T> {
 
 function crash({ disk }: Machine): void {
   disk.processDied();
-  disk.powerCut();
+  disk.powerLoss();
 }
 
 describe('Disk: the simulated one', () => {

@@ -117,9 +117,9 @@ export class SimDisk {
   }
 
   /** The power went: only what was synced is certain to be there. To be called after {@link processDied}. */
-  powerCut(): void {
-    this.#directory.powerCut(this.#random);
-    for (const inode of this.#directory.inodes()) inode.powerCut(this.#random);
+  powerLoss(): void {
+    this.#directory.powerLoss(this.#random);
+    for (const inode of this.#directory.inodes()) inode.powerLoss(this.#random);
   }
 
   /** All faults end; what was lost stays lost. */

@@ -180,7 +180,7 @@ export class SimDirectory {
   }
 
   /** A prefix of each directory's changes survives, as a journal replays them. */
-  powerCut(random: Prng): void {
+  powerLoss(random: Prng): void {
     for (const directory of [...this.#changes.keys()].sort()) {
       const changes = this.#changes.get(directory)!;
       this.sync(directory, random.chance(0.4) ? 0 : random.integer(0, changes.length));

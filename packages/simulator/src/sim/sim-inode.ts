@@ -149,7 +149,7 @@ export class SimInode {
     return this.#platter.view(offset, bytes.length).equals(bytes);
   }
 
-  powerCut(random: Prng): void {
+  powerLoss(random: Prng): void {
     if (this.#changes.length === 0 && this.#cache.sizeBytes === this.#platter.sizeBytes) {
       // Nothing was changed since the last sync, unless a failed sync dropped it: then cache and platter differ.
       if (

@@ -82,8 +82,8 @@ export class MemoryDisk implements Disk {
         for (const inode of this.#directory.inodes()) inode.evictForgotten(this.#random);
       return;
     }
-    this.#directory.powerCut(this.#random);
-    for (const inode of this.#directory.inodes()) inode.powerCut(this.#random);
+    this.#directory.powerLoss(this.#random);
+    for (const inode of this.#directory.inodes()) inode.powerLoss(this.#random);
   }
 
   /** Changes one byte of a file, on the platter and in the cache. */

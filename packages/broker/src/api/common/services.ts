@@ -9,7 +9,7 @@ import {
 import { type LostClients } from '../../cluster/peers/lost-clients.js';
 import { type MemberLink } from '../../cluster/peers/member-finder.js';
 import { type GroupConfig, type Messaging, type TopicConfig } from '../../messaging.js';
-import { newGroup } from '../../leader/metadata/group-behaviour.js';
+import { newGroup } from '../../leader/metadata/group-behavior.js';
 import { type ProducerLink } from '../../leader/transactions/producers.js';
 import { type ApiProbe } from './api-probe.js';
 import { type ClientQuestions } from '../../cluster/clients/client-questions.js';
@@ -69,7 +69,7 @@ export interface ApiServices {
 }
 
 /** How a group behaves: as stored, else as it will be created at its first receive. */
-export function groupBehaviour(services: ApiServices, group: string): GroupConfig {
+export function groupBehavior(services: ApiServices, group: string): GroupConfig {
   return services.messaging.metadata.group(group) ?? newGroup(group, services.settings);
 }
 

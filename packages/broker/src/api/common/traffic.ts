@@ -91,14 +91,14 @@ export class Traffic {
 
   #openTopic(topic: string): TopicRow | undefined {
     let row = this.#topics.get(topic);
-    if (row === undefined && this.#takeRoom())
+    if (row === undefined && this.#reserveCapacity())
       this.#topics.set(topic, (row = { sent: newMeter(), readers: new Map() }));
     return row;
   }
 
   #openReader(topic: string, group: string): ReaderRow | undefined {
     let row = this.reader(topic, group);
-    if (row !== undefined || !this.#takeRoom()) return row;
+    if (row !== undefined || !this.#reserveCapacity()) return row;
     const readers = this.#openTopic(topic)?.readers;
     if (readers === undefined) this.#rows--;
     else
@@ -109,12 +109,12 @@ export class Traffic {
     return row;
   }
 
-  #takeRoom(): boolean {
+  #reserveCapacity(): boolean {
     if (this.#rows >= ROWS_MAX) this.#sweep();
-    const hasRoom = this.#rows < ROWS_MAX;
-    if (hasRoom) this.#rows++;
+    const hasCapacity = this.#rows < ROWS_MAX;
+    if (hasCapacity) this.#rows++;
     else this.unlisted++;
-    return hasRoom;
+    return hasCapacity;
   }
 
   /** Drops what has been idle for a day; looks once an hour at most. */

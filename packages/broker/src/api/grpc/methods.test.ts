@@ -159,13 +159,13 @@ describe('SendMessage', () => {
   });
 
   it('stores nothing that was passed on to another broker group', async () => {
-    const passedOn = { 'x-mq-client-id': 'c', 'x-raftmq-forwarded': '1' };
-    const { status } = await send([message()], { ...passedOn, 'x-raftmq-group': 'broker-b' });
+    const forwarded = { 'x-mq-client-id': 'c', 'x-raftmq-forwarded': '1' };
+    const { status } = await send([message()], { ...forwarded, 'x-raftmq-group': 'broker-b' });
     expect(status.code).toBe(statusCode.HA_NOT_AVAILABLE);
     expect(status.message).toContain('a request for broker group broker-b came to broker-a');
     expect(api.messaging.sent).toEqual([]);
     // Older versions do not say which.
-    expect((await send([message()], passedOn)).status.code).toBe(statusCode.OK);
+    expect((await send([message()], forwarded)).status.code).toBe(statusCode.OK);
   });
 
   it('names the topic and the remedy when it is unknown', async () => {

@@ -10,7 +10,7 @@ import { type TopicGroup } from '../../cluster/nameservers/group-directory.js';
 import { isNodeSdk } from '../../cluster/forwarding/api-call.js';
 import { unaryMethod } from './pipeline.js';
 import { assignedQueues, atRouteAddress } from './route-entries.js';
-import { groupBehaviour, groupOf, topicOf, type ApiServices } from '../common/services.js';
+import { groupBehavior, groupOf, topicOf, type ApiServices } from '../common/services.js';
 
 /**
  * QueryAssignment: which queues a consumer polls. Never an empty list, which would make most SDKs drop everything they
@@ -22,7 +22,7 @@ export function queryAssignment(services: ApiServices): RawMethod {
     const name = topicOf(topic, call);
     const groupName = groupOf(group, call);
     const respond = (groups: readonly TopicGroup[]): Buffer => {
-      const { fifo } = groupBehaviour(services, groupName);
+      const { fifo } = groupBehavior(services, groupName);
       const shown = atRouteAddress(groups, services.settings.routeAddress);
       const queues = assignedQueues(topic, shown, fifo, isNodeSdk(call));
       if (queues.length === 0) throw new MqError('FORBIDDEN', 'no readable queue');

@@ -32,7 +32,7 @@ import { groupOf, topicOf, type ApiServices } from '../common/services.js';
 /** Another broker group may answer so much later than it was to wait, if that leaves time to answer the client. */
 const LATE_MS = 1_000;
 /** While so many calls are at other replicas, those that would only look around stay here. */
-const PASSED_ON_MAX = 1_000;
+const FORWARDED_MAX = 1_000;
 const NO_MESSAGE: Status = { code: statusCode.MESSAGE_NOT_FOUND, message: 'no new message' };
 
 /** A request with everything checked and defaults filled in. */
@@ -129,7 +129,7 @@ async function otherGroups(
   const others = groups.filter(
     (other) => other.group !== asked && (other.topic.permission & READABLE) !== 0,
   );
-  if (others.length === 0 || services.forwarder.inFlight >= PASSED_ON_MAX) return [];
+  if (others.length === 0 || services.forwarder.inFlight >= FORWARDED_MAX) return [];
   return others.map(({ group }) => group);
 }
 

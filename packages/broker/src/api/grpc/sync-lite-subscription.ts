@@ -53,9 +53,9 @@ export function syncLiteSubscription(services: ApiServices): RawMethod {
 async function targets(
   services: ApiServices,
   topic: string,
-  passedOn: boolean,
+  forwarded: boolean,
 ): Promise<readonly string[]> {
-  if (passedOn) return [services.ownGroup];
+  if (forwarded) return [services.ownGroup];
   const groups = await services.directory.groupsOf(topic);
   if (groups.length === 0) throw topicNotFound(topic);
   const lite = groups.filter((group) => group.topic.type === 'LITE');

@@ -19,7 +19,7 @@ import {
 } from '../../cluster/forwarding/api-call.js';
 import { methodPath } from './pipeline.js';
 import {
-  groupBehaviour,
+  groupBehavior,
   groupOf,
   reportUnexpected,
   topicOf,
@@ -233,12 +233,12 @@ class TelemetrySession implements ClientStream {
 
   #responseTo(settings: SettingsMessage): SettingsMessage {
     const group = settings.subscription?.group;
-    const behaviour = group
-      ? groupBehaviour(this.#services, groupOf(resourceOf(group), this.#call))
+    const behavior = group
+      ? groupBehavior(this.#services, groupOf(resourceOf(group), this.#call))
       : null;
     const { liteSubscriptionsMax } = this.#services.settings;
     const { language } = this.#call;
-    const merged = mergeSettings(settings, { language, liteSubscriptionsMax, group: behaviour });
+    const merged = mergeSettings(settings, { language, liteSubscriptionsMax, group: behavior });
     return fitBackoff(merged, this.#call);
   }
 

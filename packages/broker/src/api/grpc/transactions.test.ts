@@ -147,8 +147,8 @@ describe('EndTransaction', () => {
     expect((await end(unset, { 'x-mq-language': 'GO' })).code).toBe(
       statusCode.INVALID_TRANSACTION_ID,
     );
-    const passedOn = { ...csharp, [FORWARDED_HEADER]: '1' };
-    expect((await end(unset, passedOn)).code).toBe(statusCode.INVALID_TRANSACTION_ID);
+    const forwarded = { ...csharp, [FORWARDED_HEADER]: '1' };
+    expect((await end(unset, forwarded)).code).toBe(statusCode.INVALID_TRANSACTION_ID);
     openThree({
       '10.0.1.1:8081': { code: 40008, message: 'was committed' },
       '10.0.2.1:8081': unknown,

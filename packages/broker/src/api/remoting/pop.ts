@@ -14,10 +14,10 @@ import {
 import { type FrameContent } from '@raftmq/rpc';
 import { chosenMode } from '../../leader/metadata/request-modes.js';
 import { READABLE, type AckTarget } from '../../messaging.js';
-import { groupBehaviour } from '../common/services.js';
+import { groupBehavior } from '../common/services.js';
 import { consumedQueue, type Call, type Methods, type RemotingServices } from './call.js';
 import { memberIds } from './clients.js';
-import { remotingFilter, handOut, pollingMs } from './pull.js';
+import { remotingFilter, deliver, pollingMs } from './pull.js';
 
 /** Of a POP_CK, the words that clients read; our receipt handle follows them. */
 const HANDLE_AT = 8;
@@ -94,7 +94,7 @@ async function pop(services: RemotingServices, call: Call): Promise<FrameContent
   const { fields, signal } = call;
   const { group, topic, queueId } = await consumedQueue(services, call);
   const invisibleTime = fields.between('invisibleTime', 1, consumeLimits.invisibleMsMax);
-  if (fields.flag('order') && !groupBehaviour(services, group).fifo)
+  if (fields.flag('order') && !groupBehavior(services, group).fifo)
     throw new MqError(
       'PRECONDITION_FAILED',
       `group ${group} does not consume in order; make it one with --fifo`,
@@ -138,7 +138,7 @@ async function pop(services: RemotingServices, call: Call): Promise<FrameContent
     restNum: 0,
     startOffsetInfo: '0 0 0',
   });
-  const body = handOut(services, { topic, group }, records);
+  const body = deliver(services, { topic, group }, records);
   return records.length === 0
     ? { ...response, code: responseCode.POLLING_TIMEOUT }
     : { body, ...response };

@@ -15,7 +15,7 @@ import {
 import { type Frame, type FrameContent } from '@raftmq/rpc';
 import { type Subscription } from '../../cluster/clients/remoting-clients.js';
 import { type GroupQueue, type OffsetQuery } from '../../messaging.js';
-import { groupBehaviour, reportUnexpected } from '../common/services.js';
+import { groupBehavior, reportUnexpected } from '../common/services.js';
 import {
   consumedQueue,
   consumedTopic,
@@ -66,7 +66,7 @@ export function pollingMs({ clock }: RemotingServices, call: Call, askedMs: numb
 }
 
 /** Counts stored messages as handed out. @returns them as classic clients read them */
-export function handOut(
+export function deliver(
   { probe }: RemotingServices,
   { topic, group }: Omit<GroupQueue, 'queueId'>,
   records: readonly Buffer[],
@@ -120,7 +120,7 @@ async function pull(services: RemotingServices, call: Call): Promise<FrameConten
   const offset = fields.integer('queueOffset');
   const filter = remotingFilter(fields.text('expressionType', ''), fields.text('subscription', ''));
   if (group === TOOLS_GROUP && metadata.group(group) === null)
-    await metadata.putGroup(groupBehaviour(services, group));
+    await metadata.putGroup(groupBehavior(services, group));
   if (fields.text('messageModel', '') === 'CLUSTERING')
     services.subscriptions.used(call.peer, group, topic, filter.key);
   const resetTo = keptOffsets.hearReset(queue);
@@ -150,7 +150,7 @@ async function pull(services: RemotingServices, call: Call): Promise<FrameConten
   else if (nextOffset === offset) code = responseCode.PULL_NOT_FOUND;
   else if (records.length === 0) code = responseCode.PULL_RETRY_IMMEDIATELY;
   if (misplaced === null) services.probe.traffic.notePull(queue, nextOffset);
-  return pullResponse(services, queue, code, nextOffset, handOut(services, queue, records));
+  return pullResponse(services, queue, code, nextOffset, deliver(services, queue, records));
 }
 
 function pullResponse(

@@ -82,7 +82,7 @@ export class RemotingApi {
     const { remoting, owners } = this.#services;
     return {
       AnswerFrame: {
-        unary: ({ frame }: { frame: Buffer }, context) => this.#passedOn(frame, context),
+        unary: ({ frame }: { frame: Buffer }, context) => this.#forwarded(frame, context),
       },
       FindClassicClients: {
         unary: (search: ClientSearch) => ({ clients: remoting.here.find(search) }),
@@ -115,11 +115,11 @@ export class RemotingApi {
     const { name, method } = known;
     const startedMs = clock.monotonicMs();
     let status: number = statusCode.OK;
-    let hasRoom = false;
+    let hasCapacity = false;
     try {
       if ('stores' in method || sizeBytes > SMALL_BYTES_MAX) {
         memory.enter(sizeBytes);
-        hasRoom = true;
+        hasCapacity = true;
       }
       return await this.#run(method, call, connection);
     } catch (error) {
@@ -133,7 +133,7 @@ export class RemotingApi {
       status = statusOf(failure, 'OTHER').code;
       return failureResponse(failure);
     } finally {
-      if (hasRoom) memory.leave(sizeBytes);
+      if (hasCapacity) memory.leave(sizeBytes);
       countCall(probe.method(name), status, clock.monotonicMs() - startedMs);
     }
   }
@@ -159,10 +159,10 @@ export class RemotingApi {
     } catch (error) {
       if (!isNotAvailable(error)) throw error;
     }
-    return this.#passOn(call, async () => method.atLeader(services, call));
+    return this.#forward(call, async () => method.atLeader(services, call));
   }
 
-  async #passOn(
+  async #forward(
     { request, peer, signal, deadlineMs }: Call,
     local: () => Promise<FrameContent>,
   ): Promise<FrameContent> {
@@ -188,7 +188,7 @@ export class RemotingApi {
     return wholeFrame((this.#frames.decode(bytes) as { frame: Buffer }).frame);
   }
 
-  async #passedOn(frame: Buffer, context: CallContext): Promise<{ frame: Buffer }> {
+  async #forwarded(frame: Buffer, context: CallContext): Promise<{ frame: Buffer }> {
     const { clock, messaging, ownGroup } = this.#services;
     const { peer, deadlineMs } = apiCall(context, clock, TIMEOUT_MS);
     const request = wholeFrame(frame);

@@ -18,7 +18,7 @@ import {
   type SendPart,
 } from '@raftmq/protocol';
 import { type FrameContent } from '@raftmq/rpc';
-import { groupBehaviour } from '../common/services.js';
+import { groupBehavior } from '../common/services.js';
 import {
   needOwnQueue,
   openGroupTopic,
@@ -121,11 +121,11 @@ export async function topicOfRetry(
 }
 
 function retriesMax(services: RemotingServices, group: string, asked: number): number {
-  return asked >= 0 ? asked : groupBehaviour(services, group).maxAttempts - 1;
+  return asked >= 0 ? asked : groupBehavior(services, group).maxAttempts - 1;
 }
 
 function waitMs(services: RemotingServices, group: string, level: number, retries: number): number {
-  const { retryPolicy } = groupBehaviour(services, group);
+  const { retryPolicy } = groupBehavior(services, group);
   if (level === 0 && retryPolicy !== undefined)
     return Math.round(retryWaitMs(retryPolicy, retries));
   return delayOfLevel(services.delayLevelsMs, level === 0 ? FIRST_LEVEL + retries - 1 : level);

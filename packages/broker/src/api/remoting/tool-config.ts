@@ -16,7 +16,7 @@ import { type FrameContent } from '@raftmq/rpc';
 import { modeRecord } from '../../leader/metadata/request-modes.js';
 import { READ_WRITE, type GroupConfig, type TopicConfig } from '../../messaging.js';
 import { checkTopic, MAX_ATTEMPTS_MAX, needNoMembers } from '../admin/admin-service.js';
-import { groupBehaviour } from '../common/services.js';
+import { groupBehavior } from '../common/services.js';
 import { openGroupTopic, type Call, type Methods, type RemotingServices } from './call.js';
 
 const HOUR_MS = 3_600_000;
@@ -103,7 +103,7 @@ async function putTopic(
 
 async function putGroup(services: RemotingServices, { request }: Call): Promise<FrameContent> {
   const body = Values.ofJson(request.body);
-  const old = groupBehaviour(services, body.group('groupName'));
+  const old = groupBehavior(services, body.group('groupName'));
   await services.messaging.metadata.putGroup({
     ...old,
     fifo: body.flag('consumeMessageOrderly'),

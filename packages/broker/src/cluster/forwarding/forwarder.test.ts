@@ -102,8 +102,8 @@ describe('a call with one answer', () => {
     peers.responses.set('10.0.0.1:8081', () => Promise.resolve(ok));
     await api.clock.advance(100);
     expect(await response).toBe(ok);
-    const passedOn = call({ ...peers.calls[0]!.settings.headers });
-    const heldMs = api.clock.monotonicMs() - passedOn.madeAtMs;
+    const forwarded = call({ ...peers.calls[0]!.settings.headers });
+    const heldMs = api.clock.monotonicMs() - forwarded.madeAtMs;
     expect(heldMs).toBeGreaterThanOrEqual(300);
     expect(heldMs).toBeLessThanOrEqual(400);
   });

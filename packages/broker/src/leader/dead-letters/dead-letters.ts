@@ -28,7 +28,7 @@ import {
 export interface DeadLettersOptions {
   readonly tables: Tables;
   readonly state: LogProgress;
-  readonly queueIndex: QueueReader;
+  readonly consumeQueues: QueueReader;
   readonly log: Pick<CommitLogReader, 'cachedRecord' | 'readRecord'>;
   readonly proposer: RecordsProposer;
   readonly storeHost: StoredHost;
@@ -165,8 +165,8 @@ export class DeadLetters {
   }
 
   async #read(from: DeliveryName, offset: number): Promise<Buffer | null> {
-    const { queueIndex, log } = this.#options;
-    const slice = queueIndex.read(from.topic, from.queueId, offset, 1);
+    const { consumeQueues, log } = this.#options;
+    const slice = consumeQueues.read(from.topic, from.queueId, offset, 1);
     if (slice.count === 0 || slice.fromOffset !== offset) return null;
     const position = slice.positions[0]!;
     const sizeBytes = slice.sizesBytes[0]!;

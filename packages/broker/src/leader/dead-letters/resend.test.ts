@@ -110,7 +110,7 @@ describe('dead letters', () => {
     const second = await deadLetterResend.page('g', first.nextOffset, 2);
     expect(second.letters.map((letter) => letter.queueOffset)).toEqual([2]);
     expect(second.nextOffset).toBe(second.endOffset);
-    fixture.queueIndex.forgetBelow('%DLQ%g', 0, 2);
+    fixture.consumeQueues.forgetBelow('%DLQ%g', 0, 2);
     expect((await deadLetterResend.page('g', 0, 9)).letters).toHaveLength(1);
     await fixture.service.metadata.putGroup({ name: 'quiet', fifo: false, maxAttempts: 2 });
     expect(await deadLetterResend.page('quiet', 0, 9)).toEqual({
@@ -140,7 +140,7 @@ describe('sending dead letters again', () => {
       ['a', 1],
       ['b', 1],
     ]);
-    const slice = fixture.queueIndex.read('T', 1, 1, 1);
+    const slice = fixture.consumeQueues.read('T', 1, 1, 1);
     const record = fixture.node.log.cachedRecord(slice.positions[0]!, slice.sizesBytes[0]!)!;
     expect(decodeStoredMessage(record)).toMatchObject({
       messageId: 'id-b',

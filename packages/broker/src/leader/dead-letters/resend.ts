@@ -12,7 +12,7 @@ import {
 } from '@raftmq/protocol';
 import { type Tables, type TopicRow } from '../../state/tables/tables.js';
 import { withoutDeadLetterProperties } from './dead-letters.js';
-import { groupGone } from '../metadata/group-behaviour.js';
+import { groupGone } from '../metadata/group-behavior.js';
 import { type MessagingProbe } from '../common/probe.js';
 import { type ReadableQueues } from '../../state/kept-queues.js';
 import { notLeading } from '../common/leadership.js';
@@ -60,7 +60,7 @@ export interface ResendOutcome {
 export interface DeadLetterResendOptions {
   readonly tables: Tables;
   readonly state: LogProgress;
-  readonly queueIndex: ReadableQueues;
+  readonly consumeQueues: ReadableQueues;
   readonly log: Pick<CommitLogReader, 'cachedRecord' | 'readRecord'>;
   readonly proposer: RecordsProposer;
   readonly storeHost: StoredHost;
@@ -95,13 +95,13 @@ export class DeadLetterResend {
    */
   async page(group: string, fromOffset: number, countMax: number): Promise<DeadLetterPage> {
     this.#needLeader();
-    const { queueIndex } = this.#options;
+    const { consumeQueues } = this.#options;
     const row = this.#topicOf(group);
     if (row === null) return { letters: [], nextOffset: 0, endOffset: 0 };
     const topic = row.config.name;
     const endOffset = row.queues[0]?.endOffset ?? 0;
     const letters: DeadLetter[] = [];
-    let nextOffset = Math.min(Math.max(fromOffset, queueIndex.minOffset(topic, 0)), endOffset);
+    let nextOffset = Math.min(Math.max(fromOffset, consumeQueues.minOffset(topic, 0)), endOffset);
     let sizeBytes = 0;
     const max = Math.min(countMax, deadLetterLimits.pageMax);
     while (letters.length < max && nextOffset < endOffset && sizeBytes < BYTES_MAX) {
@@ -210,8 +210,8 @@ export class DeadLetterResend {
   }
 
   async #read(topic: string, queueOffset: number): Promise<Buffer | null> {
-    const { queueIndex, log } = this.#options;
-    const slice = queueIndex.read(topic, 0, queueOffset, 1);
+    const { consumeQueues, log } = this.#options;
+    const slice = consumeQueues.read(topic, 0, queueOffset, 1);
     if (slice.count === 0 || slice.fromOffset !== queueOffset) return null;
     const position = slice.positions[0]!;
     const sizeBytes = slice.sizesBytes[0]!;

@@ -18,7 +18,7 @@ import { DeliveryQueues } from '../../state/lite/delivery-queues.js';
 import { LiteService } from './lite-service.js';
 import {
   ManualClock,
-  MemoryQueueIndex,
+  MemoryConsumeQueueStore,
   MemoryStateStore,
   settle,
   SingleNode,
@@ -40,21 +40,21 @@ class Leader {
   readonly clock = new ManualClock();
   readonly node = new SingleNode(this.clock);
   readonly stateStore = new MemoryStateStore();
-  queueIndex = new MemoryQueueIndex();
+  consumeQueues = new MemoryConsumeQueueStore();
   state!: BrokerStateMachine;
   service!: MessagingService;
   #checkpoints!: Checkpoints;
   #term = 0;
 
   async start(): Promise<void> {
-    const { node, clock, queueIndex, stateStore } = this;
+    const { node, clock, consumeQueues, stateStore } = this;
     const logger = silentLogger;
     const onFatal = unexpectedFatal;
     const { log } = node;
-    this.state = await openBrokerState({ stateStore, queueIndex, log, logger, onFatal });
+    this.state = await openBrokerState({ stateStore, consumeQueues, log, logger, onFatal });
     this.#checkpoints = new Checkpoints({
       state: this.state,
-      queueIndex,
+      consumeQueues,
       stateStore,
       log,
       clock,
@@ -70,7 +70,7 @@ class Leader {
     this.service = new MessagingService({
       state: this.state,
       proposer: node,
-      queueIndex,
+      consumeQueues,
       log,
       clock,
       logger,
@@ -348,11 +348,11 @@ describe('lite topics', () => {
   });
 
   test('clients that come and go leave nothing behind, whatever they subscribed to', async () => {
-    const { clock, state, node, queueIndex, service } = leader;
+    const { clock, state, node, consumeQueues, service } = leader;
     await service.metadata.putGroup({ name: 'g', fifo: false, maxAttempts: 17 });
     const lite = new LiteService({
       tables: state.tables,
-      queues: new DeliveryQueues(queueIndex, state.tables.lite),
+      queues: new DeliveryQueues(consumeQueues, state.tables.lite),
       proposer: new RecordsProposer(node, new NextOffsets(state.tables)),
       offsetByTime: () => Promise.resolve(0),
       clock,

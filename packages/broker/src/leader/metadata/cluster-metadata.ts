@@ -132,8 +132,8 @@ export class ClusterMetadata {
 
   /** Whether the topic here has more queues than its record says. */
   #shrinks({ record: { key, value }, pending }: MetadataRow): boolean {
-    const isAnew = pending === pendingWork.MAKE_ANEW;
-    if (value === null || isAnew || !key.startsWith('topic/')) return false;
+    const isRecreated = pending === pendingWork.REBUILD_ADVICE;
+    if (value === null || isRecreated || !key.startsWith('topic/')) return false;
     const { topic } = decodeClusterTopic(value);
     return topic.queues < (this.#options.tables.topics.get(topic.name)?.config.queues ?? 0);
   }
@@ -144,7 +144,7 @@ export class ClusterMetadata {
     const isTopic = key.startsWith('topic/');
     const clear: Command = { kind: isTopic ? 'delete-topic' : 'delete-group', name, reach };
     if (value === null) return [clear];
-    const first = pending === pendingWork.MAKE_ANEW ? [clear] : [];
+    const first = pending === pendingWork.REBUILD_ADVICE ? [clear] : [];
     const { tables } = this.#options;
     if (!isTopic) return [...first, putGroup(decodeClusterGroup(value))];
     const local = first.length > 0 ? undefined : tables.topics.get(name)?.config;

@@ -1,5 +1,5 @@
 import { isMqError, MqError } from '@raftmq/base';
-import { type QueueIndex } from '@raftmq/broker-store';
+import { type ConsumeQueueStore } from '@raftmq/broker-store';
 import {
   type ClusterTopic,
   type GroupConfig,
@@ -13,7 +13,7 @@ import { decodeBrokerGroup, decodeClusterTopic } from '../../state/tables/config
 import { type Tables, type TopicRow } from '../../state/tables/tables.js';
 import { type Command } from '../../state/commands/index.js';
 import { type Placement } from '../placement/placement.js';
-import { groupGone, newGroup } from './group-behaviour.js';
+import { groupGone, newGroup } from './group-behavior.js';
 import { type ClusterMetadata } from './cluster-metadata.js';
 import { type Leadership } from '../common/leadership.js';
 import { type RecordsProposer } from '../common/proposals.js';
@@ -24,7 +24,7 @@ export interface TopicsAndGroupsOptions {
   readonly proposer: RecordsProposer;
   readonly leadership: Leadership;
   readonly settings: MessagingSettings;
-  readonly queueIndex: Pick<QueueIndex, 'minOffset'>;
+  readonly consumeQueues: Pick<ConsumeQueueStore, 'minOffset'>;
   readonly cluster: Pick<ClusterMetadata, 'needShrinking'>;
   readonly placement: Placement;
   readonly groupDeleted: (group: string) => void;
@@ -183,9 +183,9 @@ export class TopicsAndGroups implements Metadata {
 
   /** Whether nothing in the queue is wanted any more. What no consumer group has begun to read waits for the first one. */
   #isFinished({ config: { name }, queues }: TopicRow, queueId: number): boolean {
-    const { tables, queueIndex } = this.#options;
+    const { tables, consumeQueues } = this.#options;
     const end = queues[queueId]?.endOffset ?? 0;
-    if (queueIndex.minOffset(name, queueId) >= end) return true;
+    if (consumeQueues.minOffset(name, queueId) >= end) return true;
     const readers = [...tables.groups.values()].filter(({ deliveries }) => deliveries.has(name));
     const isDone = readers.every(
       ({ deliveries }) => deliveries.progress(name, queueId).committedOffset >= end,

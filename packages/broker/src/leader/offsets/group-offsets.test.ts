@@ -68,7 +68,7 @@ describe('pull', () => {
 
   test('an offset outside of the queue is answered with the nearest one', async () => {
     await fixture.send('a', 'b', 'c');
-    fixture.queueIndex.forgetBelow('T', 0, 2);
+    fixture.consumeQueues.forgetBelow('T', 0, 2);
     expect(await pull({ offset: 1 })).toEqual({ records: [], nextOffset: 2, misplaced: 'before' });
     expect(await pull({ offset: 4 })).toEqual({ records: [], nextOffset: 3, misplaced: 'behind' });
     expect(await pull({ offset: -1 })).toMatchObject({ nextOffset: 2, misplaced: 'behind' });
@@ -158,7 +158,7 @@ describe('offset updates', () => {
     await fixture.clock.advance(1_000);
     const timestampMs = fixture.clock.wallMs();
     await fixture.send('c');
-    fixture.queueIndex.forgetBelow('T', 0, 1);
+    fixture.consumeQueues.forgetBelow('T', 0, 1);
     expect(await fixture.service.consumers.queryOffset('T', 0, { kind: 'beginning' })).toBe(1);
     expect(await fixture.service.consumers.queryOffset('T', 0, { kind: 'end' })).toBe(3);
     expect(

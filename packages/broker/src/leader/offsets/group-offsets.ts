@@ -12,14 +12,14 @@ import { decodeStart, startKey } from '../../state/tables/config-codec.js';
 import { namesEpoch } from '../../state/deliveries/group-deliveries.js';
 import { type Tables, type TopicRow } from '../../state/tables/tables.js';
 import { type ReadableQueues } from '../../state/kept-queues.js';
-import { groupGone } from '../metadata/group-behaviour.js';
+import { groupGone } from '../metadata/group-behavior.js';
 import { offsetByTimestamp } from './offset-by-time.js';
 import { type MessagingProbe } from '../common/probe.js';
 import { type RecordsProposer } from '../common/proposals.js';
 
 export interface GroupOffsetsOptions {
   readonly tables: Tables;
-  readonly queueIndex: ReadableQueues;
+  readonly consumeQueues: ReadableQueues;
   readonly log: Pick<CommitLogReader, 'cachedRecord' | 'readRecord'>;
   readonly proposer: RecordsProposer;
   readonly probe: MessagingProbe;
@@ -184,8 +184,8 @@ export class GroupOffsets {
   }
 
   async #resolve(topic: string, queueId: number, target: ResetTarget): Promise<number> {
-    const { queueIndex, tables } = this.#options;
-    const min = queueIndex.minOffset(topic, queueId);
+    const { consumeQueues, tables } = this.#options;
+    const min = consumeQueues.minOffset(topic, queueId);
     const end = tables.topics.get(topic)?.queues[queueId]?.endOffset ?? 0;
     switch (target.kind) {
       case 'beginning':

@@ -1,7 +1,7 @@
 import { describe, expect, test } from '@jest/globals';
 import { createPrng } from '@raftmq/base';
 import { prepareStoredMessage, writeStoredMessage, type PublishMessage } from '@raftmq/protocol';
-import { MemoryQueueIndex } from '../../testing/single-node.js';
+import { MemoryConsumeQueueStore } from '../../testing/single-node.js';
 import { offsetByTimestamp } from './offset-by-time.js';
 
 const message: PublishMessage = {
@@ -20,7 +20,7 @@ const prepared = prepareStoredMessage(message, 'T');
 
 /** A queue with messages stored at the given times; every second record comes from "disk". */
 class StoredQueue {
-  readonly queueIndex = new MemoryQueueIndex();
+  readonly consumeQueues = new MemoryConsumeQueueStore();
   readonly records: (Buffer | null)[];
   reads = 0;
   /** Called in front of each read from disk. */
@@ -36,7 +36,7 @@ class StoredQueue {
         physicalOffset: position,
         storeTimestampMs,
       });
-      this.queueIndex.append('T', 0, queueOffset, position, record.length, 0);
+      this.consumeQueues.append('T', 0, queueOffset, position, record.length, 0);
       return record;
     });
   }
@@ -76,7 +76,7 @@ describe('the offset of a time', () => {
 
   test('never lies below what retention left', async () => {
     const queue = new StoredQueue([100, 200, 300, 400]);
-    queue.queueIndex.forgetBelow('T', 0, 2);
+    queue.consumeQueues.forgetBelow('T', 0, 2);
     expect(await offsetByTimestamp(queue, 'T', 0, 0)).toBe(2);
     expect(await offsetByTimestamp(queue, 'T', 0, 400)).toBe(3);
   });
@@ -85,11 +85,11 @@ describe('the offset of a time', () => {
     const shrinking = new StoredQueue([1, 2, 3, 4, 5, 6, 7, 8]);
     shrinking.beforeRead = () => {
       shrinking.records.fill(null, 0, 6);
-      shrinking.queueIndex.forgetBelow('T', 0, 6);
+      shrinking.consumeQueues.forgetBelow('T', 0, 6);
     };
     expect(await offsetByTimestamp(shrinking, 'T', 0, 2)).toBe(6);
     const gone = new StoredQueue([1, 2, 3, 4, 5, 6, 7, 8]);
-    gone.beforeRead = () => void gone.queueIndex.deleteTopic('T');
+    gone.beforeRead = () => void gone.consumeQueues.deleteTopic('T');
     expect(await offsetByTimestamp(gone, 'T', 0, 8)).toBe(0);
   });
 

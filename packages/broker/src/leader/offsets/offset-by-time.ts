@@ -1,9 +1,9 @@
-import { type CommitLogReader, type QueueIndex } from '@raftmq/broker-store';
+import { type CommitLogReader, type ConsumeQueueStore } from '@raftmq/broker-store';
 import { storedStoreTimestampMs } from '@raftmq/protocol';
 
 /** What {@link offsetByTimestamp} reads: the queue index, and store timestamps out of the records it points to. */
 export interface OffsetByTimeSource {
-  readonly queueIndex: Pick<QueueIndex, 'minOffset' | 'maxOffset' | 'read'>;
+  readonly consumeQueues: Pick<ConsumeQueueStore, 'minOffset' | 'maxOffset' | 'read'>;
   readonly log: Pick<CommitLogReader, 'cachedRecord' | 'readRecord'>;
 }
 
@@ -16,18 +16,18 @@ export interface OffsetByTimeSource {
  * of a queue of a million. Messages that retention takes away meanwhile count as stored before.
  */
 export async function offsetByTimestamp(
-  { queueIndex, log }: OffsetByTimeSource,
+  { consumeQueues, log }: OffsetByTimeSource,
   topic: string,
   queueId: number,
   timestampMs: number,
 ): Promise<number> {
-  let low = queueIndex.minOffset(topic, queueId);
-  let high = queueIndex.maxOffset(topic, queueId);
+  let low = consumeQueues.minOffset(topic, queueId);
+  let high = consumeQueues.maxOffset(topic, queueId);
   while (low < high) {
     const middle = low + Math.floor((high - low) / 2);
-    const slice = queueIndex.read(topic, queueId, middle, 1);
+    const slice = consumeQueues.read(topic, queueId, middle, 1);
     // The queue shrank while a record was read: it begins later now, or went away with its topic.
-    if (slice.count === 0) return queueIndex.maxOffset(topic, queueId);
+    if (slice.count === 0) return consumeQueues.maxOffset(topic, queueId);
     if (slice.fromOffset > middle) {
       low = Math.min(slice.fromOffset, high);
       continue;

@@ -8,7 +8,7 @@ import {
   storedPhysicalOffset,
   type StoredMessage,
 } from '@raftmq/protocol';
-import { type LogByPosition, type QueueIndex } from '@raftmq/broker-store';
+import { type LogByPosition, type ConsumeQueueStore } from '@raftmq/broker-store';
 import { ENTRY_HEADER_SIZE_BYTES, entryType, type Entry } from '@raftmq/raft';
 import { decodeCommand, isCommandOfKind } from '../../state/commands/index.js';
 import { decodeOutcome, type TransactionOutcome } from '../../state/tables/half-table.js';
@@ -42,7 +42,7 @@ export interface FoundMessage {
 
 export interface MessageSource {
   readonly tables: Pick<Tables, 'cold' | 'halves'>;
-  readonly queueIndex: Pick<QueueIndex, 'read'>;
+  readonly consumeQueues: Pick<ConsumeQueueStore, 'read'>;
   readonly log: LogByPosition;
 }
 
@@ -97,7 +97,7 @@ async function readAt(
     if (storedPhysicalOffset(record) !== position) return null;
     const message = decodeStoredMessage(record);
     const { topic, queueId, queueOffset, storeHost } = message;
-    const slice = source.queueIndex.read(topic, queueId, queueOffset, 1);
+    const slice = source.consumeQueues.read(topic, queueId, queueOffset, 1);
     const visible = slice.count === 1 && slice.positions[0] === position;
     const offsetMessageId = encodeOffsetMessageId(parseStoredHost(storeHost), position);
     const state = visible ? 'VISIBLE' : 'HIDDEN';

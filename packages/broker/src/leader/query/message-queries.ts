@@ -5,7 +5,7 @@ import {
   messageIdTerm,
   type LogByPosition,
   type MessageIndex,
-  type QueueIndex,
+  type ConsumeQueueStore,
   type Term,
 } from '@raftmq/broker-store';
 import { decodeOffsetMessageId, storedStoreTimestampMs } from '@raftmq/protocol';
@@ -15,7 +15,7 @@ import { readById, readFoundMessage, type FoundMessage, recordOf } from './found
 
 export interface QuerySource {
   readonly tables: Tables;
-  readonly queueIndex: Pick<QueueIndex, 'read' | 'minOffset' | 'maxOffset'>;
+  readonly consumeQueues: Pick<ConsumeQueueStore, 'read' | 'minOffset' | 'maxOffset'>;
   readonly log: LogByPosition & OffsetByTimeSource['log'];
   readonly messageIndex: Pick<MessageIndex, 'find'>;
   readonly settings: {
@@ -166,7 +166,7 @@ export class MessageQueries {
 
   /** Where so many messages from an offset on lie in the log; fewer when the queue does not have them. */
   positionsOf(topic: string, queueId: number, offset: number, count: number): number[] {
-    const slice = this.#source.queueIndex.read(topic, queueId, offset, count);
+    const slice = this.#source.consumeQueues.read(topic, queueId, offset, count);
     const positions: number[] = [];
     for (let i = 0; slice.fromOffset === offset && i < slice.count; i++)
       positions.push(slice.positions[i]!);
@@ -175,24 +175,24 @@ export class MessageQueries {
 
   /** The first offset of a queue, and the next to be written. */
   rangeOf(topic: string, queueId: number): { minOffset: number; maxOffset: number } {
-    const { queueIndex } = this.#source;
+    const { consumeQueues } = this.#source;
     return {
-      minOffset: queueIndex.minOffset(topic, queueId),
-      maxOffset: queueIndex.maxOffset(topic, queueId),
+      minOffset: consumeQueues.minOffset(topic, queueId),
+      maxOffset: consumeQueues.maxOffset(topic, queueId),
     };
   }
 
   /** Whether the queue has lost no message to retention, and has none but in the last `sizeBytes` of the log. */
   isYoung(topic: string, queueId: number, sizeBytes: number): boolean {
-    const { queueIndex, log } = this.#source;
+    const { consumeQueues, log } = this.#source;
     const first = this.positionsOf(topic, queueId, 0, 1)[0] ?? log.endPosition;
-    return queueIndex.minOffset(topic, queueId) === 0 && log.endPosition - first <= sizeBytes;
+    return consumeQueues.minOffset(topic, queueId) === 0 && log.endPosition - first <= sizeBytes;
   }
 
   /** When a message was stored, Unix milliseconds; 0 when the queue does not have it. */
   async storedAtMs(topic: string, queueId: number, offset: number): Promise<number> {
-    const { queueIndex, log } = this.#source;
-    const slice = queueIndex.read(topic, queueId, Math.max(0, offset), 1);
+    const { consumeQueues, log } = this.#source;
+    const slice = consumeQueues.read(topic, queueId, Math.max(0, offset), 1);
     if (slice.count === 0 || slice.fromOffset !== offset) return 0;
     const record = await log.readRecord(slice.positions[0]!, slice.sizesBytes[0]!);
     return record === null ? 0 : storedStoreTimestampMs(record);
@@ -272,7 +272,7 @@ export class MessageQueries {
   }
 
   async #list(query: ListQuery): Promise<ListResponse> {
-    const { queueIndex, settings } = this.#source;
+    const { consumeQueues, settings } = this.#source;
     const { topic, queueId } = query;
     const queues = this.#needTopic(topic);
     if (queueId !== null && queueId >= queues) {
@@ -286,7 +286,7 @@ export class MessageQueries {
     for (const [at, id] of ids.entries()) {
       if (at > 0 && at % QUEUES_PER_TURN === 0) await setImmediate();
       const from = await this.#startOf(query, id, countMax);
-      const { fromOffset, count, positions } = queueIndex.read(topic, id, from, countMax + 1);
+      const { fromOffset, count, positions } = consumeQueues.read(topic, id, from, countMax + 1);
       nextOffsets.push(fromOffset + (isNewest ? count : 0));
       for (let i = 0; i < count; i++)
         wanted.push({ position: positions[i]!, at, offset: fromOffset + i });
@@ -316,10 +316,10 @@ export class MessageQueries {
     if (start.kind === 'offsets') {
       const offset = Math.max(0, start.offsets[queueId] ?? 0);
       // Behind the end: the topic was made anew.
-      return offset > this.#source.queueIndex.maxOffset(topic, queueId) ? 0 : offset;
+      return offset > this.#source.consumeQueues.maxOffset(topic, queueId) ? 0 : offset;
     }
     if (start.kind === 'newest')
-      return Math.max(0, this.#source.queueIndex.maxOffset(topic, queueId) - countMax);
+      return Math.max(0, this.#source.consumeQueues.maxOffset(topic, queueId) - countMax);
     return offsetByTimestamp(this.#source, topic, queueId, start.timestampMs);
   }
 }

@@ -11,7 +11,7 @@ import { brokerSettings } from '../../config/settings.js';
 import { openBrokerState } from '../../state/recovery.js';
 import {
   ManualClock,
-  MemoryQueueIndex,
+  MemoryConsumeQueueStore,
   MemoryStateStore,
   settle,
   SingleNode,
@@ -39,7 +39,7 @@ let node: SingleNode;
 let state: BrokerStateMachine;
 let service: MessagingService;
 let index: MessageIndex;
-let queueIndex: MemoryQueueIndex;
+let consumeQueues: MemoryConsumeQueueStore;
 let queries: MessageQueries;
 let traces: MessageTraces;
 
@@ -47,17 +47,17 @@ beforeEach(async () => {
   directory = mkdtempSync(join(tmpdir(), 'raftmq-query-'));
   clock = new ManualClock();
   node = new SingleNode(clock);
-  queueIndex = new MemoryQueueIndex();
+  consumeQueues = new MemoryConsumeQueueStore();
   const stateStore = new MemoryStateStore();
   const { log } = node;
   const onFatal = unexpectedFatal;
-  state = await openBrokerState({ stateStore, queueIndex, log, logger: silentLogger, onFatal });
+  state = await openBrokerState({ stateStore, consumeQueues, log, logger: silentLogger, onFatal });
   index = await openIndex();
   node.machines.push(state);
   service = new MessagingService({
     state,
     proposer: node,
-    queueIndex,
+    consumeQueues,
     log,
     clock,
     logger: silentLogger,
@@ -87,7 +87,7 @@ async function openIndex(): Promise<MessageIndex> {
     logger: silentLogger,
   });
   state.setTermSink(opened);
-  const source = { tables: state.tables, queueIndex, log, messageIndex: opened, settings };
+  const source = { tables: state.tables, consumeQueues, log, messageIndex: opened, settings };
   queries = new MessageQueries(source);
   traces = new MessageTraces(source, queries);
   return opened;
@@ -347,7 +347,7 @@ describe('a trace', () => {
     rmSync(directory, { recursive: true });
     index = await openIndex();
     await index.idle();
-    const source = { tables: state.tables, queueIndex, log: node.log, messageIndex: index };
+    const source = { tables: state.tables, consumeQueues, log: node.log, messageIndex: index };
     const small = { ...settings, traceScanBytesMax: 300_000 };
     const paged = new MessageTraces({ ...source, settings: small }, queries);
     const events: TraceEvent[] = [];

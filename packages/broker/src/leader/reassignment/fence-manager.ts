@@ -1,5 +1,5 @@
 import { errorText, type CancelTimer, type Clock, type Logger } from '@raftmq/base';
-import { type QueueIndex } from '@raftmq/broker-store';
+import { type ConsumeQueueStore } from '@raftmq/broker-store';
 import { decodeClusterTopic } from '../../state/tables/config-codec.js';
 import {
   isNewer,
@@ -26,7 +26,7 @@ interface FenceManagerOptions {
   readonly tables: Tables;
   readonly placement: Placement;
   readonly cluster: Pick<ClusterMetadata, 'publish' | 'settle'>;
-  readonly queueIndex: Pick<QueueIndex, 'minOffset'>;
+  readonly consumeQueues: Pick<ConsumeQueueStore, 'minOffset'>;
   readonly leadership: Leadership;
   /** Those who wait for messages of the topic look again. */
   readonly wake: (topic: string) => void;
@@ -214,14 +214,14 @@ export class FenceManager {
 
   /** Records for the ordered consumer groups that have reached another fence, or were put back. */
   #finished(name: string, moves: TopicMoves): readonly MetadataRecord[] {
-    const { tables, queueIndex } = this.#options;
+    const { tables, consumeQueues } = this.#options;
     const { metadata } = tables;
     const queues = tables.topics.get(name)?.queues ?? [];
     const fences = this.#ownFences(name, moves);
     const records: MetadataRecord[] = [];
     const tell = (group: string, committed: (queueId: number) => number): Fence | undefined => {
       const isReached = (end: number, id: number): boolean =>
-        Math.max(committed(id), queueIndex.minOffset(name, id)) >=
+        Math.max(committed(id), consumeQueues.minOffset(name, id)) >=
         Math.min(end, queues[id]?.endOffset ?? 0);
       const reached = fences.findLast(({ ends }) => ends.every(isReached));
       if (!isSameVersion(reached?.move ?? null, moves.finished(metadata.brokerGroup, group))) {

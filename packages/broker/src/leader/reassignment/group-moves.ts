@@ -1,5 +1,5 @@
 import { runYielding, MqError, pauseOn, type Clock, type Logger, type Steps } from '@raftmq/base';
-import { type QueueIndex } from '@raftmq/broker-store';
+import { type ConsumeQueueStore } from '@raftmq/broker-store';
 import {
   fifoBrokerGroup,
   groupOfGroupTopic,
@@ -23,7 +23,7 @@ interface GroupMovesOptions {
   readonly placement: Placement;
   readonly names: Pick<Metadata, 'clusterTopic' | 'owners'>;
   readonly cluster: Pick<ClusterMetadata, 'publish' | 'settle'>;
-  readonly queueIndex: Pick<QueueIndex, 'minOffset'>;
+  readonly consumeQueues: Pick<ConsumeQueueStore, 'minOffset'>;
   readonly leadership: Leadership;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -164,27 +164,27 @@ export class GroupMoves {
   }
 
   async #change(change: Change): Promise<TopicsProgress> {
-    const { waiting, underWay, awaited } = await this.#runYielding(this.#survey(change));
-    const next = waiting.slice(0, Math.max(0, TOPICS_MOVING_MAX - underWay));
+    const { waiting, inFlight, awaited } = await this.#runYielding(this.#survey(change));
+    const next = waiting.slice(0, Math.max(0, TOPICS_MOVING_MAX - inFlight));
     await this.#options.cluster.publish(next.flatMap(change));
-    return { topicsMoving: waiting.length + underWay, awaited };
+    return { topicsMoving: waiting.length + inFlight, awaited };
   }
 
-  *#survey(change: Change): Steps<{ waiting: string[]; underWay: number; awaited: string[] }> {
+  *#survey(change: Change): Steps<{ waiting: string[]; inFlight: number; awaited: string[] }> {
     const { tables, placement } = this.#options;
     const waiting: string[] = [];
     const awaited = new Set<string>();
-    let underWay = 0;
+    let inFlight = 0;
     let looked = 0;
     for (const { key } of tables.metadata.records('topic')) {
       const topic = key.slice('topic/'.length);
       const missing = placement.of(topic)?.awaited ?? [];
       if (change(topic).length > 0) waiting.push(topic);
-      else if (missing.length > 0) underWay++;
+      else if (missing.length > 0) inFlight++;
       for (const name of missing) awaited.add(name);
       if (++looked % TOPICS_PER_STEP === 0) yield;
     }
-    return { waiting, underWay, awaited: [...awaited].sort() };
+    return { waiting, inFlight, awaited: [...awaited].sort() };
   }
 
   async #become(brokerGroupState: BrokerGroupState): Promise<void> {

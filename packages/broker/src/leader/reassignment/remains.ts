@@ -1,5 +1,5 @@
 import { type Steps } from '@raftmq/base';
-import { type QueueIndex } from '@raftmq/broker-store';
+import { type ConsumeQueueStore } from '@raftmq/broker-store';
 import {
   deadLetterTopic,
   PARKED_TRANSACTIONS_TOPIC,
@@ -10,7 +10,7 @@ import { type Tables, type TopicRow } from '../../state/tables/tables.js';
 
 interface Store {
   readonly tables: Tables;
-  readonly queueIndex: Pick<QueueIndex, 'minOffset'>;
+  readonly consumeQueues: Pick<ConsumeQueueStore, 'minOffset'>;
 }
 
 const DEAD_LETTER_PREFIX = deadLetterTopic('');
@@ -57,14 +57,14 @@ export function* remainsOf(store: Store, elsewhere: readonly TopicReader[]): Ste
 }
 
 /** Messages from the first one without an acknowledgement on; dead letters that were sent again do not count. */
-function* unfinished({ tables, queueIndex }: Store, topic: TopicRow, group: string): Steps<number> {
+function* unfinished({ tables, consumeQueues }: Store, topic: TopicRow, group: string): Steps<number> {
   const { name } = topic.config;
   let count = 0;
   for (const queue of topic.queues) {
     if (queue === undefined) continue;
     const { queueId, endOffset } = queue;
     const progress = tables.groups.get(group)?.deliveries.progress(name, queueId);
-    const from = Math.max(progress?.committedOffset ?? 0, queueIndex.minOffset(name, queueId));
+    const from = Math.max(progress?.committedOffset ?? 0, consumeQueues.minOffset(name, queueId));
     count += Math.max(0, endOffset - from);
     for (let offset = from; offset < endOffset && topic.resent.rangeCount > 0; offset++) {
       if (topic.resent.has(offset)) count--;
@@ -77,14 +77,14 @@ function* unfinished({ tables, queueIndex }: Store, topic: TopicRow, group: stri
 
 /** A lite topic is finished when somebody has read it, and all who began it or subscribe to it are at its end. */
 function* addLiteTopics(
-  { tables, queueIndex }: Store,
+  { tables, consumeQueues }: Store,
   readers: ReadonlyMap<string, ReadonlySet<string>>,
   remains: Remainder[],
 ): Steps<void> {
   const counts = new Map<string, number>();
   for (const { topic, id, queueId, endOffset, subscribers } of tables.lite.topics()) {
     yield;
-    if (endOffset <= queueIndex.minOffset(topic, queueId)) continue;
+    if (endOffset <= consumeQueues.minOffset(topic, queueId)) continue;
     const subscribed = new Set(subscribers.map(({ group }) => group));
     const offsets = [...subscribed, ...(readers.get(topic) ?? [])].flatMap((group) => {
       const { committedOffset = 0, open = 0 } =

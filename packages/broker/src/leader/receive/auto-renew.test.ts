@@ -158,7 +158,7 @@ describe('a call that is made again before its first one is answered', () => {
   });
 
   /** The first call, which found a message and waits for its lease; what came of it. */
-  async function underWay(): Promise<{ readonly code: Promise<string> }> {
+  async function inFlight(): Promise<{ readonly code: Promise<string> }> {
     await fixture.send('a');
     fixture.node.hold = true;
     const code = codeOf(waits());
@@ -176,7 +176,7 @@ describe('a call that is made again before its first one is answered', () => {
   });
 
   test('waits for the messages that the first one is being given', async () => {
-    const first = await underWay();
+    const first = await inFlight();
     const again = codeOf(poll('client', 'attempt-1'));
     const andAgain = waits();
     await settle();
@@ -194,7 +194,7 @@ describe('a call that is made again before its first one is answered', () => {
   });
 
   test('is refused when the leader cannot give them back, and gets them from the next one', async () => {
-    const first = await underWay();
+    const first = await inFlight();
     const again = codeOf(poll('client', 'attempt-1'));
     await settle();
     fixture.node.refuse = 'stopped';
@@ -208,7 +208,7 @@ describe('a call that is made again before its first one is answered', () => {
   });
 
   test('waits for a lease of which nobody knows whether it will be, until the leader steps down', async () => {
-    const first = await underWay();
+    const first = await inFlight();
     fixture.node.expire();
     expect(await first.code).toBe('REQUEST_TIMEOUT');
     const again = codeOf(poll('client', 'attempt-1'));
@@ -221,7 +221,7 @@ describe('a call that is made again before its first one is answered', () => {
   });
 
   test('gets the messages of a lease that is late after all', async () => {
-    await underWay();
+    await inFlight();
     fixture.node.expire();
     const again = poll('client', 'attempt-1');
     await settle();

@@ -16,7 +16,7 @@ import {
 } from '../../messaging.js';
 import { type GroupOffsets } from '../offsets/group-offsets.js';
 import { type Leadership } from '../common/leadership.js';
-import { type LeftRetries } from './left-retries.js';
+import { type RetryTopicDrainer } from './retry-topic-drainer.js';
 import { type Puller } from './puller.js';
 import { type QueueShares } from './queue-shares.js';
 import { type ReceiptSecret } from '../common/receipt-secret.js';
@@ -34,7 +34,7 @@ export interface ConsumerCallsOptions {
   readonly receiver: Receiver;
   readonly puller: Puller;
   readonly shares: QueueShares;
-  readonly leftRetries: LeftRetries;
+  readonly leftRetries: RetryTopicDrainer;
   readonly groupOffsets: GroupOffsets;
   readonly lite: LiteService;
   readonly renewals: Renewals;

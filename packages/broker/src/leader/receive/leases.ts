@@ -63,7 +63,7 @@ export class Leases {
       return granted as readonly DeliveryGrant[];
     } catch (error) {
       if (isMqError(error) && error.code === 'REQUEST_TIMEOUT')
-        for (const { call } of calls) call.underWay++;
+        for (const { call } of calls) call.inFlight++;
       throw error;
     }
   }
@@ -150,7 +150,7 @@ export class Leases {
     }
     if (records.length === 0) return;
     probe.deliveriesAborted++;
-    call.underWay++;
+    call.inFlight++;
     const returned = proposer.propose(records).catch((error: unknown) => {
       attempts.responded(call, leasesOf(plans, grants));
       logger.debug(

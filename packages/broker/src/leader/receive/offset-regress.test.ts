@@ -4,7 +4,7 @@ import { ALL_MESSAGES } from '@raftmq/protocol';
 import { openBrokerState } from '../../state/recovery.js';
 import {
   ManualClock,
-  MemoryQueueIndex,
+  MemoryConsumeQueueStore,
   MemoryStateStore,
   settle,
   SingleNode,
@@ -65,10 +65,10 @@ class World {
   }
 
   async #replica(): Promise<Replica> {
-    const queueIndex = new MemoryQueueIndex();
+    const consumeQueues = new MemoryConsumeQueueStore();
     const state = await openBrokerState({
       stateStore: new MemoryStateStore(),
-      queueIndex,
+      consumeQueues,
       log: this.node.log,
       logger: silentLogger,
       onFatal: unexpectedFatal,
@@ -77,7 +77,7 @@ class World {
     const service = new MessagingService({
       state,
       proposer: this.node,
-      queueIndex,
+      consumeQueues,
       log: this.node.log,
       clock: this.clock,
       logger: silentLogger,

@@ -84,8 +84,8 @@ test('nothing new comes into queues that the topic had, and what they hold is co
   await resize(8);
   await sendRound(0);
   await resize(3);
-  const { queueIndex, service } = fixture;
-  const ends = () => Array.from({ length: 8 }, (_, id) => queueIndex.maxOffset('T', id));
+  const { consumeQueues, service } = fixture;
+  const ends = () => Array.from({ length: 8 }, (_, id) => consumeQueues.maxOffset('T', id));
   const before = ends();
   await sendRound(1);
   expect(ends().slice(3)).toEqual(before.slice(3));
@@ -133,8 +133,8 @@ test('nothing waits for messages that the filter refuses, or that the log no lon
   const filter = { ...ALL_MESSAGES, tagHashes: new Set([javaStringHashCode('new')]) };
   expect(await fixture.receive({ queueId: 7, filter })).not.toEqual([]);
   for (let queueId = 0; queueId < 4; queueId++) {
-    const end = fixture.queueIndex.maxOffset('T', queueId);
-    fixture.queueIndex.forgetBelow('T', queueId, end);
+    const end = fixture.consumeQueues.maxOffset('T', queueId);
+    fixture.consumeQueues.forgetBelow('T', queueId, end);
   }
   expect(await fixture.receive({ queueId: 6 })).not.toEqual([]);
 });

@@ -8,7 +8,7 @@ import { scanQueue } from './selection.js';
 export interface OlderQueuesRequest {
   readonly topic: TopicRow;
   readonly group: GroupRow;
-  readonly queueIndex: QueueReader;
+  readonly consumeQueues: QueueReader;
   readonly filter: MessageFilter;
   /** Of all queues, as the consumer group sees them. */
   readonly locks: readonly QueueLock[];
@@ -38,7 +38,7 @@ export function openEnd(request: OlderQueuesRequest, queueId: number): number {
 }
 
 function isDone(request: OlderQueuesRequest, queueId: number, end: number): boolean {
-  const { topic, group, queueIndex, filter } = request;
+  const { topic, group, consumeQueues, filter } = request;
   const { name } = topic.config;
   const row = group.deliveries.get(name, queueId, group.config.fifo);
   const state = row?.state;
@@ -49,11 +49,11 @@ function isDone(request: OlderQueuesRequest, queueId: number, end: number): bool
   const isCurrent = epoch === deliveryEpoch(topic, group, row);
   const from = Math.max(committedOffset, isCurrent ? scanFrom : 0);
   // The log may hold nothing of it any more.
-  const first = queueIndex.read(name, queueId, from, 1);
+  const first = consumeQueues.read(name, queueId, from, 1);
   if (first.count === 0 || first.fromOffset >= end) return true;
   // What the filter refuses may lie behind the committed offset for long.
   const { candidates, endOffset } = scanQueue({
-    queueIndex,
+    consumeQueues,
     topic: name,
     queueId,
     filter,

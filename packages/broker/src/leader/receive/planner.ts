@@ -6,7 +6,7 @@ import { type GroupRow, type Tables, type TopicRow } from '../../state/tables/ta
 import { type MessagingSettings } from '../common/settings.js';
 import { type Placement } from '../placement/placement.js';
 import { openEnd } from './older-queues.js';
-import { type PassedOver } from './passed-over.js';
+import { type FilterSkipTracker } from './filter-skip-tracker.js';
 import {
   newLock,
   type GroupQueues,
@@ -28,11 +28,11 @@ import { type ReceiveCall } from './waiting-calls.js';
 
 export interface PlannerOptions {
   readonly tables: Tables;
-  readonly queueIndex: QueueReader;
+  readonly consumeQueues: QueueReader;
   readonly clock: Clock;
   readonly settings: MessagingSettings;
   readonly placement: Placement;
-  readonly passedOver: PassedOver;
+  readonly skipped: FilterSkipTracker;
   readonly shares: QueueShares;
 }
 
@@ -159,7 +159,7 @@ export class Planner {
   #scanned(call: ReceiveCall, lock: QueueLock, endOffset: number): void {
     if (endOffset <= lock.scanFrom) return;
     lock.scanFrom = endOffset;
-    this.#options.passedOver.moved(lock, call);
+    this.#options.skipped.moved(lock, call);
   }
 
   /**
@@ -191,10 +191,10 @@ export class Planner {
     { lite, queueId }: QueueLock,
   ): number {
     if (lite) return Infinity;
-    const { queueIndex, placement } = this.#options;
+    const { consumeQueues, placement } = this.#options;
     const { filter } = call.request;
     return Math.min(
-      openEnd({ topic, group, queueIndex, filter, locks: own.queues }, queueId),
+      openEnd({ topic, group, consumeQueues, filter, locks: own.queues }, queueId),
       placement.openEnd(topic, call.group, queueId),
     );
   }
@@ -226,13 +226,13 @@ export class Planner {
     lock: QueueLock,
     so: LookSoFar,
   ): SelectRequest {
-    const { tables, queueIndex, clock, settings, placement } = this.#options;
+    const { tables, consumeQueues, clock, settings, placement } = this.#options;
     const { filter, attemptId } = call.request;
     const { committedOffset } = group.deliveries.progress(call.topic, lock.queueId);
     // The index has no tags of lite topics: records are asked instead.
     const askRecords = lock.lite && filter.tagHashes !== null;
     return {
-      queueIndex,
+      consumeQueues,
       topic: call.topic,
       queueId: lock.queueId,
       group: group.config,

@@ -3,7 +3,7 @@ import { consumeLimits, passesFilter } from '@raftmq/protocol';
 import { type PollRegistry } from './poll-registry.js';
 import { type PullRequest, type PullResult } from '../../messaging.js';
 import { type Tables } from '../../state/tables/tables.js';
-import { groupGone, isPaused } from '../metadata/group-behaviour.js';
+import { groupGone, isPaused } from '../metadata/group-behavior.js';
 import { type MessagingProbe } from '../common/probe.js';
 import { type ReadableQueues } from '../../state/kept-queues.js';
 import { scanQueue, type Candidate } from './selection.js';
@@ -12,7 +12,7 @@ import { WaitingCall, type WaitingCaller } from './waiting-calls.js';
 
 export interface PullerOptions {
   readonly tables: Tables;
-  readonly queueIndex: ReadableQueues;
+  readonly consumeQueues: ReadableQueues;
   readonly log: RecordLog;
   readonly polls: PollRegistry;
   readonly clock: Clock;
@@ -38,10 +38,10 @@ export class Puller {
 
   /** Topic, queue and group must exist. @throws MqError see `Messaging.pull` */
   pull(request: PullRequest): Promise<PullResult> {
-    const { queueIndex, clock, polls } = this.#options;
+    const { consumeQueues, clock, polls } = this.#options;
     const { topic, queueId, offset } = request;
-    const min = queueIndex.minOffset(topic, queueId);
-    const max = queueIndex.maxOffset(topic, queueId);
+    const min = consumeQueues.minOffset(topic, queueId);
+    const max = consumeQueues.maxOffset(topic, queueId);
     if (offset < min || offset > max) {
       const misplaced = offset < min && offset >= 0 ? 'before' : 'behind';
       const nextOffset = Math.min(Math.max(offset, min), max);
@@ -55,7 +55,7 @@ export class Puller {
 
   /** See {@link Poll.attempt}. */
   attempt(call: PullCall): number | null {
-    const { tables, queueIndex } = this.#options;
+    const { tables, consumeQueues } = this.#options;
     const group = tables.groups.get(call.group);
     if (group === undefined) {
       call.failed(groupGone(call.group));
@@ -66,7 +66,7 @@ export class Puller {
     const { topic, queueId, request } = call;
     const { filter } = request;
     const found = scanQueue({
-      queueIndex,
+      consumeQueues,
       topic,
       queueId,
       filter,

@@ -130,7 +130,7 @@ export class ReceiptCalls implements ReceiptMessaging {
     await deadLetters.move({ group, topic, queueId }, [queueOffset], cause);
   }
 
-  /** @returns also the topic of the lease: the one named, or the group's retry topic, see `LeftRetries` */
+  /** @returns also the topic of the lease: the one named, or the group's retry topic, see `RetryTopicDrainer` */
   #parse(
     target: AckTarget,
     group: string,

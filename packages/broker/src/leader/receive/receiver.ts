@@ -9,10 +9,10 @@ import { type ReceiptSecret } from '../common/receipt-secret.js';
 import { type MessagingSettings } from '../common/settings.js';
 import { type DeadLetters } from '../dead-letters/dead-letters.js';
 import { type Placement } from '../placement/placement.js';
-import { groupGone, isPaused } from '../metadata/group-behaviour.js';
+import { groupGone, isPaused } from '../metadata/group-behavior.js';
 import { type Attempts } from './attempts.js';
 import { Leases, type LoadedCall, type LoadedPlan } from './leases.js';
-import { PassedOver } from './passed-over.js';
+import { FilterSkipTracker } from './filter-skip-tracker.js';
 import { Planner } from './planner.js';
 import { type PollRegistry } from './poll-registry.js';
 import { QueueLocks, type PlannedCall, type QueuePlan } from './queue-locks.js';
@@ -24,7 +24,7 @@ import { ReceiveCall, type ReceiveServer } from './waiting-calls.js';
 
 export interface ReceiverOptions {
   readonly tables: Tables;
-  readonly queueIndex: QueueReader;
+  readonly consumeQueues: QueueReader;
   readonly log: RecordLog;
   readonly proposer: RecordsProposer;
   readonly deadLetters: DeadLetters;
@@ -53,7 +53,7 @@ export class Receiver implements ReceiveServer {
   readonly attempts: Attempts;
   readonly #options: ReceiverOptions;
   readonly #locks = new QueueLocks();
-  readonly #passedOver: PassedOver;
+  readonly #skipped: FilterSkipTracker;
   readonly #planner: Planner;
   readonly #leases: Leases;
   readonly #cached: RecordAtHand = (position, sizeBytes) =>
@@ -62,15 +62,15 @@ export class Receiver implements ReceiveServer {
   constructor(options: ReceiverOptions) {
     this.#options = options;
     this.attempts = options.attempts;
-    this.#passedOver = new PassedOver(options);
-    this.#planner = new Planner({ ...options, passedOver: this.#passedOver });
+    this.#skipped = new FilterSkipTracker(options);
+    this.#planner = new Planner({ ...options, skipped: this.#skipped });
     this.#leases = new Leases(options);
   }
 
   /** Leadership began or ended: nothing that was remembered about queues holds any more. */
   reset(): void {
     this.#locks.clear();
-    this.#passedOver.clear();
+    this.#skipped.clear();
   }
 
   forgetTopic(topic: string): void {
@@ -115,7 +115,7 @@ export class Receiver implements ReceiveServer {
   foundNothing(call: ReceiveCall): void {
     const given = this.attempts.ended(call);
     if (given === null) return call.respond([]);
-    call.underWay++;
+    call.inFlight++;
     const responded = given.then(
       () => call.respond([]),
       (error: unknown) => call.failed(error),
@@ -151,7 +151,7 @@ export class Receiver implements ReceiveServer {
       queueMicrotask(() => void this.#deliver(together));
     }
     calls.push({ call, plans });
-    call.underWay++;
+    call.inFlight++;
     for (const { lock, shareable, selection } of plans) {
       lock.locked = true;
       const { fresh, retries, dropped, exhausted, unread, endOffset } = selection;

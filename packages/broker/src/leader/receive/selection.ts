@@ -47,7 +47,7 @@ export interface TakenBefore {
 }
 
 export interface SelectRequest {
-  readonly queueIndex: QueueReader;
+  readonly consumeQueues: QueueReader;
   readonly topic: string;
   readonly queueId: number;
   readonly group: GroupConfig;
@@ -143,7 +143,7 @@ export function select(
     return select({ ...request, preferFresh: false }, delivery, scanFrom);
   const exhausted =
     nothing && scan.exhausted !== null ? [...plan.exhausted, scan.exhausted] : plan.exhausted;
-  const passedOver = (): boolean =>
+  const skipped = (): boolean =>
     scan.end - state.nextOffset >= request.skipRecordMin ||
     // An ordered queue has passed a dead letter behind its last batch: other queues may wait until it is finished.
     (state.openCount === 0 && !state.quiet && scan.end > state.committedOffset) ||
@@ -155,7 +155,7 @@ export function select(
     dropped,
     exhausted,
     endOffset,
-    hasWork: !nothing || exhausted.length > 0 || (newMax > 0 && behind === null && passedOver()),
+    hasWork: !nothing || exhausted.length > 0 || (newMax > 0 && behind === null && skipped()),
     lookAgainAtMs: plan.lookAgainAtMs,
     limited: plan.limited,
     sizeBytes: budget.usedBytes,
@@ -216,7 +216,7 @@ function lookUp(
 ): Candidate[] {
   const found: Candidate[] = [];
   for (const offset of offsets) {
-    const slice = request.queueIndex.read(request.topic, request.queueId, offset, 1);
+    const slice = request.consumeQueues.read(request.topic, request.queueId, offset, 1);
     // A filter on properties is asked when the record is read.
     if (slice.count === 1 && slice.fromOffset === offset && hasTag(request.filter, slice, 0)) {
       found.push(candidateOf(slice, 0));
@@ -256,16 +256,16 @@ class Scan {
   }
 
   run(countMax: number, budget: Budget): Candidate[] {
-    const { queueIndex, topic, queueId, filter, effort } = this.#request;
+    const { consumeQueues, topic, queueId, filter, effort } = this.#request;
     const found: Candidate[] = [];
     const chunk = filter === ALL_MESSAGES ? countMax : SCAN_CHUNK;
     while (effort.left > 0 && found.length < countMax) {
-      const slice = queueIndex.read(topic, queueId, this.end, chunk);
+      const slice = consumeQueues.read(topic, queueId, this.end, chunk);
       if (slice.count === 0) {
         // Retention may have gone past everything that the group has seen.
         this.end = Math.max(
           this.end,
-          Math.min(slice.fromOffset, queueIndex.maxOffset(topic, queueId)),
+          Math.min(slice.fromOffset, consumeQueues.maxOffset(topic, queueId)),
         );
         break;
       }
@@ -335,7 +335,7 @@ function unreadFrom(request: SelectRequest, slice: QueueSlice, from: number): Ca
 }
 
 export interface ScanRequest {
-  readonly queueIndex: QueueReader;
+  readonly consumeQueues: QueueReader;
   readonly topic: string;
   readonly queueId: number;
   readonly filter: MessageFilter;
@@ -353,14 +353,14 @@ export function scanQueue(request: ScanRequest): {
   /** Nothing was found so far, and there is more to look at. */
   readonly more: boolean;
 } {
-  const { queueIndex, topic, queueId, filter, countMax } = request;
+  const { consumeQueues, topic, queueId, filter, countMax } = request;
   const candidates: Candidate[] = [];
   const budget = new Budget({ bytesMax: request.bytesMax, firstAlways: true });
   const effort = { left: EFFORT_MAX };
   const chunk = filter === ALL_MESSAGES ? countMax : SCAN_CHUNK;
   let endOffset = request.fromOffset;
   while (effort.left > 0) {
-    const slice = queueIndex.read(topic, queueId, endOffset, chunk);
+    const slice = consumeQueues.read(topic, queueId, endOffset, chunk);
     if (slice.count === 0) return { candidates, endOffset, more: false };
     effort.left -= slice.count;
     for (let i = 0; i < slice.count; i++) {

@@ -5,7 +5,7 @@ import { type PublishMessage, type ReceiveRequest, type TopicConfig } from '../.
 import { openBrokerState } from '../../state/recovery.js';
 import {
   ManualClock,
-  MemoryQueueIndex,
+  MemoryConsumeQueueStore,
   MemoryStateStore,
   settle,
   SingleNode,
@@ -66,11 +66,11 @@ let topic: TopicConfig;
 async function start(queues = 1): Promise<void> {
   clock = new ManualClock();
   const node = new SingleNode(clock);
-  const queueIndex = new MemoryQueueIndex();
+  const consumeQueues = new MemoryConsumeQueueStore();
   log = new ForgetfulLog(node.log);
   state = await openBrokerState({
     stateStore: new MemoryStateStore(),
-    queueIndex,
+    consumeQueues,
     log: node.log,
     logger: silentLogger,
     onFatal: unexpectedFatal,
@@ -79,7 +79,7 @@ async function start(queues = 1): Promise<void> {
   service = new MessagingService({
     state,
     proposer: node,
-    queueIndex,
+    consumeQueues,
     log,
     clock,
     logger: silentLogger,

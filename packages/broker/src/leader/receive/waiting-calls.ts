@@ -120,7 +120,7 @@ export class ReceiveCall extends WaitingCall<readonly DeliveredMessage[]> {
   /** The last attempt was held back by too many unacknowledged messages. */
   sawLimit = false;
   /** Leases of the call that are being written or given back: counted up by who begins it. */
-  underWay = 0;
+  inFlight = 0;
   readonly #server: ReceiveServer;
 
   /**
@@ -167,14 +167,14 @@ export class ReceiveCall extends WaitingCall<readonly DeliveredMessage[]> {
     this.failed(madeAgain());
   }
 
-  /** One of {@link underWay} has ended. */
+  /** One of {@link inFlight} has ended. */
   landed(): void {
-    this.underWay--;
+    this.inFlight--;
     this.ended();
   }
 
   protected override ended(): void {
-    if (this.settled && this.underWay === 0) this.#server.attempts.over(this);
+    if (this.settled && this.inFlight === 0) this.#server.attempts.over(this);
   }
 }
 

@@ -69,7 +69,7 @@ test('messages go at their age, also under the next leader; a topic that rests i
   f.state.roleChanged({ role: 'follower', term: 2, leaderId: null, writable: false });
   f.state.roleChanged({ role: 'leader', term: 3, leaderId: 0, writable: true });
   await pass(2);
-  const read = jest.spyOn(f.queueIndex, 'read');
+  const read = jest.spyOn(f.consumeQueues, 'read');
   await pass(27);
   expect(read).not.toHaveBeenCalled();
   expect(await got()).toBe('ab');

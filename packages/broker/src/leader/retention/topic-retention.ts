@@ -23,7 +23,7 @@ import { TopicSizes } from './topic-sizes.js';
 
 interface TopicRetentionOptions {
   readonly tables: Tables;
-  readonly queueIndex: ReadableQueues;
+  readonly consumeQueues: ReadableQueues;
   readonly log: OffsetByTimeSource['log'];
   readonly proposer: RecordsProposer;
   readonly cluster: Pick<ClusterMetadata, 'put'>;
@@ -63,7 +63,7 @@ export class TopicRetention {
 
   constructor(options: TopicRetentionOptions) {
     this.#options = options;
-    this.#sizes = new TopicSizes(options.queueIndex);
+    this.#sizes = new TopicSizes(options.consumeQueues);
     this.#pause = pauseOn(options.clock);
     this.#alarm = new Alarm(options.clock, ({ name }) => {
       this.#due.add(name);
@@ -199,13 +199,13 @@ export class TopicRetention {
     topic: TopicRow,
     timeMs: number,
   ): Promise<{ starts: readonly number[]; oldestMs: number }> {
-    const { queueIndex, log } = this.#options;
+    const { consumeQueues, log } = this.#options;
     const { name } = topic.config;
     const starts = this.#sizes.starts(topic);
     let oldestMs = Infinity;
     for (const [queueId, start] of starts.entries()) {
       if ((queueId + 1) % QUEUES_PER_TURN === 0) await this.#pause();
-      const { count, positions, sizesBytes } = queueIndex.read(name, queueId, start, 1);
+      const { count, positions, sizesBytes } = consumeQueues.read(name, queueId, start, 1);
       if (count === 0) continue;
       const record = await log.readRecord(positions[0]!, sizesBytes[0]!);
       const storedMs = record === null ? 0 : storedStoreTimestampMs(record);

@@ -23,7 +23,7 @@ import { notLeading, type Leadership } from '../common/leadership.js';
 import { type MessagingProbe } from '../common/probe.js';
 import { type ReceiptSecret } from '../common/receipt-secret.js';
 import { type Placement } from '../placement/placement.js';
-import { type OnceOnly } from './once-only.js';
+import { type SendDeduplicator } from './send-deduplicator.js';
 import { type QueueChoice } from './queue-choice.js';
 
 export interface SendsOptions {
@@ -31,7 +31,7 @@ export interface SendsOptions {
   readonly leadership: Leadership;
   readonly placement: Pick<Placement, 'refusal'>;
   readonly queueChoice: QueueChoice;
-  readonly onceOnly: OnceOnly;
+  readonly deduplicator: SendDeduplicator;
   /** Stores what waits for its time; what is due goes to the queue at once. */
   readonly timers: {
     send(
@@ -95,7 +95,7 @@ export class Sends implements SendMessaging {
     messages: readonly SentMessage[],
     sender: number,
   ): Promise<SendResult> {
-    const { onceOnly, queueChoice, storeHost, probe } = this.#options;
+    const { deduplicator, queueChoice, storeHost, probe } = this.#options;
     const options = { storeHost, sender };
     const prepared = new Array<PreparedMessage>(messages.length);
     for (let i = 0; i < messages.length; i++)
@@ -103,7 +103,7 @@ export class Sends implements SendMessaging {
     probe.messageBytesSent += sendSizeBytes(prepared);
     const queueId = queueChoice.forCall(topic.config, messages);
     try {
-      const result = await onceOnly.send({ topic, queueId, messages, prepared });
+      const result = await deduplicator.send({ topic, queueId, messages, prepared });
       probe.messagesSent += countNew(messages, result.outcomes);
       return result;
     } catch (error) {

@@ -17,7 +17,7 @@ import { type TimerNews } from '../../state/tables/timers-row.js';
 import { countFired, createTimerProbe, type TimerProbe } from './probe.js';
 import { Recalls } from './recalls.js';
 import { type TimerSettings } from './settings.js';
-import { TimedOnce, type TimedCall, type TimedOnceOptions, type TimedPlace } from './timed-once.js';
+import { TimerDeduplicator, type TimedCall, type TimerDeduplicatorOptions, type TimedPlace } from './timer-deduplicator.js';
 import {
   FireProposal,
   PutTimersProposal,
@@ -26,7 +26,7 @@ import {
 } from './timer-proposals.js';
 import { TimerWindow, type WaitingTimer } from './timer-window.js';
 
-export interface TimerServiceOptions extends Omit<TimedOnceOptions, 'put'> {
+export interface TimerServiceOptions extends Omit<TimerDeduplicatorOptions, 'put'> {
   readonly tables: Tables;
   readonly proposer: Proposer;
   readonly records: RecordsProposer;
@@ -77,7 +77,7 @@ export class TimerService {
   readonly #options: TimerServiceOptions;
   readonly #window: TimerWindow;
   readonly #recalls: Recalls;
-  readonly #once: TimedOnce;
+  readonly #once: TimerDeduplicator;
   /** By timer id. */
   readonly #flights = new Map<number, Flight>();
   #flyingBytes = 0;
@@ -100,7 +100,7 @@ export class TimerService {
       countMax: settings.timersLoadedMax,
       bytesMax: settings.timersLoadedBytesMax,
     });
-    this.#once = new TimedOnce({ ...options, put: (call) => this.#put(call) });
+    this.#once = new TimerDeduplicator({ ...options, put: (call) => this.#put(call) });
     this.#recalls = new Recalls({
       tables,
       state: options.state,
@@ -168,7 +168,7 @@ export class TimerService {
     const timed = messages.map((message) => this.#prepare(name, message, sender));
     sendSizeBytes(timed.map(({ prepared }) => prepared));
     const call = { topic, queueId, messages, timed };
-    const places = await this.#once.send(call, (waiting) => this.#checkRoom(waiting));
+    const places = await this.#once.send(call, (waiting) => this.#checkCapacity(waiting));
     return places.map((place, i) => this.#sent(name, messages[i]!, place));
   }
 
@@ -223,7 +223,7 @@ export class TimerService {
     return { prepared, dueMs: dueMs > lastStoreTimestampMs() ? dueMs : null };
   }
 
-  #checkRoom(waiting: number): void {
+  #checkCapacity(waiting: number): void {
     const { tables, settings } = this.#options;
     const pending = tables.timers.pending + this.#putting;
     if (waiting === 0 || pending + waiting <= settings.timersMax) return;

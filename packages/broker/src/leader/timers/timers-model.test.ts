@@ -8,7 +8,7 @@ import { messagingServiceSettings, type MessagingServiceSettings } from '../sett
 import { openBrokerState } from '../../state/recovery.js';
 import {
   ManualClock,
-  MemoryQueueIndex,
+  MemoryConsumeQueueStore,
   MemoryStateStore,
   settle,
   SingleNode,
@@ -64,7 +64,7 @@ class SlowStore extends MemoryStateStore {
 
 interface Replica {
   readonly store: MemoryStateStore;
-  index: MemoryQueueIndex;
+  index: MemoryConsumeQueueStore;
   state: BrokerStateMachine;
   service: MessagingService;
 }
@@ -259,10 +259,10 @@ class World {
 
   async #open(store: MemoryStateStore): Promise<Replica> {
     const { log } = this.node;
-    const index = new MemoryQueueIndex();
+    const index = new MemoryConsumeQueueStore();
     const state = await openBrokerState({
       stateStore: store,
-      queueIndex: index,
+      consumeQueues: index,
       log,
       logger: silentLogger,
       onFatal: unexpectedFatal,
@@ -272,7 +272,7 @@ class World {
     const service = new MessagingService({
       state,
       proposer: this.node,
-      queueIndex: index,
+      consumeQueues: index,
       log,
       clock: this.clock,
       logger: silentLogger,

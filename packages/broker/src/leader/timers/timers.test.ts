@@ -13,7 +13,7 @@ import { messagingServiceSettings, type MessagingServiceSettings } from '../sett
 import { openBrokerState } from '../../state/recovery.js';
 import {
   ManualClock,
-  MemoryQueueIndex,
+  MemoryConsumeQueueStore,
   MemoryStateStore,
   settle,
   SingleNode,
@@ -29,17 +29,17 @@ const settings = Object.fromEntries(
 
 let clock: ManualClock;
 let node: SingleNode;
-let queueIndex: MemoryQueueIndex;
+let consumeQueues: MemoryConsumeQueueStore;
 let stateStore: MemoryStateStore;
 let state: BrokerStateMachine;
 let service: MessagingService;
 
 /** A replica over the log, the store and the clock that there are. */
 async function open(timerSettings: Partial<TimerSettings> = {}): Promise<void> {
-  queueIndex = new MemoryQueueIndex();
+  consumeQueues = new MemoryConsumeQueueStore();
   state = await openBrokerState({
     stateStore,
-    queueIndex,
+    consumeQueues,
     log: node.log,
     logger: silentLogger,
     onFatal: unexpectedFatal,
@@ -51,7 +51,7 @@ async function open(timerSettings: Partial<TimerSettings> = {}): Promise<void> {
   service = new MessagingService({
     state,
     proposer: node,
-    queueIndex,
+    consumeQueues,
     log: node.log,
     clock,
     logger: silentLogger,
@@ -114,7 +114,7 @@ async function send(body: string, delayMs: number): Promise<string> {
 
 /** Messages of the topic in the order of its queue. */
 function delivered(name = topic.name): StoredMessage[] {
-  const slice = queueIndex.read(name, 0, 0, 100_000);
+  const slice = consumeQueues.read(name, 0, 0, 100_000);
   return Array.from({ length: slice.count }, (_, i) =>
     decodeStoredMessage(node.log.cachedRecord(slice.positions[i]!, slice.sizesBytes[i]!)!),
   );
@@ -226,7 +226,7 @@ describe('delivery', () => {
       Array.from({ length: 8 }, (_, i) => message(`${i}`, dueMs)),
     );
     await clock.advance(10);
-    expect([0, 1, 2, 3].map((queueId) => queueIndex.maxOffset('Q', queueId))).toEqual([2, 2, 2, 2]);
+    expect([0, 1, 2, 3].map((queueId) => consumeQueues.maxOffset('Q', queueId))).toEqual([2, 2, 2, 2]);
   });
 
   test('a deleted topic takes its messages along, also when it is made anew', async () => {
@@ -489,7 +489,7 @@ test('the bodies of fired messages are what was sent', async () => {
   follow();
   await lead();
   await clock.advance(50);
-  const slice = queueIndex.read('T', 0, 0, 1);
+  const slice = consumeQueues.read('T', 0, 0, 1);
   const record = node.log.cachedRecord(slice.positions[0]!, slice.sizesBytes[0]!)!;
   expect(storedBody(record).equals(body)).toBe(true);
   expect(storedStoreTimestampMs(record)).toBe(clock.nowMs);

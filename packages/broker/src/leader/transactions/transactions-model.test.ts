@@ -15,7 +15,7 @@ import { decodeCommand } from '../../state/commands/index.js';
 import { openBrokerState } from '../../state/recovery.js';
 import {
   ManualClock,
-  MemoryQueueIndex,
+  MemoryConsumeQueueStore,
   MemoryStateStore,
   settle,
   SingleNode,
@@ -138,7 +138,7 @@ function idOf(record: Buffer): string {
 interface Replica {
   readonly state: BrokerStateMachine;
   readonly service: MessagingService;
-  readonly queueIndex: MemoryQueueIndex;
+  readonly consumeQueues: MemoryConsumeQueueStore;
   readonly stateStore: MemoryStateStore;
 }
 
@@ -173,22 +173,22 @@ class World implements ProducerLink {
   }
 
   async replica(): Promise<Replica> {
-    const queueIndex = new MemoryQueueIndex();
+    const consumeQueues = new MemoryConsumeQueueStore();
     const stateStore = new MemoryStateStore();
     const { clock, node } = this;
     const logger = silentLogger;
     const { log } = node;
     const onFatal = unexpectedFatal;
-    const state = await openBrokerState({ stateStore, queueIndex, log, logger, onFatal });
+    const state = await openBrokerState({ stateStore, consumeQueues, log, logger, onFatal });
     node.machines.push(state);
     const proposer: Proposer = {
       propose: (proposal) =>
         state.role.writable ? node.propose(proposal) : proposal.rejected('not-leader'),
     };
-    const options = { state, proposer, queueIndex, log, clock, logger, settings };
+    const options = { state, proposer, consumeQueues, log, clock, logger, settings };
     const service = new MessagingService({ ...options, brokerGroup: 'broker-a' });
     service.transactions.connect(this);
-    return { state, service, queueIndex, stateStore };
+    return { state, service, consumeQueues, stateStore };
   }
 
   get service(): MessagingService {
@@ -367,9 +367,9 @@ class World implements ProducerLink {
   async rebuild(stateStore: MemoryStateStore): Promise<void> {
     const { log } = this.node;
     const onFatal = unexpectedFatal;
-    const queueIndex = new MemoryQueueIndex();
+    const consumeQueues = new MemoryConsumeQueueStore();
     const logger = silentLogger;
-    const state = await openBrokerState({ stateStore, queueIndex, log, logger, onFatal });
+    const state = await openBrokerState({ stateStore, consumeQueues, log, logger, onFatal });
     for (const entry of log.entries.slice(state.appliedIndex)) state.apply(entry, null);
     expect(state.digest()).toBe(this.replicas[0]!.state.digest());
   }

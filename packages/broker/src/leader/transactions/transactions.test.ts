@@ -13,7 +13,7 @@ import { brokerSettings, type BrokerSettings } from '../../config/settings.js';
 import { openBrokerState } from '../../state/recovery.js';
 import {
   ManualClock,
-  MemoryQueueIndex,
+  MemoryConsumeQueueStore,
   MemoryStateStore,
   settle,
   SingleNode,
@@ -60,7 +60,7 @@ class Asked implements ProducerLink {
 let clock: ManualClock;
 let node: SingleNode;
 let stateStore: MemoryStateStore;
-let queueIndex: MemoryQueueIndex;
+let consumeQueues: MemoryConsumeQueueStore;
 let state: BrokerStateMachine;
 let service: MessagingService;
 let transactions: Transactions;
@@ -70,17 +70,17 @@ let term: number;
 async function start(flags: Record<string, string> = {}): Promise<void> {
   clock = new ManualClock();
   node = new SingleNode(clock);
-  queueIndex = new MemoryQueueIndex();
+  consumeQueues = new MemoryConsumeQueueStore();
   stateStore = new MemoryStateStore();
   const { log } = node;
   const logger = silentLogger;
-  state = await openBrokerState({ stateStore, queueIndex, log, logger, onFatal: unexpectedFatal });
+  state = await openBrokerState({ stateStore, consumeQueues, log, logger, onFatal: unexpectedFatal });
   node.machines.push(state);
   const settings: BrokerSettings = loadConfig(brokerSettings, { flags });
   service = new MessagingService({
     state,
     proposer: node,
-    queueIndex,
+    consumeQueues,
     log,
     clock,
     logger,
@@ -142,7 +142,7 @@ const commit = (id: string): Promise<number> => end(id, true);
 const rollback = (id: string): Promise<number> => end(id, false);
 
 function visible(name = 'T'): StoredMessage[] {
-  const slice = queueIndex.read(name, 0, 0, 1_000);
+  const slice = consumeQueues.read(name, 0, 0, 1_000);
   return Array.from({ length: slice.count }, (_, i) =>
     decodeStoredMessage(node.log.cachedRecord(slice.positions[i]!, slice.sizesBytes[i]!)!),
   );
@@ -717,7 +717,7 @@ describe('the state', () => {
   async function rebuilt(): Promise<BrokerStateMachine> {
     const replayed = await openBrokerState({
       stateStore,
-      queueIndex: new MemoryQueueIndex(),
+      consumeQueues: new MemoryConsumeQueueStore(),
       log: node.log,
       logger: silentLogger,
       onFatal: unexpectedFatal,

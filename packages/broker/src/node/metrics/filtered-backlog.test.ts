@@ -1,22 +1,22 @@
 import { beforeEach, expect, test } from '@jest/globals';
 import { atOnce, createPrng } from '@raftmq/base';
 import { javaStringHashCode, tagFilter } from '@raftmq/protocol';
-import { MemoryQueueIndex } from '../../testing/single-node.js';
+import { MemoryConsumeQueueStore } from '../../testing/single-node.js';
 import { FilteredBacklog, Looks, type Matches, type QueueRun } from './filtered-backlog.js';
 
 const a = javaStringHashCode('a');
 const b = javaStringHashCode('b');
 
-let index: MemoryQueueIndex;
+let index: MemoryConsumeQueueStore;
 /** Entries of the index that were read. */
 let read: number;
 let backlog: FilteredBacklog;
 
 beforeEach(() => {
-  index = new MemoryQueueIndex();
+  index = new MemoryConsumeQueueStore();
   read = 0;
   backlog = new FilteredBacklog({
-    queueIndex: {
+    consumeQueues: {
       read: (...place) => index.read(...place),
       countTags: (topic, queueId, fromOffset, endOffset, hashes) => {
         read += endOffset - fromOffset;

@@ -1,9 +1,9 @@
 import { type Steps } from '@raftmq/base';
-import { type CommitLogReader, type QueueIndex } from '@raftmq/broker-store';
+import { type CommitLogReader, type ConsumeQueueStore } from '@raftmq/broker-store';
 import { passesFilter, type MessageFilter } from '@raftmq/protocol';
 
 export interface FilteredBacklogSource {
-  readonly queueIndex: Pick<QueueIndex, 'read' | 'countTags'>;
+  readonly consumeQueues: Pick<ConsumeQueueStore, 'read' | 'countTags'>;
   readonly log: Pick<CommitLogReader, 'cachedRecord'>;
 }
 
@@ -101,7 +101,7 @@ export class FilteredBacklog {
   ): Steps<Matches> {
     const { topic, queueId, fromOffset, endOffset } = run;
     const count = (from: number, end: number): number =>
-      this.#source.queueIndex.countTags(topic, queueId, from, end, hashes);
+      this.#source.consumeQueues.countTags(topic, queueId, from, end, hashes);
     const firstBlock = Math.ceil(fromOffset / BLOCK);
     const endBlock = Math.floor(endOffset / BLOCK);
     if (endBlock <= firstBlock) {
@@ -154,7 +154,7 @@ export class FilteredBacklog {
   }
 
   #recordAt({ topic, queueId }: QueueRun, offset: number): Buffer | null {
-    const slice = this.#source.queueIndex.read(topic, queueId, offset, 1);
+    const slice = this.#source.consumeQueues.read(topic, queueId, offset, 1);
     if (slice.count === 0 || slice.fromOffset !== offset) return null;
     return this.#source.log.cachedRecord(slice.positions[0]!, slice.sizesBytes[0]!);
   }

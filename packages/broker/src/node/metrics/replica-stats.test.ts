@@ -19,12 +19,12 @@ beforeEach(async () => {
   fixture = await ServiceFixture.start();
   await fixture.service.metadata.putTopic({ name: 'T', type: 'NORMAL', queues: 2, permission: 6 });
   filters = [];
-  const { queueIndex, node, state } = fixture;
+  const { consumeQueues, node, state } = fixture;
   source = {
     tables: state.tables,
-    queueIndex,
+    consumeQueues,
     subscriptions: { filtersOf: () => filters.map(({ key }) => key) },
-    backlog: new FilteredBacklog({ queueIndex, log: node.log }),
+    backlog: new FilteredBacklog({ consumeQueues, log: node.log }),
   };
 });
 afterEach(() => fixture.service.stop());
@@ -36,7 +36,7 @@ test('lag counts what is kept and not acknowledged, queues that the group has no
   await fixture.send('0', '1', '2', '3', '4', '5');
   const [first] = await fixture.receive({ queueId: 0, batchSize: 2 });
   await fixture.ack('g', first!.handle);
-  fixture.queueIndex.forgetBelow('T', 1, 2);
+  fixture.consumeQueues.forgetBelow('T', 1, 2);
   const exact = { topic: 'T', maxOffset: 3, lagEstimated: false, refused: 0 };
   expect(progress()).toEqual([
     { ...exact, queueId: 0, committedOffset: 1, inFlight: 1, lag: 2 },
@@ -68,9 +68,9 @@ test('lag leaves out what was acknowledged behind a message that is still out', 
   const [, second, third] = await fixture.receive({ queueId: 0, batchSize: 3 });
   await fixture.ack('g', second!.handle, third!.handle);
   expect(progress()[0]).toMatchObject({ committedOffset: 0, inFlight: 1, lag: 2 });
-  fixture.queueIndex.forgetBelow('T', 0, 2);
+  fixture.consumeQueues.forgetBelow('T', 0, 2);
   expect(progress()[0]).toMatchObject({ lag: 2 });
-  fixture.queueIndex.forgetBelow('T', 0, 4);
+  fixture.consumeQueues.forgetBelow('T', 0, 4);
   expect(progress()[0]).toMatchObject({ lag: 0 });
 });
 
@@ -95,7 +95,7 @@ test('lag counts what one of the filters lets pass, and what is out', async () =
 });
 
 test('a filter on properties asks messages in memory, and takes the others to be like them', async () => {
-  const { queueIndex, node, state } = fixture;
+  const { consumeQueues, node, state } = fixture;
   for (let i = 0; i < 800; i++) await fixture.sendTagged([String(i), i % 8 < 2 ? 'a' : 'b']);
   await fixture.receive({ queueId: 0, batchSize: 1 });
   filters = [parseMessageFilter(2, "TAGS = 'a'")];
@@ -105,13 +105,13 @@ test('a filter on properties asks messages in memory, and takes the others to be
       position < inMemoryFrom ? null : node.log.cachedRecord(position, sizeBytes),
   };
   const estimate = () => {
-    source = { ...source, backlog: new FilteredBacklog({ queueIndex, log }) };
+    source = { ...source, backlog: new FilteredBacklog({ consumeQueues, log }) };
     const [{ lag, lagEstimated }] = progress() as [GroupProgress];
     expect(lagEstimated).toBe(true);
     return lag;
   };
   expect(Math.abs(estimate() - 100)).toBeLessThanOrEqual(5);
-  inMemoryFrom = queueIndex.read('T', 0, 300, 1).positions[0]!;
+  inMemoryFrom = consumeQueues.read('T', 0, 300, 1).positions[0]!;
   expect(estimate()).toBe(101);
   // Nothing is known: all of them might pass.
   inMemoryFrom = Infinity;

@@ -13,7 +13,7 @@ import { FilteredBacklog, Looks, tagHashesOf, type QueueRun } from './filtered-b
 /** Offsets of the queues of a topic; none for an unknown topic. @param count see `Metadata.readQueues` */
 export function queueStats(
   tables: Tables,
-  queueIndex: ReadableQueues,
+  consumeQueues: ReadableQueues,
   topic: string,
   count: number,
 ): QueueStats[] {
@@ -21,7 +21,7 @@ export function queueStats(
   if (row === undefined) return [];
   return Array.from({ length: count }, (_, queueId) => ({
     queueId,
-    minOffset: queueIndex.minOffset(topic, queueId),
+    minOffset: consumeQueues.minOffset(topic, queueId),
     maxOffset: row.queues[queueId]?.endOffset ?? 0,
   }));
 }
@@ -29,7 +29,7 @@ export function queueStats(
 /** What tells how far consumer groups are. */
 export interface ProgressSource {
   readonly tables: Tables;
-  readonly queueIndex: Pick<ReadableQueues, 'minOffset' | 'countTags'>;
+  readonly consumeQueues: Pick<ReadableQueues, 'minOffset' | 'countTags'>;
   readonly subscriptions: Pick<SubscriptionWatch, 'filtersOf'>;
   readonly backlog: FilteredBacklog;
 }
@@ -77,11 +77,11 @@ interface GroupQueue {
 }
 
 function* queueProgress(source: ProgressSource, queue: GroupQueue): Steps<GroupProgress> {
-  const { tables, queueIndex, backlog } = source;
+  const { tables, consumeQueues, backlog } = source;
   const { topic, queueId, state, filters, looks } = queue;
   const { name } = topic.config;
   const lite = isLiteQueueId(queueId) ? tables.lite.byId(name, queueId) : undefined;
-  const minOffset = queueIndex.minOffset(name, lite?.queueId ?? queueId);
+  const minOffset = consumeQueues.minOffset(name, lite?.queueId ?? queueId);
   const committedOffset = state?.committedOffset ?? minOffset;
   const maxOffset = tables.endOffset(topic, queueId);
   const inFlight = state?.openCount ?? 0;
@@ -111,13 +111,13 @@ function* queueProgress(source: ProgressSource, queue: GroupQueue): Steps<GroupP
     inFlight,
     lag: again + fresh.messages,
     lagEstimated: fresh.isEstimate,
-    refused: lite === undefined ? refusedByTag(queueIndex, run, minOffset, filters) : 0,
+    refused: lite === undefined ? refusedByTag(consumeQueues, run, minOffset, filters) : 0,
   };
 }
 
 /** The newest messages of a queue, when the tags that a group asks for fit none of them. */
 function refusedByTag(
-  queueIndex: ProgressSource['queueIndex'],
+  consumeQueues: ProgressSource['consumeQueues'],
   { topic, queueId, endOffset }: QueueRun,
   minOffset: number,
   filters: readonly MessageFilter[],
@@ -125,7 +125,7 @@ function refusedByTag(
   const hashes = filters.length === 0 ? null : tagHashesOf(filters);
   if (hashes === null) return 0;
   const fromOffset = Math.max(minOffset, endOffset - REFUSED_MAX);
-  const fits = queueIndex.countTags(topic, queueId, fromOffset, endOffset, hashes) > 0;
+  const fits = consumeQueues.countTags(topic, queueId, fromOffset, endOffset, hashes) > 0;
   return fits ? 0 : endOffset - fromOffset;
 }
 
@@ -161,14 +161,14 @@ export class ConsumerProgress {
   constructor(
     replica: {
       readonly state: { readonly tables: Tables };
-      readonly queueIndex: ReadableQueues;
+      readonly consumeQueues: ReadableQueues;
       readonly log: Pick<CommitLogReader, 'cachedRecord'>;
     },
     subscriptions: SubscriptionWatch,
   ) {
-    const { queueIndex } = replica;
+    const { consumeQueues } = replica;
     const backlog = new FilteredBacklog(replica);
-    this.#source = { tables: replica.state.tables, queueIndex, subscriptions, backlog };
+    this.#source = { tables: replica.state.tables, consumeQueues, subscriptions, backlog };
   }
 
   /** See {@link groupProgress}. */

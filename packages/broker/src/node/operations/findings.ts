@@ -32,7 +32,7 @@ const DAY_MS = 86_400_000;
 const CERTIFICATE_LEFT_MIN_MS = 7 * DAY_MS;
 const CLOCK_DIFFERENCE_MAX_MS = 60_000;
 const FOLLOWER_SILENCE_MAX_MS = 3_000;
-const MAKE_ROOM =
+const FREE_SPACE =
   'enlarge the disk, or lower retentionMs or retentionBytes with "raftmq config set"';
 const WAIT = 'wait, and stop no other replica meanwhile';
 const REMEDIES: Partial<Record<UnreadyReason['reason'], string>> = {
@@ -40,7 +40,7 @@ const REMEDIES: Partial<Record<UnreadyReason['reason'], string>> = {
   joining:
     'start the other broker groups; if they are gone for good, start it with --join-alone true',
   behind: 'give it more CPU or a faster disk',
-  'disk-full': MAKE_ROOM,
+  'disk-full': FREE_SPACE,
 };
 
 /** What is wrong, and what to do about it. */
@@ -60,7 +60,7 @@ function finding(code: string, what: string, remedy: string, failing = false): F
 function* ofMachine(vitals: Vitals): Iterable<Finding> {
   const { diskUsedPercent, certificateLeftMs, clockDifferenceMs, unregistered } = vitals;
   if (diskUsedPercent >= vitals.settings.diskWarnPercent)
-    yield finding('disk-filling', `the disk is ${Math.floor(diskUsedPercent)} % full`, MAKE_ROOM);
+    yield finding('disk-filling', `the disk is ${Math.floor(diskUsedPercent)} % full`, FREE_SPACE);
   if (vitals.refusedForMemory)
     yield finding(
       'memory',

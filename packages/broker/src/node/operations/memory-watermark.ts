@@ -155,7 +155,7 @@ export class MemoryWatermark {
     this.#waitingBytesMax = this.hasRefused(OVERLOAD_MS)
       ? Math.max(OVERLOAD_BYTES_MIN, this.#respondedBytes)
       : Infinity;
-    this.#full = this.#isFull() && !this.#hasRoomAfterCollecting(nowMs);
+    this.#full = this.#isFull() && !this.#hasCapacityAfterCollecting(nowMs);
     if (this.#toldRefused === null || nowMs - this.#refusedAtMs < QUIET_MS) return;
     const refused = this.refused - this.#toldRefused;
     this.#options.logger.info({ refused }, 'memory has room again: sends are taken');
@@ -177,7 +177,7 @@ export class MemoryWatermark {
   }
 
   /** Garbage counts as long as nobody collects it, and while sends are refused there is little reason to. */
-  #hasRoomAfterCollecting(nowMs: number): boolean {
+  #hasCapacityAfterCollecting(nowMs: number): boolean {
     if (nowMs < this.#collectAfterMs) return false;
     const { clock, heap } = this.#options;
     heap.collect();

@@ -6,7 +6,7 @@ import { OrderedDelivery } from '../../state/deliveries/ordered-delivery.js';
 import { findWaiting } from './waiting-messages.js';
 
 /** Each message takes 100 bytes; the log has lost its beginning up to offset 2. */
-const queueIndex = {
+const consumeQueues = {
   read: (_topic: string, _queueId: number, offset: number) => {
     const fromOffset = Math.max(offset, 2);
     return { fromOffset, count: 1, positions: [fromOffset * 100] } as never;
@@ -16,12 +16,12 @@ const queueIndex = {
 function found(state: DeliveryState, endPosition: number, sinceMs: number): number | null {
   const row = { group: 'g', topic: 't', queueId: 0, state };
   const tables = { deliveries: () => [row] as never };
-  return atOnce(findWaiting(tables, queueIndex, endPosition, sinceMs))?.offset ?? null;
+  return atOnce(findWaiting(tables, consumeQueues, endPosition, sinceMs))?.offset ?? null;
 }
 
 describe.each([ConcurrentDelivery, OrderedDelivery])('%p', (Delivery) => {
   let leaseId = 0;
-  const handOut = (state: DeliveryState, fromOffset: number, count: number, nowMs: number): void =>
+  const deliver = (state: DeliveryState, fromOffset: number, count: number, nowMs: number): void =>
     void state.deliver(
       {
         runs: [{ fromOffset, count, dropped: false }],
@@ -38,7 +38,7 @@ describe.each([ConcurrentDelivery, OrderedDelivery])('%p', (Delivery) => {
   it('finds the first message without an ack, until it is long overdue', () => {
     const state = new Delivery(4);
     expect(found(state, 1_000, 0)).toBeNull();
-    handOut(state, 4, 3, 10_000);
+    deliver(state, 4, 3, 10_000);
     state.ack(4, leaseId);
     expect(found(state, 1_000, 11_000)).toBe(5);
     expect(found(state, 501, 11_000)).toBe(5);
@@ -52,7 +52,7 @@ describe.each([ConcurrentDelivery, OrderedDelivery])('%p', (Delivery) => {
 
   it('passes over what the log no longer holds', () => {
     const state = new Delivery(1);
-    handOut(state, 1, 1, 10_000);
+    deliver(state, 1, 1, 10_000);
     expect(found(state, 1_000, 0)).toBeNull();
   });
 });
@@ -61,14 +61,14 @@ it('finds messages that wait behind an ordered batch that became smaller', () =>
   const state = new OrderedDelivery(4);
   let leaseId = 0;
   const order = { clientId: 'c', autoRenew: false, invisibleMs: 1_000, attemptId: null };
-  const handOut = (count: number, nowMs: number): void =>
+  const deliver = (count: number, nowMs: number): void =>
     void state.deliver(
       { ...order, runs: [{ fromOffset: 4, count, dropped: false }], endOffset: 4 + count },
       ++leaseId,
       nowMs,
     );
-  handOut(3, 10_000);
-  handOut(1, 20_000);
+  deliver(3, 10_000);
+  deliver(1, 20_000);
   state.ack(4, leaseId);
   expect(found(state, 1_000, 10_000)).toBe(5);
   expect(found(state, 1_000, 10_001)).toBeNull();

@@ -1,5 +1,5 @@
 import { type Steps } from '@raftmq/base';
-import { type QueueIndex } from '@raftmq/broker-store';
+import { type ConsumeQueueStore } from '@raftmq/broker-store';
 import { type Tables } from '../../state/tables/tables.js';
 
 /** A message that a consumer group had, and may need once more. */
@@ -18,7 +18,7 @@ const ROWS_PER_STEP = 64;
  */
 export function* findWaiting(
   tables: Pick<Tables, 'deliveries'>,
-  queueIndex: Pick<QueueIndex, 'read'>,
+  consumeQueues: Pick<ConsumeQueueStore, 'read'>,
   endPosition: number,
   sinceMs: number,
 ): Steps<WaitingMessage | null> {
@@ -27,7 +27,7 @@ export function* findWaiting(
     if (++looked % ROWS_PER_STEP === 0) yield;
     const offset = state.quiet ? null : state.firstWaiting(sinceMs);
     if (offset === null) continue;
-    const { fromOffset, count, positions } = queueIndex.read(topic, queueId, offset, 1);
+    const { fromOffset, count, positions } = consumeQueues.read(topic, queueId, offset, 1);
     if (count === 1 && fromOffset === offset && positions[0]! < endPosition)
       return { group, topic, queueId, offset };
   }

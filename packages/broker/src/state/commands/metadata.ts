@@ -180,7 +180,7 @@ export function noteFollowed(
   if (row === undefined) return;
   const wanted = wantedHere(metadata, row.record);
   // What was to be deleted first is still there, whatever its settings are now.
-  if (made !== null && row.pending === pendingWork.MAKE_ANEW) return;
+  if (made !== null && row.pending === pendingWork.REBUILD_ADVICE) return;
   metadata.follow(key, isSame(made, wanted) ? pendingWork.NONE : pendingWork.CHANGE);
 }
 

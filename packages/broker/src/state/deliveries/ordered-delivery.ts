@@ -160,7 +160,7 @@ export class OrderedDelivery implements DeliveryState {
     const end = Math.max(order.endOffset, this.#committedOffset, behindLast);
     const endOffset = Math.min(end, stopAt);
     const counts = this.#countsBehind(endOffset);
-    this.#buryPassedOver(items, endOffset);
+    this.#burySkipped(items, endOffset);
     this.#commit(items[0]?.offset ?? endOffset);
     this.#counts = counts;
     this.#batch =
@@ -437,7 +437,7 @@ export class OrderedDelivery implements DeliveryState {
   }
 
   /** Acknowledged messages that a new batch leaves out, as their attempts are used up. */
-  #buryPassedOver(items: readonly Item[], endOffset: number): void {
+  #burySkipped(items: readonly Item[], endOffset: number): void {
     const again = new Set(items.map((item) => item.offset));
     for (const { acked, offset } of this.#batch?.items ?? []) {
       if (acked && offset < endOffset && !again.has(offset)) this.#buried.add(offset);

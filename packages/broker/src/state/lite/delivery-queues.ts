@@ -1,11 +1,11 @@
-import { type QueueIndex, type QueueSlice } from '@raftmq/broker-store';
+import { type ConsumeQueueStore, type QueueSlice } from '@raftmq/broker-store';
 import { javaStringHashCode } from '@raftmq/protocol';
 import { type LiteTable } from './lite-table.js';
 import { isLiteQueueId } from './lite-queue-ids.js';
 import { type LiteTopicRow } from './lite-rows.js';
 
 /** The part of the queue index that delivery needs. */
-export type QueueReader = Pick<QueueIndex, 'read' | 'maxOffset'>;
+export type QueueReader = Pick<ConsumeQueueStore, 'read' | 'maxOffset'>;
 
 /** Entries of the parent's queue looked at in one go, and in one call. */
 const CHUNK = 1_024;
@@ -38,7 +38,7 @@ export class DeliveryQueues implements QueueReader {
     return this.#lite.byId(topic, queueId)?.endOffset ?? 0;
   }
 
-  /** As {@link QueueIndex.read}; of a lite topic one message at most, the next one at or behind `fromOffset`. */
+  /** As {@link ConsumeQueueStore.read}; of a lite topic one message at most, the next one at or behind `fromOffset`. */
   read(topic: string, queueId: number, fromOffset: number, countMax: number): QueueSlice {
     if (!isLiteQueueId(queueId)) return this.#index.read(topic, queueId, fromOffset, countMax);
     const lite = this.#lite.byId(topic, queueId);

@@ -79,7 +79,7 @@ describe('records of several broker groups', () => {
     a.remove('topic/T', 3);
     a.put('topic/T', Buffer.of(1), 4);
     expect(b.merge(a.row('topic/T')!.record, 3)).toBe(true);
-    expect(b.row('topic/T')!.pending).toBe(pendingWork.MAKE_ANEW);
+    expect(b.row('topic/T')!.pending).toBe(pendingWork.REBUILD_ADVICE);
     // Where the name stood for nothing, there is nothing to delete.
     expect(c.merge(a.row('topic/T')!.record, 3)).toBe(true);
     expect(c.row('topic/T')!.pending).toBe(pendingWork.CHANGE);

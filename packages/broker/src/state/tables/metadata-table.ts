@@ -24,7 +24,7 @@ export interface MetadataRecord {
 }
 
 /** What is left to do here about a record that came from another broker group. */
-export const pendingWork = { NONE: 0, CHANGE: 1, MAKE_ANEW: 2 } as const;
+export const pendingWork = { NONE: 0, CHANGE: 1, REBUILD_ADVICE: 2 } as const;
 export type PendingWork = (typeof pendingWork)[keyof typeof pendingWork];
 
 /** Records are compared by sums over this many parts of them. */
@@ -199,7 +199,7 @@ export class MetadataTable implements Row {
     const version = this.#version(onDemand && before === undefined);
     const deletion = before?.value === null ? before.version : (before?.deletion ?? null);
     // What has the name here may still be what was deleted elsewhere.
-    const isLeft = before?.value === null || row?.pending === pendingWork.MAKE_ANEW;
+    const isLeft = before?.value === null || row?.pending === pendingWork.REBUILD_ADVICE;
     const pending = isLeft ? leftover(row) : pendingWork.NONE;
     this.#set({ key, version, deletion, value }, pending, index);
   }
@@ -226,10 +226,10 @@ export class MetadataTable implements Row {
     if (before === undefined && value === null && version.counter <= this.#forgotten) return false;
     const isLive = before !== undefined && before.value !== null;
     const isAnother = isLive
-      ? row!.pending === pendingWork.MAKE_ANEW || isNewer(deletion, before.version)
-      : leftover(row) === pendingWork.MAKE_ANEW;
+      ? row!.pending === pendingWork.REBUILD_ADVICE || isNewer(deletion, before.version)
+      : leftover(row) === pendingWork.REBUILD_ADVICE;
     const isSame = isLive && value !== null && before.value.equals(value) && !isAnother;
-    const work = isAnother && value !== null ? pendingWork.MAKE_ANEW : pendingWork.CHANGE;
+    const work = isAnother && value !== null ? pendingWork.REBUILD_ADVICE : pendingWork.CHANGE;
     const pending = isSame ? row!.pending : work;
     this.#set(record, followedKinds.has(kindOf(key)) ? pending : pendingWork.NONE, index);
     if (value === null) this.#forgetOld();
@@ -285,7 +285,7 @@ export class MetadataTable implements Row {
     if (!key.startsWith('metadata/')) return false;
     const reader = openRow(bytes, key);
     const pending = reader.byte();
-    if (pending > pendingWork.MAKE_ANEW) reader.fail(`has pending work ${pending}`);
+    if (pending > pendingWork.REBUILD_ADVICE) reader.fail(`has pending work ${pending}`);
     const index = reader.varint();
     this.#add(new MetadataRow(readRecord(reader), pending as PendingWork, index));
     reader.finish();
@@ -364,7 +364,7 @@ export class MetadataTable implements Row {
 function leftover(row: MetadataRow | undefined): PendingWork {
   return row === undefined || row.pending === pendingWork.NONE
     ? pendingWork.NONE
-    : pendingWork.MAKE_ANEW;
+    : pendingWork.REBUILD_ADVICE;
 }
 
 /** Key, version, deletion, value: shared by the command and the row. */

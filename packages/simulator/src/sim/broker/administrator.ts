@@ -43,7 +43,7 @@ export class Administrator extends SimClient {
         this.#meddles && this.random.chance(unitMs / everyMs);
       if (this.#meddles && this.#sizes.chance(resizeChance)) await this.#resize();
       if (due(scenario.resetEveryMs)) await this.#reset();
-      if (due(scenario.topicAnewEveryMs)) await this.#topicAnew();
+      if (due(scenario.recreateTopicEveryMs)) await this.#recreateTopic();
       if (due(scenario.groupChangeEveryMs)) await this.#changeGroup();
       // Whatever was done to them before.
       if (!this.#meddles && !this.ready) await this.#setUp();
@@ -82,7 +82,7 @@ export class Administrator extends SimClient {
   }
 
   /** Transactions of a topic that is gone have no outcome: theirs stays. */
-  async #topicAnew(): Promise<void> {
+  async #recreateTopic(): Promise<void> {
     const { topics } = this.tools.scenario;
     const topic = this.random.pick(topics.filter(({ type }) => type !== 'TRANSACTION'));
     const deleted = this.call({
@@ -106,8 +106,8 @@ export class Administrator extends SimClient {
     const { groups, cluster } = this.tools.scenario;
     const { config, topic } = this.random.pick(groups);
     // What it would get again has to be in the logs still.
-    const mayBeAnew = topic !== 'lite' && cluster.compactEveryMs === Infinity;
-    if (mayBeAnew && this.#shapes.chance(0.3)) return this.#groupAnew(config);
+    const mayBeRecreated = topic !== 'lite' && cluster.compactEveryMs === Infinity;
+    if (mayBeRecreated && this.#shapes.chance(0.3)) return this.#recreateGroup(config);
     const changed: GroupConfig = {
       ...config,
       maxAttempts: this.random.pick([config.maxAttempts, 1, 3]),
@@ -121,7 +121,7 @@ export class Administrator extends SimClient {
   }
 
   /** It gets everything again, like one that was put back to the beginning. */
-  async #groupAnew(config: GroupConfig): Promise<void> {
+  async #recreateGroup(config: GroupConfig): Promise<void> {
     this.tools.watch.resetGroups.add(config.name);
     const deleted = this.call({
       label: `delete group ${config.name}`,

@@ -1,6 +1,6 @@
 import { assert, type Prng } from '@raftmq/base';
 import {
-  FileQueueIndex,
+  FileConsumeQueueStore,
   KvStateStore,
   type PortableState,
   type StateStore,
@@ -38,7 +38,7 @@ export interface BrokerSetup {
 }
 
 /** A broker group among the others of its cluster. */
-export interface Neighbours {
+export interface Neighbors {
   readonly brokerGroup: string;
   /** What keeps its topics and consumer groups equal to those of the others, in one process. */
   sync(application: BrokerApplication, context: ApplicationContext): MetadataSync;
@@ -50,7 +50,7 @@ export class BrokerHost implements ApplicationHost<BrokerApplication> {
   readonly plant: Plant | null;
   readonly producers: ProducerLink;
   /** null = its broker group is the whole cluster. */
-  readonly neighbours: Neighbours | null;
+  readonly neighbors: Neighbors | null;
   readonly #random: Prng;
   #kv: SimKv | null = null;
 
@@ -59,10 +59,10 @@ export class BrokerHost implements ApplicationHost<BrokerApplication> {
     producers: ProducerLink,
     random: Prng,
     plant: Plant | null,
-    neighbours: Neighbours | null,
+    neighbors: Neighbors | null,
   ) {
     this.setup = setup;
-    this.neighbours = neighbours;
+    this.neighbors = neighbors;
     this.producers = producers;
     this.plant = plant;
     this.#random = random;
@@ -74,8 +74,8 @@ export class BrokerHost implements ApplicationHost<BrokerApplication> {
     return BrokerApplication.open(this, context, this.#kv, secrets);
   }
 
-  powerCut(): void {
-    this.#kv?.powerCut();
+  powerLoss(): void {
+    this.#kv?.powerLoss();
   }
 
   wipeState(): void {
@@ -84,7 +84,7 @@ export class BrokerHost implements ApplicationHost<BrokerApplication> {
 }
 
 interface Parts {
-  readonly queueIndex: FileQueueIndex;
+  readonly consumeQueues: FileConsumeQueueStore;
   readonly stateStore: StateStore;
   readonly portableState: PortableState;
   readonly state: BrokerStateMachine;
@@ -95,7 +95,7 @@ interface Parts {
 export class BrokerApplication implements Application {
   readonly stateMachine: StateMachine;
   readonly messaging: MessagingService;
-  readonly queueIndex: FileQueueIndex;
+  readonly consumeQueues: FileConsumeQueueStore;
   /** null = its broker group is the whole cluster. */
   readonly sync: MetadataSync | null;
   readonly #parts: Parts;
@@ -107,25 +107,25 @@ export class BrokerApplication implements Application {
     parts: Parts,
     randomBytes: (sizeBytes: number) => Buffer,
   ) {
-    const { state, queueIndex } = parts;
+    const { state, consumeQueues } = parts;
     this.#parts = parts;
-    this.queueIndex = queueIndex;
+    this.consumeQueues = consumeQueues;
     this.stateMachine = plantInMachine(host.plant, state);
     this.messaging = new MessagingService({
       state,
       proposer: this,
       confirmLeading: () => this.#proposer!.readIndex(),
-      queueIndex,
+      consumeQueues,
       log: context.log,
       clock: context.clock,
       logger: context.logger,
       settings: host.setup.messaging,
       timerSettings: host.setup.timers,
-      brokerGroup: host.neighbours?.brokerGroup ?? 'sim',
+      brokerGroup: host.neighbors?.brokerGroup ?? 'sim',
       randomBytes,
     });
     this.messaging.transactions.connect(host.producers);
-    const sync = host.neighbours?.sync(this, context) ?? null;
+    const sync = host.neighbors?.sync(this, context) ?? null;
     this.sync = sync;
     if (sync === null) return;
     this.messaging.metadata.holdBack(() => sync.refusal());
@@ -141,7 +141,7 @@ export class BrokerApplication implements Application {
   ): Promise<BrokerApplication> {
     const { setup } = host;
     const { disk, directory, clock, log, inbox, logger, onFatal, life } = context;
-    const queueIndex = await FileQueueIndex.open({
+    const consumeQueues = await FileConsumeQueueStore.open({
       disk,
       directory: `${directory}/queues`,
       entriesPerFile: setup.queueFileEntries,
@@ -154,7 +154,7 @@ export class BrokerApplication implements Application {
       Buffer.from(Array.from({ length: sizeBytes }, () => secrets.integer(0, 255)));
     const state = await openBrokerState({
       stateStore,
-      queueIndex,
+      consumeQueues,
       log,
       logger,
       recentSends:
@@ -165,7 +165,7 @@ export class BrokerApplication implements Application {
     });
     const checkpoints = new Checkpoints({
       state,
-      queueIndex,
+      consumeQueues,
       stateStore,
       log,
       clock,
@@ -173,7 +173,7 @@ export class BrokerApplication implements Application {
       settings: setup.state,
       onFatal,
     });
-    const parts = { queueIndex, stateStore, portableState, state, checkpoints };
+    const parts = { consumeQueues, stateStore, portableState, state, checkpoints };
     return new BrokerApplication(host, context, parts, randomBytes);
   }
 
@@ -217,9 +217,9 @@ export class BrokerApplication implements Application {
   }
 
   async close(): Promise<void> {
-    const { checkpoints, stateStore, queueIndex } = this.#parts;
+    const { checkpoints, stateStore, consumeQueues } = this.#parts;
     await checkpoints.stop();
     await stateStore.close();
-    await queueIndex.close();
+    await consumeQueues.close();
   }
 }

@@ -5,7 +5,7 @@ import { type Load, type LoadCounts, type Within } from '../cluster/load.js';
 import { type Plant } from '../cluster/plants.js';
 import { type World } from '../world.js';
 import { Administrator } from './administrator.js';
-import { BrokerHost, type BrokerApplication, type Neighbours } from './broker-application.js';
+import { BrokerHost, type BrokerApplication, type Neighbors } from './broker-application.js';
 import { type BrokerScenario, type SimGroup } from './broker-scenario.js';
 import { BrokerWatch } from '../../model/broker-watch.js';
 import { ClientNetwork, type BrokerNode } from './client-network.js';
@@ -26,7 +26,7 @@ export function clientNetwork(
 }
 
 /** What a broker group shares with the others of its cluster. */
-export interface ClusterShare extends Neighbours {
+export interface ClusterShare extends Neighbors {
   readonly network: ClientNetwork;
   readonly administrator: (tools: ClientTools) => Administrator;
   /** Whether nothing is left to consume at any broker group. */

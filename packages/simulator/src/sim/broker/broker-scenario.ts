@@ -48,7 +48,7 @@ export interface BrokerScenario {
   /** Mean pause between two resets of a group's offsets; Infinity = never. */
   readonly resetEveryMs: number;
   /** Mean pause between two deletions of a topic, which is made anew at once; Infinity = never. */
-  readonly topicAnewEveryMs: number;
+  readonly recreateTopicEveryMs: number;
   /** Mean pause between two changes of a group: paused or not, attempts, waits; Infinity = never. */
   readonly groupChangeEveryMs: number;
   /** Share of receive calls whose leases are renewed while their client lives. */
@@ -163,7 +163,7 @@ export function drawBrokerScenario(seed: number, random: Prng): BrokerScenario {
     orphanChance: random.pick([0, 0.2, 0.8]),
     contraryChance: random.pick([0, 0.2]),
     resetEveryMs: (random.chance(0.4) ? unitMs * random.pick([3, 10]) : Infinity) * resets,
-    topicAnewEveryMs: random.chance(0.3) ? unitMs * random.pick([3, 10]) : Infinity,
+    recreateTopicEveryMs: random.chance(0.3) ? unitMs * random.pick([3, 10]) : Infinity,
     groupChangeEveryMs: random.chance(0.3) ? unitMs * random.pick([2, 5]) : Infinity,
     autoRenewChance: random.pick([0, 0, 0.2, 0.7]),
     liteNames: Array.from({ length: random.integer(1, 8) }, (_, i) => `l${i}`),

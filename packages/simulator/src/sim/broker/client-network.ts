@@ -24,7 +24,7 @@ export interface ClientCall<T> {
   readonly label: string;
   readonly run: (messaging: MessagingService, signal: AbortSignal) => Promise<T>;
   /** On top of the client's timeout. */
-  readonly patienceMs?: number;
+  readonly timeoutMs?: number;
 }
 
 interface OpenCall {
@@ -82,7 +82,7 @@ export class ClientNetwork {
         resolve(outcome);
       };
       const { latencyMs, timeoutMs } = this.#times;
-      const timeout: SimEvent = this.#later(timeoutMs + (call.patienceMs ?? 0), () => {
+      const timeout: SimEvent = this.#later(timeoutMs + (call.timeoutMs ?? 0), () => {
         const life = node.life;
         if (life !== null)
           this.#world.schedule(latencyMs, life, 'client gone', () => controller.abort());
@@ -99,9 +99,9 @@ export class ClientNetwork {
    * Now and then a replica that passes a call on holds it back, and its connection breaks: the client calls again, and
    * the first call arrives after that one. Not those that wait for messages: what they are given has to reach somebody.
    */
-  #heldBackMs({ patienceMs }: ClientCall<unknown>): number {
+  #heldBackMs({ timeoutMs: giveUpAfterMs }: ClientCall<unknown>): number {
     const { responseLoss, timeoutMs } = this.#times;
-    if (responseLoss === 0 || patienceMs !== undefined || !this.#held.chance(HELD_BACK)) return 0;
+    if (responseLoss === 0 || giveUpAfterMs !== undefined || !this.#held.chance(HELD_BACK)) return 0;
     return this.#held.next() * 2 * timeoutMs;
   }
 

@@ -114,7 +114,7 @@ export class Consumer extends SimClient {
     }
     await this.call({
       label: `pull ${this.name}`,
-      patienceMs: scenario.unitMs,
+      timeoutMs: scenario.unitMs,
       run: async (messaging, signal) => {
         const request = { ...queue, offset, batchSize: 8, pollingMs: scenario.unitMs, filter };
         const { records, nextOffset } = await messaging.consumers.pull({ ...request, signal });
@@ -141,7 +141,7 @@ export class Consumer extends SimClient {
     const invisibleMs = this.#push ? consumeLimits.autoRenewInvisibleMs : ownInvisibleMs;
     const outcome = await this.call({
       label: `receive ${this.name} ${attemptId}`,
-      patienceMs: pollingMs,
+      timeoutMs: pollingMs,
       run: async (messaging, signal) => {
         const messages = await messaging.consumers.receive({
           group: config.name,

@@ -9,20 +9,20 @@ export async function checkQueues(
   node: BrokerNode,
   referee: LogReferee,
 ): Promise<void> {
-  const { queueIndex } = node.application!;
+  const { consumeQueues } = node.application!;
   const log = node.log!;
   for (const [topic, { queues }] of referee.topics) {
     for (const [queueId, queue] of queues.entries()) {
       if (queue === undefined) continue;
       const where = `${topic}/${queueId} on n${node.id}`;
-      if (queueIndex.maxOffset(topic, queueId) !== queue.length) {
+      if (consumeQueues.maxOffset(topic, queueId) !== queue.length) {
         world.violate(
           'offset-continuity',
-          `${where} ends at ${queueIndex.maxOffset(topic, queueId)}, not ${queue.length}`,
+          `${where} ends at ${consumeQueues.maxOffset(topic, queueId)}, not ${queue.length}`,
         );
       }
-      for (let offset = queueIndex.minOffset(topic, queueId); offset < queue.length; offset++) {
-        const slice = queueIndex.read(topic, queueId, offset, 1);
+      for (let offset = consumeQueues.minOffset(topic, queueId); offset < queue.length; offset++) {
+        const slice = consumeQueues.read(topic, queueId, offset, 1);
         const record = await log.readRecord(slice.positions[0]!, slice.sizesBytes[0]!);
         if (record === null) continue;
         const expected = queue[offset]!;

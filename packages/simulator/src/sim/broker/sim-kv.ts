@@ -19,7 +19,7 @@ export class SimKv {
   }
 
   /** To be called after the process died. */
-  powerCut(): void {
+  powerLoss(): void {
     const kept = this.#unflushed.slice(0, this.#random.integer(0, this.#unflushed.length));
     this.#engine.loseUnflushed();
     this.#unflushed = [];

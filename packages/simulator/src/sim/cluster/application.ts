@@ -54,7 +54,7 @@ export interface Application {
 export interface ApplicationHost<A extends Application = Application> {
   open(context: ApplicationContext): Promise<A>;
   /** The machine lost power: what was not flushed may be gone. Called after the process died. */
-  powerCut(): void;
+  powerLoss(): void;
   /** Removes the saved state while no process runs. */
   wipeState(): void;
 }

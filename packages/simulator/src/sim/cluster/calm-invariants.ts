@@ -32,7 +32,7 @@ export class SteadyTime implements Invariant {
     this.#lateMaxMs = lateMaxMs;
   }
 
-  appended(node: WatchedNode, entry: Entry, chainSum: number): void {
+  appended(node: WatchedNode, entry: Entry, chainChecksum: number): void {
     const { role, term } = node.role;
     if (role !== 'leader' || entry.term !== term) return;
     const atMs = this.#world.nowMs;
@@ -48,7 +48,7 @@ export class SteadyTime implements Invariant {
     } else {
       this.#check(node, first, stamp, atMs - first.atMs, 0);
     }
-    this.#stamps.set(chainSum, stamp);
+    this.#stamps.set(chainChecksum, stamp);
   }
 
   /** @param apartMs how long the clocks that the two stamps are from have gone on by themselves */

@@ -113,7 +113,7 @@ export class Cluster<A extends Application = Application> {
 
   /** How often a node took over the state of another one. */
   get installs(): number {
-    return this.nodes.reduce((sum, node) => sum + node.installs, 0);
+    return this.nodes.reduce((checksum, node) => checksum + node.installs, 0);
   }
 
   /** Phase one: everything at once. */
@@ -184,7 +184,7 @@ export class Cluster<A extends Application = Application> {
   #restartOne(): void {
     const node = this.#random.pick(this.#members);
     if (this.#random.chance(0.5)) node.kill();
-    else node.powerCut();
+    else node.powerLoss();
     this.load.beforeLastStart(node);
   }
 

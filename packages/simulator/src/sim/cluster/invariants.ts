@@ -43,7 +43,7 @@ export interface Invariant {
   /** Before the log takes `entries`. */
   appending?(node: WatchedNode, entries: readonly Entry[]): void;
   /** After the node's chain took one of them. */
-  appended?(node: WatchedNode, entry: Entry, chainSum: number): void;
+  appended?(node: WatchedNode, entry: Entry, chainChecksum: number): void;
   applied?(node: WatchedNode, entry: Entry, digest: string): void;
   /** A process came up with the state of entry `index`, as another replica gave it. */
   installed?(node: WatchedNode, index: number, digest: string): void;
@@ -72,7 +72,7 @@ export class CommittedHistory {
   }
 
   /** The chain sum at a committed index. */
-  sumAt(index: number): number {
+  checksumAt(index: number): number {
     return this.#sums[index]!;
   }
 
@@ -100,8 +100,8 @@ export class CommittedHistory {
   }
 
   /** The next index, applied first by a node that is in `term`. */
-  add(sum: number, digest: string, term: number): void {
-    this.#sums.push(sum);
+  add(checksum: number, digest: string, term: number): void {
+    this.#sums.push(checksum);
     this.#digests.push(digest);
     this.#seenInTerm.push(term);
   }
@@ -164,14 +164,14 @@ class LogMatching implements Invariant {
     this.#world = world;
   }
 
-  appended(node: WatchedNode, entry: Entry, chainSum: number): void {
+  appended(node: WatchedNode, entry: Entry, chainChecksum: number): void {
     // An only voter may come to a term twice; nobody hears of it before it is on its disk (effects-after-sync).
     if (node.role.role === 'leader' && !node.role.writable && node.durable.vote().term < entry.term)
       return;
     const key = entry.index * 0x10_0000 + entry.term;
     const known = this.#sums.get(key);
-    if (known === undefined) this.#sums.set(key, chainSum);
-    else if (known !== chainSum) {
+    if (known === undefined) this.#sums.set(key, chainChecksum);
+    else if (known !== chainChecksum) {
       this.#world.violate(
         this.name,
         `entry ${entry.index} of term ${entry.term} on n${node.id} differs, itself or before it, from another replica's`,
@@ -208,7 +208,7 @@ export class LeaderCompleteness implements Invariant {
     if (status.role !== 'leader' || status.writable) return;
     // A late winner of an old term may miss what a later term committed meanwhile: it can commit nothing itself.
     const index = this.#committed.lastIndexBefore(status.term);
-    if (index === 0 || node.chain.at(index) === this.#committed.sumAt(index)) return;
+    if (index === 0 || node.chain.at(index) === this.#committed.checksumAt(index)) return;
     const held = this.#committed.heldBy(node.chain);
     const best = Math.max(...this.#nodes.map(({ chain }) => this.#committed.heldBy(chain)));
     if (this.#lost !== null && held === best) {
@@ -235,7 +235,7 @@ class StateMachineSafety implements Invariant {
   }
 
   applied(node: WatchedNode, entry: Entry, digest: string): void {
-    const sum = node.chain.at(entry.index);
+    const checksum = node.chain.at(entry.index);
     if (entry.index > this.#committed.lastIndex + 1) {
       this.#world.violate(
         this.name,
@@ -243,8 +243,8 @@ class StateMachineSafety implements Invariant {
       );
     }
     if (entry.index === this.#committed.lastIndex + 1)
-      return this.#committed.add(sum ?? 0, digest, node.role.term);
-    if (sum !== this.#committed.sumAt(entry.index)) {
+      return this.#committed.add(checksum ?? 0, digest, node.role.term);
+    if (checksum !== this.#committed.checksumAt(entry.index)) {
       this.#world.violate(
         this.name,
         `n${node.id} applies entry ${entry.index} of term ${entry.term}, which is not the one applied before`,
@@ -347,7 +347,7 @@ class EffectsAfterSync implements Invariant {
     if (acknowledged <= lastIndex || node.mayHaveForgotten(acknowledged)) return;
     // A log that differs from what is committed before its new beginning had nothing behind that could count.
     const baseIndex = firstIndex - 1;
-    if (node.chain.at(baseIndex) !== this.#committed.sumAt(baseIndex)) return;
+    if (node.chain.at(baseIndex) !== this.#committed.checksumAt(baseIndex)) return;
     this.#world.violate(
       this.name,
       `n${node.id} has acknowledged entries through ${acknowledged}, and comes up with a log that ends at ${lastIndex}`,

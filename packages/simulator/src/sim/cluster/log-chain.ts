@@ -23,19 +23,19 @@ export class LogChain {
     assert(entry.index > this.#baseIndex, 'the chain reaches back to the entry');
     assert(entry.index <= this.lastIndex + 1, 'the chain has no hole');
     this.#sums.length = entry.index - this.#baseIndex;
-    const sum = crc32(
+    const checksum = crc32(
       entry.frame.subarray(0, ENTRY_HEADER_SIZE_BYTES),
       this.#sums[this.#sums.length - 1],
     );
-    this.#sums.push(sum);
-    return sum;
+    this.#sums.push(checksum);
+    return checksum;
   }
 
-  /** Starts over from a log as recovered; `baseSum` is the known sum right before its first entry. */
-  rebuild(log: LogStorage, baseSum: number): void {
+  /** Starts over from a log as recovered; `baseChecksum` is the known sum right before its first entry. */
+  rebuild(log: LogStorage, baseChecksum: number): void {
     this.#baseIndex = log.firstIndex - 1;
     this.#sums.length = 0;
-    this.#sums.push(baseSum);
+    this.#sums.push(baseChecksum);
     for (let index = log.firstIndex; index <= log.lastIndex;) {
       for (const entry of log.read(index, log.lastIndex, 1024 * 1024)) {
         this.append(entry);

@@ -76,7 +76,7 @@ export class Nemesis {
           node.kill();
           return this.#later(lengthMs, () => node.boot());
         case 1:
-          node.powerCut();
+          node.powerLoss();
           return this.#later(lengthMs, () => node.boot());
         case 2:
           return node.pause(lengthMs);
@@ -161,16 +161,16 @@ export class Nemesis {
         victim.kill();
         return this.#later(lengthMs, () => victim.boot());
       case 'power-cut':
-        victim.powerCut();
+        victim.powerLoss();
         return this.#later(lengthMs, () => victim.boot());
       case 'power-cut-all':
         for (const node of this.#nodes) {
-          node.powerCut();
+          node.powerLoss();
           this.#later(this.#lengthMs(), () => node.boot());
         }
         return;
       case 'power-cut-behind':
-        return this.#loseBehind(lengthMs, (node) => node.powerCut());
+        return this.#loseBehind(lengthMs, (node) => node.powerLoss());
       case 'bit-rot':
         if (victim.serving) this.#later(lengthMs, planRot(victim, this.#random));
         return;
@@ -284,7 +284,7 @@ export class Nemesis {
       }
       victim.boot();
       this.#later(unitMs / 4 + this.#random.next() * lengthMs, () => {
-        victim.powerCut();
+        victim.powerLoss();
         this.#later(this.#random.next() * unitMs, () => victim.boot());
       });
     };

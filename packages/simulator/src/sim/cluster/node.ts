@@ -78,7 +78,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
   #keepUp = false;
   #source: SavedStateSource | null = null;
   /** It stops to start anew, with another replica's state. */
-  #startsAnew = false;
+  #isRestarting = false;
   #installs = 0;
   /** As of the end of the last process. */
   #hadState = true;
@@ -244,14 +244,14 @@ export class SimNode<A extends Application = Application> implements WatchedNode
   }
 
   /** The machine loses power; see {@link Scenario.log-unverified}. */
-  powerCut(): void {
+  powerLoss(): void {
     if (this.#acknowledgesUnsynced) {
       if (!this.#around.mayForget()) return this.kill();
       this.#power.cut(this.chain);
     }
     if (this.#life !== null) this.#die('power cut', false);
-    this.disk.powerCut();
-    this.#host.powerCut();
+    this.disk.powerLoss();
+    this.#host.powerLoss();
   }
 
   /** SIGSTOP for a while. */
@@ -370,7 +370,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
       disk,
       directory: installDirectory,
       logger,
-      testOnlyAlwaysAnew: plant === 'log-always-anew',
+      testOnlyAlwaysRestart: plant === 'log-always-anew',
     });
     const log = await inbox.openLog({
       disk,
@@ -403,7 +403,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
         })
       : null;
     for (const invariant of this.invariants) invariant.opened?.(this, log);
-    this.chain.rebuild(log, this.#around.committed.sumAt(log.firstIndex - 1));
+    this.chain.rebuild(log, this.#around.committed.checksumAt(log.firstIndex - 1));
     this.#power.seen();
     for (const invariant of this.invariants) invariant.booted?.(this);
     this.#log = log;
@@ -441,7 +441,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
       time: groupClock,
       ...(peerRegistry === null ? {} : { replicaState: this.seat.replicaState(peerRegistry) }),
       ...(manifest === null || plant === 'power-cuts-forgotten' ? {} : { memory: manifest }),
-      installSnapshot: { source: this.#source, inbox, received: () => this.#startAnew() },
+      installSnapshot: { source: this.#source, inbox, received: () => this.#restartProcess() },
       transport: network.transport(life),
       stateMachine: machine,
       clock,
@@ -462,9 +462,9 @@ export class SimNode<A extends Application = Application> implements WatchedNode
   }
 
   /** Another replica's state waits in the inbox: as a process that is stopped cleanly and started again. */
-  #startAnew(): void {
+  #restartProcess(): void {
     this.#installs++;
-    this.#startsAnew = true;
+    this.#isRestarting = true;
     this.stopCleanly();
   }
 
@@ -516,8 +516,8 @@ export class SimNode<A extends Application = Application> implements WatchedNode
     const invariants = this.#around.invariants();
     for (const invariant of invariants) invariant.appending?.(this, entries);
     for (const entry of entries) {
-      const sum = this.chain.append(entry);
-      for (const invariant of invariants) invariant.appended?.(this, entry, sum);
+      const checksum = this.chain.append(entry);
+      for (const invariant of invariants) invariant.appended?.(this, entry, checksum);
     }
   }
 
@@ -535,7 +535,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
    * anew, or its memory was needed for something else.
    */
   #endAfterDiskError(): void {
-    if (this.#diskErrors.chance(0.3)) return this.powerCut();
+    if (this.#diskErrors.chance(0.3)) return this.powerLoss();
     this.kill();
     // What was acknowledged before it was on disk is still there as long as the kernel shows it.
     if (!this.#acknowledgesUnsynced && this.#diskErrors.chance(0.3)) this.disk.evictForgotten();
@@ -569,9 +569,9 @@ export class SimNode<A extends Application = Application> implements WatchedNode
     this.#around.network.nodeDown(this.id, noticed);
     this.disk.processDied();
     this.#around.onDeath(this);
-    const startsAnew = this.#startsAnew && how === 'stopped';
-    this.#startsAnew = false;
-    if (this.#keepUp || startsAnew)
+    const isRestarting = this.#isRestarting && how === 'stopped';
+    this.#isRestarting = false;
+    if (this.#keepUp || isRestarting)
       this.#around.world.schedule(0, null, 'start again', () => this.boot());
   }
 }

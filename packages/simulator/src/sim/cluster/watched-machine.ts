@@ -42,7 +42,7 @@ export class WatchedMachine implements StateMachine {
     this.#machine.apply(entry, own);
     const made = own.slice(from);
     const state = this.#digestAt(entry.index) ? this.#application.digest() : '';
-    this.#watcher.applied(entry, made, `${sumOf(made)}/${state}`);
+    this.#watcher.applied(entry, made, `${checksumOf(made)}/${state}`);
   }
 
   roleChanged(status: RoleStatus): void {
@@ -56,7 +56,7 @@ export class WatchedMachine implements StateMachine {
 }
 
 /** Results are plain values, numbers and errors with a code; nothing holds errors inside. */
-function sumOf(results: readonly unknown[]): string {
+function checksumOf(results: readonly unknown[]): string {
   if (results.length === 0) return '';
   const plain = results.map((result) =>
     isMqError(result) ? { code: result.code, text: result.message } : result,

@@ -167,7 +167,7 @@ export class HashHost implements ApplicationHost<HashStateMachine>, PortableStat
     return new HashStateMachine(this, log);
   }
 
-  powerCut(): void {}
+  powerLoss(): void {}
 
   wipeState(): void {
     this.checkpoint = NO_STATE;

@@ -7,7 +7,7 @@ import { RecentSends } from '../../state/recent-sends.js';
 import { openBrokerState } from '../../state/recovery.js';
 import {
   ManualClock,
-  MemoryQueueIndex,
+  MemoryConsumeQueueStore,
   MemoryStateStore,
   settle,
   SingleNode,
@@ -15,7 +15,7 @@ import {
 } from '../../testing/single-node.js';
 import { type BrokerStateMachine } from '../../state/state-machine.js';
 import { NextOffsets, RecordsProposer, type Proposer } from '../common/proposals.js';
-import { OnceOnly } from './once-only.js';
+import { SendDeduplicator } from './send-deduplicator.js';
 import { createMessagingProbe, type MessagingProbe } from '../common/probe.js';
 
 const config: TopicConfig = { name: 'T', type: 'NORMAL', queues: 2, permission: 6 };
@@ -24,19 +24,19 @@ const limits = { sendDedupWindowMs: 120_000, sendDedupMax: 8192 };
 let clock: ManualClock;
 let node: SingleNode;
 let stateStore: MemoryStateStore;
-let queueIndex: MemoryQueueIndex;
+let consumeQueues: MemoryConsumeQueueStore;
 let state: BrokerStateMachine;
-let onceOnly: OnceOnly;
+let deduplicator: SendDeduplicator;
 let probe: MessagingProbe;
 let records: RecordsProposer;
 let leads: boolean;
 
 /** A replica that leads, over the log and the saved rows that there are. */
 async function lead(proposer: Proposer = node, remembers = true): Promise<void> {
-  queueIndex = new MemoryQueueIndex();
+  consumeQueues = new MemoryConsumeQueueStore();
   state = await openBrokerState({
     stateStore,
-    queueIndex,
+    consumeQueues,
     log: node.log,
     logger: silentLogger,
     recentSends: remembers ? new RecentSends(limits, Buffer.from('01234567')) : null,
@@ -51,11 +51,11 @@ async function lead(proposer: Proposer = node, remembers = true): Promise<void> 
   leads = true;
   const offsets = new NextOffsets(state.tables);
   records = new RecordsProposer(proposer, offsets);
-  onceOnly = new OnceOnly({
+  deduplicator = new SendDeduplicator({
     recent: state.recentSends,
     proposer,
     offsets,
-    queueIndex,
+    consumeQueues,
     log: node.log,
     clock,
     probe,
@@ -91,13 +91,13 @@ function message(messageId: string, body = `body of ${messageId}`): PublishMessa
 function send(messages: readonly PublishMessage[], queueId = 0, sender = 0): Promise<SendResult> {
   const topic = state.tables.topics.get('T')!;
   const prepared = messages.map((m) => prepareStoredMessage(m, 'T', { sender }));
-  return onceOnly.send({ topic, queueId, messages, prepared });
+  return deduplicator.send({ topic, queueId, messages, prepared });
 }
 
 /** `id=body` of all that is stored in a queue. */
 function stored(queueId = 0): string[] {
   node.log.slow = false;
-  const { count, positions, sizesBytes } = queueIndex.read('T', queueId, 0, 10_000);
+  const { count, positions, sizesBytes } = consumeQueues.read('T', queueId, 0, 10_000);
   return Array.from({ length: count }, (_, i) => {
     const record = node.log.cachedRecord(positions[i]!, sizesBytes[i]!)!;
     return `${storedMessageId(record)}=${storedBody(record).toString()}`;
@@ -189,7 +189,7 @@ describe('a message that was stored', () => {
   test('is gone with its topic', async () => {
     await send([message('a')]);
     await records.command({ kind: 'delete-topic', name: 'T' });
-    await queueIndex.deleteTopic('T');
+    await consumeQueues.deleteTopic('T');
     await records.command({ kind: 'put-topic', topic: config, ifMissing: false });
     expect(await send([message('a')])).toMatchObject({ queueId: 0, firstQueueOffset: 0 });
     expect(stored()).toEqual(['a=body of a']);
@@ -203,11 +203,11 @@ describe('a message that was stored', () => {
         const { appliedIndex, rows, cold } = state.capture();
         await stateStore.save(appliedIndex, atOnce(rows), atOnce(cold));
       }
-      const before = queueIndex;
+      const before = consumeQueues;
       await lead();
       expect(state.appliedIndex).toBe(node.log.lastIndex);
       // Where rows are saved, the queue files are as well.
-      if (saved) expect(queueIndex.maxOffset('T', 0)).toBe(before.maxOffset('T', 0));
+      if (saved) expect(consumeQueues.maxOffset('T', 0)).toBe(before.maxOffset('T', 0));
       expect(offsetsOf(await send([message('a'), message('b')]), 2)).toEqual([0, 1]);
       expect(stored()).toHaveLength(2);
     },
@@ -233,7 +233,7 @@ describe('a message under way', () => {
     expect(offsetsOf(await again[0]!, 1)).toEqual([1]);
     expect(offsetsOf(await again[1]!, 3)).toEqual([0, 1, 2]);
     expect(stored()).toHaveLength(3);
-    expect(onceOnly.open).toBe(0);
+    expect(deduplicator.open).toBe(0);
   });
 
   test('is waited for though its first sender has an early answer', async () => {
@@ -313,12 +313,12 @@ describe('a message under way', () => {
     expect(await first).toBe('REQUEST_TIMEOUT');
     expect(await codeOf(send([message('a')]))).toBe('REQUEST_TIMEOUT');
     expect(proposals).toHaveLength(1);
-    expect(onceOnly.open).toBe(1);
+    expect(deduplicator.open).toBe(1);
 
     sealed[0]!();
     expect(await send([message('a')])).toMatchObject({ firstQueueOffset: 0 });
     expect(proposals).toHaveLength(1);
-    expect(onceOnly.open).toBe(0);
+    expect(deduplicator.open).toBe(0);
     expect(stored()).toEqual(['a=body of a']);
   });
 
@@ -331,7 +331,7 @@ describe('a message under way', () => {
     expect(proposals).toHaveLength(2);
     proposals[0]!.rejected('unknown');
     expect(await first).toBe('REQUEST_TIMEOUT');
-    expect(onceOnly.open).toBe(1);
+    expect(deduplicator.open).toBe(1);
   });
 
   test('is remembered also when very much is', async () => {

@@ -10,7 +10,7 @@ export interface SeenQueue extends PullQueue {
 }
 
 /** What a cluster had when it was asked. */
-export class ClusterSight {
+export class ClusterView {
   readonly topics = new Map<string, TopicInfo>();
   readonly groups = new Map<string, ConsumerGroupInfo>();
   /** Those that answered. */
@@ -78,7 +78,7 @@ export class MirrorSide {
   }
 
   /** Not while other calls of `admin` are under way. @throws MqError when no broker answers */
-  async look(trouble: (text: string) => void): Promise<ClusterSight> {
+  async look(trouble: (text: string) => void): Promise<ClusterView> {
     try {
       const known = await this.admin.knownGroups();
       for (const { group, isDown } of known)
@@ -93,7 +93,7 @@ export class MirrorSide {
         this.options = { ...this.options, endpoints };
         this.admin = new AdminClient(this.options);
       }
-      return new ClusterSight(await this.admin.topics(), await groupsOf(this.admin));
+      return new ClusterView(await this.admin.topics(), await groupsOf(this.admin));
     } catch (error) {
       const { code, message } = callFailure(error);
       throw new MqError(code, `${this.#title} does not answer: ${message}`, { cause: error });

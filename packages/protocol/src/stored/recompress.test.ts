@@ -1,12 +1,12 @@
 import { gunzipSync, deflateSync, gzipSync } from 'node:zlib';
 import { expect, test } from '@jest/globals';
-import { bodyForGrpc, recordForRemoting } from './repack.js';
+import { bodyForGrpc, recordForRemoting } from './recompress.js';
 import { encodeStoredMessage } from './stored-copy.js';
 import { decodeStoredMessage } from './stored-fields.js';
 import { UNKNOWN_HOST } from './stored-host.js';
 import { prepareStoredMessage, sysFlag } from './stored-message.js';
 
-function packed(body: Buffer, packing: number): Buffer {
+function packed(body: Buffer, compression: number): Buffer {
   const message = {
     messageId: 'id',
     body,
@@ -18,17 +18,17 @@ function packed(body: Buffer, packing: number): Buffer {
     bornTimestampMs: 1,
     bornHost: '',
     gzip: true,
-    packing,
+    compression,
   };
   return encodeStoredMessage(prepareStoredMessage(message, 'T', { storeHost: UNKNOWN_HOST }));
 }
 
 test('each protocol gets a body packed as it can read it', () => {
   expect(
-    gunzipSync(bodyForGrpc(packed(deflateSync('hello'), sysFlag.PACKING_ZLIB))).toString(),
+    gunzipSync(bodyForGrpc(packed(deflateSync('hello'), sysFlag.COMPRESSION_ZLIB))).toString(),
   ).toBe('hello');
   expect(recordForRemoting(packed(gzipSync('hello'), 0))).toEqual(
-    packed(deflateSync('hello'), sysFlag.PACKING_ZLIB),
+    packed(deflateSync('hello'), sysFlag.COMPRESSION_ZLIB),
   );
 });
 

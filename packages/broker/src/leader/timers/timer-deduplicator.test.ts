@@ -10,7 +10,7 @@ import { type BrokerStateMachine } from '../../state/state-machine.js';
 import { testMessage } from '../../testing/service-fixture.js';
 import {
   ManualClock,
-  MemoryQueueIndex,
+  MemoryConsumeQueueStore,
   MemoryStateStore,
   settle,
   SingleNode,
@@ -28,17 +28,17 @@ const WINDOW_MS = 120_000;
 let clock: ManualClock;
 let node: SingleNode;
 let stateStore: MemoryStateStore;
-let queueIndex: MemoryQueueIndex;
+let consumeQueues: MemoryConsumeQueueStore;
 let state: BrokerStateMachine;
 let service: MessagingService;
 let term = 0;
 
 /** A replica over the log, rows and clock that there are; it leads. */
 async function open(): Promise<void> {
-  queueIndex = new MemoryQueueIndex();
+  consumeQueues = new MemoryConsumeQueueStore();
   state = await openBrokerState({
     stateStore,
-    queueIndex,
+    consumeQueues,
     log: node.log,
     logger: silentLogger,
     recentSends: new RecentSends(
@@ -55,7 +55,7 @@ async function open(): Promise<void> {
   service = new MessagingService({
     state,
     proposer: node,
-    queueIndex,
+    consumeQueues,
     log: node.log,
     clock,
     logger: silentLogger,
@@ -100,7 +100,7 @@ async function send(...messages: SentMessage[]): Promise<readonly [string, boole
 
 function visible(): string[] {
   const bodies: string[] = [];
-  for (const [, entries] of queueIndex.entries) {
+  for (const [, entries] of consumeQueues.entries) {
     for (const { position, sizeBytes } of entries)
       bodies.push(storedBody(node.log.cachedRecord(position, sizeBytes)!).toString());
   }

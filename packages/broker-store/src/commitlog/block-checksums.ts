@@ -7,23 +7,23 @@ export const BLOCK_SIZE_BYTES = 4 * 1024;
  * The checksum of an entry's payload as it stands at the end of each block. Once the last one has matched the entry's own, any
  * run of blocks can be checked by itself: the sum before it, carried on over its bytes, has to be the sum behind it.
  */
-export class BlockSums {
+export class BlockChecksums {
   /** Of nothing, of one block, of two … */
-  readonly #sums: Uint32Array;
+  readonly #checksums: Uint32Array;
   readonly #sizeBytes: number;
 
   /** @param sizeBytes of the payload */
   constructor(sizeBytes: number) {
     this.#sizeBytes = sizeBytes;
-    this.#sums = new Uint32Array(Math.ceil(sizeBytes / BLOCK_SIZE_BYTES) + 1);
+    this.#checksums = new Uint32Array(Math.ceil(sizeBytes / BLOCK_SIZE_BYTES) + 1);
   }
 
   /** Fills them in. @returns the CRC-32 of all of it */
   take(payload: Buffer): number {
-    const sums = this.#sums;
-    for (let block = 1, at = 0; block < sums.length; block++)
-      sums[block] = crc32(payload.subarray(at, (at += BLOCK_SIZE_BYTES)), sums[block - 1]);
-    return sums.at(-1)!;
+    const checksums = this.#checksums;
+    for (let block = 1, at = 0; block < checksums.length; block++)
+      checksums[block] = crc32(payload.subarray(at, (at += BLOCK_SIZE_BYTES)), checksums[block - 1]);
+    return checksums.at(-1)!;
   }
 
   /**
@@ -42,7 +42,7 @@ export class BlockSums {
 
   /** Whether `bytes` are those of a range that {@link around} gave. */
   match(bytes: Buffer, from: number, end: number): boolean {
-    const sum = crc32(bytes, this.#sums[from / BLOCK_SIZE_BYTES]);
-    return bytes.length === end - from && sum === this.#sums[Math.ceil(end / BLOCK_SIZE_BYTES)];
+    const checksum = crc32(bytes, this.#checksums[from / BLOCK_SIZE_BYTES]);
+    return bytes.length === end - from && checksum === this.#checksums[Math.ceil(end / BLOCK_SIZE_BYTES)];
   }
 }

@@ -3,15 +3,15 @@ import { type RaftGroupStatus } from '@raftmq/client';
 import { type Output } from './output.js';
 
 /** A command that takes longer looks for the reason. */
-const PATIENCE_MS = 2_000;
+const TIMEOUT_MS = 2_000;
 /** How calls end that no leader answers. */
 const MAJORITY_MISSING = new Set<ErrorCode>(['HA_NOT_AVAILABLE', 'REQUEST_TIMEOUT']);
 
-interface PatienceOptions {
+interface TimeoutOptions {
   readonly output: Output;
   /** Asks the cluster how its groups are. */
   readonly status: () => Promise<readonly RaftGroupStatus[]>;
-  readonly patienceMs?: number;
+  readonly timeoutMs?: number;
 }
 
 /**
@@ -19,8 +19,8 @@ interface PatienceOptions {
  * of the screen soon what it waits for, and says it in the error, too.
  * @throws what `work` throws; where no majority may be the reason, it names the replicas that are missing
  */
-export async function withPatience<T>(work: Promise<T>, options: PatienceOptions): Promise<T> {
-  const { output, status, patienceMs = PATIENCE_MS } = options;
+export async function withTimeout<T>(work: Promise<T>, options: TimeoutOptions): Promise<T> {
+  const { output, status, timeoutMs = TIMEOUT_MS } = options;
   // Nobody to ask is no answer to the question what is wrong: the error of the command tells.
   const trouble = (): Promise<string | null> =>
     status()
@@ -31,7 +31,7 @@ export async function withPatience<T>(work: Promise<T>, options: PatienceOptions
     void trouble().then((found) => {
       if (found !== null && !over) output.note(`waiting: ${found}`);
     });
-  }, patienceMs);
+  }, timeoutMs);
   try {
     return await work;
   } catch (error) {

@@ -1,9 +1,9 @@
 import { assert, crc32, type Disk, type DiskFile, type Steps } from '@raftmq/base';
-import { type QueueIndex, type QueueSlice } from '../ports.js';
+import { type ConsumeQueueStore, type QueueSlice } from '../ports.js';
 import { Queue, scanQueueDirectory, type QueueFiles } from './queue.js';
 import { ReadAhead } from './read-ahead.js';
 
-export interface FileQueueIndexOptions {
+export interface FileConsumeQueueStoreOptions {
   readonly disk: Disk;
   /** `<data>/queues`; one directory per topic, in it one per queue. */
   readonly directory: string;
@@ -23,8 +23,8 @@ const EMPTY_SLICE: QueueSlice = {
   tagHashes: [],
 };
 
-/** {@link QueueIndex} in files, see `docs/formats/queue-index.md`. */
-export class FileQueueIndex implements QueueIndex {
+/** {@link ConsumeQueueStore} in files, see `docs/formats/consume-queue.md`. */
+export class FileConsumeQueueStore implements ConsumeQueueStore {
   readonly #files: OpenFiles;
   readonly #directory: string;
   readonly #entriesPerFile: number;
@@ -34,15 +34,15 @@ export class FileQueueIndex implements QueueIndex {
   readonly #withTail = new Set<Queue>();
   #flushing: Promise<void> = Promise.resolve();
 
-  private constructor(options: FileQueueIndexOptions) {
+  private constructor(options: FileConsumeQueueStoreOptions) {
     this.#files = new OpenFiles(options.disk, options.openFilesMax ?? 128, options.onDamage);
     this.#directory = options.directory;
     this.#entriesPerFile = options.entriesPerFile ?? 300_000;
   }
 
   /** Finds the queues that are on disk. Files that are damaged, and what follows them in their queue, are not used. */
-  static async open(options: FileQueueIndexOptions): Promise<FileQueueIndex> {
-    const index = new FileQueueIndex(options);
+  static async open(options: FileConsumeQueueStoreOptions): Promise<FileConsumeQueueStore> {
+    const index = new FileConsumeQueueStore(options);
     await options.disk.makeDirectory(options.directory);
     for (const topicName of await options.disk.list(options.directory)) {
       const topic = topicOfDirectory(topicName);
@@ -154,9 +154,9 @@ export class FileQueueIndex implements QueueIndex {
 
   /** Memory held by tails, in bytes: a gauge. */
   tailSizeBytes(): number {
-    let sum = 0;
-    for (const queue of this.#withTail) sum += queue.tailSizeBytes;
-    return sum;
+    let checksum = 0;
+    for (const queue of this.#withTail) checksum += queue.tailSizeBytes;
+    return checksum;
   }
 
   async close(): Promise<void> {

@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals';
 import { MqError } from '@raftmq/base';
 import { type RaftGroupStatus } from '@raftmq/client';
-import { troubleOf, withPatience } from './patience.js';
+import { troubleOf, withTimeout } from './retries.js';
 import { MemoryOutput } from './testing.js';
 
 const group = (...roles: readonly string[]): RaftGroupStatus => ({
@@ -39,7 +39,7 @@ test('a command that waits for a majority says so while it waits, and when it gi
     fail(new MqError('REQUEST_TIMEOUT', 'no answer in time'));
   };
   const status = (): Promise<readonly RaftGroupStatus[]> => Promise.resolve([broken]);
-  await expect(withPatience(work, { output, status, patienceMs: 1 })).rejects.toMatchObject({
+  await expect(withTimeout(work, { output, status, timeoutMs: 1 })).rejects.toMatchObject({
     code: 'REQUEST_TIMEOUT',
     message: `no answer in time\n${text}`,
   });
@@ -54,9 +54,9 @@ test('a refusal, and a failure of which the cluster knows nothing, stay as they 
     return Promise.reject(new Error('nobody answers'));
   };
   const refusal = new MqError('ILLEGAL_TOPIC');
-  await expect(withPatience(Promise.reject(refusal), { output, status })).rejects.toBe(refusal);
+  await expect(withTimeout(Promise.reject(refusal), { output, status })).rejects.toBe(refusal);
   expect(asked).toBe(0);
   const failure = new MqError('HA_NOT_AVAILABLE');
-  await expect(withPatience(Promise.reject(failure), { output, status })).rejects.toBe(failure);
+  await expect(withTimeout(Promise.reject(failure), { output, status })).rejects.toBe(failure);
   expect([asked, output.noteLines]).toEqual([1, []]);
 });

@@ -14,7 +14,7 @@ export interface GroupEntry {
 }
 
 /** What a broker has, by name. */
-export interface Catalogue {
+export interface Catalog {
   /** With those of the system. */
   readonly allTopics: ReadonlyMap<string, TopicEntry>;
   /** Those of users, and the retries and dead letters of their groups. */
@@ -26,7 +26,7 @@ export interface Catalogue {
 const SYSTEM_NAME = /^(RMQ_SYS_|rmq_sys_|(CID_)?DefaultHeartBeatSyncerTopic$|SCHEDULE_CONSUMER$)/;
 const RESERVED_LENGTH_MAX = 64;
 
-export async function readCatalogue(broker: RemotingBroker): Promise<Catalogue> {
+export async function readCatalog(broker: RemotingBroker): Promise<Catalog> {
   // Topics first: the group of a retry topic is known then.
   const { topicConfigTable } = await broker.json<{ topicConfigTable: Record<string, TopicEntry> }>(
     'GET_ALL_TOPIC_CONFIG',

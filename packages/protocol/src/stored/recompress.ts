@@ -16,22 +16,22 @@ import { sysFlag } from './stored-message.js';
  * goes out as it is, and the consumer says so.
  */
 
-const UNPACKING = { maxOutputLength: 4 * protocolLimits.bodySizeBytesMax };
+const DECOMPRESSION = { maxOutputLength: 4 * protocolLimits.bodySizeBytesMax };
 const GZIP_HEAD = Buffer.from('1f8b08000000000000ff', 'hex');
-const PACKING_BITS = sysFlag.COMPRESSED | sysFlag.PACKING_MASK;
+const COMPRESSION_BITS = sysFlag.COMPRESSED | sysFlag.COMPRESSION_MASK;
 
 /** Whether consumers of version 5 get other bytes than those of the stored body. */
-export function isRepackedForGrpc(record: Buffer): boolean {
-  return (storedSysFlag(record) & PACKING_BITS) === (sysFlag.COMPRESSED | sysFlag.PACKING_ZLIB);
+export function isRecompressedForGrpc(record: Buffer): boolean {
+  return (storedSysFlag(record) & COMPRESSION_BITS) === (sysFlag.COMPRESSED | sysFlag.COMPRESSION_ZLIB);
 }
 
 /** The body of a record for consumers of version 5; a view, unless it was packed with zlib. */
 export function bodyForGrpc(record: Buffer): Buffer {
   const body = storedBody(record);
-  if (!isRepackedForGrpc(record)) return body;
+  if (!isRecompressedForGrpc(record)) return body;
   try {
     // Both wrap the same stream; only their checksums differ.
-    const plain = inflateSync(body, UNPACKING);
+    const plain = inflateSync(body, DECOMPRESSION);
     const tail = Buffer.allocUnsafe(8);
     tail.writeUInt32LE(crc32(plain) >>> 0, 0);
     tail.writeUInt32LE(plain.length, 4);
@@ -44,11 +44,11 @@ export function bodyForGrpc(record: Buffer): Buffer {
 /** A record for classic consumers: itself, unless its body was packed with gzip. */
 export function recordForRemoting(record: Buffer): Buffer {
   const flags = storedSysFlag(record);
-  if ((flags & PACKING_BITS) !== sysFlag.COMPRESSED) return record;
+  if ((flags & COMPRESSION_BITS) !== sysFlag.COMPRESSED) return record;
   let body = storedBody(record);
-  let newFlags = flags | sysFlag.PACKING_ZLIB;
+  let newFlags = flags | sysFlag.COMPRESSION_ZLIB;
   try {
-    body = deflateSync(unzipSync(body, UNPACKING));
+    body = deflateSync(unzipSync(body, DECOMPRESSION));
   } catch {
     // A classic client that fails to unpack a body drops the rest of the answer without a word.
     newFlags = flags & ~sysFlag.COMPRESSED;

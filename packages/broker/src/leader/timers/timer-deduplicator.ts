@@ -1,6 +1,6 @@
 import { OpenProposals, type LogProgress } from '../common/proposals.js';
 import { type Clock, type MqError } from '@raftmq/base';
-import { type CommitLogReader, type QueueIndex } from '@raftmq/broker-store';
+import { type CommitLogReader, type ConsumeQueueStore } from '@raftmq/broker-store';
 import {
   isSentAgain,
   isStoredAs,
@@ -16,10 +16,10 @@ import { type RecentSends, type SendHash } from '../../state/recent-sends.js';
 import { type TopicRow } from '../../state/tables/tables.js';
 import { type TimedMessage } from './timer-proposals.js';
 
-export interface TimedOnceOptions {
+export interface TimerDeduplicatorOptions {
   /** What was stored lately; null = every send is stored as it comes. */
   readonly recent: RecentSends | null;
-  readonly queueIndex: Pick<QueueIndex, 'read'>;
+  readonly consumeQueues: Pick<ConsumeQueueStore, 'read'>;
   readonly log: Pick<CommitLogReader, 'cachedRecord' | 'readRecord'>;
   readonly clock: Clock;
   readonly state: LogProgress;
@@ -60,31 +60,31 @@ interface Arriving {
 }
 
 /**
- * Stores messages with a delivery time, and what is sent again only once: what `OnceOnly` is for other messages. A message
+ * Stores messages with a delivery time, and what is sent again only once: what `SendDeduplicator` is for other messages. A message
  * is found by topic and message id, and is the same when its sender and what it says are. The first one is under way, or waits, or was recalled,
  * or is in its queue by now.
  */
-export class TimedOnce {
-  readonly #options: TimedOnceOptions;
+export class TimerDeduplicator {
+  readonly #options: TimerDeduplicatorOptions;
   /** By topic, sender, body and message id. */
   readonly #arriving: OpenProposals<string, Arriving>;
 
-  constructor(options: TimedOnceOptions) {
+  constructor(options: TimerDeduplicatorOptions) {
     this.#options = options;
     this.#arriving = new OpenProposals(options.state);
   }
 
   /**
-   * @param checkRoom throws when so many messages more cannot wait
+   * @param checkCapacity throws when so many messages more cannot wait
    * @throws MqError of the proposal, which may be that of an earlier call with the same messages
    */
   async send(
     call: TimedCall,
-    checkRoom: (waiting: number) => void,
+    checkCapacity: (waiting: number) => void,
   ): Promise<readonly TimedPlace[]> {
     const { recent, refusal } = this.#options;
     if (recent === null) {
-      checkRoom(waitingIn(call));
+      checkCapacity(waitingIn(call));
       return placesOf(call, await this.#options.put(call));
     }
     const { messages } = call;
@@ -110,7 +110,7 @@ export class TimedOnce {
         messages: left.map((i) => messages[i]!),
         timed: left.map((i) => call.timed[i]!),
       };
-      checkRoom(waitingIn(rest));
+      checkCapacity(waitingIn(rest));
       const stored = placesOf(rest, await this.#store(rest));
       for (const [n, i] of left.entries()) places[i] = stored[n]!;
     }
@@ -140,7 +140,7 @@ export class TimedOnce {
     const arriving = this.#arriving.get(keyOf(messageId, prepared));
     if (arriving !== undefined && !others.has(arriving.results)) {
       others.add(arriving.results);
-      return () => placeUnderWay(arriving, topic, prepared);
+      return () => placeInFlight(arriving, topic, prepared);
     }
     const nowMs = this.#options.clock.wallMs();
     const { high, low } = recent.hashOf(topic.idSalt, messageId);
@@ -164,7 +164,7 @@ export class TimedOnce {
     if (storedTopic(record) !== name) return null;
     const result = storedQueueOffset(record);
     // A topic of that name that was deleted since had other messages.
-    const slice = this.#options.queueIndex.read(name, storedQueueId(record), result, 1);
+    const slice = this.#options.consumeQueues.read(name, storedQueueId(record), result, 1);
     const isThere = slice.count === 1 && slice.fromOffset === result;
     if (!isThere || slice.positions[0] !== place.position) return null;
     return { dueMs: null, result, isNew: false };
@@ -206,7 +206,7 @@ function nextPlace(pairs: readonly number[], others: Set<unknown>): Place | null
   return null;
 }
 
-async function placeUnderWay(
+async function placeInFlight(
   { topic: firstTopic, results, at, timed }: Arriving,
   topic: TopicRow,
   prepared: PreparedMessage,

@@ -13,7 +13,7 @@ interface Place {
   readonly topic: string;
 }
 
-export interface PassedOverOptions {
+export interface FilterSkipTrackerOptions {
   readonly tables: Tables;
   readonly proposer: RecordsProposer;
   readonly polls: PollRegistry;
@@ -24,12 +24,12 @@ export interface PassedOverOptions {
  * What a filter passed over counts as consumed. Where nothing was handed out behind it, only this leader knows: it is written
  * to the log every few seconds, so that the next leader goes on there, whatever filter it meets.
  */
-export class PassedOver {
-  readonly #options: PassedOverOptions;
+export class FilterSkipTracker {
+  readonly #options: FilterSkipTrackerOptions;
   #places = new Map<QueueLock, Place>();
   #isArmed = false;
 
-  constructor(options: PassedOverOptions) {
+  constructor(options: FilterSkipTrackerOptions) {
     this.#options = options;
   }
 

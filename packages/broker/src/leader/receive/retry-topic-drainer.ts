@@ -12,7 +12,7 @@ import { type MessagingProbe } from '../common/probe.js';
 import { type Receiver } from './receiver.js';
 import { attemptKey } from './waiting-calls.js';
 
-export interface LeftRetriesOptions {
+export interface RetryTopicDrainerOptions {
   readonly tables: Tables;
   readonly receiver: Receiver;
   readonly probe: MessagingProbe;
@@ -22,10 +22,10 @@ export interface LeftRetriesOptions {
  * What classic members sent back waits in `%RETRY%group`, which members of version 5 do not know of. While no classic member has
  * that queue, their calls take from it first. The leases are of the retry topic; `ReceiptCalls` finds that out from the handle.
  */
-export class LeftRetries {
-  readonly #options: LeftRetriesOptions;
+export class RetryTopicDrainer {
+  readonly #options: RetryTopicDrainerOptions;
 
-  constructor(options: LeftRetriesOptions) {
+  constructor(options: RetryTopicDrainerOptions) {
     this.#options = options;
   }
 

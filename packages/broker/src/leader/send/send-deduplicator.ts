@@ -1,5 +1,5 @@
 import { assert, isMqError, type Clock, type MqError } from '@raftmq/base';
-import { type CommitLogReader, type QueueIndex } from '@raftmq/broker-store';
+import { type CommitLogReader, type ConsumeQueueStore } from '@raftmq/broker-store';
 import {
   isSentAgain,
   isStoredAs,
@@ -25,12 +25,12 @@ import {
 } from '../common/proposals.js';
 import { type Placement } from '../placement/placement.js';
 
-export interface OnceOnlyOptions {
+export interface SendDeduplicatorOptions {
   /** What was stored lately; null = every send is stored as it comes. */
   readonly recent: RecentSends | null;
   readonly proposer: Proposer;
   readonly offsets: NextOffsets;
-  readonly queueIndex: Pick<QueueIndex, 'read'>;
+  readonly consumeQueues: Pick<ConsumeQueueStore, 'read'>;
   readonly log: Pick<CommitLogReader, 'cachedRecord' | 'readRecord'>;
   readonly clock: Clock;
   readonly probe: MessagingProbe;
@@ -69,8 +69,8 @@ interface Candidate {
 }
 
 /** Messages under way whose ids are remembered: room in the beginning, and at most. */
-const UNDER_WAY_MIN = 4 * 1024;
-const UNDER_WAY_MAX = 256 * 1024;
+const IN_FLIGHT_MIN = 4 * 1024;
+const IN_FLIGHT_MAX = 256 * 1024;
 
 /**
  * Stores what is sent, and what is sent again only once. A message is found by topic and message id, and is the same
@@ -79,17 +79,17 @@ const UNDER_WAY_MAX = 256 * 1024;
  *   stored      it is in {@link RecentSends}, and the record is read and compared;
  *   under way   it was proposed by this leader and not applied so far: the repeated one waits for its outcome.
  */
-export class OnceOnly {
-  readonly #options: OnceOnlyOptions;
+export class SendDeduplicator {
+  readonly #options: SendDeduplicatorOptions;
   /** Messages under way: hash to the number of their call and their place in it. */
-  #underWay = new IdTable(UNDER_WAY_MIN);
+  #inFlight = new IdTable(IN_FLIGHT_MIN);
   /** By their number. */
   readonly #open: OpenProposals<number, OpenCall>;
   #nextCall = 1;
   /** Hashes of the call at hand: high, low, high, low … */
   #hashes = new Uint32Array(64);
 
-  constructor(options: OnceOnlyOptions) {
+  constructor(options: SendDeduplicatorOptions) {
     this.#options = options;
     this.#open = new OpenProposals(options.state);
   }
@@ -154,7 +154,7 @@ export class OnceOnly {
     others: ReadonlySet<number>,
   ): Candidate | null {
     const { high, low } = recent.hashOf(call.topic.idSalt, call.messages[i]!.messageId);
-    const table = this.#underWay;
+    const table = this.#inFlight;
     for (let found = table.newest(high, low); found !== 0; found = table.earlier(found)) {
       const number = table.stamp(found);
       const open = this.#open.get(number);
@@ -181,7 +181,7 @@ export class OnceOnly {
       // Made anew since: where the first one is now, or that it is gone, is known from what was stored.
       return open.topic === call.topic ? firstQueueOffset + at : -1;
     }
-    const { log, queueIndex } = this.#options;
+    const { log, consumeQueues } = this.#options;
     const { key: position, sizeBytes } = candidate;
     const record =
       log.cachedRecord(position, sizeBytes) ?? (await log.readRecord(position, sizeBytes));
@@ -190,7 +190,7 @@ export class OnceOnly {
     const offset = storedQueueOffset(record);
     if (topic !== call.topic.config.name) return -1;
     // A topic of that name that was deleted since had other messages.
-    const slice = queueIndex.read(topic, storedQueueId(record), offset, 1);
+    const slice = consumeQueues.read(topic, storedQueueId(record), offset, 1);
     const isThere = slice.count === 1 && slice.fromOffset === offset;
     return isThere && slice.positions[0] === position ? offset : -1;
   }
@@ -202,22 +202,22 @@ export class OnceOnly {
     this.#nextCall = number === 0xffff_ffff ? 1 : number + 1;
     this.#open.add([[number, open]], open.result);
     for (let i = 0, lookedAt = 0; i < call.messages.length; i++) {
-      let table = this.#underWay;
+      let table = this.#inFlight;
       if (table.isFull && table.oldestStamp !== lookedAt) {
         if (this.#open.get(table.oldestStamp) === undefined) lookedAt = table.oldestStamp;
-        else table = this.#growUnderWay();
+        else table = this.#growInFlight();
       }
       table.add(hashes[2 * i]!, hashes[2 * i + 1]!, number, i, 0);
     }
     return open.response;
   }
 
-  #growUnderWay(): IdTable {
-    const full = this.#underWay;
-    if (full.capacity >= UNDER_WAY_MAX) return full;
-    this.#underWay = new IdTable(full.capacity * 4);
-    full.copyTo(this.#underWay);
-    return this.#underWay;
+  #growInFlight(): IdTable {
+    const full = this.#inFlight;
+    if (full.capacity >= IN_FLIGHT_MAX) return full;
+    this.#inFlight = new IdTable(full.capacity * 4);
+    full.copyTo(this.#inFlight);
+    return this.#inFlight;
   }
 
   #propose(call: SendCall): OpenCall {
@@ -252,7 +252,7 @@ export class OnceOnly {
     for (let i = 0; i < count; i++) {
       const high = hashes[2 * i]!;
       const low = hashes[2 * i + 1]!;
-      if (this.#underWay.newest(high, low) !== 0 || recent.has(high, low, nowMs)) return true;
+      if (this.#inFlight.newest(high, low) !== 0 || recent.has(high, low, nowMs)) return true;
     }
     return false;
   }

@@ -11,7 +11,7 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { FileQueueIndex, topicDirectory } from './queue-index.js';
+import { FileConsumeQueueStore, topicDirectory } from './consume-queue-store.js';
 
 let directory = '';
 beforeEach(() => {
@@ -19,8 +19,8 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(directory, { recursive: true, force: true }));
 
-const open = (entriesPerFile = 8, openFilesMax = 2): Promise<FileQueueIndex> =>
-  FileQueueIndex.open({ disk: nodeDisk, directory, entriesPerFile, openFilesMax });
+const open = (entriesPerFile = 8, openFilesMax = 2): Promise<FileConsumeQueueStore> =>
+  FileConsumeQueueStore.open({ disk: nodeDisk, directory, entriesPerFile, openFilesMax });
 
 test('a queue whose messages are all gone keeps its place over restarts', async () => {
   for (const offset of [1, 8, 9, 20]) {
@@ -47,7 +47,7 @@ test('a queue whose messages are all gone keeps its place over restarts', async 
 
 /** Entry i of a queue lies at position 1000 + 100 i. */
 function fill(
-  index: FileQueueIndex,
+  index: FileConsumeQueueStore,
   topic: string,
   queueId: number,
   fromOffset: number,
@@ -58,7 +58,7 @@ function fill(
 }
 
 function expectEntries(
-  index: FileQueueIndex,
+  index: FileConsumeQueueStore,
   topic: string,
   queueId: number,
   fromOffset: number,
@@ -74,7 +74,7 @@ function expectEntries(
   }
 }
 
-describe('FileQueueIndex', () => {
+describe('FileConsumeQueueStore', () => {
   test('reads across memory and several files, before and after flushes', async () => {
     const index = await open();
     fill(index, 'T', 0, 0, 20);

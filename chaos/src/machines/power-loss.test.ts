@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, test } from '@jest/globals';
 import { createPrng, type Prng } from '@raftmq/base';
-import { dropUnsynced } from './power-cut.js';
+import { dropUnsynced } from './power-loss.js';
 import { buildShim, Switches } from './shim.js';
 
 (process.platform === 'linux' ? describe : describe.skip)('a power cut', () => {
