@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { createPrng, errorText, stopSignal } from '@raftmq/base';
 import { FAULTS } from './faults/catalog.js';
 import { HistoryWriter } from './history/files.js';
-import { judge } from './judges/judge.js';
+import { check } from './checkers/check.js';
 import { Network } from './machines/network.js';
 import { buildShim } from './machines/shim.js';
 import { HELP, MESSAGES_MAX, readOptions, type Options } from './options.js';
@@ -108,7 +108,7 @@ async function tryTarget(
     .then((cluster) => new Trial(plan, site, cluster).run().finally(() => cluster.close()))
     .finally(() => site.network.close());
 
-  const verdict = judge(events, target.promises);
+  const verdict = check(events, target.promises);
   const summary = summarize(plan, options.faults, events, verdict);
   // Data directories are evidence only where something went wrong.
   if (summary.passed) rmSync(site.machinesDirectory, { recursive: true, force: true });

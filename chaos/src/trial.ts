@@ -7,7 +7,7 @@ import { FAULTS } from './faults/catalog.js';
 import { shuffled, type Blow, type Scene } from './faults/fault.js';
 import { only, type Event, type Workload } from './history/events.js';
 import { HistoryReader } from './history/files.js';
-import { judge } from './judges/judge.js';
+import { check } from './checkers/check.js';
 import {
   type Cluster,
   type Server,
@@ -183,7 +183,7 @@ export class Trial {
       random,
       leader,
       followers,
-      victim: random.chance(0.5) ? leader : followers[0],
+      victim: random.withProbability(0.5) ? leader : followers[0],
       hold: () => sleep(random.integer(holdMs / 2, holdMs)),
       served: () => this.#served(),
       whole: () => this.#whole(),
@@ -251,10 +251,10 @@ export class Trial {
     const found = new Set<string>();
     let state = '';
     for (
-      let newsMs = nowMs(), saidMs = newsMs, judgingMs = 0;
+      let newsMs = nowMs(), saidMs = newsMs, checkingMs = 0;
       nowMs() - newsMs < this.#site.timeoutMs;
     ) {
-      await sleep(WATCH_EVERY_MS + 5 * judgingMs);
+      await sleep(WATCH_EVERY_MS + 5 * checkingMs);
       for (const event of only(this.#read(), 'stored', 'end')) {
         if (event.op === 'stored') found.add(event.id);
         else if (event.toMs > allDueMs) unread.delete(event.workload);
@@ -264,11 +264,11 @@ export class Trial {
       // Late and seldom: a long history takes seconds, in which this process relays nothing between the brokers.
       if (unread.size === 0) {
         const fromMs = nowMs();
-        const missing = judge(this.#reader.events, target.promises).findings.filter(
+        const missing = check(this.#reader.events, target.promises).findings.filter(
           ({ rule, allowed }) => !allowed && (rule === 'lost' || rule === 'undelivered'),
         ).length;
         if (missing === 0) return;
-        judgingMs = nowMs() - fromMs;
+        checkingMs = nowMs() - fromMs;
         state = `waiting for ${missing} messages`;
       }
       if (state !== before) newsMs = nowMs();

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { only, type Event, type Stored } from '../../chaos/src/history/events.js';
 import { HistoryReader } from '../../chaos/src/history/files.js';
-import { judge } from '../../chaos/src/judges/judge.js';
+import { check } from '../../chaos/src/checkers/check.js';
 
 const LAUNCHER = join(__dirname, '../../packages/cli/bin/raftmq.js');
 const ANYWHERE = [
@@ -52,7 +52,7 @@ describe('a round of faults under all workloads', () => {
   });
 
   const broken = (history: readonly Event[]) =>
-    judge(history, { blackoutLossMs: 0, failoverLossMs: 0, notPromised: [] }).findings.map(
+    check(history, { blackoutLossMs: 0, failoverLossMs: 0, notPromised: [] }).findings.map(
       ({ rule }) => rule,
     );
 

@@ -104,14 +104,14 @@ function oddFrame(prng: Prng): Buffer {
   for (let left = prng.integer(1, 8); left > 0; left--)
     fields[prng.pick(names)] = prng.pick(ODD_VALUES);
   const json = JSON.stringify(BODY, (_, value: unknown) =>
-    prng.chance(0.05) ? prng.pick([null, [], {}, -1, 1e30, ...ODD_VALUES]) : value,
+    prng.withProbability(0.05) ? prng.pick([null, [], {}, -1, 1e30, ...ODD_VALUES]) : value,
   );
   const body =
     name === 'SEND_BATCH_MESSAGE' ? withOddBytes(prng, batchOf(['a', 'bb'])) : Buffer.from(json);
   return encodeFrame(requestOf(name, fields, body), {
     opaque: -prng.integer(1, 1e9),
     flag: prng.pick([0, 0, 0, 0, 1, 2]),
-    compact: prng.chance(0.5),
+    compact: prng.withProbability(0.5),
   });
 }
 
@@ -127,7 +127,7 @@ export async function sendMutatedFrames(
     const closed = new Promise((resolve) => client.socket.on('close', resolve));
     for (let left = FRAMES_PER_CONNECTION - 1; left > 0; left--) {
       const frame = oddFrame(prng);
-      const flipped = prng.chance(0.3) ? withOddBytes(prng, Buffer.from(frame)) : null;
+      const flipped = prng.withProbability(0.3) ? withOddBytes(prng, Buffer.from(frame)) : null;
       client.socket.write(
         flipped !== null && (decodeFrame(flipped)?.opaque ?? 0) < 0 ? flipped : frame,
       );
@@ -135,7 +135,7 @@ export async function sendMutatedFrames(
     // The connection has outlived them.
     await client.call('GET_MAX_OFFSET', FIELDS);
     const last = withOddBytes(prng, oddFrame(prng), 32);
-    client.socket.end(prng.chance(0.2) ? last.subarray(0, prng.integer(1, last.length)) : last);
+    client.socket.end(prng.withProbability(0.2) ? last.subarray(0, prng.integer(1, last.length)) : last);
     await closed;
   }
   return connections;

@@ -25,7 +25,7 @@ export class LiteClients {
 
   /** Whether a message of this name may be sent. */
   hasCapacity(name: string): boolean {
-    const { lites } = this.#tools.watch.referee;
+    const { lites } = this.#tools.watch.oracle;
     return lites.byName(LITE, name) !== null || [...lites.topics(LITE)].length < LITE_TOPICS_MAX;
   }
 
@@ -49,8 +49,8 @@ export class LiteClients {
 
   /** Who takes everything that there is. @returns their client ids */
   async subscribeToAll(group: ModelGroup): Promise<readonly string[]> {
-    const { referee } = this.#tools.watch;
-    const names = [...referee.lites.topics(LITE)].map(({ name }) => name);
+    const { oracle } = this.#tools.watch;
+    const names = [...oracle.lites.topics(LITE)].map(({ name }) => name);
     const clients: string[] = [];
     for (let from = 0; from < names.length; from += LITE_SUBSCRIPTIONS_MAX) {
       const clientId = `everything-${from}`;
@@ -64,13 +64,13 @@ export class LiteClients {
 
   /** Ids of the lite topics that a client may get messages from. */
   queuesOf({ config }: ModelGroup, clientId: string): readonly number[] {
-    const { lites } = this.#tools.watch.referee;
+    const { lites } = this.#tools.watch.oracle;
     const names = lites.subscriptions(LITE, config.name, clientId);
     return [...lites.topics(LITE)].filter(({ name }) => names.has(name)).map(({ id }) => id);
   }
 
   #names({ config }: ModelGroup, clientId: string): ReadonlySet<string> {
-    return this.#tools.watch.referee.lites.subscriptions(LITE, config.name, clientId);
+    return this.#tools.watch.oracle.lites.subscriptions(LITE, config.name, clientId);
   }
 
   #start(): LiteStart | null {

@@ -131,7 +131,7 @@ export class ModelRun implements ReplicaSurroundings {
         .end('tx', id, commit, transactionSource.SERVER_CHECK)
         .catch(() => undefined);
     }
-    const { referee } = this.watch;
+    const { oracle } = this.watch;
     const consumers: (readonly [ModelGroup, string])[] = [];
     for (const group of GROUPS) {
       await this.#service.metadata.putGroup(group.config);
@@ -146,11 +146,11 @@ export class ModelRun implements ReplicaSurroundings {
       }
     }
     assert.ok(this.#allConsumed(), 'everything is consumed in the end');
-    assert.equal(referee.timers.waiting, 0);
-    assert.equal(referee.transactions.open, 0);
+    assert.equal(oracle.timers.waiting, 0);
+    assert.equal(oracle.transactions.open, 0);
     for (const [id, commit] of this.#decided) {
       const { messageId } = this.#halves.get(id)!;
-      const places = referee.places(messageId).filter(({ topic }) => topic === 'tx').length;
+      const places = oracle.places(messageId).filter(({ topic }) => topic === 'tx').length;
       assert.equal(places, commit ? 1 : 0, `${id} is visible ${places} times`);
     }
   }
@@ -169,7 +169,7 @@ export class ModelRun implements ReplicaSurroundings {
           const own = results!;
           const from = own.length;
           leader!.state.apply(entry, own);
-          this.watch.referee.entry(entry, own.slice(from));
+          this.watch.oracle.entry(entry, own.slice(from));
         },
         applied: () => leader!.state.applied(),
       },
@@ -215,7 +215,7 @@ export class ModelRun implements ReplicaSurroundings {
   async #send(): Promise<void> {
     const topic = this.#prng.pick(['normal', 'fifo', 'urgent', 'lite']);
     const again = this.#lastSent.get(topic);
-    const fresh = again === undefined || this.#prng.chance(0.9);
+    const fresh = again === undefined || this.#prng.withProbability(0.9);
     const messages = fresh ? this.#some(this.#place(topic)) : again;
     const [first] = messages;
     const name = first!.liteTopic;
@@ -254,8 +254,8 @@ export class ModelRun implements ReplicaSurroundings {
 
   /** How often a message lies in the topic as it is now. */
   #copies(topic: string, messageId: string): number {
-    const epoch = this.watch.referee.topics.get(topic)?.epoch ?? 0;
-    return this.watch.referee
+    const epoch = this.watch.oracle.topics.get(topic)?.epoch ?? 0;
+    return this.watch.oracle
       .places(messageId)
       .filter((place) => place.topic === topic && place.index >= epoch).length;
   }
@@ -263,9 +263,9 @@ export class ModelRun implements ReplicaSurroundings {
   async #receive(): Promise<void> {
     const group = this.#prng.pick(GROUPS);
     const queues = TOPICS.find(({ name }) => name === group.topic)!.queues;
-    const queueId = this.#prng.chance(0.3) ? this.#prng.integer(0, queues - 1) : null;
+    const queueId = this.#prng.withProbability(0.3) ? this.#prng.integer(0, queues - 1) : null;
     const batchSize = this.#prng.integer(1, 8);
-    const autoRenew = this.#prng.chance(0.2);
+    const autoRenew = this.#prng.withProbability(0.2);
     await this.#take(group, { queueId, batchSize, clientId: this.#client(), autoRenew });
   }
 
@@ -333,15 +333,15 @@ export class ModelRun implements ReplicaSurroundings {
   }
 
   #available({ config: { name }, topic }: ModelGroup, queueId: number): boolean {
-    const { referee } = this.watch;
-    if (referee.groups.get(name)?.paused === true) return false;
-    const model = referee.delivery(name, topic, queueId);
-    if (model === null) return referee.unconsumed(name, topic, queueId) !== null;
-    return model.available(this.clock.nowMs, referee.endOf(topic, queueId));
+    const { oracle } = this.watch;
+    if (oracle.groups.get(name)?.paused === true) return false;
+    const model = oracle.delivery(name, topic, queueId);
+    if (model === null) return oracle.unconsumed(name, topic, queueId) !== null;
+    return model.available(this.clock.nowMs, oracle.endOf(topic, queueId));
   }
 
   #deadLetters(group: string): number {
-    return this.watch.referee.topics.get(`%DLQ%${group}`)?.queues[0]?.length ?? 0;
+    return this.watch.oracle.topics.get(`%DLQ%${group}`)?.queues[0]?.length ?? 0;
   }
 
   #got(group: ModelGroup, message: DeliveredMessage): Handle {
@@ -355,7 +355,7 @@ export class ModelRun implements ReplicaSurroundings {
     if (this.#handles.length === 0) return;
     const { group } = this.#prng.pick(this.#handles);
     const own = this.#handles.filter((handle) => handle.group === group);
-    const recent = own.slice(this.#prng.chance(0.8) ? -8 : 0);
+    const recent = own.slice(this.#prng.withProbability(0.8) ? -8 : 0);
     const count = this.#prng.integer(1, 4);
     await this.#ackAll(
       group,
@@ -365,11 +365,11 @@ export class ModelRun implements ReplicaSurroundings {
 
   async #ackAll(group: ModelGroup, handles: readonly Handle[]): Promise<void> {
     if (handles.length === 0) return;
-    const { referee } = this.watch;
+    const { oracle } = this.watch;
     const consumed = handles.map((handle) => this.#isConsumed(handle));
     const responses = await this.#service.receipts.ack(group.config.name, group.topic, handles);
     handles.forEach((handle, i) => {
-      const known = referee.delivery(group.config.name, group.topic, handle.queueId);
+      const known = oracle.delivery(group.config.name, group.topic, handle.queueId);
       // A place that was given up, or an ordered batch that was repeated: the referee judges these.
       if (handle.epoch !== (known?.epoch ?? 0)) return;
       const valid = this.#valid.get(placeOf(handle));
@@ -386,7 +386,7 @@ export class ModelRun implements ReplicaSurroundings {
   }
 
   #isConsumed({ group, topic, queueId, queueOffset }: Handle): boolean {
-    const model = this.watch.referee.delivery(group.config.name, topic, queueId);
+    const model = this.watch.oracle.delivery(group.config.name, topic, queueId);
     return model?.isConsumed(queueOffset) === true;
   }
 
@@ -394,9 +394,9 @@ export class ModelRun implements ReplicaSurroundings {
     const handle = this.#recent();
     if (handle === null) return;
     const { group } = handle;
-    const { referee } = this.watch;
+    const { oracle } = this.watch;
     // Who was put somewhere else since holds nothing any more.
-    const epoch = referee.delivery(group.config.name, group.topic, handle.queueId)?.epoch;
+    const epoch = oracle.delivery(group.config.name, group.topic, handle.queueId)?.epoch;
     const known = this.#valid.get(placeOf(handle));
     const valid = epoch === handle.epoch && known?.includes(handle.receiptHandle) === true;
     const consumed = this.#isConsumed(handle);
@@ -406,7 +406,7 @@ export class ModelRun implements ReplicaSurroundings {
         group.topic,
         handle,
         this.#prng.integer(0, 10_000),
-        this.#prng.chance(0.3),
+        this.#prng.withProbability(0.3),
       );
       if (consumed) return;
       this.#valid.get(placeOf(handle))?.push(receiptHandle);
@@ -438,8 +438,8 @@ export class ModelRun implements ReplicaSurroundings {
 
   async #wait(): Promise<void> {
     await this.clock.advance(this.#prng.integer(0, 4_000));
-    const { referee } = this.watch;
-    for (const timer of referee.timers.timers.values()) {
+    const { oracle } = this.watch;
+    for (const timer of oracle.timers.timers.values()) {
       if (timer.state !== 'waiting') continue;
       assert.ok(timer.dueMs >= this.clock.nowMs - LATE_MS, `${timer.messageId} did not fire`);
     }
@@ -474,7 +474,7 @@ export class ModelRun implements ReplicaSurroundings {
 
   async #sendHalf(): Promise<void> {
     const again = this.#transactions.at(-1);
-    const repeat = again !== undefined && this.#prng.chance(0.2);
+    const repeat = again !== undefined && this.#prng.withProbability(0.2);
     const message = repeat ? this.#halves.get(again)! : this.#message();
     const halves = [{ ...message, messageType: messageType.TRANSACTION }];
     const ids = [message.messageId];
@@ -490,7 +490,7 @@ export class ModelRun implements ReplicaSurroundings {
   async #decide(): Promise<void> {
     const id = this.#transactions[this.#prng.integer(0, this.#transactions.length - 1)];
     if (id === undefined) return;
-    const commit = this.#prng.chance(0.6);
+    const commit = this.#prng.withProbability(0.6);
     const first = this.#decided.get(id);
     try {
       await this.#service.transactions.end('tx', id, commit, transactionSource.CLIENT);
@@ -521,7 +521,7 @@ export class ModelRun implements ReplicaSurroundings {
         { kind: 'list', waitsMs: [500] },
         { kind: 'exponential', initialMs: 100, maxMs: 5_000, multiplier: 2 },
       ]),
-      consumeEnabled: this.#prng.chance(0.7),
+      consumeEnabled: this.#prng.withProbability(0.7),
     });
   }
 
@@ -532,7 +532,7 @@ export class ModelRun implements ReplicaSurroundings {
     await settle();
     this.node.expire();
     await settle();
-    const lost = this.#prng.chance(0.4);
+    const lost = this.#prng.withProbability(0.4);
     if (lost) {
       this.node.lose();
       await this.#failOver();
@@ -615,12 +615,12 @@ export class ModelRun implements ReplicaSurroundings {
   }
 
   #allConsumed(): boolean {
-    const { referee } = this.watch;
-    if (referee.timers.waiting > 0) return false;
+    const { oracle } = this.watch;
+    if (oracle.timers.waiting > 0) return false;
     return GROUPS.every(({ config, topic }) =>
-      referee
+      oracle
         .deliveryQueues(topic)
-        .every((queueId) => referee.unconsumed(config.name, topic, queueId) === null),
+        .every((queueId) => oracle.unconsumed(config.name, topic, queueId) === null),
     );
   }
 }

@@ -26,11 +26,11 @@ export class OffsetOperations {
     const { prng, watch } = this.#tools;
     const { queue, end } = this.#place();
     const { group, topic, queueId } = queue;
-    const expected = watch.referee.delivery(group, topic, queueId)?.committedOffset ?? null;
+    const expected = watch.oracle.delivery(group, topic, queueId)?.committedOffset ?? null;
     const service = this.#tools.service();
     assert.equal(await service.consumers.committedOffset(queue), expected, 'committed offset');
     watch.offsetRead(queue, expected);
-    if (!prng.chance(0.3)) return;
+    if (!prng.withProbability(0.3)) return;
     const offset = Math.min(end, (expected ?? 0) + prng.integer(0, 2));
     const moved = await service.consumers.updateOffset(queue, offset);
     assert.ok(moved >= offset && moved >= (expected ?? 0), 'an offset is not moved back');
@@ -55,9 +55,9 @@ export class OffsetOperations {
     assert.equal(misplaced, offset > end ? 'behind' : null, `pull from ${offset} of ${end}`);
     if (misplaced !== null) return assert.equal(nextOffset, end);
     watch.pulled(queue, offset, records, nextOffset);
-    const behind = (watch.referee.topics.get(topic)?.queues[queueId] ?? []).slice(offset);
+    const behind = (watch.oracle.topics.get(topic)?.queues[queueId] ?? []).slice(offset);
     const wanted = behind.filter(group.wants);
-    const paused = watch.referee.groups.get(queue.group)?.paused === true;
+    const paused = watch.oracle.groups.get(queue.group)?.paused === true;
     if (behind.length < PULL_LOOKS_AT)
       assert.equal(records.length, paused ? 0 : Math.min(batchSize, wanted.length));
   }
@@ -76,7 +76,7 @@ export class OffsetOperations {
     const { prng, watch } = this.#tools;
     const { queue, end } = this.#place();
     const { group, topic, queueId } = queue;
-    const target: ResetTarget = prng.chance(0.3)
+    const target: ResetTarget = prng.withProbability(0.3)
       ? { kind: 'offset', offset: prng.integer(0, end + 1) }
       : this.#query();
     const reset = this.#tools.service().consumers.resetOffset(group, topic, queueId, target, false);
@@ -91,7 +91,7 @@ export class OffsetOperations {
     watch.resetGroups.add(group);
     const expected = target.kind === 'offset' ? target.offset : this.#resolve(queue, end, target);
     assert.equal(placed?.after, expected, `reset to ${target.kind}`);
-    assert.equal(watch.referee.delivery(group, topic, queueId)?.committedOffset, expected);
+    assert.equal(watch.oracle.delivery(group, topic, queueId)?.committedOffset, expected);
   }
 
   #query(): OffsetQuery {
@@ -106,7 +106,7 @@ export class OffsetOperations {
   #resolve({ topic, queueId }: Place['queue'], end: number, query: OffsetQuery): number {
     if (query.kind === 'beginning') return 0;
     if (query.kind === 'end') return end;
-    const queue = this.#tools.watch.referee.topics.get(topic)?.queues[queueId] ?? [];
+    const queue = this.#tools.watch.oracle.topics.get(topic)?.queues[queueId] ?? [];
     const first = queue.find(({ storeTimestampMs }) => storeTimestampMs >= query.timestampMs);
     return first?.queueOffset ?? end;
   }
@@ -118,7 +118,7 @@ export class OffsetOperations {
     const { topic } = group;
     const { queues } = TOPICS.find(({ name }) => name === topic)!;
     const queueId = prng.integer(0, queues - 1);
-    const end = watch.referee.topics.get(topic)?.queues[queueId]?.length ?? 0;
+    const end = watch.oracle.topics.get(topic)?.queues[queueId]?.length ?? 0;
     return { group, queue: { group: group.config.name, topic, queueId }, end };
   }
 }

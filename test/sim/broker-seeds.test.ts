@@ -1,5 +1,5 @@
 import { describe, expect, it } from '@jest/globals';
-import { type Plant } from '@raftmq/simulator';
+import { type Mutation } from '@raftmq/simulator';
 import { baseSeed, expectClean, foundWithin, knownSeeds } from './runs.js';
 
 const FRESH_SEEDS = 200;
@@ -46,7 +46,7 @@ describe('determinism', () => {
 
 describe('planted bugs', () => {
   /** Seeds from 0 on that have to be enough. */
-  const bounds: readonly (readonly [Plant, number])[] = [
+  const bounds: readonly (readonly [Mutation, number])[] = [
     ['ack-any-lease', 10],
     ['progress-not-saved', 10],
     ['fired-timers-kept', 20],
@@ -58,7 +58,7 @@ describe('planted bugs', () => {
     ['filling-forgotten', 60],
     ['outcomes-not-saved', 200],
   ];
-  it.each(bounds)('%s is found within %i seeds', async (plant, seedsMax) => {
-    expect(await foundWithin('broker', plant, seedsMax)).not.toBeNull();
+  it.each(bounds)('%s is found within %i seeds', async (mutation, seedsMax) => {
+    expect(await foundWithin('broker', mutation, seedsMax)).not.toBeNull();
   });
 });

@@ -1,5 +1,5 @@
 import { describe, expect, it } from '@jest/globals';
-import { type Plant } from '@raftmq/simulator';
+import { type Mutation } from '@raftmq/simulator';
 import { baseSeed, expectClean, foundWithin, knownSeeds } from './runs.js';
 
 const FRESH_SEEDS = 60;
@@ -34,7 +34,7 @@ describe('determinism', () => {
 
 describe('planted bugs', () => {
   /** Seeds from 0 on that have to be enough. */
-  const bounds: readonly (readonly [Plant, number])[] = [
+  const bounds: readonly (readonly [Mutation, number])[] = [
     ['names-taken-again', 20],
     ['deletions-unheard', 10],
     ['homes-where-leaders-are', 20],
@@ -42,7 +42,7 @@ describe('planted bugs', () => {
     ['homes-unchecked', 30],
     ['retired-too-soon', 30],
   ];
-  it.each(bounds)('%s is found within %i seeds', async (plant, seedsMax) => {
-    expect(await foundWithin('groups', plant, seedsMax)).not.toBeNull();
+  it.each(bounds)('%s is found within %i seeds', async (mutation, seedsMax) => {
+    expect(await foundWithin('groups', mutation, seedsMax)).not.toBeNull();
   });
 });

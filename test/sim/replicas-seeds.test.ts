@@ -15,6 +15,6 @@ it('a seed gives the same world twice', async () => {
 it.each([
   ['learners-counted', 0],
   ['admission-not-synced', 30],
-] as const)('%s is found from seed %i on', async (plant, fromSeed) => {
-  expect(await foundWithin('replicas', plant, 500, fromSeed)).not.toBeNull();
+] as const)('%s is found from seed %i on', async (mutation, fromSeed) => {
+  expect(await foundWithin('replicas', mutation, 500, fromSeed)).not.toBeNull();
 });

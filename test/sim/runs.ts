@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll } from '@jest/globals';
 import {
-  type Plant,
+  type Mutation,
   type RunOptions,
   type RunResult,
   type WorkloadName,
@@ -44,12 +44,12 @@ export async function expectClean(workload: WorkloadName, seed: number): Promise
 /** Looks for a planted mistake. @returns the invariant that it broke, null when it stayed hidden */
 export async function foundWithin(
   workload: WorkloadName,
-  plant: Plant,
+  mutation: Mutation,
   seedsMax: number,
   fromSeed = 0,
 ): Promise<string | null> {
   for (let seed = fromSeed; seed < fromSeed + seedsMax; seed++) {
-    const { failure } = (await worker.ask({ seed, workload, plant })).result;
+    const { failure } = (await worker.ask({ seed, workload, mutation })).result;
     if (failure !== null) return failure.invariant;
   }
   return null;

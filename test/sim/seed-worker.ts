@@ -9,5 +9,5 @@ export interface SeedResponse {
 
 serve<RunOptions, SeedResponse>(async (options) => {
   const result = await runSeed(options);
-  return { result, report: failureReport(result, options.plant ?? null) };
+  return { result, report: failureReport(result, options.mutation ?? null) };
 });

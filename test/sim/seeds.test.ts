@@ -1,5 +1,5 @@
 import { describe, expect, it } from '@jest/globals';
-import { type Plant } from '@raftmq/simulator';
+import { type Mutation } from '@raftmq/simulator';
 import { baseSeed, expectClean, foundWithin, knownSeeds } from './runs.js';
 
 const FRESH_SEEDS = 200;
@@ -46,7 +46,7 @@ describe('determinism', () => {
 
 describe('planted bugs', () => {
   /** Seeds that have to be enough, and where they begin: a little before the one that finds it today. */
-  const bounds: readonly (readonly [Plant, seedsMax: number, fromSeed: number])[] = [
+  const bounds: readonly (readonly [Mutation, seedsMax: number, fromSeed: number])[] = [
     ['ack-before-sync', 3, 0],
     ['vote-not-synced', 3, 0],
     ['disk-errors-ignored', 10, 0],
@@ -57,7 +57,7 @@ describe('planted bugs', () => {
     ['links-overfilled', 60, 0],
     ['commit-old-term', 1500, 240],
   ];
-  it.each(bounds)('%s is found within %i seeds from %i', async (plant, seedsMax, fromSeed) => {
-    expect(await foundWithin('raft', plant, seedsMax, fromSeed)).not.toBeNull();
+  it.each(bounds)('%s is found within %i seeds from %i', async (mutation, seedsMax, fromSeed) => {
+    expect(await foundWithin('raft', mutation, seedsMax, fromSeed)).not.toBeNull();
   });
 });

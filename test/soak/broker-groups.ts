@@ -12,7 +12,7 @@ import { parseArgs } from 'node:util';
 import { AdminClient } from '@raftmq/client';
 import { DevCluster } from '@raftmq/simulator';
 import { type AddedGroup, addGroup } from '../integration/added-group.js';
-import { judge, SteadyLoad } from './steady-load.js';
+import { check, SteadyLoad } from './steady-load.js';
 
 const WARM_MS = 8_000;
 const CALM_MS = 15_000;
@@ -67,7 +67,7 @@ async function main(): Promise<boolean> {
     await change('retire', 'broker-a', 0);
     for (const node of first.brokers()) await first.kill(node);
     await load.phase('the new one', () => pause(CALM_MS));
-    return judge(await load.finish(), 'one group', 'two groups') && isShared;
+    return check(await load.finish(), 'one group', 'two groups') && isShared;
   } finally {
     await second?.stop();
     await first.stop();

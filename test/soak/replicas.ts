@@ -14,7 +14,7 @@ import { parseArgs } from 'node:util';
 import { errorText } from '@raftmq/base';
 import { AdminClient, type ReplicaChange } from '@raftmq/client';
 import { Machines } from '../integration/machines.js';
-import { judge, SteadyLoad } from './steady-load.js';
+import { check, SteadyLoad } from './steady-load.js';
 
 const { values } = parseArgs({
   options: {
@@ -68,7 +68,7 @@ async function run(machines: Machines): Promise<boolean> {
   const report = await load.finish();
   admin.close();
   await machines.agree(successor, ...left.filter((machine) => machine !== lost));
-  return judge(report, 'calm, 1', 'calm, 3', 'calm, 5');
+  return check(report, 'calm, 1', 'calm, 3', 'calm, 5');
 }
 
 async function main(): Promise<void> {

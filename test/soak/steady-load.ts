@@ -185,7 +185,7 @@ function summarize(name: string, { durationMs, latenciesMs }: Phase): PhaseRepor
  * @param calm names of phases in which nothing was done to the cluster; the middle one is the yardstick, of two the slower
  * @returns whether no send failed, nothing was lost or out of order, and no other phase has more than twice the p99 of the yardstick
  */
-export function judge(report: LoadReport, ...calm: readonly [string, ...string[]]): boolean {
+export function check(report: LoadReport, ...calm: readonly [string, ...string[]]): boolean {
   const { phases, acknowledged, failures, lost, outOfOrder, repeated } = report;
   const calmP99sMs = calm.map((name) => phases.find((one) => one.name === name)!.p99Ms);
   const calmMs = calmP99sMs.sort((a, b) => a - b)[calm.length >> 1]!;

@@ -98,7 +98,7 @@ export class Producing {
   /** One in five is left open, as is one whose end fails: brokers have to ask. */
   async #transact(id: string): Promise<void> {
     const { client, prefix, history, random } = this.#work;
-    const decision = random.chance(0.7) ? 'commit' : 'rollback';
+    const decision = random.withProbability(0.7) ? 'commit' : 'rollback';
     const content = {
       id,
       decision,
@@ -107,7 +107,7 @@ export class Producing {
     const message = { topic: nameOf(prefix, 'transaction'), body: bodyOf(content) };
     const [call, transaction] = await timed(() => this.#sender.prepare(message), this.#isRefusal);
     history.add({ op: 'send', client, workload: 'transaction', ...content, ...call });
-    if (transaction === undefined || random.chance(0.2)) return;
+    if (transaction === undefined || random.withProbability(0.2)) return;
     while (nowMs() < content.dueMs) await sleep(Math.max(1, content.dueMs - nowMs()));
     await timed(() => transaction[decision]());
   }

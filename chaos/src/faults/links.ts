@@ -65,7 +65,7 @@ export const linkFaults: FaultKinds = {
     needs: ['links'],
     strike(scene) {
       const { leader, followers, random } = scene;
-      return random.chance(0.5)
+      return random.withProbability(0.5)
         ? disturb(scene, oneWay([leader], followers), CUT, `from ${leader.name}`)
         : disturb(scene, oneWay(followers, [leader]), CUT, `to ${leader.name}`);
     },

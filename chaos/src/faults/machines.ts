@@ -12,7 +12,7 @@ async function cutPower(
   await Promise.all(machines.map((machine) => machine.kill()));
   if (machines.length > cluster.brokers.length / 2)
     site.history.add({ op: 'blackout', fromMs, toMs: nowMs() });
-  const tear = random.chance(0.3) ? random : null;
+  const tear = random.withProbability(0.3) ? random : null;
   const losses = machines.map((machine) => `${machine.name} lost ${machine.losePower(tear)} bytes`);
   return { detail: `${losses.join(', ')}${tear === null ? '' : ', with torn writes'}` };
 }
@@ -117,7 +117,7 @@ export const clockFaults: FaultKinds<Machine> = {
     strike(scene) {
       const { random, leader, followers, victim } = scene;
       const hours = random.pick([-1, 1, 400 * 24]);
-      const [machines, who] = random.chance(0.5)
+      const [machines, who] = random.withProbability(0.5)
         ? [[victim], victimOf(scene)]
         : [[leader, ...followers], 'all brokers'];
       return turn(scene, machines, 'clockOffsetS', hours * 3600, `${who}, by ${hours} h`);

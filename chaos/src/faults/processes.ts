@@ -92,7 +92,7 @@ export const operatorFaults: FaultKinds = {
       await change('remove');
       victim.wipe();
       await victim.start();
-      const leader = random.chance(0.5)
+      const leader = random.withProbability(0.5)
         ? await until('a leader', site.timeoutMs, () => cluster.leader())
         : null;
       await Promise.all([

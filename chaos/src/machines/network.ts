@@ -106,7 +106,7 @@ export class Network {
     if (fault === undefined) return;
     const { cut = false, delayMs = 0, loss = 0, bytesPerSecond = Infinity } = fault;
     let dueMs = cut ? Infinity : sentMs + delayMs;
-    for (let waitMs = RETRANSMIT_MS; this.#random.chance(loss); waitMs *= 2) dueMs += waitMs;
+    for (let waitMs = RETRANSMIT_MS; this.#random.withProbability(loss); waitMs *= 2) dueMs += waitMs;
     dueMs = Math.max(dueMs, nowMs() + (sizeBytes * 1000) / bytesPerSecond);
     if (dueMs > nowMs()) this.hits++;
     while (this.#faults.has(link) && dueMs > nowMs())
@@ -116,8 +116,8 @@ export class Network {
   async #arrive(link: string, packet: Buffer, sink: Socket, isReplication: boolean): Promise<void> {
     const { flips = 0, resets = 0 } = this.#faults.get(link) ?? {};
     const at = this.#random.integer(0, packet.length - 1);
-    const isFlipped = isReplication && this.#random.chance(flips);
-    const breaks = this.#random.chance(resets);
+    const isFlipped = isReplication && this.#random.withProbability(flips);
+    const breaks = this.#random.withProbability(resets);
     if (isFlipped || breaks) this.hits++;
     if (isFlipped) packet[at]! ^= 1 << this.#random.integer(0, 7);
     await new Promise((resolve) => sink.write(breaks ? packet.subarray(0, at) : packet, resolve));

@@ -1,6 +1,6 @@
 import { availableParallelism, loadavg } from 'node:os';
 import { FAULTS } from '../faults/catalog.js';
-import { RULES } from '../judges/rules.js';
+import { RULES } from '../checkers/rules.js';
 import { type Summary } from './summary.js';
 import { escaped, examples, faultTable, figure, GAP_TEXT, sentences } from './text.js';
 

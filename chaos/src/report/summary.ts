@@ -1,7 +1,7 @@
 import { only, type Event, type Fault, type Span } from '../history/events.js';
-import { gapsMs, spreadOf, type Spread } from '../judges/gaps.js';
-import { type Verdict } from '../judges/judge.js';
-import { RULES, type Promises, type Rule } from '../judges/rules.js';
+import { gapsMs, spreadOf, type Spread } from '../checkers/gaps.js';
+import { type Verdict } from '../checkers/check.js';
+import { RULES, type Promises, type Rule } from '../checkers/rules.js';
 import { type TrialPlan } from '../trial.js';
 
 const EXAMPLES_MAX = 5;

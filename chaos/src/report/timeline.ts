@@ -1,7 +1,7 @@
 import { FAMILIES, FAULTS } from '../faults/catalog.js';
 import { only, type Event, type NodeState, type Span } from '../history/events.js';
-import { spreadOf } from '../judges/gaps.js';
-import { type Finding } from '../judges/rules.js';
+import { spreadOf } from '../checkers/gaps.js';
+import { type Finding } from '../checkers/rules.js';
 import { spanOf } from './summary.js';
 import { clockText, escaped, figure } from './text.js';
 

@@ -1,5 +1,5 @@
 import { AdminClient, type RaftGroupStatus } from '@raftmq/client';
-import { type Promises } from '../judges/rules.js';
+import { type Promises } from '../checkers/rules.js';
 import { checkListens } from './listens.js';
 import { ATTEMPTS_MAX, QUEUES, type Cluster, type Server, type TopicType } from './target.js';
 

@@ -1,7 +1,7 @@
 import { type ClientName } from '../clients/sdk.js';
 import { type Workload } from '../history/events.js';
 import { type HistoryWriter } from '../history/files.js';
-import { type Promises } from '../judges/rules.js';
+import { type Promises } from '../checkers/rules.js';
 import { type Network } from '../machines/network.js';
 
 /** What can be done to a cluster. With `disk`, `files` or `clock`, its brokers are of the class `Machine`. */

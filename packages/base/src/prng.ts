@@ -5,7 +5,7 @@ export interface Prng {
   /** Uniform integer in [fromInclusive, toInclusive]. */
   integer(fromInclusive: number, toInclusive: number): number;
   /** True with probability `p`. */
-  chance(p: number): boolean;
+  withProbability(p: number): boolean;
   /** One element of a non-empty list. */
   pick<T>(items: readonly T[]): T;
   /** An independent stream named `label`; drawing from it does not move this one. */
@@ -34,7 +34,7 @@ export function createPrng(seed: number): Prng {
   const prng: Prng = {
     next: () => next32() / 0x1_0000_0000,
     integer: (from, to) => from + Math.floor(prng.next() * (to - from + 1)),
-    chance: (p) => prng.next() < p,
+    withProbability: (p) => prng.next() < p,
     pick: (items) => items[prng.integer(0, items.length - 1)]!,
     fork(label) {
       let hash = 0x811c9dc5;

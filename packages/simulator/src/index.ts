@@ -7,7 +7,7 @@ export {
   type ClusterNode,
   type RaftStatus,
 } from './fixtures/dev-cluster.js';
-export { type Plant } from './sim/cluster/plants.js';
+export { type Mutation } from './sim/cluster/mutations.js';
 export { BrokerWatch, type SeenDelivery } from './model/broker-watch.js';
 export { type LoggedMessage } from './model/logged-message.js';
 export { failureReport } from './sim/run/report.js';

@@ -28,7 +28,7 @@ export async function runRound(sdk: Sdk, target: Target, kill: boolean): Promise
 
 function complaints(scenario: Scenario, result: ProgramResult, killed: boolean): readonly string[] {
   if (result.facts === null) return [result.failure];
-  const found = scenario.judge(result.facts, { killed });
+  const found = scenario.check(result.facts, { killed });
   return found.length === 0 ? [] : [...found, JSON.stringify(result.facts).slice(0, FACTS_MAX)];
 }
 

@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import { type Facts } from './judge.js';
+import { type Facts } from './checker.js';
 import { scenarios } from './scenarios.js';
 
 /* Facts of good runs have no complaints; each lie is found. */
@@ -126,23 +126,23 @@ const lies: readonly (readonly [string, Facts])[] = [
   ],
 ];
 
-const judge = (id: string, facts: Facts, killed: boolean): readonly string[] =>
-  scenarios.find((scenario) => scenario.id === id)!.judge(facts, { killed });
+const check = (id: string, facts: Facts, killed: boolean): readonly string[] =>
+  scenarios.find((scenario) => scenario.id === id)!.check(facts, { killed });
 
 describe('an SDK that cannot do all', () => {
   test('has a program for the part that it can do', () => {
     const part = { kinds: ['left'], again: again.slice(0, 1) };
-    expect(judge('simple', { ...good['simple'], ...part }, false)).toEqual([]);
-    expect(judge('topics', { expected: 3, simple: 3, strays: [] }, false)).toEqual([]);
+    expect(check('simple', { ...good['simple'], ...part }, false)).toEqual([]);
+    expect(check('topics', { expected: 3, simple: 3, strays: [] }, false)).toEqual([]);
   });
 });
 
 describe.each([false, true])('with the leader killed: %s', (killed) => {
   test.each(scenarios.map(({ id }) => id))('%s: good facts', (id) => {
-    expect(judge(id, good[id]!, killed)).toEqual([]);
+    expect(check(id, good[id]!, killed)).toEqual([]);
   });
 
   test.each(lies)('%s: %j is found', (id, lie) => {
-    expect(judge(id, { ...good[id], ...lie }, killed)).not.toEqual([]);
+    expect(check(id, { ...good[id], ...lie }, killed)).not.toEqual([]);
   });
 });

@@ -1,5 +1,5 @@
 import { type TopicType } from '@raftmq/protocol';
-import { type Circumstances, type Facts, numbers, Verdict } from './judge.js';
+import { type Circumstances, type Facts, numbers, Verdict } from './checker.js';
 
 /** A consumer group to be there before a program starts; the suffix goes behind the group name of the program. */
 interface GroupPlan {
@@ -22,18 +22,18 @@ export interface Scenario {
   /** Its program must not wait for long half way: it starts when the others are there. */
   readonly hurries?: boolean;
   /** Complaints about the facts; none when the feature works. */
-  judge(facts: Facts, circumstances: Circumstances): readonly string[];
+  check(facts: Facts, circumstances: Circumstances): readonly string[];
 }
 
 const MAX_ATTEMPTS = 3;
 
-type Judge<T> = (facts: T, verdict: Verdict, circumstances: Circumstances) => void;
+type Checker<T> = (facts: T, verdict: Verdict, circumstances: Circumstances) => void;
 
-function judged<T>(judge: Judge<T & { wrong?: string[] }>): Scenario['judge'] {
+function checked<T>(check: Checker<T & { wrong?: string[] }>): Scenario['check'] {
   return (facts, circumstances) => {
     const verdict = new Verdict();
     const typed = facts as unknown as T & { wrong?: string[] };
-    judge(typed, verdict, circumstances);
+    check(typed, verdict, circumstances);
     verdict.equal(typed.wrong ?? [], [], 'what the program found wrong');
     return verdict.complaints;
   };
@@ -51,7 +51,7 @@ interface NormalFacts {
   pushTwice?: number;
 }
 
-const judgeNormal = judged<NormalFacts>((facts, verdict) => {
+const checkNormal = checked<NormalFacts>((facts, verdict) => {
   verdict.equal(facts.sent, facts.count, 'messages sent');
   verdict.equal(facts.storedTwice, 0, 'messages stored twice by a repeated send');
   verdict.equal(facts.simple, facts.count, 'messages of SimpleConsumer');
@@ -72,7 +72,7 @@ interface FifoFacts {
   resent: number;
 }
 
-const judgeFifo = judged<FifoFacts>((facts, verdict, { killed }) => {
+const checkFifo = checked<FifoFacts>((facts, verdict, { killed }) => {
   const [poisonGroup, poison] = facts.poison.split('/').map(Number);
   facts.seen.forEach((seen, g) => {
     const again = (i: number): number =>
@@ -99,7 +99,7 @@ interface DelayFacts {
   lateMsMax: number;
 }
 
-const judgeDelay = judged<DelayFacts>((facts, verdict) => {
+const checkDelay = checked<DelayFacts>((facts, verdict) => {
   verdict.equal(facts.received, facts.count, 'messages received');
   verdict.equal(facts.early, 0, 'messages before their time');
   verdict.check(facts.twice <= facts.resent, `${facts.twice} messages came twice`);
@@ -113,7 +113,7 @@ interface RecallFacts {
   delivered: string;
 }
 
-const judgeRecall = judged<RecallFacts>((facts, verdict) => {
+const checkRecall = checked<RecallFacts>((facts, verdict) => {
   const kept = numbers(0, facts.count).filter((i) => !facts.recalled.includes(i));
   verdict.cameOnce(facts.received, kept, 'messages received');
   verdict.equal(facts.garbage, 'refused', 'a recall with a handle that is none');
@@ -126,7 +126,7 @@ interface TransactionFacts {
   received: number[];
 }
 
-const judgeTransaction = judged<TransactionFacts>((facts, verdict) => {
+const checkTransaction = checked<TransactionFacts>((facts, verdict) => {
   verdict.equal(facts.tooEarly, 0, 'messages before the commit');
   const committed = numbers(0, facts.count).filter((i) => i % 2 === 0);
   verdict.cameOnce(facts.received, committed, 'messages received');
@@ -139,7 +139,7 @@ interface OrphanFacts {
   asked: number[];
 }
 
-const judgeOrphan = judged<OrphanFacts>((facts, verdict) => {
+const checkOrphan = checked<OrphanFacts>((facts, verdict) => {
   verdict.equal(facts.halves, facts.count, 'half messages of the killed producer');
   const committed = numbers(0, facts.count).filter((i) => i % 2 === 0);
   verdict.cameOnce(facts.received, committed, 'messages received');
@@ -162,7 +162,7 @@ const INVISIBLE_MS: Readonly<Record<string, number>> = {
   shortened: 2_000,
 };
 
-const judgeSimple = judged<SimpleFacts>((facts, verdict, { killed }) => {
+const checkSimple = checked<SimpleFacts>((facts, verdict, { killed }) => {
   const kinds = facts.kinds ?? Object.keys(INVISIBLE_MS);
   verdict.check(kinds.includes('left'), 'no message was left alone');
   for (const kind of kinds) {
@@ -188,7 +188,7 @@ interface PushFacts {
   dead: number[];
 }
 
-const judgePush = judged<PushFacts>((facts, verdict, { killed }) => {
+const checkPush = checked<PushFacts>((facts, verdict, { killed }) => {
   const attempts = { never: [1], once: [1, 2], always: numbers(1, facts.maxAttempts + 1) };
   for (const kind of ['never', 'once', 'always'] as const) {
     for (const came of facts[kind]) {
@@ -212,7 +212,7 @@ interface FilterFacts {
   refused?: string;
 }
 
-const judgeFilter = judged<FilterFacts>((facts, verdict, { killed }) => {
+const checkFilter = checked<FilterFacts>((facts, verdict, { killed }) => {
   for (const [name, expected] of Object.entries(facts.expected))
     verdict.cameOnce(facts.got[name] ?? [], expected, `what "${name}" selected`, killed);
   verdict.check((facts.retried ?? 0) >= (facts.groups ?? 0), 'a retried message was filtered away');
@@ -226,7 +226,7 @@ interface TopicsFacts {
   strays: unknown[];
 }
 
-const judgeTopics = judged<TopicsFacts>((facts, verdict) => {
+const checkTopics = checked<TopicsFacts>((facts, verdict) => {
   verdict.equal(facts.simple, facts.expected, 'messages of SimpleConsumer');
   verdict.equal(facts.push ?? facts.expected, facts.expected, 'messages of PushConsumer');
   verdict.equal(facts.strays, [], 'messages under another topic');
@@ -238,7 +238,7 @@ interface NamespacesFacts {
   facts: Record<string, { simple: string[]; push?: string[] }>;
 }
 
-const judgeNamespaces = judged<NamespacesFacts>((facts, verdict, { killed }) => {
+const checkNamespaces = checked<NamespacesFacts>((facts, verdict, { killed }) => {
   for (const namespace of facts.namespaces) {
     const own = numbers(0, facts.count).map((i) => `${namespace}/${i}`);
     const { simple, push } = facts.facts[namespace]!;
@@ -259,7 +259,7 @@ interface RefusalsFacts {
 /** What every SDK can be made to try. */
 const REFUSED = ['empty body', 'body too large', 'unknown topic', 'wrong message type'];
 
-const judgeRefusals = judged<RefusalsFacts>((facts, verdict) => {
+const checkRefusals = checked<RefusalsFacts>((facts, verdict) => {
   for (const one of REFUSED) verdict.check(one in facts.responses, `${one} was not tried`);
   for (const [what, response] of Object.entries(facts.responses))
     verdict.check(!['', 'accepted', 'panic'].includes(response), `${what}: ${response}`);
@@ -274,21 +274,21 @@ export const scenarios: readonly Scenario[] = [
     title: 'normal messages: body, tag, keys, properties, ids',
     topicType: 'NORMAL',
     groups: [{ suffix: '' }, { suffix: '-push' }],
-    judge: judgeNormal,
+    check: checkNormal,
   },
   {
     id: 'fifo',
     title: 'FIFO: order per message group, retry in place, dead letter, second consumer',
     topicType: 'FIFO',
     groups: [{ suffix: '', fifo: true, maxAttempts: MAX_ATTEMPTS }, { suffix: '-dead' }],
-    judge: judgeFifo,
+    check: checkFifo,
   },
   {
     id: 'delay',
     title: 'delayed messages: never early',
     topicType: 'DELAY',
     groups: [{ suffix: '' }],
-    judge: judgeDelay,
+    check: checkDelay,
   },
   {
     id: 'recall',
@@ -297,42 +297,42 @@ export const scenarios: readonly Scenario[] = [
     groups: [{ suffix: '' }],
     // What it recalls must not be due before that.
     hurries: true,
-    judge: judgeRecall,
+    check: checkRecall,
   },
   {
     id: 'transaction',
     title: 'transactions: commit and rollback',
     topicType: 'TRANSACTION',
     groups: [{ suffix: '' }],
-    judge: judgeTransaction,
+    check: checkTransaction,
   },
   {
     id: 'orphan',
     title: 'transactions: check-back to another producer after the first was killed',
     topicType: 'TRANSACTION',
     groups: [{ suffix: '' }],
-    judge: judgeOrphan,
+    check: checkOrphan,
   },
   {
     id: 'simple',
     title: 'SimpleConsumer: ack, extend, give back, expiry, stale handle',
     topicType: 'NORMAL',
     groups: [{ suffix: '' }],
-    judge: judgeSimple,
+    check: checkSimple,
   },
   {
     id: 'push',
     title: 'PushConsumer: retries, then the dead-letter queue, read by a consumer',
     topicType: 'NORMAL',
     groups: [{ suffix: '', maxAttempts: MAX_ATTEMPTS }, { suffix: '-dead' }],
-    judge: judgePush,
+    check: checkPush,
   },
   {
     id: 'tags',
     title: 'tag filters',
     topicType: 'NORMAL',
     groups: [{ suffix: '-one' }, { suffix: '-alternative' }, { suffix: '-all' }],
-    judge: judgeFilter,
+    check: checkFilter,
   },
   {
     id: 'sql',
@@ -341,7 +341,7 @@ export const scenarios: readonly Scenario[] = [
     groups: ['both', 'either', 'missing', 'tag', 'negated', 'bad'].map((name) => ({
       suffix: `-${name}`,
     })),
-    judge: judgeFilter,
+    check: checkFilter,
   },
   {
     id: 'topics',
@@ -349,7 +349,7 @@ export const scenarios: readonly Scenario[] = [
     topicType: 'NORMAL',
     topics: ['A', 'B', 'C'],
     groups: [{ suffix: '' }, { suffix: '-push' }],
-    judge: judgeTopics,
+    check: checkTopics,
   },
   {
     id: 'namespaces',
@@ -357,13 +357,13 @@ export const scenarios: readonly Scenario[] = [
     topicType: 'NORMAL',
     namespaces: ['first', 'second'],
     groups: [{ suffix: '' }, { suffix: '-push' }],
-    judge: judgeNamespaces,
+    check: checkNamespaces,
   },
   {
     id: 'refusals',
     title: 'refusals: body, topic, message type, delay, receipt handle; the client goes on',
     topicType: 'DELAY',
     groups: [{ suffix: '' }],
-    judge: judgeRefusals,
+    check: checkRefusals,
   },
 ];

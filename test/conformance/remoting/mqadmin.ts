@@ -54,7 +54,7 @@ function stepsOf(printed: readonly string[]): (Step & { readonly fits: boolean }
 }
 
 /** Says how each step went. @returns what is wrong */
-function judge(ourLines: readonly string[], theirLines: readonly string[]): string[] {
+function check(ourLines: readonly string[], theirLines: readonly string[]): string[] {
   const unfinished = [ourLines, theirLines].filter((lines) => !lines.includes('DONE'));
   if (unfinished.length > 0) return [...unfinished.flat(), 'FAILED: the scenario did not end'];
   const [ours, theirs] = [stepsOf(ourLines), stepsOf(theirLines)];
@@ -94,7 +94,7 @@ else {
   javaWith(JARS.Remoting, ['Tools.java']);
   const [ours, theirs] = runIsolated<string[][]>('--isolated');
   if (process.argv.includes('--show')) say(['RAFTMQ', ...ours!, 'ROCKETMQ', ...theirs!].join('\n'));
-  const faults = judge(ours!, theirs!);
+  const faults = check(ours!, theirs!);
   say(faults.length === 0 ? 'PASSED' : faults.join('\n'));
   process.exitCode = faults.length === 0 ? 0 : 1;
 }

@@ -304,20 +304,20 @@ async function randomRun(seed: number): Promise<void> {
     const applied = log.lastIndex;
     for (let left = random.integer(0, 12); left > 0; left--) log.append(randomEntry(random));
     log.applyTo(index, applied);
-    if (random.chance(0.3)) await index.idle();
-    if (random.chance(0.1)) {
+    if (random.withProbability(0.3)) await index.idle();
+    if (random.withProbability(0.1)) {
       log.firstIndex = random.integer(log.firstIndex, log.lastIndex + 1);
       index.dropBelow(log.firstPosition);
     }
-    if (random.chance(0.1)) {
+    if (random.withProbability(0.1)) {
       const savedIndex = random.integer(log.firstIndex - 1, log.lastIndex);
       // A crash leaves an index that still works on its files; it must end before the next one begins.
       await index.close();
-      if (random.chance(0.7)) harm(random);
+      if (random.withProbability(0.7)) harm(random);
       index = await log.open(directory, savedIndex, limits);
       log.applyTo(index, savedIndex);
     }
-    if (random.chance(0.2)) await expectNaive(index, random);
+    if (random.withProbability(0.2)) await expectNaive(index, random);
   }
   // Damage shows when a block is read: one round of lookups finds it, and the next one finds everything.
   for (const { term } of log.placed) await index.find(termOf(term), everything);
@@ -367,7 +367,7 @@ async function expectNaive(
   const wanted = log.placed
     .filter((placed) => placed.term === term && placed.position >= log.firstPosition)
     .map(({ position }) => position);
-  const ascending = random.chance(0.5);
+  const ascending = random.withProbability(0.5);
   const { positions, missingBytes } = await index.find(termOf(term), { ...everything, ascending });
   const found = [...new Set(positions)].filter((position) => position >= log.firstPosition);
   if (!ascending) wanted.reverse();

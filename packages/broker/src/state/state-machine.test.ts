@@ -173,7 +173,7 @@ class Load {
       );
       const order = {
         clientId: 'c',
-        autoRenew: prng.chance(0.5),
+        autoRenew: prng.withProbability(0.5),
         attemptId: null,
         invisibleMs: 1_000,
       };
@@ -225,11 +225,11 @@ describe('the state machine', () => {
         catchUp(follower.state, log);
         expect(follower.state.digest()).toBe(load.leader.state.digest());
         digests.add(follower.state.digest());
-        if (load.prng.chance(0.1)) {
+        if (load.prng.withProbability(0.1)) {
           catchUp(restarted.state, log);
           await restarted.checkpoints.save();
         }
-        if (load.prng.chance(0.1)) {
+        if (load.prng.withProbability(0.1)) {
           // Killed somewhere behind its checkpoint.
           catchUp(restarted.state, log);
           restarted = await open(log, load.clock, restarted.consumeQueues, restarted.stateStore);

@@ -8,7 +8,7 @@ test('each group ends at the first message that it has not consumed, in as many 
     const random = createPrng(seed);
     const copies = Array.from({ length: 40 }, (_, queueOffset) => ({
       queueOffset,
-      origin: random.chance(0.02)
+      origin: random.withProbability(0.02)
         ? null
         : {
             brokerGroup: 'a',

@@ -322,7 +322,7 @@ const leaves: ((prng: Prng) => Sample)[] = [
     };
   },
   (prng) => {
-    const [name, text, equal] = [prng.pick(names), prng.pick(values), prng.chance(0.5)];
+    const [name, text, equal] = [prng.pick(names), prng.pick(values), prng.withProbability(0.5)];
     return {
       sql: `${name} ${equal ? '=' : '<>'} ${quoted(text)}`,
       meaning: (p) => (p.has(name) ? (p.get(name) === text) === equal : null),
@@ -330,7 +330,7 @@ const leaves: ((prng: Prng) => Sample)[] = [
   },
   (prng) => {
     const name = prng.pick(names);
-    const not = prng.chance(0.5);
+    const not = prng.withProbability(0.5);
     return {
       sql: `${name} Is ${not ? 'nOT ' : ''}Null`,
       meaning: (p) => p.has(name) === not,
@@ -338,7 +338,7 @@ const leaves: ((prng: Prng) => Sample)[] = [
   },
   (prng) => {
     const name = prng.pick(names);
-    const not = prng.chance(0.5);
+    const not = prng.withProbability(0.5);
     const [low, high] = [prng.pick(['0', '-3', '1']), prng.pick(['1', '2.5', '10'])];
     return {
       sql: `${name} ${not ? 'NOT ' : ''}BETWEEN ${low} AND ${high}`,
@@ -350,9 +350,9 @@ const leaves: ((prng: Prng) => Sample)[] = [
   },
   (prng) => {
     const name = prng.pick(names);
-    const not = prng.chance(0.5);
+    const not = prng.withProbability(0.5);
     const list = Array.from({ length: 1 + prng.integer(0, 3) }, () =>
-      prng.chance(0.5) ? prng.pick(numbers) : quoted(prng.pick(values)),
+      prng.withProbability(0.5) ? prng.pick(numbers) : quoted(prng.pick(values)),
     );
     return {
       sql: `${name} ${not ? 'NOT ' : ''}IN (${list.join(' ,')})`,
@@ -371,7 +371,7 @@ const leaves: ((prng: Prng) => Sample)[] = [
   },
   (prng) => {
     const name = prng.pick(names);
-    const not = prng.chance(0.5);
+    const not = prng.withProbability(0.5);
     const place = prng.pick(['CONTAINS', 'STARTSWITH', 'ENDSWITH']);
     const text = prng.pick(['x', 'y', 'xy', 'é', "'", '1']);
     return {
@@ -428,7 +428,7 @@ test('agrees with a naive interpreter on random expressions and messages', () =>
     const filter = compileSqlFilter(sql);
     for (let i = 0; i < 25; i++) {
       const properties = new Map<string, string>();
-      for (const name of names) if (prng.chance(0.75)) properties.set(name, prng.pick(values));
+      for (const name of names) if (prng.withProbability(0.75)) properties.set(name, prng.pick(values));
       const passes = filter.matches(stored(Object.fromEntries(properties)));
       const found = `seed ${seed}: ${sql} with ${JSON.stringify([...properties])}: ${passes}`;
       expect(found).toBe(

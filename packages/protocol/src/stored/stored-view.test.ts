@@ -60,8 +60,8 @@ describe('StoredView', () => {
         tag: tag === '' ? null : tag,
         keys: Array.from({ length: random.integer(0, 3) }, () => word() || 'k'),
         userProperties: Array.from({ length: 2 * random.integer(0, 3) }, () => word() || 'p'),
-        messageGroup: random.chance(0.5) ? null : word() || 'g',
-        ...(random.chance(0.5) ? {} : { liteTopic: word() || 'l' }),
+        messageGroup: random.withProbability(0.5) ? null : word() || 'g',
+        ...(random.withProbability(0.5) ? {} : { liteTopic: word() || 'l' }),
       };
       const topic = random.pick(['T', 'other', 'x'.repeat(127)]);
       const { bytes, at, sizeBytes } = placed(message, topic, random.integer(0, 39));

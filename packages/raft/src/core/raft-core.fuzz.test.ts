@@ -32,15 +32,15 @@ function actOnce(
 ): void {
   const id = randomNode(cluster, random);
   if (!cluster.isUp(id)) {
-    if (random.chance(0.02)) wipe(cluster, id, coverage);
-    if (random.chance(0.05)) losePower(cluster, id, random, coverage);
-    if (random.chance(0.1)) startAgain(cluster, id);
+    if (random.withProbability(0.02)) wipe(cluster, id, coverage);
+    if (random.withProbability(0.05)) losePower(cluster, id, random, coverage);
+    if (random.withProbability(0.1)) startAgain(cluster, id);
     return;
   }
   // In every third seed logs lose their beginning.
   const hurry = cluster.node(id).outrun ? 0.2 : 0.05;
-  if (cluster.seed % 3 === 0 && random.chance(hurry)) return shorten(cluster, id, random, coverage);
-  if (cluster.seed % 8 === 4 && random.chance(0.06))
+  if (cluster.seed % 3 === 0 && random.withProbability(hurry)) return shorten(cluster, id, random, coverage);
+  if (cluster.seed % 8 === 4 && random.withProbability(0.06))
     return changeMembers(cluster, random, coverage);
   const draw = random.next();
   if (draw < 0.3) return actOnNetwork(cluster, random);
@@ -53,16 +53,16 @@ function actOnce(
   if (draw < 0.94) return cluster.read(id, reads.next++);
   if (draw < 0.95) {
     coverage.transfers++;
-    const target = random.chance(0.5) ? null : randomNode(cluster, random);
+    const target = random.withProbability(0.5) ? null : randomNode(cluster, random);
     return cluster.step(id, { kind: 'transfer', target });
   }
   if (draw < 0.965) {
-    const kind = random.chance(0.5) ? 'peer-lost' : 'peer-connected';
+    const kind = random.withProbability(0.5) ? 'peer-lost' : 'peer-connected';
     return cluster.step(id, { kind, peer: randomNode(cluster, random) });
   }
   if (draw < 0.975) {
     coverage.crashes++;
-    return cluster.crash(id, random.chance(0.3));
+    return cluster.crash(id, random.withProbability(0.3));
   }
   if (draw < 0.985) return cluster.cut(id, randomNode(cluster, random));
   if (draw < 0.992) return cluster.heal();
@@ -77,7 +77,7 @@ function changeMembers(cluster: Cluster, random: Prng, coverage: Coverage): void
   const waiting = [...cluster.nodes.keys()].filter((id) => core.refusalOf(adding(id)) === null);
   const leaving = core.members.filter(({ id }) => core.refusalOf({ kind: 'remove', id }) === null);
   if (waiting.length === 0 && cluster.nodes.size < 12) cluster.join(cluster.nodes.size + 1);
-  const add = random.chance(0.5);
+  const add = random.withProbability(0.5);
   if ((add ? waiting : leaving).length === 0) return;
   const change = add
     ? adding(random.pick(waiting))
@@ -151,9 +151,9 @@ function connectOthers(cluster: Cluster, id: NodeId): void {
 /** Delivers, copies, or loses some messages, in order or not. */
 function actOnNetwork(cluster: Cluster, random: Prng): void {
   for (let burst = random.integer(1, 12); burst > 0 && cluster.network.length > 0; burst--) {
-    const at = random.chance(0.8) ? 0 : random.integer(0, cluster.network.length - 1);
-    if (random.chance(0.03)) cluster.network.push(cluster.network[at]!);
-    if (random.chance(0.05)) cluster.network.splice(at, 1);
+    const at = random.withProbability(0.8) ? 0 : random.integer(0, cluster.network.length - 1);
+    if (random.withProbability(0.03)) cluster.network.push(cluster.network[at]!);
+    if (random.withProbability(0.05)) cluster.network.splice(at, 1);
     else cluster.deliver(at);
   }
 }

@@ -65,7 +65,7 @@ describe('fast back-up (R16)', () => {
       const draw = (parity: number): number[] => {
         const terms = [...common];
         for (let term = 4; term < 30; term++) {
-          if (term % 2 !== parity || random.chance(0.5)) continue;
+          if (term % 2 !== parity || random.withProbability(0.5)) continue;
           for (let i = random.integer(1, 4); i > 0; i--) terms.push(term);
         }
         return terms;

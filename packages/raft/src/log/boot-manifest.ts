@@ -158,7 +158,7 @@ export class BootManifest implements MemoryStore {
     const { disk, directory, unsynced, trustLog } = this.#options;
     const marker = `${directory}/${MARKER_NAME}`;
     const hasMarker = await disk.exists(marker);
-    this.#lastRun = judge(last, hasMarker, this.#options);
+    this.#lastRun = check(last, hasMarker, this.#options);
     this.#lagMs = last?.lagMs ?? 0;
     const forgets =
       this.#lastRun === 'power-cut' ||
@@ -200,7 +200,7 @@ export class BootManifest implements MemoryStore {
   }
 }
 
-function judge(
+function check(
   last: Run | null,
   diskFailed: boolean,
   { isKnown, bootId }: BootManifestOptions,

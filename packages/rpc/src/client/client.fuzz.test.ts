@@ -23,21 +23,21 @@ const informational = literalField(8, '103');
 /** A frame as a server might send it, more or less, to a client with so many calls. */
 function someFrame(prng: Prng, calls: number): Buffer {
   const known = 2 * prng.integer(0, calls - 1) + 1;
-  const id = prng.chance(0.95) ? known : prng.integer(0, 2 ** 31 - 1);
-  const flags = prng.chance(0.8) ? 0 : prng.integer(0, 255);
+  const id = prng.withProbability(0.95) ? known : prng.integer(0, 2 ** 31 - 1);
+  const flags = prng.withProbability(0.8) ? 0 : prng.integer(0, 255);
   switch (prng.integer(0, 14)) {
     case 0:
     case 1:
       return headers(known, prng.pick([RESPONSE_START, RESPONSE_START, packed, informational]));
     case 2:
-      return headers(known, prng.pick([RESPONSE_OK, failedTrailers(5, 'no')]), prng.chance(0.9));
+      return headers(known, prng.pick([RESPONSE_OK, failedTrailers(5, 'no')]), prng.withProbability(0.9));
     case 3:
     case 4:
       return responseFrames(known, randomBytes(prng, 200));
     case 5: {
-      const message = grpcMessage(randomBytes(prng, 300), prng.chance(0.9) ? 0 : 1);
-      const cut = prng.chance(0.7) ? message : message.subarray(0, prng.integer(0, message.length));
-      return rawFrame(frameType.DATA, prng.chance(0.1) ? frameFlag.END_STREAM : 0, known, cut);
+      const message = grpcMessage(randomBytes(prng, 300), prng.withProbability(0.9) ? 0 : 1);
+      const cut = prng.withProbability(0.7) ? message : message.subarray(0, prng.integer(0, message.length));
+      return rawFrame(frameType.DATA, prng.withProbability(0.1) ? frameFlag.END_STREAM : 0, known, cut);
     }
     case 6:
       return rawFrame(frameType.DATA, flags, id, randomBytes(prng, 60));
@@ -45,8 +45,8 @@ function someFrame(prng: Prng, calls: number): Buffer {
       return rawFrame(
         frameType.WINDOW_UPDATE,
         0,
-        prng.chance(0.3) ? 0 : id,
-        uint32(prng.integer(prng.chance(0.9) ? 1 : 0, 2 ** 20)),
+        prng.withProbability(0.3) ? 0 : id,
+        uint32(prng.integer(prng.withProbability(0.9) ? 1 : 0, 2 ** 20)),
       );
     case 8:
       return rawFrame(frameType.RST_STREAM, 0, known, uint32(prng.integer(0, 20)));
@@ -59,15 +59,15 @@ function someFrame(prng: Prng, calls: number): Buffer {
     case 10:
       return rawFrame(frameType.PING, prng.integer(0, 1), 0, Buffer.alloc(8));
     case 11:
-      return prng.chance(0.3)
-        ? goAwayFrame(prng.chance(0.5) ? id : 2 ** 31 - 1, prng.integer(0, 13), 'bye')
+      return prng.withProbability(0.3)
+        ? goAwayFrame(prng.withProbability(0.5) ? id : 2 ** 31 - 1, prng.integer(0, 13), 'bye')
         : headers(known, failedResponse(13, 'no'), true);
     case 12:
-      return prng.chance(0.3)
-        ? headers(id, randomBytes(prng, 50), prng.chance(0.5))
+      return prng.withProbability(0.3)
+        ? headers(id, randomBytes(prng, 50), prng.withProbability(0.5))
         : Buffer.alloc(0);
     case 13:
-      return prng.chance(0.3)
+      return prng.withProbability(0.3)
         ? rawFrame(prng.integer(0, 12), prng.integer(0, 255), id, randomBytes(prng, 40))
         : responseFrames(known, 'x');
     default:
@@ -79,23 +79,23 @@ function whatItSays(prng: Prng, calls: number): Buffer {
   const frames: Buffer[] = [];
   for (let i = prng.integer(1, 60); i > 0; i--) frames.push(someFrame(prng, calls));
   const bytes = Buffer.concat(frames);
-  if (prng.chance(0.3)) {
+  if (prng.withProbability(0.3)) {
     for (let i = prng.integer(1, 5); i > 0; i--) {
       if (bytes.length > 0) bytes[prng.integer(0, bytes.length - 1)] = prng.integer(0, 255);
     }
   }
-  return prng.chance(0.8) ? bytes : bytes.subarray(0, prng.integer(0, bytes.length));
+  return prng.withProbability(0.8) ? bytes : bytes.subarray(0, prng.integer(0, bytes.length));
 }
 
 /** Begins a call; resolves with how it ended, whatever happens in between. */
 function someCall(channel: RpcChannel, prng: Prng): Promise<unknown> {
   const abort = new AbortController();
   const settings = {
-    deadlineMs: prng.chance(0.8) ? null : Date.now() + prng.integer(0, 20),
+    deadlineMs: prng.withProbability(0.8) ? null : Date.now() + prng.integer(0, 20),
     headers: { 'x-a': prng.pick(['a', 'b']), 'x-b': 'b'.repeat(prng.integer(0, 100)) },
     signal: abort.signal,
   };
-  if (prng.chance(0.1)) setImmediate(() => abort.abort());
+  if (prng.withProbability(0.1)) setImmediate(() => abort.abort());
   const request = randomBytes(prng, 300);
   const ended = (promise: Promise<unknown>): Promise<unknown> =>
     promise.then(
@@ -106,7 +106,7 @@ function someCall(channel: RpcChannel, prng: Prng): Promise<unknown> {
     case 0:
       return ended(channel.unary('/t/Echo', request, settings));
     case 1: {
-      const leaves = prng.chance(0.2);
+      const leaves = prng.withProbability(0.2);
       const read = async (): Promise<void> => {
         for await (const message of channel.serverStream('/t/Count', request, settings)) {
           if (leaves || message.length === 17) return;
@@ -135,7 +135,7 @@ function someCall(channel: RpcChannel, prng: Prng): Promise<unknown> {
           },
         });
         stream.write(request);
-        if (prng.chance(0.5)) stream.end();
+        if (prng.withProbability(0.5)) stream.end();
       });
     }
   }
@@ -164,18 +164,18 @@ test('whatever a server says, each call ends once, and nothing is left of it', a
     const peer = await server.peer(seed - 1);
     // When this is answered, the calls have come.
     peer.send(
-      settingsFrame(prng.chance(0.9) ? [] : [[setting.MAX_CONCURRENT_STREAMS, 2]]),
+      settingsFrame(prng.withProbability(0.9) ? [] : [[setting.MAX_CONCURRENT_STREAMS, 2]]),
       rawFrame(frameType.PING, 0, 0, Buffer.alloc(8)),
     );
     await peer.frame('PING', ({ type }) => type === frameType.PING);
     const bytes = whatItSays(prng, count);
     for (let at = 0; at < bytes.length;) {
-      const size = prng.chance(0.5) ? bytes.length : prng.integer(1, 100);
+      const size = prng.withProbability(0.5) ? bytes.length : prng.integer(1, 100);
       peer.send(bytes.subarray(at, at + size));
       at += size;
-      if (prng.chance(0.3)) await new Promise((resolve) => setImmediate(resolve));
+      if (prng.withProbability(0.3)) await new Promise((resolve) => setImmediate(resolve));
     }
-    if (prng.chance(0.5)) channel.close();
+    if (prng.withProbability(0.5)) channel.close();
     peer.socket.end();
     for (const failure of await Promise.all(calls)) {
       const known = isRpcError(failure);

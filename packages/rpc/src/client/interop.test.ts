@@ -297,10 +297,10 @@ test('a server may change its mind about the header table at any time', async ()
     };
     await Promise.all([ask(), ask(), ask()]);
     const [session] = sessions;
-    if (prng.chance(0.5))
+    if (prng.withProbability(0.5))
       session!.settings({ headerTableSize: prng.pick([0, 60, 200, 4096, 65_536]) });
-    if (prng.chance(0.2)) session!.settings({ headerTableSize: 0 });
-    if (prng.chance(0.2)) session!.settings({ headerTableSize: 4096 });
+    if (prng.withProbability(0.2)) session!.settings({ headerTableSize: 0 });
+    if (prng.withProbability(0.2)) session!.settings({ headerTableSize: 4096 });
   }
   expect(sessions.length).toBe(1);
 });

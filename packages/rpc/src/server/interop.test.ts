@@ -116,7 +116,7 @@ test('header fields arrive as the HTTP/2 of Node.js sends them, however often an
   const names = Array.from({ length: 40 }, (_, i) => `x-${i}-${'n'.repeat(prng.integer(0, 40))}`);
   const char = (): string => {
     // Printable, and now and then bytes with the longest Huffman codes.
-    const code = prng.chance(0.9) ? prng.integer(0x21, 0x7e) : prng.integer(0x80, 0xff);
+    const code = prng.withProbability(0.9) ? prng.integer(0x21, 0x7e) : prng.integer(0x80, 0xff);
     return String.fromCharCode(code);
   };
   const values = Array.from({ length: 60 }, () =>

@@ -15,8 +15,8 @@ const PATHS = ['/t/Echo', '/t/Talk', '/t/Count', '/t/Never', '/t/Nowhere', '/'];
 /** A frame as a client might send it, more or less. */
 function someFrame(prng: Prng, state: { nextId: number }): Buffer {
   const known = prng.integer(0, Math.max(1, (state.nextId - 1) / 2)) * 2 + 1;
-  const id = prng.chance(0.9) ? known : prng.integer(0, 2 ** 31 - 1);
-  const flags = prng.chance(0.8) ? 0 : prng.integer(0, 255);
+  const id = prng.withProbability(0.9) ? known : prng.integer(0, 2 ** 31 - 1);
+  const flags = prng.withProbability(0.8) ? 0 : prng.integer(0, 255);
   switch (prng.integer(0, 12)) {
     case 0:
     case 1:
@@ -27,13 +27,13 @@ function someFrame(prng: Prng, state: { nextId: number }): Buffer {
       });
       const fresh = state.nextId;
       state.nextId += 2;
-      const ends = prng.chance(0.2) ? frameFlag.END_STREAM : 0;
+      const ends = prng.withProbability(0.2) ? frameFlag.END_STREAM : 0;
       return rawFrame(frameType.HEADERS, frameFlag.END_HEADERS | ends, fresh, block);
     }
     case 3:
     case 4: {
-      const ends = prng.chance(0.4) ? frameFlag.END_STREAM : 0;
-      const message = grpcMessage(randomBytes(prng, 300), prng.chance(0.9) ? 0 : 1);
+      const ends = prng.withProbability(0.4) ? frameFlag.END_STREAM : 0;
+      const message = grpcMessage(randomBytes(prng, 300), prng.withProbability(0.9) ? 0 : 1);
       return rawFrame(frameType.DATA, ends, known, message);
     }
     case 5:
@@ -42,7 +42,7 @@ function someFrame(prng: Prng, state: { nextId: number }): Buffer {
       return rawFrame(
         frameType.WINDOW_UPDATE,
         0,
-        prng.chance(0.3) ? 0 : id,
+        prng.withProbability(0.3) ? 0 : id,
         uint32(prng.integer(0, 2 ** 20)),
       );
     case 7:
@@ -68,12 +68,12 @@ function session(prng: Prng): Buffer {
   const frames = [PREFACE, settingsFrame([])];
   for (let i = prng.integer(1, 60); i > 0; i--) frames.push(someFrame(prng, state));
   const bytes = Buffer.concat(frames);
-  if (prng.chance(0.4)) {
+  if (prng.withProbability(0.4)) {
     for (let i = prng.integer(1, 10); i > 0; i--) {
       bytes[prng.integer(24, bytes.length - 1)] = prng.integer(0, 255);
     }
   }
-  if (prng.chance(0.2)) return bytes.subarray(0, prng.integer(24, bytes.length));
+  if (prng.withProbability(0.2)) return bytes.subarray(0, prng.integer(24, bytes.length));
   return bytes;
 }
 
@@ -121,10 +121,10 @@ test('whatever a client sends, the server answers or hangs up, and goes on', asy
     const bytes = session(prng);
     const peer = await RawPeer.connect(port);
     for (let at = 0; at < bytes.length;) {
-      const size = prng.chance(0.5) ? bytes.length : prng.integer(1, 100);
+      const size = prng.withProbability(0.5) ? bytes.length : prng.integer(1, 100);
       peer.send(bytes.subarray(at, at + size));
       at += size;
-      if (prng.chance(0.1)) await new Promise((resolve) => setImmediate(resolve));
+      if (prng.withProbability(0.1)) await new Promise((resolve) => setImmediate(resolve));
     }
     // What was sent may end in the middle of a frame: so much more is the rest of any, and the end of all patience.
     const opaque = Buffer.from('the end!');

@@ -1,7 +1,7 @@
 import { type MqError } from '@raftmq/base';
 import { type DeliveredMessage, type DeliveryName, type SendResult } from '@raftmq/broker/internal';
 import { storedMessageId, storedQueueId, storedQueueOffset, storedTopic } from '@raftmq/protocol';
-import { LogReferee } from './log-referee.js';
+import { LogOracle } from './log-oracle.js';
 import { type LoggedMessage } from './logged-message.js';
 import { queueKey, SendHistory } from './send-history.js';
 
@@ -22,7 +22,7 @@ export interface SeenDelivery {
 interface WatchOptions {
   readonly violate: (invariant: string, message: string) => never;
   readonly wants: (group: string, message: LoggedMessage) => boolean;
-  /** See {@link RefereeOptions.lapsed}. */
+  /** See {@link OracleOptions.lapsed}. */
   readonly lapsed?: (group: string, message: LoggedMessage) => void;
   /** An answer that says "stored for good" leaves now: the entry must be safe. */
   readonly stored: (index: number) => void;
@@ -45,7 +45,7 @@ interface OffsetKnown {
 
 /** Compares what the messaging service answers, the moment it answers, with what the committed log says. */
 export class BrokerWatch {
-  readonly referee: LogReferee;
+  readonly oracle: LogOracle;
   readonly sends = new SendHistory();
   readonly #options: WatchOptions;
   /** Groups whose offsets were moved by hand. */
@@ -59,7 +59,7 @@ export class BrokerWatch {
 
   constructor(options: WatchOptions) {
     this.#options = options;
-    this.referee = new LogReferee(options);
+    this.oracle = new LogOracle(options);
   }
 
   /** A send call is answered. `before` = what was acknowledged when it was made. */
@@ -76,11 +76,11 @@ export class BrokerWatch {
     }
     const [first] = messageIds.map((id, i) => {
       const offset = firstQueueOffset + i;
-      const logged = this.referee.placeOf(id, topic, queueId, offset);
+      const logged = this.oracle.placeOf(id, topic, queueId, offset);
       if (logged === null) {
         this.#violate(
           'ack-in-log',
-          `the sender of ${id} is told offset ${offset} of ${topic}/${queueId}, where the log has ${this.referee.message(topic, queueId, offset)?.messageId ?? 'nothing'}`,
+          `the sender of ${id} is told offset ${offset} of ${topic}/${queueId}, where the log has ${this.oracle.message(topic, queueId, offset)?.messageId ?? 'nothing'}`,
         );
       }
       this.#options.stored(logged.index);
@@ -99,7 +99,7 @@ export class BrokerWatch {
   /** A send call is answered, of which some messages were stored before: each one may be in any queue. */
   #sentAgain(topic: string, messageIds: readonly string[], offsets: readonly number[]): void {
     messageIds.forEach((id, i) => {
-      const logged = this.referee.placeOf(id, topic, null, offsets[i]!);
+      const logged = this.oracle.placeOf(id, topic, null, offsets[i]!);
       if (logged === null) {
         this.#violate(
           'ack-in-log',
@@ -114,8 +114,8 @@ export class BrokerWatch {
   /** A send call of messages with delivery times is answered. */
   sentTimed(topic: string, messageIds: readonly string[]): void {
     for (const id of messageIds) {
-      const waits = this.referee.timers.of(id).length > 0;
-      if (!waits && this.referee.places(id).length === 0)
+      const waits = this.oracle.timers.of(id).length > 0;
+      if (!waits && this.oracle.places(id).length === 0)
         this.#violate('ack-in-log', `the sender of ${id} is told that it is stored; it is nowhere`);
     }
     this.sends.ackedTimed(messageIds);
@@ -123,7 +123,7 @@ export class BrokerWatch {
 
   /** A recall is answered: the message is never delivered. */
   recalled(messageId: string): void {
-    const timers = this.referee.timers.of(messageId);
+    const timers = this.oracle.timers.of(messageId);
     if (timers.some((timer) => timer.state === 'recalled')) return;
     this.#violate(
       'recall',
@@ -134,7 +134,7 @@ export class BrokerWatch {
   /** A send call of half messages is answered. */
   sentHalves(topic: string, messageIds: readonly string[]): void {
     for (const id of messageIds) {
-      if (this.referee.transactions.of(topic, id).length === 0)
+      if (this.oracle.transactions.of(topic, id).length === 0)
         this.#violate('ack-in-log', `the sender of ${id} is told that it is stored; it is nowhere`);
     }
     this.sends.ackedTimed(messageIds);
@@ -143,7 +143,7 @@ export class BrokerWatch {
   /** A decision is answered: it stands. */
   decided(topic: string, messageId: string, commit: boolean): void {
     const expected = commit ? 'committed' : 'rolled-back';
-    const states = this.referee.transactions.of(topic, messageId).map((half) => half.state);
+    const states = this.oracle.transactions.of(topic, messageId).map((half) => half.state);
     if (states.at(-1) === expected) return;
     this.#violate(
       'one-decision',
@@ -154,13 +154,13 @@ export class BrokerWatch {
   /** The group's committed offset in a queue is answered: it never goes back, unless the group was put back. */
   offsetRead(name: DeliveryName, offset: number | null, asked = this.offsetAsked(name)): void {
     const { group, topic, queueId } = name;
-    const topicEpoch = this.referee.topics.get(topic)?.epoch ?? 0;
+    const topicEpoch = this.oracle.topics.get(topic)?.epoch ?? 0;
     // The topic was deleted between the answer and its arrival here.
     if (topicEpoch !== asked.topicEpoch) return;
     const { before } = asked;
     const where = `${group}/${topic}/${queueId}`;
-    const end = this.referee.topics.get(topic)?.queues[queueId]?.length ?? 0;
-    const epoch = this.referee.placedAt(name);
+    const end = this.oracle.topics.get(topic)?.queues[queueId]?.length ?? 0;
+    const epoch = this.oracle.placedAt(name);
     const same = before?.topicEpoch === topicEpoch && before.epoch === epoch;
     if (same && before.offset > (offset ?? 0))
       this.#violate(
@@ -177,7 +177,7 @@ export class BrokerWatch {
 
   /** A call for the group's offset begins. */
   offsetAsked({ group, topic, queueId }: DeliveryName): OffsetAsked {
-    const topicEpoch = this.referee.topics.get(topic)?.epoch ?? 0;
+    const topicEpoch = this.oracle.topics.get(topic)?.epoch ?? 0;
     return { topicEpoch, before: this.#offsetsRead.get(`${group}/${topic}/${queueId}`) ?? null };
   }
 
@@ -193,16 +193,16 @@ export class BrokerWatch {
       records.map((record) => [storedQueueOffset(record), storedMessageId(record)]),
     );
     for (const [offset, id] of offsets) {
-      const logged = this.referee.placeOf(id ?? '', topic, queueId, offset);
+      const logged = this.oracle.placeOf(id ?? '', topic, queueId, offset);
       if (logged === null)
         this.#violate(
           'no-uncommitted-read',
           `a pull of ${topic}/${queueId} has ${id} at ${offset}`,
         );
       // The topic was deleted while the messages were read.
-      if (logged.topicEpoch !== this.referee.topics.get(topic)?.epoch) return;
+      if (logged.topicEpoch !== this.oracle.topics.get(topic)?.epoch) return;
     }
-    const queue = this.referee.topics.get(topic)?.queues[queueId] ?? [];
+    const queue = this.oracle.topics.get(topic)?.queues[queueId] ?? [];
     if (records.length > 0 && nextOffset > queue.length)
       this.#violate('no-uncommitted-read', `a pull of ${topic}/${queueId} ends at ${nextOffset}`);
     for (const logged of queue.slice(fromOffset, nextOffset)) {
@@ -223,17 +223,17 @@ export class BrokerWatch {
     const topic = storedTopic(record);
     const queueOffset = storedQueueOffset(record);
     const storedIn = storedQueueId(record);
-    const logged = this.referee.placeOf(messageId, topic, storedIn, queueOffset);
+    const logged = this.oracle.placeOf(messageId, topic, storedIn, queueOffset);
     if (logged === null) {
       this.#violate(
         'no-uncommitted-read',
-        `${group} is given ${messageId} as offset ${queueOffset} of ${topic}/${storedIn}, where the log has ${this.referee.message(topic, storedIn, queueOffset)?.messageId ?? 'nothing'}`,
+        `${group} is given ${messageId} as offset ${queueOffset} of ${topic}/${storedIn}, where the log has ${this.oracle.message(topic, storedIn, queueOffset)?.messageId ?? 'nothing'}`,
       );
     }
     if (!this.#options.wants(group, logged))
       this.#violate('filter', `${group} is given ${messageId}, which its filter refuses`);
-    const queueId = this.referee.deliveryQueueOf(logged);
-    if (!this.referee.delivered(group, logged, deliveryAttempt)) {
+    const queueId = this.oracle.deliveryQueueOf(logged);
+    if (!this.oracle.delivered(group, logged, deliveryAttempt)) {
       this.#violate(
         'one-live-receipt',
         `${group} is given ${messageId} (delivery ${deliveryAttempt}) without a lease of its own in the log`,
@@ -241,7 +241,7 @@ export class BrokerWatch {
     }
     this.receivedCount++;
     if (deliveryAttempt > 1) this.redeliveredCount++;
-    const epoch = this.referee.placedAt({ group, topic, queueId });
+    const epoch = this.oracle.placedAt({ group, topic, queueId });
     const attempt = deliveryAttempt;
     const { topicEpoch } = logged;
     return { messageId, topic, topicEpoch, queueId, queueOffset, attempt, receiptHandle, epoch };
@@ -269,11 +269,11 @@ export class BrokerWatch {
   /** In an ordered group a message in the middle of a batch is consumed only once all before it are. */
   #consumed(group: string, delivery: SeenDelivery): void {
     const { topic, queueId, queueOffset, messageId } = delivery;
-    const model = this.referee.delivery(group, topic, queueId);
-    if (this.referee.placedAt({ group, topic, queueId }) > delivery.epoch) return;
+    const model = this.oracle.delivery(group, topic, queueId);
+    if (this.oracle.placedAt({ group, topic, queueId }) > delivery.epoch) return;
     // It went with its topic.
-    if (this.referee.topics.get(topic)?.epoch !== delivery.topicEpoch) return;
-    if (this.referee.groups.get(group)?.fifo === true) return;
+    if (this.oracle.topics.get(topic)?.epoch !== delivery.topicEpoch) return;
+    if (this.oracle.groups.get(group)?.fifo === true) return;
     if (model?.isConsumed(queueOffset) === true) return;
     this.#violate(
       'acked-stays-acked',

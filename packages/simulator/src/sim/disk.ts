@@ -74,7 +74,7 @@ export class SimDisk {
 
   /** The process died: what it had asked for and not yet got happens or does not. The cache stays. */
   processDied(): void {
-    for (const pending of this.#pending) if (this.#random.chance(0.5)) pending.apply();
+    for (const pending of this.#pending) if (this.#random.withProbability(0.5)) pending.apply();
     this.#pending.clear();
     this.#planned = null;
   }

@@ -107,7 +107,7 @@ export class SimNetwork {
       this.#link(id, peer).up = false;
       // What it had sent before may still arrive, until the peer sees the end of the stream; or die with the machine.
       if (noticed) this.#loseSoon(peer, id);
-      else if (this.#random.chance(0.5)) this.#link(id, peer).session++;
+      else if (this.#random.withProbability(0.5)) this.#link(id, peer).session++;
     }
   }
 
@@ -213,13 +213,13 @@ export class SimNetwork {
   #send(message: PeerMessage): void {
     this.onSend(message);
     const link = this.#link(message.from, message.to);
-    if (!link.up || link.mode === 'drop' || this.#random.chance(this.#times.loss)) return;
+    if (!link.up || link.mode === 'drop' || this.#random.withProbability(this.#times.loss)) return;
     if (link.mode === 'hold') {
       if (link.held.length < HELD_MAX) link.held.push(message);
       return;
     }
     this.#carry(link, message);
-    if (this.#times.duplicates > 0 && this.#random.chance(this.#times.duplicates))
+    if (this.#times.duplicates > 0 && this.#random.withProbability(this.#times.duplicates))
       this.#carry(link, message);
   }
 

@@ -183,7 +183,7 @@ export class SimDirectory {
   powerLoss(random: Prng): void {
     for (const directory of [...this.#changes.keys()].sort()) {
       const changes = this.#changes.get(directory)!;
-      this.sync(directory, random.chance(0.4) ? 0 : random.integer(0, changes.length));
+      this.sync(directory, random.withProbability(0.4) ? 0 : random.integer(0, changes.length));
     }
     this.#changes.clear();
     this.#names.replaceWith(this.#durable);

@@ -114,7 +114,7 @@ export class SimInode {
   /** Memory gets scarce: some pages that count as clean are read from the platter from now on. */
   evictForgotten(random: Prng): void {
     for (const page of [...this.#forgotten]) {
-      if (!random.chance(0.5)) continue;
+      if (!random.withProbability(0.5)) continue;
       this.#forgotten.delete(page);
       const at = page * PAGE_BYTES;
       const shown = Buffer.alloc(Math.min(PAGE_BYTES, Math.max(0, this.#cache.sizeBytes - at)));
@@ -181,8 +181,8 @@ export class SimInode {
     const end = Math.min(position + data.length, this.#platter.sizeBytes);
     for (let at = position; at < end; at = pageEnd(at)) {
       const through = Math.min(pageEnd(at), end);
-      if (!random.chance(keep)) continue;
-      const tornAt = random.chance(0.3)
+      if (!random.withProbability(keep)) continue;
+      const tornAt = random.withProbability(0.3)
         ? at - (at % SECTOR_BYTES) + SECTOR_BYTES * random.integer(0, 7)
         : through;
       const keptEnd = Math.min(through, tornAt);

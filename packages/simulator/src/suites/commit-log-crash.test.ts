@@ -23,7 +23,7 @@ class CrashedLog {
   readonly #flushDiskType: 'SYNC_FLUSH' | 'ASYNC_FLUSH';
   #timers: (() => void)[] = [];
   #log!: CommitLog;
-  readonly #cutChance: number;
+  readonly #cutProbability: number;
   #term = 1;
   /** What readers saw after each append since the last one that was acknowledged; that one is first. */
   #states: Entry[][] = [[]];
@@ -38,7 +38,7 @@ class CrashedLog {
     this.#random = createPrng(seed);
     this.disk = new MemoryDisk(this.#random.fork('disk'));
     this.#flushDiskType = flushDiskType;
-    this.#cutChance = this.#random.pick([0.05, 0.4]);
+    this.#cutProbability = this.#random.pick([0.05, 0.4]);
   }
 
   get log(): CommitLog {
@@ -56,10 +56,10 @@ class CrashedLog {
 
   /** Opens the log; now and then it takes several attempts, because each but the last one crashes on its way. */
   async open(): Promise<void> {
-    while (this.#random.chance(0.3)) {
+    while (this.#random.withProbability(0.3)) {
       void this.#start().catch(() => undefined);
       await this.#diskSteps(this.#random.integer(0, 12));
-      await this.disk.crash(this.#random.chance(0.7));
+      await this.disk.crash(this.#random.withProbability(0.7));
     }
     const { failedSyncs } = this.disk;
     this.disk.failedSyncs = 0;
@@ -95,7 +95,7 @@ class CrashedLog {
     if (this.#log.failure !== null) return;
     const random = this.#random;
     const before = this.entries;
-    const cuts = before.length > 0 && random.chance(this.#cutChance);
+    const cuts = before.length > 0 && random.withProbability(this.#cutProbability);
     const kept = cuts
       ? random.integer(Math.max(0, before.length - 40), before.length - 1)
       : before.length;
@@ -130,8 +130,8 @@ class CrashedLog {
   async run(steps: number): Promise<void> {
     for (let i = 0; i < steps; i++) {
       await this.#diskSteps(1);
-      if (this.#random.chance(0.05)) this.#timers.shift()?.();
-      if (this.#random.chance(0.1)) this.#readSome();
+      if (this.#random.withProbability(0.05)) this.#timers.shift()?.();
+      if (this.#random.withProbability(0.1)) this.#readSome();
     }
   }
 
@@ -204,8 +204,8 @@ describe.each([
               crashed.append();
               await crashed.run(random.integer(0, 6));
             }
-            if (random.chance(0.2)) await crashed.settle();
-            await crashed.disk.crash(random.chance(0.7));
+            if (random.withProbability(0.2)) await crashed.settle();
+            await crashed.disk.crash(random.withProbability(0.7));
             await crashed.open();
             crashed.checkFound();
           }
@@ -228,7 +228,7 @@ describe('CommitLog and rot', () => {
         crashed.append();
         await crashed.run(8);
       }
-      if (random.chance(0.5)) await crashed.settle();
+      if (random.withProbability(0.5)) await crashed.settle();
       const { provenCount } = crashed;
       if (provenCount === 0) continue;
       // The batch that was acknowledged last is left alone: without an idle moment nothing says that it was durable.
@@ -239,7 +239,7 @@ describe('CommitLog and rot', () => {
       const offset =
         12_288 + victim.position - Number(name) + random.integer(0, victim.frame.length - 1);
       crashed.disk.rot(`${DIRECTORY}/${name}`, offset, 1 << random.integer(0, 7));
-      await crashed.disk.crash(random.chance(0.7));
+      await crashed.disk.crash(random.withProbability(0.7));
       const failure = await crashed.open().then(
         () => tryRead(crashed.log, victim.index),
         (error: unknown) => error,

@@ -29,7 +29,7 @@ it(`never goes back behind a vote that it told, over ${SEEDS} seeds of failed sy
         if (save > 1) await disk.drive(saved);
         else for (let step = random.integer(0, 4); step > 0; step--) await tick(disk);
       }
-      const power = random.chance(0.5);
+      const power = random.withProbability(0.5);
       await disk.crash(power);
       // One copy may rot: the other one has to be on disk, and not only in the cache.
       if (power) disk.rot(`/raft/vote-${random.pick(['a', 'b'])}`, 20, 1);

@@ -180,13 +180,13 @@ describe('a state that is taken over', () => {
       await to.save(15, 3);
       // The transfer, or the start behind it, ends somewhere in the middle; perhaps several times.
       const steps = random.integer(0, 40);
-      const work = random.chance(0.3)
+      const work = random.withProbability(0.3)
         ? transfer(from, to)
         : transfer(from, to).then(() => to.start());
       void work.catch(() => undefined);
       for (let i = 0; i < steps; i++) await oneStep(to.disk);
       for (let crashes = random.integer(1, 3); crashes > 0; crashes--) {
-        await to.disk.crash(random.chance(0.7));
+        await to.disk.crash(random.withProbability(0.7));
         void to.start().catch(() => undefined);
         for (let i = random.integer(0, 25); i > 0; i--) await oneStep(to.disk);
       }

@@ -74,11 +74,11 @@ export class MemoryDisk implements Disk {
   async crash(power: boolean): Promise<void> {
     // The dying process gets as far as its next wait for the disk; nothing wakes it again.
     await new Promise((resolve) => setImmediate(resolve));
-    for (const { effect } of this.#waiting) if (this.#random.chance(0.5)) effect();
+    for (const { effect } of this.#waiting) if (this.#random.withProbability(0.5)) effect();
     this.#waiting = [];
     if (!power) {
       // Now and then memory is short before the next process reads.
-      if (this.failedSyncs > 0 && this.#random.chance(0.3))
+      if (this.failedSyncs > 0 && this.#random.withProbability(0.3))
         for (const inode of this.#directory.inodes()) inode.evictForgotten(this.#random);
       return;
     }
@@ -119,7 +119,7 @@ export class MemoryDisk implements Disk {
         const mark = inode.mark();
         const share = this.failedSyncs * (inode.isDurable ? 1 : 10);
         const label = `sync ${path}`;
-        return share > 0 && this.#random.chance(share)
+        return share > 0 && this.#random.withProbability(share)
           ? this.#wait(label, () => inode.failSync(mark), refusal('EIO', label))
           : this.#wait(label, () => inode.sync(mark));
       },

@@ -450,7 +450,7 @@ describe('lite topics', () => {
         const set = sets.get(client) ?? new Set<string>();
         sets.set(client, set);
         const lite = name();
-        const add = prng.chance(0.7) && set.size < 20;
+        const add = prng.withProbability(0.7) && set.size < 20;
         if (add) set.add(lite);
         else set.delete(lite);
         const action = add ? liteAction.PARTIAL_ADD : liteAction.PARTIAL_REMOVE;

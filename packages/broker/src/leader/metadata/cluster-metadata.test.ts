@@ -192,7 +192,7 @@ describe('topics and consumer groups of several broker groups', () => {
     for (let i = 0; i < 150; i++) {
       const at = prng.pick(all);
       await change(at, prng);
-      if (prng.chance(0.3)) await tell(at, prng.pick(all));
+      if (prng.withProbability(0.3)) await tell(at, prng.pick(all));
     }
     await agree(...all);
     for (const { service } of all) expect(service.cluster.table.pending.size).toBe(0);
@@ -238,9 +238,9 @@ async function change({ service }: ServiceFixture, prng: Prng): Promise<void> {
   const name = prng.pick(['x', 'y', 'z']);
   const queues = prng.integer(1, 4);
   const topic = { name, type: 'NORMAL', queues, permission: prng.pick([4, 6]) } as const;
-  const group = { name, fifo: prng.chance(0.5), maxAttempts: prng.integer(1, 9) };
+  const group = { name, fifo: prng.withProbability(0.5), maxAttempts: prng.integer(1, 9) };
   const draw = prng.next();
-  if (draw < 0.4) await metadata.putTopic(topic, { onDemand: prng.chance(0.3) });
+  if (draw < 0.4) await metadata.putTopic(topic, { onDemand: prng.withProbability(0.3) });
   else if (draw < 0.8) await metadata.putGroup(group);
   else if (draw < 0.9 && metadata.topic(name) !== null) await metadata.deleteTopic(name);
   else if (metadata.group(name) !== null) await metadata.deleteGroup(name);

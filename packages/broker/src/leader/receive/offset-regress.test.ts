@@ -101,14 +101,14 @@ class World {
 
   /** Several operations at once; a refusal is an answer like any other. */
   async step(): Promise<void> {
-    this.node.hold = this.prng.chance(0.2);
+    this.node.hold = this.prng.withProbability(0.2);
     const under = Array.from({ length: this.prng.integer(1, 4) }, () =>
       this.#operation().catch((error: unknown) => {
         if (!isMqError(error)) throw error;
       }),
     );
     await settle();
-    if (this.node.hold && this.prng.chance(0.5)) await this.#failOver();
+    if (this.node.hold && this.prng.withProbability(0.5)) await this.#failOver();
     this.node.hold = false;
     this.node.commit();
     let settled = false;
@@ -161,7 +161,7 @@ class World {
     return service.consumers.resetOffset(
       group,
       'T',
-      prng.chance(0.5) ? null : queueId,
+      prng.withProbability(0.5) ? null : queueId,
       target,
       false,
     );

@@ -132,7 +132,7 @@ test('random calls, departures, refusals and expiries lose nothing and hand out 
         expect(done.has(body)).toBe(false);
         heldUntilMs.set(body, state.tables.appliedAtMs + 10_000);
       }
-      const acked = got.filter(() => prng.chance(0.7));
+      const acked = got.filter(() => prng.withProbability(0.7));
       if (acked.length === 0) return;
       const targets = acked.map(({ handle }) => ({ messageId: '', receiptHandle: handle }));
       const responses = await fixture.service.receipts.ack('g', 'T', targets).catch(() => null);
@@ -142,8 +142,8 @@ test('random calls, departures, refusals and expiries lose nothing and hand out 
     };
     const running = new Set<Promise<void>>();
     for (let step = 0; step < 60; step++) {
-      node.refuse = prng.chance(0.1) ? 'overloaded' : null;
-      if (node.refuse === null && prng.chance(0.6)) {
+      node.refuse = prng.withProbability(0.1) ? 'overloaded' : null;
+      if (node.refuse === null && prng.withProbability(0.6)) {
         const count = prng.integer(1, 12);
         const messages = numbers(sent, (sent += count)).map((body) => testMessage(body));
         await fixture.service.sends.send('T', messages);
@@ -154,11 +154,11 @@ test('random calls, departures, refusals and expiries lose nothing and hand out 
           running.delete(call),
         );
         running.add(call);
-        if (prng.chance(0.2)) void Promise.resolve().then(() => abort.abort());
-        else if (prng.chance(0.2)) setImmediate(() => abort.abort());
+        if (prng.withProbability(0.2)) void Promise.resolve().then(() => abort.abort());
+        else if (prng.withProbability(0.2)) setImmediate(() => abort.abort());
       }
-      if (prng.chance(0.5)) await settle();
-      if (prng.chance(0.1)) await clock.advance(prng.integer(1, 6_000));
+      if (prng.withProbability(0.5)) await settle();
+      if (prng.withProbability(0.1)) await clock.advance(prng.integer(1, 6_000));
     }
     node.refuse = null;
     for (let i = 0; i < 10 && running.size > 0; i++) await clock.advance(1_000);

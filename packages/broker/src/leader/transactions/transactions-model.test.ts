@@ -213,12 +213,12 @@ class World implements ProducerLink {
 
   /** A producer: sometimes deaf, sometimes of two minds, sometimes answering twice. */
   hand(_: ReachableProducer, command: Buffer): Promise<boolean> {
-    if (this.prng.chance(0.1)) return Promise.resolve(false);
+    if (this.prng.withProbability(0.1)) return Promise.resolve(false);
     const { message, transactionId } = decodeRecoverOrphanedTransaction(command)!;
     this.asked++;
     for (let responses = this.prng.integer(0, 2); responses > 0; responses--) {
-      if (this.prng.chance(0.6)) continue;
-      this.end(`${message.topic.name}/${transactionId}`, this.prng.chance(0.5), 2);
+      if (this.prng.withProbability(0.6)) continue;
+      this.end(`${message.topic.name}/${transactionId}`, this.prng.withProbability(0.5), 2);
     }
     return Promise.resolve(true);
   }
@@ -229,7 +229,7 @@ class World implements ProducerLink {
     else if (draw < 0.6) {
       // Decisions that race.
       for (let left = this.prng.integer(1, 3); left > 0; left--) {
-        if (this.ids.length > 0) this.end(this.pick(), this.prng.chance(0.5), 1);
+        if (this.ids.length > 0) this.end(this.pick(), this.prng.withProbability(0.5), 1);
       }
     } else if (draw < 0.75) await this.clock.advance(this.prng.integer(1, 8_000));
     else if (draw < 0.8) this.node.hold = true;
@@ -240,19 +240,19 @@ class World implements ProducerLink {
     else if (draw < 0.96) this.producersGone = !this.producersGone;
     else if (draw < 0.98) this.resume();
     else await settle();
-    if (this.prng.chance(0.5)) await settle();
+    if (this.prng.withProbability(0.5)) await settle();
   }
 
   pick(): string {
-    const recent = this.prng.chance(0.8) ? 12 : this.ids.length;
+    const recent = this.prng.withProbability(0.8) ? 12 : this.ids.length;
     return this.prng.pick(this.ids.slice(-recent));
   }
 
   send(): void {
-    const again = this.ids.length > 0 && this.prng.chance(0.2);
+    const again = this.ids.length > 0 && this.prng.withProbability(0.2);
     const topic = this.prng.pick(topics);
     const sent = again ? this.sent.get(this.pick())! : this.next();
-    const half = message(sent.id, this.prng.chance(0.2) ? 15_000 : null);
+    const half = message(sent.id, this.prng.withProbability(0.2) ? 15_000 : null);
     const key = `${topic.name}/${transactionIdOf(half, sent.clientId)}`;
     if (!this.sent.has(key)) this.ids.push(key);
     this.sent.set(key, sent);
@@ -261,7 +261,7 @@ class World implements ProducerLink {
   }
 
   next(): { readonly id: string; readonly clientId: string } {
-    const clientId = this.prng.chance(0.3) ? 'd' : 'c';
+    const clientId = this.prng.withProbability(0.3) ? 'd' : 'c';
     const id = clientId === 'c' ? this.sentIds++ : this.prng.integer(0, this.sentIds);
     return { id: `m${id}`, clientId };
   }
@@ -273,7 +273,7 @@ class World implements ProducerLink {
   }
 
   resume(): void {
-    const topic = this.prng.chance(0.5) ? 'T' : null;
+    const topic = this.prng.withProbability(0.5) ? 'T' : null;
     this.calls.push(
       this.service.transactions.resume(topic, null).then(
         () => undefined,
@@ -300,7 +300,7 @@ class World implements ProducerLink {
 
   /** What is held is applied; the clients may have been told before that nobody knows, and ask again meanwhile. */
   async release(): Promise<void> {
-    if (this.prng.chance(0.3)) return this.node.expire();
+    if (this.prng.withProbability(0.3)) return this.node.expire();
     this.node.hold = false;
     this.node.commit();
     await settle();
@@ -308,7 +308,7 @@ class World implements ProducerLink {
 
   /** The other replica leads: what was on its way is in the log by then, or lost. */
   async elect(): Promise<void> {
-    if (this.prng.chance(0.5)) this.node.commit();
+    if (this.prng.withProbability(0.5)) this.node.commit();
     this.node.hold = false;
     this.node.lose();
     this.lead(1 - this.leader);

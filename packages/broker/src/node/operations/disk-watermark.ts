@@ -84,14 +84,14 @@ export class DiskWatermark {
       this.#freeBytes = freeBytes;
       this.#totalBytes = totalBytes;
       this.#usedPercent = totalBytes === 0 ? 0 : (usedBytes / totalBytes) * 100;
-      this.#judge();
+      this.#check();
     } catch (error) {
       logger.warn({ path, error: errorText(error) }, 'the usage of the disk could not be read');
     }
     if (!this.#closed) this.#cancel = clock.setTimer(intervalMs, () => void this.#look());
   }
 
-  #judge(): void {
+  #check(): void {
     const { path, settings, logger } = this.#options;
     const { diskWarnPercent: warnPercent, diskRefusePercent: refusePercent } = settings;
     const percent = Math.round(this.#usedPercent * 10) / 10;

@@ -94,22 +94,22 @@ class World {
     const runs = retries.map((offset) => ({
       fromOffset: offset,
       count: 1,
-      dropped: this.prng.chance(0.1),
+      dropped: this.prng.withProbability(0.1),
     }));
     // A message that is not due, because its time was moved since the plan was made, must be left out.
-    if (this.prng.chance(0.3) && this.messages.length > 0) {
+    if (this.prng.withProbability(0.3) && this.messages.length > 0) {
       const stray = this.prng.integer(0, this.messages.length - 1);
       if (this.messages[stray]!.state !== 'new' && !retries.includes(stray)) {
-        runs.push({ fromOffset: stray, count: 1, dropped: this.prng.chance(0.5) });
+        runs.push({ fromOffset: stray, count: 1, dropped: this.prng.withProbability(0.5) });
       }
     }
     let offset = newFrom;
     for (let left = newMax; left > 0 && offset < this.messages.length; left--, offset++) {
-      if (this.prng.chance(0.8)) runs.push({ fromOffset: offset, count: 1, dropped: false });
+      if (this.prng.withProbability(0.8)) runs.push({ fromOffset: offset, count: 1, dropped: false });
     }
     // Acks may slip in between the plan and the delivery.
-    if (this.prng.chance(0.3)) this.ack();
-    const order = { runs, endOffset: offset, clientId: 'c', autoRenew: this.prng.chance(0.5) };
+    if (this.prng.withProbability(0.3)) this.ack();
+    const order = { runs, endOffset: offset, clientId: 'c', autoRenew: this.prng.withProbability(0.5) };
     const grant = this.delivery.deliver(
       { ...order, invisibleMs, attemptId: null },
       this.sequence.take(),
@@ -143,7 +143,7 @@ class World {
 
   ack(): void {
     if (this.handles.length === 0) return;
-    const recent = this.prng.chance(0.8) ? 12 : this.handles.length;
+    const recent = this.prng.withProbability(0.8) ? 12 : this.handles.length;
     const from = Math.max(0, this.handles.length - recent);
     const { offset, leaseId } = this.handles[this.prng.integer(from, this.handles.length - 1)]!;
     const message = this.messages[offset]!;
@@ -158,7 +158,7 @@ class World {
     const message = this.messages[offset]!;
     const valid = message.state === 'open' && message.handles.includes(leaseId);
     const visibleAtMs = this.nowMs + this.prng.integer(0, 300);
-    const suspend = this.prng.chance(0.3);
+    const suspend = this.prng.withProbability(0.3);
     const result = this.delivery.changeInvisible(
       [offset],
       leaseId,
@@ -185,7 +185,7 @@ class World {
     if (leases.length === 0) return;
     const lease = this.prng.pick(leases);
     const visibleAtMs = this.nowMs + 500;
-    this.delivery.renew([lease.leaseId], visibleAtMs, this.prng.chance(0.2), this.prng.chance(0.3));
+    this.delivery.renew([lease.leaseId], visibleAtMs, this.prng.withProbability(0.2), this.prng.withProbability(0.3));
     for (const message of this.messages) {
       const newest = message.handles[message.handles.length - 1];
       if (message.state === 'open' && newest === lease.leaseId) message.visibleAtMs = visibleAtMs;
@@ -195,8 +195,8 @@ class World {
   restore(): void {
     const row = writeDeliveryRow(this.delivery);
     if (this.begun !== null) expect(atOnce(this.begun.steps)).toEqual(this.begun.row);
-    this.begun = { steps: deliveryRowSteps(this.delivery, this.prng.chance(0.8)), row };
-    if (this.prng.chance(0.5)) return;
+    this.begun = { steps: deliveryRowSteps(this.delivery, this.prng.withProbability(0.8)), row };
+    if (this.prng.withProbability(0.5)) return;
     const restored = readDeliveryRow(row, 'row');
     expect(writeDeliveryRow(restored)).toEqual(row);
     this.delivery = restored as ConcurrentDelivery;

@@ -217,10 +217,10 @@ describe('ordered delivery', () => {
       let committed = 0;
       for (let i = 0; i < 2_000; i++) {
         nowMs += prng.integer(0, 3_000);
-        if (prng.chance(0.3))
+        if (prng.withProbability(0.3))
           twin = readDeliveryRow(writeDeliveryRow(twin), 'row') as OrderedDelivery;
         const attemptId = prng.pick(['a', 'b', null]);
-        if (prng.chance(0.4)) {
+        if (prng.withProbability(0.4)) {
           const planned = plan(nowMs, attemptId, 4, prng.integer(1, 5));
           expect(
             twin
@@ -247,14 +247,14 @@ describe('ordered delivery', () => {
           // Nothing is handed out before what lies in front of it is consumed.
           if (grant.offsets.length > 0) expect(grant.offsets[0]).toBe(state.committedOffset);
           for (const offset of grant.offsets) live.push({ offset, leaseId: grant.leaseId });
-        } else if (prng.chance(0.05)) {
+        } else if (prng.withProbability(0.05)) {
           const offset = committed + prng.integer(0, 4);
           state.skipTo(offset);
           twin.skipTo(offset);
           expect(state.committedOffset).toBeGreaterThanOrEqual(offset);
         } else if (live.length > 0) {
           const { offset, leaseId } = prng.pick(live.slice(-6));
-          if (prng.chance(0.8)) expect(twin.ack(offset, leaseId)).toBe(state.ack(offset, leaseId));
+          if (prng.withProbability(0.8)) expect(twin.ack(offset, leaseId)).toBe(state.ack(offset, leaseId));
           else {
             const at = nowMs + prng.integer(0, 9_000);
             const changed = state.changeInvisible([offset], leaseId, at, false, sequence);

@@ -33,11 +33,11 @@ describe('records of several broker groups', () => {
     for (let i = 1; i < 600; i++) {
       const at = prng.pick(tables);
       const key = `${prng.pick(['topic', 'group', 'start'])}/${prng.integer(0, 12)}`;
-      if (prng.chance(0.2)) at.remove(key, i);
-      else if (prng.chance(0.5)) at.put(key, Buffer.of(prng.integer(0, 3)), i, prng.chance(0.3));
+      if (prng.withProbability(0.2)) at.remove(key, i);
+      else if (prng.withProbability(0.5)) at.put(key, Buffer.of(prng.integer(0, 3)), i, prng.withProbability(0.3));
       // Some come late, some twice, and many never: newer ones stand for them.
-      if (prng.chance(0.3)) sent.push(...all(at));
-      if (sent.length > 0 && prng.chance(0.5)) prng.pick(tables).merge(prng.pick(sent), i);
+      if (prng.withProbability(0.3)) sent.push(...all(at));
+      if (sent.length > 0 && prng.withProbability(0.5)) prng.pick(tables).merge(prng.pick(sent), i);
     }
     const last = tables.flatMap(all);
     for (const each of tables) for (const record of shuffled(last, prng)) each.merge(record, 1_000);

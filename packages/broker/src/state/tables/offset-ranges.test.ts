@@ -13,7 +13,7 @@ describe('a set of offsets', () => {
       const offset = prng.integer(0, 200);
       plain.add(offset);
       ranges.add(offset);
-      if (prng.chance(0.1)) {
+      if (prng.withProbability(0.1)) {
         const writer = new BinaryWriter();
         ranges.write(writer);
         const bytes = writer.finish();

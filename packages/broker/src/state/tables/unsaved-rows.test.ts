@@ -12,12 +12,12 @@ function change(tables: Tables, random: Prng): void {
   const id = tables.shared.take();
   if (group === undefined)
     return tables.putGroup(new GroupRow({ name, fifo: false, maxAttempts: 3 }, id));
-  if (random.chance(0.03)) return tables.deleteGroup(group);
+  if (random.withProbability(0.03)) return tables.deleteGroup(group);
   const row = tables.openDelivery(group, 'T', random.integer(0, 20));
   const fromOffset = row.state.nextOffset;
   const runs = [{ fromOffset, count: 1, dropped: false }];
   row.state.deliver({ ...ORDER, runs, endOffset: fromOffset + 1 }, id, 1_000);
-  if (random.chance(0.9)) row.state.ack(fromOffset, id);
+  if (random.withProbability(0.9)) row.state.ack(fromOffset, id);
   tables.deliveryChanged(row);
 }
 

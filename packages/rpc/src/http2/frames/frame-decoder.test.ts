@@ -35,10 +35,10 @@ function randomFrames(prng: Prng): { bytes: Buffer; lines: string[] } {
   const lines: string[] = [];
   for (let i = 0; i < 30; i++) {
     const id = prng.integer(0, 2 ** 31 - 1);
-    const size = prng.chance(0.2) ? 0 : prng.integer(0, 299);
+    const size = prng.withProbability(0.2) ? 0 : prng.integer(0, 299);
     const content = Buffer.from(Array.from({ length: size }, () => prng.integer(0, 255)));
-    if (prng.chance(0.5)) {
-      const padding = prng.chance(0.5) ? prng.integer(0, 255) : -1;
+    if (prng.withProbability(0.5)) {
+      const padding = prng.withProbability(0.5) ? prng.integer(0, 255) : -1;
       const payload =
         padding < 0
           ? content

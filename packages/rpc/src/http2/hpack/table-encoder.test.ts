@@ -42,7 +42,7 @@ test('what it writes is what the decoder reads, through evictions and new table 
     const encoder = new HpackTableEncoder(block, 4096);
     const decoder = new HpackDecoder(4096);
     for (let round = 0; round < 60; round++) {
-      while (prng.chance(0.3)) encoder.resize(prng.pick([0, 33, 64, 100, 300, 4095, 4096]));
+      while (prng.withProbability(0.3)) encoder.resize(prng.pick([0, 33, 64, 100, 300, 4095, 4096]));
       const fields = someFields(prng);
       expect(decode(decoder, encode(encoder, fields))).toEqual(fields.map(text));
     }
@@ -137,7 +137,7 @@ test('nghttp2 reads the same', async () => {
     { name: ':authority', value: 'localhost', rule: keepRule.ALWAYS },
   ];
   for (let round = 0; round < 300; round++) {
-    while (prng.chance(0.2)) encoder.resize(prng.pick([0, 64, 300, 4095, 4096]));
+    while (prng.withProbability(0.2)) encoder.resize(prng.pick([0, 64, 300, 4095, 4096]));
     const fields = someFields(prng).filter(({ name }) => name.startsWith('x'));
     expected.push(fields.map(text));
     const bytes = encode(encoder, [...whole, ...fields]);

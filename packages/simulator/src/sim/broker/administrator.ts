@@ -32,7 +32,7 @@ export class Administrator extends SimClient {
     // Ordered messages that wait while their topic gets its other queues.
     for (const topic of ordered) await this.#putTopic({ ...topic, queues: 1 });
     await this.#setUp(ordered);
-    const resizeChance = this.#sizes.pick([0.2, 1]);
+    const resizeProbability = this.#sizes.pick([0.2, 1]);
     while (!this.stopping) {
       await this.pause(unitMs * 2);
       await this.call({
@@ -40,8 +40,8 @@ export class Administrator extends SimClient {
         run: (messaging) => messaging.transactions.resume(null, null),
       });
       const due = (everyMs: number): boolean =>
-        this.#meddles && this.random.chance(unitMs / everyMs);
-      if (this.#meddles && this.#sizes.chance(resizeChance)) await this.#resize();
+        this.#meddles && this.random.withProbability(unitMs / everyMs);
+      if (this.#meddles && this.#sizes.withProbability(resizeProbability)) await this.#resize();
       if (due(scenario.resetEveryMs)) await this.#reset();
       if (due(scenario.recreateTopicEveryMs)) await this.#recreateTopic();
       if (due(scenario.groupChangeEveryMs)) await this.#changeGroup();
@@ -72,7 +72,7 @@ export class Administrator extends SimClient {
 
   /** Mostly of ordered messages. Lite topics stay in their queues. */
   async #resize(): Promise<void> {
-    const ordered = this.#sizes.chance(0.7);
+    const ordered = this.#sizes.withProbability(0.7);
     const topic = this.#sizes.pick(
       this.tools.scenario.topics.filter(({ type }) =>
         ordered ? type === 'FIFO' : type !== 'LITE',
@@ -90,7 +90,7 @@ export class Administrator extends SimClient {
       run: (messaging) => messaging.metadata.deleteTopic(topic.name),
     });
     // Lite topics stay in their queues; others may have fewer for a while, and sends under way know the old ones.
-    if (topic.type !== 'LITE' && this.#shapes.chance(0.5)) {
+    if (topic.type !== 'LITE' && this.#shapes.withProbability(0.5)) {
       const queues = this.#shapes.integer(1, topic.queues);
       await this.call({
         label: `put topic ${topic.name} with ${queues} queues`,
@@ -98,7 +98,7 @@ export class Administrator extends SimClient {
       });
     }
     await deleted;
-    if (this.random.chance(0.5)) await this.pause(this.tools.scenario.unitMs * 0.3);
+    if (this.random.withProbability(0.5)) await this.pause(this.tools.scenario.unitMs * 0.3);
     await this.#putTopic(topic);
   }
 
@@ -107,11 +107,11 @@ export class Administrator extends SimClient {
     const { config, topic } = this.random.pick(groups);
     // What it would get again has to be in the logs still.
     const mayBeRecreated = topic !== 'lite' && cluster.compactEveryMs === Infinity;
-    if (mayBeRecreated && this.#shapes.chance(0.3)) return this.#recreateGroup(config);
+    if (mayBeRecreated && this.#shapes.withProbability(0.3)) return this.#recreateGroup(config);
     const changed: GroupConfig = {
       ...config,
       maxAttempts: this.random.pick([config.maxAttempts, 1, 3]),
-      consumeEnabled: this.random.chance(0.5),
+      consumeEnabled: this.random.withProbability(0.5),
       retryPolicy: { kind: 'list', waitsMs: [this.random.integer(0, 1_000)] },
     };
     await this.call({

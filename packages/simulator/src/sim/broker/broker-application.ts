@@ -24,8 +24,8 @@ import {
   type ApplicationHost,
   type Proposer,
 } from '../cluster/application.js';
-import { plantInMachine, plantInStore } from './broker-plants.js';
-import { type Plant } from '../cluster/plants.js';
+import { mutateStateMachine, mutateStore } from './broker-mutations.js';
+import { type Mutation } from '../cluster/mutations.js';
 import { SimKv } from './sim-kv.js';
 
 /** How a replica of the simulated broker group is set up; the same on all of them. */
@@ -47,7 +47,7 @@ export interface Neighbors {
 /** One machine's share of a broker group: what its disk keeps beside the log. */
 export class BrokerHost implements ApplicationHost<BrokerApplication> {
   readonly setup: BrokerSetup;
-  readonly plant: Plant | null;
+  readonly mutation: Mutation | null;
   readonly producers: ProducerLink;
   /** null = its broker group is the whole cluster. */
   readonly neighbors: Neighbors | null;
@@ -58,13 +58,13 @@ export class BrokerHost implements ApplicationHost<BrokerApplication> {
     setup: BrokerSetup,
     producers: ProducerLink,
     random: Prng,
-    plant: Plant | null,
+    mutation: Mutation | null,
     neighbors: Neighbors | null,
   ) {
     this.setup = setup;
     this.neighbors = neighbors;
     this.producers = producers;
-    this.plant = plant;
+    this.mutation = mutation;
     this.#random = random;
   }
 
@@ -110,7 +110,7 @@ export class BrokerApplication implements Application {
     const { state, consumeQueues } = parts;
     this.#parts = parts;
     this.consumeQueues = consumeQueues;
-    this.stateMachine = plantInMachine(host.plant, state);
+    this.stateMachine = mutateStateMachine(host.mutation, state);
     this.messaging = new MessagingService({
       state,
       proposer: this,
@@ -149,7 +149,7 @@ export class BrokerApplication implements Application {
     });
     const portableState = new KvStateStore(kv.attach(life));
     await inbox.takeOver(log, portableState);
-    const stateStore = plantInStore(host.plant, portableState);
+    const stateStore = mutateStore(host.mutation, portableState);
     const randomBytes = (sizeBytes: number): Buffer =>
       Buffer.from(Array.from({ length: sizeBytes }, () => secrets.integer(0, 255)));
     const state = await openBrokerState({
@@ -158,7 +158,7 @@ export class BrokerApplication implements Application {
       log,
       logger,
       recentSends:
-        host.plant === 'sends-forgotten' ? null : new RecentSends(setup.state, randomBytes(8)),
+        host.mutation === 'sends-forgotten' ? null : new RecentSends(setup.state, randomBytes(8)),
       sendDedupRebuildBytes: setup.state.sendDedupRebuildBytes,
       mayBeMissing: true,
       onFatal,

@@ -2,7 +2,7 @@ import { type Prng } from '@raftmq/base';
 import { type LoggedMessage } from '../../model/logged-message.js';
 import { type LoggedHalf } from '../../model/transaction-ledger.js';
 import { type Load, type LoadCounts, type Within } from '../cluster/load.js';
-import { type Plant } from '../cluster/plants.js';
+import { type Mutation } from '../cluster/mutations.js';
 import { type World } from '../world.js';
 import { Administrator } from './administrator.js';
 import { BrokerHost, type BrokerApplication, type Neighbors } from './broker-application.js';
@@ -41,7 +41,7 @@ export class BrokerLoad implements Load<BrokerApplication> {
   readonly #world: World;
   readonly #random: Prng;
   readonly #scenario: BrokerScenario;
-  readonly #plant: Plant | null;
+  readonly #mutation: Mutation | null;
   readonly #network: ClientNetwork;
   readonly #share: ClusterShare | null;
   readonly #hosts = new Map<number, BrokerHost>();
@@ -57,7 +57,7 @@ export class BrokerLoad implements Load<BrokerApplication> {
     world: World,
     random: Prng,
     scenario: BrokerScenario,
-    plant: Plant | null,
+    mutation: Mutation | null,
     acked: (node: BrokerNode, index: number) => void,
     share: ClusterShare | null = null,
   ) {
@@ -65,7 +65,7 @@ export class BrokerLoad implements Load<BrokerApplication> {
     this.#world = world;
     this.#random = random;
     this.#scenario = scenario;
-    this.#plant = plant;
+    this.#mutation = mutation;
     this.#groups = new Map(scenario.groups.map((group) => [group.config.name, group]));
     this.#network = share?.network ?? clientNetwork(world, random, scenario);
     this.watch = new BrokerWatch({
@@ -92,23 +92,23 @@ export class BrokerLoad implements Load<BrokerApplication> {
       this.#scenario.clientLatencyMs,
       () => this.#producers,
     );
-    const host = new BrokerHost(setup, streams, random, this.#plant, this.#share);
+    const host = new BrokerHost(setup, streams, random, this.#mutation, this.#share);
     this.#hosts.set(node, host);
     return host;
   }
 
   /** The producers are done, and nobody has to be asked about a transaction any more. */
   get decided(): boolean {
-    const { transactions } = this.watch.referee;
+    const { transactions } = this.watch.oracle;
     return transactions.open === 0 && this.#producers.every((producer) => producer.ended);
   }
 
   keepFromIndex(): number {
     let index = Infinity;
-    const { referee } = this.watch;
+    const { oracle } = this.watch;
     for (const { config, topic } of this.#groups.values()) {
-      for (const queueId of referee.deliveryQueues(topic)) {
-        const message = referee.unconsumed(config.name, topic, queueId);
+      for (const queueId of oracle.deliveryQueues(topic)) {
+        const message = oracle.unconsumed(config.name, topic, queueId);
         if (message !== null) index = Math.min(index, message.index);
       }
     }
@@ -154,7 +154,7 @@ export class BrokerLoad implements Load<BrokerApplication> {
   }
 
   committed(entry: Entry, results: readonly unknown[]): void {
-    this.watch.referee.entry(entry, results);
+    this.watch.oracle.entry(entry, results);
     this.#share?.committed(entry, results, this.#nodes);
   }
 
@@ -167,10 +167,10 @@ export class BrokerLoad implements Load<BrokerApplication> {
       this.#administrator!.ready && this.#producers.every((producer) => producer.ended);
     await within(sent);
     if (!sent()) return 'a producer is not done, or a topic not there';
-    const { referee } = this.watch;
-    await within(() => referee.timers.waiting === 0);
-    if (referee.timers.waiting > 0) return `${referee.timers.waiting} timers did not fire`;
-    const { transactions } = referee;
+    const { oracle } = this.watch;
+    await within(() => oracle.timers.waiting === 0);
+    if (oracle.timers.waiting > 0) return `${oracle.timers.waiting} timers did not fire`;
+    const { transactions } = oracle;
     await within(() => transactions.open === 0);
     if (transactions.open > 0) return `${transactions.open} transactions were not decided`;
     this.#administrator!.stop();
@@ -194,7 +194,7 @@ export class BrokerLoad implements Load<BrokerApplication> {
   }
 
   async verdict(): Promise<void> {
-    for (const node of this.#nodes) await checkQueues(this.#world, node, this.watch.referee);
+    for (const node of this.#nodes) await checkQueues(this.#world, node, this.watch.oracle);
     this.#eachSendOnce();
     this.#deadLettersOnce();
   }
@@ -202,7 +202,7 @@ export class BrokerLoad implements Load<BrokerApplication> {
   beforeLastStart(node: BrokerNode): void {
     // The log has it all, or others give theirs.
     const canComeBack = node.firstLogIndex === 1 || this.#scenario.cluster.ownRetention;
-    if (canComeBack && this.#random.chance(0.5)) this.#hosts.get(node.id)!.wipeState();
+    if (canComeBack && this.#random.withProbability(0.5)) this.#hosts.get(node.id)!.wipeState();
   }
 
   #clients(): readonly SimClient[] {
@@ -220,13 +220,13 @@ export class BrokerLoad implements Load<BrokerApplication> {
   }
 
   #unconsumed(): string | null {
-    const { referee } = this.watch;
-    if (this.#lookedAtIndex === referee.lastIndex) return this.#left;
-    this.#lookedAtIndex = referee.lastIndex;
+    const { oracle } = this.watch;
+    if (this.#lookedAtIndex === oracle.lastIndex) return this.#left;
+    this.#lookedAtIndex = oracle.lastIndex;
     this.#left = null;
     for (const { config, topic } of this.#groups.values()) {
-      for (const queueId of referee.deliveryQueues(topic)) {
-        const message = referee.unconsumed(config.name, topic, queueId);
+      for (const queueId of oracle.deliveryQueues(topic)) {
+        const message = oracle.unconsumed(config.name, topic, queueId);
         if (message === null) continue;
         const where = `${topic}/${queueId}, offset ${message.queueOffset}`;
         this.#left = `${message.messageId} (${where}) by ${config.name}`;
@@ -236,20 +236,20 @@ export class BrokerLoad implements Load<BrokerApplication> {
   }
 
   #eachSendOnce(): void {
-    const { sends, referee } = this.watch;
+    const { sends, oracle } = this.watch;
     for (const id of sends.messageIds) {
       const sent = sends.known(id)!;
-      const halves = referee.transactions.of(sent.topic, id);
-      const places = referee.places(id).filter((place) => place.topic === sent.topic);
+      const halves = oracle.transactions.of(sent.topic, id);
+      const places = oracle.places(id).filter((place) => place.topic === sent.topic);
       const placed = places.length;
-      const kept = referee.timers.of(id).filter((timer) => timer.state !== 'fired').length;
+      const kept = oracle.timers.of(id).filter((timer) => timer.state !== 'fired').length;
       const copies = halves.length === 0 ? placed + kept : this.#visible(id, halves, placed);
       if (sent.acked && copies === 0)
         this.#world.violate('acked-message-lost', `${id} was acknowledged and is nowhere`);
       // It is stored once however often it is sent, as long as the log holds the first one: in the topic as it was then,
       // and in one that took its name.
       const keepsLog = this.#scenario.cluster.compactEveryMs === Infinity;
-      const timers = referee.timers.of(id).map(({ topicEpoch }) => topicEpoch ?? 0);
+      const timers = oracle.timers.of(id).map(({ topicEpoch }) => topicEpoch ?? 0);
       const topics = new Set([...timers, ...places.map(({ topicEpoch }) => topicEpoch)]).size;
       const once = keepsLog ? Math.max(1, topics) : Infinity;
       if (copies > Math.min(once, sent.attempts - sent.refused)) {
@@ -273,15 +273,15 @@ export class BrokerLoad implements Load<BrokerApplication> {
 
   /** One dead letter per message and group, at most. */
   #deadLettersOnce(): void {
-    const { sends, referee } = this.watch;
+    const { sends, oracle } = this.watch;
     for (const { config, topic } of this.#groups.values()) {
       // Who is put back may bury a message once more.
       if (this.watch.resetGroups.has(config.name)) continue;
-      const letters = referee.topics.get(`%DLQ%${config.name}`)?.queues[0] ?? [];
+      const letters = oracle.topics.get(`%DLQ%${config.name}`)?.queues[0] ?? [];
       const counts = new Map<string, number>();
       for (const { messageId } of letters) counts.set(messageId, (counts.get(messageId) ?? 0) + 1);
       for (const [id, count] of counts) {
-        const copies = referee.places(id).filter((place) => place.topic === topic).length;
+        const copies = oracle.places(id).filter((place) => place.topic === topic).length;
         if (count > copies)
           this.#world.violate(
             'dead-letter-once',

@@ -40,11 +40,11 @@ export interface BrokerScenario {
   readonly resendMax: number;
   /** How far ahead delivery times lie at most. */
   readonly delayMaxMs: number;
-  readonly recallChance: number;
+  readonly recallProbability: number;
   /** Share of transactions that their producer forgets, so that it is asked about them. */
-  readonly orphanChance: number;
+  readonly orphanProbability: number;
   /** Share of decisions after which the contrary one is tried. */
-  readonly contraryChance: number;
+  readonly contraryProbability: number;
   /** Mean pause between two resets of a group's offsets; Infinity = never. */
   readonly resetEveryMs: number;
   /** Mean pause between two deletions of a topic, which is made anew at once; Infinity = never. */
@@ -52,19 +52,19 @@ export interface BrokerScenario {
   /** Mean pause between two changes of a group: paused or not, attempts, waits; Infinity = never. */
   readonly groupChangeEveryMs: number;
   /** Share of receive calls whose leases are renewed while their client lives. */
-  readonly autoRenewChance: number;
+  readonly autoRenewProbability: number;
   /** Names below the topic of type LITE. */
   readonly liteNames: readonly string[];
   /** How often a consumer skips, or asks for the offset of its group. */
-  readonly offsetChance: number;
+  readonly offsetProbability: number;
   readonly receiveBatchMax: number;
   readonly invisibleMaxMs: number;
   readonly pollingMaxMs: number;
   /** What a consumer does with a message that it does not acknowledge at once, as shares. */
-  readonly nackChance: number;
-  readonly forgetChance: number;
-  readonly deadLetterChance: number;
-  readonly extendChance: number;
+  readonly nackProbability: number;
+  readonly forgetProbability: number;
+  readonly deadLetterProbability: number;
+  readonly extendProbability: number;
   readonly consumerThinkMs: number;
   /** Share of consumers that work like the push consumers of SDKs. */
   readonly pushShare: number;
@@ -90,7 +90,7 @@ export function drawBrokerScenario(seed: number, random: Prng): BrokerScenario {
     { name: 'tx', type: 'TRANSACTION', queues: random.integer(1, 2), permission: READ_WRITE },
     { name: 'delay', type: 'DELAY', queues: random.integer(1, 2), permission: READ_WRITE },
   ];
-  const withLite = random.chance(0.3);
+  const withLite = random.withProbability(0.3);
   if (withLite)
     topics.push({
       name: 'lite',
@@ -106,7 +106,7 @@ export function drawBrokerScenario(seed: number, random: Prng): BrokerScenario {
     config: { name, fifo, maxAttempts, retryPolicy: { kind: 'list', waitsMs: [unitMs] } },
     topic,
     tags,
-    filter: random.chance(0.5) ? tagFilter(tags) : sqlFilter(tags),
+    filter: random.withProbability(0.5) ? tagFilter(tags) : sqlFilter(tags),
     consumers: random.integer(1, 3),
   });
   return {
@@ -148,8 +148,8 @@ export function drawBrokerScenario(seed: number, random: Prng): BrokerScenario {
       group('ordered', 'fifo', true, null),
       group('settled', 'tx', false, null),
       group('delayed', 'delay', false, null),
-      ...(random.chance(0.5) ? [group('ordered-picky', 'fifo', true, ['a', 'b'])] : []),
-      ...(withLite ? [group('lite', 'lite', random.chance(0.5), null)] : []),
+      ...(random.withProbability(0.5) ? [group('ordered-picky', 'fifo', true, ['a', 'b'])] : []),
+      ...(withLite ? [group('lite', 'lite', random.withProbability(0.5), null)] : []),
     ],
     producers: random.integer(1, 3),
     messagesPerSendMax: random.pick([1, 3, 8]),
@@ -159,23 +159,23 @@ export function drawBrokerScenario(seed: number, random: Prng): BrokerScenario {
     clientLatencyMs: unitMs * random.pick([0.001, 0.01, 0.05]),
     clientTimeoutMs: unitMs * random.pick([1, 3, 10]),
     delayMaxMs: unitMs * random.pick([0.5, 5, 30]),
-    recallChance: random.pick([0, 0.1, 0.3]),
-    orphanChance: random.pick([0, 0.2, 0.8]),
-    contraryChance: random.pick([0, 0.2]),
-    resetEveryMs: (random.chance(0.4) ? unitMs * random.pick([3, 10]) : Infinity) * resets,
-    recreateTopicEveryMs: random.chance(0.3) ? unitMs * random.pick([3, 10]) : Infinity,
-    groupChangeEveryMs: random.chance(0.3) ? unitMs * random.pick([2, 5]) : Infinity,
-    autoRenewChance: random.pick([0, 0, 0.2, 0.7]),
+    recallProbability: random.pick([0, 0.1, 0.3]),
+    orphanProbability: random.pick([0, 0.2, 0.8]),
+    contraryProbability: random.pick([0, 0.2]),
+    resetEveryMs: (random.withProbability(0.4) ? unitMs * random.pick([3, 10]) : Infinity) * resets,
+    recreateTopicEveryMs: random.withProbability(0.3) ? unitMs * random.pick([3, 10]) : Infinity,
+    groupChangeEveryMs: random.withProbability(0.3) ? unitMs * random.pick([2, 5]) : Infinity,
+    autoRenewProbability: random.pick([0, 0, 0.2, 0.7]),
     liteNames: Array.from({ length: random.integer(1, 8) }, (_, i) => `l${i}`),
-    offsetChance: random.pick([0, 0.05]),
+    offsetProbability: random.pick([0, 0.05]),
     resendMax: random.pick([0, 2, 5]),
     receiveBatchMax: random.pick([1, 4, 16]),
     invisibleMaxMs: unitMs * random.pick([0.5, 2, 8]),
     pollingMaxMs: unitMs * random.pick([0, 2, 6]),
-    nackChance: random.pick([0, 0.1, 0.4]),
-    forgetChance: random.pick([0, 0.05, 0.2]),
-    deadLetterChance: random.pick([0, 0.05]),
-    extendChance: random.pick([0, 0.1]),
+    nackProbability: random.pick([0, 0.1, 0.4]),
+    forgetProbability: random.pick([0, 0.05, 0.2]),
+    deadLetterProbability: random.pick([0, 0.05]),
+    extendProbability: random.pick([0, 0.1]),
     consumerThinkMs: unitMs * random.pick([0, 0.05, 0.3]),
     pushShare: random.fork('push').pick([0, 0.5, 1]),
     digestEvery: random.pick([1, 7, 50]),
@@ -218,11 +218,11 @@ function clusterOf(base: Scenario, unitMs: number, random: Prng): Scenario {
     livenessMs: base.livenessMs + unitMs * 60,
     thinkMs: unitMs * random.pick([0.1, 0.3, 1]),
     compactEveryMs: Math.min(
-      random.chance(0.3) ? unitMs * 4 : Infinity,
+      random.withProbability(0.3) ? unitMs * 4 : Infinity,
       base.ownRetention ? base.compactEveryMs : Infinity,
     ),
     wallSkewMaxMs: unitMs * random.pick([0, 0.5]),
-    wallJumpsMs: random.chance(0.7)
+    wallJumpsMs: random.withProbability(0.7)
       ? [-unitMs, unitMs, unitMs * 3]
       : [-HOUR_MS, -unitMs, unitMs, HOUR_MS],
   };

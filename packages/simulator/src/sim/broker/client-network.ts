@@ -101,7 +101,7 @@ export class ClientNetwork {
    */
   #heldBackMs({ timeoutMs: giveUpAfterMs }: ClientCall<unknown>): number {
     const { responseLoss, timeoutMs } = this.#times;
-    if (responseLoss === 0 || giveUpAfterMs !== undefined || !this.#held.chance(HELD_BACK)) return 0;
+    if (responseLoss === 0 || giveUpAfterMs !== undefined || !this.#held.withProbability(HELD_BACK)) return 0;
     return this.#held.next() * 2 * timeoutMs;
   }
 
@@ -126,7 +126,7 @@ export class ClientNetwork {
     const respond = (outcome: CallOutcome<T>): void => {
       if (!life.alive) return;
       calls.delete(open);
-      if (this.#random.chance(this.#times.responseLoss)) return;
+      if (this.#random.withProbability(this.#times.responseLoss)) return;
       this.#later(this.#latency(), () => settle(outcome));
     };
     // Through the process's own queue: a stopped process finds the request when it goes on.

@@ -20,7 +20,7 @@ export class Consumer extends SimClient {
   constructor(name: string, tools: ClientTools, group: SimGroup) {
     super(name, tools);
     this.#group = group;
-    this.#push = tools.random.fork(`push ${name}`).chance(tools.scenario.pushShare);
+    this.#push = tools.random.fork(`push ${name}`).withProbability(tools.scenario.pushShare);
   }
 
   /** No more mischief: whatever comes is acknowledged. */
@@ -33,11 +33,11 @@ export class Consumer extends SimClient {
     let attemptId = this.#nextAttempt();
     while (!this.stopping) {
       if (this.#group.topic === 'lite') await this.#subscribe();
-      const says = scenario.autoRenewChance > 0 && !this.#push;
-      if (says && this.random.chance(this.#diligent ? 0.5 : 0.05)) await this.#sayGoodbye();
+      const says = scenario.autoRenewProbability > 0 && !this.#push;
+      if (says && this.random.withProbability(this.#diligent ? 0.5 : 0.05)) await this.#sayGoodbye();
       const deliveries = await this.#receive(attemptId);
       // A poll whose answer was lost is made again under the same name.
-      if (deliveries === null && (this.#push || this.random.chance(0.7))) {
+      if (deliveries === null && (this.#push || this.random.withProbability(0.7))) {
         await this.pause(scenario.unitMs * 0.2);
         continue;
       }
@@ -45,7 +45,7 @@ export class Consumer extends SimClient {
       if (deliveries !== null && deliveries.length > 0) await this.#consume(deliveries);
       else await this.pause(scenario.unitMs * 0.3);
       if (this.#diligent) continue;
-      if (this.#group.topic !== 'lite' && this.random.chance(scenario.offsetChance))
+      if (this.#group.topic !== 'lite' && this.random.withProbability(scenario.offsetProbability))
         await this.#workWithOffsets();
       await this.pause(scenario.consumerThinkMs);
     }
@@ -54,7 +54,7 @@ export class Consumer extends SimClient {
   /** Takes from some lite topics, from all of them in the end; says so again and again, as the topic may be a new one. */
   async #subscribe(): Promise<void> {
     const { liteNames } = this.tools.scenario;
-    if (!this.#diligent && this.random.chance(0.7)) return;
+    if (!this.#diligent && this.random.withProbability(0.7)) return;
     const action = this.#diligent
       ? liteAction.COMPLETE_ADD
       : this.random.pick([
@@ -64,7 +64,7 @@ export class Consumer extends SimClient {
           liteAction.COMPLETE_REMOVE,
         ]);
     const { config, topic } = this.#group;
-    const names = liteNames.filter(() => this.#diligent || this.random.chance(0.5));
+    const names = liteNames.filter(() => this.#diligent || this.random.withProbability(0.5));
     const change = { topic, group: config.name, clientId: this.name, action, names, start: null };
     await this.call({
       label: `subscribe ${this.name}`,
@@ -98,7 +98,7 @@ export class Consumer extends SimClient {
     });
     if (outcome.kind !== 'ok') return;
     const offset = outcome.value;
-    if (this.random.chance(0.5)) {
+    if (this.random.withProbability(0.5)) {
       await this.call({
         label: `update offset ${this.name}`,
         run: async (messaging) => {
@@ -129,10 +129,10 @@ export class Consumer extends SimClient {
     const { config, topic, filter } = this.#group;
     const pollingMs = Math.round(this.random.next() * scenario.pollingMaxMs);
     const queues = scenario.topics.find((one) => one.name === topic)!.queues;
-    const oneQueue = this.random.chance(0.3) ? this.random.integer(0, queues - 1) : null;
+    const oneQueue = this.random.withProbability(0.3) ? this.random.integer(0, queues - 1) : null;
     // As the edge has it: what a push consumer says of queues is ignored.
     const queueId = this.#push ? null : oneQueue;
-    const renews = !this.#diligent && this.random.chance(scenario.autoRenewChance);
+    const renews = !this.#diligent && this.random.withProbability(scenario.autoRenewProbability);
     const autoRenew = this.#push || renews;
     const batchSize = this.#diligent ? 32 : this.random.integer(1, scenario.receiveBatchMax);
     const ownInvisibleMs = this.#diligent
@@ -166,24 +166,24 @@ export class Consumer extends SimClient {
 
   async #consume(deliveries: readonly SeenDelivery[]): Promise<void> {
     const { scenario } = this.tools;
-    const { nackChance, forgetChance, deadLetterChance, extendChance } = scenario;
+    const { nackProbability, forgetProbability, deadLetterProbability, extendProbability } = scenario;
     const acks: SeenDelivery[] = [];
-    const tookMs = this.random.chance(0.1) ? scenario.invisibleMaxMs : scenario.consumerThinkMs;
+    const tookMs = this.random.withProbability(0.1) ? scenario.invisibleMaxMs : scenario.consumerThinkMs;
     if (!this.#diligent) await this.pause(tookMs);
     for (const delivery of deliveries) {
       const draw = this.#diligent ? 1 : this.random.next();
       if (this.#push) {
-        if (draw < nackChance) await this.#nack(delivery);
+        if (draw < nackProbability) await this.#nack(delivery);
         else acks.push(delivery);
-      } else if (draw < nackChance)
+      } else if (draw < nackProbability)
         await this.#change(delivery, this.random.next() * scenario.unitMs);
-      else if (draw < nackChance + forgetChance) continue;
-      else if (draw < nackChance + forgetChance + deadLetterChance) await this.#bury(delivery);
-      else if (draw < nackChance + forgetChance + deadLetterChance + extendChance) {
+      else if (draw < nackProbability + forgetProbability) continue;
+      else if (draw < nackProbability + forgetProbability + deadLetterProbability) await this.#bury(delivery);
+      else if (draw < nackProbability + forgetProbability + deadLetterProbability + extendProbability) {
         const handle = await this.#change(delivery, scenario.invisibleMaxMs);
         acks.push(handle === null ? delivery : { ...delivery, receiptHandle: handle });
       } else acks.push(delivery);
-      if (acks.length > 0 && this.random.chance(0.5)) await this.#ack(acks.splice(0));
+      if (acks.length > 0 && this.random.withProbability(0.5)) await this.#ack(acks.splice(0));
     }
     if (acks.length > 0) await this.#ack(acks);
   }
@@ -233,7 +233,7 @@ export class Consumer extends SimClient {
 
   #changeCall(delivery: SeenDelivery, invisibleMs: number): Promise<CallOutcome<string>> {
     const { config, topic } = this.#group;
-    const suspend = this.random.chance(0.2);
+    const suspend = this.random.withProbability(0.2);
     return this.call({
       label: `change ${this.name}`,
       run: (messaging) =>

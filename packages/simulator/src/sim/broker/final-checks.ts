@@ -1,5 +1,5 @@
 import { storedMessageId, storedQueueId, storedQueueOffset } from '@raftmq/protocol';
-import { type LogReferee } from '../../model/log-referee.js';
+import { type LogOracle } from '../../model/log-oracle.js';
 import { type World } from '../world.js';
 import { type BrokerNode } from './client-network.js';
 
@@ -7,11 +7,11 @@ import { type BrokerNode } from './client-network.js';
 export async function checkQueues(
   world: World,
   node: BrokerNode,
-  referee: LogReferee,
+  oracle: LogOracle,
 ): Promise<void> {
   const { consumeQueues } = node.application!;
   const log = node.log!;
-  for (const [topic, { queues }] of referee.topics) {
+  for (const [topic, { queues }] of oracle.topics) {
     for (const [queueId, queue] of queues.entries()) {
       if (queue === undefined) continue;
       const where = `${topic}/${queueId} on n${node.id}`;

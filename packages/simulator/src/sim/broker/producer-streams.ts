@@ -14,12 +14,12 @@ export function producerStreams(
   return {
     find: async () =>
       producers()
-        .filter(() => random.chance(0.9))
+        .filter(() => random.withProbability(0.9))
         .map(({ name }) => ({ clientId: name, nodeId: 0 })),
     hand: async ({ clientId }, command) => {
       const producer = producers().find(({ name }) => name === clientId);
       const question = decodeRecoverOrphanedTransaction(command);
-      if (producer === undefined || question === null || random.chance(0.1)) return false;
+      if (producer === undefined || question === null || random.withProbability(0.1)) return false;
       const { message, transactionId } = question;
       world.schedule(latencyMs * (0.5 + random.next()), null, 'check', () => {
         producer.check(message.topic.name, transactionId).catch((error: unknown) => {

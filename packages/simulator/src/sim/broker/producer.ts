@@ -67,7 +67,7 @@ export class Producer extends SimClient {
       }),
     );
     for (const { recallHandle } of results ?? []) {
-      if (recallHandle === '' || !this.random.chance(scenario.recallChance)) continue;
+      if (recallHandle === '' || !this.random.withProbability(scenario.recallProbability)) continue;
       await this.pause(scenario.delayMaxMs * 0.3);
       await this.call({
         label: `recall ${ids[0]}`,
@@ -97,10 +97,10 @@ export class Producer extends SimClient {
     );
     if (sent === null) return;
     for (const id of ids) {
-      if (this.random.chance(scenario.orphanChance)) continue;
+      if (this.random.withProbability(scenario.orphanProbability)) continue;
       await this.pause(scenario.unitMs * 0.1);
       const decision = this.#decide(topic, id, verdictOf(id), transactionSource.CLIENT);
-      if (this.random.chance(scenario.contraryChance))
+      if (this.random.withProbability(scenario.contraryProbability))
         await this.#decide(topic, id, !verdictOf(id), transactionSource.CLIENT);
       await decision;
     }
@@ -109,7 +109,7 @@ export class Producer extends SimClient {
   /** The broker asks about a half message. */
   async check(topic: string, id: string): Promise<void> {
     const { scenario } = this.tools;
-    if (!this.#diligent && this.random.chance(0.2)) return;
+    if (!this.#diligent && this.random.withProbability(0.2)) return;
     await this.pause(scenario.unitMs * 0.05);
     await this.#decide(topic, id, verdictOf(id), transactionSource.SERVER_CHECK);
   }
@@ -146,7 +146,7 @@ export class Producer extends SimClient {
       const outcome = await send(watch.sends.attempt(topic, ids));
       if (outcome.kind === 'ok') return outcome.value;
       if (outcome.kind === 'refused') watch.sends.refused(ids);
-      if (this.random.chance(0.2)) return null;
+      if (this.random.withProbability(0.2)) return null;
       await this.pause(scenario.unitMs * 0.3);
     }
     return null;
@@ -163,7 +163,7 @@ export class Producer extends SimClient {
     return {
       ...newMessage(`${this.name}.${number}`, world),
       body: Buffer.alloc(this.random.integer(1, scenario.bodyBytesMax), number & 0xff),
-      tag: this.random.chance(0.2) ? null : this.random.pick(scenario.tagNames),
+      tag: this.random.withProbability(0.2) ? null : this.random.pick(scenario.tagNames),
       ...place,
     };
   }

@@ -8,11 +8,11 @@ const AIMS: readonly Aim[] = [
   ({ network }, unitMs) => ({
     network: { ...network, latencyMeanMs: unitMs * 0.03, loss: 0, reconnectMs: unitMs * 0.01 },
     faults: ['kill'],
-    huntChance: 0.7,
+    huntProbability: 0.7,
     huntWithinMs: unitMs * 0.02,
     faultEveryMs: unitMs * 4,
     faultLengthMaxMs: unitMs * 0.3,
-    voterHuntChance: 0.8,
+    voterHuntProbability: 0.8,
     thinkMs: unitMs,
   }),
   // Reads at a leader that was replaced within its lease.
@@ -21,7 +21,7 @@ const AIMS: readonly Aim[] = [
     faults: ['isolate-leader'],
     clients: 2,
     thinkMs: unitMs * 0.1,
-    readChance: 0.6,
+    readProbability: 0.6,
   }),
   // Syncs that fail for entries of several pages, in files that have often just begun.
   (_, unitMs) => ({
@@ -40,7 +40,7 @@ const RARE_AIMS: Readonly<Record<number, Aim>> = {
     faults: ['wall-jump', 'clock-glitch', 'transfer'],
     retentionMs: unitMs * 10,
     compactEveryMs: unitMs / 2,
-    checkpointChance: 0.3,
+    checkpointProbability: 0.3,
     segmentSizeBytes: 6 * Math.max(600, recordBytesMax),
   }),
 };
@@ -58,7 +58,7 @@ export function aimed(scenario: Scenario): Scenario {
     disk: { ...scenario.disk, writeMaxMs: unitMs * 0.0002, syncMaxMs: unitMs * 0.001 },
     faultEveryMs: unitMs,
     faultLengthMaxMs: unitMs * 2,
-    huntChance: 0,
+    huntProbability: 0,
     burstMax: 1,
     ...aim(scenario, unitMs),
   };

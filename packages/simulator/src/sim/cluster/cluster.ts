@@ -10,7 +10,7 @@ import { Nemesis } from './nemesis.js';
 import { SimNetwork } from '../network.js';
 import { SimNode } from './node.js';
 import { Operator } from './operator.js';
-import { type Plant } from './plants.js';
+import { type Mutation } from './mutations.js';
 import { nodeIds, type Scenario } from './scenario.js';
 import { type World } from '../world.js';
 
@@ -41,7 +41,7 @@ export class Cluster<A extends Application = Application> {
     world: World,
     scenario: Scenario,
     random: Prng,
-    plant: Plant | null,
+    mutation: Mutation | null,
     load: LoadFactory<A>,
   ) {
     this.world = world;
@@ -55,7 +55,7 @@ export class Cluster<A extends Application = Application> {
       world,
       network,
       scenario,
-      plant,
+      mutation,
       committed: this.committed,
       invariants: () => this.#invariants,
       onCommitted: (entry: Entry, results: readonly unknown[]) =>
@@ -183,7 +183,7 @@ export class Cluster<A extends Application = Application> {
   /** One process ends, and begins anew with what its disk has. */
   #restartOne(): void {
     const node = this.#random.pick(this.#members);
-    if (this.#random.chance(0.5)) node.kill();
+    if (this.#random.withProbability(0.5)) node.kill();
     else node.powerLoss();
     this.load.beforeLastStart(node);
   }
@@ -286,10 +286,10 @@ export class Cluster<A extends Application = Application> {
     if (!this.nemesis.running) return;
     const keepFromIndex = this.load.keepFromIndex();
     for (const node of this.nodes) {
-      if (node.driver === null || node.application === null || this.#retention.chance(0.5))
+      if (node.driver === null || node.application === null || this.#retention.withProbability(0.5))
         continue;
       const ownIndex = Math.min(node.application.durableIndex, node.durableIndex);
-      node.compact(Math.min(keepFromIndex - 1, ownIndex), this.#retention.chance(0.3));
+      node.compact(Math.min(keepFromIndex - 1, ownIndex), this.#retention.withProbability(0.3));
     }
   }
 }

@@ -11,52 +11,52 @@ const EARLY = 'raft/src/driver/early-acks.ts';
 const VOTES = 'raft/src/log/file-hard-state-store.ts';
 const SLOTS = 'raft/src/log/two-slot-file.ts';
 
-const plant = (what: string, ...edits: Edit[]) => ({ workload: 'raft', what, edits }) as const;
+const mutation = (what: string, ...edits: Edit[]) => ({ workload: 'raft', what, edits }) as const;
 const inBroker = (what: string, ...edits: Edit[]) => ({ workload: 'broker', what, edits }) as const;
 
 /** Mistakes for which brokers have no switch: the simulator writes them into a copy of its own program. */
-export const editedPlants = {
-  'votes-twice': plant('a replica votes for a second candidate of one term', [
+export const sourceMutations = {
+  'votes-twice': mutation('a replica votes for a second candidate of one term', [
     core('vote'),
     '!free ||',
     '',
   ]),
-  'vote-forgotten': plant('a replica that starts again knows its term, and not its vote', [
+  'vote-forgotten': mutation('a replica that starts again knows its term, and not its vote', [
     core('replica'),
     'options.hardState.votedFor',
     'null',
   ]),
-  'vote-apart-from-term': plant('the term is saved without the vote', [
+  'vote-apart-from-term': mutation('the term is saved without the vote', [
     VOTES,
     'state.votedFor ?? -1',
     '-1',
   ]),
-  'longest-log-wins': plant('votes go by the length of a log, whatever its last term', [
+  'longest-log-wins': mutation('votes go by the length of a log, whatever its last term', [
     core('vote'),
     'request.lastTerm !== lastTerm',
     'false',
   ]),
-  'shorter-log-wins': plant('votes go by the last term of a log, whatever its length', [
+  'shorter-log-wins': mutation('votes go by the last term of a log, whatever its length', [
     core('vote'),
     'request.lastIndex >= lastIndex',
     'true',
   ]),
-  'pre-votes-count': plant('a late answer to a pre-vote counts as a vote', [
+  'pre-votes-count': mutation('a late answer to a pre-vote counts as a vote', [
     core('candidate'),
     'if (!asked ||...return; if (response.pre...return;',
     'if (!asked) return;',
   ]),
-  'no-pre-vote': plant('a replica that hears no leader begins a new term at once', [
+  'no-pre-vote': mutation('a replica that hears no leader begins a new term at once', [
     core('follower'),
     'preCampaign(replica)',
     'campaign(replica, false)',
   ]),
-  'no-check-quorum': plant('a leader that nobody answers goes on leading', [
+  'no-check-quorum': mutation('a leader that nobody answers goes on leading', [
     core('leader'),
     'scratch[at] = nowMs;',
     'return Infinity;',
   ]),
-  'no-noop': plant(
+  'no-noop': mutation(
     'a new leader takes what it has for committed, without an entry of its own',
     [
       core('leader'),
@@ -65,26 +65,26 @@ export const editedPlants = {
     ],
     [DRIVER, '>= noopIndex', '>= noopIndex - 1'],
   ),
-  'half-is-enough': plant('a majority is half of the replicas, rounded down', [
+  'half-is-enough': mutation('a majority is half of the replicas, rounded down', [
     core('quorum'),
     '/ 2) + 1',
     '/ 2)',
   ]),
-  'old-leader-obeyed': plant('messages of earlier terms are followed', [
+  'old-leader-obeyed': mutation('messages of earlier terms are followed', [
     core('raft-core'),
     'message.term < replica.term',
     'false',
   ]),
-  'leader-counts-unsynced': plant('a leader counts its own copy before it is synced', [
+  'leader-counts-unsynced': mutation('a leader counts its own copy before it is synced', [
     core('leader'),
     '= replica.durableIndex;',
     '= replica.log.lastIndex;',
   ]),
-  'heartbeat-acks-unsynced': plant(
+  'heartbeat-acks-unsynced': mutation(
     'the answer to a heartbeat acknowledges entries that are not synced yet',
     [core('follower'), 'Math.min(knownIndex, replica.durableIndex)', 'knownIndex'],
   ),
-  'commit-as-told': plant(
+  'commit-as-told': mutation(
     'a follower commits what its leader has, whether its own entries match or not',
     [
       core('follower'),
@@ -92,111 +92,111 @@ export const editedPlants = {
       'request.commitIndex, replica.log.lastIndex',
     ],
   ),
-  'previous-term-unchecked': plant('entries are appended behind an entry of another term', [
+  'previous-term-unchecked': mutation('entries are appended behind an entry of another term', [
     core('follower'),
     'return matches;',
     'return true;',
   ]),
-  'truncate-unproven': plant('a late request cuts off what came after it', [
+  'truncate-unproven': mutation('a late request cuts off what came after it', [
     core('follower'),
     '=== entries[i].term) continue',
     '=== entries[i].term && index <= commitIndex) continue',
   ]),
-  'window-not-reset': plant('requests that were lost keep their place in the window', [
+  'window-not-reset': mutation('requests that were lost keep their place in the window', [
     core('progress'),
     'this.#head = 0; this.#count = 0; this.#bytes = 0;',
     '',
   ]),
-  'reads-unconfirmed': plant('a leader serves reads without asking anybody', [
+  'reads-unconfirmed': mutation('a leader serves reads without asking anybody', [
     core('leader'),
     'let answered = 1',
     'let answered = Infinity',
   ]),
-  'read-round-reused': plant('a read is confirmed by the round before its own', [
+  'read-round-reused': mutation('a read is confirmed by the round before its own', [
     core('leader'),
     '>= reads.round',
     '>= Math.max(1, reads.round - 1)',
   ]),
-  'reads-before-noop': plant('a new leader serves reads before it has committed an entry', [
+  'reads-before-noop': mutation('a new leader serves reads before it has committed an entry', [
     core('leader'),
     'replica.commitIndex < leader.noopIndex',
     'false',
   ]),
-  'apply-before-commit': plant('entries are applied as soon as they are on the own disk', [
+  'apply-before-commit': mutation('entries are applied as soon as they are on the own disk', [
     DRIVER,
     'run(this.#committedThrough)',
     'run(Math.max(this.#committedThrough, this.#core.durableIndex))',
   ]),
-  'early-ack-unsynced': plant('with ASYNC, a leader acknowledges before its own disk has it', [
+  'early-ack-unsynced': mutation('with ASYNC, a leader acknowledges before its own disk has it', [
     EARLY,
     '|| next.index > core.durableIndex',
     '',
   ]),
-  'lag-unbounded': plant('with ASYNC, a leader acknowledges however far the others are behind', [
+  'lag-unbounded': mutation('with ASYNC, a leader acknowledges however far the others are behind', [
     EARLY,
     '>= this.#lagMaxMs',
     '>= Infinity',
   ]),
-  'lease-unchecked': plant(
+  'lease-unchecked': mutation(
     'a timer looks at the lease, and nothing that a leader sends or acknowledges does',
     [EARLY, '!core.leaseValid(nowMs)', 'core.role !== "leader"'],
     [core('raft-core'), 'input.kind !== "propose"', 'input.kind === "tick"'],
     [DRIVER, 'gapMs <= this.#config.stallMs', 'true'],
   ),
-  'lost-disk-votes': plant('a replica that knows that it lost its memory votes', [
+  'lost-disk-votes': mutation('a replica that knows that it lost its memory votes', [
     core('vote'),
     '|| replica.lostDisk',
     '',
   ]),
-  'sync-retried': plant('a sync of the log that failed is tried again, and believed', [
+  'sync-retried': mutation('a sync of the log that failed is tried again, and believed', [
     log('log-writer'),
     'segment.file.sync()',
     'segment.file.sync().catch(() => segment.file.sync())',
   ]),
-  'tail-not-rewritten': plant(
+  'tail-not-rewritten': mutation(
     'after a failed sync, the next process believes the log that the kernel shows',
     [log('recovery'), 'await writeAgain(...;', ''],
   ),
-  'header-not-rewritten': plant(
+  'header-not-rewritten': mutation(
     'after a failed sync, the next process believes the header of a log file',
     [log('recovery'), 'await file.write([encodeSegmentHeader...;', ''],
   ),
-  'directory-not-synced': plant('entries go into a new file whose name is not synced', [
+  'directory-not-synced': mutation('entries go into a new file whose name is not synced', [
     log('segment-file'),
     'await disk.syncDirectory(directory);',
     '',
   ]),
-  'slots-not-synced': plant('term and vote are written, and never synced', [
+  'slots-not-synced': mutation('term and vote are written, and never synced', [
     SLOTS,
     'await file.sync();',
     '',
   ]),
-  'length-trusted': plant('an entry counts as whole by its length, without its checksum', [
+  'length-trusted': mutation('an entry counts as whole by its length, without its checksum', [
     core('entry'),
     '!== header.payloadCrc',
     '=== null',
   ]),
-  'mark-ahead': plant('the log notes as durable what it is about to sync', [
+  'mark-ahead': mutation('the log notes as durable what it is about to sync', [
     log('log-writer'),
     'durableEnd: this.#durableEnd, batchEnd: end, strict: true',
     'durableEnd: end, batchEnd: end, strict: true',
   ]),
-  'stale-tail-kept': plant('entries that were replaced stay in the file behind the new ones', [
+  'stale-tail-kept': mutation('entries that were replaced stay in the file behind the new ones', [
     log('log-writer'),
     'await keep.file.truncate(...;',
     '',
   ]),
-  'stale-segment-kept': plant('files of entries that were replaced stay', [
+  'stale-segment-kept': mutation('files of entries that were replaced stay', [
     log('log-writer'),
     'await this.#removeFiles(...;',
     '',
   ]),
-  'damage-skipped': plant(
+  'damage-skipped': mutation(
     'a damaged entry in the middle of the log is taken for a torn end',
     [log('recovery'), 'scanned.end < mark.durableEnd', 'false'],
     [log('recovery'), 'scanned.end < mark.batchEnd', 'false'],
   ),
-  'retention-by-wall-clock': plant('files of the log are as old as the clock of the machine says', [
+  'retention-by-wall-clock': mutation('files of the log are as old as the clock of the machine says', [
     log('retention'),
     'Math.min(nowWallMs - lastMs, uptimeMs + beforeMs)',
     'request.machineWallMs - lastMs',

@@ -60,8 +60,8 @@ export class Nemesis {
 
   /** A node was elected: the most dangerous moments of a leader are its first. */
   leaderElected(node: SimNode): void {
-    const { huntChance, huntWithinMs } = this.#scenario;
-    if (!this.#running || huntChance === 0 || !this.#random.chance(huntChance)) return;
+    const { huntProbability, huntWithinMs } = this.#scenario;
+    if (!this.#running || huntProbability === 0 || !this.#random.withProbability(huntProbability)) return;
     this.hunt(node, huntWithinMs);
   }
 
@@ -88,8 +88,8 @@ export class Nemesis {
 
   /** A vote was granted. Candidates are held up and voters start again, so that a second request of a term meets a new process. */
   voted({ pre, from, to }: { pre: boolean; from: number; to: number }): void {
-    const { voterHuntChance, core } = this.#scenario;
-    if (voterHuntChance === undefined || !this.#random.chance(voterHuntChance)) return;
+    const { voterHuntProbability, core } = this.#scenario;
+    if (voterHuntProbability === undefined || !this.#random.withProbability(voterHuntProbability)) return;
     const node = this.#nodes.find(({ id }) => id === (pre ? to : from))!;
     this.#later(0, () => {
       this.#injected++;
@@ -146,7 +146,7 @@ export class Nemesis {
   /** The leader as often as all others together: that is where it hurts. */
   #victim(): SimNode {
     const leader = this.#leader();
-    return leader !== null && this.#random.chance(0.5) ? leader : this.#random.pick(this.#nodes);
+    return leader !== null && this.#random.withProbability(0.5) ? leader : this.#random.pick(this.#nodes);
   }
 
   #leader(): SimNode | null {
@@ -181,7 +181,7 @@ export class Nemesis {
         return this.#later(lengthMs, () => this.#restart(victim));
       case 'partition':
         return this.#partition(
-          this.#nodes.filter(() => this.#random.chance(0.5)),
+          this.#nodes.filter(() => this.#random.withProbability(0.5)),
           lengthMs,
         );
       case 'isolate-leader':
@@ -224,7 +224,7 @@ export class Nemesis {
         return this.#jump([victim], Infinity);
       case 'clock-glitch':
         // One machine's, or those of all that ask the same time service.
-        return this.#jump(this.#random.chance(0.5) ? [victim] : this.#nodes, lengthMs);
+        return this.#jump(this.#random.withProbability(0.5) ? [victim] : this.#nodes, lengthMs);
       case 'clock-drift':
         return this.#drift(victim, this.#random.pick([-0.5, -0.01, 0.01, 0.5]), lengthMs);
       case 'stall-follower':
@@ -261,7 +261,7 @@ export class Nemesis {
       this.#later(soonMs() / 4, () => victim!.boot());
       this.#later(soonMs(), () => this.#partition([leader], lengthMs));
       // What it may have forgotten it must not forget with the next process.
-      if (!this.#random.chance(0.5)) return;
+      if (!this.#random.withProbability(0.5)) return;
       this.#later(soonMs(), () => {
         victim!.kill();
         victim!.boot();
@@ -345,13 +345,13 @@ export class Nemesis {
     const others = this.#nodes.filter((node) => !side.includes(node));
     const pairs = side.flatMap((a) => others.flatMap((b) => [[a, b] as const, [b, a] as const]));
     if (pairs.length === 0) return;
-    if (this.#random.chance(0.5)) for (const [a, b] of pairs) this.#network.reset(a.id, b.id);
+    if (this.#random.withProbability(0.5)) for (const [a, b] of pairs) this.#network.reset(a.id, b.id);
     this.#setModes(pairs, 'drop', lengthMs);
   }
 
   #cutOneWay(victim: SimNode, lengthMs: number): void {
-    const outward = this.#random.chance(0.5);
-    const others = this.#nodes.filter((node) => node !== victim && this.#random.chance(0.7));
+    const outward = this.#random.withProbability(0.5);
+    const others = this.#nodes.filter((node) => node !== victim && this.#random.withProbability(0.7));
     this.#setModes(
       others.map((other) => (outward ? [victim, other] : [other, victim])),
       'drop',
@@ -379,7 +379,7 @@ export class Nemesis {
   #transfer(): void {
     const leader = this.#leader();
     if (leader?.life === null || leader?.life === undefined) return;
-    const target = this.#random.chance(0.3) ? null : this.#random.pick(this.#nodes).id;
+    const target = this.#random.withProbability(0.3) ? null : this.#random.pick(this.#nodes).id;
     this.#world.schedule(0, leader.life, 'transfer', () => {
       leader.driver
         ?.transferLeadership(target === leader.id ? null : target)

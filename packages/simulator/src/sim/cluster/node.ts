@@ -19,7 +19,7 @@ import { type Life } from '../event-heap.js';
 import { type CommittedHistory, type Invariant, type WatchedNode } from './invariants.js';
 import { LogChain } from './log-chain.js';
 import { type SimNetwork } from '../network.js';
-import { HastyHardStateStore, HastyLog, withoutLinkWindow, type Plant } from './plants.js';
+import { HastyHardStateStore, HastyLog, withoutLinkWindow, type Mutation } from './mutations.js';
 import { Power } from './power.js';
 import { type Scenario } from './scenario.js';
 import { Seat } from './seat.js';
@@ -34,7 +34,7 @@ interface NodeSurroundings {
   readonly world: World;
   readonly network: SimNetwork;
   readonly scenario: Scenario;
-  readonly plant: Plant | null;
+  readonly mutation: Mutation | null;
   readonly committed: CommittedHistory;
   readonly invariants: () => readonly Invariant[];
   /** An entry was applied for the first time anywhere, with one result per record. */
@@ -87,7 +87,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
   constructor(id: NodeId, around: NodeSurroundings, host: ApplicationHost<A>, random: Prng) {
     const { world, scenario } = around;
     this.id = id;
-    this.seat = new Seat(id, scenario, around.plant);
+    this.seat = new Seat(id, scenario, around.mutation);
     this.#around = around;
     this.#host = host;
     this.#random = random;
@@ -305,7 +305,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
     const isOlder = [...this.disk.copy().keys()].some(
       (path) => /trail-/.test(path) && !copy.has(path),
     );
-    const over = isOlder && !this.seat.isEmpty && this.#diskErrors.chance(0.5) ? /\/raft\// : null;
+    const over = isOlder && !this.seat.isEmpty && this.#diskErrors.withProbability(0.5) ? /\/raft\// : null;
     this.#around.world.note(
       this.id,
       `gets an old copy of its files${over === null ? '' : ', written over them'}`,
@@ -356,12 +356,12 @@ export class SimNode<A extends Application = Application> implements WatchedNode
   }
 
   async #start(life: Life): Promise<void> {
-    const { world, scenario, network, plant } = this.#around;
+    const { world, scenario, network, mutation } = this.#around;
     const machineClock = new SimClock(world, life, this.skew, this.#random.integer(0, 1_000_000));
     const disk = this.disk.attach(life);
     const logger = silentLogger;
     const groupClock = new GroupClock(machineClock, logger);
-    const clock = plant === 'time-jumps' ? machineClock : groupClock;
+    const clock = mutation === 'time-jumps' ? machineClock : groupClock;
     this.#clocks = [clock, machineClock];
     this.hasFollowed = false;
     const manifest = this.#acknowledgesUnsynced ? await this.#openManifest(disk) : null;
@@ -370,7 +370,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
       disk,
       directory: installDirectory,
       logger,
-      testOnlyAlwaysRestart: plant === 'log-always-anew',
+      testOnlyAlwaysRestart: mutation === 'log-always-anew',
     });
     const log = await inbox.openLog({
       disk,
@@ -432,15 +432,15 @@ export class SimNode<A extends Application = Application> implements WatchedNode
       voters: this.seat.voters,
       config: {
         ...scenario.driver,
-        core: plant === 'links-overfilled' ? withoutLinkWindow(scenario.core) : scenario.core,
+        core: mutation === 'links-overfilled' ? withoutLinkWindow(scenario.core) : scenario.core,
       },
-      log: new WatchedLog(plant === 'ack-before-sync' ? new HastyLog(log) : log, (entries) =>
+      log: new WatchedLog(mutation === 'ack-before-sync' ? new HastyLog(log) : log, (entries) =>
         this.#appending(entries),
       ),
-      hardState: plant === 'vote-not-synced' ? new HastyHardStateStore(hardState) : hardState,
+      hardState: mutation === 'vote-not-synced' ? new HastyHardStateStore(hardState) : hardState,
       time: groupClock,
       ...(peerRegistry === null ? {} : { replicaState: this.seat.replicaState(peerRegistry) }),
-      ...(manifest === null || plant === 'power-cuts-forgotten' ? {} : { memory: manifest }),
+      ...(manifest === null || mutation === 'power-cuts-forgotten' ? {} : { memory: manifest }),
       installSnapshot: { source: this.#source, inbox, received: () => this.#restartProcess() },
       transport: network.transport(life),
       stateMachine: machine,
@@ -450,9 +450,9 @@ export class SimNode<A extends Application = Application> implements WatchedNode
       onFatal: (error) => this.#failed('no-crash', error),
       scheduler: { defer: (run) => void world.schedule(0, life, 'turn end', run) },
       testOnlyBugs: {
-        commitsOldTerms: plant === 'commit-old-term',
-        changesMembersEarly: plant === 'members-before-noop',
-        countsLearners: plant === 'learners-counted',
+        commitsOldTerms: mutation === 'commit-old-term',
+        changesMembersEarly: mutation === 'members-before-noop',
+        countsLearners: mutation === 'learners-counted',
       },
     });
     this.#driver = driver;
@@ -525,7 +525,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
   #failed(invariant: string, error: unknown): void {
     if (!this.#diskErrorPlanned) return this.#broken(invariant, error);
     this.#manifest?.diskFailed(error);
-    if (this.#around.plant === 'disk-errors-ignored') return;
+    if (this.#around.mutation === 'disk-errors-ignored') return;
     this.#around.world.note(this.id, `dies of a disk error: ${errorText(error)}`);
     this.#around.world.schedule(0, null, 'disk error', () => this.#endAfterDiskError());
   }
@@ -535,10 +535,10 @@ export class SimNode<A extends Application = Application> implements WatchedNode
    * anew, or its memory was needed for something else.
    */
   #endAfterDiskError(): void {
-    if (this.#diskErrors.chance(0.3)) return this.powerLoss();
+    if (this.#diskErrors.withProbability(0.3)) return this.powerLoss();
     this.kill();
     // What was acknowledged before it was on disk is still there as long as the kernel shows it.
-    if (!this.#acknowledgesUnsynced && this.#diskErrors.chance(0.3)) this.disk.evictForgotten();
+    if (!this.#acknowledgesUnsynced && this.#diskErrors.withProbability(0.3)) this.disk.evictForgotten();
   }
 
   #broken(invariant: string, error: unknown): void {

@@ -40,7 +40,7 @@ export class Operator implements Invariant {
   members: readonly SimNode[];
   readonly #group: OperatedGroup;
   readonly #random: Prng;
-  readonly #strikeChance: number;
+  readonly #strikeProbability: number;
   readonly #spares: SimNode[];
   #subject: SimNode;
   /** By term, the index of its first entry. */
@@ -52,7 +52,7 @@ export class Operator implements Invariant {
   constructor(group: OperatedGroup, random: Prng) {
     this.#group = group;
     this.#random = random;
-    this.#strikeChance = random.pick([0.05, 0.15, 0.4]);
+    this.#strikeProbability = random.pick([0.05, 0.15, 0.4]);
     this.#subject = group.nodes[0]!;
     this.members = [this.#subject];
     this.#spares = group.nodes.slice(1);
@@ -108,10 +108,10 @@ export class Operator implements Invariant {
 
   *#plan(): Work {
     yield* this.#resize(5);
-    if (this.#random.chance(0.3)) yield* this.#replace();
+    if (this.#random.withProbability(0.3)) yield* this.#replace();
     yield* this.#resize(3);
     yield* this.#replace();
-    yield* this.#random.chance(0.5) ? this.#resize(1) : this.#loseMajority();
+    yield* this.#random.withProbability(0.5) ? this.#resize(1) : this.#loseMajority();
     yield* this.#resize(3);
   }
 
@@ -209,7 +209,7 @@ export class Operator implements Invariant {
 
   /** Perhaps strikes the one at which a step happened, the one that it is about, or all. */
   #strike({ id }: WatchedNode): void {
-    if (!this.#random.chance(this.#strikeChance)) return;
+    if (!this.#random.withProbability(this.#strikeProbability)) return;
     const { nodes, nemesis, scenario } = this.#group;
     const [here, subject] = [[nodes[id]!], [this.#subject]];
     const withinMs = this.#random.pick([0, 1, 5]) * scenario.disk.syncMaxMs;

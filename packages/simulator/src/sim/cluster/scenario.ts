@@ -79,11 +79,11 @@ export interface Scenario {
   /** How long faults last at most: cuts, pauses, stalls, downtime. */
   readonly faultLengthMaxMs: number;
   /** Share of new leaders that are struck within moments of their election. */
-  readonly huntChance: number;
+  readonly huntProbability: number;
   /** Longest time a new leader has before it is struck. */
   readonly huntWithinMs: number;
   /** Share of the votes right after which voter or candidate is struck. */
-  readonly voterHuntChance?: number;
+  readonly voterHuntProbability?: number;
   /** Length of the phase with faults. */
   readonly safetyMs: number;
   /** Once healed, the group must agree within this time. */
@@ -93,13 +93,13 @@ export interface Scenario {
   readonly thinkMs: number;
   readonly burstMax: number;
   readonly recordBytesMax: number;
-  readonly checkpointChance: number;
+  readonly checkpointProbability: number;
   readonly compactEveryMs: number;
   /** Files of the log go only when they are this old. */
   readonly retentionMs?: number;
   /** Each log loses its beginning by itself, whatever others lack: those get a state instead (R14, R15). */
   readonly ownRetention: boolean;
-  readonly readChance: number;
+  readonly readProbability: number;
   /** What the wall clocks of two machines are apart at most, divided by two. */
   readonly wallSkewMaxMs: number;
   /** What a jump of a wall clock may be. */
@@ -127,7 +127,7 @@ function contested(scenario: Scenario, unitMs: number, random: Prng): Scenario {
       latencyMeanMs: unitMs * random.pick([0.005, 0.02]),
       loss: random.pick([0.2, 0.3, 0.4]),
     },
-    huntChance: 0.9,
+    huntProbability: 0.9,
     huntWithinMs: unitMs * random.pick([0.1, 0.3]),
     faults: ['reset'],
     faultEveryMs: unitMs * 8,
@@ -169,17 +169,17 @@ function narrow(scenario: Scenario, unitMs: number, random: Prng): Scenario {
       bytesPerMs,
     },
     faults: ['wall-jump', ...clockFaultKinds, ...calmFaultKinds],
-    huntChance: 0,
+    huntProbability: 0,
     thinkMs: unitMs * 0.3,
     recordBytesMax,
-    readChance: 0.1,
+    readProbability: 0.1,
   };
 }
 
 /** Draws a scenario. The same seed gives the same scenario for as long as this function stays as it is. */
 export function drawScenario(seed: number, random: Prng): Scenario {
-  const tiny = random.chance(0.75);
-  const isContested = random.chance(0.1);
+  const tiny = random.withProbability(0.75);
+  const isContested = random.withProbability(0.1);
   // Times of the algorithm, in units of the smallest election timeout.
   const unitMs = tiny ? random.integer(100, 200) : 1000;
   const heartbeatIntervalMs = unitMs / 10;
@@ -193,16 +193,16 @@ export function drawScenario(seed: number, random: Prng): Scenario {
   const links = random.fork('links');
   // A fifth of the others; no seed that is run for ever ends with these.
   const ownRetention = !isContested && (seed % 10 === 2 || seed % 10 === 9);
-  const flushDiskType = more.chance(0.15) ? 'ASYNC_FLUSH' : 'SYNC_FLUSH';
+  const flushDiskType = more.withProbability(0.15) ? 'ASYNC_FLUSH' : 'SYNC_FLUSH';
   const faults = [
-    ...faultKinds.filter(() => random.chance(0.5)),
-    ...diskFaultKinds.filter(() => more.chance(0.2)),
-    ...failedSyncKinds.filter(() => syncs.chance(0.4)),
-    ...copyFaultKinds.filter(() => flushDiskType === 'SYNC_FLUSH' && copies.chance(0.2)),
-    ...flushFaultKinds.filter(() => flushDiskType === 'ASYNC_FLUSH' && power.chance(0.6)),
-    ...stateFaultKinds.filter(() => ownRetention && retention.chance(0.4)),
-    ...clockFaultKinds.filter(() => clocks.chance(0.3)),
-    ...linkFaultKinds.filter(() => links.chance(0.3)),
+    ...faultKinds.filter(() => random.withProbability(0.5)),
+    ...diskFaultKinds.filter(() => more.withProbability(0.2)),
+    ...failedSyncKinds.filter(() => syncs.withProbability(0.4)),
+    ...copyFaultKinds.filter(() => flushDiskType === 'SYNC_FLUSH' && copies.withProbability(0.2)),
+    ...flushFaultKinds.filter(() => flushDiskType === 'ASYNC_FLUSH' && power.withProbability(0.6)),
+    ...stateFaultKinds.filter(() => ownRetention && retention.withProbability(0.4)),
+    ...clockFaultKinds.filter(() => clocks.withProbability(0.3)),
+    ...linkFaultKinds.filter(() => links.withProbability(0.3)),
   ];
   const proposalTimeoutMs = unitMs * random.pick([3, 10, 20]);
   const network = drawNetwork(unitMs, random);
@@ -259,7 +259,7 @@ export function drawScenario(seed: number, random: Prng): Scenario {
     leaderStays: false,
     faultEveryMs: unitMs * random.pick([1, 3, 8]),
     faultLengthMaxMs: unitMs * random.pick([1, 4, 10]),
-    huntChance: faults.length > 0 && random.chance(0.3) ? random.pick([0.3, 0.9]) : 0,
+    huntProbability: faults.length > 0 && random.withProbability(0.3) ? random.pick([0.3, 0.9]) : 0,
     huntWithinMs: unitMs * random.pick([0.02, 0.1, 0.5]),
     safetyMs: unitMs * random.pick([20, 40, 60]),
     // Small requests make catching up slow.
@@ -268,14 +268,14 @@ export function drawScenario(seed: number, random: Prng): Scenario {
     thinkMs: unitMs * random.pick([0.05, 0.2, 1]),
     burstMax: random.pick([1, 3, 12]),
     recordBytesMax,
-    checkpointChance: random.pick([0, 0.02, 0.3]),
-    compactEveryMs: random.chance(0.5) ? unitMs * 4 : Infinity,
+    checkpointProbability: random.pick([0, 0.02, 0.3]),
+    compactEveryMs: random.withProbability(0.5) ? unitMs * 4 : Infinity,
     ownRetention: false,
-    readChance: random.pick([0, 0.2, 0.6]),
+    readProbability: random.pick([0, 0.2, 0.6]),
     wallSkewMaxMs: 5_000,
     wallJumpsMs: [-3_600_000, 3_600_000, 1_000],
   };
-  if (!isContested && links.chance(0.06)) return narrow(scenario, unitMs, links);
+  if (!isContested && links.withProbability(0.06)) return narrow(scenario, unitMs, links);
   if (ownRetention) return forgetting(scenario, unitMs, retention);
   return isContested ? contested(scenario, unitMs, random) : scenario;
 }
@@ -301,7 +301,7 @@ export function withReplicaChanges(scenario: Scenario): Scenario {
     core: { ...scenario.core, maxAppendBytes: Math.max(scenario.core.maxAppendBytes!, 2048) },
     recordBytesMax: Math.min(scenario.recordBytesMax, 2000),
     thinkMs: Math.max(scenario.thinkMs, unitMs / 2),
-    huntChance: Math.min(scenario.huntChance, 0.3),
+    huntProbability: Math.min(scenario.huntProbability, 0.3),
     faultLengthMaxMs: Math.min(scenario.faultLengthMaxMs, unitMs * 4),
     safetyMs: unitMs * 120,
     livenessMs: scenario.livenessMs * 4,
@@ -314,7 +314,7 @@ function forgetting(scenario: Scenario, unitMs: number, random: Prng): Scenario 
     ...scenario,
     ownRetention: true,
     compactEveryMs: unitMs * random.pick([0.5, 1, 4]),
-    checkpointChance: random.pick([0.1, 0.3]),
+    checkpointProbability: random.pick([0.1, 0.3]),
     segmentSizeBytes: random.pick([2, 6]) * Math.max(600, scenario.recordBytesMax),
   };
 }
@@ -323,14 +323,14 @@ function drawFlush(
   flushDiskType: Scenario['flushDiskType'],
   random: Prng,
 ): Pick<Scenario, 'logUnverified' | 'flushIntervalMs' | 'flushBytes'> {
-  const logUnverified = random.chance(0.4) ? 'any' : 'minority';
+  const logUnverified = random.withProbability(0.4) ? 'any' : 'minority';
   if (flushDiskType === 'SYNC_FLUSH') return { logUnverified, flushIntervalMs: 200, flushBytes: 4096 };
   const flushIntervalMs = random.pick([20, 200, 2000]);
   return { logUnverified, flushIntervalMs, flushBytes: random.pick([4096, 65_536]) };
 }
 
 function drawNetwork(unitMs: number, random: Prng): NetworkTimes {
-  const datagrams = random.chance(0.3);
+  const datagrams = random.withProbability(0.3);
   return {
     latencyMinMs: unitMs * random.pick([0.0002, 0.002, 0.02]),
     latencyMeanMs: unitMs * random.pick([0.0005, 0.005, 0.03]),

@@ -8,7 +8,7 @@ import {
   type NodeId,
   type ReplicaStateStore,
 } from '@raftmq/raft';
-import { type Plant } from './plants.js';
+import { type Mutation } from './mutations.js';
 import { nodeIds, type Scenario } from './scenario.js';
 
 interface PeerRegistryContext {
@@ -31,12 +31,12 @@ export class Seat {
   forgetPeers = false;
   readonly #id: NodeId;
   readonly #scenario: Scenario;
-  readonly #plant: Plant | null;
+  readonly #mutation: Mutation | null;
 
-  constructor(id: NodeId, scenario: Scenario, plant: Plant | null) {
+  constructor(id: NodeId, scenario: Scenario, mutation: Mutation | null) {
     this.#id = id;
     this.#scenario = scenario;
-    this.#plant = plant;
+    this.#mutation = mutation;
     this.join = scenario.changesReplicas && id !== scenario.firstNodeId;
   }
 
@@ -66,7 +66,7 @@ export class Seat {
         .filter(isOther),
       joins: this.join,
       forgetPeers,
-      trustCopy: this.#plant === 'copies-trusted',
+      trustCopy: this.#mutation === 'copies-trusted',
       incarnation: () => 'same',
       session: 'same',
     });
@@ -83,7 +83,7 @@ export class Seat {
 
   /** The book as the driver gets it. */
   replicaState(peerRegistry: PeerRegistry): ReplicaStateStore {
-    if (this.#plant !== 'admission-not-synced') return peerRegistry;
+    if (this.#mutation !== 'admission-not-synced') return peerRegistry;
     return { takesPart: peerRegistry.takesPart, admitted: async (index) => void peerRegistry.admitted(index) };
   }
 }

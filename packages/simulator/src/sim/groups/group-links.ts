@@ -10,9 +10,9 @@ import { type RpcChannel } from '@raftmq/rpc';
 import { type BrokerApplication } from '../broker/broker-application.js';
 import { type BrokerNode, type ClientNetwork } from '../broker/client-network.js';
 import { type ApplicationContext } from '../cluster/application.js';
-import { type Plant } from '../cluster/plants.js';
+import { type Mutation } from '../cluster/mutations.js';
 import { type World } from '../world.js';
-import { plantInRecords } from './group-plants.js';
+import { mutateRecords } from './group-mutations.js';
 
 const CLUSTER = 'sim';
 /** Share of questions that no NameServer answers. */
@@ -32,7 +32,7 @@ interface LinkOptions {
   /** Mean pause between two times when the broker groups do not reach each other; Infinity = they always do. */
   readonly cutEveryMs: number;
   readonly cutMaxMs: number;
-  readonly plant: Plant | null;
+  readonly mutation: Mutation | null;
 }
 
 /** The way between the broker groups of one cluster: as good as that of clients, but for the times when it is cut. */
@@ -109,7 +109,7 @@ export class GroupLinks {
 
   /** What a NameServer knows. */
   #routes(): GroupRoute[] {
-    if (!this.#healed && this.#random.chance(NAMESERVERS_SILENT)) throw new Error('no answer');
+    if (!this.#healed && this.#random.withProbability(NAMESERVERS_SILENT)) throw new Error('no answer');
     return this.#options.members().flatMap(({ brokerGroup: group, nodes }) => {
       const serving = nodes.filter((node) => node.serving);
       if (serving.length === 0) return [];
@@ -145,7 +145,7 @@ export class GroupLinks {
 
   /** @returns null when there is no answer */
   async #ask(node: BrokerNode, request: SyncMetadataRequest): Promise<SyncMetadataResponse | null> {
-    const { network, unitMs, plant } = this.#options;
+    const { network, unitMs, mutation } = this.#options;
     if (this.#isCut) {
       await new Promise<void>((resolve) => {
         this.#world.schedule(unitMs, null, 'cut off', resolve);
@@ -157,11 +157,11 @@ export class GroupLinks {
       run: async ({ role }) => {
         // Others pass it on to the leader, whose address is asked next.
         if (!role.writable) throw new MqError('HA_NOT_AVAILABLE', 'not the leader');
-        return node.application!.sync!.exchange.respond(plantInRecords(plant, request));
+        return node.application!.sync!.exchange.respond(mutateRecords(mutation, request));
       },
     });
     if (outcome.kind !== 'ok' || this.#isCut) return null;
-    return plantInRecords(plant, outcome.value);
+    return mutateRecords(mutation, outcome.value);
   }
 
   get #isCut(): boolean {

@@ -22,18 +22,18 @@ export class Mover extends SimClient {
 
   protected override async run(): Promise<void> {
     const { unitMs } = this.tools.scenario;
-    if (this.random.chance(0.3)) return;
-    const giveUpChance = this.random.pick([0, 0.05, 0.3]);
+    if (this.random.withProbability(0.3)) return;
+    const giveUpProbability = this.random.pick([0, 0.05, 0.3]);
     const insist = async (step: () => Promise<boolean>): Promise<void> => {
       await this.pause(unitMs * 2);
-      while (!(await step()) && (this.stopping || !this.random.chance(giveUpChance)))
+      while (!(await step()) && (this.stopping || !this.random.withProbability(giveUpProbability)))
         await this.pause(unitMs * 0.3);
     };
     await this.pause(unitMs * 3);
     while (!this.stopping) {
       const member = this.random.pick(this.#members);
       await insist(() => this.#decommission(member));
-      if (!this.stopping || this.random.chance(0.5)) await insist(() => this.#join(member));
+      if (!this.stopping || this.random.withProbability(0.5)) await insist(() => this.#join(member));
     }
   }
 
@@ -83,15 +83,15 @@ export class Mover extends SimClient {
 
   /** By the log; null = nothing. */
   #leftBehind(
-    { watch: { referee } }: WatchedMember,
+    { watch: { oracle } }: WatchedMember,
     readers: readonly TopicReader[],
   ): string | null {
-    if (referee.timers.waiting > 0) return 'delayed messages';
-    if (referee.transactions.open > 0) return 'open transactions';
+    if (oracle.timers.waiting > 0) return 'delayed messages';
+    if (oracle.transactions.open > 0) return 'open transactions';
     for (const { group, topic } of readers) {
       if (this.#members.some(({ watch }) => watch.resetGroups.has(group))) continue;
-      for (const queueId of referee.deliveryQueues(topic)) {
-        const message = referee.unconsumed(group, topic, queueId);
+      for (const queueId of oracle.deliveryQueues(topic)) {
+        const message = oracle.unconsumed(group, topic, queueId);
         if (message !== null) return `${message.messageId}, which ${group} has not consumed`;
       }
     }

@@ -4,8 +4,8 @@ import { SimClient, type ClientTools } from '../broker/clients.js';
 import { newMessage } from '../broker/producer.js';
 import { type BrokerWatch } from '../../model/broker-watch.js';
 import { type LoggedMessage } from '../../model/logged-message.js';
-import { type Plant } from '../cluster/plants.js';
-import { plantInSources } from './group-plants.js';
+import { type Mutation } from '../cluster/mutations.js';
+import { mutateSources } from './group-mutations.js';
 import { type Member } from './group-links.js';
 
 /** A broker group, and who watches what it answers. */
@@ -33,7 +33,7 @@ const MESSAGE_GROUPS = 4;
  */
 export class OrderedProducer extends SimClient {
   readonly #members: readonly WatchedMember[];
-  readonly #plant: Plant | null;
+  readonly #mutation: Mutation | null;
   /** By message group, in the order in which they were sent. */
   readonly #sent = new Map<string, Sent[]>();
   /** Neighbours in a message group that lie in two broker groups, until the earlier one is consumed. */
@@ -45,10 +45,10 @@ export class OrderedProducer extends SimClient {
     name: string,
     tools: ClientTools,
     members: readonly WatchedMember[],
-    plant: Plant | null,
+    mutation: Mutation | null,
   ) {
     super(name, tools);
-    this.#plant = plant;
+    this.#mutation = mutation;
     this.#members = members;
   }
 
@@ -74,7 +74,7 @@ export class OrderedProducer extends SimClient {
     const outcome = await this.call({
       label: `home of ${messageGroup}`,
       run: async (messaging) => {
-        const sources = plantInSources(this.#plant, { messaging, directory: this });
+        const sources = mutateSources(this.#mutation, { messaging, directory: this });
         const owners = await ownersOf(sources, TOPIC, [{ messageGroup }]);
         const name = owners?.[0] ?? this.#nearest(asked, messaging);
         return this.#members.find(({ brokerGroup }) => brokerGroup === name)!;
@@ -126,7 +126,7 @@ export class OrderedProducer extends SimClient {
         this.#crossings.delete(crossing);
       else if (
         placesOf(later.id, later.owner).some((place) =>
-          later.owner.watch.referee.wasGranted(READER, place),
+          later.owner.watch.oracle.wasGranted(READER, place),
         )
       )
         return `${later.id} is handed out at ${later.owner.brokerGroup}, and ${earlier.id} still waits at ${earlier.owner.brokerGroup}`;
@@ -136,7 +136,7 @@ export class OrderedProducer extends SimClient {
 
   #isConsumed({ id, owner }: Sent): boolean {
     return placesOf(id, owner).some(({ queueId, queueOffset }) =>
-      owner.watch.referee.delivery(READER, TOPIC, queueId)?.isConsumed(queueOffset),
+      owner.watch.oracle.delivery(READER, TOPIC, queueId)?.isConsumed(queueOffset),
     );
   }
 
@@ -176,9 +176,9 @@ export class OrderedProducer extends SimClient {
 }
 
 /** In the topic as it is now. */
-function placesOf(id: string, { watch: { referee } }: WatchedMember): readonly LoggedMessage[] {
-  const epoch = referee.topics.get(TOPIC)?.epoch;
-  return referee.places(id).filter(({ topicEpoch }) => topicEpoch === epoch);
+function placesOf(id: string, { watch: { oracle } }: WatchedMember): readonly LoggedMessage[] {
+  const epoch = oracle.topics.get(TOPIC)?.epoch;
+  return oracle.places(id).filter(({ topicEpoch }) => topicEpoch === epoch);
 }
 
 /**

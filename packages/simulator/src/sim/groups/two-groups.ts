@@ -12,11 +12,11 @@ import { type BrokerScenario } from '../broker/broker-scenario.js';
 import { type BrokerNode } from '../broker/client-network.js';
 import { type ClientTools } from '../broker/clients.js';
 import { Cluster } from '../cluster/cluster.js';
-import { type Plant } from '../cluster/plants.js';
+import { type Mutation } from '../cluster/mutations.js';
 import { type World } from '../world.js';
 import { ClusterAdministrator, PassingNames } from './cluster-clients.js';
 import { GroupLinks } from './group-links.js';
-import { plantInMoves } from './group-plants.js';
+import { mutateMoves } from './group-mutations.js';
 import { Mover } from './mover.js';
 import { OrderedProducer, type WatchedMember } from './ordered-producer.js';
 import { commandsOf, SharedTruth } from './shared-truth.js';
@@ -37,7 +37,7 @@ export class TwoGroups {
   readonly groups: readonly BrokerGroup[];
   readonly #world: World;
   readonly #scenario: BrokerScenario;
-  readonly #plant: Plant | null;
+  readonly #mutation: Mutation | null;
   readonly #links: GroupLinks;
   readonly #truth = new SharedTruth();
   /** When the second one joins. */
@@ -47,30 +47,30 @@ export class TwoGroups {
   #ordered: OrderedProducer | null = null;
   #mover: Mover | null = null;
 
-  constructor(world: World, scenario: BrokerScenario, random: Prng, plant: Plant | null) {
+  constructor(world: World, scenario: BrokerScenario, random: Prng, mutation: Mutation | null) {
     const { unitMs, cluster } = scenario;
     this.#world = world;
     this.#scenario = scenario;
-    this.#plant = plant;
+    this.#mutation = mutation;
     const draw = random.fork('groups');
     const network = clientNetwork(world, draw, scenario);
-    this.#joinsAtMs = draw.chance(0.3) ? draw.next() * cluster.safetyMs * 0.7 : 0;
+    this.#joinsAtMs = draw.withProbability(0.3) ? draw.next() * cluster.safetyMs * 0.7 : 0;
     this.#links = new GroupLinks(world, draw.fork('links'), {
       network,
       members: () => this.groups,
       unitMs,
       cutEveryMs: unitMs * draw.pick([2, 6, Infinity]),
       cutMaxMs: unitMs * draw.pick([2, 10, 30]),
-      plant,
+      mutation,
     });
     const strikes = draw.fork('strikes');
-    const strikeChance = cluster.leaderStays ? 0 : strikes.pick([0, 0.1, 0.4]);
+    const strikeProbability = cluster.leaderStays ? 0 : strikes.pick([0, 0.1, 0.4]);
     this.groups = ['sim', 'sim-b'].map((brokerGroup, i) => {
       const share: ClusterShare = {
         brokerGroup,
         network,
         sync: (application, context) => {
-          plantInMoves(plant, application.messaging);
+          mutateMoves(mutation, application.messaging);
           return this.#links.sync(brokerGroup, application, context);
         },
         administrator: (tools) => this.#administratorOf(tools),
@@ -81,7 +81,7 @@ export class TwoGroups {
           this.#truth.committed(brokerGroup, entry, results, table);
           const overtaking = this.#ordered?.overtaking() ?? null;
           if (overtaking !== null) world.violate('order-across-groups', overtaking);
-          if (commandsOf(entry).some(isStepOfMove) && strikes.chance(strikeChance))
+          if (commandsOf(entry).some(isStepOfMove) && strikes.withProbability(strikeProbability))
             this.groups[i]!.cluster.nemesis.hunt(at, unitMs * 0.05);
         },
       };
@@ -98,8 +98,8 @@ export class TwoGroups {
         world,
         own.cluster,
         random.fork(brokerGroup),
-        plant,
-        (forLoad, acked) => (load = new BrokerLoad(world, forLoad, own, plant, acked, share)),
+        mutation,
+        (forLoad, acked) => (load = new BrokerLoad(world, forLoad, own, mutation, acked, share)),
       );
       return {
         brokerGroup,
@@ -148,7 +148,7 @@ export class TwoGroups {
     if (this.#passing === null) {
       this.#passing = new PassingNames(tools, this.groups);
       this.#passing.start();
-      this.#ordered = new OrderedProducer('ordered', tools, this.groups, this.#plant);
+      this.#ordered = new OrderedProducer('ordered', tools, this.groups, this.#mutation);
       this.#ordered.start();
       this.#mover = new Mover(tools, this.groups);
       this.#mover.start();
@@ -232,11 +232,11 @@ export class TwoGroups {
         `somebody made ${JSON.stringify(last)} of ${key} last, and it is ${JSON.stringify(is)} at ${brokerGroup}`,
       );
     }
-    const { referee } = load.watch;
+    const { oracle } = load.watch;
     for (const record of [...table.records('topic'), ...table.records('group')]) {
       const [kind, name] = [record.key.slice(0, 5), record.key.slice(6)];
       const isTopic = kind === 'topic';
-      const madeAt = (isTopic ? referee.topics : referee.groups).get(name)?.epoch ?? Infinity;
+      const madeAt = (isTopic ? oracle.topics : oracle.groups).get(name)?.epoch ?? Infinity;
       const madeAfter = this.#truth.madeAfter(brokerGroup, record.key);
       if (madeAt > madeAfter) continue;
       this.#world.violate(

@@ -1,19 +1,19 @@
-import { plants, type Plant } from '../cluster/plants.js';
-import { plantedProgram } from './planted-program.js';
+import { mutations, type Mutation } from '../cluster/mutations.js';
+import { mutatedProgram } from './mutated-program.js';
 import { runSeed } from './run-seed.js';
 
 /**
  * Looks for one mistake after the other, and prints a row of a Markdown table for each.
  * @returns whether all were found
  */
-export async function hunt(wanted: readonly Plant[], seeds: readonly number[]): Promise<boolean> {
+export async function hunt(wanted: readonly Mutation[], seeds: readonly number[]): Promise<boolean> {
   process.stdout.write('| planted | what it is | first seed | found by |\n|---|---|---|---|\n');
   const needed: number[] = [];
-  for (const plant of wanted) {
-    const found = await firstFind(plant, seeds);
+  for (const mutation of wanted) {
+    const found = await firstFind(mutation, seeds);
     if (found !== null) needed.push(seeds.indexOf(found.seed) + 1);
     process.stdout.write(
-      `| \`${plant}\` | ${plants[plant].what} | ${found?.seed ?? 'NONE'} | ${found?.invariant ?? ''} |\n`,
+      `| \`${mutation}\` | ${mutations[mutation].what} | ${found?.seed ?? 'NONE'} | ${found?.invariant ?? ''} |\n`,
     );
   }
   needed.sort((a, b) => a - b);
@@ -24,19 +24,19 @@ export async function hunt(wanted: readonly Plant[], seeds: readonly number[]): 
 }
 
 async function firstFind(
-  plant: Plant,
+  mutation: Mutation,
   seeds: readonly number[],
 ): Promise<{ seed: number; invariant: string } | null> {
-  const { workload } = plants[plant];
-  const runPlanted = plantedProgram(plant);
+  const { workload } = mutations[mutation];
+  const runMutated = mutatedProgram(mutation);
   for (const seed of seeds) {
-    const { failure } = await runPlanted({ seed, workload, plant });
+    const { failure } = await runMutated({ seed, workload, mutation });
     if (failure === null) continue;
     if (/\b(Reference|Type)Error\b/.test(failure.message))
-      throw new Error(`${plant} is planted badly: ${failure.message}`);
+      throw new Error(`${mutation} is planted badly: ${failure.message}`);
     if ((await runSeed({ seed, workload })).failure !== null)
       throw new Error(
-        `it fails without ${plant} too: raftmq sim --workload ${workload} --seed ${seed}`,
+        `it fails without ${mutation} too: raftmq sim --workload ${workload} --seed ${seed}`,
       );
     return { seed, invariant: failure.invariant };
   }

@@ -1,15 +1,15 @@
 import { parseArgs } from 'node:util';
 import { errorText, nearest } from '@raftmq/base';
-import { isPlant, plants, type Plant } from '../cluster/plants.js';
+import { isMutation, mutations, type Mutation } from '../cluster/mutations.js';
 import { hunt } from './hunt.js';
-import { plantedProgram } from './planted-program.js';
+import { mutatedProgram } from './mutated-program.js';
 import { failureReport } from './report.js';
 import { type RunResult, type WorkloadName } from './run-seed.js';
 
 const HELP = `raftmq sim: runs a broker group's replication on simulated machines, with faults, and checks its promises
 
-usage: raftmq sim [--seed N | --seeds N [--from S]] [--workload W] [--trace] [--plant NAME] [--json]
-       raftmq sim --plant all [--workload W]
+usage: raftmq sim [--seed N | --seeds N [--from S]] [--workload W] [--trace] [--mutation NAME] [--json]
+       raftmq sim --mutation all [--workload W]
 
   --workload W  raft (replication alone), broker (messages, deliveries and their clients on it), groups (two such broker
                 groups of one cluster), replicas (a group whose replicas come and go),
@@ -18,9 +18,9 @@ usage: raftmq sim [--seed N | --seeds N [--from S]] [--workload W] [--trace] [--
   --seeds N     run N seeds (default 100)
   --from S      the first of them; without it, one is made from the date
   --trace       print every event of the virtual world
-  --plant NAME  plant a mistake on purpose, and expect it to be found. With several names, separated by commas, or
+  --mutation NAME  plant a mistake on purpose, and expect it to be found. With several names, separated by commas, or
                 all: a table with the first seed that finds each (by default of 2000 seeds from 0)
-${Object.entries(plants)
+${Object.entries(mutations)
   .map(([name, { what }]) => `                  ${name.padEnd(24)} ${what}`)
   .join('\n')}
   --json        print the summary as one line of JSON
@@ -34,9 +34,9 @@ interface SimArguments {
   readonly seeds: readonly number[];
   readonly workloads: readonly WorkloadName[];
   readonly trace: boolean;
-  readonly plant: Plant | null;
+  readonly mutation: Mutation | null;
   /** Mistakes to make a table of, instead. */
-  readonly hunted: readonly Plant[];
+  readonly hunted: readonly Mutation[];
   readonly json: boolean;
 }
 
@@ -71,7 +71,7 @@ export async function main(argv: readonly string[]): Promise<number> {
     return 0;
   }
   if (parsed.hunted.length > 0) return (await hunt(parsed.hunted, parsed.seeds)) ? 0 : 1;
-  const runSeed = plantedProgram(parsed.plant);
+  const runSeed = mutatedProgram(parsed.mutation);
   const startedAtMs = performance.now();
   const totals: Totals = {
     seeds: 0,
@@ -91,7 +91,7 @@ export async function main(argv: readonly string[]): Promise<number> {
   for (const run of runs) {
     const result = await runSeed({
       ...run,
-      plant: parsed.plant,
+      mutation: parsed.mutation,
       trace: parsed.trace ? (line) => void process.stdout.write(line + '\n') : null,
     });
     add(totals, result);
@@ -104,11 +104,11 @@ export async function main(argv: readonly string[]): Promise<number> {
     await new Promise<void>((resolve) => setImmediate(resolve));
   }
   if (process.stderr.isTTY) process.stderr.write('\n');
-  if (failed !== null) process.stdout.write(failureReport(failed, parsed.plant) + '\n');
+  if (failed !== null) process.stdout.write(failureReport(failed, parsed.mutation) + '\n');
   process.stdout.write(
     summary(totals, failed, performance.now() - startedAtMs, parsed.json) + '\n',
   );
-  return (failed !== null) === (parsed.plant !== null) ? 0 : 1;
+  return (failed !== null) === (parsed.mutation !== null) ? 0 : 1;
 }
 
 const FLAGS = {
@@ -117,7 +117,7 @@ const FLAGS = {
   from: { type: 'string' },
   trace: { type: 'boolean', default: false },
   workload: { type: 'string', default: 'all' },
-  plant: { type: 'string' },
+  mutation: { type: 'string' },
   json: { type: 'boolean', default: false },
   help: { type: 'boolean', default: false },
 } as const;
@@ -134,13 +134,13 @@ function parse(argv: readonly string[]): SimArguments | null {
   if (values.seed !== undefined && (values.seeds !== undefined || values.from !== undefined)) {
     throw new Error('--seed runs one seed: leave --seeds and --from away');
   }
-  const named = plantsOf(values.plant, values.workload);
-  const plant = named.length === 1 ? named[0]! : null;
-  const hunted = plant === null ? named : [];
+  const named = mutationsOf(values.mutation, values.workload);
+  const mutation = named.length === 1 ? named[0]! : null;
+  const hunted = mutation === null ? named : [];
   const { trace, json } = values;
-  const workloads = workloadsOf(values.workload, plant);
+  const workloads = workloadsOf(values.workload, mutation);
   if (values.seed !== undefined)
-    return { seeds: [whole('--seed', values.seed)], workloads, trace, plant, hunted, json };
+    return { seeds: [whole('--seed', values.seed)], workloads, trace, mutation, hunted, json };
   const usual =
     hunted.length > 0 ? { from: 0, count: 2000 } : { from: Date.now() % 1_000_000_000, count: 100 };
   const from = values.from === undefined ? usual.from : whole('--from', values.from);
@@ -149,28 +149,28 @@ function parse(argv: readonly string[]): SimArguments | null {
     seeds: Array.from({ length: count }, (_, i) => from + i),
     workloads,
     trace,
-    plant,
+    mutation,
     hunted,
     json,
   };
 }
 
-function plantsOf(text: string | undefined, workload: string): readonly Plant[] {
-  const all = Object.keys(plants).filter(isPlant);
-  if (text === 'all') return all.filter((one) => ['all', plants[one].workload].includes(workload));
+function mutationsOf(text: string | undefined, workload: string): readonly Mutation[] {
+  const all = Object.keys(mutations).filter(isMutation);
+  if (text === 'all') return all.filter((one) => ['all', mutations[one].workload].includes(workload));
   return (text?.split(',') ?? []).map((name) => {
-    if (isPlant(name)) return name;
+    if (isMutation(name)) return name;
     throw new Error(`there is no mistake "${name}" to plant; did you mean ${nearest(name, all)}?`);
   });
 }
 
 /** A mistake in the broker's state is looked for where there is one. */
-function workloadsOf(name: string, plant: Plant | null): readonly WorkloadName[] {
+function workloadsOf(name: string, mutation: Mutation | null): readonly WorkloadName[] {
   const known = WORKLOADS.find((one) => one === name);
   if (known !== undefined) return [known];
   if (name !== 'all')
     throw new Error(`--workload must be ${WORKLOADS.join(', ')} or all, not "${name}"`);
-  if (plant !== null) return [plants[plant].workload];
+  if (mutation !== null) return [mutations[mutation].workload];
   return WORKLOADS;
 }
 

@@ -4,7 +4,7 @@ import { BrokerLoad } from '../broker/broker-load.js';
 import { drawBrokerScenario } from '../broker/broker-scenario.js';
 import { aimed } from '../cluster/aims.js';
 import { Cluster } from '../cluster/cluster.js';
-import { type Plant } from '../cluster/plants.js';
+import { type Mutation } from '../cluster/mutations.js';
 import { drawScenario, withReplicaChanges, type Scenario } from '../cluster/scenario.js';
 import { TwoGroups } from '../groups/two-groups.js';
 import { ValueLoad } from '../values/value-load.js';
@@ -20,7 +20,7 @@ export interface RunOptions {
   readonly seed: number;
   /** `raft` when left out. */
   readonly workload?: WorkloadName;
-  readonly plant?: Plant | null;
+  readonly mutation?: Mutation | null;
   /** Gets a line per event. */
   readonly trace?: ((line: string) => void) | null;
 }
@@ -83,12 +83,12 @@ function adapted({ workload }: RunOptions, scenario: Scenario): Scenario {
 function runRaft(options: RunOptions, world: World): Promise<RunResult> {
   const random = createPrng(options.seed);
   const scenario = aimed(adapted(options, drawScenario(options.seed, random.fork('scenario'))));
-  const plant = options.plant ?? null;
+  const mutation = options.mutation ?? null;
   const cluster = new Cluster(
     world,
     scenario,
     random,
-    plant,
+    mutation,
     (forLoad, acked) => new ValueLoad(world, forLoad, scenario, acked),
   );
   return run(options, world, [cluster], cluster);
@@ -98,13 +98,13 @@ function runBroker(options: RunOptions, world: World): Promise<RunResult> {
   const random = createPrng(options.seed);
   const drawn = drawBrokerScenario(options.seed, random.fork('broker scenario'));
   const scenario = { ...drawn, cluster: adapted(options, drawn.cluster) };
-  const plant = options.plant ?? null;
+  const mutation = options.mutation ?? null;
   const cluster = new Cluster<BrokerApplication>(
     world,
     scenario.cluster,
     random,
-    plant,
-    (forLoad, acked) => new BrokerLoad(world, forLoad, scenario, plant, acked),
+    mutation,
+    (forLoad, acked) => new BrokerLoad(world, forLoad, scenario, mutation, acked),
   );
   return run(options, world, [cluster], cluster);
 }
@@ -112,7 +112,7 @@ function runBroker(options: RunOptions, world: World): Promise<RunResult> {
 function runGroups(options: RunOptions, world: World): Promise<RunResult> {
   const random = createPrng(options.seed);
   const scenario = drawBrokerScenario(options.seed, random.fork('broker scenario'));
-  const both = new TwoGroups(world, scenario, random, options.plant ?? null);
+  const both = new TwoGroups(world, scenario, random, options.mutation ?? null);
   return run(
     options,
     world,

@@ -147,16 +147,16 @@ const NO_STATE: HashCheckpoint = { appliedIndex: 0, digest: 0, installed: null }
 export class HashHost implements ApplicationHost<HashStateMachine>, PortableState {
   checkpoint = NO_STATE;
   readonly #random: Prng;
-  readonly #checkpointChance: number;
+  readonly #checkpointProbability: number;
   #log: CommitLog | null = null;
   /** Waits until the log is on disk through `logEnd`. */
   #next: HashAt | null = null;
   /** As of the last entry that this process applied. */
   #latest: HashAt | null = null;
 
-  constructor(random: Prng, checkpointChance: number) {
+  constructor(random: Prng, checkpointProbability: number) {
     this.#random = random;
-    this.#checkpointChance = checkpointChance;
+    this.#checkpointProbability = checkpointProbability;
   }
 
   async open({ log, inbox }: ApplicationContext): Promise<HashStateMachine> {
@@ -206,7 +206,7 @@ export class HashHost implements ApplicationHost<HashStateMachine>, PortableStat
   /** @internal */
   applied(state: HashCheckpoint, logEnd: number): void {
     this.#latest = { state, logEnd };
-    if (this.#random.chance(this.#checkpointChance)) this.#next = this.#latest;
+    if (this.#random.withProbability(this.#checkpointProbability)) this.#next = this.#latest;
     this.#saveNext();
   }
 

@@ -57,7 +57,7 @@ export class ValueLoad implements Load<HashStateMachine> {
   }
 
   host(node: number): HashHost {
-    return new HashHost(this.#random.fork(`host ${node}`), this.#scenario.checkpointChance);
+    return new HashHost(this.#random.fork(`host ${node}`), this.#scenario.checkpointProbability);
   }
 
   keepFromIndex(): number {
@@ -84,7 +84,7 @@ export class ValueLoad implements Load<HashStateMachine> {
   proposeTo(node: HashNode): void {
     const driver = node.driver;
     if (driver === null) return;
-    const count = this.#random.chance(0.8) ? 1 : this.#random.integer(2, 4);
+    const count = this.#random.withProbability(0.8) ? 1 : this.#random.integer(2, 4);
     const values: number[] = [];
     const open = this.#open.get(node)!;
     for (let i = 0; i < count; i++) {
@@ -182,7 +182,7 @@ export class ValueLoad implements Load<HashStateMachine> {
     const node = this.#target();
     if (node?.life === null || node?.life === undefined) return;
     const burst = this.#random.integer(1, this.#scenario.burstMax);
-    const reads = this.#random.chance(this.#scenario.readChance);
+    const reads = this.#random.withProbability(this.#scenario.readProbability);
     // Through the process's own queue: a stopped process finds the requests when it goes on.
     this.#world.schedule(0, node.life, 'request', () => {
       if (!node.serving) return;
@@ -193,7 +193,7 @@ export class ValueLoad implements Load<HashStateMachine> {
 
   #target(): HashNode | null {
     const leader = this.#nodes.find((node) => node.serving && node.role.role === 'leader');
-    if (leader !== undefined && this.#random.chance(0.8)) return leader;
+    if (leader !== undefined && this.#random.withProbability(0.8)) return leader;
     const up = this.#nodes.filter((node) => node.serving);
     return up.length === 0 ? null : this.#random.pick(up);
   }

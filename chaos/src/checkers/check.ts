@@ -1,8 +1,8 @@
 import { only, type Event } from '../history/events.js';
 import { Evidence } from './evidence.js';
-import { judgeMessage } from './messages.js';
-import { judgeOffsets } from './offsets.js';
-import { judgeMessageGroups, judgeQueues } from './order.js';
+import { checkMessage } from './messages.js';
+import { checkOffsets } from './offsets.js';
+import { checkMessageGroups, checkQueues } from './order.js';
 import { type Finding, type Promises } from './rules.js';
 
 export interface Verdict {
@@ -16,13 +16,13 @@ export interface Verdict {
 }
 
 /** Judges a history. Knows nothing but the events: no code of a broker or a client is behind it. */
-export function judge(events: readonly Event[], promises: Promises): Verdict {
+export function check(events: readonly Event[], promises: Promises): Verdict {
   const evidence = new Evidence(events, promises);
   const sends = { ok: 0, refused: 0, unknown: 0, unknownStored: 0 };
   let oldestLossMs = 0;
   const failoverLoss = { count: 0, longestMs: 0 };
   for (const messageHistory of evidence.messageHistories.values()) {
-    judgeMessage(evidence, messageHistory);
+    checkMessage(evidence, messageHistory);
     const { send, places } = messageHistory;
     if (send === null) continue;
     sends[send.outcome]++;
@@ -38,10 +38,10 @@ export function judge(events: readonly Event[], promises: Promises): Verdict {
         (evidence.blackoutAfter(send)?.fromMs ?? 0) - send.toMs,
       );
   }
-  judgeQueues(evidence);
-  judgeMessageGroups(evidence);
-  judgeOffsets(evidence, only(events, 'commit-offset', 'read-offset'));
-  judgeProgress(evidence, events);
+  checkQueues(evidence);
+  checkMessageGroups(evidence);
+  checkOffsets(evidence, only(events, 'commit-offset', 'read-offset'));
+  checkProgress(evidence, events);
   for (const { rule, atMs, text } of only(events, 'trouble')) evidence.find(rule, atMs, text);
   return {
     findings: evidence.findings,
@@ -52,7 +52,7 @@ export function judge(events: readonly Event[], promises: Promises): Verdict {
 }
 
 /** Who refuses everything breaks no other rule. */
-function judgeProgress(evidence: Evidence, events: readonly Event[]): void {
+function checkProgress(evidence: Evidence, events: readonly Event[]): void {
   const succeeded = new Map<string, boolean>();
   for (const call of only(events, 'send', 'ack', 'commit-offset', 'read-offset')) {
     const what = `${call.op} of ${call.client}${call.op === 'send' ? ` in ${call.workload}` : ''}`;

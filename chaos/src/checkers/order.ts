@@ -2,7 +2,7 @@ import { type Send, type Stored } from '../history/events.js';
 import { type Evidence } from './evidence.js';
 
 /** Each queue is a list without holes, to which every send added at some moment of its call. */
-export function judgeQueues(evidence: Evidence): void {
+export function checkQueues(evidence: Evidence): void {
   const places = [...evidence.messageHistories.values()].flatMap((messageHistory) => messageHistory.places);
   for (const [name, queue] of grouped(places, ({ workload, queue }) => `${workload}/${queue}`)) {
     queue.sort((a, b) => a.offset - b.offset);
@@ -24,22 +24,22 @@ export function judgeQueues(evidence: Evidence): void {
       .flatMap(({ send, places }) =>
         send === null || send.dueMs !== undefined || places.length > 1 ? [] : [send],
       );
-    judgeSequence(evidence, sends, `lies in ${name}`);
+    checkSequence(evidence, sends, `lies in ${name}`);
   }
 }
 
 /** The messages of a message group come for the first time in the order of their sends. */
-export function judgeMessageGroups(evidence: Evidence): void {
+export function checkMessageGroups(evidence: Evidence): void {
   const sends = evidence.deliveries.flatMap((delivery) => {
     const { send, deliveries } = evidence.messageHistories.get(delivery.id)!;
     return send?.messageGroup !== undefined && deliveries[0] === delivery ? [send] : [];
   });
   for (const group of grouped(sends, (send) => send.messageGroup!).values())
-    judgeSequence(evidence, group, 'was delivered');
+    checkSequence(evidence, group, 'was delivered');
 }
 
 /** A send without an answer may take effect at any later time. */
-function judgeSequence(evidence: Evidence, sends: readonly Send[], how: string): void {
+function checkSequence(evidence: Evidence, sends: readonly Send[], how: string): void {
   let latest: Send | undefined;
   for (const send of sends) {
     if (latest !== undefined && send.outcome === 'ok' && send.toMs < latest.fromMs)

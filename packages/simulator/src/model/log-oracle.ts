@@ -16,7 +16,7 @@ import { LiteLedger } from './lite-ledger.js';
 import { TransactionLedger } from './transaction-ledger.js';
 import { newDeliveryModel, type DeliveryModel, type DeliveryStart } from './delivery-model.js';
 
-interface RefereeOptions {
+interface OracleOptions {
   /** Something must not be. Does not return. */
   readonly violate: Violate;
   /** What a group's filter lets through. */
@@ -50,13 +50,13 @@ type CommandOf<K extends Command['kind']> = Extract<Command, { readonly kind: K 
  * Judges with it every result that the state machine gave, and answers what clients may have seen. Deliveries, acks and
  * changes are judged by naive models, written from the contract.
  */
-export class LogReferee {
+export class LogOracle {
   readonly topics = new Map<string, TopicModel>();
   readonly groups = new Map<string, GroupModel>();
   readonly timers: TimerLedger;
   readonly transactions: TransactionLedger;
   readonly lites: LiteLedger;
-  readonly #options: RefereeOptions;
+  readonly #options: OracleOptions;
   /** Messages of the entry that is being read, so far. */
   #inEntry: LoggedMessage[] = [];
   /** Every place of a message id, in the order of the log. */
@@ -67,7 +67,7 @@ export class LogReferee {
   readonly #consumed = new Map<string, number>();
   #lastIndex = 0;
 
-  constructor(options: RefereeOptions) {
+  constructor(options: OracleOptions) {
     this.#options = options;
     this.timers = new TimerLedger(options.violate);
     this.transactions = new TransactionLedger(options.violate);

@@ -5,7 +5,7 @@ import { type Evidence } from './evidence.js';
  * The offset of a consumer group is a register that keeps the highest value: a read gives what somebody has begun to commit,
  * and no less than any call that was over before it began.
  */
-export function judgeOffsets(evidence: Evidence, calls: readonly OffsetCall[]): void {
+export function checkOffsets(evidence: Evidence, calls: readonly OffsetCall[]): void {
   const begun = calls.toSorted((a, b) => a.fromMs - b.fromMs);
   const over = calls
     .filter((call) => call.outcome === 'ok' && evidence.binds(call))

@@ -13,11 +13,11 @@ import {
   type RoleStatus,
   type StateMachine,
 } from '@raftmq/raft';
-import { type Plant } from '../cluster/plants.js';
+import { type Mutation } from '../cluster/mutations.js';
 
 /** The state machine, with the mistake in it that the plant's name says. */
-export function plantInMachine(plant: Plant | null, machine: StateMachine): StateMachine {
-  switch (plant) {
+export function mutateStateMachine(mutation: Mutation | null, machine: StateMachine): StateMachine {
+  switch (mutation) {
     case 'ack-any-lease':
       return new RewritingMachine(machine, (command) => {
         if (command.kind !== 'ack') return command;
@@ -44,8 +44,8 @@ export function plantInMachine(plant: Plant | null, machine: StateMachine): Stat
 }
 
 /** The store of the state's rows, with a mistake planted. */
-export function plantInStore(plant: Plant | null, store: StateStore): StateStore {
-  switch (plant) {
+export function mutateStore(mutation: Mutation | null, store: StateStore): StateStore {
+  switch (mutation) {
     case 'progress-not-saved':
       return savingStore(store, (index, rows, cold) =>
         store.save(index, withoutPuts(rows, 'delivery/'), cold),

@@ -10,7 +10,7 @@ import {
   type Stored,
 } from '../history/events.js';
 import { gapsMs } from './gaps.js';
-import { judge } from './judge.js';
+import { check } from './check.js';
 import { type Promises, type Rule } from './rules.js';
 
 const STRICT: Promises = { blackoutLossMs: 0, failoverLossMs: 0, notPromised: [] };
@@ -51,7 +51,7 @@ const offset = (op: OffsetCall['op'], value: number, fromMs: number): Event => (
 const grouped = { messageGroup: 'g' };
 
 function broken(events: readonly Event[], promises = STRICT): Rule[] {
-  const { findings } = judge([...messageHistory(0), ...events], promises);
+  const { findings } = check([...messageHistory(0), ...events], promises);
   return findings.filter(({ allowed }) => !allowed).map(({ rule }) => rule);
 }
 
@@ -112,7 +112,7 @@ describe('a power cut of most machines', () => {
 
   test('excuses what was acknowledged just before, where the promise says so', () => {
     expect(broken([send(2), cut], lax)).toEqual([]);
-    expect(judge([send(2), cut], lax).oldestLossMs).toBe(90);
+    expect(check([send(2), cut], lax).oldestLossMs).toBe(90);
     expect(broken([send(2), cut])).toEqual(['lost']);
   });
 
@@ -137,7 +137,7 @@ describe('with asynchronous replication a leader that fails', () => {
 
   test('excuses one stretch of sends', () => {
     expect(broken([send(1), send(2), fault], lax)).toEqual([]);
-    expect(judge([send(1), send(2), fault], lax).failoverLoss).toEqual({
+    expect(check([send(1), send(2), fault], lax).failoverLoss).toEqual({
       count: 2,
       longestMs: 990,
     });

@@ -4,7 +4,7 @@ import { type Evidence, type MessageHistory } from './evidence.js';
 const CLOCK_TOLERANCE_MS = 100;
 
 /** What can be said of one message by itself. */
-export function judgeMessage(evidence: Evidence, messageHistory: MessageHistory): void {
+export function checkMessage(evidence: Evidence, messageHistory: MessageHistory): void {
   const { id, send, deliveries, places } = messageHistory;
   const seen = [...deliveries, ...places];
   const first = deliveries[0];
@@ -26,7 +26,7 @@ export function judgeMessage(evidence: Evidence, messageHistory: MessageHistory)
   if (places.length > 0 && first === undefined)
     evidence.find('undelivered', send.toMs, `${id} is at ${placesOf(messageHistory)}`);
   if (places.length > 1) evidence.find('duplicated', send.toMs, `${id} is at ${placesOf(messageHistory)}`);
-  else judgeRepeats(evidence, messageHistory);
+  else checkRepeats(evidence, messageHistory);
 
   // Further attempts may come out of a queue for retries.
   const misled = binding
@@ -44,7 +44,7 @@ export function judgeMessage(evidence: Evidence, messageHistory: MessageHistory)
     evidence.find('early', first!.toMs, `${id} came ${Math.round(earlyMs)} ms early`);
 }
 
-function judgeRepeats(evidence: Evidence, { id, deliveries, ack }: MessageHistory): void {
+function checkRepeats(evidence: Evidence, { id, deliveries, ack }: MessageHistory): void {
   for (const [i, delivery] of deliveries.entries()) {
     if (ack !== null && delivery.fromMs > ack.toMs)
       return evidence.find(

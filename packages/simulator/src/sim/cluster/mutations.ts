@@ -5,11 +5,11 @@ import {
   type LogStorage,
   type RaftCoreConfig,
 } from '@raftmq/raft';
-import { editedPlants } from './edits.js';
+import { sourceMutations } from './edits.js';
 import { WatchedLog } from './watched-log.js';
 
 /** Mistakes that can be planted on purpose, to see that the simulator finds them. */
-export const plants = {
+export const mutations = {
   'ack-before-sync': {
     workload: 'raft',
     what: 'appends count as durable as soon as they are asked for',
@@ -46,7 +46,7 @@ export const plants = {
     workload: 'raft',
     what: 'heartbeats wait behind as many messages as a link may take in',
   },
-  ...editedPlants,
+  ...sourceMutations,
   'ack-any-lease': {
     workload: 'broker',
     what: 'an ack counts whoever holds the message by now',
@@ -124,10 +124,10 @@ export const plants = {
     what: 'a new replica says that it takes part before its disk knows',
   },
 } as const;
-export type Plant = keyof typeof plants;
+export type Mutation = keyof typeof mutations;
 
-export function isPlant(name: string): name is Plant {
-  return Object.hasOwn(plants, name);
+export function isMutation(name: string): name is Mutation {
+  return Object.hasOwn(mutations, name);
 }
 
 /** A log whose appends resolve before anything is on disk. */

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { compileFunction } from 'node:vm';
 import { type Edit } from '../cluster/edits.js';
-import { plants, type Plant } from '../cluster/plants.js';
+import { mutations, type Mutation } from '../cluster/mutations.js';
 import { runSeed } from './run-seed.js';
 
 /** Who makes a mistake would not have asserted the opposite: the simulator's own invariants have to find it. */
@@ -11,13 +11,13 @@ const NO_ASSERTIONS: Edit = ['base/src/assert.ts', 'if (!condition)', 'if (false
  * {@link runSeed} of a program that has this mistake. Works in the bundle of `raftmq sim` only.
  * @throws Error when an edit does not fit the code any more
  */
-export function plantedProgram(plant: Plant | null): typeof runSeed {
-  const mistake = plant === null ? null : plants[plant];
+export function mutatedProgram(mutation: Mutation | null): typeof runSeed {
+  const mistake = mutation === null ? null : mutations[mutation];
   if (mistake === null || !('edits' in mistake)) return runSeed;
   const text = [NO_ASSERTIONS, ...mistake.edits].reduce(edited, readFileSync(__filename, 'utf8'));
   const scope = { require, module: {}, exports: {}, __filename, __dirname };
   const load = compileFunction(`${text}\nreturn ${runSeed.name};`, Object.keys(scope), {
-    filename: plant!,
+    filename: mutation!,
   });
   return load(...Object.values(scope)) as typeof runSeed;
 }
