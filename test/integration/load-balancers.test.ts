@@ -122,7 +122,7 @@ for (const balancer of balancers) {
 test('three quarters of all connections may come from one address, as from a balancer', async () => {
   const dataDir = mkdtempSync(join(tmpdir(), 'raftmq-balancer-'));
   closers.push(() => rmSync(dataDir, { recursive: true, force: true }));
-  const broker = await startBroker({ dataDir, connectionsMax: '8' });
+  const broker = await startBroker({ dataDir, maxConnections: '8' });
   closers.push(() => broker.stop());
   const sockets = Array.from({ length: 7 }, () => connect(broker.grpcPort, '127.0.0.1'));
   closers.push(() => sockets.forEach((socket) => socket.destroy()));

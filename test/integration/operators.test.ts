@@ -14,8 +14,8 @@ beforeAll(async () => {
   group = await LocalGroup.start({
     diskWarnPercent: '99',
     diskRefusePercent: '99',
-    electionTimeoutMinMs: '4s',
-    electionTimeoutMaxMs: '5s',
+    minElectionTimeoutMs: '4s',
+    maxElectionTimeoutMs: '5s',
     leaseMs: '3s',
   });
   await group.leader();
@@ -158,7 +158,7 @@ test('settings, limits and a purge reach a replica that was away, and outlast it
   for (let i = 0; i < 4; i++) await send();
   const away = await group.follower();
   await group.stop(away);
-  expect(await run('config set queryMessagesMax 3')).toMatch(/^0 /);
+  expect(await run('config set maxQueryMessages 3')).toMatch(/^0 /);
   expect(await kept()).toBe(3);
   await expect(admin.operations.putSetting('grpcPort', '1')).rejects.toThrow('at the start only');
   await expect(admin.operations.putSetting('loglevel', 'info')).rejects.toThrow('"logLevel"');
@@ -187,7 +187,7 @@ test('settings, limits and a purge reach a replica that was away, and outlast it
   );
   expect(await kept()).toBe(0);
   expect(await run('config list')).toMatch(/\nqueryMessagesMax +cluster +all +3\n/);
-  expect(await run('config unset queryMessagesMax')).toMatch(/^0 /);
+  expect(await run('config unset maxQueryMessages')).toMatch(/^0 /);
   expect(
     (await admin.listMessages({ topic: 'live', start: { kind: 'newest' } })).messages,
   ).toHaveLength(64);

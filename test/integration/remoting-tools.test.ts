@@ -143,7 +143,7 @@ test('a NameServer keeps values up to a limit, and puts the order of a topic int
     (await names.call('UPDATE_NAMESRV_CONFIG', {}, Buffer.from(text))).code;
   await names.ok('PUT_KV_CONFIG', { ...entry, value: 'broker-a:1' });
   expect(await route('TBW102')).not.toHaveProperty('orderTopicConf');
-  expect([await change('port=1\n'), await change('topicsMax=0\n')]).toEqual([29, 29]);
+  expect([await change('port=1\n'), await change('maxTopics=0\n')]).toEqual([29, 29]);
   expect(await change('orderMessageEnable=true\n')).toBe(0);
   expect(await route('TBW102')).toMatchObject({ orderTopicConf: 'broker-a:1' });
   await names.ok('DELETE_KV_CONFIG', entry);

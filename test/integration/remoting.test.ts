@@ -132,7 +132,7 @@ describe('producers', () => {
   });
 
   test.each<[Fields, number, string]>([
-    [sendFields('first', { TIMER_DELAY_SEC: 1e9 }), 13, 'timerDelayMaxMs'],
+    [sendFields('first', { TIMER_DELAY_SEC: 1e9 }), 13, 'maxTimerDelayMs'],
     [sendFields('first', { a: 'x'.repeat(40_000) }), 13, 'properties'],
     [sendFields('no spaces'), 29, 'not allowed'],
     [{ ...sendFields('first'), m: true }, 13, 'cut off'],

@@ -132,7 +132,7 @@ async function crowd(cluster: DevCluster, admin: AdminClient, producer: Producer
     nothing: () => Promise.resolve(),
     doctor: () => operations.diagnose(),
     'client list': () => operations.clients(),
-    'config set': () => operations.putSetting('queriesMax', '9'),
+    'config set': () => operations.putSetting('maxQueries', '9'),
     'topic size': () => operations.topicStorage('orders'),
     'size limit': () =>
       operations.putTopicRetention('orders', {

@@ -14,7 +14,7 @@ export type Durability = keyof typeof DURABILITIES;
 
 /** The default of `flushIntervalMs`, and time for the sync that follows it on a busy machine. */
 const UNFLUSHED_MS = 200 + 800;
-/** The default of `asyncLagMaxMs`. */
+/** The default of `maxAsyncLagMs`. */
 const UNREPLICATED_MS = 1_000;
 const NODE_ID_MAX = 31;
 const READ_AND_WRITE = 6;

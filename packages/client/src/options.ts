@@ -49,5 +49,5 @@ export const clientLimits = {
   /** Connections of one client. */
   channelsMax: 512,
   /** Topics that one client keeps routes of. */
-  topicsMax: 10_000,
+  maxTopics: 10_000,
 } as const;

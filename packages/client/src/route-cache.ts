@@ -109,11 +109,11 @@ export class RouteCache {
   #ask(topic: string): Promise<Route> {
     const asking = this.#asking.get(topic);
     if (asking !== undefined) return asking;
-    if (this.#routes.size >= clientLimits.topicsMax && !this.#routes.has(topic)) {
+    if (this.#routes.size >= clientLimits.maxTopics && !this.#routes.has(topic)) {
       return Promise.reject(
         new MqError(
           'TOO_MANY_REQUESTS',
-          `one client knows ${clientLimits.topicsMax} topics at most`,
+          `one client knows ${clientLimits.maxTopics} topics at most`,
         ),
       );
     }

@@ -76,8 +76,8 @@ export class Namesrv {
       logger,
       limits: {
         receiveBytesMax: RECEIVE_BYTES_MAX,
-        connectionsMax: config.connectionsMax,
-        connectionsPerAddressMax: config.connectionsMax,
+        maxConnections: config.maxConnections,
+        connectionsPerAddressMax: config.maxConnections,
       },
     });
     this.#server = apis.rpc;

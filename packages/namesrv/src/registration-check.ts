@@ -2,9 +2,9 @@ import { type BrokerRegistration, type RouteTopic } from '@raftmq/protocol';
 
 export interface RegistrationLimits {
   /** Broker groups in all clusters together. */
-  readonly groupsMax: number;
+  readonly maxGroups: number;
   /** Topics of one group. */
-  readonly topicsMax: number;
+  readonly maxTopics: number;
 }
 
 const NODE_ID_MAX = 31;

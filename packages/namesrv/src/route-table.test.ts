@@ -36,7 +36,7 @@ let table: RouteTable;
 const streams = [{}, {}, {}, {}] as const;
 
 beforeEach(() => {
-  table = new RouteTable({ groupsMax: 3, topicsMax: 5 });
+  table = new RouteTable({ maxGroups: 3, maxTopics: 5 });
 });
 
 /** Registers on the stream with the node's number at time 0; '' = taken over. */
@@ -258,7 +258,7 @@ describe('refuses', () => {
 
   test('more groups than allowed, but not replicas of those it has', () => {
     for (const group of ['a', 'b', 'c']) expect(register({ group }, {})).toBe('');
-    expect(register({ group: 'd' }, {})).toContain('groupsMax');
+    expect(register({ group: 'd' }, {})).toContain('maxGroups');
     expect(register({ group: 'c', nodeId: 1 }, {})).toBe('');
     expect(table.groupCount).toBe(3);
   });

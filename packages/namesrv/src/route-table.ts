@@ -83,13 +83,13 @@ export class RouteTable {
     const topics = topicsOf(registration, before, stream);
     if (topics === null)
       return refused('send the list of topics: this NameServer does not have that version');
-    if (topics.length > this.#limits.topicsMax)
+    if (topics.length > this.#limits.maxTopics)
       return refused(
-        `${topics.length} topics are more than the NameServer's topicsMax ${this.#limits.topicsMax}`,
+        `${topics.length} topics are more than the NameServer's maxTopics ${this.#limits.maxTopics}`,
       );
     if (!this.#groups.has(key)) {
-      if (this.#groups.size >= this.#limits.groupsMax)
-        return refused(`there are ${this.#groups.size} groups, the NameServer's groupsMax`);
+      if (this.#groups.size >= this.#limits.maxGroups)
+        return refused(`there are ${this.#groups.size} groups, the NameServer's maxGroups`);
       this.#groups.set(key, group);
     }
     const { topicsVersion, nodeId } = registration;

@@ -28,19 +28,19 @@ export const namesrvSettings = {
     max: 600_000,
     doc: 'Pause between two searches for silent replicas.',
   }),
-  groupsMax: count({
+  maxGroups: count({
     default: 1_024,
     min: 1,
     max: 65_536,
     doc: 'Broker groups known at a time; registrations of more are refused.',
   }),
-  topicsMax: count({
+  maxTopics: count({
     default: 50_000,
     min: 1,
     max: 1_000_000,
     doc: 'Topics of one group; a registration with more is refused.',
   }),
-  connectionsMax: count({
+  maxConnections: count({
     default: 10_000,
     min: 16,
     max: 1_000_000,
@@ -66,8 +66,8 @@ export type NamesrvConfig = SettingsOf<typeof namesrvSettings>;
 const LIVE_SETTINGS = [
   'brokerExpiryMs',
   'scanIntervalMs',
-  'groupsMax',
-  'topicsMax',
+  'maxGroups',
+  'maxTopics',
   'orderMessageEnable',
 ] as const;
 

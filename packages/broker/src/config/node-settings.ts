@@ -210,31 +210,31 @@ export const nodeSettings = {
     max: Number.MAX_SAFE_INTEGER,
     doc: 'Size of the log above which retention deletes also messages that wait for their next attempt. Below, their files outlive retentionMs and retentionBytes.',
   }),
-  readyLagEntriesMax: count({
+  maxReadyLagEntries: count({
     default: 10_000,
     min: 0,
     max: 1e9,
     doc: 'A replica further behind the committed log than this is not ready.',
   }),
-  receiveFrameBytesMax: bytes({
+  maxReceiveFrameBytes: bytes({
     default: 130 * 1024 * 1024,
     min: 8 * 1024 * 1024,
     max: 1024 * 1024 * 1024,
     doc: 'Largest request taken in. Larger ones are refused before they are buffered.',
   }),
-  connectionsMax: count({
+  maxConnections: count({
     default: 20_000,
     min: 1,
     max: 1e6,
     doc: 'Open client connections, three quarters of them from one address; further ones are closed at once.',
   }),
-  clientsMax: count({
+  maxClients: count({
     default: 100_000,
     min: 1,
     max: 1e7,
     doc: 'Clients remembered; further new ones get TOO_MANY_REQUESTS.',
   }),
-  clientStreamsMax: count({
+  maxClientStreams: count({
     default: 8,
     min: 1,
     max: 1024,
@@ -246,13 +246,13 @@ export const nodeSettings = {
     max: 60_000,
     doc: 'Time between two searches for silent clients.',
   }),
-  settingsBytesMax: bytes({
+  maxSettingsBytes: bytes({
     default: 1024 * 1024,
     min: 1024,
     max: 16 * 1024 * 1024,
     doc: 'Largest command on a Telemetry stream; a larger one ends the stream.',
   }),
-  settingsPerMinuteMax: count({
+  maxSettingsPerMinute: count({
     default: 120,
     min: 2,
     max: 1e6,
@@ -264,13 +264,13 @@ export const nodeSettings = {
     max: 30_000,
     doc: 'Longest time a request waits for a leader that can answer it, within its own deadline.',
   }),
-  forwardInFlightMax: count({
+  maxInflightForwards: count({
     default: 20_000,
     min: 1,
     max: 1e6,
     doc: 'Requests under way to other replicas or waiting for a leader; further ones get TOO_MANY_REQUESTS.',
   }),
-  requestTimeoutMaxMs: ms({
+  maxRequestTimeoutMs: ms({
     default: 60_000,
     min: 1_000,
     max: 600_000,

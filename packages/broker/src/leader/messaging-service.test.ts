@@ -32,11 +32,11 @@ const settings: MessagingServiceSettings = {
   autoCreateGroup: true,
   groupMaxAttempts: 17,
   groupConsumeFrom: 'first',
-  openMessagesMax: 1_000,
-  pollersPerQueueMax: 8,
-  pollersMax: 12,
+  maxOpenMessages: 1_000,
+  maxPollersPerQueue: 8,
+  maxPollers: 12,
   queueLockWaitMs: 1_000,
-  renewClientsMax: 1_000,
+  maxRenewClients: 1_000,
 };
 
 const topic: TopicConfig = { name: 'T', type: 'NORMAL', queues: 1, permission: 6 };
@@ -727,7 +727,7 @@ describe('auto-renew', () => {
 describe('limits and failures', () => {
   test('at the limit of unacknowledged messages receiving is refused until some are acknowledged', async () => {
     service.stop();
-    await start({ openMessagesMax: 2 });
+    await start({ maxOpenMessages: 2 });
     await sendAll('a', 'b', 'c');
     const got = await receive();
     expect(got).toHaveLength(2);
@@ -799,7 +799,7 @@ describe('limits and failures', () => {
 
   test('groups are created on first use up to a number', async () => {
     service.stop();
-    await start({ autoCreateGroupsMax: [...service.metadata.groups()].length + 1 });
+    await start({ maxAutoCreatedGroups: [...service.metadata.groups()].length + 1 });
     await sendAll('a');
     expect(await codeOf(receive({ group: 'made up' }))).toBe('OK');
     expect(await codeOf(receive({ group: 'also made up' }))).toBe('CONSUMER_GROUP_NOT_FOUND');

@@ -193,7 +193,7 @@ export class MessagingService implements Messaging, StateListener {
     this.deadLetterResend = new DeadLetterResend({ ...shared, consumeQueues });
     this.#renewals = new Renewals({
       ...shared,
-      clientsMax: settings.renewClientsMax,
+      maxClients: settings.maxRenewClients,
       clientExpiryMs: settings.clientExpiryMs,
       unseenMs: settings.renewUnseenMs,
     });

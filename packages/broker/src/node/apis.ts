@@ -78,7 +78,7 @@ export function openApis(options: ApisOptions): Apis {
     channel: (address) => channels.to(address),
     clock,
     holdMs: settings.forwardHoldMs,
-    inFlightMax: settings.forwardInFlightMax,
+    inFlightMax: settings.maxInflightForwards,
   });
   lifecycle.opened('forwarding', () => {
     forwarder.close();
@@ -87,13 +87,13 @@ export function openApis(options: ApisOptions): Apis {
   const subscriptions = new SubscriptionWatch({
     clock,
     logger,
-    clientsMax: settings.clientsMax,
+    maxClients: settings.maxClients,
     expiryMs: settings.clientExpiryMs,
   });
   const registry = new ClientRegistry({
     clock,
-    clientsMax: settings.clientsMax,
-    streamsMax: settings.clientStreamsMax,
+    maxClients: settings.maxClients,
+    streamsMax: settings.maxClientStreams,
     expiryMs: settings.clientExpiryMs,
     scanIntervalMs: settings.clientScanIntervalMs,
     // What the client works on is the leader's business: the client may only have gone to another replica.

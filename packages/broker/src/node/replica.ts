@@ -154,8 +154,8 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
   const stateStore = await openStateStore({ disk: nodeDisk, dataDir, hasPeers, logger });
   lifecycle.opened('state store', () => stateStore.close());
   await inbox.takeOver(log, stateStore);
-  const { sendDedupWindowMs, sendDedupMax, sendDedupRebuildBytes } = settings;
-  const isOff = sendDedupWindowMs === 0 || sendDedupMax === 0;
+  const { sendDedupWindowMs, maxSendDedupEntries, sendDedupRebuildBytes } = settings;
+  const isOff = sendDedupWindowMs === 0 || maxSendDedupEntries === 0;
   const state = await openBrokerState({
     stateStore,
     consumeQueues,

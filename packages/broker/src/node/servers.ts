@@ -113,9 +113,9 @@ export class Servers {
       remoting: remoting.handler,
       logger: this.#parts.logger,
       limits: {
-        receiveBytesMax: settings.receiveFrameBytesMax,
-        connectionsMax: settings.connectionsMax,
-        connectionsPerAddressMax: Math.ceil(settings.connectionsMax * ONE_ADDRESS_SHARE),
+        receiveBytesMax: settings.maxReceiveFrameBytes,
+        maxConnections: settings.maxConnections,
+        connectionsPerAddressMax: Math.ceil(settings.maxConnections * ONE_ADDRESS_SHARE),
         partialBytesMax: memory.shareBytes,
         pendingBytesMax: memory.shareBytes,
       },
@@ -223,7 +223,7 @@ export class Servers {
       joinsAfter: () => this.#parts.metadataSync.waitsFor,
       diskRefusing: () => disk.refusing,
       draining: this.#parts.draining,
-      lagEntriesMax: this.#parts.settings.readyLagEntriesMax,
+      lagEntriesMax: this.#parts.settings.maxReadyLagEntries,
     });
   }
 

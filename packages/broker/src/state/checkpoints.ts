@@ -19,7 +19,7 @@ export interface CheckpointsOptions {
   readonly logger: Logger;
   readonly settings: Omit<
     StateSettings,
-    'sendDedupWindowMs' | 'sendDedupMax' | 'sendDedupRebuildBytes'
+    'sendDedupWindowMs' | 'maxSendDedupEntries' | 'sendDedupRebuildBytes'
   >;
   /** What was applied until now is in the store. */
   readonly saved?: () => void;
@@ -58,7 +58,7 @@ export class Checkpoints {
     this.#options = options;
     this.#savedIndex = options.state.appliedIndex;
     this.#durableIndex = 0;
-    options.state.setUnsavedLimit(options.settings.checkpointRowsMax, () => this.#saveEarly());
+    options.state.setUnsavedLimit(options.settings.maxCheckpointRows, () => this.#saveEarly());
   }
 
   /**

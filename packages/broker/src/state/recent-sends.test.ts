@@ -40,7 +40,7 @@ function places(recent: RecentSends, messageId: string, nowMs: number): number[]
 
 describe('RecentSends', () => {
   test('remembers by topic and id, newest first', () => {
-    const recent = new RecentSends({ sendDedupWindowMs: 60_000, sendDedupMax: 4096 }, seed);
+    const recent = new RecentSends({ sendDedupWindowMs: 60_000, maxSendDedupEntries: 4096 }, seed);
     recent.add(salt, record('a'), 2 ** 45, 1000);
     recent.add(salt, record('a'), 2 ** 45 + 500, 1000);
     recent.add(nameSalt('other'), record('a'), 77, 1000);
@@ -51,14 +51,14 @@ describe('RecentSends', () => {
   });
 
   test('forgets after the window, and not before', () => {
-    const recent = new RecentSends({ sendDedupWindowMs: 60_000, sendDedupMax: 4096 }, seed);
+    const recent = new RecentSends({ sendDedupWindowMs: 60_000, maxSendDedupEntries: 4096 }, seed);
     recent.add(salt, record('a'), 1, 1_000_999);
     expect(places(recent, 'a', 1_060_999)).toEqual([1]);
     expect(places(recent, 'a', 1_062_000)).toEqual([]);
   });
 
   test('takes more memory only while many are within the window, and never more than its limit', () => {
-    const recent = new RecentSends({ sendDedupWindowMs: 60_000, sendDedupMax: 10_000 }, seed);
+    const recent = new RecentSends({ sendDedupWindowMs: 60_000, maxSendDedupEntries: 10_000 }, seed);
     const small = recent.sizeBytes;
     for (let i = 0; i < 5_000; i++) recent.add(salt, record(`slow${i}`), i, i * 100_000);
     expect(recent.sizeBytes).toBe(small);
@@ -75,7 +75,7 @@ describe('RecentSends', () => {
   });
 
   test('gives memory back when a burst is out of time, and nothing before', () => {
-    const recent = new RecentSends({ sendDedupWindowMs: 60_000, sendDedupMax: 100_000 }, seed);
+    const recent = new RecentSends({ sendDedupWindowMs: 60_000, maxSendDedupEntries: 100_000 }, seed);
     const small = recent.sizeBytes;
     recent.forgetOld(0);
     for (let i = 0; i < 50_000; i++) recent.add(salt, record(`m${i}`), i, 1_000_000 + i);

@@ -28,7 +28,7 @@ function timerSalt({ idSalt, epoch }: TimerTopic): number {
 /** How far back sends are remembered. */
 export interface RecentSendsLimits {
   readonly sendDedupWindowMs: number;
-  readonly sendDedupMax: number;
+  readonly maxSendDedupEntries: number;
 }
 
 /**
@@ -49,7 +49,7 @@ export class RecentSends {
 
   /** @param seed at least 8 random bytes, so that nobody can choose ids with equal hashes */
   constructor(limits: RecentSendsLimits, seed: Buffer) {
-    this.#countMax = 2 ** Math.ceil(Math.log2(limits.sendDedupMax));
+    this.#countMax = 2 ** Math.ceil(Math.log2(limits.maxSendDedupEntries));
     this.#tables = [new IdTable(Math.min(TABLE_SIZE_MIN, this.#countMax))];
     this.#windowMs = limits.sendDedupWindowMs;
     this.#hash = new IdHash(seed);

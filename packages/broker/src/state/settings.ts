@@ -14,7 +14,7 @@ export const stateSettings = {
     max: 64 * 1024 * 1024 * 1024,
     doc: 'Rows are saved earlier once this many bytes of log were applied: it bounds the time of a restart.',
   }),
-  checkpointRowsMax: count({
+  maxCheckpointRows: count({
     default: 16 * 1024,
     min: 16,
     max: 16 * 1024 * 1024,
@@ -32,7 +32,7 @@ export const stateSettings = {
     max: 3_600_000,
     doc: 'How long a message id is remembered: a send that is repeated is stored once. 0 = off.',
   }),
-  sendDedupMax: count({
+  maxSendDedupEntries: count({
     default: 1024 * 1024,
     min: 0,
     max: 16 * 1024 * 1024,

@@ -556,7 +556,7 @@ describe('the state machine', () => {
       log,
       clock: load.clock,
       logger: silentLogger,
-      settings: { ...settings, checkpointRowsMax: 4 },
+      settings: { ...settings, maxCheckpointRows: 4 },
       onFatal: unexpectedFatal,
     });
     const put = (name: string): unknown =>

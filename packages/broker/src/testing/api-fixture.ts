@@ -167,7 +167,7 @@ export class ApiFixture {
     this.subscriptions = new SubscriptionWatch({
       clock,
       logger: silentLogger,
-      clientsMax: 10,
+      maxClients: 10,
       expiryMs: 120_000,
     });
     this.forwarder = new Forwarder({
@@ -187,7 +187,7 @@ export class ApiFixture {
     });
     this.registry = new ClientRegistry({
       clock,
-      clientsMax: 3,
+      maxClients: 3,
       streamsMax: 2,
       expiryMs: 120_000,
       scanIntervalMs: 10_000,
@@ -217,12 +217,12 @@ export class ApiFixture {
         autoCreateTopicQueues: 8,
         groupConsumeFrom: 'first',
         groupMaxAttempts: 17,
-        liteSubscriptionsMax: 3,
-        requestTimeoutMaxMs: 60_000,
+        maxLiteSubscriptions: 3,
+        maxRequestTimeoutMs: 60_000,
         routeAddress: '',
-        settingsBytesMax: 4096,
-        settingsPerMinuteMax: 5,
-        timerDelayMaxMs: 40 * 86_400_000,
+        maxSettingsBytes: 4096,
+        maxSettingsPerMinute: 5,
+        maxTimerDelayMs: 40 * 86_400_000,
       },
       messaging,
       forwarder: this.forwarder,

@@ -21,11 +21,11 @@ const settings: MessagingServiceSettings = {
   autoCreateGroup: true,
   groupMaxAttempts: 17,
   groupConsumeFrom: 'first',
-  openMessagesMax: 1_000,
-  pollersPerQueueMax: 8,
-  pollersMax: 12,
+  maxOpenMessages: 1_000,
+  maxPollersPerQueue: 8,
+  maxPollers: 12,
   queueLockWaitMs: 1_000,
-  renewClientsMax: 1_000,
+  maxRenewClients: 1_000,
 };
 
 /** A message as a test looks at it. */

@@ -229,7 +229,7 @@ export const messageListCommand: Command = {
     ...JSON_OPTION,
   },
   notes: [
-    'No consumer group is moved. A broker gives 64 messages a call unless its setting queryMessagesMax says otherwise.',
+    'No consumer group is moved. A broker gives 64 messages a call unless its setting maxQueryMessages says otherwise.',
     'Example: raftmq message list --topic orders --from newest --count 10',
   ],
   run: async ({ options, output }) => {

@@ -158,10 +158,10 @@ export class Mirror {
     const chosen = [...topics.values()].filter(
       ({ name }) => !isInternal(name) && (wanted.length === 0 || wanted.includes(name)),
     );
-    if (chosen.length <= clientLimits.topicsMax) return chosen;
+    if (chosen.length <= clientLimits.maxTopics) return chosen;
     throw new MqError(
       'CONFIG_INVALID',
-      `one mirror takes ${clientLimits.topicsMax} topics, not ${chosen.length}; share them among several`,
+      `one mirror takes ${clientLimits.maxTopics} topics, not ${chosen.length}; share them among several`,
     );
   }
 

@@ -9,7 +9,7 @@ import { leaderFirst } from './replica-view.js';
 
 export interface TailInput {
   readonly topic: string;
-  /** Messages from before that are given first; a broker group has `queryMessagesMax` of them at most. */
+  /** Messages from before that are given first; a broker group has `maxQueryMessages` of them at most. */
   readonly last: number;
   /** Bytes of each body. */
   readonly bodySizeMax: number;

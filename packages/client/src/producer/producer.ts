@@ -27,7 +27,7 @@ export interface ProducerOptions extends ClientOptions {
   /** Messages in one request. Default 32; 1 turns automatic batching off. */
   readonly batchMessagesMax?: number;
   /** Body bytes in one request. Default 1 MiB; a larger message travels alone. */
-  readonly batchBytesMax?: number;
+  readonly maxBatchBytes?: number;
   /** Requests under way per topic. Default 16. Messages of one message group: always one. */
   readonly inFlightMax?: number;
   /**
@@ -99,7 +99,7 @@ export class Producer {
     this.#transactions = new TransactionEnder(this.#core, attemptsMax, checker, checksMax);
     this.#plainLimits = {
       messagesMax: options.batchMessagesMax ?? 32,
-      bytesMax: options.batchBytesMax ?? MIB,
+      bytesMax: options.maxBatchBytes ?? MIB,
       inFlightMax: options.inFlightMax ?? 16,
       lingerMs: options.lingerMs ?? 0,
     };

@@ -67,7 +67,7 @@ interface ServerSettings {
   readonly language: ClientLanguage;
   readonly maxBodySizeBytes?: number;
   /** Of lite consumers; RocketMQ's default when left out. */
-  readonly liteSubscriptionsMax?: number;
+  readonly maxLiteSubscriptions?: number;
   /** Of consumers: their group's row; null when the group does not exist yet. */
   readonly group: {
     readonly fifo: boolean;
@@ -138,7 +138,7 @@ export function mergeSettings(client: SettingsMessage, server: ServerSettings): 
       ...(lite
         ? {
             liteSubscriptionQuota:
-              server.liteSubscriptionsMax ?? settingsDefaults.liteSubscriptionQuota,
+              server.maxLiteSubscriptions ?? settingsDefaults.liteSubscriptionQuota,
             maxLiteTopicSize: protocolLimits.liteTopicSizeBytesMax,
           }
         : {}),

@@ -85,8 +85,8 @@ export const consumeLimits = {
   renewStepsMs: [1, 3, 5, 10, 30, 60].map((minutes) => minutes * MINUTE_MS) as readonly number[],
   renewTotalMsMax: 3 * HOUR_MS,
   /** Waiting polls per (topic, group, queue), and of the whole broker. */
-  pollersPerQueueMax: 1024,
-  pollersMax: 100_000,
+  maxPollersPerQueue: 1024,
+  maxPollers: 100_000,
 } as const;
 
 /** What the Settings reply carries, and how long clients are remembered. */

@@ -106,7 +106,7 @@ export function continueJoining(replica: Replica, leader: LeaderState, progress:
   if (leader.transferTarget !== null || !isSettled(replica, leader)) return;
   if (progress.matchIndex < progress.roundEndIndex) return;
   const tookMs = replica.nowMs - progress.roundBeganMs;
-  if (tookMs >= replica.config.electionTimeoutMinMs) {
+  if (tookMs >= replica.config.minElectionTimeoutMs) {
     progress.roundEndIndex = replica.log.lastIndex;
     progress.roundBeganMs = replica.nowMs;
     return;

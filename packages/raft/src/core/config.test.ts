@@ -13,11 +13,11 @@ test('the defaults are within their own bounds and fit together', () => {
 
 describe('settings that contradict each other are refused by name', () => {
   test.each([
-    [{ electionTimeoutMinMs: 3000 }, 'electionTimeoutMinMs is 3000, above electionTimeoutMaxMs'],
-    [{ firstElectionTimeoutMinMs: 500 }, 'firstElectionTimeoutMinMs'],
-    [{ preVoteRetryMinMs: 101 }, 'preVoteRetryMinMs'],
+    [{ minElectionTimeoutMs: 3000 }, 'minElectionTimeoutMs is 3000, above maxElectionTimeoutMs'],
+    [{ minFirstElectionTimeoutMs: 500 }, 'minFirstElectionTimeoutMs'],
+    [{ minPreVoteRetryMs: 101 }, 'minPreVoteRetryMs'],
     [{ maxAppendBytes: 2 ** 25 }, 'maxAppendBytes'],
-    [{ leaseMs: 1000 }, 'leaseMs is 1000 and must be below electionTimeoutMinMs'],
+    [{ leaseMs: 1000 }, 'leaseMs is 1000 and must be below minElectionTimeoutMs'],
     [{ heartbeatIntervalMs: 451 }, 'heartbeatIntervalMs is 451'],
   ])('%j', (changes, text) => {
     expect(() => checkRaftCoreConfig(raftCoreConfig(changes))).toThrow(text);

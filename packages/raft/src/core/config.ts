@@ -8,31 +8,31 @@ const MiB = 1024 * KiB;
  * passes to `step`; the core looks at them when something happens, so a tick that comes late delays them by as much.
  */
 export const raftCoreSettings = {
-  electionTimeoutMinMs: ms({
+  minElectionTimeoutMs: ms({
     default: 1000,
     min: 10,
     max: 60_000,
     scope: 'cluster',
     doc: 'Shortest silence of the leader before a follower asks for a pre-vote. Votes are ignored for as long (R09).',
   }),
-  electionTimeoutMaxMs: ms({
+  maxElectionTimeoutMs: ms({
     default: 2000,
     min: 10,
     max: 120_000,
     scope: 'cluster',
     doc: 'Longest silence of the leader before a follower asks for a pre-vote. Close to the minimum = split votes.',
   }),
-  firstElectionTimeoutMinMs: ms({
+  minFirstElectionTimeoutMs: ms({
     default: 150,
     min: 0,
     max: 60_000,
-    doc: 'As electionTimeoutMinMs, right after the start; pre-vote protects a leader that is already there.',
+    doc: 'As minElectionTimeoutMs, right after the start; pre-vote protects a leader that is already there.',
   }),
-  firstElectionTimeoutMaxMs: ms({
+  maxFirstElectionTimeoutMs: ms({
     default: 450,
     min: 0,
     max: 60_000,
-    doc: 'As electionTimeoutMaxMs, right after the start, and for a candidate in a hurry.',
+    doc: 'As maxElectionTimeoutMs, right after the start, and for a candidate in a hurry.',
   }),
   startWindowMs: ms({
     default: 3000,
@@ -52,21 +52,21 @@ export const raftCoreSettings = {
     min: 5,
     max: 60_000,
     scope: 'cluster',
-    doc: 'A leader that had no answer from a majority for so long steps down. Must be below electionTimeoutMinMs.',
+    doc: 'A leader that had no answer from a majority for so long steps down. Must be below minElectionTimeoutMs.',
   }),
-  peerLostJitterMaxMs: ms({
+  maxPeerLostJitterMs: ms({
     default: 50,
     min: 0,
     max: 10_000,
     doc: 'Random wait before a follower campaigns whose connection to the leader broke. 0 = split votes.',
   }),
-  preVoteRetryMinMs: ms({
+  minPreVoteRetryMs: ms({
     default: 50,
     min: 1,
     max: 10_000,
     doc: 'Shortest wait between pre-votes after the connection to the leader broke.',
   }),
-  preVoteRetryMaxMs: ms({
+  maxPreVoteRetryMs: ms({
     default: 100,
     min: 1,
     max: 10_000,
@@ -132,9 +132,9 @@ export function raftCoreConfig(changes: Partial<RaftCoreConfig> = {}): RaftCoreC
  */
 export function checkRaftCoreConfig(config: RaftCoreConfig): void {
   const ordered: readonly (readonly [keyof RaftCoreConfig, keyof RaftCoreConfig])[] = [
-    ['electionTimeoutMinMs', 'electionTimeoutMaxMs'],
-    ['firstElectionTimeoutMinMs', 'firstElectionTimeoutMaxMs'],
-    ['preVoteRetryMinMs', 'preVoteRetryMaxMs'],
+    ['minElectionTimeoutMs', 'maxElectionTimeoutMs'],
+    ['minFirstElectionTimeoutMs', 'maxFirstElectionTimeoutMs'],
+    ['minPreVoteRetryMs', 'maxPreVoteRetryMs'],
     ['maxAppendBytes', 'maxInflightBytes'],
   ];
   for (const [low, high] of ordered) {
@@ -145,10 +145,10 @@ export function checkRaftCoreConfig(config: RaftCoreConfig): void {
       );
     }
   }
-  if (config.leaseMs >= config.electionTimeoutMinMs) {
+  if (config.leaseMs >= config.minElectionTimeoutMs) {
     throw new MqError(
       'CONFIG_INVALID',
-      `leaseMs is ${config.leaseMs} and must be below electionTimeoutMinMs (${config.electionTimeoutMinMs}): ` +
+      `leaseMs is ${config.leaseMs} and must be below minElectionTimeoutMs (${config.minElectionTimeoutMs}): ` +
         'an old leader has to step down before a new one can be elected',
     );
   }

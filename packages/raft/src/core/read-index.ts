@@ -7,14 +7,14 @@ import { type ReadResult } from './types.js';
  * together for the next one, so that a thousand reads cost as few rounds as one.
  */
 export class ReadIndex {
-  readonly #readsMax: number;
+  readonly #maxReads: number;
   #waiting: number[] = [];
   #confirming: number[] = [];
   #round = 0;
   #index = 0;
 
-  constructor(readsMax: number) {
-    this.#readsMax = readsMax;
+  constructor(maxReads: number) {
+    this.#maxReads = maxReads;
   }
 
   /** Number of the newest round; each request of the leader carries it. */
@@ -33,7 +33,7 @@ export class ReadIndex {
 
   /** Takes a request in; false at the limit, and then the caller has to refuse it. */
   add(id: number): boolean {
-    if (this.size >= this.#readsMax) return false;
+    if (this.size >= this.#maxReads) return false;
     this.#waiting.push(id);
     return true;
   }

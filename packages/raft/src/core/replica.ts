@@ -190,7 +190,7 @@ export class Replica {
   /** Whether the leader of this term was heard so recently that votes are ignored (R09). */
   get inContact(): boolean {
     if (this.role === 'leader') return true;
-    return this.nowMs - this.leaderContactMs < this.config.electionTimeoutMinMs;
+    return this.nowMs - this.leaderContactMs < this.config.minElectionTimeoutMs;
   }
 
   send(message: Message): void {
@@ -306,7 +306,7 @@ export class Replica {
     this.setRole('follower', null);
     this.#hurry = 'peer-lost';
     this.#hurryUntilMs = this.nowMs + this.config.preVoteRetryWindowMs;
-    this.electionDeadlineMs = this.nowMs + this.#random.integer(0, this.config.peerLostJitterMaxMs);
+    this.electionDeadlineMs = this.nowMs + this.#random.integer(0, this.config.maxPeerLostJitterMs);
   }
 
   setRole(role: Role, leaderId: NodeId | null): void {
@@ -330,16 +330,16 @@ export class Replica {
   #drawTimeoutMs(electionInFlight: boolean): number {
     const config = this.config;
     if (this.#hurry === 'none' || this.nowMs >= this.#hurryUntilMs) {
-      return this.#random.integer(config.electionTimeoutMinMs, config.electionTimeoutMaxMs);
+      return this.#random.integer(config.minElectionTimeoutMs, config.maxElectionTimeoutMs);
     }
     if (this.#hurry === 'peer-lost' && !electionInFlight) {
       return this.#drawRetryMs();
     }
-    return this.#random.integer(config.firstElectionTimeoutMinMs, config.firstElectionTimeoutMaxMs);
+    return this.#random.integer(config.minFirstElectionTimeoutMs, config.maxFirstElectionTimeoutMs);
   }
 
   #drawRetryMs(): number {
-    return this.#random.integer(this.config.preVoteRetryMinMs, this.config.preVoteRetryMaxMs);
+    return this.#random.integer(this.config.minPreVoteRetryMs, this.config.maxPreVoteRetryMs);
   }
 
   #beginFirst(): void {

@@ -13,7 +13,7 @@ export function startTransfer(replica: Replica, leader: LeaderState, target: Nod
   const progress = chooseTarget(replica, leader, target);
   if (progress === null) return;
   leader.transferTarget = progress.id;
-  leader.transferDeadlineMs = replica.nowMs + replica.config.electionTimeoutMinMs;
+  leader.transferDeadlineMs = replica.nowMs + replica.config.minElectionTimeoutMs;
   leader.transferSent = false;
   continueTransfer(replica, leader);
 }

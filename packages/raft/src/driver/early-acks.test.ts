@@ -50,7 +50,7 @@ test('a proposal is told once, when the disk of the leader has it, and applied w
 });
 
 test('proposals wait while the majority is too far behind', async () => {
-  const { group, propose, catchUp } = await ahead({ brokerRole: 'ASYNC', asyncLagMaxMs: 300 });
+  const { group, propose, catchUp } = await ahead({ brokerRole: 'ASYNC', maxAsyncLagMs: 300 });
   await propose();
   await group.pass(299);
   expect((await propose()).told).toBe(1);

@@ -19,13 +19,13 @@ type Parts = Pick<RaftDriverOptions, 'log' | 'clock' | 'logger'>;
 
 /**
  * Asynchronous replication (docs/adr/0022-asynchronous-replication.md): tells proposals that the leader's own log has them, while
- * it holds its lease and its oldest uncommitted entry is young. So all that one leader can lose was told within `asyncLagMaxMs`.
+ * it holds its lease and its oldest uncommitted entry is young. So all that one leader can lose was told within `maxAsyncLagMs`.
  */
 export class EarlyAcks {
   readonly #parts: Parts;
   readonly #probe: RaftProbe;
   readonly #lagMaxMs: number;
-  /** Of one term, oldest first; `uncommittedEntriesMax` at most. */
+  /** Of one term, oldest first; `maxUncommittedEntries` at most. */
   readonly #entries = new RingQueue<Uncommitted>();
   /** So many of them were told. */
   #told = 0;
@@ -34,7 +34,7 @@ export class EarlyAcks {
     this.#parts = parts;
     this.#probe = probe;
     // Whoever waited longer has heard "unknown".
-    this.#lagMaxMs = Math.min(config.asyncLagMaxMs, config.proposalTimeoutMs);
+    this.#lagMaxMs = Math.min(config.maxAsyncLagMs, config.proposalTimeoutMs);
   }
 
   sealed({ index, term }: Entry, proposals: readonly Proposal[], sealedAtMs: number): void {

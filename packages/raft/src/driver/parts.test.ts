@@ -9,10 +9,10 @@ import { TestProposal } from './testing/group.js';
 import { WaitingEntries } from './waiting-entries.js';
 
 const limits: ProposalQueueLimits = {
-  batchBytesMax: 200,
-  batchRecordsMax: 5,
-  proposalQueueBytesMax: 1000,
-  proposalQueueMax: 100,
+  maxBatchBytes: 200,
+  maxBatchRecords: 5,
+  maxQueuedProposalBytes: 1000,
+  maxQueuedProposals: 100,
   proposalTimeoutMs: 800,
 };
 const context = { index: 1, term: 1, position: 0, storeTimestampMs: 1 };
@@ -85,7 +85,7 @@ describe('ProposalQueue', () => {
   });
 
   it('refuses at its limits, but never the only proposal', () => {
-    const queue = new ProposalQueue({ ...limits, proposalQueueMax: 3 });
+    const queue = new ProposalQueue({ ...limits, maxQueuedProposals: 3 });
     expect(queue.push(new TestProposal(5000))).toBe(true);
     expect(queue.push(new TestProposal(1))).toBe(false);
     queue.seal(context);
@@ -249,7 +249,7 @@ describe('raftDriverConfig', () => {
   it('lays overrides over the defaults of the table', () => {
     const config = raftDriverConfig({ tickMs: 5 });
     expect(config.tickMs).toBe(5);
-    expect(config.batchBytesMax).toBe(raftDriverSettings.batchBytesMax.default);
+    expect(config.maxBatchBytes).toBe(raftDriverSettings.maxBatchBytes.default);
     expect(Object.keys(config).sort()).toEqual(Object.keys(raftDriverSettings).sort());
   });
 });

@@ -12,7 +12,7 @@ export interface RaftProbe {
   sealedRecords: number;
   sealedProposals: number;
   /** Most records seen in one entry. */
-  batchRecordsMax: number;
+  maxBatchRecords: number;
   /** Entries applied, as leader or follower. */
   appliedEntries: number;
   appliedBytes: number;
@@ -56,7 +56,7 @@ export function createRaftProbe(): RaftProbe {
     sealedBytes: 0,
     sealedRecords: 0,
     sealedProposals: 0,
-    batchRecordsMax: 0,
+    maxBatchRecords: 0,
     appliedEntries: 0,
     appliedBytes: 0,
     commitLatencySumMs: 0,

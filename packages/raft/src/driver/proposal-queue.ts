@@ -13,10 +13,10 @@ export const PROPOSAL_SIZE_BYTES_MAX = ENTRY_SIZE_BYTES_MAX - ENTRY_HEADER_SIZE_
 
 /** Limits of the queue and of one batch; a part of the driver's settings. */
 export interface ProposalQueueLimits {
-  readonly batchBytesMax: number;
-  readonly batchRecordsMax: number;
-  readonly proposalQueueBytesMax: number;
-  readonly proposalQueueMax: number;
+  readonly maxBatchBytes: number;
+  readonly maxBatchRecords: number;
+  readonly maxQueuedProposalBytes: number;
+  readonly maxQueuedProposals: number;
   readonly proposalTimeoutMs: number;
 }
 
@@ -63,7 +63,7 @@ export class ProposalQueue {
 
   /** Whether the next entry would get no larger by waiting. */
   get fillsEntry(): boolean {
-    return this.#bytes >= this.#limits.batchBytesMax;
+    return this.#bytes >= this.#limits.maxBatchBytes;
   }
 
   /**
@@ -71,11 +71,11 @@ export class ProposalQueue {
    * @returns false when a limit is reached; the proposal is then not kept
    */
   push(proposal: Proposal): boolean {
-    if (this.#proposals.size >= this.#limits.proposalQueueMax) return false;
+    if (this.#proposals.size >= this.#limits.maxQueuedProposals) return false;
     // One proposal is always let in, whatever its size: a queue smaller than it would refuse it for ever.
     if (
       this.#proposals.size > 0 &&
-      this.#bytes + proposal.sizeBytes > this.#limits.proposalQueueBytesMax
+      this.#bytes + proposal.sizeBytes > this.#limits.maxQueuedProposalBytes
     )
       return false;
     this.#proposals.push(proposal);
@@ -99,8 +99,8 @@ export class ProposalQueue {
       next !== undefined;
       next = this.#proposals.at(taken)
     ) {
-      if (taken > 0 && sizeBytes + next.sizeBytes > this.#limits.batchBytesMax) break;
-      if (taken > 0 && recordCount + next.recordCount > this.#limits.batchRecordsMax) break;
+      if (taken > 0 && sizeBytes + next.sizeBytes > this.#limits.maxBatchBytes) break;
+      if (taken > 0 && recordCount + next.recordCount > this.#limits.maxBatchRecords) break;
       sizeBytes += next.sizeBytes;
       recordCount += next.recordCount;
       taken++;

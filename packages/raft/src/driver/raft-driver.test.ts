@@ -87,7 +87,7 @@ describe('RaftDriver: proposals', () => {
   });
 
   it('refuses on followers, beyond its limits, and when stopped', async () => {
-    const group = new Group(3, { proposalQueueMax: 2 });
+    const group = new Group(3, { maxQueuedProposals: 2 });
     const leader = await group.startAndElect();
     const follower = group.members.find((member) => member !== leader)!;
     const refused = new TestProposal();
@@ -186,7 +186,7 @@ describe('RaftDriver: proposals', () => {
 
   it('seals no more than it can tell of, however long a majority stalls', async () => {
     const late: unknown[][] = [];
-    const group = new Group(3, { proposalTimeoutMs: 3000, uncommittedEntriesMax: 1500 });
+    const group = new Group(3, { proposalTimeoutMs: 3000, maxUncommittedEntries: 1500 });
     const leader = await group.startAndElect();
     const followers = group.members.filter((member) => member !== leader);
     for (const { log } of followers) log.disk.open = false;
@@ -480,7 +480,7 @@ describe('RaftDriver: roles, reads and time', () => {
     const { id, leaderId } = follower.driver.status();
     group.cut.add(leaderId!);
     group.lose(id, leaderId!);
-    await group.pass(51); // The most that peerLostJitterMaxMs allows.
+    await group.pass(51); // The most that maxPeerLostJitterMs allows.
     expect(follower.driver.probe.campaigns).toBeGreaterThan(0);
   });
 
@@ -488,7 +488,7 @@ describe('RaftDriver: roles, reads and time', () => {
     [5, 4],
     [40, 16],
   ])('of %i proposals that fill entries seals %i while the disk is busy', async (count, sealed) => {
-    const group = new Group(1, { batchBytesMax: 4096 });
+    const group = new Group(1, { maxBatchBytes: 4096 });
     const { driver, log } = await group.startAndElect();
     log.disk.open = false;
     for (let i = 0; i < count; i++) driver.propose(new TestProposal(4000));
@@ -497,7 +497,7 @@ describe('RaftDriver: roles, reads and time', () => {
   });
 
   it('applies a long log in slices, with the event loop in between', async () => {
-    const group = new Group(1, { applySliceBytes: 4096, batchBytesMax: 4096 });
+    const group = new Group(1, { applySliceBytes: 4096, maxBatchBytes: 4096 });
     const { driver, machine } = await group.startAndElect();
     for (let i = 0; i < 40; i++) {
       driver.propose(new TestProposal(4000));

@@ -95,7 +95,7 @@ export class RaftDriver {
     this.#queue = new ProposalQueue(config);
     this.#early = config.brokerRole === 'ASYNC' ? new EarlyAcks(options, config, probe) : null;
     this.#history = new LeaderHistory(options);
-    this.#reads = new ReadRequests(config.readsMax, config.proposalTimeoutMs);
+    this.#reads = new ReadRequests(config.maxReads, config.proposalTimeoutMs);
     const { applySliceBytes, applySliceMs } = config;
     const waiting = this.#waiting;
     this.#applier = new Applier({
@@ -308,7 +308,7 @@ export class RaftDriver {
   #refusal(): RejectReason | null {
     if (!this.#running()) return 'stopped';
     if (!this.#role.writable) return 'not-leader';
-    if (this.#queue.size < this.#config.noQuorumPendingMax) return null;
+    if (this.#queue.size < this.#config.maxPendingWithoutQuorum) return null;
     return this.#core!.leaseValid(this.#clock.monotonicMs()) ? null : 'no-quorum';
   }
 
@@ -322,7 +322,7 @@ export class RaftDriver {
   #openInstallSnapshot(): InstallSnapshot | null {
     const { id, clock, logger, random, transport, config, installSnapshot: parts } = this.#options;
     if (parts === undefined) return null;
-    const { electionTimeoutMinMs, minInflightBytes } = raftCoreConfig(config.core);
+    const { minElectionTimeoutMs, minInflightBytes } = raftCoreConfig(config.core);
     return new InstallSnapshot({
       id,
       clock,
@@ -332,7 +332,7 @@ export class RaftDriver {
       stateMissing: this.#applier.stateMissing,
       term: () => this.#core!.term,
       send: (message) => transport.send(message),
-      retryMs: electionTimeoutMinMs,
+      retryMs: minElectionTimeoutMs,
       pieceBytesMin: minInflightBytes,
       failed: (error) => this.#fail(error),
     });
@@ -488,11 +488,11 @@ export class RaftDriver {
   }
 
   #tailHasCapacity(): boolean {
-    const { uncommittedBytesMax, uncommittedEntriesMax } = this.#config;
+    const { maxUncommittedProposalBytes, maxUncommittedEntries } = this.#config;
     const { appliedIndex, appliedEndPosition } = this.#applier;
     return (
-      this.#log.endPosition - appliedEndPosition < uncommittedBytesMax &&
-      this.#log.lastIndex - appliedIndex < uncommittedEntriesMax
+      this.#log.endPosition - appliedEndPosition < maxUncommittedProposalBytes &&
+      this.#log.lastIndex - appliedIndex < maxUncommittedEntries
     );
   }
 
@@ -511,7 +511,7 @@ export class RaftDriver {
     probe.sealedBytes += entry.frame.length;
     probe.sealedRecords += entry.recordCount;
     probe.sealedProposals += proposals.length;
-    if (entry.recordCount > probe.batchRecordsMax) probe.batchRecordsMax = entry.recordCount;
+    if (entry.recordCount > probe.maxBatchRecords) probe.maxBatchRecords = entry.recordCount;
     this.#input({ kind: 'propose', entry }, nowMs);
   }
 

@@ -14,7 +14,7 @@ export const raftDriverSettings = {
     scope: 'cluster',
     doc: 'What the acknowledgement of a send waits for: SYNC_DOUBLE_WRITE = a majority of the replicas; ASYNC = the leader alone, so that a leader that fails may take acknowledged messages with it.',
   }),
-  asyncLagMaxMs: ms({
+  maxAsyncLagMs: ms({
     default: 1_000,
     min: 1,
     max: 10_000,
@@ -32,25 +32,25 @@ export const raftDriverSettings = {
     max: UNSYNCED_ENTRIES_MAX,
     doc: 'Own entries whose disk write may be under way when one is sealed that is not full. 1 makes a batch of what arrived during the last write.',
   }),
-  batchBytesMax: bytes({
+  maxBatchBytes: bytes({
     default: 1024 * 1024,
     min: 4 * 1024,
     max: 32 * 1024 * 1024,
     doc: 'Largest entry made of several proposals; a single larger proposal gets an entry of its own.',
   }),
-  batchRecordsMax: count({
+  maxBatchRecords: count({
     default: 16_384,
     min: 1,
     max: 1_000_000,
     doc: 'Most records in one entry made of several proposals.',
   }),
-  proposalQueueBytesMax: bytes({
+  maxQueuedProposalBytes: bytes({
     default: 64 * 1024 * 1024,
     min: 64 * 1024,
     max: 4 * 1024 ** 3,
     doc: 'Proposals waiting to be sealed, in bytes; more are refused as overloaded.',
   }),
-  proposalQueueMax: count({
+  maxQueuedProposals: count({
     default: 100_000,
     min: 1,
     max: 10_000_000,
@@ -62,19 +62,19 @@ export const raftDriverSettings = {
     max: 600_000,
     doc: 'Longest wait for an outcome. A sealed proposal is then answered "unknown", an unsealed one "overloaded".',
   }),
-  uncommittedBytesMax: bytes({
+  maxUncommittedProposalBytes: bytes({
     default: 64 * 1024 * 1024,
     min: 64 * 1024,
     max: 4 * 1024 ** 3,
     doc: 'Log bytes not yet committed and applied; beyond it nothing more is sealed. Bounds the tail that a slow quorum leaves.',
   }),
-  uncommittedEntriesMax: count({
+  maxUncommittedEntries: count({
     default: 16_384,
     min: 16,
     max: 1_000_000,
     doc: 'Log entries not yet committed and applied; beyond it nothing more is sealed, and proposals wait. A slow quorum could not commit them anyway.',
   }),
-  noQuorumPendingMax: count({
+  maxPendingWithoutQuorum: count({
     default: 1_000,
     min: 1,
     max: 10_000_000,
@@ -92,7 +92,7 @@ export const raftDriverSettings = {
     max: 1_000,
     doc: 'Longest time spent applying in one turn of the event loop.',
   }),
-  readsMax: count({
+  maxReads: count({
     default: 100_000,
     min: 1,
     max: 10_000_000,

@@ -27,7 +27,7 @@ export interface Settled {
 /**
  * Sealed entries whose outcome is open, oldest first. Terms never fall along the ring, and within a term the index
  * grows. They outlive leadership: a later leader may still commit them, and whoever waits deserves the true answer.
- * None is forgotten before its outcome is known: `uncommittedEntriesMax` says how many there can be.
+ * None is forgotten before its outcome is known: `maxUncommittedEntries` says how many there can be.
  */
 export class WaitingEntries {
   readonly #ring = new RingQueue<Waiting>();

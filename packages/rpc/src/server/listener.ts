@@ -8,7 +8,7 @@ interface ListenerOptions {
   /** 0 = any free port. */
   readonly port: number;
   /** Open connections in all, and per address; more are closed at once. */
-  readonly connectionsMax: number;
+  readonly maxConnections: number;
   readonly connectionsPerAddressMax: number;
   /** A connection that has not shown its protocol by then is closed. */
   readonly peekTimeoutMs: number;
@@ -133,7 +133,7 @@ export class Listener {
     const address = accepted.remoteAddress ?? '';
     const here = this.#perAddress.get(address) ?? 0;
     if (
-      this.#sockets.size >= this.#options.connectionsMax ||
+      this.#sockets.size >= this.#options.maxConnections ||
       here >= this.#options.connectionsPerAddressMax
     ) {
       this.probe.refusedOverLimit++;

@@ -7,13 +7,13 @@ const RESERVED_MAX = 2_048;
 /** So many of `wanted` connections as leave the process descriptors for its own work: one that cannot open a file has to end. */
 export function affordableConnections(wanted: number, logger: Logger): number {
   const openFilesMax = openFilesLimit();
-  const connectionsMax = Math.max(Math.floor(openFilesMax / 2), openFilesMax - RESERVED_MAX);
-  if (connectionsMax >= wanted) return wanted;
+  const maxConnections = Math.max(Math.floor(openFilesMax / 2), openFilesMax - RESERVED_MAX);
+  if (maxConnections >= wanted) return wanted;
   logger.info(
-    { connectionsMax, openFilesMax },
-    'the limit of open files allows fewer connections than connectionsMax; raise "ulimit -n" for more',
+    { maxConnections, openFilesMax },
+    'the limit of open files allows fewer connections than maxConnections; raise "ulimit -n" for more',
   );
-  return connectionsMax;
+  return maxConnections;
 }
 
 /** Only Linux tells. */

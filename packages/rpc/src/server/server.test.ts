@@ -178,7 +178,7 @@ describe('one port', () => {
 
   test('refuses connections over the limits', async () => {
     const { server } = await start(echo, {
-      limits: { connectionsMax: 3, connectionsPerAddressMax: 2 },
+      limits: { maxConnections: 3, connectionsPerAddressMax: 2 },
     });
     const kept = [await open(server.port), await open(server.port)];
     await until(() => server.connections === 2, 'two connections');

@@ -44,7 +44,7 @@ export interface RpcServerLimits {
   /** A larger request ends its call with RESOURCE_EXHAUSTED; also counted after unpacking. */
   readonly receiveBytesMax: number;
   /** Open connections in all; more are closed at once. */
-  readonly connectionsMax: number;
+  readonly maxConnections: number;
   readonly connectionsPerAddressMax: number;
   /** Calls open on one connection; the client waits with more. */
   readonly callsPerConnectionMax: number;
@@ -74,7 +74,7 @@ export interface RpcServerLimits {
 
 export const rpcServerLimits: RpcServerLimits = {
   receiveBytesMax: 130 * 1024 * 1024,
-  connectionsMax: 10_000,
+  maxConnections: 10_000,
   connectionsPerAddressMax: 5_000,
   callsPerConnectionMax: 16_384,
   callMsMax: 300_000,
@@ -156,7 +156,7 @@ export class RpcServer {
     this.#listener = new Listener({
       host: options.host,
       port: options.port,
-      connectionsMax: affordableConnections(limits.connectionsMax, logger),
+      maxConnections: affordableConnections(limits.maxConnections, logger),
       connectionsPerAddressMax: limits.connectionsPerAddressMax,
       peekTimeoutMs: limits.peekTimeoutMs,
       plain: (socket, client) => this.#connections.add(socket, client),

@@ -19,7 +19,7 @@ export function newWrongPortResponder(hint: () => string, logger: Logger): (sock
     tls: { selfSignedDirectory: null },
     hint,
     logger,
-    limits: { connectionsMax: LOST_MAX, connectionsPerAddressMax: LOST_MAX, idleMs: IDLE_MS },
+    limits: { maxConnections: LOST_MAX, connectionsPerAddressMax: LOST_MAX, idleMs: IDLE_MS },
   });
   return (socket) => server.take(socket);
 }

@@ -102,7 +102,7 @@ export class LiteLedger {
         ? 'TOPIC_NOT_FOUND'
         : after.size > command.subscriptionsMax
           ? 'LITE_SUBSCRIPTION_QUOTA_EXCEEDED'
-          : known.size + missing.length > command.liteTopicsMax
+          : known.size + missing.length > command.maxLiteTopics
             ? 'LITE_TOPIC_QUOTA_EXCEEDED'
             : null;
     const code = isMqError(result) ? result.code : null;

@@ -34,8 +34,8 @@ const DEFAULTS = {
   autoCreateTopic: true,
   flushDiskType: 'ASYNC_FLUSH',
   segmentSizeBytes: '16MiB',
-  firstElectionTimeoutMinMs: 1,
-  firstElectionTimeoutMaxMs: 1,
+  minFirstElectionTimeoutMs: 1,
+  maxFirstElectionTimeoutMs: 1,
 };
 const LOOK_INTERVAL_MS = 2;
 const QUEUES = 8;

@@ -57,7 +57,7 @@ export function atLeader<Request extends object>(
     path,
     handler: async (bytes, context) => {
       const startedMs = services.clock.monotonicMs();
-      const call = apiCall(context, services.clock, services.settings.requestTimeoutMaxMs);
+      const call = apiCall(context, services.clock, services.settings.maxRequestTimeoutMs);
       const request = decodeRequest<Request>(requests, name, bytes);
       let code: number = statusCode.OK;
       let response: Buffer;

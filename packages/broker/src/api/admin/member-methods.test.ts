@@ -181,7 +181,7 @@ describe('PrintStack', () => {
     });
     const verbose = ask('PrintStack');
     await settle();
-    const threadStackTrace = 'x'.repeat(api.services.settings.settingsBytesMax);
+    const threadStackTrace = 'x'.repeat(api.services.settings.maxSettingsBytes);
     say({ threadStackTrace: { nonce: nonceOf(commands[1]!), threadStackTrace } });
     expect((await verbose).result.code).toBe(41300);
     const left = ask('PrintStack');

@@ -27,12 +27,12 @@ export interface ApiServices {
     | 'autoCreateTopicQueues'
     | 'groupConsumeFrom'
     | 'groupMaxAttempts'
-    | 'liteSubscriptionsMax'
-    | 'requestTimeoutMaxMs'
+    | 'maxLiteSubscriptions'
+    | 'maxRequestTimeoutMs'
     | 'routeAddress'
-    | 'settingsBytesMax'
-    | 'settingsPerMinuteMax'
-    | 'timerDelayMaxMs'
+    | 'maxSettingsBytes'
+    | 'maxSettingsPerMinute'
+    | 'maxTimerDelayMs'
   >;
   readonly messaging: Messaging;
   readonly forwarder: Forwarder;

@@ -35,7 +35,7 @@ export function unaryMethod(
     path: methodPath(method),
     handler: async (request, context) => {
       const startedMs = clock.monotonicMs();
-      const call = apiCall(context, clock, services.settings.requestTimeoutMaxMs);
+      const call = apiCall(context, clock, services.settings.maxRequestTimeoutMs);
       let response: Buffer;
       try {
         requireClientId(call);
@@ -67,7 +67,7 @@ export function streamMethod(
     path: methodPath(method),
     handler: async (request, writer, context) => {
       const startedMs = clock.monotonicMs();
-      const call = apiCall(context, clock, services.settings.requestTimeoutMaxMs);
+      const call = apiCall(context, clock, services.settings.maxRequestTimeoutMs);
       let code: number;
       try {
         requireClientId(call);

@@ -26,7 +26,7 @@ beforeEach(() => {
   clock = new FakeClock();
   registry = new ClientRegistry({
     clock,
-    clientsMax: 100,
+    maxClients: 100,
     streamsMax: 1,
     expiryMs: 120_000,
     scanIntervalMs: 10_000,

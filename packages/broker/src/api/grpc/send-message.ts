@@ -25,7 +25,7 @@ const MOVES_MAX = 3;
 
 /** SendMessage: stores the messages of one call, and answers when a majority of the replicas has them. */
 export function sendMessage(services: ApiServices): RawMethod {
-  const limits = { ...protocolLimits, delayMsMax: services.settings.timerDelayMaxMs };
+  const limits = { ...protocolLimits, delayMsMax: services.settings.maxTimerDelayMs };
   let turn = 0;
   const handle = async (
     call: ApiCall,

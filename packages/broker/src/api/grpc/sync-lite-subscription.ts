@@ -21,11 +21,11 @@ export function syncLiteSubscription(services: ApiServices): RawMethod {
     const request = decodeSyncLiteSubscriptionRequest(bytes);
     const topic = topicOf(request.topic, call);
     const group = groupOf(request.group, call);
-    const limit = services.settings.liteSubscriptionsMax;
+    const limit = services.settings.maxLiteSubscriptions;
     if (request.liteTopics.length > limit) {
       throw new MqError(
         'LITE_SUBSCRIPTION_QUOTA_EXCEEDED',
-        `the request names ${request.liteTopics.length} lite topics; the limit of one client is ${limit} (setting liteSubscriptionsMax)`,
+        `the request names ${request.liteTopics.length} lite topics; the limit of one client is ${limit} (setting maxLiteSubscriptions)`,
       );
     }
     for (const name of request.liteTopics) checkLiteTopic(name);

@@ -203,10 +203,10 @@ class TelemetrySession implements ClientStream {
 
   #handle(bytes: Buffer): void {
     const { settings: limits, registry, probe, questions } = this.#services;
-    if (bytes.length > limits.settingsBytesMax) {
+    if (bytes.length > limits.maxSettingsBytes) {
       const error = new MqError(
         'PAYLOAD_TOO_LARGE',
-        `a command on the Telemetry stream has ${bytes.length} bytes; at most ${limits.settingsBytesMax} are allowed (setting settingsBytesMax)`,
+        `a command on the Telemetry stream has ${bytes.length} bytes; at most ${limits.maxSettingsBytes} are allowed (setting maxSettingsBytes)`,
       );
       // We asked for it: the client has done nothing wrong.
       if (questions.failed(this.#call.clientId, this, error)) return;
@@ -236,9 +236,9 @@ class TelemetrySession implements ClientStream {
     const behavior = group
       ? groupBehavior(this.#services, groupOf(resourceOf(group), this.#call))
       : null;
-    const { liteSubscriptionsMax } = this.#services.settings;
+    const { maxLiteSubscriptions } = this.#services.settings;
     const { language } = this.#call;
-    const merged = mergeSettings(settings, { language, liteSubscriptionsMax, group: behavior });
+    const merged = mergeSettings(settings, { language, maxLiteSubscriptions, group: behavior });
     return fitBackoff(merged, this.#call);
   }
 
@@ -248,7 +248,7 @@ class TelemetrySession implements ClientStream {
       this.#windowStartedMs = nowMs;
       this.#settingsInWindow = 0;
     }
-    const max = this.#services.settings.settingsPerMinuteMax;
+    const max = this.#services.settings.maxSettingsPerMinute;
     if (++this.#settingsInWindow > max) {
       throw new MqError('TOO_MANY_REQUESTS', `more than ${max} Settings in a minute on one stream`);
     }

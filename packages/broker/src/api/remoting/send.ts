@@ -175,10 +175,10 @@ function timeWait(
     seconds === null ? numberIn(properties, propertyName.TIMER_DELAY_MS) : 1_000 * seconds;
   const atMs = relativeMs === null ? numberIn(properties, propertyName.TIMER_DELIVER_MS) : null;
   const delayMs = atMs === null ? (relativeMs ?? 0) : deliveryDelayMs(header, atMs, clock.wallMs());
-  if (delayMs > settings.timerDelayMaxMs) {
+  if (delayMs > settings.maxTimerDelayMs) {
     throw new MqError(
       'ILLEGAL_DELIVERY_TIME',
-      `timer message illegal: it would wait for ${delayMs} ms, and the limit is ${settings.timerDelayMaxMs} (setting timerDelayMaxMs)`,
+      `timer message illegal: it would wait for ${delayMs} ms, and the limit is ${settings.maxTimerDelayMs} (setting maxTimerDelayMs)`,
     );
   }
   if (atMs !== null) return { deliveryTimestampMs: atMs };

@@ -12,7 +12,7 @@ beforeEach(() => {
   lost = [];
   registry = new ClientRegistry({
     clock,
-    clientsMax: 10,
+    maxClients: 10,
     streamsMax: 2,
     expiryMs: 120_000,
     scanIntervalMs: 10_000,

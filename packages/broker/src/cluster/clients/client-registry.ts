@@ -44,7 +44,7 @@ interface Client {
 
 export interface ClientRegistryOptions {
   readonly clock: Clock;
-  readonly clientsMax: number;
+  readonly maxClients: number;
   readonly streamsMax: number;
   readonly expiryMs: number;
   readonly scanIntervalMs: number;
@@ -208,10 +208,10 @@ export class ClientRegistry {
   #client(clientId: string): Client {
     let client = this.#clients.get(clientId);
     if (client === undefined) {
-      if (this.#clients.size >= this.#options.clientsMax) {
+      if (this.#clients.size >= this.#options.maxClients) {
         throw new MqError(
           'TOO_MANY_REQUESTS',
-          `${this.#options.clientsMax} clients are registered here, which is the limit (setting clientsMax)`,
+          `${this.#options.maxClients} clients are registered here, which is the limit (setting maxClients)`,
         );
       }
       client = { lastSeenMs: 0, description: unknown, streams: [], expired: false, cutOff: false };

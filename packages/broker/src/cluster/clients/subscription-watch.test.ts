@@ -14,7 +14,7 @@ beforeEach(() => {
     ...silentLogger,
     warn: (fields: object) => warnings.push(fields as Record<string, unknown>),
   };
-  watch = new SubscriptionWatch({ clock, logger, clientsMax: 5, expiryMs: 1_000 });
+  watch = new SubscriptionWatch({ clock, logger, maxClients: 5, expiryMs: 1_000 });
 });
 
 function declare(clientId: string, topics: Record<string, string>, group = 'g'): void {

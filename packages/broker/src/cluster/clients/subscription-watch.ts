@@ -21,7 +21,7 @@ export interface SubscriptionWatchOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   /** Members remembered; beyond, new ones are not compared. */
-  readonly clientsMax: number;
+  readonly maxClients: number;
   /** A member that only polls is forgotten when it did not poll for this long. */
   readonly expiryMs: number;
 }
@@ -177,8 +177,8 @@ export class SubscriptionWatch {
     let group = this.#groups.get(groupName);
     let member = group?.members.get(clientId);
     if (member === undefined) {
-      if (this.#size >= this.#options.clientsMax) this.#dropAllSilent();
-      if (this.#size >= this.#options.clientsMax) return null;
+      if (this.#size >= this.#options.maxClients) this.#dropAllSilent();
+      if (this.#size >= this.#options.maxClients) return null;
       if (group === undefined) {
         group = {
           members: new Map(),

@@ -18,7 +18,7 @@ beforeEach(() => {
     () =>
       new ClientRegistry({
         clock,
-        clientsMax: 10,
+        maxClients: 10,
         streamsMax: 1,
         expiryMs: 120_000,
         scanIntervalMs: 10_000,

@@ -8,7 +8,7 @@ export const messagingSettings = {
     scope: 'cluster',
     doc: 'A consumer group that nobody configured is created at its first receive.',
   }),
-  autoCreateGroupsMax: count({
+  maxAutoCreatedGroups: count({
     default: 100_000,
     min: 0,
     max: 10_000_000,
@@ -30,7 +30,7 @@ export const messagingSettings = {
       'Where groups created on first use begin in a topic: at its first message, or behind its last one. ' +
       'RocketMQ’s gRPC clients expect the first.',
   }),
-  openMessagesMax: count({
+  maxOpenMessages: count({
     default: 20_000,
     min: 32,
     max: 1_000_000,
@@ -38,14 +38,14 @@ export const messagingSettings = {
       'Messages of one queue that one group may hold without an ack. At the limit new ones wait, ' +
       'and receiving answers TOO_MANY_REQUESTS until some are acknowledged or become due.',
   }),
-  pollersPerQueueMax: count({
-    default: consumeLimits.pollersPerQueueMax,
+  maxPollersPerQueue: count({
+    default: consumeLimits.maxPollersPerQueue,
     min: 1,
     max: 100_000,
     doc: 'Long polls that may wait per topic, group and queue. Beyond, receiving answers TOO_MANY_REQUESTS.',
   }),
-  pollersMax: count({
-    default: consumeLimits.pollersMax,
+  maxPollers: count({
+    default: consumeLimits.maxPollers,
     min: 1,
     max: 1_000_000,
     doc: 'Long polls that may wait on this broker. Beyond, receiving answers TOO_MANY_REQUESTS.',
@@ -78,7 +78,7 @@ export const messagingSettings = {
       'How long a new leader prolongs an auto-renewed lease of which nobody knows whether its messages reached the client, ' +
       'counted from the delivery. A client that works on them for longer gets them twice; one that never got them waits so long at most.',
   }),
-  renewClientsMax: count({
+  maxRenewClients: count({
     default: 100_000,
     min: 1,
     max: 10_000_000,

@@ -103,8 +103,8 @@ export class LiteService {
       change: kind,
       names: change.action === liteAction.COMPLETE_REMOVE ? [] : names,
       starts,
-      subscriptionsMax: settings.liteSubscriptionsMax,
-      liteTopicsMax: settings.liteTopicsMax,
+      subscriptionsMax: settings.maxLiteSubscriptions,
+      maxLiteTopics: settings.maxLiteTopics,
     });
   }
 

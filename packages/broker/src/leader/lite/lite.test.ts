@@ -29,10 +29,10 @@ import { type BrokerStateMachine } from '../../state/state-machine.js';
 
 const settings = {
   ...defaultsOf(messagingServiceSettings),
-  liteTopicsMax: 40,
-  liteSubscriptionsMax: 20,
+  maxLiteTopics: 40,
+  maxLiteSubscriptions: 20,
   liteTopicIdleMs: 600_000,
-  pollersPerQueueMax: 2,
+  maxPollersPerQueue: 2,
 };
 
 /** A leader over memory that can be restarted from its last checkpoint. */

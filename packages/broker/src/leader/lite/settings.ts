@@ -5,14 +5,14 @@ const HOUR_MS = 3_600_000;
 
 /** Settings of lite topics. */
 export const liteSettings = {
-  liteTopicsMax: count({
+  maxLiteTopics: count({
     default: 1_000_000,
     min: 1,
     max: 0xffff_ffff,
     scope: 'cluster',
     doc: 'Lite topics that one topic of type LITE may have. Beyond, sending to or subscribing to a new one answers LITE_TOPIC_QUOTA_EXCEEDED.',
   }),
-  liteSubscriptionsMax: count({
+  maxLiteSubscriptions: count({
     default: settingsDefaults.liteSubscriptionQuota,
     min: 1,
     max: 1_000_000,

@@ -172,10 +172,10 @@ export class TopicsAndGroups implements Metadata {
         `consumer group ${name} does not exist, and groups are not created on first use here; create it with raftmq group create`,
       );
     }
-    if (tables.groups.size >= settings.autoCreateGroupsMax) {
+    if (tables.groups.size >= settings.maxAutoCreatedGroups) {
       throw new MqError(
         'CONSUMER_GROUP_NOT_FOUND',
-        `consumer group ${name} does not exist, and with ${tables.groups.size} groups no more are created on first use (setting autoCreateGroupsMax); delete some, or create it with raftmq group create`,
+        `consumer group ${name} does not exist, and with ${tables.groups.size} groups no more are created on first use (setting maxAutoCreatedGroups); delete some, or create it with raftmq group create`,
       );
     }
     await proposer.command({ kind: 'put-group', group: newGroup(name, settings), ifMissing: true });

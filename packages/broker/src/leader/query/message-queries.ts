@@ -19,10 +19,10 @@ export interface QuerySource {
   readonly log: LogByPosition & OffsetByTimeSource['log'];
   readonly messageIndex: Pick<MessageIndex, 'find'>;
   readonly settings: {
-    readonly queryMessagesMax: number;
-    readonly queryResponseBytesMax: number;
-    readonly traceScanBytesMax: number;
-    readonly queriesMax: number;
+    readonly maxQueryMessages: number;
+    readonly maxQueryResponseBytes: number;
+    readonly maxTraceScanBytes: number;
+    readonly maxQueries: number;
   };
 }
 
@@ -105,7 +105,7 @@ export class MessageQueries {
       const response = await this.#search(messageIdTerm(messageId), {
         continueAt: null,
         ascending: true,
-        countMax: this.#source.settings.queryMessagesMax,
+        countMax: this.#source.settings.maxQueryMessages,
         read: (position) => readById(this.#source, position, messageId),
         matches: ({ message }) => topic === '' || message.topic === topic,
         over: () => false,
@@ -134,7 +134,7 @@ export class MessageQueries {
       return this.#search(keyTerm(topic, key), {
         continueAt: beforePosition,
         ascending: false,
-        countMax: Math.min(query.countMax, this.#source.settings.queryMessagesMax),
+        countMax: Math.min(query.countMax, this.#source.settings.maxQueryMessages),
         read: async (position) => {
           const found = await readFoundMessage(this.#source, position);
           return found === null ? [] : [found];
@@ -211,11 +211,11 @@ export class MessageQueries {
 
   /** Runs a query; refuses it when too many run. */
   async guarded<T>(query: () => Promise<T>): Promise<T> {
-    const { queriesMax } = this.#source.settings;
-    if (this.#running >= queriesMax) {
+    const { maxQueries } = this.#source.settings;
+    if (this.#running >= maxQueries) {
       throw new MqError(
         'TOO_MANY_REQUESTS',
-        `${queriesMax} queries for messages are running at this broker; try again later, or raise queriesMax`,
+        `${maxQueries} queries for messages are running at this broker; try again later, or raise maxQueries`,
       );
     }
     this.#running++;
@@ -255,7 +255,7 @@ export class MessageQueries {
           if (!matches(found)) continue;
           const full =
             messages.length >= countMax ||
-            (messages.length > 0 && sizeBytes + found.sizeBytes > settings.queryResponseBytesMax);
+            (messages.length > 0 && sizeBytes + found.sizeBytes > settings.maxQueryResponseBytes);
           if (full) {
             const nextPosition = ascending ? position : position + 1;
             return { messages, nextPosition, missingBytes };
@@ -278,7 +278,7 @@ export class MessageQueries {
     if (queueId !== null && queueId >= queues) {
       throw new MqError('BAD_REQUEST', `topic ${topic} has ${queues} queues, 0 to ${queues - 1}`);
     }
-    const countMax = Math.min(query.countMax, settings.queryMessagesMax);
+    const countMax = Math.min(query.countMax, settings.maxQueryMessages);
     const ids = queueId === null ? Array.from({ length: queues }, (_, id) => id) : [queueId];
     const isNewest = query.start.kind === 'newest';
     const nextOffsets: number[] = [];
@@ -302,7 +302,7 @@ export class MessageQueries {
       sizeBytes += found?.sizeBytes ?? 0;
       const full =
         messages.length === countMax ||
-        (messages.length > 0 && sizeBytes > settings.queryResponseBytesMax);
+        (messages.length > 0 && sizeBytes > settings.maxQueryResponseBytes);
       if (full) return { messages, nextPosition: position, nextOffsets, missingBytes: 0 };
       nextOffsets[at] = offset + 1;
       if (found !== null) messages.push(found);

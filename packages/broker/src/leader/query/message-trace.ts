@@ -97,7 +97,7 @@ export class MessageTraces {
     const events: TraceEvent[] = [];
     const endPosition = log.endPosition;
     let missingBytes = 0;
-    let leftBytes = settings.traceScanBytesMax;
+    let leftBytes = settings.maxTraceScanBytes;
     let from = fromPosition;
     for (;;) {
       const range = { fromPosition: stripeStart(from), endPosition, ascending: true };

@@ -24,10 +24,10 @@ import { MessageTraces, type TraceEvent } from './message-trace.js';
 
 const topic = { name: 'T', type: 'NORMAL', queues: 2, permission: 6 } as const;
 const settings = {
-  queryMessagesMax: 5,
-  queryResponseBytesMax: 1_000_000,
-  traceScanBytesMax: 100_000_000,
-  queriesMax: 2,
+  maxQueryMessages: 5,
+  maxQueryResponseBytes: 1_000_000,
+  maxTraceScanBytes: 100_000_000,
+  maxQueries: 2,
 };
 const defaults = Object.fromEntries(
   Object.entries(brokerSettings).map(([name, setting]) => [name, setting.default]),
@@ -348,7 +348,7 @@ describe('a trace', () => {
     index = await openIndex();
     await index.idle();
     const source = { tables: state.tables, consumeQueues, log: node.log, messageIndex: index };
-    const small = { ...settings, traceScanBytesMax: 300_000 };
+    const small = { ...settings, maxTraceScanBytes: 300_000 };
     const paged = new MessageTraces({ ...source, settings: small }, queries);
     const events: TraceEvent[] = [];
     let next: number | null = null;

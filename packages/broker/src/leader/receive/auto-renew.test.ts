@@ -120,7 +120,7 @@ test('a client whose connections broke keeps them only while it is heard of else
 
 test('thousands of leases are looked at in several turns of the event loop, and all renewed', async () => {
   fixture.service.stop();
-  fixture = await ServiceFixture.start({ openMessagesMax: 20_000 });
+  fixture = await ServiceFixture.start({ maxOpenMessages: 20_000 });
   const { clock, service } = fixture;
   await service.metadata.putTopic({ name: 'T', type: 'NORMAL', queues: 1, permission: 6 });
   const bodies = Array.from({ length: 3_000 }, (_, i) => String(i));

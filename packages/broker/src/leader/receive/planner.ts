@@ -178,7 +178,7 @@ export class Planner {
     const isPast = endOffset <= Math.max(state.nextOffset, scanFrom);
     if (!isPast || lock.epoch !== deliveryEpoch(topic, group, row)) return null;
     if (state.quiet) return Infinity;
-    if (state.kind === 'ordered' || state.openCount >= settings.openMessagesMax) return null;
+    if (state.kind === 'ordered' || state.openCount >= settings.maxOpenMessages) return null;
     const dueMs = state.earliestVisibleAtMs();
     return dueMs > clock.wallMs() ? dueMs : null;
   }
@@ -249,7 +249,7 @@ export class Planner {
       countMax: call.batchSizeMax - so.messages,
       bytesMax: consumeLimits.receiveFrameSizeBytesMax - so.sizeBytes,
       firstAlways: so.messages === 0,
-      openMax: settings.openMessagesMax,
+      openMax: settings.maxOpenMessages,
       nowMs: Math.max(clock.wallMs(), tables.appliedAtMs),
       preferFresh: lock.deliveries % 4 === 3,
     };

@@ -58,7 +58,7 @@ function park(poll: TestPoll, forMs = 1_000, lookAgainAtMs = Infinity): TestPoll
 
 beforeEach(() => {
   clock = new ManualClock();
-  polls = new PollRegistry(clock, { pollersPerQueueMax: 3, pollersMax: 5 });
+  polls = new PollRegistry(clock, { maxPollersPerQueue: 3, maxPollers: 5 });
   messages = 0;
   attempts = 0;
   events = [];

@@ -41,8 +41,8 @@ export interface LiteClient {
 
 export interface PollLimits {
   /** Waiting polls per (topic, group, queue), and per consumer of lite topics. */
-  readonly pollersPerQueueMax: number;
-  readonly pollersMax: number;
+  readonly maxPollersPerQueue: number;
+  readonly maxPollers: number;
 }
 
 /** Polls that the same messages can serve, oldest first. */
@@ -110,7 +110,7 @@ export class PollRegistry {
     const party = this.#party(poll);
     const queueKey = (poll.queueId ?? -1) + 1;
     const waiting = party.counts[queueKey] ?? 0;
-    if (this.#size >= this.#limits.pollersMax || waiting >= this.#limits.pollersPerQueueMax) {
+    if (this.#size >= this.#limits.maxPollers || waiting >= this.#limits.maxPollersPerQueue) {
       this.#dropIfEmpty(party);
       throw new MqError(
         'TOO_MANY_REQUESTS',

@@ -180,7 +180,7 @@ export class Receiver implements ReceiveServer {
     if (call.sawLocked && call.request.pollingMs === 0) deadlineMs += settings.queueLockWaitMs;
     if (call.sawLimit) {
       probe.receivesRefused++;
-      return call.failed(limitError(call, settings.openMessagesMax));
+      return call.failed(limitError(call, settings.maxOpenMessages));
     }
     if (deadlineMs <= clock.monotonicMs()) return call.timedOut();
     try {

@@ -23,7 +23,7 @@ export interface RenewalsOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly probe: MessagingProbe;
-  readonly clientsMax: number;
+  readonly maxClients: number;
   /** A client that was silent for so long is gone. */
   readonly clientExpiryMs: number;
   /** How long leases are prolonged of which nobody knows whether their client has the messages, from the grant on. */
@@ -84,7 +84,7 @@ export class Renewals {
   seen(clientId: string): void {
     this.#seen.delete(clientId);
     this.#seen.set(clientId, this.#options.clock.monotonicMs());
-    if (this.#seen.size <= this.#options.clientsMax) return;
+    if (this.#seen.size <= this.#options.maxClients) return;
     for (const oldest of this.#seen.keys()) {
       this.#seen.delete(oldest);
       break;

@@ -6,7 +6,7 @@ import { type SeenMessage, ServiceFixture, testMessage } from '../../testing/ser
 let fixture: ServiceFixture;
 
 async function start(queues: number): Promise<void> {
-  fixture = await ServiceFixture.start({ pollersPerQueueMax: 100, pollersMax: 100 });
+  fixture = await ServiceFixture.start({ maxPollersPerQueue: 100, maxPollers: 100 });
   await fixture.service.metadata.putTopic({ name: 'T', type: 'NORMAL', queues, permission: 6 });
   // The secret of handles and the group are there before anything is counted.
   await fixture.receive();
@@ -99,7 +99,7 @@ test('retries are shared between the calls, too', async () => {
 
 test('the limit of unacknowledged messages holds for all calls together', async () => {
   fixture.service.stop();
-  fixture = await ServiceFixture.start({ openMessagesMax: 32 });
+  fixture = await ServiceFixture.start({ maxOpenMessages: 32 });
   await fixture.service.metadata.putTopic({ name: 'T', type: 'NORMAL', queues: 1, permission: 6 });
   await fixture.receive();
   await fixture.send(...numbers(0, 50));

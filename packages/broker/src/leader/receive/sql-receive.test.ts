@@ -20,11 +20,11 @@ const settings: MessagingServiceSettings = {
   ...defaultsOf(messagingServiceSettings),
   autoCreateGroup: true,
   groupMaxAttempts: 17,
-  openMessagesMax: 100_000,
-  pollersPerQueueMax: 8,
-  pollersMax: 12,
+  maxOpenMessages: 100_000,
+  maxPollersPerQueue: 8,
+  maxPollers: 12,
   queueLockWaitMs: 1_000,
-  renewClientsMax: 1_000,
+  maxRenewClients: 1_000,
 };
 
 /** A log whose memory forgets: records that are not `warm` have to be read. */

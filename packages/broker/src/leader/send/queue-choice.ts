@@ -5,7 +5,7 @@ import { type Tables } from '../../state/tables/tables.js';
 
 export interface QueueChoiceOptions {
   readonly tables: Tables;
-  readonly settings: { readonly liteTopicsMax: number };
+  readonly settings: { readonly maxLiteTopics: number };
 }
 
 /** Which queue of its topic a message goes to. */
@@ -57,11 +57,11 @@ export class QueueChoice {
     const { lite } = this.#options.tables;
     const known = lite.byName(topic.name, name);
     if (known !== undefined) return known.queueId;
-    const limit = this.#options.settings.liteTopicsMax;
+    const limit = this.#options.settings.maxLiteTopics;
     if (lite.count(topic.name) < limit) return fifoQueueIndex(name, topic.queues);
     throw new MqError(
       'LITE_TOPIC_QUOTA_EXCEEDED',
-      `topic ${topic.name} has ${limit} lite topics, which is the limit (setting liteTopicsMax); use those there are`,
+      `topic ${topic.name} has ${limit} lite topics, which is the limit (setting maxLiteTopics); use those there are`,
     );
   }
 }

@@ -19,7 +19,7 @@ import { SendDeduplicator } from './send-deduplicator.js';
 import { createMessagingProbe, type MessagingProbe } from '../common/probe.js';
 
 const config: TopicConfig = { name: 'T', type: 'NORMAL', queues: 2, permission: 6 };
-const limits = { sendDedupWindowMs: 120_000, sendDedupMax: 8192 };
+const limits = { sendDedupWindowMs: 120_000, maxSendDedupEntries: 8192 };
 
 let clock: ManualClock;
 let node: SingleNode;

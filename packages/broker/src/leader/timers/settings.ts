@@ -5,27 +5,27 @@ const MIB = 1024 * 1024;
 
 /** Settings of messages that wait for their delivery time. */
 export const timerSettings = {
-  timerDelayMaxMs: ms({
+  maxTimerDelayMs: ms({
     default: protocolLimits.delayMsMax,
     min: 1_000,
     max: 3_650 * 86_400_000,
     scope: 'cluster',
     doc: 'How far ahead the delivery time of a message may lie. Beyond, sending answers ILLEGAL_DELIVERY_TIME.',
   }),
-  timersMax: count({
+  maxTimers: count({
     default: 20_000_000,
     min: 1,
     max: 1_000_000_000,
     scope: 'cluster',
     doc: 'Messages of one broker group that may wait for their delivery time; they lie on disk. Beyond, sending more answers TOO_MANY_REQUESTS.',
   }),
-  timersLoadedMax: count({
+  maxLoadedTimers: count({
     default: 20_000,
     min: 64,
     max: 1_000_000,
     doc: 'Waiting messages that the leader keeps in memory: those due next. Fewer cost more reads when many are due at once.',
   }),
-  timersLoadedBytesMax: bytes({
+  maxLoadedTimerBytes: bytes({
     default: 32 * MIB,
     min: 16 * MIB,
     max: 1024 * MIB,

@@ -42,7 +42,7 @@ async function open(): Promise<void> {
     log: node.log,
     logger: silentLogger,
     recentSends: new RecentSends(
-      { sendDedupWindowMs: WINDOW_MS, sendDedupMax: 1_000 },
+      { sendDedupWindowMs: WINDOW_MS, maxSendDedupEntries: 1_000 },
       Buffer.alloc(8, 5),
     ),
     sendDedupRebuildBytes: 1_000_000,

@@ -33,7 +33,7 @@ export interface TimerServiceOptions extends Omit<TimerDeduplicatorOptions, 'put
   readonly offsets: NextOffsets;
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly settings: Omit<TimerSettings, 'timerDelayMaxMs' | 'messageDelayLevel'>;
+  readonly settings: Omit<TimerSettings, 'maxTimerDelayMs' | 'messageDelayLevel'>;
   readonly brokerGroup: string;
   readonly storeHost: StoredHost;
   /** The queue that a message of this message group goes to next. */
@@ -97,8 +97,8 @@ export class TimerService {
     this.#window = new TimerWindow({
       cold: tables.cold,
       timers: tables.timers,
-      countMax: settings.timersLoadedMax,
-      bytesMax: settings.timersLoadedBytesMax,
+      countMax: settings.maxLoadedTimers,
+      bytesMax: settings.maxLoadedTimerBytes,
     });
     this.#once = new TimerDeduplicator({ ...options, put: (call) => this.#put(call) });
     this.#recalls = new Recalls({
@@ -226,11 +226,11 @@ export class TimerService {
   #checkCapacity(waiting: number): void {
     const { tables, settings } = this.#options;
     const pending = tables.timers.pending + this.#putting;
-    if (waiting === 0 || pending + waiting <= settings.timersMax) return;
+    if (waiting === 0 || pending + waiting <= settings.maxTimers) return;
     this.probe.refused += waiting;
     throw new MqError(
       'TOO_MANY_REQUESTS',
-      `${pending} messages wait for their delivery time in this broker group, the limit is ${settings.timersMax} (setting timersMax); send again when some were delivered`,
+      `${pending} messages wait for their delivery time in this broker group, the limit is ${settings.maxTimers} (setting maxTimers); send again when some were delivered`,
     );
   }
 

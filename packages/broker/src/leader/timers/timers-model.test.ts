@@ -277,7 +277,7 @@ class World {
       clock: this.clock,
       logger: silentLogger,
       settings,
-      timerSettings: { timersLoadedMax: this.#prng.pick([64, 20_000]) },
+      timerSettings: { maxLoadedTimers: this.#prng.pick([64, 20_000]) },
       brokerGroup: 'broker-a',
       randomBytes: (sizeBytes) => Buffer.alloc(sizeBytes, 7),
     });

@@ -197,7 +197,7 @@ describe('delivery', () => {
   });
 
   test('a burst is larger than memory may hold', async () => {
-    await start({ timersLoadedMax: 64 });
+    await start({ maxLoadedTimers: 64 });
     for (let i = 0; i < 10; i++) {
       const batch = Array.from({ length: 100 }, (_, j) =>
         message(`${i * 100 + j}`, clock.nowMs + 3_000 + ((i * 100 + j) % 7)),
@@ -471,7 +471,7 @@ describe('recall', () => {
 });
 
 test('more than may wait are refused, and taken again when some were delivered', async () => {
-  await start({ timersMax: 3 });
+  await start({ maxTimers: 3 });
   await send('a', 1_000);
   await send('b', 2_000);
   const two = [message('c', clock.nowMs + 1_000), message('d', clock.nowMs + 1_000)];

@@ -309,7 +309,7 @@ export class OrphanChecker {
       queues: 1,
       permission: READ_WRITE,
     } as const;
-    const parkedMax = settings.transactionParkedMax;
+    const parkedMax = settings.maxParkedTransactions;
     const proposed = proposer.propose([
       { command: { kind: 'put-topic', ifMissing: true, topic } },
       { message: this.#parkedCopy(record, row), queueId: 0 },

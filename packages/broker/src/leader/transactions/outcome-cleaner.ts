@@ -63,7 +63,7 @@ export class OutcomeCleaner {
     if (count === 0) return false;
     const { firstOutcome } = halves.numbers;
     const end = firstOutcome + Math.min(count, FORGET_MAX);
-    const tooMany = count - settings.transactionOutcomesMax;
+    const tooMany = count - settings.maxTransactionOutcomes;
     const oldestMs = clock.wallMs() - settings.transactionOutcomeMs;
     const keys: string[] = [];
     for (const row of await cold.range(ageKey(firstOutcome), ageKey(end), FORGET_MAX)) {

@@ -26,7 +26,7 @@ export const transactionSettings = {
     scope: 'cluster',
     doc: 'Questions about one half message before it is parked. Only those that reached a producer count.',
   }),
-  transactionPendingMax: count({
+  maxPendingTransactions: count({
     default: 100_000,
     min: 1,
     max: 10_000_000,
@@ -35,7 +35,7 @@ export const transactionSettings = {
       'Half messages of one broker group that wait for a decision. Beyond, transactional sends get ' +
       'TOO_MANY_REQUESTS. About half a KiB of memory each.',
   }),
-  transactionParkedMax: count({
+  maxParkedTransactions: count({
     default: 100_000,
     min: 1,
     max: 10_000_000,
@@ -49,7 +49,7 @@ export const transactionSettings = {
     scope: 'cluster',
     doc: 'How long the outcome of a transaction can be asked for.',
   }),
-  transactionOutcomesMax: count({
+  maxTransactionOutcomes: count({
     default: 1_000_000,
     min: 1,
     max: 100_000_000,

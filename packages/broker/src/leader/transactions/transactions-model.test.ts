@@ -39,8 +39,8 @@ const settings = loadConfig(brokerSettings, {
     transactionCheckFirstMs: '6000',
     transactionCheckIntervalMs: '10000',
     transactionCheckMax: String(CHECK_MAX),
-    transactionPendingMax: '40',
-    transactionParkedMax: '4',
+    maxPendingTransactions: '40',
+    maxParkedTransactions: '4',
     transactionOutcomeMs: '86400000',
   },
 });

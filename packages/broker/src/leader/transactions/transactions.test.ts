@@ -304,10 +304,10 @@ describe('half messages and decisions', () => {
   });
 
   test('no more than the limit wait; a decision makes room', async () => {
-    await start({ transactionPendingMax: '2' });
+    await start({ maxPendingTransactions: '2' });
     const codes = await Promise.all(['a', 'b', 'c'].map((id) => codeOf(send(id))));
     expect(codes).toEqual(['OK', 'OK', 'TOO_MANY_REQUESTS']);
-    await expect(send('c')).rejects.toThrow(/transactionPendingMax/);
+    await expect(send('c')).rejects.toThrow(/maxPendingTransactions/);
     await rollback('a');
     expect(await codeOf(send('c'))).toBe('OK');
   });
@@ -568,7 +568,7 @@ describe('parked transactions', () => {
 
   beforeEach(async () => {
     service.stop();
-    await start({ transactionCheckMax: '2', transactionParkedMax: '2' });
+    await start({ transactionCheckMax: '2', maxParkedTransactions: '2' });
     producers.producers = [producer];
   });
 
@@ -679,7 +679,7 @@ describe('parked transactions', () => {
 describe('outcomes', () => {
   test('are forgotten when they are old, or too many', async () => {
     service.stop();
-    await start({ transactionOutcomeMs: '60000', transactionOutcomesMax: '5' });
+    await start({ transactionOutcomeMs: '60000', maxTransactionOutcomes: '5' });
     for (let i = 0; i < 8; i++) {
       await send(`m${i}`);
       await commit(`m${i}`);

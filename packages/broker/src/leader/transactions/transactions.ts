@@ -214,7 +214,7 @@ export class Transactions implements TransactionMessaging {
       if (topic !== null && row.topic !== topic) continue;
       if (transactionId === null || isMeant(transactionId, row)) numbers.push(row.number);
     }
-    const room = settings.transactionPendingMax - tables.halves.pendingCount - this.#arriving;
+    const room = settings.maxPendingTransactions - tables.halves.pendingCount - this.#arriving;
     if (numbers.length > 0 && room <= 0) throw this.#tooMany();
     let resumed = 0;
     for (let at = 0; at < Math.min(numbers.length, room); at += RESUME_MAX) {
@@ -253,7 +253,7 @@ export class Transactions implements TransactionMessaging {
     const { tables, proposer, settings } = this.#options;
     this.#needLeader();
     const open = tables.halves.pendingCount + this.#arriving;
-    if (open + places.length > settings.transactionPendingMax) {
+    if (open + places.length > settings.maxPendingTransactions) {
       this.probe.halvesRefused += places.length;
       throw this.#tooMany();
     }
@@ -305,10 +305,10 @@ export class Transactions implements TransactionMessaging {
   }
 
   #tooMany(): MqError {
-    const max = this.#options.settings.transactionPendingMax;
+    const max = this.#options.settings.maxPendingTransactions;
     return new MqError(
       'TOO_MANY_REQUESTS',
-      `${max} transactions wait for a decision, which is the limit (setting transactionPendingMax); commit or roll back some, "raftmq transaction list" shows them`,
+      `${max} transactions wait for a decision, which is the limit (setting maxPendingTransactions); commit or roll back some, "raftmq transaction list" shows them`,
     );
   }
 

@@ -249,7 +249,7 @@ export function storeMetrics({ log, state, disk, group }: MetricsSource): Probed
     ),
     counter(
       'raftmq_state_checkpoints_early_total',
-      'Saves of the state that were due to the number of changed rows (setting checkpointRowsMax).',
+      'Saves of the state that were due to the number of changed rows (setting maxCheckpointRows).',
       one(() => state.checkpointsEarly),
       labels,
     ),

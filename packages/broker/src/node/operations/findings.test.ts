@@ -11,7 +11,7 @@ const well: Vitals = {
   unready: [],
   raft: leading(),
   monotonicMs: 10_000,
-  settings: { diskWarnPercent: 75, readyLagEntriesMax: 100 },
+  settings: { diskWarnPercent: 75, maxReadyLagEntries: 100 },
   diskUsedPercent: 74,
   refusedForMemory: false,
   certificateLeftMs: 1e10,

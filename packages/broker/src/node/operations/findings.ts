@@ -15,7 +15,7 @@ export interface Vitals {
   readonly unready: readonly UnreadyReason[];
   readonly raft: Pick<RaftStatus, 'writable' | 'commitIndex' | 'peers'>;
   readonly monotonicMs: number;
-  readonly settings: { readonly diskWarnPercent: number; readonly readyLagEntriesMax: number };
+  readonly settings: { readonly diskWarnPercent: number; readonly maxReadyLagEntries: number };
   readonly diskUsedPercent: number;
   readonly refusedForMemory: boolean;
   readonly certificateLeftMs: number;
@@ -102,7 +102,7 @@ function* ofLeader(vitals: Vitals): Iterable<Finding> {
         `it hears nothing of replica ${id}`,
         'check that one, and the way to its Raft port',
       );
-    else if (lag > vitals.settings.readyLagEntriesMax)
+    else if (lag > vitals.settings.maxReadyLagEntries)
       yield finding(
         'follower-behind',
         `replica ${id} lacks ${lag} entries`,

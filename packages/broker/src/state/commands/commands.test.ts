@@ -138,7 +138,7 @@ const commands: readonly Command[] = [
     names: ['a', 'ä/b'],
     starts: [0, 2_000_000],
     subscriptionsMax: 2_000,
-    liteTopicsMax: 1_000_000,
+    maxLiteTopics: 1_000_000,
   },
   { kind: 'lite-forget', topic: 'L', clients: [{ group: 'g', clientId: 'client@1' }] },
   { kind: 'lite-expire', topic: 'L', ids: [1_048_576, 1_048_580], beforeMs: 1_700_000_000_000 },

@@ -23,7 +23,7 @@ export interface LiteSubscribe {
   /** Lite topics that one client may have. */
   readonly subscriptionsMax: number;
   /** Lite topics that the parent may have. */
-  readonly liteTopicsMax: number;
+  readonly maxLiteTopics: number;
 }
 
 /** Forgets clients that are gone. */
@@ -52,7 +52,7 @@ export const liteSubscribeKind: CommandKind<LiteSubscribe> = {
     writer.text(command.clientId);
     writer.byte(changes.indexOf(command.change));
     writer.varint(command.subscriptionsMax);
-    writer.varint(command.liteTopicsMax);
+    writer.varint(command.maxLiteTopics);
     writer.varint(command.names.length);
     for (const name of command.names) writer.text(name);
     writer.varint(command.starts.length);
@@ -64,7 +64,7 @@ export const liteSubscribeKind: CommandKind<LiteSubscribe> = {
     const clientId = reader.text();
     const change = changes[reader.byte()] ?? reader.fail('has an unknown change');
     const subscriptionsMax = reader.varint();
-    const liteTopicsMax = reader.varint();
+    const maxLiteTopics = reader.varint();
     const names: string[] = [];
     for (let left = reader.count(1); left > 0; left--) names.push(reader.text());
     const starts: number[] = [];
@@ -78,7 +78,7 @@ export const liteSubscribeKind: CommandKind<LiteSubscribe> = {
       names,
       starts,
       subscriptionsMax,
-      liteTopicsMax,
+      maxLiteTopics,
     };
   },
   apply: subscribe,
@@ -150,17 +150,17 @@ function subscribe(context: ApplyContext, command: LiteSubscribe): MqError | nul
   if (wanted.size > command.subscriptionsMax) {
     return new MqError(
       'LITE_SUBSCRIPTION_QUOTA_EXCEEDED',
-      `the client would subscribe to ${wanted.size} lite topics of ${command.topic}; the limit is ${command.subscriptionsMax} (setting liteSubscriptionsMax)`,
+      `the client would subscribe to ${wanted.size} lite topics of ${command.topic}; the limit is ${command.subscriptionsMax} (setting maxLiteSubscriptions)`,
     );
   }
   let missing = 0;
   for (const name of wanted) {
     if (tables.lite.byName(command.topic, name) === undefined) missing++;
   }
-  if (tables.lite.count(command.topic) + missing > command.liteTopicsMax) {
+  if (tables.lite.count(command.topic) + missing > command.maxLiteTopics) {
     return new MqError(
       'LITE_TOPIC_QUOTA_EXCEEDED',
-      `topic ${command.topic} has ${tables.lite.count(command.topic)} lite topics; the limit is ${command.liteTopicsMax} (setting liteTopicsMax)`,
+      `topic ${command.topic} has ${tables.lite.count(command.topic)} lite topics; the limit is ${command.maxLiteTopics} (setting maxLiteTopics)`,
     );
   }
   const ids = new Set<number>();

@@ -78,7 +78,7 @@ const HOUR_MS = 3_600_000;
 /** Draws a broker group, its clients and its troubles. */
 export function drawBrokerScenario(seed: number, random: Prng): BrokerScenario {
   const base = drawScenario(seed, random.fork('cluster'));
-  const unitMs = base.core.electionTimeoutMinMs!;
+  const unitMs = base.core.minElectionTimeoutMs!;
   const topics: TopicConfig[] = [
     {
       name: 'normal',
@@ -117,11 +117,11 @@ export function drawBrokerScenario(seed: number, random: Prng): BrokerScenario {
         ...defaultsOf(messagingServiceSettings),
         autoCreateGroup: false,
         groupMaxAttempts: maxAttempts,
-        openMessagesMax: random.pick([32, 1000]),
-        pollersPerQueueMax: 64,
-        pollersMax: 256,
+        maxOpenMessages: random.pick([32, 1000]),
+        maxPollersPerQueue: 64,
+        maxPollers: 256,
         queueLockWaitMs: Math.round(unitMs),
-        renewClientsMax: 100,
+        maxRenewClients: 100,
         transactionCheckFirstMs: Math.round(unitMs * random.pick([0.5, 5])),
         transactionCheckIntervalMs: Math.round(unitMs * random.pick([1, 5])),
         transactionCheckMax: random.pick([1, 3, 15]),
@@ -131,13 +131,13 @@ export function drawBrokerScenario(seed: number, random: Prng): BrokerScenario {
         ...defaultsOf(stateSettings),
         checkpointIntervalMs: Math.round(unitMs * random.pick([0.5, 2, 10])),
         checkpointLogBytes: random.pick([8192, 1_048_576]),
-        checkpointRowsMax: random.pick([16, 16_384]),
+        maxCheckpointRows: random.pick([16, 16_384]),
         // Clocks jump, and a message that is sent again is to be known all the same.
         sendDedupWindowMs: 24 * 3_600_000,
         stateFlushIntervalMs: Math.round(unitMs * random.pick([1, 5, 1000])),
         ...(base.ownRetention ? savedOften(unitMs) : {}),
       },
-      timers: { timersLoadedMax: random.pick([2, 64, 20_000]) },
+      timers: { maxLoadedTimers: random.pick([2, 64, 20_000]) },
       queueFileEntries: random.pick([4, 16, 1000]),
       openQueueFilesMax: random.pick([2, 128]),
     },
@@ -207,10 +207,10 @@ function clusterOf(base: Scenario, unitMs: number, random: Prng): Scenario {
     },
     driver: {
       ...base.driver,
-      batchBytesMax: random.pick([2048, 16_384, 65_536]),
-      proposalQueueMax: random.pick([8, 1000]),
-      proposalQueueBytesMax: random.pick([16_384, 1_048_576]),
-      uncommittedBytesMax: random.pick([65_536, 1_048_576]),
+      maxBatchBytes: random.pick([2048, 16_384, 65_536]),
+      maxQueuedProposals: random.pick([8, 1000]),
+      maxQueuedProposalBytes: random.pick([16_384, 1_048_576]),
+      maxUncommittedProposalBytes: random.pick([65_536, 1_048_576]),
     },
     segmentSizeBytes: random.pick([16_384, 65_536, 262_144]) / (base.ownRetention ? 16 : 1),
     cacheBytes: random.pick([2048, 65_536, 1_048_576]),

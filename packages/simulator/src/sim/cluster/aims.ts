@@ -50,7 +50,7 @@ export function aimed(scenario: Scenario): Scenario {
   const { seed, core, leaderStays, changesReplicas } = scenario;
   const aim = seed % 10 === 1 ? AIMS[Math.floor(seed / 10) % AIMS.length] : RARE_AIMS[seed % 50];
   if (aim === undefined || leaderStays || changesReplicas) return scenario;
-  const unitMs = core.electionTimeoutMinMs!;
+  const unitMs = core.minElectionTimeoutMs!;
   return {
     ...scenario,
     nodeCount: 3,

@@ -95,7 +95,7 @@ export class Nemesis {
       this.#injected++;
       if (pre)
         return node.disk.stallUntil(
-          this.#world.nowMs + this.#random.next() * core.electionTimeoutMinMs! * 0.4,
+          this.#world.nowMs + this.#random.next() * core.minElectionTimeoutMs! * 0.4,
         );
       node.kill();
       node.boot();
@@ -250,7 +250,7 @@ export class Nemesis {
   #loseBehind(lengthMs: number, lose: (victim: SimNode) => void): void {
     const leader = this.#leader();
     if (leader === null) return;
-    const unitMs = this.#scenario.core.electionTimeoutMinMs!;
+    const unitMs = this.#scenario.core.minElectionTimeoutMs!;
     const soonMs = (): number => this.#random.next() * unitMs;
     const others = this.#nodes.filter((node) => node !== leader);
     const [victim] = others.splice(this.#random.integer(0, others.length - 1), 1);
@@ -275,7 +275,7 @@ export class Nemesis {
     const where = this.#random.pick(SYNCS_THAT_HURT);
     this.#world.note(victim.id, `the next sync of ${where.source} fails`);
     victim.planDiskError({ operation: 'sync', code: 'EIO', where });
-    const unitMs = this.#scenario.core.electionTimeoutMinMs!;
+    const unitMs = this.#scenario.core.minElectionTimeoutMs!;
     const giveUpAtMs = this.#world.nowMs + unitMs * 10;
     const look = (): void => {
       if (victim.life === life) {
@@ -307,7 +307,7 @@ export class Nemesis {
 
   /** A wall clock goes too fast, or too slow, for a while. */
   #drift(node: SimNode, rate: number, leftMs: number): void {
-    const stepMs = this.#scenario.core.electionTimeoutMinMs! / 20;
+    const stepMs = this.#scenario.core.minElectionTimeoutMs! / 20;
     node.skew.wallOffsetMs += stepMs * rate;
     if (leftMs > stepMs) this.#later(stepMs, () => this.#drift(node, rate, leftMs - stepMs));
   }

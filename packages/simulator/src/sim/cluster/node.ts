@@ -107,7 +107,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
         return;
       }
       // A process that goes on would answer for what its disk does not have.
-      world.schedule(scenario.core.electionTimeoutMinMs!, life, 'alive', () => {
+      world.schedule(scenario.core.minElectionTimeoutMs!, life, 'alive', () => {
         world.violate(
           'stops-on-disk-error',
           `n${id} goes on after an operation of its disk failed`,

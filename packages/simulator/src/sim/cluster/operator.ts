@@ -64,7 +64,7 @@ export class Operator implements Invariant {
     const plan = this.#plan();
     const look = (): void => {
       this.waitsFor = plan.next().value ?? null;
-      const pauseMs = (this.#random.next() * scenario.core.electionTimeoutMinMs!) / 2;
+      const pauseMs = (this.#random.next() * scenario.core.minElectionTimeoutMs!) / 2;
       if (this.waitsFor !== null) world.schedule(pauseMs, null, 'operator', look);
     };
     look();

@@ -66,7 +66,7 @@ export class BackedByMajority implements Invariant {
     if (nowMs - this.#ofMost(id, 'lastMs') > core.leaseMs! * PACE) wrong('after its lease');
     const lacking = this.#ofMost(id, 'matchIndex') + 1;
     const lagMs = nowMs - (this.#sealedMs.get(keyOf(entry.term, lacking)) ?? nowMs);
-    if (lagMs > driver.asyncLagMaxMs! * PACE)
+    if (lagMs > driver.maxAsyncLagMs! * PACE)
       wrong(`while most lack entry ${lacking}, which is ${lagMs.toFixed(0)} ms old`);
   }
 

@@ -157,8 +157,8 @@ function narrow(scenario: Scenario, unitMs: number, random: Prng): Scenario {
     },
     driver: {
       ...scenario.driver,
-      proposalQueueBytesMax: 4_194_304,
-      uncommittedBytesMax: 4_194_304,
+      maxQueuedProposalBytes: 4_194_304,
+      maxUncommittedProposalBytes: 4_194_304,
     },
     network: {
       ...scenario.network,
@@ -216,16 +216,16 @@ export function drawScenario(seed: number, random: Prng): Scenario {
     changesReplicas: false,
     scale: tiny ? 'tiny' : 'default',
     core: {
-      electionTimeoutMinMs: unitMs,
-      electionTimeoutMaxMs: unitMs * 2,
-      firstElectionTimeoutMinMs: unitMs * 0.15,
-      firstElectionTimeoutMaxMs: unitMs * 0.45,
+      minElectionTimeoutMs: unitMs,
+      maxElectionTimeoutMs: unitMs * 2,
+      minFirstElectionTimeoutMs: unitMs * 0.15,
+      maxFirstElectionTimeoutMs: unitMs * 0.45,
       startWindowMs: unitMs * 3,
       heartbeatIntervalMs,
       leaseMs,
-      peerLostJitterMaxMs: unitMs * 0.05,
-      preVoteRetryMinMs: unitMs * 0.05,
-      preVoteRetryMaxMs: unitMs * 0.1,
+      maxPeerLostJitterMs: unitMs * 0.05,
+      minPreVoteRetryMs: unitMs * 0.05,
+      maxPreVoteRetryMs: unitMs * 0.1,
       preVoteRetryWindowMs: unitMs * 1.5,
       // Every reordered request is refused and sent again: a wide window would make a storm of it.
       maxInflightAppends: network.reorders ? random.pick([1, 2, 4]) : random.pick([1, 2, 4, 256]),
@@ -237,17 +237,17 @@ export function drawScenario(seed: number, random: Prng): Scenario {
       tickMs: Math.max(2, Math.round(unitMs / random.pick([20, 40]))),
       stallMs: leaseMs,
       maxUnsyncedEntries: random.pick([1, 1, 2, 4]),
-      batchBytesMax: random.pick([512, 4096, 65_536]),
-      batchRecordsMax: random.pick([2, 64, 1024]),
-      proposalQueueMax: random.pick([8, 1000]),
-      proposalQueueBytesMax: random.pick([2048, 1_048_576]),
-      uncommittedBytesMax: random.pick([16_384, 1_048_576]),
-      noQuorumPendingMax: random.pick([4, 1000]),
+      maxBatchBytes: random.pick([512, 4096, 65_536]),
+      maxBatchRecords: random.pick([2, 64, 1024]),
+      maxQueuedProposals: random.pick([8, 1000]),
+      maxQueuedProposalBytes: random.pick([2048, 1_048_576]),
+      maxUncommittedProposalBytes: random.pick([16_384, 1_048_576]),
+      maxPendingWithoutQuorum: random.pick([4, 1000]),
       applySliceBytes: random.pick([512, 65_536]),
       proposalTimeoutMs,
       // Values hear of their early acknowledgement, and wait for the commit all the same.
       brokerRole: seed % 2 === 0 ? 'SYNC_DOUBLE_WRITE' : 'ASYNC',
-      asyncLagMaxMs: unitMs * (seed % 4 === 1 ? 0.3 : 3),
+      maxAsyncLagMs: unitMs * (seed % 4 === 1 ? 0.3 : 3),
     },
     network,
     disk: drawDisk(unitMs, random),
@@ -286,7 +286,7 @@ export function drawScenario(seed: number, random: Prng): Scenario {
  */
 export function withReplicaChanges(scenario: Scenario): Scenario {
   const forgets: readonly FaultKind[] = [...copyFaultKinds, ...flushFaultKinds, ...stateFaultKinds];
-  const unitMs = scenario.core.electionTimeoutMinMs!;
+  const unitMs = scenario.core.minElectionTimeoutMs!;
   const { network } = scenario;
   return {
     ...scenario,

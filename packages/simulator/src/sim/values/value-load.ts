@@ -123,7 +123,7 @@ export class ValueLoad implements Load<HashStateMachine> {
       if (done()) return;
       const node = leader();
       if (node !== null) this.proposeTo(node);
-      this.#world.schedule(this.#scenario.core.electionTimeoutMinMs!, null, 'last value', attempt);
+      this.#world.schedule(this.#scenario.core.minElectionTimeoutMs!, null, 'last value', attempt);
     };
     attempt();
     await within(done);
