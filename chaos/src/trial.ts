@@ -236,8 +236,7 @@ export class Trial {
       const fromMs = nowMs();
       await sleep(WATCH_EVERY_MS);
       const toMs = nowMs();
-      if (toMs - fromMs > STALL_MS_MIN)
-        this.#site.history.add({ op: 'standstill', fromMs, toMs });
+      if (toMs - fromMs > STALL_MS_MIN) this.#site.history.add({ op: 'standstill', fromMs, toMs });
     }
   }
 

@@ -56,8 +56,10 @@ describe('doors between packages open one way', () => {
           if (target === null) return false;
           const [, other, entryPoint] = /^@raftmq\/([^/]+)(\/.*)?$/.exec(specifier) ?? [];
           if (other === undefined) return !target.startsWith(`packages/${name}/`);
-          const allowed = ALLOWED_IMPORTS[name]!.includes(other) || (isTest(source) && other === 'simulator');
-          const open = entryPoint === '/internal' || (entryPoint === '/testing' && isForTests(source));
+          const allowed =
+            ALLOWED_IMPORTS[name]!.includes(other) || (isTest(source) && other === 'simulator');
+          const open =
+            entryPoint === '/internal' || (entryPoint === '/testing' && isForTests(source));
           return !allowed || (entryPoint !== undefined && !open);
         })
         .map(({ specifier }) => `${source.path}: ${specifier}`),
@@ -73,9 +75,9 @@ describe('doors between packages open one way', () => {
       const bundled = name === 'cli' ? manifest['devDependencies'] : {};
       const dependencies = { ...manifest['dependencies'], ...bundled };
       const ours = Object.keys(dependencies).filter((one) => one.startsWith('@raftmq/'));
-      expect(ours.filter((one) => !ALLOWED_IMPORTS[name]!.includes(one.slice('@raftmq/'.length)))).toEqual(
-        [],
-      );
+      expect(
+        ours.filter((one) => !ALLOWED_IMPORTS[name]!.includes(one.slice('@raftmq/'.length))),
+      ).toEqual([]);
       const imported = ofPackage(name)
         .filter((source) => !isTest(source))
         .flatMap((source) => source.imports.map(({ specifier }) => specifier))

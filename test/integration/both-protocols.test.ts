@@ -184,7 +184,10 @@ test('retries that the last classic member leaves behind come to version 5, whic
   await v5.changeInvisible(again!, 10);
   await eventually(async () => {
     expect(await v5.receive(32, 600_000)).toEqual([]);
-    const response = await sender.ok('QUERY_CONSUMER_OFFSET', { ...pullFields('left'), ...retries });
+    const response = await sender.ok('QUERY_CONSUMER_OFFSET', {
+      ...pullFields('left'),
+      ...retries,
+    });
     return response.fields['offset'] === '3';
   }, 'no retry is left');
   const [letter] = await sender.pull('reader', { topic: '%DLQ%left' });

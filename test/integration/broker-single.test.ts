@@ -333,7 +333,10 @@ describe('bad input is answered, and stores nothing', () => {
     await send(message('orders'));
     const before = await stored();
     const response = await send(...messages);
-    expect({ code: response.status.code, entries: response.entries }).toEqual({ code, entries: [] });
+    expect({ code: response.status.code, entries: response.entries }).toEqual({
+      code,
+      entries: [],
+    });
     expect(response.status.message).not.toBe('');
     expect(await stored()).toBe(before);
   });

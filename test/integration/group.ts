@@ -1,13 +1,7 @@
 import { expect } from '@jest/globals';
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
-import {
-  eventually,
-  raftmq,
-  runNode,
-  type DevCluster,
-  type RaftStatus,
-} from '@raftmq/simulator';
+import { eventually, raftmq, runNode, type DevCluster, type RaftStatus } from '@raftmq/simulator';
 
 const program = (name: string): string => join(__dirname, '..', 'conformance', 'node-sdk', name);
 

@@ -135,7 +135,9 @@ export async function sendMutatedFrames(
     // The connection has outlived them.
     await client.call('GET_MAX_OFFSET', FIELDS);
     const last = withOddBytes(prng, oddFrame(prng), 32);
-    client.socket.end(prng.withProbability(0.2) ? last.subarray(0, prng.integer(1, last.length)) : last);
+    client.socket.end(
+      prng.withProbability(0.2) ? last.subarray(0, prng.integer(1, last.length)) : last,
+    );
     await closed;
   }
   return connections;

@@ -106,14 +106,16 @@ export class TestRemotingClient {
     );
     const response = await new Promise<Frame | null>((settle) => this.#waiting.set(opaque, settle));
     this.#waiting.delete(opaque);
-    if (response === null) throw new Error(`the connection ended before ${request[0]} was answered`);
+    if (response === null)
+      throw new Error(`the connection ended before ${request[0]} was answered`);
     return response;
   }
 
   /** A call that has to succeed. */
   async ok(...request: Parameters<typeof requestOf>): Promise<Frame> {
     const response = await this.call(...request);
-    if (response.code !== 0) throw new Error(`${request[0]}: code ${response.code}, ${response.remark}`);
+    if (response.code !== 0)
+      throw new Error(`${request[0]}: code ${response.code}, ${response.remark}`);
     return response;
   }
 

@@ -69,7 +69,9 @@ async function client(id: number): Promise<void> {
 }
 
 function print(): void {
-  process.stdout.write(`${brokerGroupState} of ${clients} streams stand, ${heartbeats} heartbeats\n`);
+  process.stdout.write(
+    `${brokerGroupState} of ${clients} streams stand, ${heartbeats} heartbeats\n`,
+  );
   for (const [reason, count] of failures) process.stdout.write(`  ${count} times ${reason}\n`);
 }
 

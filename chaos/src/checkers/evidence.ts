@@ -38,10 +38,15 @@ export class Evidence {
     this.#blackouts = promises.blackoutLossMs > 0 ? only(events, 'blackout') : [];
     this.deliveries = only(events, 'delivery').sort((a, b) => a.toMs - b.toMs);
     for (const send of only(events, 'send')) this.#messageHistory(send.id).send = send;
-    for (const delivery of this.deliveries) this.#messageHistory(delivery.id).deliveries.push(delivery);
+    for (const delivery of this.deliveries)
+      this.#messageHistory(delivery.id).deliveries.push(delivery);
     for (const ack of only(events, 'ack')) {
       const messageHistory = this.#messageHistory(ack.id);
-      if (ack.outcome === 'ok' && this.binds(ack) && ack.toMs < (messageHistory.ack?.toMs ?? Infinity))
+      if (
+        ack.outcome === 'ok' &&
+        this.binds(ack) &&
+        ack.toMs < (messageHistory.ack?.toMs ?? Infinity)
+      )
         messageHistory.ack = ack;
     }
     for (const stored of only(events, 'stored')) {
@@ -84,7 +89,10 @@ export class Evidence {
   #messageHistory(id: string): MessageHistory {
     let messageHistory = this.messageHistories.get(id);
     if (messageHistory === undefined)
-      this.messageHistories.set(id, (messageHistory = { id, send: null, deliveries: [], ack: null, places: [] }));
+      this.messageHistories.set(
+        id,
+        (messageHistory = { id, send: null, deliveries: [], ack: null, places: [] }),
+      );
     return messageHistory;
   }
 }

@@ -25,7 +25,8 @@ export function checkMessage(evidence: Evidence, messageHistory: MessageHistory)
   }
   if (places.length > 0 && first === undefined)
     evidence.find('undelivered', send.toMs, `${id} is at ${placesOf(messageHistory)}`);
-  if (places.length > 1) evidence.find('duplicated', send.toMs, `${id} is at ${placesOf(messageHistory)}`);
+  if (places.length > 1)
+    evidence.find('duplicated', send.toMs, `${id} is at ${placesOf(messageHistory)}`);
   else checkRepeats(evidence, messageHistory);
 
   // Further attempts may come out of a queue for retries.

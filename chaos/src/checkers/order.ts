@@ -3,7 +3,9 @@ import { type Evidence } from './evidence.js';
 
 /** Each queue is a list without holes, to which every send added at some moment of its call. */
 export function checkQueues(evidence: Evidence): void {
-  const places = [...evidence.messageHistories.values()].flatMap((messageHistory) => messageHistory.places);
+  const places = [...evidence.messageHistories.values()].flatMap(
+    (messageHistory) => messageHistory.places,
+  );
   for (const [name, queue] of grouped(places, ({ workload, queue }) => `${workload}/${queue}`)) {
     queue.sort((a, b) => a.offset - b.offset);
     let before: Stored | undefined;

@@ -106,7 +106,8 @@ export class Network {
     if (fault === undefined) return;
     const { cut = false, delayMs = 0, loss = 0, bytesPerSecond = Infinity } = fault;
     let dueMs = cut ? Infinity : sentMs + delayMs;
-    for (let waitMs = RETRANSMIT_MS; this.#random.withProbability(loss); waitMs *= 2) dueMs += waitMs;
+    for (let waitMs = RETRANSMIT_MS; this.#random.withProbability(loss); waitMs *= 2)
+      dueMs += waitMs;
     dueMs = Math.max(dueMs, nowMs() + (sizeBytes * 1000) / bytesPerSecond);
     if (dueMs > nowMs()) this.hits++;
     while (this.#faults.has(link) && dueMs > nowMs())

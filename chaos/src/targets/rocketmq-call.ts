@@ -19,6 +19,8 @@ export async function callRocketMq(
     .invoke(`127.0.0.1:${port}`, request, CALL_MS_MAX)
     .finally(() => client.close());
   if (response.code !== 0)
-    throw new Error(`${call} at port ${port} was answered with ${response.code}: ${response.remark}`);
+    throw new Error(
+      `${call} at port ${port} was answered with ${response.code}: ${response.remark}`,
+    );
   return response.body.toString();
 }

@@ -36,7 +36,12 @@ export class GrpcAuthRequest implements AuthRequest {
   #bytes: Buffer | null;
 
   /** @param request null = a stream of requests opens */
-  constructor(authorizer: Authorizer, apiMethod: GrpcApiMethod, context: CallContext, request: Buffer | null) {
+  constructor(
+    authorizer: Authorizer,
+    apiMethod: GrpcApiMethod,
+    context: CallContext,
+    request: Buffer | null,
+  ) {
     const signature = context.header(SIGNATURE_HEADER);
     this.api = apiMethod.api;
     this.method = apiMethod.method;
@@ -106,7 +111,9 @@ export class RemotingAuthRequest implements AuthRequest {
 
   permissions(): readonly Permission[] {
     const name = remotingNames.get(this.#request.code);
-    return (name === undefined ? UNKNOWN_REQUEST_PERMISSIONS : REMOTING_PERMISSIONS[name])(this.#request);
+    return (name === undefined ? UNKNOWN_REQUEST_PERMISSIONS : REMOTING_PERMISSIONS[name])(
+      this.#request,
+    );
   }
 }
 

@@ -11,7 +11,12 @@ import {
   type RpcStream,
 } from '@raftmq/rpc';
 import { failureResponse } from '@raftmq/protocol';
-import { RemotingAuthRequest, GrpcAuthRequest, type GrpcApiMethod, type GrpcRequest } from './auth-requests.js';
+import {
+  RemotingAuthRequest,
+  GrpcAuthRequest,
+  type GrpcApiMethod,
+  type GrpcRequest,
+} from './auth-requests.js';
 import { type ApiName, type Authorizer } from './authorizer.js';
 import { NO_PERMISSIONS, type RequiredPermissions } from './permission.js';
 
@@ -31,7 +36,10 @@ export class GuardedServer {
   readonly #server: RpcServer;
   readonly #authorizer: Authorizer;
 
-  constructor(authorizer: Authorizer, options: RpcServerOptions & { readonly remoting: RemotingHandler }) {
+  constructor(
+    authorizer: Authorizer,
+    options: RpcServerOptions & { readonly remoting: RemotingHandler },
+  ) {
     const { remoting } = options;
     this.#authorizer = authorizer;
     this.rpc = this.#server = new RpcServer({
@@ -73,7 +81,9 @@ export class GuardedServer {
           kind: 'unary',
           path: raw.path,
           handler: (request: Buffer, context: CallContext) => {
-            const refusal = authorizer.refusalOf(new GrpcAuthRequest(authorizer, apiMethod, context, request));
+            const refusal = authorizer.refusalOf(
+              new GrpcAuthRequest(authorizer, apiMethod, context, request),
+            );
             return refusal === null ? raw.handler(request, context) : responseTo(refusal, context);
           },
         };
@@ -82,7 +92,9 @@ export class GuardedServer {
           kind: 'server-stream',
           path: raw.path,
           handler: (request, writer, context) => {
-            const refusal = authorizer.refusalOf(new GrpcAuthRequest(authorizer, apiMethod, context, request));
+            const refusal = authorizer.refusalOf(
+              new GrpcAuthRequest(authorizer, apiMethod, context, request),
+            );
             if (refusal === null) return raw.handler(request, writer, context);
             writer.write(responseTo(refusal, context));
             return Promise.resolve();

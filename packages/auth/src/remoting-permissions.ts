@@ -39,107 +39,112 @@ function member(values: Values, groupName: string, listName: string): Permission
   return [group, ...Array.from(topics, (name) => onTopic(name, 'Sub'))];
 }
 
-const lock: RemotingPermissions = ({ body }) => member(Values.ofJson(body), 'consumerGroup', 'mqSet');
+const lock: RemotingPermissions = ({ body }) =>
+  member(Values.ofJson(body), 'consumerGroup', 'mqSet');
 
 /** What nobody has thought about needs the most; so does what only servers send. */
 export const UNKNOWN_REQUEST_PERMISSIONS = cluster('Update');
 
 /** What each classic request needs, at brokers and NameServers. A new request code does not compile without its line. */
-export const REMOTING_PERMISSIONS: Readonly<Record<keyof typeof requestCode, RemotingPermissions>> = {
-  // Producers.
-  GET_ROUTEINFO_BY_TOPIC: topic('Pub', 'Sub', 'Get'),
-  SEND_MESSAGE: send,
-  SEND_MESSAGE_V2: send,
-  SEND_BATCH_MESSAGE: send,
-  SEND_REPLY_MESSAGE: send,
-  SEND_REPLY_MESSAGE_V2: send,
-  END_TRANSACTION: topic('Pub'),
-  RECALL_MESSAGE: topic('Pub'),
+export const REMOTING_PERMISSIONS: Readonly<Record<keyof typeof requestCode, RemotingPermissions>> =
+  {
+    // Producers.
+    GET_ROUTEINFO_BY_TOPIC: topic('Pub', 'Sub', 'Get'),
+    SEND_MESSAGE: send,
+    SEND_MESSAGE_V2: send,
+    SEND_BATCH_MESSAGE: send,
+    SEND_REPLY_MESSAGE: send,
+    SEND_REPLY_MESSAGE_V2: send,
+    END_TRANSACTION: topic('Pub'),
+    RECALL_MESSAGE: topic('Pub'),
 
-  // Consumers.
-  HEART_BEAT: ({ body }) =>
-    Values.ofJson(body)
-      .objects('consumerDataSet')
-      .flatMap((one) => member(one, 'groupName', 'subscriptionDataSet')),
-  UNREGISTER_CLIENT: (request) =>
-    field(request, 'consumerGroup') === '' ? [] : group('consumerGroup', 'Sub')(request),
-  CHECK_CLIENT_CONFIG: NO_PERMISSIONS,
-  GET_CONSUMER_LIST_BY_GROUP: group('consumerGroup', 'Sub', 'Get'),
-  LOCK_BATCH_MQ: lock,
-  UNLOCK_BATCH_MQ: lock,
-  PULL_MESSAGE: consume,
-  LITE_PULL_MESSAGE: consume,
-  POP_MESSAGE: consume,
-  ACK_MESSAGE: consume,
-  CHANGE_MESSAGE_INVISIBLETIME: consume,
-  QUERY_ASSIGNMENT: ({ body }) => {
-    const values = Values.ofJson(body);
-    return [onGroup(values.text('consumerGroup', ''), 'Sub'), onTopic(values.text('topic'), 'Sub')];
-  },
-  CONSUMER_SEND_MSG_BACK: group('group', 'Sub'),
-  QUERY_CONSUMER_OFFSET: groupAndTopic('Sub', 'Get'),
-  UPDATE_CONSUMER_OFFSET: groupAndTopic('Sub', 'Update'),
-  SEARCH_OFFSET_BY_TIMESTAMP: read,
-  GET_MAX_OFFSET: read,
-  GET_MIN_OFFSET: read,
-  GET_EARLIEST_MSG_STORETIME: read,
+    // Consumers.
+    HEART_BEAT: ({ body }) =>
+      Values.ofJson(body)
+        .objects('consumerDataSet')
+        .flatMap((one) => member(one, 'groupName', 'subscriptionDataSet')),
+    UNREGISTER_CLIENT: (request) =>
+      field(request, 'consumerGroup') === '' ? [] : group('consumerGroup', 'Sub')(request),
+    CHECK_CLIENT_CONFIG: NO_PERMISSIONS,
+    GET_CONSUMER_LIST_BY_GROUP: group('consumerGroup', 'Sub', 'Get'),
+    LOCK_BATCH_MQ: lock,
+    UNLOCK_BATCH_MQ: lock,
+    PULL_MESSAGE: consume,
+    LITE_PULL_MESSAGE: consume,
+    POP_MESSAGE: consume,
+    ACK_MESSAGE: consume,
+    CHANGE_MESSAGE_INVISIBLETIME: consume,
+    QUERY_ASSIGNMENT: ({ body }) => {
+      const values = Values.ofJson(body);
+      return [
+        onGroup(values.text('consumerGroup', ''), 'Sub'),
+        onTopic(values.text('topic'), 'Sub'),
+      ];
+    },
+    CONSUMER_SEND_MSG_BACK: group('group', 'Sub'),
+    QUERY_CONSUMER_OFFSET: groupAndTopic('Sub', 'Get'),
+    UPDATE_CONSUMER_OFFSET: groupAndTopic('Sub', 'Update'),
+    SEARCH_OFFSET_BY_TIMESTAMP: read,
+    GET_MAX_OFFSET: read,
+    GET_MIN_OFFSET: read,
+    GET_EARLIEST_MSG_STORETIME: read,
 
-  // Messages. A position in the log may be that of any topic, whichever the request names.
-  QUERY_MESSAGE: read,
-  VIEW_MESSAGE_BY_ID: () => [onTopic('', 'Get')],
-  CONSUME_MESSAGE_DIRECTLY: (request) => [
-    onGroup(field(request, 'consumerGroup'), 'Update'),
-    onTopic('', 'Get'),
-  ],
+    // Messages. A position in the log may be that of any topic, whichever the request names.
+    QUERY_MESSAGE: read,
+    VIEW_MESSAGE_BY_ID: () => [onTopic('', 'Get')],
+    CONSUME_MESSAGE_DIRECTLY: (request) => [
+      onGroup(field(request, 'consumerGroup'), 'Update'),
+      onTopic('', 'Get'),
+    ],
 
-  // Topics.
-  UPDATE_AND_CREATE_TOPIC: topic('Create'),
-  DELETE_TOPIC_IN_BROKER: topic('Delete'),
-  DELETE_TOPIC_IN_NAMESRV: topic('Delete'),
-  GET_TOPIC_CONFIG: topic('Get'),
-  GET_TOPIC_STATS_INFO: topic('Get'),
-  QUERY_TOPIC_CONSUME_BY_WHO: topic('Get'),
-  GET_ALL_TOPIC_CONFIG: allTopics,
-  GET_ALL_TOPIC_LIST_FROM_NAMESERVER: allTopics,
-  GET_TOPICS_BY_CLUSTER: allTopics,
-  GET_SYSTEM_TOPIC_LIST_FROM_NS: allTopics,
+    // Topics.
+    UPDATE_AND_CREATE_TOPIC: topic('Create'),
+    DELETE_TOPIC_IN_BROKER: topic('Delete'),
+    DELETE_TOPIC_IN_NAMESRV: topic('Delete'),
+    GET_TOPIC_CONFIG: topic('Get'),
+    GET_TOPIC_STATS_INFO: topic('Get'),
+    QUERY_TOPIC_CONSUME_BY_WHO: topic('Get'),
+    GET_ALL_TOPIC_CONFIG: allTopics,
+    GET_ALL_TOPIC_LIST_FROM_NAMESERVER: allTopics,
+    GET_TOPICS_BY_CLUSTER: allTopics,
+    GET_SYSTEM_TOPIC_LIST_FROM_NS: allTopics,
 
-  // Groups.
-  UPDATE_AND_CREATE_SUBSCRIPTIONGROUP: ({ body }) => [
-    onGroup(Values.ofJson(body).text('groupName'), 'Update'),
-  ],
-  DELETE_SUBSCRIPTIONGROUP: group('groupName', 'Delete'),
-  GET_SUBSCRIPTIONGROUP_CONFIG: group('group', 'Get'),
-  GET_ALL_SUBSCRIPTIONGROUP_CONFIG: () => [onGroup('', 'List')],
-  GET_CONSUME_STATS: group('consumerGroup', 'Get'),
-  QUERY_TOPICS_BY_CONSUMER: group('group', 'Get'),
-  GET_CONSUMER_CONNECTION_LIST: group('consumerGroup', 'Get'),
-  GET_CONSUMER_RUNNING_INFO: group('consumerGroup', 'Get'),
-  INVOKE_BROKER_TO_RESET_OFFSET: group('group', 'Update'),
-  SET_MESSAGE_REQUEST_MODE: ({ body }) => [
-    onGroup(Values.ofJson(body).text('consumerGroup'), 'Update'),
-  ],
+    // Groups.
+    UPDATE_AND_CREATE_SUBSCRIPTIONGROUP: ({ body }) => [
+      onGroup(Values.ofJson(body).text('groupName'), 'Update'),
+    ],
+    DELETE_SUBSCRIPTIONGROUP: group('groupName', 'Delete'),
+    GET_SUBSCRIPTIONGROUP_CONFIG: group('group', 'Get'),
+    GET_ALL_SUBSCRIPTIONGROUP_CONFIG: () => [onGroup('', 'List')],
+    GET_CONSUME_STATS: group('consumerGroup', 'Get'),
+    QUERY_TOPICS_BY_CONSUMER: group('group', 'Get'),
+    GET_CONSUMER_CONNECTION_LIST: group('consumerGroup', 'Get'),
+    GET_CONSUMER_RUNNING_INFO: group('consumerGroup', 'Get'),
+    INVOKE_BROKER_TO_RESET_OFFSET: group('group', 'Update'),
+    SET_MESSAGE_REQUEST_MODE: ({ body }) => [
+      onGroup(Values.ofJson(body).text('consumerGroup'), 'Update'),
+    ],
 
-  // The cluster.
-  GET_BROKER_CLUSTER_INFO: cluster('Get'),
-  GET_BROKER_CONFIG: cluster('Get'),
-  GET_NAMESRV_CONFIG: cluster('Get'),
-  GET_BROKER_RUNTIME_INFO: cluster('Get'),
-  GET_BROKER_HA_STATUS: cluster('Get'),
-  GET_PRODUCER_CONNECTION_LIST: cluster('Get'),
-  GET_ALL_PRODUCER_INFO: cluster('Get'),
-  UPDATE_BROKER_CONFIG: cluster('Update'),
-  VIEW_BROKER_STATS_DATA: cluster('Get'),
-  GET_KV_CONFIG: cluster('Get'),
-  GET_KVLIST_BY_NAMESPACE: cluster('Get'),
-  UPDATE_NAMESRV_CONFIG: cluster('Update'),
-  WIPE_WRITE_PERM_OF_BROKER: cluster('Update'),
-  ADD_WRITE_PERM_OF_BROKER: cluster('Update'),
-  PUT_KV_CONFIG: cluster('Update'),
-  DELETE_KV_CONFIG: cluster('Update'),
+    // The cluster.
+    GET_BROKER_CLUSTER_INFO: cluster('Get'),
+    GET_BROKER_CONFIG: cluster('Get'),
+    GET_NAMESRV_CONFIG: cluster('Get'),
+    GET_BROKER_RUNTIME_INFO: cluster('Get'),
+    GET_BROKER_HA_STATUS: cluster('Get'),
+    GET_PRODUCER_CONNECTION_LIST: cluster('Get'),
+    GET_ALL_PRODUCER_INFO: cluster('Get'),
+    UPDATE_BROKER_CONFIG: cluster('Update'),
+    VIEW_BROKER_STATS_DATA: cluster('Get'),
+    GET_KV_CONFIG: cluster('Get'),
+    GET_KVLIST_BY_NAMESPACE: cluster('Get'),
+    UPDATE_NAMESRV_CONFIG: cluster('Update'),
+    WIPE_WRITE_PERM_OF_BROKER: cluster('Update'),
+    ADD_WRITE_PERM_OF_BROKER: cluster('Update'),
+    PUT_KV_CONFIG: cluster('Update'),
+    DELETE_KV_CONFIG: cluster('Update'),
 
-  // From servers to clients.
-  CHECK_TRANSACTION_STATE: UNKNOWN_REQUEST_PERMISSIONS,
-  NOTIFY_CONSUMER_IDS_CHANGED: UNKNOWN_REQUEST_PERMISSIONS,
-  PUSH_REPLY_MESSAGE_TO_CLIENT: UNKNOWN_REQUEST_PERMISSIONS,
-};
+    // From servers to clients.
+    CHECK_TRANSACTION_STATE: UNKNOWN_REQUEST_PERMISSIONS,
+    NOTIFY_CONSUMER_IDS_CHANGED: UNKNOWN_REQUEST_PERMISSIONS,
+    PUSH_REPLY_MESSAGE_TO_CLIENT: UNKNOWN_REQUEST_PERMISSIONS,
+  };

@@ -91,7 +91,9 @@ function respond(parts: ApiParts, request: Frame): FrameContent {
     }
     case requestCode.GET_KVLIST_BY_NAMESPACE: {
       const entries = kv.namespace(fields.text('namespace'));
-      return entries === undefined ? NO_ENTRY : jsonResponse({ table: Object.fromEntries(entries) });
+      return entries === undefined
+        ? NO_ENTRY
+        : jsonResponse({ table: Object.fromEntries(entries) });
     }
     case requestCode.WIPE_WRITE_PERM_OF_BROKER:
       return fieldsResponse({ wipeTopicCount: wipe(parts, fields.label('brokerName'), true) });

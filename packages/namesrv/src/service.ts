@@ -1,7 +1,18 @@
 import { errorText, MqError, type Clock, type Logger } from '@raftmq/base';
 import { loadService, type ProtoHandlers, type RpcStream } from '@raftmq/rpc';
-import { onCluster, onTopic, type GrpcApi, type GrpcRequest, type RequiredPermissions } from '@raftmq/auth';
-import { NAMESRV_SERVICE, type BrokerRegistration, type GroupRoute, type RegistrationAck } from '@raftmq/protocol';
+import {
+  onCluster,
+  onTopic,
+  type GrpcApi,
+  type GrpcRequest,
+  type RequiredPermissions,
+} from '@raftmq/auth';
+import {
+  NAMESRV_SERVICE,
+  type BrokerRegistration,
+  type GroupRoute,
+  type RegistrationAck,
+} from '@raftmq/protocol';
 import { type NamesrvProbe } from './probe.js';
 import { type RouteTable } from './route-table.js';
 

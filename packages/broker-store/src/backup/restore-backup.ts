@@ -72,7 +72,12 @@ async function needEmpty(disk: Disk, dataDirectory: string): Promise<void> {
   );
 }
 
-async function requireSpace({ disk, directory, manifest, ...options }: RestoreOptions): Promise<void> {
+async function requireSpace({
+  disk,
+  directory,
+  manifest,
+  ...options
+}: RestoreOptions): Promise<void> {
   const { segments, dataDirectories } = options;
   const state = await disk.open(stateFileOf(directory, manifest.index), { create: false });
   // The state is there twice while it is taken over.

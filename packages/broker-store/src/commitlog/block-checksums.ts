@@ -22,7 +22,10 @@ export class BlockChecksums {
   take(payload: Buffer): number {
     const checksums = this.#checksums;
     for (let block = 1, at = 0; block < checksums.length; block++)
-      checksums[block] = crc32(payload.subarray(at, (at += BLOCK_SIZE_BYTES)), checksums[block - 1]);
+      checksums[block] = crc32(
+        payload.subarray(at, (at += BLOCK_SIZE_BYTES)),
+        checksums[block - 1],
+      );
     return checksums.at(-1)!;
   }
 
@@ -43,6 +46,8 @@ export class BlockChecksums {
   /** Whether `bytes` are those of a range that {@link around} gave. */
   match(bytes: Buffer, from: number, end: number): boolean {
     const checksum = crc32(bytes, this.#checksums[from / BLOCK_SIZE_BYTES]);
-    return bytes.length === end - from && checksum === this.#checksums[Math.ceil(end / BLOCK_SIZE_BYTES)];
+    return (
+      bytes.length === end - from && checksum === this.#checksums[Math.ceil(end / BLOCK_SIZE_BYTES)]
+    );
   }
 }

@@ -80,7 +80,11 @@ export class ColdReader {
     const checksums = this.#checksums.get(index);
     const payloadAt = segment.positionOf(index) + ENTRY_HEADER_SIZE_BYTES;
     const isSmall = sizeBytes < BLOCK_SIZE_BYTES;
-    const range = checksums?.around(position - payloadAt, sizeBytes, isSmall ? READ_AHEAD_BYTES : 0);
+    const range = checksums?.around(
+      position - payloadAt,
+      sizeBytes,
+      isSmall ? READ_AHEAD_BYTES : 0,
+    );
     const isInPlace = this.#clock.monotonicMs() >= this.#usedUntilMs && segment.file !== null;
     // A call may want many small ones of an entry: these share one read by a thread.
     if (range === undefined || range === null || (isSmall && !isInPlace)) {

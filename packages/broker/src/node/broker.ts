@@ -87,7 +87,12 @@ export class Broker {
     this.#logger = logger;
     this.#clock = options.clock ?? systemClock;
     this.#groupClock = new GroupClock(this.#clock, logger);
-    this.#authorizer = new Authorizer({ settings, policy: options.policy, clock: this.#clock, logger });
+    this.#authorizer = new Authorizer({
+      settings,
+      policy: options.policy,
+      clock: this.#clock,
+      logger,
+    });
     this.#lifecycle = new Lifecycle(logger);
     this.#peers = configuredPeers(settings);
     this.#addresses = new GroupAddresses(

@@ -299,7 +299,8 @@ function openTransport(
     clientAddress: () => addresses.advertised,
     guard: {
       sign: (words) => authorizer.secret?.sign(words, null) ?? '',
-      refusalOf: (address, signature, words) => authorizer.refusalOfHello(address, signature, words),
+      refusalOf: (address, signature, words) =>
+        authorizer.refusalOfHello(address, signature, words),
     },
     listensLater: peerRegistry.isAlone,
     onDismissed: options.dismissed,

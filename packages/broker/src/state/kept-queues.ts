@@ -2,7 +2,10 @@ import { type ConsumeQueueStore, type QueueSlice } from '@raftmq/broker-store';
 import { type Tables } from './tables/tables.js';
 
 /** What readers need of a queue index. */
-export type ReadableQueues = Pick<ConsumeQueueStore, 'minOffset' | 'maxOffset' | 'read' | 'countTags'>;
+export type ReadableQueues = Pick<
+  ConsumeQueueStore,
+  'minOffset' | 'maxOffset' | 'read' | 'countTags'
+>;
 
 /** The queue index without what was trimmed off: to a reader that is gone as if the log had lost it. */
 export class KeptQueues implements ReadableQueues {

@@ -58,7 +58,10 @@ describe('RecentSends', () => {
   });
 
   test('takes more memory only while many are within the window, and never more than its limit', () => {
-    const recent = new RecentSends({ sendDedupWindowMs: 60_000, maxSendDedupEntries: 10_000 }, seed);
+    const recent = new RecentSends(
+      { sendDedupWindowMs: 60_000, maxSendDedupEntries: 10_000 },
+      seed,
+    );
     const small = recent.sizeBytes;
     for (let i = 0; i < 5_000; i++) recent.add(salt, record(`slow${i}`), i, i * 100_000);
     expect(recent.sizeBytes).toBe(small);
@@ -75,7 +78,10 @@ describe('RecentSends', () => {
   });
 
   test('gives memory back when a burst is out of time, and nothing before', () => {
-    const recent = new RecentSends({ sendDedupWindowMs: 60_000, maxSendDedupEntries: 100_000 }, seed);
+    const recent = new RecentSends(
+      { sendDedupWindowMs: 60_000, maxSendDedupEntries: 100_000 },
+      seed,
+    );
     const small = recent.sizeBytes;
     recent.forgetOld(0);
     for (let i = 0; i < 50_000; i++) recent.add(salt, record(`m${i}`), i, 1_000_000 + i);

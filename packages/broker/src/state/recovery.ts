@@ -1,5 +1,9 @@
 import { MqError, type Logger } from '@raftmq/base';
-import { type CommitLogReader, type ConsumeQueueStore, type StateStore } from '@raftmq/broker-store';
+import {
+  type CommitLogReader,
+  type ConsumeQueueStore,
+  type StateStore,
+} from '@raftmq/broker-store';
 import { type LogStorage } from '@raftmq/raft';
 import { fillQueues, goOnBehindGone, QueueFill, type QueueFillOptions } from './queue-fill.js';
 import { type RecentSends } from './recent-sends.js';

@@ -473,7 +473,12 @@ describe('the state machine', () => {
     const stateStore = given(leader.stateStore, node.log);
     node.log.firstIndex = node.log.lastIndex + 1;
     for (let i = 0; i < 50; i++) load.step();
-    const { state, consumeQueues } = await open(node.log, clock, new MemoryConsumeQueueStore(), stateStore);
+    const { state, consumeQueues } = await open(
+      node.log,
+      clock,
+      new MemoryConsumeQueueStore(),
+      stateStore,
+    );
     expect([state.appliedIndex, state.filling]).toEqual([node.log.firstIndex - 1, false]);
     catchUp(state, node.log);
     expect(state.digest()).toBe(leader.state.digest());

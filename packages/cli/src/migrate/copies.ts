@@ -70,7 +70,8 @@ function batchesOf(messages: readonly StoredMessage[]): StoredMessage[][] {
     const before = messages[i - 1] ?? message;
     const ownBytes = message.body.length + Buffer.byteLength(formatProperties(message.properties));
     const isAlike =
-      compressionOf(before) === compressionOf(message) && before.reconsumeTimes === message.reconsumeTimes;
+      compressionOf(before) === compressionOf(message) &&
+      before.reconsumeTimes === message.reconsumeTimes;
     if (!isAlike || sizeBytes + ownBytes > BATCH_SIZE_BYTES_MAX) {
       batches.push([]);
       sizeBytes = 0;

@@ -1,5 +1,13 @@
 import { MqError } from '@raftmq/base';
-import { AdminClient, type ConsumerGroupInfo, type ConsumerGroupStatus, type TopicInfo, type TopicStatus, type PullQueue, type ClientOptions } from '@raftmq/client';
+import {
+  AdminClient,
+  type ConsumerGroupInfo,
+  type ConsumerGroupStatus,
+  type TopicInfo,
+  type TopicStatus,
+  type PullQueue,
+  type ClientOptions,
+} from '@raftmq/client';
 import { queueKey, callFailure } from '@raftmq/client/internal';
 
 const GROUPS_AT_ONCE = 16;

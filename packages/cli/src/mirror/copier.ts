@@ -1,7 +1,18 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { MessageView, RejectedMessage } from '@raftmq/client';
-import { type ClientCore, SendDispatcher, TransactionEnder, callFailure } from '@raftmq/client/internal';
-import { fifoBrokerGroup, messageType, type MessageType, type OutgoingMessage, transactionResolution } from '@raftmq/protocol';
+import {
+  type ClientCore,
+  SendDispatcher,
+  TransactionEnder,
+  callFailure,
+} from '@raftmq/client/internal';
+import {
+  fifoBrokerGroup,
+  messageType,
+  type MessageType,
+  type OutgoingMessage,
+  transactionResolution,
+} from '@raftmq/protocol';
 import { decodeOrigin, encodeOrigin, ORIGIN_PROPERTY } from './origin.js';
 
 const ATTEMPTS = 3;

@@ -1,9 +1,24 @@
 import { setMaxListeners } from 'node:events';
 import { isDeepStrictEqual } from 'node:util';
 import { errorText, MqError } from '@raftmq/base';
-import { type ConsumerGroupInfo, type TopicInfo, PushConsumer, type ClientOptions } from '@raftmq/client';
-import { ClientCore, OffsetCalls, clientLimits, defaultProducerSettings } from '@raftmq/client/internal';
-import { clientType, deadLetterTopic, isGroupTopic, PARKED_TRANSACTIONS_TOPIC } from '@raftmq/protocol';
+import {
+  type ConsumerGroupInfo,
+  type TopicInfo,
+  PushConsumer,
+  type ClientOptions,
+} from '@raftmq/client';
+import {
+  ClientCore,
+  OffsetCalls,
+  clientLimits,
+  defaultProducerSettings,
+} from '@raftmq/client/internal';
+import {
+  clientType,
+  deadLetterTopic,
+  isGroupTopic,
+  PARKED_TRANSACTIONS_TOPIC,
+} from '@raftmq/protocol';
 import { type ClusterView, MirrorSide, type SeenQueue } from './cluster-view.js';
 import { Copier } from './copier.js';
 import { type Copy, translateOffsets } from './offsets.js';

@@ -34,7 +34,8 @@ export class GroupMove {
   /** As some broker group that is up knows it. */
   async brokerGroupState(): Promise<BrokerGroupState> {
     const [first] = await this.#calls.groups();
-    return (await this.#ask<Prepared>(first!, 'PrepareMove', { brokerGroup: this.#name })).brokerGroupState;
+    return (await this.#ask<Prepared>(first!, 'PrepareMove', { brokerGroup: this.#name }))
+      .brokerGroupState;
   }
 
   /** Towards the standing `active`. */
@@ -69,7 +70,12 @@ export class GroupMove {
     const unaware = others.flatMap(({ group }, i) =>
       prepared[i]!.brokerGroupState === brokerGroupState ? [] : group,
     );
-    return { brokerGroupState, topicsMoving, awaited: [...new Set([...awaited, ...unaware])], remains };
+    return {
+      brokerGroupState,
+      topicsMoving,
+      awaited: [...new Set([...awaited, ...unaware])],
+      remains,
+    };
   }
 
   async #ask<T>(group: GroupInfo, method: string, request: object): Promise<T> {

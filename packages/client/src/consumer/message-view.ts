@@ -49,7 +49,8 @@ export class MessageView {
     const decompressed = message.gzip ? decompress(message.body) : message.body;
     const { bodyDigest } = message;
     this.corrupted =
-      decompressed === null || (bodyDigest !== null && !bodyMatchesDigest(message.body, bodyDigest));
+      decompressed === null ||
+      (bodyDigest !== null && !bodyMatchesDigest(message.body, bodyDigest));
     this.body = decompressed ?? message.body;
   }
 

@@ -222,7 +222,9 @@ export class FakeBroker {
       acceptMessageTypes: this.acceptMessageTypes,
     };
     const response = { status: OK_STATUS, queues: [queue] };
-    return assignment ? encodeQueryAssignmentResponse(response) : encodeQueryRouteResponse(response);
+    return assignment
+      ? encodeQueryAssignmentResponse(response)
+      : encodeQueryRouteResponse(response);
   }
 
   async #send(bytes: Buffer, context: CallContext): Promise<Buffer> {

@@ -428,7 +428,8 @@ test('agrees with a naive interpreter on random expressions and messages', () =>
     const filter = compileSqlFilter(sql);
     for (let i = 0; i < 25; i++) {
       const properties = new Map<string, string>();
-      for (const name of names) if (prng.withProbability(0.75)) properties.set(name, prng.pick(values));
+      for (const name of names)
+        if (prng.withProbability(0.75)) properties.set(name, prng.pick(values));
       const passes = filter.matches(stored(Object.fromEntries(properties)));
       const found = `seed ${seed}: ${sql} with ${JSON.stringify([...properties])}: ${passes}`;
       expect(found).toBe(

@@ -176,7 +176,9 @@ export function remotingMessage(
     bornHost,
     gzip: isCompressed,
     // Old clients name no kind, and mean zlib.
-    compression: isCompressed ? header.sysFlag & sysFlag.COMPRESSION_MASK || sysFlag.COMPRESSION_ZLIB : 0,
+    compression: isCompressed
+      ? header.sysFlag & sysFlag.COMPRESSION_MASK || sysFlag.COMPRESSION_ZLIB
+      : 0,
     flag,
     retries: header.retries,
   };

@@ -22,7 +22,9 @@ const COMPRESSION_BITS = sysFlag.COMPRESSED | sysFlag.COMPRESSION_MASK;
 
 /** Whether consumers of version 5 get other bytes than those of the stored body. */
 export function isRecompressedForGrpc(record: Buffer): boolean {
-  return (storedSysFlag(record) & COMPRESSION_BITS) === (sysFlag.COMPRESSED | sysFlag.COMPRESSION_ZLIB);
+  return (
+    (storedSysFlag(record) & COMPRESSION_BITS) === (sysFlag.COMPRESSED | sysFlag.COMPRESSION_ZLIB)
+  );
 }
 
 /** The body of a record for consumers of version 5; a view, unless it was packed with zlib. */

@@ -68,7 +68,8 @@ export function refusalOf(
   if (member.voter && members.some(({ voter }) => !voter)) return 'change-under-way';
   if (change.kind === 'replace') return responses(replica, leader, id) ? 'still-there' : null;
   const left = voters.filter((voter) => voter !== id);
-  if (!isMajority(replica, left, (voter) => responses(replica, leader, voter))) return 'no-majority';
+  if (!isMajority(replica, left, (voter) => responses(replica, leader, voter)))
+    return 'no-majority';
   return isMajority(replica, left, (voter) => follows(replica, leader, voter)) ? null : 'not-ready';
 }
 

@@ -39,7 +39,8 @@ function actOnce(
   }
   // In every third seed logs lose their beginning.
   const hurry = cluster.node(id).outrun ? 0.2 : 0.05;
-  if (cluster.seed % 3 === 0 && random.withProbability(hurry)) return shorten(cluster, id, random, coverage);
+  if (cluster.seed % 3 === 0 && random.withProbability(hurry))
+    return shorten(cluster, id, random, coverage);
   if (cluster.seed % 8 === 4 && random.withProbability(0.06))
     return changeMembers(cluster, random, coverage);
   const draw = random.next();

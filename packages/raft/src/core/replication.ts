@@ -35,7 +35,8 @@ export function replicateTo(replica: Replica, leader: LeaderState, progress: Pro
   }
   progress.feedAtIndex = log.lastIndex + (progress.nextIndex - fromIndex) / CATCH_UP_FACTOR;
   // The answer comes as soon as all of it has arrived, whatever the follower's disk does.
-  if (!progress.link.hasCapacity && !progress.link.isAsked) sendHeartbeat(replica, leader, progress);
+  if (!progress.link.hasCapacity && !progress.link.isAsked)
+    sendHeartbeat(replica, leader, progress);
 }
 
 /** No commit waits for a newcomer: while it is far behind it is fed step by step, and clients have the time in between. */

@@ -214,7 +214,8 @@ function check(
 
 function encode({ clean, unsynced, logUnverified, bootId, lagMs }: Run): Buffer {
   const payload = Buffer.alloc(FORMAT.payloadSizeBytes);
-  payload[0] = (clean ? CLEAN : 0) | (unsynced ? UNSYNCED : 0) | (logUnverified ? LOG_UNVERIFIED : 0);
+  payload[0] =
+    (clean ? CLEAN : 0) | (unsynced ? UNSYNCED : 0) | (logUnverified ? LOG_UNVERIFIED : 0);
   assert(Buffer.byteLength(bootId) <= BOOT_ID_SIZE_BYTES_MAX, 'boot ids are short');
   payload[1] = payload.write(bootId, 2);
   payload.writeUInt16BE(lagMs, LAG_OFFSET);

@@ -46,7 +46,11 @@ async function again(peerRegistry: PeerRegistry): Promise<PeerRegistry> {
 }
 
 /** Whether the peer is known as what it says it is. */
-async function meets(peerRegistry: PeerRegistry, id: number, peerEpoch: PeerEpoch): Promise<boolean> {
+async function meets(
+  peerRegistry: PeerRegistry,
+  id: number,
+  peerEpoch: PeerEpoch,
+): Promise<boolean> {
   const met = peerRegistry.meet(id, peerEpoch);
   await met;
   return met !== null;
@@ -55,7 +59,11 @@ async function meets(peerRegistry: PeerRegistry, id: number, peerEpoch: PeerEpoc
 /** What the answers of peers made of this replica; with `close`, all writes have ended. */
 async function told(
   peerRegistry: PeerRegistry,
-  responses: readonly { readonly id: number; readonly known?: boolean; readonly hasLog?: boolean }[],
+  responses: readonly {
+    readonly id: number;
+    readonly known?: boolean;
+    readonly hasLog?: boolean;
+  }[],
 ): Promise<boolean[]> {
   const heard: boolean[] = [];
   for (const { id, known = true, hasLog = false } of responses)
@@ -124,7 +132,9 @@ describe('a peer is known as', () => {
     expect(await meets(peerRegistry, 1, { ...peerEpoch, starts: 4, session: 's4' })).toBe(true);
     peerRegistry = await again(peerRegistry);
     expect(await meets(peerRegistry, 1, peerEpoch)).toBe(false);
-    expect(await meets(peerRegistry, 1, { ...peerEpoch, starts: 4, session: 'a copy of then' })).toBe(false);
+    expect(
+      await meets(peerRegistry, 1, { ...peerEpoch, starts: 4, session: 'a copy of then' }),
+    ).toBe(false);
     expect(await meets(peerRegistry, 1, { ...peerEpoch, starts: 5, session: 's5' })).toBe(true);
     await peerRegistry.close();
   });
@@ -184,7 +194,12 @@ describe('this replica', () => {
     expect(peerRegistry.takesPart).toBe(true);
     const next = await again(peerRegistry);
     expect(next.takesPart).toBe(true);
-    expect(next.peerEpoch).toEqual({ incarnation: 'me', session: 'now', admittedAt: 17, starts: 4 });
+    expect(next.peerEpoch).toEqual({
+      incarnation: 'me',
+      session: 'now',
+      admittedAt: 17,
+      starts: 4,
+    });
     // A majority lost power and entries: the index is one that was there before, and peers must see something newer.
     await next.admitted(9);
     expect(next.peerEpoch.admittedAt).toBe(18);

@@ -135,7 +135,9 @@ export class PeerRegistry implements ReplicaStateStore {
   isSucceeded(id: NodeId, peerEpoch: PeerEpoch): boolean {
     const known = this.#peers.get(id)?.peerEpoch ?? null;
     return (
-      known !== null && known.incarnation !== peerEpoch.incarnation && known.admittedAt > peerEpoch.admittedAt
+      known !== null &&
+      known.incarnation !== peerEpoch.incarnation &&
+      known.admittedAt > peerEpoch.admittedAt
     );
   }
 

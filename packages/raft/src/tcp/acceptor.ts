@@ -140,7 +140,8 @@ export class Acceptor {
   ): void {
     const { self, probeOf, term, termJumpMax, received, amended } = this.#options;
     if (this.#live.get(hello.from)?.connection !== connection) return;
-    if (kind === frameKind.replicaState) return amended({ ...hello, ...decodeReplicaState(control) });
+    if (kind === frameKind.replicaState)
+      return amended({ ...hello, ...decodeReplicaState(control) });
     const message = decodeMessage(kind, control, body);
     if (message.from !== hello.from || message.to !== self().nodeId) {
       throw new MqError(

@@ -180,7 +180,9 @@ export function encodeResponse(response: HelloResponse): Buffer {
   const frame = newFrame(frameKind.response, 3 + textsSizeBytes(texts), 0);
   let at = frame.writeUInt16BE(response.version, FRAME_PREFIX_SIZE_BYTES);
   frame[at++] =
-    (response.known ? KNOWN : 0) | (response.hasLog ? HAS_LOG : 0) | (response.forGood ? FOR_GOOD : 0);
+    (response.known ? KNOWN : 0) |
+    (response.hasLog ? HAS_LOG : 0) |
+    (response.forGood ? FOR_GOOD : 0);
   for (const text of texts) at = writeText(frame, text, at);
   return sealFrame(frame);
 }

@@ -79,7 +79,8 @@ export class Roster {
     }
     const address = this.#loggedAddress(from);
     const isElsewhere = this.#hasChanged && claim.address !== '' && claim.address !== address;
-    if (!isElsewhere || !peerRegistry.takesPart || !peerRegistry.isSucceeded(from, hello)) return null;
+    if (!isElsewhere || !peerRegistry.takesPart || !peerRegistry.isSucceeded(from, hello))
+      return null;
     return { reason: `replica ${from} was replaced by the one at ${address}`, forGood: true };
   }
 
@@ -90,7 +91,10 @@ export class Roster {
 
   /** Addresses come from a log that is still being fetched, not from the configuration. */
   get #mayBeOutdated(): boolean {
-    return !this.#options.peerRegistry.takesPart && namedMembers(this.#group?.membership ?? null) !== null;
+    return (
+      !this.#options.peerRegistry.takesPart &&
+      namedMembers(this.#group?.membership ?? null) !== null
+    );
   }
 
   get #hasChanged(): boolean {

@@ -446,7 +446,10 @@ describe('who is known as what (R22):', () => {
 
   test('two new replicas take part when they know each other', async () => {
     const { a, b } = await startPair();
-    await until(() => a.replicaStates.length === 1 && b.replicaStates.length === 1, 'both take part');
+    await until(
+      () => a.replicaStates.length === 1 && b.replicaStates.length === 1,
+      'both take part',
+    );
     expect([...a.replicaStates, ...b.replicaStates]).toEqual([true, true]);
   });
 

@@ -3,7 +3,12 @@ import { createPrng, type Prng } from '@raftmq/base';
 import { RpcChannel } from './channel.js';
 import { channelHost } from './channel-host.js';
 import { isRpcError } from '../status.js';
-import { RESPONSE_OK, RESPONSE_START, failedResponse, failedTrailers } from '../server/response-blocks.js';
+import {
+  RESPONSE_OK,
+  RESPONSE_START,
+  failedResponse,
+  failedTrailers,
+} from '../server/response-blocks.js';
 import { type Connection } from '../http2/connection.js';
 import { goAwayFrame } from '../http2/frames/control-frames.js';
 import { literalField } from '../http2/hpack/encoder.js';
@@ -30,14 +35,25 @@ function someFrame(prng: Prng, calls: number): Buffer {
     case 1:
       return headers(known, prng.pick([RESPONSE_START, RESPONSE_START, packed, informational]));
     case 2:
-      return headers(known, prng.pick([RESPONSE_OK, failedTrailers(5, 'no')]), prng.withProbability(0.9));
+      return headers(
+        known,
+        prng.pick([RESPONSE_OK, failedTrailers(5, 'no')]),
+        prng.withProbability(0.9),
+      );
     case 3:
     case 4:
       return responseFrames(known, randomBytes(prng, 200));
     case 5: {
       const message = grpcMessage(randomBytes(prng, 300), prng.withProbability(0.9) ? 0 : 1);
-      const cut = prng.withProbability(0.7) ? message : message.subarray(0, prng.integer(0, message.length));
-      return rawFrame(frameType.DATA, prng.withProbability(0.1) ? frameFlag.END_STREAM : 0, known, cut);
+      const cut = prng.withProbability(0.7)
+        ? message
+        : message.subarray(0, prng.integer(0, message.length));
+      return rawFrame(
+        frameType.DATA,
+        prng.withProbability(0.1) ? frameFlag.END_STREAM : 0,
+        known,
+        cut,
+      );
     }
     case 6:
       return rawFrame(frameType.DATA, flags, id, randomBytes(prng, 60));

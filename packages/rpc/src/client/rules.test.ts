@@ -1,7 +1,12 @@
 import { afterEach, expect, test } from '@jest/globals';
 import { failureOf } from '../testing/failure-of.js';
 import { Opened, rawCall } from '../testing/raw-channel.js';
-import { RESPONSE_OK, RESPONSE_START, failedResponse, failedTrailers } from '../server/response-blocks.js';
+import {
+  RESPONSE_OK,
+  RESPONSE_START,
+  failedResponse,
+  failedTrailers,
+} from '../server/response-blocks.js';
 import { indexedField, literalField } from '../http2/hpack/encoder.js';
 import { IDLE_FRAMES_MAX } from '../http2/frames/limits.js';
 import { frameFlag, frameType, setting } from '../http2/frames/protocol.js';

@@ -20,7 +20,11 @@ test('one message is unpacked at a time, and none that nobody waits for', async 
         },
       }),
     );
-  await Promise.all([decompressOne('a', true), decompressOne('b', false), decompressOne('c', true)]);
+  await Promise.all([
+    decompressOne('a', true),
+    decompressOne('b', false),
+    decompressOne('c', true),
+  ]);
   await decompressOne('d', true);
   expect(events).toEqual(
     ['a: a', 'b: unwanted', 'c: c', 'd: d'].flatMap((end) => [`turn of ${end[0]}`, end]),

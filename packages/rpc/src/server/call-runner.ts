@@ -1,4 +1,11 @@
-import { assert, errorText, isMqError, LogRateLimiter, type Logger, type MqError } from '@raftmq/base';
+import {
+  assert,
+  errorText,
+  isMqError,
+  LogRateLimiter,
+  type Logger,
+  type MqError,
+} from '@raftmq/base';
 import { type RawMethod, type RawMethodOf } from '../call.js';
 import { type ServerCall, type ServerHandlers, type StatusResponse } from './server-call.js';
 import {
@@ -55,9 +62,7 @@ export class CallRunner implements ServerHandlers {
     const service = path.slice(0, path.lastIndexOf('/') + 1);
     // Who knows the service is at the right port, and asks for something newer or older than it.
     const isKnown = [...this.methods.keys()].some((known) => known.startsWith(service));
-    return isKnown || this.#hint === undefined
-      ? details
-      : `${details}. ${this.#hint()}`;
+    return isKnown || this.#hint === undefined ? details : `${details}. ${this.#hint()}`;
   }
 
   runUnary({ handler }: RawMethodOf<'unary'>, request: Buffer, call: ServerCall): void {

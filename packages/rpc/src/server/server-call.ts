@@ -1,7 +1,13 @@
 import { Cancellation, type CancelSignal } from '@raftmq/base';
 import { type ResponseWatch, type CallContext, type RawMethod, type RawMethodOf } from '../call.js';
 import { isImpossible, RpcError, rpcStatus, type RpcStatus } from '../status.js';
-import { RESPONSE_OK, RESPONSE_START, CLOGGED, failedResponse, failedTrailers } from './response-blocks.js';
+import {
+  RESPONSE_OK,
+  RESPONSE_START,
+  CLOGGED,
+  failedResponse,
+  failedTrailers,
+} from './response-blocks.js';
 import { type FrameBatch } from '../http2/frames/frame-batch.js';
 import { GrpcStream, type StreamOwner } from '../http2/grpc-stream.js';
 import { fieldKind, type HeaderField } from '../http2/hpack/header-field.js';

@@ -12,7 +12,10 @@ const IDLE_MS = 5_000;
  * @param directions in sentences, for people
  * @returns takes over a connection: paused, with all that it said still to be read
  */
-export function newWrongPortResponder(hint: () => string, logger: Logger): (socket: Socket) => void {
+export function newWrongPortResponder(
+  hint: () => string,
+  logger: Logger,
+): (socket: Socket) => void {
   const server = new RpcServer({
     host: '',
     port: 0,

@@ -545,12 +545,12 @@ describe('acknowledging', () => {
       ),
     );
     expect(response.status.code).toBe(statusCode.MULTIPLE_RESULTS);
-    expect(response.entries.map(({ receiptHandle, status }) => [receiptHandle, status.code])).toEqual(
-      [
-        ['h1', statusCode.OK],
-        ['h2', statusCode.INVALID_RECEIPT_HANDLE],
-      ],
-    );
+    expect(
+      response.entries.map(({ receiptHandle, status }) => [receiptHandle, status.code]),
+    ).toEqual([
+      ['h1', statusCode.OK],
+      ['h2', statusCode.INVALID_RECEIPT_HANDLE],
+    ]);
   });
 
   it('refuses a request without entries, and a topic that is not there', async () => {

@@ -86,12 +86,10 @@ describe('PullMessage', () => {
   it('fills in and cuts what is asked for', async () => {
     await pull({ batchSize: 0, longPollingMs: null });
     await pull({ batchSize: 99_999, longPollingMs: 3_600_000 });
-    expect(api.messaging.pulled.map(({ batchSize, pollingMs }) => [batchSize, pollingMs])).toEqual(
-      [
-        [32, 0],
-        [1024, 20_000],
-      ],
-    );
+    expect(api.messaging.pulled.map(({ batchSize, pollingMs }) => [batchSize, pollingMs])).toEqual([
+      [32, 0],
+      [1024, 20_000],
+    ]);
   });
 
   it.each([

@@ -1,5 +1,34 @@
-import { onGroup, onTopic, type Action, type GrpcApi, type GrpcRequest, type Permission } from '@raftmq/auth';
-import { decodeAckMessageRequest, decodeChangeInvisibleDurationRequest, decodeEndTransactionRequest, decodeForwardToDeadLetterRequest, decodeGroupOffsetRequest, decodeHeartbeatRequest, decodeNotifyClientTerminationRequest, decodePullMessageRequest, decodeQueryAssignmentRequest, decodeQueryOffsetRequest, decodeQueryRouteRequest, decodeRecallMessageRequest, decodeReceiveMessageRequest, decodeSendMessageRequest, decodeSyncLiteSubscriptionRequest, encodeStatusResponse, parseClientLanguage, resolveGroup, resolveTopic, statusOf, type Resource } from '@raftmq/protocol';
+import {
+  onGroup,
+  onTopic,
+  type Action,
+  type GrpcApi,
+  type GrpcRequest,
+  type Permission,
+} from '@raftmq/auth';
+import {
+  decodeAckMessageRequest,
+  decodeChangeInvisibleDurationRequest,
+  decodeEndTransactionRequest,
+  decodeForwardToDeadLetterRequest,
+  decodeGroupOffsetRequest,
+  decodeHeartbeatRequest,
+  decodeNotifyClientTerminationRequest,
+  decodePullMessageRequest,
+  decodeQueryAssignmentRequest,
+  decodeQueryOffsetRequest,
+  decodeQueryRouteRequest,
+  decodeRecallMessageRequest,
+  decodeReceiveMessageRequest,
+  decodeSendMessageRequest,
+  decodeSyncLiteSubscriptionRequest,
+  encodeStatusResponse,
+  parseClientLanguage,
+  resolveGroup,
+  resolveTopic,
+  statusOf,
+  type Resource,
+} from '@raftmq/protocol';
 import { decodeTelemetryCommand, resourceOf } from '../../cluster/clients/telemetry-command.js';
 
 /** What a request names. */

@@ -67,13 +67,19 @@ export function receiveMessage(services: ApiServices): RawMethod {
       if (others.length === 0)
         return receiveFrom(services, call, request, checked, bytes, group, writer);
       const waitMs = Math.min(checked.pollingMs, timeToWaitMs(services, call));
-      const code = await lookAround([group, ...others], waitMs, writer, (at, pollingMs, response) => {
-        const part = { ...request, brokerName: at, longPollingMs: pollingMs };
-        const lateMs = Math.min(pollingMs + LATE_MS, timeToWaitMs(services, call));
-        const own = at === group ? call : { ...call, deadlineMs: services.clock.wallMs() + lateMs };
-        const encoded = encodeReceiveMessageRequest(part);
-        return receiveFrom(services, own, part, { ...checked, pollingMs }, encoded, at, response);
-      });
+      const code = await lookAround(
+        [group, ...others],
+        waitMs,
+        writer,
+        (at, pollingMs, response) => {
+          const part = { ...request, brokerName: at, longPollingMs: pollingMs };
+          const lateMs = Math.min(pollingMs + LATE_MS, timeToWaitMs(services, call));
+          const own =
+            at === group ? call : { ...call, deadlineMs: services.clock.wallMs() + lateMs };
+          const encoded = encodeReceiveMessageRequest(part);
+          return receiveFrom(services, own, part, { ...checked, pollingMs }, encoded, at, response);
+        },
+      );
       if (code !== null) return code;
       writeFailure(writer, NO_MESSAGE, services.clock.wallMs());
       return NO_MESSAGE.code;

@@ -47,7 +47,8 @@ export function sendMessage(services: ApiServices): RawMethod {
       );
     const { metadata } = services.messaging;
     const isHere = metadata.topic(topic) !== null;
-    const stays = isHere && (call.hops > 0 || metadata.brokerGroupState(services.ownGroup) === 'active');
+    const stays =
+      isHere && (call.hops > 0 || metadata.brokerGroupState(services.ownGroup) === 'active');
     const group =
       owners?.[0] ?? (stays ? services.ownGroup : await otherWritable(services, topic, turn++));
     const hasMoved = (): boolean =>

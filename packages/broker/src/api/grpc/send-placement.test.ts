@@ -1,6 +1,15 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { FORWARDED_HEADER } from '@raftmq/auth';
-import { decodeSendMessageRequest, decodeSendMessageResponse, encodeSendMessageRequest, encodeSendOkResponse, fifoBrokerGroup, messageType, statusCode, type SendResponse } from '@raftmq/protocol';
+import {
+  decodeSendMessageRequest,
+  decodeSendMessageResponse,
+  encodeSendMessageRequest,
+  encodeSendOkResponse,
+  fifoBrokerGroup,
+  messageType,
+  statusCode,
+  type SendResponse,
+} from '@raftmq/protocol';
 import { RpcError, type RpcChannel } from '@raftmq/rpc';
 import { callContext, callUnary, ApiFixture } from '../../testing/api-fixture.js';
 import { testMessage } from '../../testing/service-fixture.js';

@@ -51,7 +51,8 @@ export async function otherWritable(
 ): Promise<string> {
   const groups = await services.directory.groupsOf(topic);
   const writable = groups.filter(({ topic: { permission } }) => (permission & WRITABLE) !== 0);
-  const isDecommissioning = services.messaging.metadata.brokerGroupState(services.ownGroup) !== 'active';
+  const isDecommissioning =
+    services.messaging.metadata.brokerGroupState(services.ownGroup) !== 'active';
   const chosen = writable[isDecommissioning ? turn % writable.length : 0];
   return chosen?.group ?? groupWithTopic(services, topic, () => true);
 }

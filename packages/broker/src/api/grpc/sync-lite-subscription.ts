@@ -46,7 +46,9 @@ export function syncLiteSubscription(services: ApiServices): RawMethod {
     const responses = await Promise.all(
       groups.map((target) => services.forwarder.unary(call, bytes, target, atLeader)),
     );
-    return responses.find((response) => peekStatusCode(response) !== statusCode.OK) ?? responses[0]!;
+    return (
+      responses.find((response) => peekStatusCode(response) !== statusCode.OK) ?? responses[0]!
+    );
   });
 }
 

@@ -1,7 +1,17 @@
 import { afterEach, describe, expect, test } from '@jest/globals';
 import { MqError } from '@raftmq/base';
 import { FORWARDED_HEADER } from '@raftmq/auth';
-import { decodeStatusResponse, encodeEndTransactionRequest, encodeStatusResponse, OK_STATUS, statusCode, transactionResolution, transactionSource, type EndTransactionRequest, type Status } from '@raftmq/protocol';
+import {
+  decodeStatusResponse,
+  encodeEndTransactionRequest,
+  encodeStatusResponse,
+  OK_STATUS,
+  statusCode,
+  transactionResolution,
+  transactionSource,
+  type EndTransactionRequest,
+  type Status,
+} from '@raftmq/protocol';
 import { RpcError, type RpcChannel } from '@raftmq/rpc';
 import { UNKNOWN_TRANSACTION } from '../../leader/transactions/decisions.js';
 import {

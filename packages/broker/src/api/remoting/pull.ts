@@ -185,7 +185,10 @@ async function committedOffset(services: RemotingServices, call: Call): Promise<
     services.stored.isYoung(queue.topic, queue.queueId, YOUNG_BYTES)
   )
     return fieldsResponse({ offset: 0 });
-  return { code: responseCode.QUERY_NOT_FOUND, remark: 'the group has no offset in this queue yet' };
+  return {
+    code: responseCode.QUERY_NOT_FOUND,
+    remark: 'the group has no offset in this queue yet',
+  };
 }
 
 async function commitOffset(services: RemotingServices, call: Call): Promise<FrameContent> {

@@ -1,6 +1,14 @@
 import { errorTable, isMqError, MqError } from '@raftmq/base';
 import { FORWARDED_GROUP_HEADER } from '@raftmq/auth';
-import { responseCode, failureResponse, requestCode, statusCode, statusOf, unsupportedResponse, Values } from '@raftmq/protocol';
+import {
+  responseCode,
+  failureResponse,
+  requestCode,
+  statusCode,
+  statusOf,
+  unsupportedResponse,
+  Values,
+} from '@raftmq/protocol';
 import {
   decodeFrame,
   encodeFrame,
@@ -197,7 +205,10 @@ export class RemotingApi {
         { request, fields: new Values(request.fields), peer, signal: context.signal, deadlineMs },
         null,
       );
-      if (response.code !== responseCode.SERVICE_NOT_AVAILABLE || this.#services.disk.refusal !== null)
+      if (
+        response.code !== responseCode.SERVICE_NOT_AVAILABLE ||
+        this.#services.disk.refusal !== null
+      )
         return { frame: encodeFrame(response) };
     }
     throw new RpcError('UNAVAILABLE', 'this replica does not lead that group');

@@ -295,7 +295,8 @@ async function reply(
     code: requestCode.PUSH_REPLY_MESSAGE_TO_CLIENT,
     body: request.body,
   });
-  const response = client === undefined ? null : await remoting.ask(client, frame, REPLY_TIMEOUT_MS);
+  const response =
+    client === undefined ? null : await remoting.ask(client, frame, REPLY_TIMEOUT_MS);
   if (response?.code !== responseCode.SUCCESS)
     throw new MqError(
       'PRECONDITION_FAILED',

@@ -148,7 +148,10 @@ export class RemotingClients {
     );
     this.#sharing(consumerGroup, sharing.length > 0);
     for (const { connection } of sharing)
-      connection.invokeOneway({ code: requestCode.NOTIFY_CONSUMER_IDS_CHANGED, fields: { consumerGroup } });
+      connection.invokeOneway({
+        code: requestCode.NOTIFY_CONSUMER_IDS_CHANGED,
+        fields: { consumerGroup },
+      });
   }
 
   /** The connection is open. */

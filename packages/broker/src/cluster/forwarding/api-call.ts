@@ -1,5 +1,10 @@
 import { MqError, type Clock } from '@raftmq/base';
-import { FORWARDED_AGE_HEADER, FORWARDED_GROUP_HEADER, FORWARDED_HEADER, FORWARDED_PEER_HEADER } from '@raftmq/auth';
+import {
+  FORWARDED_AGE_HEADER,
+  FORWARDED_GROUP_HEADER,
+  FORWARDED_HEADER,
+  FORWARDED_PEER_HEADER,
+} from '@raftmq/auth';
 import { parseClientLanguage, type BodyDigestName, type ClientLanguage } from '@raftmq/protocol';
 import { type CallContext } from '@raftmq/rpc';
 

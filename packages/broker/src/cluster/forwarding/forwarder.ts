@@ -6,7 +6,12 @@ import {
   type CancelTimer,
   type Clock,
 } from '@raftmq/base';
-import { FORWARDED_AGE_HEADER, FORWARDED_HEADER, FORWARDED_GROUP_HEADER, FORWARDED_PEER_HEADER } from '@raftmq/auth';
+import {
+  FORWARDED_AGE_HEADER,
+  FORWARDED_HEADER,
+  FORWARDED_GROUP_HEADER,
+  FORWARDED_PEER_HEADER,
+} from '@raftmq/auth';
 import { peekStatusCode } from '@raftmq/protocol';
 import { type RoleStatus } from '@raftmq/raft';
 import { isRpcError, rpcErrorToMqError, type RpcChannel, type StreamWriter } from '@raftmq/rpc';

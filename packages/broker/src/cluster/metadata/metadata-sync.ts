@@ -234,7 +234,8 @@ export class MetadataSync {
     const { metadata, brokerGroup, replicas } = this.#options;
     const { table } = metadata;
     const key = `broker/${brokerGroup}`;
-    const value = brokerGroupStateIn(table, brokerGroup) === 'left' ? null : encodeBrokerGroup(replicas());
+    const value =
+      brokerGroupStateIn(table, brokerGroup) === 'left' ? null : encodeBrokerGroup(replicas());
     const known = table.value(key);
     if (value === null ? known === null : known?.equals(value) === true) return;
     await metadata.merge([newRecord(table, key, value)], 0);

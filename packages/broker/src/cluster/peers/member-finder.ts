@@ -64,7 +64,12 @@ export class MemberFinder implements MemberLink {
   async ask(nodeId: number, question: ClientQuestion): Promise<ClientResponse> {
     if (nodeId === this.#peers.nodeId) return this.#questions.ask(question);
     const timeoutMs = question.timeoutMs + WAY_MS;
-    const response = await this.#peers.ask<AskClientResponse>(nodeId, 'AskClient', question, timeoutMs);
+    const response = await this.#peers.ask<AskClientResponse>(
+      nodeId,
+      'AskClient',
+      question,
+      timeoutMs,
+    );
     if (response === null) {
       throw new MqError(
         'HA_NOT_AVAILABLE',

@@ -60,7 +60,9 @@ export class PeerCalls {
         response: await this.ask<T>(nodeId, method, request, timeoutMs),
       })),
     );
-    return responses.flatMap(({ nodeId, response }) => (response === null ? [] : [{ nodeId, response }]));
+    return responses.flatMap(({ nodeId, response }) =>
+      response === null ? [] : [{ nodeId, response }],
+    );
   }
 }
 

@@ -136,7 +136,11 @@ export class TopicsAndGroups implements Metadata {
       // Until the metadata is open, some replica may not be able to read this.
       ...((here || known !== null) && tables.metadata.isOpen ? { reach: 'here' } : {}),
     };
-    const move = placement.moveForPut(put.topic, this.clusterTopic(topic.name), put.reach === 'here');
+    const move = placement.moveForPut(
+      put.topic,
+      this.clusterTopic(topic.name),
+      put.reach === 'here',
+    );
     const moves: Command[] =
       move === null ? [] : [{ kind: 'merge-metadata', records: [move], forgotten: 0 }];
     const [result] = await proposer.propose([put, ...moves].map((command) => ({ command })));

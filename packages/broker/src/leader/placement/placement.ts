@@ -13,7 +13,12 @@ import {
   type MetadataTable,
 } from '../../state/tables/metadata-table.js';
 import { type TopicRow } from '../../state/tables/tables.js';
-import { encodePlacement, placementKey, newRecord, brokerGroupStateIn } from './placement-records.js';
+import {
+  encodePlacement,
+  placementKey,
+  newRecord,
+  brokerGroupStateIn,
+} from './placement-records.js';
 import { OldRoutes } from './old-routes.js';
 import { isGone, TopicMoves } from './topic-moves.js';
 
@@ -86,7 +91,8 @@ export class Placement {
 
   /** @param brokerGroup left out: this one */
   brokerGroupState(brokerGroup = this.#table.brokerGroup): BrokerGroupState {
-    if (brokerGroup !== this.#table.brokerGroup) return brokerGroupStateIn(this.#table, brokerGroup);
+    if (brokerGroup !== this.#table.brokerGroup)
+      return brokerGroupStateIn(this.#table, brokerGroup);
     return (this.#brokerGroupState ??= brokerGroupStateIn(this.#table, brokerGroup));
   }
 
@@ -104,7 +110,10 @@ export class Placement {
   /** Whether this broker group takes such a message, which has no message group. */
   takes(message: Pick<SentMessage, 'chosenQueueId'>): boolean {
     const brokerGroupState = this.brokerGroupState();
-    return brokerGroupState === 'active' || (brokerGroupState === 'retiring' && this.oldRoutes.lets(message));
+    return (
+      brokerGroupState === 'active' ||
+      (brokerGroupState === 'retiring' && this.oldRoutes.lets(message))
+    );
   }
 
   /** Why the messages are not stored here now; null = they may be proposed, in this very turn. */

@@ -13,7 +13,11 @@ import { type MetadataRecord } from '../../state/tables/metadata-table.js';
 import { type Tables } from '../../state/tables/tables.js';
 import { type Leadership } from '../common/leadership.js';
 import { alsoAt, type ClusterMetadata } from '../metadata/cluster-metadata.js';
-import { encodeBrokerGroupState, newRecord, brokerGroupStateKey } from '../placement/placement-records.js';
+import {
+  encodeBrokerGroupState,
+  newRecord,
+  brokerGroupStateKey,
+} from '../placement/placement-records.js';
 import { hasPlacement, type Placement } from '../placement/placement.js';
 import { readersOf, remainsOf } from './remains.js';
 import { isGone } from '../placement/topic-moves.js';
@@ -98,7 +102,8 @@ export class GroupMoves {
       );
     }
     const progress = await this.#change((topic) => this.#handOver(topic, heirs));
-    if (progress.topicsMoving > 0) return { brokerGroupState: placement.brokerGroupState(), ...progress, remains: [] };
+    if (progress.topicsMoving > 0)
+      return { brokerGroupState: placement.brokerGroupState(), ...progress, remains: [] };
     if (placement.brokerGroupState() === 'active') {
       placement.oldRoutes.begin();
       await this.#become('retiring');
@@ -124,7 +129,10 @@ export class GroupMoves {
     if (seconds > 0) remains.unshift({ kind: 'old-routes', topic: '', group: '', count: seconds });
     remains.splice(REMAINS_MAX);
     // Unless somebody called it back meanwhile.
-    if (since === tables.metadata.row(brokerGroupStateKey(brokerGroup)) && placement.brokerGroupState() !== 'active')
+    if (
+      since === tables.metadata.row(brokerGroupStateKey(brokerGroup)) &&
+      placement.brokerGroupState() !== 'active'
+    )
       await this.#become(remains.length === 0 ? 'left' : 'retiring');
     return { brokerGroupState: placement.brokerGroupState(), ...progress, remains };
   }
@@ -144,7 +152,9 @@ export class GroupMoves {
     if (known === null || !now.includes(brokerGroup) || groupOfGroupTopic(name) !== null) return [];
     const rest = now.filter((other) => heirs.includes(other));
     const wanted = rest.length > 0 ? rest : [fifoBrokerGroup(name, heirs)];
-    return hasPlacement(known.topic) ? this.#move(name, () => wanted) : this.#queuesAt(name, wanted);
+    return hasPlacement(known.topic)
+      ? this.#move(name, () => wanted)
+      : this.#queuesAt(name, wanted);
   }
 
   #move(name: string, to: (now: readonly string[]) => readonly string[]): MetadataRecord[] {
@@ -193,7 +203,11 @@ export class GroupMoves {
     const { brokerGroup } = metadata;
     if (placement.brokerGroupState() === brokerGroupState) return;
     await cluster.publish([
-      newRecord(metadata, brokerGroupStateKey(brokerGroup), encodeBrokerGroupState(brokerGroupState)),
+      newRecord(
+        metadata,
+        brokerGroupStateKey(brokerGroup),
+        encodeBrokerGroupState(brokerGroupState),
+      ),
     ]);
     logger.info({ brokerGroupState }, 'this broker group has another standing in its cluster');
   }

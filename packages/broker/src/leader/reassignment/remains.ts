@@ -57,7 +57,11 @@ export function* remainsOf(store: Store, elsewhere: readonly TopicReader[]): Ste
 }
 
 /** Messages from the first one without an acknowledgement on; dead letters that were sent again do not count. */
-function* unfinished({ tables, consumeQueues }: Store, topic: TopicRow, group: string): Steps<number> {
+function* unfinished(
+  { tables, consumeQueues }: Store,
+  topic: TopicRow,
+  group: string,
+): Steps<number> {
   const { name } = topic.config;
   let count = 0;
   for (const queue of topic.queues) {

@@ -131,7 +131,10 @@ export class Attempts {
     if (key === null) return null;
     const open = this.#open.get(key);
     const response = this.#find(key);
-    const lastMadeAtMs = Math.max(open?.call.madeAtMs ?? -Infinity, response?.madeAtMs ?? -Infinity);
+    const lastMadeAtMs = Math.max(
+      open?.call.madeAtMs ?? -Infinity,
+      response?.madeAtMs ?? -Infinity,
+    );
     if (lastMadeAtMs > madeAtMs + TOGETHER_MS) throw madeAgain();
     if (open !== undefined) {
       open.call.replaced();
@@ -180,7 +183,11 @@ export class Attempts {
    * @param failed it counts as an attempt, and they wait for the next one
    * @returns null when nothing of the leases is open
    */
-  #giveBack(response: Response, leases: readonly PlacedLease[], failed = false): Promise<void> | null {
+  #giveBack(
+    response: Response,
+    leases: readonly PlacedLease[],
+    failed = false,
+  ): Promise<void> | null {
     const { group, topic } = response;
     const { tables } = this.#options;
     const policy = tables.groups.get(group)?.config.retryPolicy ?? defaultRetryPolicy;

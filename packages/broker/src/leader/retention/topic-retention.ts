@@ -185,7 +185,10 @@ export class TopicRetention {
     const starts =
       retentionBytes === 0
         ? young.starts
-        : await runYielding(this.#sizes.startsWithin(topic, young.starts, retentionBytes), this.#pause);
+        : await runYielding(
+            this.#sizes.startsWithin(topic, young.starts, retentionBytes),
+            this.#pause,
+          );
     // The limits were changed meanwhile, which brings another look.
     if (tables.metadata.row(`retention/${name}`) !== record) return;
     await this.#trim(topic, starts);

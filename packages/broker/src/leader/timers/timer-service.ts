@@ -17,7 +17,12 @@ import { type TimerNews } from '../../state/tables/timers-row.js';
 import { countFired, createTimerProbe, type TimerProbe } from './probe.js';
 import { Recalls } from './recalls.js';
 import { type TimerSettings } from './settings.js';
-import { TimerDeduplicator, type TimedCall, type TimerDeduplicatorOptions, type TimedPlace } from './timer-deduplicator.js';
+import {
+  TimerDeduplicator,
+  type TimedCall,
+  type TimerDeduplicatorOptions,
+  type TimedPlace,
+} from './timer-deduplicator.js';
 import {
   FireProposal,
   PutTimersProposal,

@@ -226,7 +226,9 @@ describe('delivery', () => {
       Array.from({ length: 8 }, (_, i) => message(`${i}`, dueMs)),
     );
     await clock.advance(10);
-    expect([0, 1, 2, 3].map((queueId) => consumeQueues.maxOffset('Q', queueId))).toEqual([2, 2, 2, 2]);
+    expect([0, 1, 2, 3].map((queueId) => consumeQueues.maxOffset('Q', queueId))).toEqual([
+      2, 2, 2, 2,
+    ]);
   });
 
   test('a deleted topic takes its messages along, also when it is made anew', async () => {

@@ -30,7 +30,9 @@ export function remotingSender(producerGroup: string, request = ''): string {
 
 /** The producer group in a {@link remotingSender}; null for other client ids, and for topics. */
 export function producerGroupOf(sender: string): string | null {
-  return sender.startsWith(REMOTING) ? sender.slice(REMOTING.length, sender.lastIndexOf(' ')) : null;
+  return sender.startsWith(REMOTING)
+    ? sender.slice(REMOTING.length, sender.lastIndexOf(' '))
+    : null;
 }
 
 /** Who may be asked about a half message: the producers of its topic; if a classic one sent it, those of that one's group. */

@@ -74,7 +74,13 @@ async function start(flags: Record<string, string> = {}): Promise<void> {
   stateStore = new MemoryStateStore();
   const { log } = node;
   const logger = silentLogger;
-  state = await openBrokerState({ stateStore, consumeQueues, log, logger, onFatal: unexpectedFatal });
+  state = await openBrokerState({
+    stateStore,
+    consumeQueues,
+    log,
+    logger,
+    onFatal: unexpectedFatal,
+  });
   node.machines.push(state);
   const settings: BrokerSettings = loadConfig(brokerSettings, { flags });
   service = new MessagingService({

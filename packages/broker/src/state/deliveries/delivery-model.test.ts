@@ -105,11 +105,17 @@ class World {
     }
     let offset = newFrom;
     for (let left = newMax; left > 0 && offset < this.messages.length; left--, offset++) {
-      if (this.prng.withProbability(0.8)) runs.push({ fromOffset: offset, count: 1, dropped: false });
+      if (this.prng.withProbability(0.8))
+        runs.push({ fromOffset: offset, count: 1, dropped: false });
     }
     // Acks may slip in between the plan and the delivery.
     if (this.prng.withProbability(0.3)) this.ack();
-    const order = { runs, endOffset: offset, clientId: 'c', autoRenew: this.prng.withProbability(0.5) };
+    const order = {
+      runs,
+      endOffset: offset,
+      clientId: 'c',
+      autoRenew: this.prng.withProbability(0.5),
+    };
     const grant = this.delivery.deliver(
       { ...order, invisibleMs, attemptId: null },
       this.sequence.take(),
@@ -185,7 +191,12 @@ class World {
     if (leases.length === 0) return;
     const lease = this.prng.pick(leases);
     const visibleAtMs = this.nowMs + 500;
-    this.delivery.renew([lease.leaseId], visibleAtMs, this.prng.withProbability(0.2), this.prng.withProbability(0.3));
+    this.delivery.renew(
+      [lease.leaseId],
+      visibleAtMs,
+      this.prng.withProbability(0.2),
+      this.prng.withProbability(0.3),
+    );
     for (const message of this.messages) {
       const newest = message.handles[message.handles.length - 1];
       if (message.state === 'open' && newest === lease.leaseId) message.visibleAtMs = visibleAtMs;

@@ -254,7 +254,8 @@ describe('ordered delivery', () => {
           expect(state.committedOffset).toBeGreaterThanOrEqual(offset);
         } else if (live.length > 0) {
           const { offset, leaseId } = prng.pick(live.slice(-6));
-          if (prng.withProbability(0.8)) expect(twin.ack(offset, leaseId)).toBe(state.ack(offset, leaseId));
+          if (prng.withProbability(0.8))
+            expect(twin.ack(offset, leaseId)).toBe(state.ack(offset, leaseId));
           else {
             const at = nowMs + prng.integer(0, 9_000);
             const changed = state.changeInvisible([offset], leaseId, at, false, sequence);

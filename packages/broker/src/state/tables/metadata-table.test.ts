@@ -34,7 +34,8 @@ describe('records of several broker groups', () => {
       const at = prng.pick(tables);
       const key = `${prng.pick(['topic', 'group', 'start'])}/${prng.integer(0, 12)}`;
       if (prng.withProbability(0.2)) at.remove(key, i);
-      else if (prng.withProbability(0.5)) at.put(key, Buffer.of(prng.integer(0, 3)), i, prng.withProbability(0.3));
+      else if (prng.withProbability(0.5))
+        at.put(key, Buffer.of(prng.integer(0, 3)), i, prng.withProbability(0.3));
       // Some come late, some twice, and many never: newer ones stand for them.
       if (prng.withProbability(0.3)) sent.push(...all(at));
       if (sent.length > 0 && prng.withProbability(0.5)) prng.pick(tables).merge(prng.pick(sent), i);

@@ -453,7 +453,8 @@ function describe(message: Message): string {
     }
     case 'append-response': {
       const round = message.readRound === 0 ? '' : ` round=${message.readRound}`;
-      const as = message.recovery === 0 ? '' : message.logUnverified ? ' log-unverified' : ' recovering';
+      const as =
+        message.recovery === 0 ? '' : message.logUnverified ? ' log-unverified' : ' recovering';
       if (message.success) return `${head} ok match=${message.matchIndex}${round}${as}`;
       return `${head} no prev=${message.matchIndex} has t${message.conflictTerm} from ${message.conflictFirstIndex}, last=${message.lastIndex}${round}${as}`;
     }

@@ -42,7 +42,8 @@ test('what it writes is what the decoder reads, through evictions and new table 
     const encoder = new HpackTableEncoder(block, 4096);
     const decoder = new HpackDecoder(4096);
     for (let round = 0; round < 60; round++) {
-      while (prng.withProbability(0.3)) encoder.resize(prng.pick([0, 33, 64, 100, 300, 4095, 4096]));
+      while (prng.withProbability(0.3))
+        encoder.resize(prng.pick([0, 33, 64, 100, 300, 4095, 4096]));
       const fields = someFields(prng);
       expect(decode(decoder, encode(encoder, fields))).toEqual(fields.map(text));
     }

@@ -101,7 +101,8 @@ export class ClientNetwork {
    */
   #heldBackMs({ timeoutMs: giveUpAfterMs }: ClientCall<unknown>): number {
     const { responseLoss, timeoutMs } = this.#times;
-    if (responseLoss === 0 || giveUpAfterMs !== undefined || !this.#held.withProbability(HELD_BACK)) return 0;
+    if (responseLoss === 0 || giveUpAfterMs !== undefined || !this.#held.withProbability(HELD_BACK))
+      return 0;
     return this.#held.next() * 2 * timeoutMs;
   }
 

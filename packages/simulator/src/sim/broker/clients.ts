@@ -71,7 +71,8 @@ export abstract class SimClient {
     const { network } = this.tools;
     const { nodes } = this;
     const leader = nodes.find((node) => node.serving && node.role.role === 'leader');
-    const node = leader !== undefined && this.random.withProbability(0.9) ? leader : this.random.pick(nodes);
+    const node =
+      leader !== undefined && this.random.withProbability(0.9) ? leader : this.random.pick(nodes);
     return network.call(node, call);
   }
 

@@ -34,7 +34,8 @@ export class Consumer extends SimClient {
     while (!this.stopping) {
       if (this.#group.topic === 'lite') await this.#subscribe();
       const says = scenario.autoRenewProbability > 0 && !this.#push;
-      if (says && this.random.withProbability(this.#diligent ? 0.5 : 0.05)) await this.#sayGoodbye();
+      if (says && this.random.withProbability(this.#diligent ? 0.5 : 0.05))
+        await this.#sayGoodbye();
       const deliveries = await this.#receive(attemptId);
       // A poll whose answer was lost is made again under the same name.
       if (deliveries === null && (this.#push || this.random.withProbability(0.7))) {
@@ -166,9 +167,12 @@ export class Consumer extends SimClient {
 
   async #consume(deliveries: readonly SeenDelivery[]): Promise<void> {
     const { scenario } = this.tools;
-    const { nackProbability, forgetProbability, deadLetterProbability, extendProbability } = scenario;
+    const { nackProbability, forgetProbability, deadLetterProbability, extendProbability } =
+      scenario;
     const acks: SeenDelivery[] = [];
-    const tookMs = this.random.withProbability(0.1) ? scenario.invisibleMaxMs : scenario.consumerThinkMs;
+    const tookMs = this.random.withProbability(0.1)
+      ? scenario.invisibleMaxMs
+      : scenario.consumerThinkMs;
     if (!this.#diligent) await this.pause(tookMs);
     for (const delivery of deliveries) {
       const draw = this.#diligent ? 1 : this.random.next();
@@ -178,8 +182,12 @@ export class Consumer extends SimClient {
       } else if (draw < nackProbability)
         await this.#change(delivery, this.random.next() * scenario.unitMs);
       else if (draw < nackProbability + forgetProbability) continue;
-      else if (draw < nackProbability + forgetProbability + deadLetterProbability) await this.#bury(delivery);
-      else if (draw < nackProbability + forgetProbability + deadLetterProbability + extendProbability) {
+      else if (draw < nackProbability + forgetProbability + deadLetterProbability)
+        await this.#bury(delivery);
+      else if (
+        draw <
+        nackProbability + forgetProbability + deadLetterProbability + extendProbability
+      ) {
         const handle = await this.#change(delivery, scenario.invisibleMaxMs);
         acks.push(handle === null ? delivery : { ...delivery, receiptHandle: handle });
       } else acks.push(delivery);

@@ -196,11 +196,14 @@ export const sourceMutations = {
     [log('recovery'), 'scanned.end < mark.durableEnd', 'false'],
     [log('recovery'), 'scanned.end < mark.batchEnd', 'false'],
   ),
-  'retention-by-wall-clock': mutation('files of the log are as old as the clock of the machine says', [
-    log('retention'),
-    'Math.min(nowWallMs - lastMs, uptimeMs + beforeMs)',
-    'request.machineWallMs - lastMs',
-  ]),
+  'retention-by-wall-clock': mutation(
+    'files of the log are as old as the clock of the machine says',
+    [
+      log('retention'),
+      'Math.min(nowWallMs - lastMs, uptimeMs + beforeMs)',
+      'request.machineWallMs - lastMs',
+    ],
+  ),
   'applied-index-apart': inBroker('the applied index is saved in another batch than its rows', [
     'broker-store/src/state-store/kv-state-store.ts',
     'return this.#kv.write({ puts: [meta, ...;',

@@ -61,7 +61,8 @@ export class Nemesis {
   /** A node was elected: the most dangerous moments of a leader are its first. */
   leaderElected(node: SimNode): void {
     const { huntProbability, huntWithinMs } = this.#scenario;
-    if (!this.#running || huntProbability === 0 || !this.#random.withProbability(huntProbability)) return;
+    if (!this.#running || huntProbability === 0 || !this.#random.withProbability(huntProbability))
+      return;
     this.hunt(node, huntWithinMs);
   }
 
@@ -89,7 +90,8 @@ export class Nemesis {
   /** A vote was granted. Candidates are held up and voters start again, so that a second request of a term meets a new process. */
   voted({ pre, from, to }: { pre: boolean; from: number; to: number }): void {
     const { voterHuntProbability, core } = this.#scenario;
-    if (voterHuntProbability === undefined || !this.#random.withProbability(voterHuntProbability)) return;
+    if (voterHuntProbability === undefined || !this.#random.withProbability(voterHuntProbability))
+      return;
     const node = this.#nodes.find(({ id }) => id === (pre ? to : from))!;
     this.#later(0, () => {
       this.#injected++;
@@ -146,7 +148,9 @@ export class Nemesis {
   /** The leader as often as all others together: that is where it hurts. */
   #victim(): SimNode {
     const leader = this.#leader();
-    return leader !== null && this.#random.withProbability(0.5) ? leader : this.#random.pick(this.#nodes);
+    return leader !== null && this.#random.withProbability(0.5)
+      ? leader
+      : this.#random.pick(this.#nodes);
   }
 
   #leader(): SimNode | null {
@@ -345,13 +349,16 @@ export class Nemesis {
     const others = this.#nodes.filter((node) => !side.includes(node));
     const pairs = side.flatMap((a) => others.flatMap((b) => [[a, b] as const, [b, a] as const]));
     if (pairs.length === 0) return;
-    if (this.#random.withProbability(0.5)) for (const [a, b] of pairs) this.#network.reset(a.id, b.id);
+    if (this.#random.withProbability(0.5))
+      for (const [a, b] of pairs) this.#network.reset(a.id, b.id);
     this.#setModes(pairs, 'drop', lengthMs);
   }
 
   #cutOneWay(victim: SimNode, lengthMs: number): void {
     const outward = this.#random.withProbability(0.5);
-    const others = this.#nodes.filter((node) => node !== victim && this.#random.withProbability(0.7));
+    const others = this.#nodes.filter(
+      (node) => node !== victim && this.#random.withProbability(0.7),
+    );
     this.#setModes(
       others.map((other) => (outward ? [victim, other] : [other, victim])),
       'drop',

@@ -305,7 +305,8 @@ export class SimNode<A extends Application = Application> implements WatchedNode
     const isOlder = [...this.disk.copy().keys()].some(
       (path) => /trail-/.test(path) && !copy.has(path),
     );
-    const over = isOlder && !this.seat.isEmpty && this.#diskErrors.withProbability(0.5) ? /\/raft\// : null;
+    const over =
+      isOlder && !this.seat.isEmpty && this.#diskErrors.withProbability(0.5) ? /\/raft\// : null;
     this.#around.world.note(
       this.id,
       `gets an old copy of its files${over === null ? '' : ', written over them'}`,
@@ -538,7 +539,8 @@ export class SimNode<A extends Application = Application> implements WatchedNode
     if (this.#diskErrors.withProbability(0.3)) return this.powerLoss();
     this.kill();
     // What was acknowledged before it was on disk is still there as long as the kernel shows it.
-    if (!this.#acknowledgesUnsynced && this.#diskErrors.withProbability(0.3)) this.disk.evictForgotten();
+    if (!this.#acknowledgesUnsynced && this.#diskErrors.withProbability(0.3))
+      this.disk.evictForgotten();
   }
 
   #broken(invariant: string, error: unknown): void {

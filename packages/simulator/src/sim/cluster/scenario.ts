@@ -324,7 +324,8 @@ function drawFlush(
   random: Prng,
 ): Pick<Scenario, 'logUnverified' | 'flushIntervalMs' | 'flushBytes'> {
   const logUnverified = random.withProbability(0.4) ? 'any' : 'minority';
-  if (flushDiskType === 'SYNC_FLUSH') return { logUnverified, flushIntervalMs: 200, flushBytes: 4096 };
+  if (flushDiskType === 'SYNC_FLUSH')
+    return { logUnverified, flushIntervalMs: 200, flushBytes: 4096 };
   const flushIntervalMs = random.pick([20, 200, 2000]);
   return { logUnverified, flushIntervalMs, flushBytes: random.pick([4096, 65_536]) };
 }

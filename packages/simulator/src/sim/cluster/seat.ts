@@ -84,6 +84,9 @@ export class Seat {
   /** The book as the driver gets it. */
   replicaState(peerRegistry: PeerRegistry): ReplicaStateStore {
     if (this.#mutation !== 'admission-not-synced') return peerRegistry;
-    return { takesPart: peerRegistry.takesPart, admitted: async (index) => void peerRegistry.admitted(index) };
+    return {
+      takesPart: peerRegistry.takesPart,
+      admitted: async (index) => void peerRegistry.admitted(index),
+    };
   }
 }

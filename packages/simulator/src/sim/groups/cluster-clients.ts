@@ -40,7 +40,10 @@ export class PassingNames extends SimClient {
       const name = `passing-${number}`;
       // Ordered ones have a list of the broker groups where they are.
       const type = number % 2 === 0 ? 'NORMAL' : 'FIFO';
-      const [isTopic, isGone] = [this.random.withProbability(0.6), this.random.withProbability(0.4)];
+      const [isTopic, isGone] = [
+        this.random.withProbability(0.6),
+        this.random.withProbability(0.4),
+      ];
       const queues = this.random.integer(1, 4);
       const maxAttempts = this.random.integer(1, 16);
       await this.call({

@@ -109,7 +109,8 @@ export class GroupLinks {
 
   /** What a NameServer knows. */
   #routes(): GroupRoute[] {
-    if (!this.#healed && this.#random.withProbability(NAMESERVERS_SILENT)) throw new Error('no answer');
+    if (!this.#healed && this.#random.withProbability(NAMESERVERS_SILENT))
+      throw new Error('no answer');
     return this.#options.members().flatMap(({ brokerGroup: group, nodes }) => {
       const serving = nodes.filter((node) => node.serving);
       if (serving.length === 0) return [];

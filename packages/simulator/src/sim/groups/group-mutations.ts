@@ -21,18 +21,26 @@ export function mutateRecords<T extends Records>(mutation: Mutation | null, mess
 }
 
 /** What a replica knows of the broker groups that have a topic, with a mistake planted. */
-export function mutateSources(mutation: Mutation | null, sources: PlacementSources): PlacementSources {
+export function mutateSources(
+  mutation: Mutation | null,
+  sources: PlacementSources,
+): PlacementSources {
   if (mutation !== 'homes-where-leaders-are') return sources;
   return { ...sources, messaging: { metadata: { owners: () => null } } };
 }
 
 /** Plants a mistake in how a replica takes part in moves. */
-export function mutateMoves(mutation: Mutation | null, { placement, moves }: MessagingService): void {
+export function mutateMoves(
+  mutation: Mutation | null,
+  { placement, moves }: MessagingService,
+): void {
   if (mutation === 'new-home-hasty') placement.openEnd = () => Infinity;
   if (mutation === 'homes-unchecked' || mutation === 'homes-where-leaders-are') {
     const refusal = placement.refusal.bind(placement);
     placement.refusal = (topic, messages) =>
-      topic.type === 'FIFO' && placement.brokerGroupState() === 'active' ? null : refusal(topic, messages);
+      topic.type === 'FIFO' && placement.brokerGroupState() === 'active'
+        ? null
+        : refusal(topic, messages);
   }
   if (mutation === 'retired-too-soon') {
     const decommission = moves.decommission.bind(moves);

@@ -33,7 +33,8 @@ export class Mover extends SimClient {
     while (!this.stopping) {
       const member = this.random.pick(this.#members);
       await insist(() => this.#decommission(member));
-      if (!this.stopping || this.random.withProbability(0.5)) await insist(() => this.#join(member));
+      if (!this.stopping || this.random.withProbability(0.5))
+        await insist(() => this.#join(member));
     }
   }
 

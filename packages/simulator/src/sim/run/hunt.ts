@@ -6,7 +6,10 @@ import { runSeed } from './run-seed.js';
  * Looks for one mistake after the other, and prints a row of a Markdown table for each.
  * @returns whether all were found
  */
-export async function hunt(wanted: readonly Mutation[], seeds: readonly number[]): Promise<boolean> {
+export async function hunt(
+  wanted: readonly Mutation[],
+  seeds: readonly number[],
+): Promise<boolean> {
   process.stdout.write('| planted | what it is | first seed | found by |\n|---|---|---|---|\n');
   const needed: number[] = [];
   for (const mutation of wanted) {

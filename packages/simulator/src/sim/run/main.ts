@@ -157,7 +157,8 @@ function parse(argv: readonly string[]): SimArguments | null {
 
 function mutationsOf(text: string | undefined, workload: string): readonly Mutation[] {
   const all = Object.keys(mutations).filter(isMutation);
-  if (text === 'all') return all.filter((one) => ['all', mutations[one].workload].includes(workload));
+  if (text === 'all')
+    return all.filter((one) => ['all', mutations[one].workload].includes(workload));
   return (text?.split(',') ?? []).map((name) => {
     if (isMutation(name)) return name;
     throw new Error(`there is no mistake "${name}" to plant; did you mean ${nearest(name, all)}?`);
