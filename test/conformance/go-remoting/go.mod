@@ -1,4 +1,4 @@
-module raftmq.conformance/classic
+module raftmq.conformance/remoting
 
 go 1.21
 

@@ -1,7 +1,7 @@
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>io.raftmq.conformance</groupId>
-  <artifactId>java-classic</artifactId>
+  <artifactId>java-remoting</artifactId>
   <version>1</version>
   <properties>
     <rocketmq.version>5.5.0</rocketmq.version>

@@ -1,7 +1,7 @@
 /**
  * RocketMQ's benchmark programs against three replicas, for what they do and not for how fast. Needs Java 11 and Maven.
  *
- *   npm run build && node .build/test/conformance/classic/benchmarks.js [--example-jar FILE] [ROW]...
+ *   npm run build && node .build/test/conformance/remoting/benchmarks.js [--example-jar FILE] [ROW]...
  *
  * Those of release 5.5.0; with `--example-jar`, `lib/rocketmq-example-4.9.8.jar` of release 4.9.8, with its client. In each row a
  * producer and the consumer run until both report a rate. Then the leader is killed and comes back: the topic has to grow on, and
@@ -129,7 +129,7 @@ async function main(): Promise<void> {
   const jar = values['example-jar'];
   const version = jar === undefined ? '5.5.0' : '4.9.8';
   javaWith(version, ['Run.java']);
-  const java = builtJava(version, 'java-classic', jar);
+  const java = builtJava(version, 'java-remoting', jar);
   for (const name of positionals.length > 0 ? positionals : Object.keys(ROWS)) {
     const row = ROWS[name]!;
     if (row.needs5 === true && jar !== undefined) continue;

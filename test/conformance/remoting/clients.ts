@@ -1,7 +1,7 @@
 /**
  * RocketMQ's classic Java client against three replicas. Needs Java 11 and Maven.
  *
- *   npm run build && node .build/test/conformance/classic/clients.js [--version 5.5.0]... [--example-jar FILE] [ROUND]...
+ *   npm run build && node .build/test/conformance/remoting/clients.js [--version 5.5.0]... [--example-jar FILE] [ROUND]...
  *
  * Rounds: `quickstart`, its Producer and Consumer; `calm`, all scenarios, with TLS and compact headers; `restarted` and
  * `quickstart-restarted`, the leader is killed half way and comes back a second later; `lost`, it stays away.
@@ -97,7 +97,7 @@ async function main(): Promise<void> {
   for (const version of values.version) {
     const java = javaWith(version);
     const examples = version.startsWith('4.')
-      ? builtJava(version, 'java-classic', values['example-jar'])
+      ? builtJava(version, 'java-remoting', values['example-jar'])
       : java;
     for (const round of positionals.length > 0 ? positionals : ROUNDS) {
       say(`Java ${version}, ${round}`);

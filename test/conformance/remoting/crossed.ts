@@ -2,7 +2,7 @@
  * RocketMQ's classic Java client on one side, and its v5 SDK for Node.js on the other, against three replicas. Needs Java 11
  * and Maven.
  *
- *   npm run build && node .build/test/conformance/classic/crossed.js [--version 5.5.0]...
+ *   npm run build && node .build/test/conformance/remoting/crossed.js [--version 5.5.0]...
  *
  * Each kind of message in both directions, with retries. Then a concurrent and an ordered group move from classic members to
  * those of version 5, and the leader is killed while they have both. Ends with exit code 0 only when everything worked.

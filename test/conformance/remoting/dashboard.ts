@@ -1,7 +1,7 @@
 /**
  * The official Dashboard 2.1.0 in a browser, against three replicas. Needs Java 17, Maven, Chromium and the port 8082.
  *
- *   npm run build && node .build/test/conformance/classic/dashboard.js CLASSPATH [--browser /usr/bin/chromium]
+ *   npm run build && node .build/test/conformance/remoting/dashboard.js CLASSPATH [--browser /usr/bin/chromium]
  *
  * Maven Central has no Dashboard: CLASSPATH names its classes and jars, built from its sources, with its pages in `public/`.
  */

@@ -1,7 +1,7 @@
 /**
  * The official rocketmq-exporter against three replicas. Needs Java 17 and Maven.
  *
- *   npm run build && node .build/test/conformance/classic/exporter.js CLASSPATH
+ *   npm run build && node .build/test/conformance/remoting/exporter.js CLASSPATH
  *
  * CLASSPATH names its classes and jars, built from its sources. Ends with exit code 0 only when it exports what a producer and a
  * consumer have done, and has logged no error.

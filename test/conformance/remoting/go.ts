@@ -1,7 +1,7 @@
 /**
  * RocketMQ's classic Go client against three replicas: sends, a retry and transactions. Needs Go.
  *
- *   npm run build && node .build/test/conformance/classic/go.js
+ *   npm run build && node .build/test/conformance/remoting/go.js
  *
  * Ends with exit code 0 only when exactly the messages came that should.
  */
@@ -12,8 +12,8 @@ import { CHECKOUT, launch } from './java.js';
 import { say } from '../../say.js';
 
 async function main(): Promise<void> {
-  const program = join(CHECKOUT, '.build', 'go-classic');
-  const cwd = join(CHECKOUT, 'test', 'conformance', 'go-classic');
+  const program = join(CHECKOUT, '.build', 'go-remoting');
+  const cwd = join(CHECKOUT, 'test', 'conformance', 'go-remoting');
   const failure = build('go', ['build', '-mod=readonly', '-o', program, '.'], { cwd });
   if (failure !== null) throw new Error(failure);
   const cluster = await DevCluster.start({ set: ['transactionCheckFirstMs=3s'] });

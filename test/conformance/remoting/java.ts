@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import { build } from '../harness/build.js';
 
-/** These programs run from `.build/test/conformance/classic`. */
+/** These programs run from `.build/test/conformance/remoting`. */
 export const CHECKOUT = join(__dirname, '..', '..', '..', '..');
 const RUN_MS_MAX = 400_000;
 
@@ -43,7 +43,7 @@ export type Java = (namesrv: string, ...words: string[]) => Running;
 export function javaWith(
   version: string,
   sources = [`Version${version[0]}.java`],
-  folder = 'java-classic',
+  folder = 'java-remoting',
 ): Java {
   const cwd = join(CHECKOUT, '.build', `${folder}-${version}`);
   mkdirSync(cwd, { recursive: true });
@@ -59,7 +59,7 @@ export function javaWith(
 }
 
 /** As {@link javaWith} has left it. @param jar its classes go before all others */
-export function builtJava(version: string, folder = 'java-classic', jar?: string): Java {
+export function builtJava(version: string, folder = 'java-remoting', jar?: string): Java {
   const cwd = join(CHECKOUT, '.build', `${folder}-${version}`);
   const path = `${jar === undefined ? '' : `${jar}:`}${cwd}:${cwd}/lib/*`;
   if (jar !== undefined) accessSync(jar);

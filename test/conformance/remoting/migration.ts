@@ -2,7 +2,7 @@
  * The steps of docs/migration.md, from two brokers of Apache RocketMQ 5.5.0 under its own client. Half way `raftmq migrate` and a
  * leader of RaftMQ are killed. Needs Linux with `unshare` and `ip`, Java 17 and Maven.
  *
- *   npm run build && node .build/test/conformance/classic/migration.js
+ *   npm run build && node .build/test/conformance/remoting/migration.js
  *
  * Ends with exit code 0 only when each message was consumed once, here or there, in order and as it was sent.
  */

@@ -2,7 +2,7 @@
  * The commands of mqadmin 5.5.0 on three replicas of RaftMQ, and on a master with two slaves of Apache RocketMQ 5.5.0, after the same
  * scenario. Needs Linux with `unshare` and `ip`, Java 17 and Maven.
  *
- *   npm run build && node .build/test/conformance/classic/mqadmin.js [--show]
+ *   npm run build && node .build/test/conformance/remoting/mqadmin.js [--show]
  *
  * `--show` prints what they print. Ends with exit code 0 only when each printed what it should, and both printed the same but for
  * the differences that `mqadmin-differences.ts` lists.

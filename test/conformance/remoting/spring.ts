@@ -1,7 +1,7 @@
 /**
  * An application of rocketmq-spring against three replicas. Needs Java 11 and Maven.
  *
- *   npm run build && node .build/test/conformance/classic/spring.js
+ *   npm run build && node .build/test/conformance/remoting/spring.js
  */
 import { DevCluster } from '@raftmq/simulator';
 import { say } from '../../say.js';

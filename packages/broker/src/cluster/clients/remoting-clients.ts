@@ -28,7 +28,7 @@ interface Identity {
   readonly seenAtMs: number;
 }
 
-/** A client as the member of one group; `raftmq.peer.v1.ClassicClient`. */
+/** A client as the member of one group; `raftmq.peer.v1.RemotingClientInfo`. */
 export interface RemotingClientInfo extends Identity, Membership {
   /** `host:port` of its connection. */
   readonly address: string;

@@ -9,7 +9,7 @@ export interface ReachableClient extends RemotingClientInfo {
   readonly nodeId: number;
 }
 
-/** `raftmq.peer.v1.AskClassicClientRequest`. */
+/** `raftmq.peer.v1.AskRemotingClientRequest`. */
 export interface FrameQuestion {
   readonly address: string;
   readonly frame: Buffer;
