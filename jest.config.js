@@ -1,3 +1,7 @@
+/*
+ * The Jest projects. `scripts/test.mjs` combines them into tiers, and CONTRIBUTING.md says which
+ * tier a new test belongs to.
+ */
 const swc = [
   '@swc/jest',
   {
@@ -6,48 +10,53 @@ const swc = [
     sourceMaps: 'inline',
   },
 ];
-// These start real nodes or threads, which run as bundles: made anew, so that they are what the sources say.
-const programs = { globalSetup: '<rootDir>/test/programs.js' };
 const common = {
   testEnvironment: 'node',
   moduleNameMapper: { '^(\\.{1,2}/.*)\\.js$': '$1' },
   transform: { '^.+\\.ts$': swc },
   testEnvironmentOptions: { customExportConditions: ['source', 'node', 'node-addons'] },
+  modulePathIgnorePatterns: ['<rootDir>/.build/'],
+  testPathIgnorePatterns: ['/node_modules/', '\\.slow\\.test\\.ts$'],
 };
+// Tests that start nodes or worker threads run the bundles, so these are rebuilt first.
+const withBundles = { ...common, globalSetup: '<rootDir>/test/programs.js' };
+
+const project = (displayName, options, ...patterns) => ({
+  ...options,
+  displayName,
+  testMatch: patterns.map((pattern) => `<rootDir>/${pattern}`),
+});
 
 /** @type {import('jest').Config} */
 module.exports = {
-  // A busy machine is slow, not broken: this only ends what would never end. What waits for something has a limit of its
-  // own that says for what (`eventually` in packages/simulator).
+  // This limit only ends a test that hangs. Each wait inside a test has its own limit and message.
   testTimeout: 600_000,
   testSequencer: '<rootDir>/test/sequencer.js',
+  coverageProvider: 'v8',
+  coverageReporters: ['text-summary', 'html', 'lcovonly'],
+  collectCoverageFrom: [
+    'packages/*/src/**/*.ts',
+    '!**/*.{test,d}.ts',
+    '!**/{testing,generated}/**',
+    '!packages/simulator/**',
+  ],
   projects: [
-    {
-      ...common,
-      displayName: 'unit',
-      testMatch: [
-        '<rootDir>/packages/*/src/**/*.test.ts',
-        '<rootDir>/chaos/src/**/*.test.ts',
-        '<rootDir>/test/architecture/**/*.test.ts',
-      ],
-    },
-    {
-      ...common,
-      ...programs,
-      displayName: 'sim',
-      testMatch: ['<rootDir>/test/{sim,model}/**/*.test.ts'],
-    },
-    {
-      ...common,
-      ...programs,
-      displayName: 'integration',
-      testMatch: ['<rootDir>/test/integration/**/*.test.ts'],
-    },
-    {
-      ...common,
-      ...programs,
-      displayName: 'conformance',
-      testMatch: ['<rootDir>/test/conformance/**/*.test.ts'],
-    },
+    project(
+      'unit',
+      common,
+      'packages/*/src/**/*.test.ts',
+      'chaos/src/**/*.test.ts',
+      'test/architecture/**/*.test.ts',
+    ),
+    project('sim', withBundles, 'test/{sim,model}/**/*.test.ts'),
+    project('integration', withBundles, 'test/integration/**/*.test.ts'),
+    project('conformance', withBundles, 'test/conformance/**/*.test.ts'),
+    project(
+      'slow',
+      { ...withBundles, testPathIgnorePatterns: ['/node_modules/'] },
+      '{packages,chaos,test}/**/*.slow.test.ts',
+    ),
+    project('compat', withBundles, 'test/compat/**/*.test.ts'),
+    project('nightly', withBundles, 'test/nightly/**/*.test.ts'),
   ],
 };

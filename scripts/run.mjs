@@ -4,10 +4,10 @@ import { existsSync, readFileSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
-/** The top of the checkout. */
+/** The root directory of the checkout. */
 export const root = dirname(dirname(fileURLToPath(import.meta.url)));
 
-/** Runs a command with our output; ends this process with its code when it fails. */
+/** Runs a command with inherited output. If it fails, this process exits with the same code. */
 export function run(command, args, options = {}) {
   const result = spawnSync(command, args, { cwd: root, stdio: 'inherit', ...options });
   if (result.error) {
@@ -18,10 +18,10 @@ export function run(command, args, options = {}) {
 }
 
 /**
- * Starts a command with our output beside what this process does next; it ends with this process.
- * @returns a function that waits for its end, and ends this process with its code when it failed
+ * Starts a command in the background with inherited output. It is killed when this process exits.
+ * @returns a function that waits for the command, and exits with the command's code if it failed
  */
-export function start(command, args) {
+function start(command, args) {
   const child = spawn(command, args, { cwd: root, stdio: 'inherit' });
   process.on('exit', () => child.kill());
   const ended = once(child, 'close').catch((error) => {
@@ -34,7 +34,7 @@ export function start(command, args) {
   };
 }
 
-/** Installs what package-lock.json names, unless that was done for this very lock file. */
+/** Runs `npm ci` unless node_modules is newer than package-lock.json. */
 export function ensureInstalled() {
   const stamp = join(root, 'node_modules', '.package-lock.json');
   const lock = join(root, 'package-lock.json');
@@ -44,15 +44,27 @@ export function ensureInstalled() {
   run('npm', ['ci', '--no-audit', '--no-fund', '--loglevel=error']);
 }
 
-/** Compiles all packages, which is quick when nothing changed, and bundles the programs. */
+/** Type-checks and compiles all packages incrementally, then bundles the programs. */
 export function build() {
   console.error('Building (tsc -b, bundles) ...');
-  run(process.execPath, [join(root, 'node_modules', 'typescript', 'bin', 'tsc'), '-b']);
-  // A process of its own: it needs a package that may only just have been installed.
+  run(process.execPath, [join(root, 'node_modules', 'typescript-native', 'bin', 'tsc'), '-b']);
+  // A separate process, because esbuild may have been installed after this process started.
   run(process.execPath, [join(root, 'scripts', 'bundle.mjs')]);
 }
 
-/** Fails early, with what to do, on a Node.js that is too old. */
+/** Runs ESLint and Prettier side by side, and exits if either reports a problem. */
+export async function checkStyle() {
+  console.error('Checking lint and format (eslint, prettier) ...');
+  const cache = (name) => ['--cache', '--cache-location', `.build/${name}-cache`];
+  const bin = (...path) => join(root, 'node_modules', ...path);
+  const eslint = [bin('eslint', 'bin', 'eslint.js'), '.', '--max-warnings', '0'];
+  const prettier = [bin('prettier', 'bin', 'prettier.cjs'), '--check', '--log-level', 'warn', '.'];
+  const lint = start(process.execPath, [...eslint, ...cache('eslint')]);
+  run(process.execPath, [...prettier, ...cache('prettier')]);
+  await lint();
+}
+
+/** Exits with an explanation if this Node.js is too old. */
 export function checkNode() {
   const wanted = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')).engines.node.replace(
     '>=',
