@@ -1,11 +1,11 @@
-// Bundles the programs that `raftmq` starts, each into one file beside the command (docs/adr/0007-bundles.md).
-// `node scripts/bundle.mjs` does only that, from the sources: no build is needed before it. With `--test-workers` it adds
-// what tests run in threads of their own (test/workers/test-worker.ts).
+// Bundles each program that `raftmq` starts into one file (docs/adr/0007-bundles.md). It reads the
+// sources, so it needs no build first. `--test-workers` adds the worker threads of the tests.
 import { build } from 'esbuild';
 import { mkdir, writeFile } from 'node:fs/promises';
-import { dirname } from 'node:path';
+import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { root } from './run.mjs';
+import { thirdPartyNotices } from './third-party-notices.mjs';
 
 /** Entry points; `packages/cli/bin/raftmq.js` knows the same list. */
 const PROGRAMS = {
@@ -24,9 +24,12 @@ const TEST_WORKERS = {
   '.build/test-workers/model-worker': 'test/model/model-worker.ts',
 };
 
-/** Writes bundles of these entry points anew; takes about a second. */
+/**
+ * Writes the bundles of these entry points, in about a second.
+ * @returns the paths of the source files that they contain
+ */
 export async function bundle(entryPoints) {
-  const { outputFiles } = await build({
+  const { outputFiles, metafile } = await build({
     absWorkingDir: root,
     entryPoints,
     outdir: root,
@@ -43,12 +46,14 @@ export async function bundle(entryPoints) {
     banner: { js: '"use strict";\nconst { Buffer, process } = globalThis;' },
     loader: { '.c': 'copy' },
     logLevel: 'warning',
+    metafile: true,
     write: false,
   });
   for (const { path, text } of outputFiles) {
     await mkdir(dirname(path), { recursive: true });
     await writeFile(path, inOneByte(text));
   }
+  return Object.keys(metafile.inputs);
 }
 
 /**
@@ -60,5 +65,7 @@ function inOneByte(text) {
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
-  await bundle(process.argv[2] === '--test-workers' ? { ...PROGRAMS, ...TEST_WORKERS } : PROGRAMS);
+  const notices = thirdPartyNotices(await bundle(PROGRAMS));
+  await writeFile(join(root, 'packages', 'cli', 'bundle', 'THIRD-PARTY-NOTICES.txt'), notices);
+  if (process.argv[2] === '--test-workers') await bundle(TEST_WORKERS);
 }

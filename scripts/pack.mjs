@@ -1,15 +1,42 @@
-// npm run pack: all packages as they are published, in .build/packages. `--as-built` takes what is built already.
-import { mkdirSync, readdirSync, rmSync } from 'node:fs';
+// npm run pack: writes the tarball of every published package to .build/packages.
+// `--as-built` packs the existing build output instead of building from scratch.
+import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { build, root, run } from './run.mjs';
 
 const target = join(root, '.build', 'packages');
+const staging = join(root, '.build', 'staging');
+const names = readdirSync(join(root, 'packages'));
+
+/**
+ * Copies a package to the staging directory and adds the files that it shares with the others.
+ * @returns the directory of the copy, or null for a private package
+ */
+function stage(name) {
+  const source = join(root, 'packages', name);
+  const manifest = JSON.parse(readFileSync(join(source, 'package.json'), 'utf8'));
+  if (manifest.private) return null;
+  const directory = join(staging, name);
+  const ownFiles = manifest.files.filter((file) => !file.startsWith('!') && file !== 'proto');
+  for (const file of [...ownFiles, 'README.md'])
+    cpSync(join(source, file), join(directory, file), { recursive: true });
+  for (const file of ['LICENSE', 'NOTICE', ...manifest.files.filter((one) => one === 'proto')])
+    cpSync(join(root, file), join(directory, file), { recursive: true });
+  // The only script is the one that refuses `npm pack` in the source directory.
+  const published = { ...manifest, files: [...manifest.files, 'NOTICE'], scripts: undefined };
+  writeFileSync(join(directory, 'package.json'), `${JSON.stringify(published, null, 2)}\n`);
+  return directory;
+}
+
 if (process.argv[2] !== '--as-built') {
-  // Files that were moved since would be published, too.
-  for (const name of readdirSync(join(root, 'packages')))
-    rmSync(join(root, 'packages', name, 'dist'), { recursive: true, force: true });
+  // The output of source files that no longer exist must not be published.
+  for (const name of names)
+    for (const output of ['dist', 'bundle'])
+      rmSync(join(root, 'packages', name, output), { recursive: true, force: true });
   build();
 }
-rmSync(target, { recursive: true, force: true });
+for (const directory of [target, staging]) rmSync(directory, { recursive: true, force: true });
 mkdirSync(target, { recursive: true });
-run('npm', ['pack', '--workspaces', '--silent', '--pack-destination', target]);
+const staged = names.map(stage).filter((directory) => directory !== null);
+run('npm', ['pack', '--silent', '--pack-destination', target, ...staged]);
+rmSync(staging, { recursive: true });

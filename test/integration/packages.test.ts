@@ -25,6 +25,7 @@ import {
 
 const root = join(__dirname, '..', '..');
 const packed = join(root, '.build', 'packages');
+const PUBLISHED = readdirSync(join(root, 'packages')).filter((name) => name !== 'simulator');
 const EXAMPLE_MS_MAX = 240_000;
 const run = promisify(execFile);
 let folder: string;
@@ -34,7 +35,7 @@ beforeAll(async () => {
   folder = mkdtempSync(join(tmpdir(), 'raftmq-installed-'));
   await run(process.execPath, [join(root, 'scripts', 'pack.mjs'), '--as-built']);
   const packages = readdirSync(packed).map((name) => join(packed, name));
-  expect(packages).toHaveLength(readdirSync(join(root, 'packages')).length);
+  expect(packages).toHaveLength(PUBLISHED.length);
   writeFileSync(join(folder, 'package.json'), '{"private": true}');
   const { devDependencies } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as {
     devDependencies: Record<string, string>;
@@ -60,6 +61,19 @@ test('`npx raftmq` runs a cluster, sends and receives', () => {
   expect(stdout).toContain('received  1000 messages');
 });
 
+test.each(PUBLISHED)('@raftmq/%s has a README and the license files', (name) => {
+  expect(readdirSync(join(folder, 'node_modules', '@raftmq', name))).toEqual(
+    expect.arrayContaining(['README.md', 'LICENSE', 'NOTICE']),
+  );
+});
+
+test('the CLI has the licenses of the libraries in its bundles', () => {
+  const bundle = join(folder, 'node_modules', '@raftmq', 'cli', 'bundle');
+  expect(readFileSync(join(bundle, 'THIRD-PARTY-NOTICES.txt'), 'utf8')).toMatch(
+    /^pino \S+ \(MIT\)\n\nThe MIT License/m,
+  );
+});
+
 test('the client has types', async () => {
   writeFileSync(
     join(folder, 'typed.ts'),
@@ -82,6 +96,13 @@ test('the example for Jest works', async () => {
 test('the program of the README works', async () => {
   const hello = examplesOf('../README.md').find(({ file }) => file === 'hello.mjs')!;
   expect(await runExample(hello)).toContain('hello');
+});
+
+test.each([
+  ['client', 'hello'],
+  ['testkit', '127.0.0.1:'],
+])('the example in the README of @raftmq/%s works', async (name, output) => {
+  expect(await runExample(examplesOf(`../packages/${name}/README.md`)[0]!)).toContain(output);
 });
 
 test.each(firstExamples().filter(({ triedBy }) => triedBy === undefined))(
