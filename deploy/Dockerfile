@@ -1,23 +1,23 @@
-# The command `raftmq`: broker, NameServer and tools. From a checkout:
+# The `raftmq` command: broker, NameServer and tools. To build the image from a checkout:
 #
 #   npm run pack
 #   docker build -f deploy/Dockerfile -t raftmq .build/packages
 
-FROM node:20-bookworm-slim AS install
+FROM node:24-bookworm-slim AS install
 WORKDIR /install
 COPY raftmq-cli-*.tgz raftmq.tgz
 RUN npm install --no-audit --no-fund --loglevel=error ./raftmq.tgz \
-  # The library for RocksDB comes for every system there is.
+  # The RocksDB binding ships a build for every platform; keep only this one.
   && cd node_modules/rocksdb-native/prebuilds \
   && find . -mindepth 1 -maxdepth 1 ! -name "linux-$(node -p process.arch)" -exec rm -r {} +
 
-FROM node:20-bookworm-slim
+FROM node:24-bookworm-slim
 COPY --from=install /install/node_modules /opt/raftmq/node_modules
-# RocksDB wants libatomic, which slim images lack.
+# RocksDB needs libatomic, which slim images lack.
 RUN apt-get update && apt-get install -y --no-install-recommends libatomic1 && rm -rf /var/lib/apt/lists/* /var/cache/apt/* \
   && ln -s /opt/raftmq/node_modules/.bin/raftmq /usr/local/bin/raftmq \
   && mkdir /var/lib/raftmq && chown node:node /var/lib/raftmq
-# Else glibc keeps much of what a broker gave back.
+# Without these settings, glibc keeps much of the memory that a broker has freed.
 ENV MALLOC_ARENA_MAX=2 MALLOC_MMAP_THRESHOLD_=131072 MALLOC_TRIM_THRESHOLD_=4194304 \
   RAFTMQ_DATA_DIR=/var/lib/raftmq
 USER node
