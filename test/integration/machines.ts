@@ -3,6 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
+import { parseHostPort } from '@raftmq/base';
 import { loopbackPortIsFree, PortAllocator, V8_THREADS, type BrokerPorts } from '@raftmq/cli';
 import { AdminClient } from '@raftmq/client';
 import { eventually } from '@raftmq/simulator';
@@ -41,7 +42,7 @@ export class Machine {
       stream.on('data', (data: Buffer) => {
         this.output = (this.output + data.toString()).slice(-OUTPUT_LENGTH_MAX);
       });
-    const port = Number(this.endpoint.split(':')[1]);
+    const { port } = parseHostPort(this.endpoint);
     await eventually(async () => !this.#runs || (await listens(port)), `${this.line} listens`);
     return this;
   }

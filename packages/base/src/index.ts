@@ -38,6 +38,7 @@ export { nodeDisk } from './disk/node-disk.js';
 export { errorTable, errorText, isMqError, MqError, type ErrorCode } from './errors.js';
 export { Cancellation, type CancelSignal } from './cancellation.js';
 export { Heap, type HeapItem } from './heap.js';
+export { formatHostPort, parseHostPort, tryParseHostPort } from './host-port.js';
 export { InFlightMap } from './in-flight-map.js';
 export { Lifecycle } from './lifecycle.js';
 export { showFirstBytes } from './first-bytes.js';

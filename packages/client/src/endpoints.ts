@@ -1,6 +1,9 @@
 import { isIP } from 'node:net';
-import { MqError } from '@raftmq/base';
+import { formatHostPort, MqError, parseHostPort } from '@raftmq/base';
 import { addressScheme, type Endpoints } from '@raftmq/protocol';
+
+/** The lookahead keeps `ipv4:8081`, where `ipv4` is the host name. */
+const SCHEME_PREFIX = /^(?:https?:\/\/|ipv[46]:(?=.*:))/;
 
 /**
  * Reads `host:port;host:port`. IPv6 hosts stand in brackets. An `ipv4:` or `ipv6:` in front of a host is dropped.
@@ -14,7 +17,7 @@ export function parseEndpoints(text: string): Endpoints {
   if (parts.length === 0) {
     throw new MqError('CONFIG_INVALID', 'endpoints are empty; write them as host:port;host:port');
   }
-  const addresses = parts.map((part) => parseAddress(part));
+  const addresses = parts.map((part) => parseHostPort(part.replace(SCHEME_PREFIX, '')));
   const kinds = new Set(addresses.map(({ host }) => isIP(host)));
   const scheme = kinds.has(0)
     ? addressScheme.DOMAIN_NAME
@@ -24,19 +27,10 @@ export function parseEndpoints(text: string): Endpoints {
   return { scheme, addresses };
 }
 
-function parseAddress(text: string): { host: string; port: number } {
-  const match = /^(?:https?:\/\/|ipv[46]:)?(\[[^\]]+\]|[^:[\]/]+):(\d{1,5})$/.exec(text);
-  const port = Number(match?.[2]);
-  if (match === null || port < 1 || port > 65_535) {
-    throw new MqError('CONFIG_INVALID', `"${text}" is no address; write host:port, or [ipv6]:port`);
-  }
-  return { host: match[1]!.replace(/^\[|\]$/g, ''), port };
-}
-
 /** The addresses as a channel wants them, `host:port`, in the server's order. */
 export function addressesOf(endpoints: Endpoints): readonly string[] {
   return endpoints.addresses.map(({ host, port }) => {
     const plain = host.replace(/^ipv[46]:/, '').replace(/^\[|\]$/g, '');
-    return plain.includes(':') ? `[${plain}]:${port}` : `${plain}:${port}`;
+    return formatHostPort(plain, port);
   });
 }

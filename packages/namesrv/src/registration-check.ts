@@ -1,3 +1,4 @@
+import { tryParseHostPort } from '@raftmq/base';
 import { type BrokerRegistration, type RouteTopic } from '@raftmq/protocol';
 
 export interface RegistrationLimits {
@@ -46,8 +47,10 @@ function isTopic(topic: RouteTopic): boolean {
 }
 
 function isAddress(address: string): boolean {
-  const match = /^(\[[0-9A-Fa-f:.%]+\]|[^\s:]+):(\d{1,5})$/.exec(address);
-  return address.length <= ADDRESS_LENGTH_MAX && match !== null && Number(match[2]) <= 65_535;
+  return (
+    address.length <= ADDRESS_LENGTH_MAX &&
+    tryParseHostPort(address, { allowPortZero: true }) !== null
+  );
 }
 
 function inRange(value: number, from: number, through: number): boolean {

@@ -1,14 +1,7 @@
 import { describe, expect, it } from '@jest/globals';
-import { loadConfig, readCommandLine } from '@raftmq/base';
+import { formatHostPort, loadConfig, readCommandLine, tryParseHostPort } from '@raftmq/base';
 import { brokerSettings, checkBrokerSettings } from './settings.js';
-import {
-  advertisedHost,
-  checkNodeSettings,
-  joinHostPort,
-  nodeSettings,
-  parsePeers,
-  splitHostPort,
-} from './node-settings.js';
+import { advertisedHost, checkNodeSettings, nodeSettings, parsePeers } from './node-settings.js';
 
 const three = ['0@a:1@a:2', '1@b:1@b:2', '2@[::1]:1@[::1]:2'];
 const settings = (flags: Record<string, string>) => loadConfig(nodeSettings, { flags });
@@ -37,11 +30,11 @@ describe('peers', () => {
 
   it('writes and reads addresses the same way', () => {
     for (const address of ['a.b:1', '[::1]:65535', '10.1.2.3:80']) {
-      const { host, port } = splitHostPort(address)!;
-      expect(joinHostPort(host, port)).toBe(address);
+      const { host, port } = tryParseHostPort(address)!;
+      expect(formatHostPort(host, port)).toBe(address);
     }
-    expect(splitHostPort('nohost')).toBeNull();
-    expect(splitHostPort('a:b:1')).toBeNull();
+    expect(tryParseHostPort('nohost')).toBeNull();
+    expect(tryParseHostPort('a:b:1')).toBeNull();
   });
 });
 

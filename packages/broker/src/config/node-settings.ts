@@ -4,12 +4,14 @@ import {
   choice,
   count,
   flag,
+  formatHostPort,
   list,
   MqError,
   logSettings,
   ms,
   text,
   bytes,
+  tryParseHostPort,
   type SettingsOf,
 } from '@raftmq/base';
 
@@ -324,8 +326,8 @@ export function parsePeers(items: readonly string[], nodeId: number): readonly P
     }
   }
   for (const [what, of] of [
-    ['raft', (peer: Peer) => joinHostPort(peer.raftHost, peer.raftPort)],
-    ['gRPC', (peer: Peer) => joinHostPort(peer.grpcHost, peer.grpcPort)],
+    ['raft', (peer: Peer) => formatHostPort(peer.raftHost, peer.raftPort)],
+    ['gRPC', (peer: Peer) => formatHostPort(peer.grpcHost, peer.grpcPort)],
   ] as const) {
     const seen = new Set<string>();
     for (const peer of peers) {
@@ -360,7 +362,7 @@ export function configuredPeers({ join, peers, nodeId }: NodeSettings): readonly
 
 /** What follows the id in a line of `peers`: the address of a member, as the log has it. */
 export function memberAddress({ raftHost, raftPort, grpcHost, grpcPort }: Peer): string {
-  return `${joinHostPort(raftHost, raftPort)}@${joinHostPort(grpcHost, grpcPort)}`;
+  return `${formatHostPort(raftHost, raftPort)}@${formatHostPort(grpcHost, grpcPort)}`;
 }
 
 export const PEER_FORM =
@@ -378,8 +380,8 @@ function parsePeer(item: string): Peer {
 /** @returns null when it does not read as {@link PEER_FORM} */
 export function readPeer(item: string): Peer | null {
   const match = /^(\d{1,2})@([^@]+)@([^@]+)$/.exec(item);
-  const raft = match === null ? null : splitHostPort(match[2]!);
-  const grpc = match === null ? null : splitHostPort(match[3]!);
+  const raft = match === null ? null : tryParseHostPort(match[2]!);
+  const grpc = match === null ? null : tryParseHostPort(match[3]!);
   if (match === null || raft === null || grpc === null) return null;
   return {
     nodeId: Number(match[1]),
@@ -390,24 +392,9 @@ export function readPeer(item: string): Peer | null {
   };
 }
 
-/** Splits `host:port`, where an IPv6 host stands in brackets; null when it is neither. */
-export function splitHostPort(
-  address: string,
-): { readonly host: string; readonly port: number } | null {
-  const match = /^(?:\[([0-9A-Fa-f:.%\w]+)\]|([A-Za-z0-9._-]+)):(\d{1,5})$/.exec(address);
-  if (match === null) return null;
-  const port = Number(match[3]);
-  return port < 1 || port > 65_535 ? null : { host: match[1] ?? match[2]!, port };
-}
-
-/** The text form of an address, with brackets around an IPv6 host. */
-export function joinHostPort(host: string, port: number): string {
-  return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
-}
-
 /** What the setting `routeAddress` says for a broker group. @throws MqError CONFIG_INVALID */
 export function routeAddressOf(pattern: string, group: string): { host: string; port: number } {
-  const address = splitHostPort(pattern.replaceAll('{group}', group));
+  const address = tryParseHostPort(pattern.replaceAll('{group}', group));
   if (address !== null && pattern.includes('{group}')) return address;
   throw new MqError(
     'CONFIG_INVALID',
@@ -434,7 +421,7 @@ export function checkNodeSettings(settings: NodeSettings): void {
     );
   }
   for (const address of settings.namesrvAddr) {
-    if (splitHostPort(address) === null) {
+    if (tryParseHostPort(address) === null) {
       throw new MqError(
         'CONFIG_INVALID',
         `setting "namesrvAddr" has the item "${address}"; it must read host:port`,
@@ -467,7 +454,7 @@ export function advertisedHost(settings: NodeSettings, peers: readonly Peer[]): 
 
 /** What messages name as their store host, which has room for an IP address and for no name. */
 export function storeAddress(advertised: string, port: number): string {
-  return joinHostPort(
+  return formatHostPort(
     isIP(advertised) === 0 ? (machineAddress() ?? '127.0.0.1') : advertised,
     port,
   );

@@ -1,5 +1,6 @@
 import {
   errorText,
+  formatHostPort,
   Lifecycle,
   nodeDisk,
   systemClock,
@@ -11,7 +12,7 @@ import { Authorizer, type Policy } from '@raftmq/auth';
 import { GroupClock, type RoleStatus } from '@raftmq/raft';
 import { GroupAddresses } from '../cluster/nameservers/addresses.js';
 import { brokerRegistration, TopicLists } from '../cluster/nameservers/broker-registration.js';
-import { configuredPeers, joinHostPort, type Peer } from '../config/node-settings.js';
+import { configuredPeers, type Peer } from '../config/node-settings.js';
 import { openApis, type Apis } from './apis.js';
 import { LiveSettings } from '../config/live-settings.js';
 import { MessagingService } from '../leader/messaging-service.js';
@@ -144,7 +145,7 @@ export class Broker {
   /** What clients are told to connect to. */
   get grpcAddress(): string {
     const { host, port } = this.#addresses.own;
-    return joinHostPort(host, port);
+    return formatHostPort(host, port);
   }
 
   /**

@@ -4,6 +4,7 @@ import { readFile } from 'node:fs/promises';
 import {
   createPrng,
   errorText,
+  formatHostPort,
   isMqError,
   MqError,
   nodeDisk,
@@ -39,7 +40,7 @@ import {
   type PeerRegistryOptions,
 } from '@raftmq/raft';
 import { type GroupAddresses } from '../cluster/nameservers/addresses.js';
-import { joinHostPort, type Peer } from '../config/node-settings.js';
+import { type Peer } from '../config/node-settings.js';
 import { type BrokerSettings } from '../config/settings.js';
 import { Checkpoints } from '../state/checkpoints.js';
 import { RecentSends } from '../state/recent-sends.js';
@@ -295,7 +296,9 @@ function openTransport(
     hasLog,
     host: settings.host,
     port: settings.raftPort,
-    peers: new Map(peers.map((peer) => [peer.nodeId, joinHostPort(peer.raftHost, peer.raftPort)])),
+    peers: new Map(
+      peers.map((peer) => [peer.nodeId, formatHostPort(peer.raftHost, peer.raftPort)]),
+    ),
     clientAddress: () => addresses.advertised,
     guard: {
       sign: (words) => authorizer.secret?.sign(words, null) ?? '',

@@ -3,6 +3,7 @@ import {
   createMetricsRegistry,
   errorText,
   exposeMetrics,
+  formatHostPort,
   runYielding,
   type Lifecycle,
   MqError,
@@ -18,7 +19,6 @@ import { adminApi } from '../api/admin/admin-method.js';
 import { adminMethods } from '../api/admin/admin-service.js';
 import { type AdminSource } from '../api/admin/admin-source.js';
 import { type GroupAddresses } from '../cluster/nameservers/addresses.js';
-import { joinHostPort } from '../config/node-settings.js';
 import { type Apis } from './apis.js';
 import { type LiveSettings } from '../config/live-settings.js';
 import { PEER_SERVICE } from '../cluster/peers/peer-calls.js';
@@ -197,7 +197,7 @@ export class Servers {
     const { host, port } = this.#parts.addresses.own;
     const nameservers = this.#parts.settings.namesrvAddr.join(';');
     return [
-      `You reached a RaftMQ broker. RocketMQ clients (version 5, gRPC) need the endpoints ${joinHostPort(host, port)}.`,
+      `You reached a RaftMQ broker. RocketMQ clients (version 5, gRPC) need the endpoints ${formatHostPort(host, port)}.`,
       `Metrics and health checks are at its HTTP port ${this.metricsPort}.`,
       ...(nameservers === '' ? [] : [`NameServers are at ${nameservers}.`]),
     ].join(' ');
@@ -299,7 +299,7 @@ export class Servers {
       replicas: () =>
         this.#parts.addresses.forClients().map(({ nodeId: id, host, port }) => ({
           nodeId: id,
-          grpcAddress: joinHostPort(host, port),
+          grpcAddress: formatHostPort(host, port),
           raftAddress: this.#parts.addresses.raft(id),
         })),
       messaging: this.#parts.messaging,

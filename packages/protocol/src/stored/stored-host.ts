@@ -1,5 +1,5 @@
 import { isIPv4, isIPv6 } from 'node:net';
-import { MqError, readInt32, readUInt16, readUInt32 } from '@raftmq/base';
+import { MqError, readInt32, readUInt16, readUInt32, tryParseHostPort } from '@raftmq/base';
 
 /** An address as it lies in a record: 4 or 16 bytes of IP, then the port as a 32-bit number. */
 export interface StoredHost {
@@ -17,16 +17,17 @@ export const UNKNOWN_HOST: StoredHost = { bytes: Buffer.alloc(8), ipv6: false };
  * @throws MqError BAD_REQUEST when it is no literal address with a port from 0 to 65535
  */
 export function parseStoredHost(text: string): StoredHost {
-  const colon = text.lastIndexOf(':');
-  const portText = text.slice(colon + 1);
-  const port = Number(portText);
-  if (colon > 0 && /^\d{1,5}$/.test(portText) && port <= 65_535) {
-    const host = text.slice(0, colon);
-    if (isIPv4(host)) return hostOf(host.split('.').map(Number), port, false);
-    const inner = host.startsWith('[') && host.endsWith(']') ? host.slice(1, -1) : '';
-    if (isIPv6(inner) && !inner.includes('%')) return hostOf(ipv6Bytes(inner), port, true);
+  const address = tryParseHostPort(text, { allowPortZero: true });
+  if (address !== null) {
+    const { host, port } = address;
+    if (isIPv4(host) && !text.startsWith('['))
+      return hostOf(host.split('.').map(Number), port, false);
+    if (isIPv6(host) && !host.includes('%')) return hostOf(ipv6Bytes(host), port, true);
   }
-  throw new MqError('BAD_REQUEST', `"${text}" is no address: write 1.2.3.4:10911 or [::1]:10911`);
+  throw new MqError(
+    'BAD_REQUEST',
+    `invalid IP address and port "${text}"; write 1.2.3.4:10911 or [::1]:10911`,
+  );
 }
 
 function hostOf(ip: readonly number[], port: number, ipv6: boolean): StoredHost {

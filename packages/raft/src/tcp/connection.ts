@@ -4,6 +4,7 @@ import {
   errorText,
   isMqError,
   MqError,
+  parseHostPort,
   type CancelTimer,
   type Clock,
 } from '@raftmq/base';
@@ -205,15 +206,8 @@ export class Connection {
 
 /** Dials a peer. */
 export function dial(address: string, options: ConnectionOptions): Connection {
-  const { host, port } = splitAddress(address);
+  const { host, port } = parseHostPort(address, { allowPortZero: true });
   return new Connection(connect({ host, port, noDelay: true }), options);
-}
-
-/** @param address `host:port`, the host in brackets when it has colons of its own */
-function splitAddress(address: string): { readonly host: string; readonly port: number } {
-  const colon = address.lastIndexOf(':');
-  const host = address.slice(0, colon).replace(/^\[(.*)\]$/, '$1');
-  return { host, port: Number(address.slice(colon + 1)) };
 }
 
 function writeJoined(socket: Socket, buffers: readonly Buffer[]): void {

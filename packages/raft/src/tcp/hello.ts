@@ -1,4 +1,4 @@
-import { MqError, writeInt64 } from '@raftmq/base';
+import { MqError, tryParseHostPort, writeInt64 } from '@raftmq/base';
 import { type NodeId } from '../core/types.js';
 import { PEER_EPOCH_TEXT_SIZE_BYTES_MAX, type PeerEpoch } from '../log/peer-record.js';
 import {
@@ -231,9 +231,8 @@ function readClaim(reader: ControlReader): Claim {
   const lastIndex = reader.number();
   const hasChanged = reader.byte() !== 0;
   const address = reader.text();
-  // It may be called.
-  const port = Number(/^[!-~]+:(\d{1,5})$/.exec(address)?.[1]);
-  if (address !== '' && !(port >= 1 && port <= 65_535))
+  // This node may dial the address later.
+  if (address !== '' && tryParseHostPort(address) === null)
     throw new MqError('BAD_REQUEST', 'the address of the caller is no host:port');
   return { address, lastTerm, lastIndex, hasChanged };
 }

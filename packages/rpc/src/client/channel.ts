@@ -1,6 +1,6 @@
 import { connect as connectPlain, isIP, type OnReadOpts, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
-import { errorText, MqError, type CancelSignal } from '@raftmq/base';
+import { errorText, MqError, parseHostPort, type CancelSignal } from '@raftmq/base';
 import { ResponseStream } from './response-stream.js';
 import { type RpcStream, type StreamListener } from '../call.js';
 import { channelHost } from './channel-host.js';
@@ -67,8 +67,6 @@ export class RpcChannel {
   readonly #reconnectMinMs: number;
   readonly #reconnectMaxMs: number;
   readonly #sign: CallSigner | undefined;
-  readonly #host: string;
-  readonly #port: number;
   /** For new calls; one that the server told us to leave ends by itself. */
   #connection: ClientConnection | null = null;
   /** The pause after the next failed attempt. */
@@ -82,9 +80,6 @@ export class RpcChannel {
     this.#sign = options.sign;
     const { tls } = options;
     this.#tls = tls === null ? null : { verify: tls.verify, roots: new RootCertificates(tls) };
-    const colon = options.address.lastIndexOf(':');
-    this.#host = options.address.slice(0, colon).replace(/^\[(.*)\]$/, '$1');
-    this.#port = Number(options.address.slice(colon + 1));
     this.#reconnectMinMs = options.reconnectMinMs ?? 100;
     this.#reconnectMaxMs = options.reconnectMaxMs ?? 5_000;
     this.#pauseMs = this.#reconnectMinMs;
@@ -217,7 +212,11 @@ export class RpcChannel {
   }
 
   #dial(onread: OnReadOpts): Socket {
-    const target = { host: this.#host, port: this.#port, noDelay: true, onread };
+    const { host, port } = parseHostPort(this.address, {
+      allowPortZero: true,
+      allowUnbracketedIpv6: true,
+    });
+    const target = { host, port, noDelay: true, onread };
     if (this.#tls === null) return connectPlain(target);
     const ca = this.#tls.roots.read();
     return connectTls({
@@ -226,7 +225,7 @@ export class RpcChannel {
       rejectUnauthorized: this.#tls.verify,
       ...(ca === undefined ? {} : { ca }),
       // A name for the certificate; addresses may not stand there.
-      ...(isIP(this.#host) === 0 ? { servername: this.#host } : {}),
+      ...(isIP(host) === 0 ? { servername: host } : {}),
     });
   }
 

@@ -1,5 +1,5 @@
 import { connect, type Socket } from 'node:net';
-import { MqError } from '@raftmq/base';
+import { MqError, parseHostPort } from '@raftmq/base';
 import { ByteBudget } from '../http2/message-memory.js';
 import { RemotingConnection } from './connection.js';
 import { FRAME_BYTES_MAX, type Frame, type FrameContent } from './frame.js';
@@ -46,10 +46,8 @@ export class RemotingClient {
   }
 
   #connect(address: string): Link {
-    const [, host, port] = /^\[?(.+?)\]?:(\d+)$/.exec(address) ?? [];
-    if (host === undefined || Number(port) > 65_535)
-      throw new MqError('CONFIG_INVALID', `"${address}" is no address: write host:port`);
-    const socket = connect({ host, port: Number(port), noDelay: true });
+    const { host, port } = parseHostPort(address, { allowUnbracketedIpv6: true });
+    const socket = connect({ host, port, noDelay: true });
     const connection = new RemotingConnection(socket, address, {
       handler: () => Promise.resolve(NOT_SUPPORTED),
       limits: LIMITS,

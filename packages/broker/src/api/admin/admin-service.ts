@@ -1,4 +1,4 @@
-import { measureProcess, MqError } from '@raftmq/base';
+import { formatHostPort, measureProcess, MqError } from '@raftmq/base';
 import {
   brokerDefaults,
   checkGroupName,
@@ -9,7 +9,6 @@ import {
 } from '@raftmq/protocol';
 import { type RawMethod } from '@raftmq/rpc';
 import { type ApiServices } from '../common/services.js';
-import { joinHostPort } from '../../config/node-settings.js';
 import { type SyncMetadataRequest } from '../../cluster/metadata/metadata-exchange.js';
 import {
   READ_WRITE,
@@ -126,7 +125,7 @@ export function adminMethods(services: ApiServices, source: AdminSource): readon
         name,
         replicas: replicas.map(({ nodeId, host, port }) => ({
           nodeId,
-          grpcAddress: joinHostPort(host, port),
+          grpcAddress: formatHostPort(host, port),
         })),
       })),
     })),

@@ -1,4 +1,4 @@
-import { errorText, MqError, type Clock } from '@raftmq/base';
+import { errorText, formatHostPort, MqError, type Clock } from '@raftmq/base';
 import {
   type ChangeRefusal,
   type MemberChange,
@@ -9,7 +9,6 @@ import { type RpcChannel } from '@raftmq/rpc';
 import { feature } from '../../cluster/metadata/metadata-sync.js';
 import { type GroupAddresses } from '../../cluster/nameservers/addresses.js';
 import {
-  joinHostPort,
   memberAddress,
   PEER_FORM,
   readPeer,
@@ -176,7 +175,7 @@ export class ReplicaChanges {
   /** A slip of the pen must not cost an id, nor bring in a broker with a log of its own. */
   async #checkNewcomer({ nodeId, grpcHost, grpcPort }: Peer, isNew: boolean): Promise<void> {
     const { cluster, group } = this.#options.settings;
-    const address = joinHostPort(grpcHost, grpcPort);
+    const address = formatHostPort(grpcHost, grpcPort);
     const advice = `start it with an empty data directory and --join true --cluster ${cluster} --group ${group} --node-id ${nodeId}`;
     const found = await this.#options
       .channel(address)

@@ -1,5 +1,6 @@
 import {
   errorText,
+  formatHostPort,
   LogRateLimiter,
   MqError,
   type CancelTimer,
@@ -13,7 +14,6 @@ import { newRecord, brokerGroupStateIn } from '../../leader/placement/placement-
 import { type ClusterMetadata } from '../../leader/metadata/cluster-metadata.js';
 import { decodeBrokerGroup, encodeBrokerGroup } from '../../state/tables/config-codec.js';
 import { type ReplicaAddress } from '../../messaging.js';
-import { joinHostPort } from '../../config/node-settings.js';
 import { type PeerCalls } from '../peers/peer-calls.js';
 import {
   MetadataExchange,
@@ -248,7 +248,9 @@ export class MetadataSync {
     for (const { key, value } of metadata.table.records('broker')) {
       const name = key.slice('broker/'.length);
       if (value === null || name === brokerGroup) continue;
-      const addresses = decodeBrokerGroup(value).map(({ host, port }) => joinHostPort(host, port));
+      const addresses = decodeBrokerGroup(value).map(({ host, port }) =>
+        formatHostPort(host, port),
+      );
       others.set(name, { brokerGroup: name, addresses, hasLed: true });
     }
     let routes: readonly GroupRoute[] = [];

@@ -1,15 +1,9 @@
+import { formatHostPort, tryParseHostPort } from '@raftmq/base';
 import { type Member } from '@raftmq/raft';
 
 import { brokerDefaults, parseStoredHost, type StoredHost } from '@raftmq/protocol';
 import { type ReplicaAddress } from '../../messaging.js';
-import {
-  advertisedHost,
-  joinHostPort,
-  readPeer,
-  splitHostPort,
-  storeAddress,
-  type Peer,
-} from '../../config/node-settings.js';
+import { advertisedHost, readPeer, storeAddress, type Peer } from '../../config/node-settings.js';
 import { type BrokerSettings } from '../../config/settings.js';
 
 /**
@@ -72,7 +66,7 @@ export class GroupAddresses {
     const peer = lineOf(this.#configured, nodeId);
     const isConfigured = peer !== undefined && this.#peers.includes(peer);
     if (!isConfigured && givenHost === '' && advertisedPort === 0) return '';
-    return joinHostPort(
+    return formatHostPort(
       this.host,
       advertisedPort === 0 ? (peer?.grpcPort ?? this.#grpcPort()) : advertisedPort,
     );
@@ -102,7 +96,7 @@ export class GroupAddresses {
 
   /** A peer says where clients reach it. */
   learn(nodeId: number, address: string): void {
-    const place = splitHostPort(address);
+    const place = tryParseHostPort(address);
     if (place === null) this.#advertised.delete(nodeId);
     else this.#advertised.set(nodeId, { nodeId, ...place });
   }
@@ -137,7 +131,7 @@ export class GroupAddresses {
   /** `host:port` of a replica's raft port; '' in a group of one. */
   raft(nodeId: number): string {
     const peer = lineOf(this.#peers, nodeId);
-    return peer === undefined ? '' : joinHostPort(peer.raftHost, peer.raftPort);
+    return peer === undefined ? '' : formatHostPort(peer.raftHost, peer.raftPort);
   }
 }
 

@@ -1,6 +1,6 @@
+import { formatHostPort } from '@raftmq/base';
 import { type BrokerRegistration, type RouteTopic } from '@raftmq/protocol';
 import { type GroupAddresses } from './addresses.js';
-import { joinHostPort } from '../../config/node-settings.js';
 import {
   READABLE,
   type Messaging,
@@ -82,9 +82,9 @@ export function brokerRegistration(source: RegistrationSource): Registration {
     group,
     nodeId,
     startedAtMs: source.startedAtMs,
-    grpcAddress: joinHostPort(host, port),
-    remotingAddress: joinHostPort(host, addresses.remotingPort ?? port),
-    metricsAddress: joinHostPort(host, source.metricsPort),
+    grpcAddress: formatHostPort(host, port),
+    remotingAddress: formatHostPort(host, addresses.remotingPort ?? port),
+    metricsAddress: formatHostPort(host, source.metricsPort),
     raftAddress: addresses.raft(nodeId),
     term,
     leaderId: leaderId ?? -1,

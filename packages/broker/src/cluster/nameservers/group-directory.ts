@@ -1,7 +1,13 @@
-import { errorText, LogRateLimiter, type Clock, type Logger } from '@raftmq/base';
+import {
+  errorText,
+  formatHostPort,
+  LogRateLimiter,
+  tryParseHostPort,
+  type Clock,
+  type Logger,
+} from '@raftmq/base';
 import { parseTopicType, type TopicType } from '@raftmq/protocol';
 import { type RoleStatus } from '@raftmq/raft';
-import { joinHostPort, splitHostPort } from '../../config/node-settings.js';
 import { READABLE, type Metadata, type ReplicaAddress, type TopicConfig } from '../../messaging.js';
 
 /** A broker group as far as one topic is concerned. */
@@ -213,9 +219,9 @@ export class GroupDirectory {
   /** Who calls one broker group must not come to another: it answers for itself alone, and knows other clients. */
   #checkAddresses({ group, replicas }: TopicGroup): void {
     const { ownReplicas, clock, logger } = this.#options;
-    const own = new Set(ownReplicas().map(({ host, port }) => joinHostPort(host, port)));
+    const own = new Set(ownReplicas().map(({ host, port }) => formatHostPort(host, port)));
     const address = replicas
-      .map(({ host, port }) => joinHostPort(host, port))
+      .map(({ host, port }) => formatHostPort(host, port))
       .find((other) => own.has(other));
     if (address === undefined || this.#gate.pass(clock.monotonicMs()) === null) return;
     logger.error(
@@ -281,7 +287,7 @@ export class GroupDirectory {
 function addressOf(replicas: readonly ReplicaAddress[], nodeId: number | null): string | null {
   if (nodeId === null) return null;
   const replica = replicas.find((candidate) => candidate.nodeId === nodeId);
-  return replica === undefined ? null : joinHostPort(replica.host, replica.port);
+  return replica === undefined ? null : formatHostPort(replica.host, replica.port);
 }
 
 function toTopicGroup(route: RemoteGroupRoute): TopicGroup | null {
@@ -290,7 +296,7 @@ function toTopicGroup(route: RemoteGroupRoute): TopicGroup | null {
   if (topic === null || type === null) return null;
   const replicas: ReplicaAddress[] = [];
   for (const replica of route.replicas) {
-    const address = splitHostPort(replica.grpcAddress);
+    const address = tryParseHostPort(replica.grpcAddress);
     if (address !== null) replicas.push({ nodeId: replica.nodeId, ...address });
   }
   if (replicas.length === 0) return null;

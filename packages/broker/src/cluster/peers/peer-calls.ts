@@ -1,7 +1,6 @@
-import { errorText, type Logger } from '@raftmq/base';
+import { errorText, formatHostPort, type Logger } from '@raftmq/base';
 import { type ClusterSecret } from '@raftmq/auth';
 import { RpcChannel } from '@raftmq/rpc';
-import { joinHostPort } from '../../config/node-settings.js';
 import { type ReplicaAddress } from '../../messaging.js';
 
 /** Service in which replicas ask each other about their clients. */
@@ -36,7 +35,7 @@ export class PeerCalls {
     const replica = replicas().find((other) => other.nodeId === nodeId);
     if (replica === undefined) return null;
     try {
-      const stub = channel(joinHostPort(replica.host, replica.port)).service(PEER_SERVICE);
+      const stub = channel(formatHostPort(replica.host, replica.port)).service(PEER_SERVICE);
       return await stub.unary<T>(method, request, { deadlineMs: Date.now() + timeoutMs });
     } catch (error) {
       logger.debug(
