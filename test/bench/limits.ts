@@ -7,7 +7,8 @@ import { mkdtemp, open, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { DevCluster, eventually } from '@raftmq/simulator';
+import { waitFor } from '@raftmq/base/testing';
+import { DevCluster } from '@raftmq/simulator';
 import { Machines } from '../integration/machines.js';
 import { say } from '../say.js';
 import { bench } from '../soak/programs.js';
@@ -82,7 +83,7 @@ async function threeReplicas(cluster: DevCluster, directory: string): Promise<vo
 async function threads(machines: Machines, groups: number): Promise<void> {
   await machines.startNameserver();
   const machine = await (await machines.broker(0)).start(`--groups=${groups}`);
-  await eventually(() => machine.output.match(/"ready":true/g)?.length === groups, 'all are ready');
+  await waitFor(() => machine.output.match(/"ready":true/g)?.length === groups, 'all are ready');
   const pid = Number(/"pid":(\d+)/.exec(machine.output)![1]);
   const load = {
     ...BATCHES,

@@ -1,7 +1,8 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
-import { DevCluster, eventually } from '@raftmq/simulator';
+import { waitFor } from '@raftmq/base/testing';
+import { DevCluster } from '@raftmq/simulator';
 
 /* Load of the official Node.js SDK through many kills, one after the other; RAFTMQ_TEST_KILLS says how many. */
 
@@ -26,7 +27,7 @@ test(
     const ended = new Promise<number | null>((resolve) => child.on('exit', resolve));
     const acknowledged = (): number => stdout.split('"acknowledged":100').length - 1;
     const load = (times: number): Promise<unknown> =>
-      eventually(() => acknowledged() >= times, `load number ${times}; ${stderr}`);
+      waitFor(() => acknowledged() >= times, `load number ${times}; ${stderr}`);
     try {
       await load(1);
       for (let kill = 0; kill < KILLS; kill++) {

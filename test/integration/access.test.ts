@@ -3,12 +3,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import { loadConfig, MqError, silentLogger, systemClock } from '@raftmq/base';
+import { waitFor } from '@raftmq/base/testing';
 import { Broker, brokerSettings } from '@raftmq/broker';
 import { Namesrv, namesrvSettings } from '@raftmq/namesrv';
 import { ClusterSecret, type AuthRequest } from '@raftmq/auth';
 import { decodeStatusResponse, NAMESRV_SERVICE, requestCode } from '@raftmq/protocol';
 import { HEALTH_SERVICE, loadService, RpcChannel, type RpcError } from '@raftmq/rpc';
-import { eventually } from '@raftmq/simulator';
 import {
   TestRemotingClient,
   heartbeatOf,
@@ -244,7 +244,7 @@ describe('the secret', () => {
       await group.start(id, { clusterSecretFile: secretFile(letters), trustUnsignedBrokers });
     };
     const allForward = async (): Promise<void> => {
-      await eventually(() => LocalGroup.ids.every((id) => group.broker(id).isReady), 'all serve');
+      await waitFor(() => LocalGroup.ids.every((id) => group.broker(id).isReady), 'all serve');
       for (const id of LocalGroup.ids) await remotingTo(group.endpointOf(id)).send('t', 'body');
       expect(await sum(LocalGroup.ids, /access_refused_total/)).toBe(0);
     };
@@ -254,12 +254,12 @@ describe('the secret', () => {
     await restart(1, 'ab');
     await restart(2, 'ba');
     await restart(0, 'ab');
-    await eventually(() => LocalGroup.ids.every((id) => group.broker(id).isReady), 'all serve');
+    await waitFor(() => LocalGroup.ids.every((id) => group.broker(id).isReady), 'all serve');
     for (const id of LocalGroup.ids) await remotingTo(group.endpointOf(id)).send('t', 'body');
     expect(await sum(LocalGroup.ids, /access_unsigned_total/)).toBe(0);
 
     await restart(0, 'c');
-    await eventually(async () => (await sum([1, 2], /access_refused.*raft/)) > 0, 'it is refused');
+    await waitFor(async () => (await sum([1, 2], /access_refused.*raft/)) > 0, 'it is refused');
     expect(group.broker(0).isReady).toBe(false);
   });
 });

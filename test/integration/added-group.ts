@@ -1,8 +1,9 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
+import { waitFor } from '@raftmq/base/testing';
 import { loopbackPortIsFree, PortAllocator, V8_THREADS, type BrokerPorts } from '@raftmq/cli';
-import { type DevCluster, eventually, RAFTMQ } from '@raftmq/simulator';
+import { type DevCluster, RAFTMQ } from '@raftmq/simulator';
 
 export interface AddedGroup {
   readonly endpoints: string;
@@ -46,7 +47,7 @@ export async function addGroup(
   });
   const ended = Promise.all(children.map((child) => once(child, 'exit')));
   for (const { metrics } of ports) {
-    await eventually(
+    await waitFor(
       () =>
         fetch(`http://${HOST}:${metrics}/readyz`).then(
           ({ ok }) => ok,

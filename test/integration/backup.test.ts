@@ -2,6 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, expect, test } from '@jest/globals';
+import { waitFor } from '@raftmq/base/testing';
 import {
   AdminClient,
   Producer,
@@ -9,7 +10,7 @@ import {
   type MessageView,
   type TransactionResolution,
 } from '@raftmq/client';
-import { eventually, raftmq } from '@raftmq/simulator';
+import { raftmq } from '@raftmq/simulator';
 import { LocalGroup } from './local-group.js';
 
 const LONG_MS = 600_000;
@@ -58,7 +59,7 @@ async function consumerOf(
 
 async function take(consumer: SimpleConsumer, count: number): Promise<MessageView[]> {
   const taken: MessageView[] = [];
-  await eventually(async () => {
+  await waitFor(async () => {
     taken.push(...(await consumer.receive(count - taken.length, LONG_MS)));
     return taken.length === count;
   }, `${count} messages come`);
@@ -95,7 +96,7 @@ test('a group that begins with a backup goes on where the other one was', async 
   const deliveryTimestampMs = Date.now() + 20_000;
   await producer.send({ topic: 'later', body: 'timed', deliveryTimestampMs });
   await producer.send({ topic: 'payments', body: 'half' }, producer.beginTransaction());
-  await eventually(async () => {
+  await waitFor(async () => {
     await strict.receive(1, LONG_MS);
     for await (const letter of admin.deadLetters('strict')) return letter.attempts === 1;
     return false;
@@ -110,7 +111,7 @@ test('a group that begins with a backup goes on where the other one was', async 
       acknowledged.push(String(i));
     }
   })();
-  await eventually(() => acknowledged.length > 100, 'load runs');
+  await waitFor(() => acknowledged.length > 100, 'load runs');
   const before = [...acknowledged];
   await command('backup', '--to', backup, '--endpoints', endpoints);
   isOpen = false;
@@ -130,7 +131,7 @@ test('a group that begins with a backup goes on where the other one was', async 
   await recreated.leader();
   const status = new AdminClient({ endpoints: recreated.endpoints });
   closing.push(() => status.close());
-  await eventually(async () => {
+  await waitFor(async () => {
     const [group] = await status.raftStatus();
     const applied = new Set(group!.replicas.map((replica) => replica.appliedIndex));
     const digests = new Set(group!.replicas.map((replica) => replica.digest));

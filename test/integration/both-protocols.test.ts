@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { waitFor } from '@raftmq/base/testing';
 import { AdminClient, SimpleConsumer, type MessageView } from '@raftmq/client';
 import { requestCode } from '@raftmq/protocol';
-import { eventually } from '@raftmq/simulator';
 import { TestRemotingClient, messagesIn, pullFields, type Fields } from './remoting-client.js';
 import { LocalGroup } from './local-group.js';
 
@@ -81,7 +81,7 @@ async function v5Member(name: string): Promise<SimpleConsumer> {
 
 async function receive(consumer: SimpleConsumer, count: number): Promise<MessageView[]> {
   const got: MessageView[] = [];
-  await eventually(async () => {
+  await waitFor(async () => {
     got.push(...(await consumer.receive(32, 600_000)));
     return got.length >= count;
   }, `${count} messages come`);
@@ -103,7 +103,7 @@ test('each message comes to one side, and the queues of whoever leaves go to the
   const v5 = await v5Member('both');
   const got = await receive(v5, 4);
   expect(bodies(got)).toEqual(['a2', 'a3', 'b2', 'b3']);
-  await eventually(() => remoting.notices() > notices, 'the classic member is told');
+  await waitFor(() => remoting.notices() > notices, 'the classic member is told');
   expect(await remoting.members()).toEqual(['old', '~v5-0']);
   expect(
     await remoting.client.json(
@@ -122,7 +122,7 @@ test('each message comes to one side, and the queues of whoever leaves go to the
   expect(await v5.receive(32, 600_000)).toEqual([]);
   expect(bodies(await remoting.pull(2))).toEqual(['c2']);
   await v5.close();
-  await eventually(async () => (await remoting.members()).length === 1, 'the stand-in is gone');
+  await waitFor(async () => (await remoting.members()).length === 1, 'the stand-in is gone');
   await remoting.commit(3, 0);
   expect(await remoting.committed(3)).toBe(2);
 
@@ -163,7 +163,7 @@ test('retries that the last classic member leaves behind come to version 5, whic
   for (const { physicalOffset: offset } of failed)
     await remoting.client.ok('CONSUMER_SEND_MSG_BACK', { group: 'left', offset });
   await remoting.commit(0, 2);
-  await eventually(async () => (await remoting.pull(0, retries)).length === 3, 'they are due');
+  await waitFor(async () => (await remoting.pull(0, retries)).length === 3, 'they are due');
   const v5 = await v5Member('left');
   expect(await v5.receive(32, 600_000)).toEqual([]);
 
@@ -182,7 +182,7 @@ test('retries that the last classic member leaves behind come to version 5, whic
   const [again] = await receive(v5, 1);
   expect(again).toMatchObject({ messageId: b!.messageId, deliveryAttempt: 3 });
   await v5.changeInvisible(again!, 10);
-  await eventually(async () => {
+  await waitFor(async () => {
     expect(await v5.receive(32, 600_000)).toEqual([]);
     const response = await sender.ok('QUERY_CONSUMER_OFFSET', {
       ...pullFields('left'),

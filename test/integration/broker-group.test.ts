@@ -1,5 +1,6 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { randomUUID } from 'node:crypto';
+import { waitFor } from '@raftmq/base/testing';
 import {
   decodeReceiveMessageResponse,
   decodeSendMessageResponse,
@@ -12,7 +13,6 @@ import {
   type ReceivedMessage,
 } from '@raftmq/protocol';
 import { isRpcError, RpcChannel } from '@raftmq/rpc';
-import { eventually } from '@raftmq/simulator';
 import { LocalGroup } from './local-group.js';
 
 /* Three replicas in this process: a client that knows one of them must not notice which of them leads. */
@@ -117,7 +117,7 @@ async function ack(channel: RpcChannel, messages: readonly ReceivedMessage[]): P
 /** Waits until the leader holds so many polls. */
 async function waiting(count: number): Promise<void> {
   const polls = `raftmq_poll_waiting{group="broker-a"} ${count}\n`;
-  await eventually(async () => {
+  await waitFor(async () => {
     const { metricsPort } = group.broker(await group.leader());
     return (await (await fetch(`http://127.0.0.1:${metricsPort}/metrics`)).text()).includes(polls);
   }, `${count} polls wait`);
@@ -179,13 +179,10 @@ test('leadership moves with a clean stop, and neither a send nor a message is lo
     }
   };
   const senders = [load(), load(), load(), load()];
-  await eventually(() => acknowledged.length >= 50, 'messages are sent');
+  await waitFor(() => acknowledged.length >= 50, 'messages are sent');
   await group.stop(old);
   const before = acknowledged.length;
-  await eventually(
-    () => acknowledged.length >= before + 50,
-    'messages are sent to the next leader',
-  );
+  await waitFor(() => acknowledged.length >= before + 50, 'messages are sent to the next leader');
   stopping = true;
   await Promise.all(senders);
   expect(failures).toEqual([]);
@@ -195,7 +192,7 @@ test('leadership moves with a clean stop, and neither a send nor a message is lo
   await group.start(old);
   const ready = async (): Promise<boolean> =>
     (await fetch(`http://127.0.0.1:${group.broker(old).metricsPort}/readyz`)).status === 200;
-  await eventually(ready, 'the replica is ready');
+  await waitFor(ready, 'the replica is ready');
   expect(await send(channels[old]!, 'again')).toBe(statusCode.OK);
   expect(await drain(channels[old]!)).toEqual(['again']);
 });

@@ -5,8 +5,9 @@ import { mkdtemp, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { createServer, type AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { waitFor } from '@raftmq/base/testing';
 import { loopbackPortIsFree, PortAllocator } from '@raftmq/cli';
-import { eventually, raftmq } from '@raftmq/simulator';
+import { raftmq } from '@raftmq/simulator';
 
 /* The built program as a process: its exit codes, its one line on stdout, its one line of complaint. */
 
@@ -85,7 +86,7 @@ test('it does not say that it is ready while /readyz does not; its log is text, 
   const peers = ports.map(({ raft, grpc }, id) => `${id}@127.0.0.1:${raft}@127.0.0.1:${grpc}`);
   const group = ['--peers', peers.join(';'), '--raft-port', String(ports[0]!.raft)];
   const lonely = run(...serving('lonely'), ...group, '--log-level', 'info');
-  const port = await eventually(
+  const port = await waitFor(
     () => /^\S+Z INFO {2}listening .*metricsPort=(\d+) /m.exec(lonely.log())?.[1],
     'it listens',
   );
@@ -185,7 +186,7 @@ test('a process whose disk fails says so to the next one, which takes it that en
     (await fetch(`http://127.0.0.1:${metricsPort}/metrics`)).text();
   const elected = /raftmq_raft_elections_by_all_total\{[^}]*\} 1/;
   // A group of one has nobody to ask.
-  await eventually(async () => elected.test(await metrics()), 'it leads again');
+  await waitFor(async () => elected.test(await metrics()), 'it leads again');
   second.child.kill('SIGTERM');
   expect((await second.ended).code).toBe(0);
 

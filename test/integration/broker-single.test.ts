@@ -14,8 +14,8 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { connect, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { waitFor } from '@raftmq/base/testing';
 import { type Broker } from '@raftmq/broker';
-import { eventually } from '@raftmq/simulator';
 import { startBroker } from './local-group.js';
 
 /* One replica, driven as any gRPC client would: with the interface files and nothing else of ours. */
@@ -70,7 +70,7 @@ afterAll(async () => {
 async function start(): Promise<void> {
   broker = await startBroker({ dataDir: directory, autoCreateTopic: 'true' });
   client = newClient();
-  await eventually(() => broker.role.writable, 'the broker takes writes');
+  await waitFor(() => broker.role.writable, 'the broker takes writes');
 }
 
 function newClient(): Client {
@@ -538,7 +538,7 @@ test('health and metrics are served, names of RocketMQ included', async () => {
 /** Waits until the broker holds so many polls. */
 async function waiting(count: number): Promise<void> {
   const polls = `raftmq_poll_waiting{group="broker-a"} ${count}\n`;
-  await eventually(async () => (await metrics()).includes(polls), `${count} polls wait`);
+  await waitFor(async () => (await metrics()).includes(polls), `${count} polls wait`);
 }
 
 async function metrics(): Promise<string> {

@@ -2,6 +2,7 @@ import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { waitFor } from '@raftmq/base/testing';
 import {
   AdminClient,
   type MessageView,
@@ -12,7 +13,7 @@ import {
   RejectedMessage,
   SimpleConsumer,
 } from '@raftmq/client';
-import { DevCluster, eventually } from '@raftmq/simulator';
+import { DevCluster } from '@raftmq/simulator';
 
 /* Three replicas as processes, and consumers of our package: pull, push, broadcasting, resets, dead letters. */
 
@@ -78,7 +79,7 @@ describe('operators', () => {
     await consumer.start();
     const { messageId } = await producer.send({ topic: 'tried', body: 'one' });
     const progress = async () => (await admin.consumerGroups('triers'))[0]?.progress;
-    await eventually(async () => (await progress())?.[0]?.committedOffset === 1, 'acked');
+    await waitFor(async () => (await progress())?.[0]?.committedOffset === 1, 'acked');
     const before = await progress();
     const input = { group: 'triers', messageId };
     const first = await admin.verifyMessage(input);
@@ -86,7 +87,7 @@ describe('operators', () => {
     // The stream stays where it is; the new leader finds the member through its replica.
     const old = await cluster.leader();
     await admin.transferLeadership((await admin.groups())[0]!.group, -1);
-    await eventually(async () => (await cluster.leader()).id !== old.id, 'another leader');
+    await waitFor(async () => (await cluster.leader()).id !== old.id, 'another leader');
     expect(await admin.verifyMessage(input)).toMatchObject({ consumed: false, reason: 'enough' });
     const { clientId, stack } = await admin.memberStack({ group: 'triers' });
     expect([clientId, stack]).toEqual([first.clientId, expect.stringContaining('no listener')]);
@@ -169,7 +170,7 @@ describe('a topic that is deleted and made anew', () => {
     consumer.assign([queue!]);
     const pulled: string[] = [];
     const both = (count: number, what: string) =>
-      eventually(async () => {
+      waitFor(async () => {
         pulled.push(...(await consumer.poll(100).catch(() => [])).map(text));
         return pulled.length >= count && broadcast.length >= count;
       }, what);
@@ -202,12 +203,12 @@ describe('reset', () => {
     });
     await consumer.start();
     await sendAll('again', 0, 40);
-    await eventually(() => seen.length >= 40, 'all are consumed');
+    await waitFor(() => seen.length >= 40, 'all are consumed');
     const lag = async (): Promise<number> => {
       const [status] = await admin.consumerGroups('again-group');
       return status!.progress.reduce((sum, queue) => sum + queue.lag, 0);
     };
-    await eventually(async () => (await lag()) === 0, 'all are acknowledged');
+    await waitFor(async () => (await lag()) === 0, 'all are acknowledged');
     const queues = await admin.resetOffset({
       group: 'again-group',
       topic: 'again',
@@ -216,7 +217,7 @@ describe('reset', () => {
     expect(queues.map(({ after }) => after)).toEqual([0, 0]);
     expect(queues.reduce((sum, { before }) => sum + before, 0)).toBe(40);
     await killLeader();
-    await eventually(() => seen.length >= 80, 'all are consumed again');
+    await waitFor(() => seen.length >= 80, 'all are consumed again');
     for (let i = 0; i < 40; i++)
       expect(seen.filter((body) => body === String(i)).length).toBeGreaterThanOrEqual(2);
     await consumer.close();
@@ -232,7 +233,7 @@ describe('reset', () => {
     consumer.assign(await consumer.queues('pulled-again'));
     const seen: string[] = [];
     const take = (count: number) =>
-      eventually(async () => {
+      waitFor(async () => {
         seen.push(...(await consumer.poll(100)).map(text));
         return seen.length >= count;
       }, `${count} messages`);
@@ -267,8 +268,8 @@ describe('graceful drain', () => {
     });
     await leaving.start();
     await sendAll('drained', 0, 100);
-    await eventually(() => working === 30, 'all places are taken');
-    await eventually(
+    await waitFor(() => working === 30, 'all places are taken');
+    await waitFor(
       async () =>
         (await admin.consumerGroups('drain-group'))[0]!.progress.reduce(
           (sum, queue) => sum + queue.inFlight,
@@ -287,10 +288,10 @@ describe('graceful drain', () => {
     });
     await staying.start();
     // What was given back comes while the others are still worked on.
-    await eventually(() => handled.length >= 70, 'the rest is consumed elsewhere');
+    await waitFor(() => handled.length >= 70, 'the rest is consumed elsewhere');
     release();
     await closing;
-    await eventually(
+    await waitFor(
       async () =>
         (await admin.consumerGroups('drain-group'))[0]!.progress.every((queue) => queue.lag === 0),
       'all are acknowledged',
@@ -320,7 +321,7 @@ describe('broadcasting', () => {
     const members = [member(0, { progressFile }), member(1), member(2)];
     await Promise.all(members.map((one) => one.start()));
     await sendAll('news', 0, 100);
-    await eventually(() => seen.every((own) => own.length >= 100), 'all got all');
+    await waitFor(() => seen.every((own) => own.length >= 100), 'all got all');
     await members[0]!.close();
     const { offsets } = JSON.parse(await readFile(progressFile, 'utf8')) as {
       offsets: Record<string, number>;
@@ -329,7 +330,7 @@ describe('broadcasting', () => {
     await sendAll('news', 100, 10);
     const back = member(0, { progressFile });
     await back.start();
-    await eventually(() => seen.every((own) => own.length >= 110), 'all got the rest');
+    await waitFor(() => seen.every((own) => own.length >= 110), 'all got the rest');
     for (const own of seen) {
       expect(own).toHaveLength(110);
       expect(new Set(own).size).toBe(110);
@@ -371,14 +372,14 @@ describe('batches, failures, dead letters', () => {
     });
     await producer.send({ topic: 'work', body: Buffer.from('bad'), properties: { shop: '1' } });
     await consumer.start();
-    await eventually(() => attempts.has('bad'), 'the first is seen');
+    await waitFor(() => attempts.has('bad'), 'the first is seen');
     await producer.send({ topic: 'work', body: Buffer.from('flaky') });
     const letters = async () => {
       const found = [];
       for await (const letter of admin.deadLetters('workers')) found.push(letter);
       return found;
     };
-    await eventually(async () => (await letters()).length === 2, 'two are dead');
+    await waitFor(async () => (await letters()).length === 2, 'two are dead');
     expect(attempts.get('bad')).toEqual([1]);
     expect(attempts.get('flaky')).toEqual([1, 2, 3]);
     const [bad, flaky] = await letters();
@@ -409,7 +410,7 @@ describe('batches, failures, dead letters', () => {
     expect(JSON.parse(resend)).toMatchObject({ sent: 2, sentBefore: 0, failed: 0 });
     const second = await cluster.admin('dlq', 'resend', 'workers', '--all', '--json');
     expect(JSON.parse(second)).toMatchObject({ sent: 0, sentBefore: 2, failed: 0 });
-    await eventually(
+    await waitFor(
       () => attempts.get('bad')!.length === 2 && attempts.get('flaky')!.length === 4,
       'both are consumed',
     );
@@ -424,7 +425,7 @@ describe('batches, failures, dead letters', () => {
     });
     await fresh.start();
     const total = (): number => batches.slice(before).reduce((sum, size) => sum + size, 0);
-    await eventually(() => total() === 20, 'all are consumed');
+    await waitFor(() => total() === 20, 'all are consumed');
     expect(Math.max(...batches)).toBe(4);
     await fresh.close();
   });
@@ -462,7 +463,7 @@ describe('batches, failures, dead letters', () => {
     await sendAll('paused', 0, 5);
     expect(seen).toEqual([]);
     await cluster.admin('group', 'update', 'sleepers', '--consume-enable', 'true');
-    await eventually(() => seen.length === 5, 'the group goes on');
+    await waitFor(() => seen.length === 5, 'the group goes on');
     await consumer.close();
   });
 });

@@ -4,7 +4,8 @@ import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync }
 import { writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { eventually, raftmq } from '@raftmq/simulator';
+import { waitFor } from '@raftmq/base/testing';
+import { raftmq } from '@raftmq/simulator';
 
 /* `raftmq dev` as a process: however it ends, no node stays behind and holds ports, and no temporary directory. */
 
@@ -32,7 +33,7 @@ async function start(command: string, words: readonly string[]): Promise<readonl
     stdio: 'ignore',
     env: { ...process.env, TMPDIR: join(directory, 'tmp') },
   });
-  await eventually(() => existsSync(readyFile), 'the cluster serves');
+  await waitFor(() => existsSync(readyFile), 'the cluster serves');
   const { nodes } = JSON.parse(readFileSync(readyFile, 'utf8')) as { nodes: { pid: number }[] };
   return nodes.map(({ pid }) => pid);
 }
@@ -46,7 +47,7 @@ function isAlive(pid: number): boolean {
 }
 
 const nothingIsLeft = (pids: readonly number[]): Promise<boolean> =>
-  eventually(
+  waitFor(
     () => !pids.some(isAlive) && readdirSync(join(directory, 'tmp')).length === 0,
     'all nodes and the temporary directory are gone',
   );

@@ -1,7 +1,8 @@
 import { afterAll, expect, test } from '@jest/globals';
+import { waitFor } from '@raftmq/base/testing';
 import { AdminClient, Producer, SimpleConsumer } from '@raftmq/client';
 import { responseCode } from '@raftmq/protocol';
-import { DevCluster, eventually } from '@raftmq/simulator';
+import { DevCluster } from '@raftmq/simulator';
 import { addGroup } from './added-group.js';
 import { TestRemotingClient, sendFields } from './remoting-client.js';
 
@@ -41,7 +42,7 @@ test('a broker group joins and the first one retires, under a backlog of ordered
   ends.push(() => second.stop());
   await first.admin('cluster', 'join', 'broker-b');
   await send('2');
-  await eventually(
+  await waitFor(
     () =>
       decommission('--timeout', '1').then(
         () => false,
@@ -50,7 +51,7 @@ test('a broker group joins and the first one retires, under a backlog of ordered
     'it says what it waits for',
   );
   expect(await sendRemoting()).toBe(responseCode.SUCCESS);
-  await eventually(
+  await waitFor(
     () =>
       decommission('--abandon', 'old-routes', '--timeout', '1').then(
         () => false,
@@ -70,7 +71,7 @@ test('a broker group joins and the first one retires, under a backlog of ordered
   await consumer.start();
   ends.push(() => consumer.close());
   const seen = new Map(MESSAGE_GROUPS.map((name) => [name, '']));
-  await eventually(async () => {
+  await waitFor(async () => {
     for (const message of await consumer.receive(4, 30_000)) {
       seen.set(message.messageGroup!, seen.get(message.messageGroup!)! + message.body.toString());
       await consumer.ack(message);
@@ -85,7 +86,7 @@ test('a broker group joins and the first one retires, under a backlog of ordered
   ends.push(async () => admin.close());
   const { queues } = (await admin.topics('notes')).at(-1)!;
   expect(queues.reduce((sum, { maxOffset }) => sum + maxOffset, 0)).toBeGreaterThanOrEqual(2);
-  await eventually(
+  await waitFor(
     async () => (await admin.knownGroups()).length === 1,
     'it is not expected any more',
   );

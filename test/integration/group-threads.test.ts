@@ -1,7 +1,7 @@
 import { afterEach, expect, test } from '@jest/globals';
 import { readdirSync } from 'node:fs';
+import { waitFor } from '@raftmq/base/testing';
 import { AdminClient, Producer, SimpleConsumer } from '@raftmq/client';
-import { eventually } from '@raftmq/simulator';
 import { Machines } from './machines.js';
 
 const machines = new Machines();
@@ -13,12 +13,12 @@ test('two broker groups in one process keep their messages over a kill, and stop
   const endpoints = machine.endpoint;
   const start = async (): Promise<void> => {
     await machine.start('--groups=2');
-    await eventually(() => machine.output.match(/"ready":true/g)?.length === 2, 'both are ready');
+    await waitFor(() => machine.output.match(/"ready":true/g)?.length === 2, 'both are ready');
   };
   await start();
   expect(readdirSync(machine.directory)).toEqual(['broker-a', 'broker-a2']);
   const admin = new AdminClient({ endpoints });
-  await eventually(async () => (await admin.raftStatus()).length === 2, 'they know each other');
+  await waitFor(async () => (await admin.raftStatus()).length === 2, 'they know each other');
   await admin.putTopic({ name: 'T', type: 'NORMAL', queues: 1, permission: 6 }, false);
   await admin.putGroup({ name: 'G', fifo: false, maxAttempts: 3 }, false);
   admin.close();
@@ -41,7 +41,7 @@ test('two broker groups in one process keep their messages over a kill, and stop
   });
   await consumer.start();
   const offsets: number[] = [];
-  await eventually(async () => {
+  await waitFor(async () => {
     for (const message of await consumer.receive(32, 60_000)) offsets.push(message.queueOffset);
     return offsets.length === 20;
   }, 'all messages come');

@@ -1,7 +1,8 @@
 import { expect } from '@jest/globals';
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
-import { eventually, raftmq, runNode, type DevCluster, type RaftStatus } from '@raftmq/simulator';
+import { waitFor } from '@raftmq/base/testing';
+import { raftmq, runNode, type DevCluster, type RaftStatus } from '@raftmq/simulator';
 
 const program = (name: string): string => join(__dirname, '..', 'conformance', 'node-sdk', name);
 
@@ -25,7 +26,7 @@ export class Load {
   }
 
   async reaches(count: number): Promise<void> {
-    await eventually(() => this.acknowledged.size >= count, `${count} messages acknowledged`);
+    await waitFor(() => this.acknowledged.size >= count, `${count} messages acknowledged`);
   }
 
   async stop(): Promise<void> {
@@ -74,7 +75,7 @@ export async function expectStored(
 
 /** The digests of all replicas, at one applied index and when all of them take part. */
 export function settledDigests(running: DevCluster): Promise<readonly string[]> {
-  return eventually(async () => {
+  return waitFor(async () => {
     const [group] = (await running.raftStatus().catch(() => undefined))?.groups ?? [];
     const whole = group?.replicas.every(({ up, recovery }) => up && recovery === undefined);
     if (group === undefined || whole !== true) return undefined;

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { Client, credentials, type ServiceError } from '@grpc/grpc-js';
 import { afterEach, expect, test } from '@jest/globals';
 import { loadConfig, silentLogger } from '@raftmq/base';
+import { waitFor } from '@raftmq/base/testing';
 import { Broker, brokerSettings } from '@raftmq/broker';
 import { Namesrv, namesrvSettings } from '@raftmq/namesrv';
 
@@ -39,14 +40,6 @@ async function readyz(port: number): Promise<number> {
   return (await fetch(`http://127.0.0.1:${port}/readyz`)).status;
 }
 
-async function until(what: string, holds: () => Promise<boolean>): Promise<void> {
-  const endsAt = Date.now() + 20_000;
-  while (!(await holds())) {
-    if (Date.now() > endsAt) throw new Error(`never happened: ${what}`);
-    await new Promise((resolve) => setTimeout(resolve, 20));
-  }
-}
-
 async function startBroker(peers: string): Promise<Broker> {
   const dataDir = await mkdtemp(join(tmpdir(), 'raftmq-health-'));
   closers.push(() => rm(dataDir, { recursive: true, force: true }));
@@ -72,7 +65,7 @@ async function startBroker(peers: string): Promise<Broker> {
 test('a broker serves when it is ready, and says so when it stops', async () => {
   const broker = await startBroker('');
   const client = clientOf(broker.grpcPort);
-  await until('that it is ready', async () => (await readyz(broker.metricsPort)) === 200);
+  await waitFor(async () => (await readyz(broker.metricsPort)) === 200, 'that it is ready', 20_000);
   expect(await check(client)).toBe(SERVING);
 
   const told: string[] = [];
@@ -80,7 +73,7 @@ test('a broker serves when it is ready, and says so when it stops', async () => 
   const watch = client.makeServerStreamRequest(path, bytes, bytes, EVERYTHING);
   watch.on('data', (response: Buffer) => told.push(response.toString('hex')));
   const end = new Promise((resolve) => watch.on('end', resolve));
-  await until('the first word', () => Promise.resolve(told.length === 1));
+  await waitFor(() => Promise.resolve(told.length === 1), 'the first word', 20_000);
   await broker.stop();
   await end;
   expect(told).toEqual([SERVING, NOT_SERVING]);

@@ -1,7 +1,8 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { existsSync, readdirSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { DevCluster, eventually, raftmq, type ClusterNode } from '@raftmq/simulator';
+import { waitFor } from '@raftmq/base/testing';
+import { DevCluster, raftmq, type ClusterNode } from '@raftmq/simulator';
 import { expectStored, send, settledDigests } from './group.js';
 
 // Replicas that their leader's log cannot bring up to date any more (docs/adr/0011-install-snapshot.md).
@@ -35,7 +36,7 @@ async function outgrow(node: ClusterNode): Promise<void> {
     if (code !== 0) throw new Error(stderr);
     return Number(firstSegment(node)) > 65_536;
   };
-  await eventually(dropped, 'the log has lost its beginning');
+  await waitFor(dropped, 'the log has lost its beginning');
 }
 
 /** All replicas have the same state, and each of them, as leader, has all of these messages. */
@@ -45,7 +46,7 @@ async function expectWhole(messages: ReadonlySet<number>): Promise<void> {
   for (const { id, group } of cluster.brokers()) {
     if ((await cluster.leader()).id !== id) {
       await cluster.admin('raft', 'transfer', group, '--to', String(id));
-      await eventually(async () => (await cluster.leader()).id === id, `${id} leads`);
+      await waitFor(async () => (await cluster.leader()).id === id, `${id} leads`);
     }
     await expectStored(cluster, TOPIC, messages);
   }
@@ -84,7 +85,7 @@ test('a replica that lost its state keeps its log', async () => {
   await cluster.whileDown(victim, () => {
     rmSync(join(victim.dataDir, 'state'), { recursive: true });
   });
-  await eventually(() => existsSync(join(victim.dataDir, 'state')), 'it runs again');
+  await waitFor(() => existsSync(join(victim.dataDir, 'state')), 'it runs again');
   await expectWhole(messages);
   expect(Number(firstSegment(victim))).toBeGreaterThanOrEqual(Number(first));
 });

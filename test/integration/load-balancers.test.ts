@@ -5,9 +5,9 @@ import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, expect, test } from '@jest/globals';
+import { waitFor } from '@raftmq/base/testing';
 import { loopbackPortIsFree, PortAllocator } from '@raftmq/cli';
 import { Producer, SimpleConsumer } from '@raftmq/client';
-import { eventually } from '@raftmq/simulator';
 import { startBroker } from './local-group.js';
 
 /* The settings in docs/load-balancers.md as they are written there, but for addresses and the number of connections, which
@@ -73,7 +73,7 @@ async function start({ name, language, args }: Balancer): Promise<string> {
     balancer.kill('SIGTERM');
     await ended;
   });
-  await eventually(() => {
+  await waitFor(() => {
     if (balancer.exitCode !== null) throw new Error(`${name} ended: ${said}`);
     return accepts(port);
   }, `${name} listens`);
@@ -109,7 +109,7 @@ for (const balancer of balancers) {
       await consumer.start();
       const body = Buffer.alloc(BODY_BYTES_MAX, 'large ');
       await producer.send({ topic: 'large', body });
-      const received = await eventually(
+      const received = await waitFor(
         async () => (await consumer.receive(1, 60_000, 1_000))[0],
         'the message is delivered',
       );

@@ -2,9 +2,9 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { loadConfig, silentLogger, systemClock } from '@raftmq/base';
+import { waitFor } from '@raftmq/base/testing';
 import { Broker, brokerSettings } from '@raftmq/broker';
 import { loopbackPortIsFree, PortAllocator, type BrokerPorts } from '@raftmq/cli';
-import { eventually } from '@raftmq/simulator';
 
 type Flags = Readonly<Record<string, string>>;
 
@@ -78,7 +78,7 @@ export class LocalGroup {
 
   /** The replica that takes writes; waits while there is none. */
   leader(): Promise<number> {
-    return eventually(() => {
+    return waitFor(() => {
       const found = [...this.#brokers].find(([, { role }]) => role.writable);
       return found?.[0];
     }, 'a replica takes writes');

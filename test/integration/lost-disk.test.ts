@@ -1,7 +1,8 @@
 import { afterEach, expect, test } from '@jest/globals';
 import { cpSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import { DevCluster, eventually } from '@raftmq/simulator';
+import { waitFor } from '@raftmq/base/testing';
+import { DevCluster } from '@raftmq/simulator';
 import { expectStored, replicas, send, settledDigests } from './group.js';
 
 let cluster: DevCluster | undefined;
@@ -23,7 +24,7 @@ test('a replica that lost its data directory comes back, catches up, is admitted
   expect(new Set(digests).size).toBe(1);
   // Standing 1 = takes part, and the index of the entry with which it was admitted; see peer-book.ts.
   const peerRegistry = join(victim!.dataDir, 'raft', 'peers-b');
-  await eventually(() => readFileSync(peerRegistry)[16] === 1, 'the replica is admitted');
+  await waitFor(() => readFileSync(peerRegistry)[16] === 1, 'the replica is admitted');
   expect(readFileSync(peerRegistry).readBigInt64BE(24)).toBeGreaterThan(1n);
 
   // Without the other follower, acknowledgements need the one that came back.
@@ -66,7 +67,7 @@ test.each(['no data directory', 'an old copy of its data directory'])(
       const endpoint = lagging!.grpc;
       const isUp = async (id: number): Promise<boolean> =>
         (await replicas(endpoint)).some((replica) => replica.id === id && replica.up);
-      await eventually(() => isUp(wiped!.id), 'the wiped replica runs again');
+      await waitFor(() => isUp(wiped!.id), 'the wiped replica runs again');
       // Several election timeouts, in which the two talk to each other all the time.
       const endsAt = Date.now() + 8_000;
       while (Date.now() < endsAt) {

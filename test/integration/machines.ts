@@ -4,9 +4,9 @@ import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { parseHostPort } from '@raftmq/base';
+import { waitFor } from '@raftmq/base/testing';
 import { loopbackPortIsFree, PortAllocator, V8_THREADS, type BrokerPorts } from '@raftmq/cli';
 import { AdminClient } from '@raftmq/client';
-import { eventually } from '@raftmq/simulator';
 
 const RAFTMQ = join(dirname(require.resolve('@raftmq/cli')), '..', 'bin', 'raftmq.js');
 const HOST = '127.0.0.1';
@@ -43,14 +43,14 @@ export class Machine {
         this.output = (this.output + data.toString()).slice(-OUTPUT_LENGTH_MAX);
       });
     const { port } = parseHostPort(this.endpoint);
-    await eventually(async () => !this.#runs || (await listens(port)), `${this.line} listens`);
+    await waitFor(async () => !this.#runs || (await listens(port)), `${this.line} listens`);
     return this;
   }
 
   /** Waits for the end of the process, by a signal or by itself. @returns its exit code */
   async end(signal?: NodeJS.Signals): Promise<number | null> {
     if (signal !== undefined) this.#child?.kill(signal);
-    await eventually(() => !this.#runs, `${this.line} ends`);
+    await waitFor(() => !this.#runs, `${this.line} ends`);
     return this.#child?.exitCode ?? null;
   }
 
@@ -124,7 +124,7 @@ export class Machines {
         new Set(replicas.map((one) => `${one.appliedIndex} ${one.digest}`)).size === 1;
       return agree ? group.find(({ id }) => id === status!.leader) : undefined;
     };
-    return eventually(leader, `replicas ${ids.join(', ')} agree`)
+    return waitFor(leader, `replicas ${ids.join(', ')} agree`)
       .catch((cause: unknown) => {
         throw new Error(`they are ${seen}\n${this.output}`, { cause });
       })

@@ -1,8 +1,8 @@
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { waitFor } from '@raftmq/base/testing';
 import { AdminClient, Producer, SimpleConsumer, type MessageTrace } from '@raftmq/client';
-import { eventually } from '@raftmq/simulator';
 import { LocalGroup } from './local-group.js';
 
 /* Messages are found, and traced, at any replica of a group of three: after a failover, and after the index was lost. */
@@ -104,7 +104,7 @@ describe('queries', () => {
     await consumer.start();
     let acked = '';
     const held: string[] = [];
-    await eventually(async () => {
+    await waitFor(async () => {
       for (const message of await consumer.receive(16, 60_000)) {
         if (acked === '') {
           await consumer.ack(message);
@@ -133,7 +133,7 @@ describe('queries', () => {
     for (const id of LocalGroup.ids)
       rmSync(join(group.directoryOf(id), 'index'), { recursive: true });
     await Promise.all(LocalGroup.ids.map((id) => group.start(id)));
-    await eventually(async () => {
+    await waitFor(async () => {
       const { missingBytes, messages } = await admin.queryMessages({ topic: 'orders', key: 'odd' });
       // Never an answer that claims to be complete and is not.
       if (missingBytes === 0) expect(messages).toHaveLength(30);

@@ -2,10 +2,11 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { silentLogger } from '@raftmq/base';
+import { waitFor } from '@raftmq/base/testing';
 import { Migration } from '@raftmq/cli';
 import { fieldsResponse, jsonResponse, requestCode } from '@raftmq/protocol';
 import { RemotingClient, RpcServer, type Frame, type FrameContent } from '@raftmq/rpc';
-import { DevCluster, eventually, RAFTMQ, raftmq } from '@raftmq/simulator';
+import { DevCluster, RAFTMQ, raftmq } from '@raftmq/simulator';
 import { batchOf, TestRemotingClient, heartbeatOf, pullFields } from './remoting-client.js';
 
 /* RaftMQ stands in for the old cluster. With Apache RocketMQ: test/conformance/remoting/migration.ts. */
@@ -150,7 +151,7 @@ test('Ctrl-C does not wait for the round', async () => {
       const child = spawn(process.execPath, [RAFTMQ, ...args]);
       let said = '';
       child.stdout.on('data', (text: Buffer) => (said += text.toString()));
-      await eventually(() => questions > 0, 'it asks');
+      await waitFor(() => questions > 0, 'it asks');
       child.kill('SIGINT');
       // A round that came to its end would have said that the broker does not answer.
       expect([(await once(child, 'close'))[0], said, questions]).toEqual([1, '', 1]);

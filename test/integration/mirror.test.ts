@@ -1,7 +1,8 @@
 import { spawn } from 'node:child_process';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { waitFor } from '@raftmq/base/testing';
 import { AdminClient, type MessageView, Producer, SimpleConsumer } from '@raftmq/client';
-import { DevCluster, eventually, RAFTMQ, raftmq } from '@raftmq/simulator';
+import { DevCluster, RAFTMQ, raftmq } from '@raftmq/simulator';
 
 /* Two clusters of different shapes. Each topic is read by a consumer group of its name. */
 
@@ -78,7 +79,7 @@ async function consume(
   await consumer.start();
   const all: MessageView[] = [];
   let empty = 0;
-  await eventually(async () => {
+  await waitFor(async () => {
     const messages = await consumer.receive(32, 60_000);
     for (const message of messages) await consumer.ack(message);
     empty = messages.length === 0 ? empty + 1 : 0;
@@ -111,11 +112,11 @@ test('consumers go on at the standby where they were, although the mirror and a 
   let said = '';
   child.stdout.on('data', (data: Buffer) => (said += data.toString()));
   try {
-    await eventually(() => said.includes('copied 103, lag 0'), 'the backlog is copied');
+    await waitFor(() => said.includes('copied 103, lag 0'), 'the backlog is copied');
     // It dies with batches in its hands of which one broker group has stored its part.
     await standby.whileDown(standby.brokers()[1]!, async () => {
       await send(range(50, 150));
-      await eventually(
+      await waitFor(
         () => /lag [1-9].*does not take messages of plain/.test(said),
         'it shows lag and reason',
       );

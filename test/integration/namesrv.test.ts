@@ -2,6 +2,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { loadConfig, silentLogger } from '@raftmq/base';
+import { waitFor } from '@raftmq/base/testing';
 import { Namesrv, namesrvSettings } from '@raftmq/namesrv';
 import {
   type BrokerRegistration,
@@ -10,7 +11,6 @@ import {
   type RegistrationAck,
 } from '@raftmq/protocol';
 import { RpcChannel, type RpcStream } from '@raftmq/rpc';
-import { eventually } from '@raftmq/simulator';
 
 const closers: (() => Promise<void> | void)[] = [];
 
@@ -71,7 +71,7 @@ async function register(
   let ended = false;
   stream.listen({ message: (ack) => void acks.push(ack), closed: () => void (ended = true) });
   stream.write({ ...broker, ...change });
-  await eventually(() => acks.length > 0, 'the registration is answered');
+  await waitFor(() => acks.length > 0, 'the registration is answered');
   return { stream, acks, ended: () => ended };
 }
 
@@ -96,7 +96,7 @@ describe('a NameServer', () => {
     expect(await client.topicRoute('unknown')).toEqual([]);
     expect(await client.cluster()).toEqual([expect.objectContaining({ group: 'g', topic: null })]);
     stream.end();
-    await eventually(async () => (await client.cluster()).length === 0, 'the group is gone');
+    await waitFor(async () => (await client.cluster()).length === 0, 'the group is gone');
   });
 
   test('drops a replica whose process dies, at once', async () => {
@@ -104,14 +104,14 @@ describe('a NameServer', () => {
     const client = clientOf(namesrv);
     const { stream } = await register(namesrv);
     stream.fail(new Error('the process died'));
-    await eventually(async () => (await client.cluster()).length === 0, 'the group is gone');
+    await waitFor(async () => (await client.cluster()).length === 0, 'the group is gone');
   });
 
   test('drops a replica that is silent, although its stream is open', async () => {
     const namesrv = await startNamesrv({ brokerExpiryMs: '1s', scanIntervalMs: '50' });
     const client = clientOf(namesrv);
     const { ended } = await register(namesrv);
-    await eventually(async () => (await client.cluster()).length === 0, 'the group is gone');
+    await waitFor(async () => (await client.cluster()).length === 0, 'the group is gone');
     expect(namesrv.probe.expiredReplicas).toBe(1);
     expect(ended()).toBe(false);
   });
@@ -121,7 +121,7 @@ describe('a NameServer', () => {
     const { acks, stream } = await register(namesrv, { grpcAddress: 'nonsense' });
     expect(acks[0]?.refused).toContain('is not host:port');
     stream.write(broker);
-    await eventually(() => acks.length === 2, 'the second one is answered');
+    await waitFor(() => acks.length === 2, 'the second one is answered');
     expect(acks[1]?.refused).toBe('');
   });
 
@@ -182,7 +182,7 @@ describe('raftmq namesrv', () => {
 
   test('prints one ready line, serves, and stops cleanly on SIGTERM', async () => {
     const exit = run('--host', '127.0.0.1', '--port', '0', '--metrics-port=0');
-    await eventually(() => out.includes('\n'), 'the ready line');
+    await waitFor(() => out.includes('\n'), 'the ready line');
     const ready = JSON.parse(out) as { port: number; pid: number };
     expect(ready.pid).toBe(child?.pid);
     expect(await clientOf(`127.0.0.1:${ready.port}`).cluster()).toEqual([]);

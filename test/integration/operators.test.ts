@@ -1,6 +1,7 @@
 import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
+import { waitFor } from '@raftmq/base/testing';
 import { AdminClient, Producer, SimpleConsumer, type TopicInfo } from '@raftmq/client';
-import { eventually, raftmq } from '@raftmq/simulator';
+import { raftmq } from '@raftmq/simulator';
 import { LocalGroup } from './local-group.js';
 
 /* The commands of those who look after a cluster, against a group of three. */
@@ -67,7 +68,7 @@ async function consumerOf(name: string, topic: string, filter = '*'): Promise<Si
 }
 
 function untilFound(code: string | undefined): Promise<boolean> {
-  return eventually(
+  return waitFor(
     async () => (await admin.operations.diagnose()).findings[0]?.code === code,
     `the doctor finds ${code ?? 'nothing'}`,
   );
@@ -79,10 +80,7 @@ test('client list shows SDK, filter and what is held, until it is acknowledged',
   await admin.putGroup({ name: 'ordered', fifo: true, maxAttempts: 3 }, true);
   for (const name of ['workers', 'ordered']) {
     const consumer = await consumerOf(name, 'held', 'a');
-    const message = await eventually(
-      async () => (await consumer.receive(1, 600_000))[0],
-      'a message',
-    );
+    const message = await waitFor(async () => (await consumer.receive(1, 600_000))[0], 'a message');
     expect(await run(`client list --group ${name}`)).toMatch(
       /^0 CLIENT.*\n\S+ +SIMPLE_CONSUMER +RAFTMQ \S+ +127.0.0.1:\d+ +\w+ +held +1 +\S+s +TAG a\n$/,
     );
@@ -99,12 +97,12 @@ test('message trace tells a dead letter from a consumed message', async () => {
   const { messageId } = await (await producerOf('traced')).send({ topic: 'traced', body: 'm' });
   await admin.putGroup({ name: 'bad', fifo: false, maxAttempts: 1 }, true);
   const [good, bad] = [await consumerOf('good', 'traced'), await consumerOf('bad', 'traced')];
-  await good.ack(await eventually(async () => (await good.receive(1, 600_000))[0], 'a message'));
+  await good.ack(await waitFor(async () => (await good.receive(1, 600_000))[0], 'a message'));
   await bad.changeInvisible(
-    await eventually(async () => (await bad.receive(1, 600_000))[0], 'a message'),
+    await waitFor(async () => (await bad.receive(1, 600_000))[0], 'a message'),
     10,
   );
-  await eventually(async () => {
+  await waitFor(async () => {
     await bad.receive(1, 600_000);
     return (await admin.findMessages(messageId)).messages.length === 2;
   }, 'a dead letter');
@@ -175,9 +173,9 @@ test('settings, limits and a purge reach a replica that was away, and outlast it
   for (let i = 0; i < 2; i++) {
     await group.stop(away);
     await group.start(away);
-    await eventually(() => group.broker(away).isReady, 'it is ready');
+    await waitFor(() => group.broker(away).isReady, 'it is ready');
   }
-  await eventually(
+  await waitFor(
     () =>
       admin.transferLeadership('broker-a', away).then(
         () => true,
@@ -192,8 +190,8 @@ test('settings, limits and a purge reach a replica that was away, and outlast it
     (await admin.listMessages({ topic: 'live', start: { kind: 'newest' } })).messages,
   ).toHaveLength(64);
   for (let i = 0; i < 4; i++) await send();
-  await eventually(async () => (await kept()) === 2, 'the topic is within its size');
-  await eventually(
+  await waitFor(async () => (await kept()) === 2, 'the topic is within its size');
+  await waitFor(
     async () =>
       new Set((await admin.raftStatus())[0]!.replicas.map(({ digest }) => digest)).size === 1,
     'replicas are equal',

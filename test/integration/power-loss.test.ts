@@ -2,7 +2,8 @@ import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { mkdtempSync, readdirSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { DevCluster, eventually, type ClusterNode } from '@raftmq/simulator';
+import { waitFor } from '@raftmq/base/testing';
+import { DevCluster, type ClusterNode } from '@raftmq/simulator';
 import { expectStored, replicas, send, settledDigests } from './group.js';
 
 /*
@@ -75,7 +76,7 @@ test('a replica that lost power elects nobody with one that is behind, and is br
     const endpoint = lagging!.grpc;
     const forgot = async (): Promise<boolean> =>
       (await recoveries(endpoint)).get(victim!.id) === 'log-unverified';
-    await eventually(forgot, 'the replica knows that it may have forgotten something');
+    await waitFor(forgot, 'the replica knows that it may have forgotten something');
     expect(await readyz(victim!)).toContain('recovering: ');
     // Several election timeouts, in which the two talk to each other all the time.
     const endsAt = Date.now() + 6_000;
@@ -93,7 +94,7 @@ test('a replica that lost power elects nobody with one that is behind, and is br
     const all = await recoveries(lagging!.grpc);
     return all.size === 3 && [...all.values()].every((recovery) => recovery === undefined);
   };
-  await eventually(whole, 'all replicas take part');
+  await waitFor(whole, 'all replicas take part');
   await expectStored(cluster, 'PowerCut', acknowledged);
 });
 
@@ -115,7 +116,7 @@ test('when all lose power, ASYNC_FLUSH waits for the last of them and loses noth
     const known = await recoveries(endpoint);
     return followers.every(({ id }) => known.get(id) === 'log-unverified');
   };
-  await eventually(both, 'both followers have lost power');
+  await waitFor(both, 'both followers have lost power');
   const endsAt = Date.now() + 4_000;
   while (Date.now() < endsAt) {
     const roles = await replicas(endpoint);
@@ -145,7 +146,7 @@ test('when all lose power, SYNC_FLUSH goes on with any majority', async () => {
       (await replicas(followers[0]!.grpc)).some(
         ({ id, role }) => id !== leader.id && role === 'leader',
       );
-    await eventually(elected, 'the other two elect a leader');
+    await waitFor(elected, 'the other two elect a leader');
     const known = await recoveries(followers[0]!.grpc);
     for (const { id } of followers) expect(known.get(id)).toBeUndefined();
   } finally {

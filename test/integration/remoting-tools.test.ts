@@ -3,10 +3,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { loadConfig, silentLogger } from '@raftmq/base';
+import { waitFor } from '@raftmq/base/testing';
 import { loopbackPortIsFree, PortAllocator } from '@raftmq/cli';
 import { SimpleConsumer } from '@raftmq/client';
 import { Namesrv, namesrvSettings } from '@raftmq/namesrv';
-import { eventually } from '@raftmq/simulator';
 import { batchOf, TestRemotingClient, pullFields, sendFields } from './remoting-client.js';
 import { startBroker } from './local-group.js';
 
@@ -22,7 +22,7 @@ const route = (topic: string): Promise<unknown> => names.json('GET_ROUTEINFO_BY_
 
 async function makeTopic(topic: string, perm = 6): Promise<void> {
   await broker.ok('UPDATE_AND_CREATE_TOPIC', { topic, writeQueueNums: 1, perm });
-  await eventually(
+  await waitFor(
     async () => (await names.call('GET_ROUTEINFO_BY_TOPIC', { topic })).code === 0,
     'its route',
   );

@@ -1,3 +1,4 @@
+import { waitFor } from '@raftmq/base/testing';
 import { Namesrv, namesrvSettings } from '@raftmq/namesrv';
 import { deflateSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
@@ -5,7 +6,6 @@ import { createPrng, loadConfig, silentLogger } from '@raftmq/base';
 import { AdminClient, Producer, SimpleConsumer, type MessageView } from '@raftmq/client';
 import { decodeOffsetMessageId, type StoredMessage } from '@raftmq/protocol';
 import { encodeFrame, type Frame } from '@raftmq/rpc';
-import { eventually } from '@raftmq/simulator';
 import {
   TestRemotingClient,
   batchOf,
@@ -56,7 +56,7 @@ async function receive(name: string, count: number): Promise<MessageView[]> {
   closers.push(() => consumer.close());
   await consumer.start();
   const got: MessageView[] = [];
-  await eventually(async () => {
+  await waitFor(async () => {
     for (const message of await consumer.receive(32, 60_000)) {
       got.push(message);
       await consumer.ack(message);
@@ -98,10 +98,10 @@ describe('producers', () => {
     const routes = clientAt(`127.0.0.1:${namesrv.port}`);
     const hasRoute = async (topic: string): Promise<boolean> =>
       (await routes.call('GET_ROUTEINFO_BY_TOPIC', { topic })).code !== 17;
-    await eventually(() => hasRoute('TBW102'), 'the template has a route');
+    await waitFor(() => hasRoute('TBW102'), 'the template has a route');
     expect(await hasRoute('first')).toBe(false);
     await client.send('first', 'a');
-    await eventually(() => hasRoute('first'), 'the topic has a route');
+    await waitFor(() => hasRoute('first'), 'the topic has a route');
     expect(await routes.json('GET_ROUTEINFO_BY_TOPIC', { topic: 'first' })).toMatchObject({
       brokerDatas: [{ brokerAddrs: { 0: group.endpointOf(await group.leader()) } }],
       queueDatas: [{ writeQueueNums: 4, perm: 6 }],
@@ -185,7 +185,7 @@ describe('consumers', () => {
       await member.ok('HEART_BEAT', {}, heartbeatOf(`m${i}`, 'many'));
     await expect(admin.deleteGroup('many')).rejects.toThrow('connected members');
     members[0]!.socket.destroy();
-    await eventually(
+    await waitFor(
       () => members[99]!.asked.length === 2,
       'it heard of its own coming, and of the leaving',
     );
@@ -302,7 +302,7 @@ describe('both protocols crossed', () => {
       commitOrRollback: 12,
     });
     await half('yes');
-    const { fields } = await eventually(
+    const { fields } = await waitFor(
       () => client.asked.find((one) => one.fields['msgId'] === 'yes'),
       'the producer is asked',
     );
@@ -431,7 +431,7 @@ test('mutated frames meet no failure that was not foreseen, and leave nothing be
   const ports = LocalGroup.ids.map((id) => `127.0.0.1:${group.broker(id).metricsPort}`);
   expect(await metricSum(ports, /unexpected_errors|reason="failed"/)).toBe(0);
   expect(await metricSum(ports, /remoting_connections_closed.*malformed/)).toBeGreaterThan(0);
-  await eventually(
+  await waitFor(
     async () => (await metricSum(ports, /remoting_buffered_bytes/)) === 0,
     'nothing is held',
   );

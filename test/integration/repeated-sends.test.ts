@@ -3,9 +3,10 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { waitFor } from '@raftmq/base/testing';
 import { type Broker } from '@raftmq/broker';
 import { AdminClient } from '@raftmq/client';
-import { eventually, runNode } from '@raftmq/simulator';
+import { runNode } from '@raftmq/simulator';
 import { startBroker } from './local-group.js';
 
 /*
@@ -79,7 +80,7 @@ beforeAll(async () => {
   broker = await startBroker({ dataDir: directory, raftPort: '0', peers });
   relay.target = broker.grpcPort;
   admin = new AdminClient({ endpoints: `127.0.0.1:${broker.grpcPort}` });
-  await eventually(() => broker.role.writable, 'the broker takes writes');
+  await waitFor(() => broker.role.writable, 'the broker takes writes');
 });
 
 afterAll(async () => {
@@ -117,10 +118,7 @@ test.each(['NORMAL', 'FIFO', 'DELAY'] as const)(
     const { resends, places } = JSON.parse(result.stdout) as { resends: number; places: number };
     const swallowed = relay.swallowed.size - swallowedBefore;
     const repeated = (await metric('raftmq_send_repeated_total')) - repeatedBefore;
-    await eventually(
-      async () => (await metric('raftmq_timers_pending')) === 0,
-      'all are delivered',
-    );
+    await waitFor(async () => (await metric('raftmq_timers_pending')) === 0, 'all are delivered');
     const [status] = await admin.topics(topic);
     const stored = status!.queues.reduce((sum, queue) => sum + queue.maxOffset, 0);
     process.stderr.write(

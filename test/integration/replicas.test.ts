@@ -2,8 +2,9 @@ import { randomBytes } from 'node:crypto';
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import { waitFor } from '@raftmq/base/testing';
 import { AdminClient, Producer, SimpleConsumer, type ReplicaChange } from '@raftmq/client';
-import { eventually, raftmq } from '@raftmq/simulator';
+import { raftmq } from '@raftmq/simulator';
 import { Machines, type Machine } from './machines.js';
 
 const TOPIC = 'orders';
@@ -53,7 +54,7 @@ async function expectAllSent({ endpoint: endpoints }: Machine): Promise<void> {
   const consumer = new SimpleConsumer({ endpoints, group: 'g', subscriptions, awaitMs: 500 });
   await consumer.start();
   const bodies: string[] = [];
-  await eventually(async () => {
+  await waitFor(async () => {
     for (const { body } of await consumer.receive(32, 600_000)) bodies.push(body.toString());
     return bodies.length >= sent.length;
   }, 'all messages come').finally(() => consumer.close());
@@ -159,7 +160,7 @@ test('replicas are added when the log has lost its beginning, and the entries ab
     const newest = Math.max(...starts());
     const producer = new Producer({ endpoints: a.endpoint, topics: [TOPIC] });
     await producer.start();
-    await eventually(async () => {
+    await waitFor(async () => {
       await producer.send({ topic: TOPIC, body: randomBytes(16_384) });
       return Math.min(...starts()) > newest;
     }, 'the files of the log are others').finally(() => producer.close());

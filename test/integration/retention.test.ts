@@ -3,9 +3,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, expect, test } from '@jest/globals';
 import { systemClock } from '@raftmq/base';
+import { waitFor } from '@raftmq/base/testing';
 import { type Broker } from '@raftmq/broker';
 import { AdminClient, Producer, SimpleConsumer } from '@raftmq/client';
-import { eventually } from '@raftmq/simulator';
 import { startBroker } from './local-group.js';
 
 const HOUR_MS = 3_600_000;
@@ -29,7 +29,7 @@ test('retention takes nothing that waits for its next attempt, its time or its d
   const start = async (): Promise<void> => {
     broker = await startBroker({ ...FLAGS, dataDir, checkpointIntervalMs: '1000' }, clock);
     closing.push(() => broker.stop());
-    await eventually(() => broker.role.writable, 'the broker takes writes');
+    await waitFor(() => broker.role.writable, 'the broker takes writes');
     endpoints = `127.0.0.1:${broker.grpcPort}`;
   };
   const held = async (): Promise<boolean> =>
@@ -54,7 +54,7 @@ test('retention takes nothing that waits for its next attempt, its time or its d
   };
   const next = async (consumer: SimpleConsumer, body: string): Promise<number> => {
     let attempt = 0;
-    await eventually(async () => {
+    await waitFor(async () => {
       for (const message of await consumer.receive(8, 10 * 60_000)) {
         if (message.body.toString() === body) attempt = message.deliveryAttempt;
       }
@@ -84,7 +84,7 @@ test('retention takes nothing that waits for its next attempt, its time or its d
 
   aheadMs = 5 * HOUR_MS;
   await start();
-  await eventually(held, 'old files are kept');
+  await waitFor(held, 'old files are kept');
   const consumer = await newConsumer();
   const again = await consumer.receive(8, 60_000);
   expect(again.map((message) => [message.body.toString(), message.deliveryAttempt])).toEqual([
@@ -97,7 +97,7 @@ test('retention takes nothing that waits for its next attempt, its time or its d
     const [noise] = await status.topics('noise');
     return noise!.queues[0]!.minOffset > 0;
   };
-  await eventually(isGone, 'old files are deleted when nothing needs them');
+  await waitFor(isGone, 'old files are deleted when nothing needs them');
   await newProducer(['decided'], true);
   expect(await next(consumer, 'half')).toBe(1);
   await cleanUp();

@@ -1,7 +1,8 @@
 import { afterEach, expect, test } from '@jest/globals';
 import { isMqError } from '@raftmq/base';
+import { waitFor } from '@raftmq/base/testing';
 import { Producer, SimpleConsumer } from '@raftmq/client';
-import { DevCluster, eventually } from '@raftmq/simulator';
+import { DevCluster } from '@raftmq/simulator';
 
 const TOPIC = 'Later';
 
@@ -82,7 +83,7 @@ test('waiting messages survive the death of their leader: each comes once, none 
     recalled.add(i);
   }
   const found = await arrivals(endpoints);
-  await eventually(() => found.size > 50, 'the first messages arrive');
+  await waitFor(() => found.size > 50, 'the first messages arrive');
   await cluster.kill(await cluster.leader());
   // Also over to the next leader.
   const late = 599;
@@ -94,7 +95,7 @@ test('waiting messages survive the death of their leader: each comes once, none 
   // An answer that was lost leaves it open whether this one still comes.
   const open = recall === 'recalled' || recall === 'RECALL_FAILED' ? 0 : 1;
   const expected = dues.length - recalled.size - open;
-  await eventually(() => found.size >= expected, 'all messages arrived');
+  await waitFor(() => found.size >= expected, 'all messages arrived');
   await cluster.allUp();
   for (const [body, places] of found) {
     expect(places).toHaveLength(1);

@@ -3,6 +3,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { loadConfig, silentLogger } from '@raftmq/base';
+import { waitFor } from '@raftmq/base/testing';
 import { type Broker } from '@raftmq/broker';
 import { AdminClient, Producer, type SendReceipt } from '@raftmq/client';
 import { Namesrv, namesrvSettings } from '@raftmq/namesrv';
@@ -15,7 +16,6 @@ import {
   type Status,
 } from '@raftmq/protocol';
 import { RpcChannel } from '@raftmq/rpc';
-import { eventually } from '@raftmq/simulator';
 import { startBroker } from './local-group.js';
 
 /* Two broker groups of one replica: some SDKs bring their decision to a broker that never saw the message. */
@@ -47,13 +47,13 @@ beforeAll(async () => {
   admin = new AdminClient({ namesrv: namesrvAddr });
   const known = async (): Promise<boolean> =>
     (await admin.groups().catch(() => [])).length === GROUPS.length;
-  await eventually(known, 'the groups are registered');
+  await waitFor(known, 'the groups are registered');
   await admin.putTopic({ name: 'orders', type: 'TRANSACTION', queues: 1, permission: 6 }, true);
   // The producer asks for its route when it starts, and not again soon.
   const nameserver = new NameserverClient({ addresses: [namesrvAddr], timeoutMs: 10_000 });
   const routed = async (): Promise<boolean> =>
     (await nameserver.topicRoute('orders')).length === GROUPS.length;
-  await eventually(routed, 'the topic is registered by both groups');
+  await waitFor(routed, 'the topic is registered by both groups');
   nameserver.close();
   producer = new Producer({
     endpoints: brokers[0]!.grpcAddress,

@@ -1,4 +1,5 @@
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { waitFor } from '@raftmq/base/testing';
 import {
   AdminClient,
   Producer,
@@ -7,7 +8,6 @@ import {
   type Transaction,
   type TransactionResolution,
 } from '@raftmq/client';
-import { eventually } from '@raftmq/simulator';
 import { LocalGroup } from './local-group.js';
 
 /* Three replicas in this process, and producers that know one of them each: whichever leads must not matter. */
@@ -94,7 +94,7 @@ async function drain(): Promise<void> {
 const countOf = (body: string): number => received.filter((other) => other === body).length;
 
 const noneIsOpen = (): Promise<boolean> =>
-  eventually(async () => (await admin.transactions()).length === 0, 'all transactions are decided');
+  waitFor(async () => (await admin.transactions()).length === 0, 'all transactions are decided');
 
 describe('transactions of a group of three', () => {
   test('commit and rollback, through every replica', async () => {
@@ -145,7 +145,7 @@ describe('transactions of a group of three', () => {
       producer.beginTransaction(),
     );
     const id = receipt.transactionId;
-    await eventually(
+    await waitFor(
       async () => (await admin.transactions({ state: 'parked' })).length === 1,
       'it is parked',
     );
@@ -157,7 +157,7 @@ describe('transactions of a group of three', () => {
     expect(topic!.queues[0]!.maxOffset).toBe(1);
     resolution = 'commit';
     expect(await admin.resumeTransactions({ transactionId: id })).toBe(1);
-    await eventually(
+    await waitFor(
       async () => (await admin.transaction(id))[0]!.state === 'committed',
       'it is committed',
     );
@@ -187,7 +187,7 @@ describe('transactions of a group of three', () => {
     expect(countOf('decided by check')).toBe(1);
     expect(asked).toContain('decided by check');
     await producer.close();
-    await eventually(async () => {
+    await waitFor(async () => {
       const [status] = await admin.raftStatus();
       const digests = status!.replicas.map(
         ({ appliedIndex, digest }) => `${appliedIndex} ${digest}`,

@@ -5,9 +5,9 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterEach, expect, test } from '@jest/globals';
 import { loadConfig, silentLogger } from '@raftmq/base';
+import { waitFor } from '@raftmq/base/testing';
 import { type Broker } from '@raftmq/broker';
 import { Namesrv, namesrvSettings } from '@raftmq/namesrv';
-import { eventually } from '@raftmq/simulator';
 import { startBroker } from './local-group.js';
 
 /* An official SDK that is given a port of the cluster which is not for it. With TLS the Node.js SDK wants a certificate that it
@@ -51,7 +51,7 @@ async function complaintOf(port: number): Promise<string> {
 
 test('reads in its error which port is for it', async () => {
   const { namesrv, broker } = await start();
-  await eventually(() => namesrv.probe.registrations > 0, 'the broker has registered');
+  await waitFor(() => namesrv.probe.registrations > 0, 'the broker has registered');
   const right = `RocketMQ clients (version 5, gRPC) need the endpoints ${broker.grpcAddress}.`;
   const ports = [namesrv.port, namesrv.metricsPort, broker.metricsPort];
   for (const complaint of await Promise.all(ports.map(complaintOf)))

@@ -12,8 +12,8 @@ import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
+import { waitFor } from '@raftmq/base/testing';
 import { AdminClient } from '@raftmq/client';
-import { eventually } from '@raftmq/simulator';
 import { CHECKOUT } from '../checkout.js';
 import { buildImage, composeUp, containerOf, docker, NETWORK } from './docker/containers.js';
 import { checkDashboard } from './docker/dashboard.js';
@@ -60,7 +60,7 @@ class Side {
 
   async goesOn(): Promise<void> {
     const enough = this.acknowledged.length + 200;
-    await eventually(() => this.acknowledged.length >= enough, `the ${this.name} sends`);
+    await waitFor(() => this.acknowledged.length >= enough, `the ${this.name} sends`);
   }
 
   async receiveFrom({ name, acknowledged }: Side): Promise<void> {
@@ -86,7 +86,7 @@ class Side {
 
 /** The service that leads a group, once that is not `former`. */
 function leaderOf(admin: AdminClient, group: string, former = ''): Promise<string> {
-  return eventually(async () => {
+  return waitFor(async () => {
     const status = (await admin.raftStatus().catch(() => [])).find((one) => one.group === group);
     const leaders = status?.replicas.filter(({ up, role }) => up && role === 'leader');
     return leaders?.map(({ id }) => `${group}-${id}`).find((service) => service !== former);

@@ -9,7 +9,8 @@
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { createPrng, type Prng } from '@raftmq/base';
-import { DevCluster, eventually } from '@raftmq/simulator';
+import { waitFor } from '@raftmq/base/testing';
+import { DevCluster } from '@raftmq/simulator';
 import { metricSum, sendMutatedFrames } from '../integration/mutated-frames.js';
 import { say } from '../say.js';
 
@@ -23,7 +24,7 @@ async function collectGarbage({ pid, metrics }: { pid: number; metrics: string }
   const series = /gc_duration_seconds_count.*"major"|process_start_time_seconds/;
   const before = await metricSum([metrics], series);
   process.kill(pid, 'SIGUSR2');
-  await eventually(
+  await waitFor(
     async () => (await metricSum([metrics], series)) > before,
     `process ${pid} has collected its garbage`,
   );
@@ -52,7 +53,7 @@ async function run(cluster: DevCluster, frames: number, prng: Prng): Promise<boo
       `${(frames / ROUNDS) * round} frames, ${connections} connections, heaps ${heapsMib.at(-1)} MiB`,
     );
   }
-  await eventually(
+  await waitFor(
     async () => (await sum(/remoting_(buffered_bytes|connections)\b|poll_waiting/)) === 0,
     'nothing is held',
   );

@@ -10,9 +10,10 @@ import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
+import { waitFor } from '@raftmq/base/testing';
 import { AdminClient, Producer } from '@raftmq/client';
 import { RpcChannel } from '@raftmq/rpc';
-import { DevCluster, eventually, raftmq } from '@raftmq/simulator';
+import { DevCluster, raftmq } from '@raftmq/simulator';
 import { say } from '../say.js';
 
 const TOPICS = 20_000;
@@ -39,15 +40,15 @@ async function faults(cluster: DevCluster, admin: AdminClient, producer: Produce
     assert.match(stdout, expected);
   };
   const well = (): Promise<unknown> =>
-    eventually(async () => (await operations.diagnose()).verdict === 'well', 'all is well').catch(
-      () => run('doctor', 0, /^all is well/),
+    waitFor(async () => (await operations.diagnose()).verdict === 'well', 'all is well').catch(() =>
+      run('doctor', 0, /^all is well/),
     );
   const caused = (cause: string): Promise<boolean> =>
-    eventually(
+    waitFor(
       async () => (await operations.diagnose()).leaderChanges.some((one) => one.cause === cause),
       cause,
     );
-  await eventually(async () => {
+  await waitFor(async () => {
     await inBatches(AT_ONCE, (i) => producer.send({ topic: 'orders', body: `order ${i}` }));
     return (await admin.topics('orders')).every(({ queues }) =>
       queues.some(({ maxOffset }) => maxOffset > 0),
@@ -74,25 +75,25 @@ async function faults(cluster: DevCluster, admin: AdminClient, producer: Produce
   const [first, ...others] = cluster.brokers().filter(({ group }) => group === 'broker-b');
   await cluster.whileDown(first!, async () => {
     for (const other of others) process.kill(other.pid, 'SIGKILL');
-    await eventually(async () => (await admin.groups()).length === 1, 'broker-b is gone');
+    await waitFor(async () => (await admin.groups()).length === 1, 'broker-b is gone');
     await run('doctor', 1, /^FAILING: broker-b/);
     await run('config set logLevel debug', 0, /debug/);
     await run('topic retention orders --age 1s', 0, /[KM]iB of messages, and keeps them for 1s/);
     await run('topic purge orders --dry-run', 1, /would be/);
   });
   await well();
-  await eventually(
+  await waitFor(
     async () => (await operations.topicStorage('orders')).sizeBytes === 0,
     'both broker groups keep to the retention',
   );
-  await eventually(
+  await waitFor(
     async () =>
       (await operations.settings()).settings.some(
         ({ value, replicas }) => value === 'debug' && replicas.length === 6,
       ),
     'all brokers have the setting',
   );
-  await eventually(
+  await waitFor(
     async () =>
       (await readFile(join(first!.dataDir, '../logs/broker-b-0.log'), 'utf8')).includes(' DEBUG '),
     'its log has the new level',

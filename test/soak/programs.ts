@@ -1,8 +1,8 @@
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import { waitFor } from '@raftmq/base/testing';
 import { AdminClient } from '@raftmq/client';
-import { eventually } from '@raftmq/simulator';
 import { CHECKOUT } from '../checkout.js';
 import { say } from '../say.js';
 
@@ -50,7 +50,7 @@ export async function bench(
 export async function compareReplicas(endpoints: string): Promise<void> {
   const admin = new AdminClient({ endpoints });
   try {
-    const groups = await eventually(async () => {
+    const groups = await waitFor(async () => {
       const all = await admin.raftStatus().catch(() => []);
       const level = all.every(({ replicas }) =>
         replicas.every(({ up, appliedIndex }) => up && appliedIndex === replicas[0]!.appliedIndex),

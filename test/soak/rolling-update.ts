@@ -14,7 +14,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { eventually } from '@raftmq/simulator';
+import { waitFor } from '@raftmq/base/testing';
 import { CHECKOUT } from '../checkout.js';
 import { goSdk } from '../conformance/harness/go.js';
 import { javaSdk } from '../conformance/harness/java.js';
@@ -102,7 +102,7 @@ async function update(folder: string): Promise<void> {
   await pods.raftmq('topic', 'create', 'steady');
   await pods.raftmq('topic', 'create', 'steady-ordered', '--type', 'FIFO');
   const senders = [...SHARES].map(([sdk, share]) => new Sender(sdk, share));
-  await eventually(
+  await waitFor(
     () => senders.every(({ acknowledged }) => acknowledged.length > 0),
     'all SDKs send',
   );

@@ -1,8 +1,9 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
+import { waitFor } from '@raftmq/base/testing';
 import { clientType } from '@raftmq/protocol';
 import { ClientCore } from './client-core.js';
 import { defaultProducerSettings } from './settings.js';
-import { FakeBroker, until } from './testing/fake-broker.js';
+import { FakeBroker } from './testing/fake-broker.js';
 
 let broker: FakeBroker;
 let core: ClientCore;
@@ -31,7 +32,7 @@ describe('ClientCore', () => {
     core = new ClientCore({ endpoints: broker.endpoints }, role, defaultProducerSettings);
     await core.start(['topic']);
     expect(core.settings.maxAttempts).toBe(9);
-    await until(() => broker.heartbeats === 1);
+    await waitFor(() => broker.heartbeats === 1);
   });
 
   test('tries all endpoints for a route', async () => {
@@ -63,7 +64,7 @@ describe('ClientCore', () => {
     await Promise.all([1, 2, 3].map(() => core.routes.get('topic')));
     expect(broker.calls('queryRoute')).toBe(1);
     core.routes.refresh('topic');
-    await until(() => broker.calls('queryRoute') === 2);
+    await waitFor(() => broker.calls('queryRoute') === 2);
   });
 
   test('does not remember that a topic was missing', async () => {
@@ -85,7 +86,7 @@ describe('ClientCore', () => {
     await core.start(['topic']);
     expect(broker.settingsSeen).toHaveLength(1);
     await broker.stop();
-    await until(() => other.settingsSeen.length === 1);
+    await waitFor(() => other.settingsSeen.length === 1);
     await core.stop();
     await other.stop();
   });

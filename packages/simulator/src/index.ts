@@ -1,6 +1,5 @@
 export {
   DevCluster,
-  eventually,
   RAFTMQ,
   raftmq,
   runNode,

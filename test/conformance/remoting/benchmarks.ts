@@ -12,8 +12,9 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
+import { waitFor } from '@raftmq/base/testing';
 import { AdminClient } from '@raftmq/client';
-import { DevCluster, eventually } from '@raftmq/simulator';
+import { DevCluster } from '@raftmq/simulator';
 import { say } from '../../say.js';
 import { builtJava, javaWith, type Java, type Running } from './java.js';
 
@@ -77,7 +78,7 @@ async function play(
   };
   /** Asks seldom, and again when a leader is missing. */
   const until = <T>(read: () => Promise<T | false>, what: string): Promise<T> =>
-    eventually(
+    waitFor(
       () =>
         sleep(500)
           .then(read)
@@ -99,7 +100,7 @@ async function play(
     `Consumer ${row.consumer ?? ''} ${row.expression === undefined ? '' : `-e ${file}`}`,
   );
   for (const { lines } of [producer, consumer])
-    await eventually(() => lines.some((line) => /TPS: *[1-9]/.test(line)), 'a rate is reported');
+    await waitFor(() => lines.some((line) => /TPS: *[1-9]/.test(line)), 'a rate is reported');
   const before = await stored();
   await cluster.kill(await cluster.leader());
   await cluster.allUp();

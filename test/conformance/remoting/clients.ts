@@ -9,7 +9,8 @@
  * Ends with exit code 0 only when everything worked.
  */
 import { parseArgs } from 'node:util';
-import { DevCluster, eventually } from '@raftmq/simulator';
+import { waitFor } from '@raftmq/base/testing';
+import { DevCluster } from '@raftmq/simulator';
 import { builtJava, javaWith, type Java, type Running } from './java.js';
 import { say } from '../../say.js';
 
@@ -34,7 +35,7 @@ async function quickstart(
   const sentIds = (): string[] => [...idsIn(producer, /SEND_OK, msgId=(\w+)/)];
   let sentBefore = 0;
   if (halfWay !== undefined) {
-    await eventually(() => sentIds().length >= QUICKSTART_MESSAGES / 2, 'a half is sent');
+    await waitFor(() => sentIds().length >= QUICKSTART_MESSAGES / 2, 'a half is sent');
     await halfWay();
     sentBefore = sentIds().length;
     say(`  killed after ${sentBefore}`);
@@ -44,7 +45,7 @@ async function quickstart(
   const consumer = java(namesrv, `${QUICKSTART}.Consumer`);
   let received = 0;
   try {
-    await eventually(() => {
+    await waitFor(() => {
       const ids = idsIn(consumer, /UNIQ_KEY=(\w+)/);
       received = sent.filter((id) => ids.has(id)).length;
       return received === sent.length;
@@ -64,7 +65,7 @@ async function scenarios(program: Running, cluster: DevCluster, round: string): 
     return program.ended;
   };
   try {
-    await eventually(() => lines.includes('HALF'), 'all scenarios are half way');
+    await waitFor(() => lines.includes('HALF'), 'all scenarios are half way');
     const leader = await cluster.leader();
     if (round === 'calm') await secondHalf('calm');
     else if (round === 'lost') await cluster.whileDown(leader, () => secondHalf('killed'));

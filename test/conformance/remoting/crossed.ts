@@ -10,8 +10,9 @@
 import assert from 'node:assert/strict';
 import { parseArgs } from 'node:util';
 import { gzipSync } from 'node:zlib';
+import { waitFor } from '@raftmq/base/testing';
 import { AdminClient, Producer } from '@raftmq/client';
-import { DevCluster, eventually } from '@raftmq/simulator';
+import { DevCluster } from '@raftmq/simulator';
 import { say } from '../../say.js';
 import { javaWith, type Java } from './java.js';
 import {
@@ -70,7 +71,7 @@ class Stream {
     const wanted = [...this.#sent.keys()].filter(
       (n) => this.kind !== 'transactional' || n % 2 === 0,
     );
-    await eventually(() => {
+    await waitFor(() => {
       const done = new Set(this.seen().flatMap(({ n, ok }) => (ok ? [n] : [])));
       return wanted.every((n) => done.has(n));
     }, `all of ${this.name} is consumed`);
@@ -117,7 +118,7 @@ async function move(
   const round = async (count: number): Promise<Seen[]> =>
     stream.consumed(await stream.send(remoting, count));
   const settle = (): Promise<unknown> =>
-    eventually(async () => isShared(await round(8), 8), `each side of ${name} has two queues`);
+    waitFor(async () => isShared(await round(8), 8), `each side of ${name} has two queues`);
 
   await remoting.join(name, kind, NEVER);
   await round(COUNT);
@@ -137,14 +138,14 @@ async function move(
   if (kind === 'normal') {
     const from = stream.sentCount;
     await remoting.join(name, kind, from);
-    const failed = await eventually(async () => {
+    const failed = await waitFor(async () => {
       await stream.send(remoting, 4);
       return stream.seen(from).find(({ ok }) => !ok);
     }, 'the classic member fails');
     await remoting.leave(name);
     const isRetry = ({ side, n, attempt }: Seen): boolean =>
       side === v5.name && n === failed.n && attempt === 2;
-    await eventually(() => stream.seen(from).some(isRetry), 'the retry comes to version 5');
+    await waitFor(() => stream.seen(from).some(isRetry), 'the retry comes to version 5');
     left = ', a retry that was left behind too';
   }
   assert.equal(countAt(await round(COUNT), v5), COUNT, `${name}: version 5 has all queues`);
@@ -200,7 +201,7 @@ async function play(java: Java, cluster: DevCluster): Promise<boolean> {
     let isKilled = false;
     const killLeader = async (): Promise<void> => {
       if (++waiting < MOVING.length)
-        return void (await eventually(() => isKilled, 'the leader is killed'));
+        return void (await waitFor(() => isKilled, 'the leader is killed'));
       await cluster.kill(await cluster.leader());
       isKilled = true;
     };

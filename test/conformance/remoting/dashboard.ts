@@ -8,7 +8,8 @@
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { chromium, type Page } from 'playwright-core';
-import { DevCluster, eventually } from '@raftmq/simulator';
+import { waitFor } from '@raftmq/base/testing';
+import { DevCluster } from '@raftmq/simulator';
 import { say } from '../../say.js';
 import { CHECKOUT, javaWith, launch, type Running } from './java.js';
 
@@ -17,7 +18,7 @@ const HOME = 'http://localhost:8082/#/';
 const TIMEOUT_MS = 60_000;
 
 function hear({ lines }: Running, text: string): Promise<unknown> {
-  return eventually(() => lines.some((line) => line.includes(text)), text, 5 * TIMEOUT_MS);
+  return waitFor(() => lines.some((line) => line.includes(text)), text, 5 * TIMEOUT_MS);
 }
 
 async function visit(page: Page, application: Running): Promise<void> {
@@ -67,7 +68,7 @@ async function visit(page: Page, application: Running): Promise<void> {
     const response = await page.request.get(new URL('/dashboard/topicCurrent.query', HOME).href);
     return /"shop,[1-9]/.test(await response.text());
   };
-  await eventually(charted, 'figures for the chart of topics', 2 * TIMEOUT_MS);
+  await waitFor(charted, 'figures for the chart of topics', 2 * TIMEOUT_MS);
   say('OK figures for the chart of topics');
 }
 

@@ -8,8 +8,9 @@
  */
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
+import { waitFor } from '@raftmq/base/testing';
 import { loopbackPortIsFree, PortAllocator } from '@raftmq/cli';
-import { DevCluster, eventually } from '@raftmq/simulator';
+import { DevCluster } from '@raftmq/simulator';
 import { say } from '../../say.js';
 import { CHECKOUT, javaWith, launch } from './java.js';
 
@@ -81,9 +82,9 @@ async function main(): Promise<void> {
   };
   try {
     const isUp = (): boolean => exporter.lines.some((line) => line.includes('Started Rocket'));
-    await eventually(isUp, 'the exporter starts', TIMEOUT_MS);
+    await waitFor(isUp, 'the exporter starts', TIMEOUT_MS);
     running.push(java(namesrv, 'Watched'));
-    await eventually(scrape, 'all figures are exported', TIMEOUT_MS / 2);
+    await waitFor(scrape, 'all figures are exported', TIMEOUT_MS / 2);
     say(`${new Set(page.match(/^rocketmq_\w+/gm)).size} metrics have values`);
   } finally {
     // At first there is no topic, which it takes for an error.

@@ -6,7 +6,8 @@
  *
  * Ends with exit code 0 only when each message was consumed once, here or there, in order and as it was sent.
  */
-import { DevCluster, eventually, RAFTMQ } from '@raftmq/simulator';
+import { waitFor } from '@raftmq/base/testing';
+import { DevCluster, RAFTMQ } from '@raftmq/simulator';
 import { install, JARS } from '../../bench/peers/install.js';
 import { runIsolated, workIsolated } from '../../bench/peers/isolated.js';
 import { rocketMq } from '../../bench/peers/systems.js';
@@ -17,7 +18,7 @@ const OLD = '127.0.0.1:9876';
 const TIMEOUT_MS = 300_000;
 
 async function hear({ lines }: Running, pattern: RegExp): Promise<void> {
-  await eventually(
+  await waitFor(
     () => lines.some((line) => pattern.test(line) || line.startsWith('FAILED')),
     String(pattern),
     TIMEOUT_MS,

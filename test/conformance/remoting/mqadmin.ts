@@ -7,7 +7,8 @@
  * `--show` prints what they print. Ends with exit code 0 only when each printed what it should, and both printed the same but for
  * the differences that `mqadmin-differences.ts` lists.
  */
-import { DevCluster, eventually } from '@raftmq/simulator';
+import { waitFor } from '@raftmq/base/testing';
+import { DevCluster } from '@raftmq/simulator';
 import { install, JARS } from '../../bench/peers/install.js';
 import { runIsolated, workIsolated } from '../../bench/peers/isolated.js';
 import { rocketMq, SYNC_GROUP } from '../../bench/peers/systems.js';
@@ -31,7 +32,7 @@ async function playBoth(): Promise<(readonly string[])[]> {
   await rocketMq(SYNC_GROUP.map((broker) => ({ ...broker, ...ALIKE })));
   const cluster = await DevCluster.start();
   // A follower's broker id is its node id plus 1: they are RocketMQ's 1 and 2 while the last replica leads.
-  await eventually(async () => {
+  await waitFor(async () => {
     if ((await cluster.leader()).id === 2) return true;
     // Refused while that one catches up.
     await cluster.admin('raft', 'transfer', 'broker-a', '--to', '2').catch(() => undefined);

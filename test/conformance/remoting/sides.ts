@@ -1,5 +1,5 @@
 import { PushConsumer, Producer, ConsumeResult, type MessageView } from 'rocketmq-client-nodejs';
-import { eventually } from '@raftmq/simulator';
+import { waitFor } from '@raftmq/base/testing';
 import { type Running } from './java.js';
 
 export type Kind = 'normal' | 'ordered' | 'delayed' | 'transactional';
@@ -53,7 +53,7 @@ export function remotingSide(program: Running): Side {
   const order = async (...words: readonly (string | number)[]): Promise<string> => {
     const start = `ANSWER ${++orders} `;
     program.say([orders, ...words].join(' '));
-    const line = await eventually(
+    const line = await waitFor(
       () => program.lines.findLast((one) => one.startsWith(start)),
       words.join(' '),
     );

@@ -8,9 +8,10 @@ import { connect as connectTls } from 'node:tls';
 import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
 import { createPrng } from '@raftmq/base';
 import { ClusterSecret } from '@raftmq/auth';
+import { waitFor } from '@raftmq/base/testing';
 import { AdminClient, Producer, SimpleConsumer } from '@raftmq/client';
 import { loadService, type ProtoMethod } from '@raftmq/rpc';
-import { DevCluster, eventually } from '@raftmq/simulator';
+import { DevCluster } from '@raftmq/simulator';
 import { frameKind, newFrame, sealFrame } from '../../../packages/raft/src/tcp/frame.js';
 import { REQUESTS, TOPICS } from './corpus.js';
 import { damaged, variants } from './mutations.js';
@@ -38,7 +39,7 @@ beforeAll(async () => {
   consumer = new SimpleConsumer({ endpoints, group: 'readers', subscriptions: { orders: '*' } });
   await Promise.all([producer.start(), consumer.start()]);
   await producer.send({ topic: 'orders', body: 'held' });
-  handle = await eventually(
+  handle = await waitFor(
     async () => (await consumer.receive(1, 600_000))[0]?.receiptHandle,
     'a message',
   );
@@ -53,11 +54,11 @@ afterEach(async () => {
     text.match(/^.*(in an unexpected way|handler failed|AssertionFailure|"level":60).*$/gm),
   ).toBeNull();
   for (const { pid } of cluster.ready().nodes) process.kill(pid, 0);
-  await eventually(
+  await waitFor(
     () => producer.send({ topic: 'orders', body: 'good' }).catch(() => undefined),
     'a good send succeeds',
   );
-  await eventually(async () => {
+  await waitFor(async () => {
     const { replicas } = (await admin.raftStatus()).find(({ group }) => group === 'broker-a')!;
     return replicas.every(({ up, digest }) => up && digest === replicas[0]!.digest);
   }, 'replicas are equal');

@@ -3,9 +3,10 @@ import { tmpdir } from 'node:os';
 import { join, relative } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { createPrng, errorText, isMqError, systemClock } from '@raftmq/base';
+import { waitFor } from '@raftmq/base/testing';
 import { type Broker } from '@raftmq/broker';
 import { AdminClient, Producer, SimpleConsumer } from '@raftmq/client';
-import { DevCluster, eventually } from '@raftmq/simulator';
+import { DevCluster } from '@raftmq/simulator';
 import { filesBelow } from '../../../chaos/src/machines/power-loss.js';
 import { startBroker } from '../local-group.js';
 import { FILE_DAMAGES } from './mutations.js';
@@ -61,7 +62,7 @@ async function withBroker<T>(
   const flags = { dataDir: directory, segmentSizeBytes: SEGMENT };
   const broker: Broker = await startBroker(flags, systemClock, (error) => void fatal.push(error));
   try {
-    await eventually(() => broker.role.writable || fatal.length > 0, 'it takes writes');
+    await waitFor(() => broker.role.writable || fatal.length > 0, 'it takes writes');
     if (fatal.length > 0) throw fatal[0];
     return await work(broker.grpcAddress);
   } catch (error) {
@@ -125,7 +126,7 @@ test('a leader that meets damage in an old file of its log ends, and another rep
     const path = join(leader.dataDir, 'commitlog', '0'.repeat(20));
     writeFileSync(path, FILE_DAMAGES.flipped(readFileSync(path), 20_000), { flag: 'r+' });
     let attempt = 0;
-    await eventually(
+    await waitFor(
       async () =>
         (await drain(cluster.endpoints, `readers-${attempt++}`).catch(() => [])).join() ===
         ALL.join(),

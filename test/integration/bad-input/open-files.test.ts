@@ -6,8 +6,9 @@ import { connect, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from '@jest/globals';
+import { waitFor } from '@raftmq/base/testing';
 import { Producer } from '@raftmq/client';
-import { eventually, RAFTMQ } from '@raftmq/simulator';
+import { RAFTMQ } from '@raftmq/simulator';
 
 const OPEN_FILES_MAX = 256;
 const FLAGS =
@@ -38,7 +39,7 @@ const FLAGS =
             .on('error', () => undefined)
             .resume(),
         );
-      await eventually(() => sockets.at(-1)!.closed, 'the last connection is refused');
+      await waitFor(() => sockets.at(-1)!.closed, 'the last connection is refused');
       // They need new files.
       for (let i = 0; i < 4; i++) await send();
       expect(child.exitCode).toBeNull();

@@ -1,7 +1,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
-import { eventually } from '@raftmq/simulator';
+import { waitFor } from '@raftmq/base/testing';
 import { CHECKOUT } from '../../checkout.js';
 import { verdict } from '../programs.js';
 
@@ -50,7 +50,7 @@ export async function checkDashboard(): Promise<void> {
   for (const expr of queries) {
     const query = expr.replaceAll('$job', 'raftmq-broker').replaceAll('$__rate_interval', '5m');
     const url = `${PERSES}/proxy/globaldatasources/prometheus/api/v1/query?query=${encodeURIComponent(query)}`;
-    await eventually(
+    await waitFor(
       async () => (await ask<{ data: { result: unknown[] } }>(url)).data.result.length > 0,
       `there is data for ${query}`,
     );

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { closeSync, mkdirSync, openSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { eventually } from '@raftmq/simulator';
+import { waitFor } from '@raftmq/base/testing';
 import { output, RAFTMQ, secondsSince, verdict } from '../programs.js';
 import { environmentOf, podOf, type Manifests, type Pod, type Probe } from './manifests.js';
 import { PodNetwork } from './pod-network.js';
@@ -83,7 +83,7 @@ export class LocalPods {
     this.#running.set(pod, running);
     this.#changed();
     const { startupProbe, livenessProbe, readinessProbe } = pod.container;
-    await eventually(() => responses(address, startupProbe), `${pod.name} starts`);
+    await waitFor(() => responses(address, startupProbe), `${pod.name} starts`);
     void watch(running, livenessProbe, (lives) => {
       if (!lives) verdict(false, `${pod.name} would be killed for its liveness probe`);
     });
@@ -92,7 +92,7 @@ export class LocalPods {
       running.ready = ready;
       this.#changed();
     });
-    await eventually(() => running.ready, `${pod.name} is ready`);
+    await waitFor(() => running.ready, `${pod.name} is ready`);
     return running;
   }
 

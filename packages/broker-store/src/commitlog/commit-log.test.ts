@@ -1,9 +1,10 @@
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from '@jest/globals';
 import { createPrng, nodeDisk } from '@raftmq/base';
+import { waitFor } from '@raftmq/base/testing';
 import { ENTRY_HEADER_SIZE_BYTES, entryEnd } from '@raftmq/raft';
 import { makeEntries, makeEntriesBehind } from '../testing/entries.js';
-import { eventually, frames, LogFixture, readAll } from './testing/log-fixture.js';
+import { frames, LogFixture, readAll } from './testing/log-fixture.js';
 import { NotingDisk } from './testing/noting-disk.js';
 
 let fixture: LogFixture;
@@ -292,7 +293,7 @@ describe('ASYNC_FLUSH', () => {
     fixture.clock.advance(199);
     expect(disk.notes).toEqual(['write 0']);
     fixture.clock.advance(1);
-    await eventually(() => log.durablePosition === log.endPosition);
+    await waitFor(() => log.durablePosition === log.endPosition);
     expect(disk.notes).toEqual(['write 0', 'mark 0', 'sync 0']);
     await log.close();
   });
@@ -304,11 +305,11 @@ describe('ASYNC_FLUSH', () => {
     disk.holdSyncs();
     const first = makeEntries({ count: 1, payloadBytes: 9000 });
     await log.append(first);
-    await eventually(() => disk.notes.includes('sync 0'));
+    await waitFor(() => disk.notes.includes('sync 0'));
     await log.append(makeEntriesBehind(first[0]!, { count: 1 }));
     expect(disk.notes).toEqual(['write 0', 'mark 0', 'sync 0', 'write 0']);
     disk.releaseSyncs();
-    await eventually(() => log.durablePosition === entryEnd(first[0]!));
+    await waitFor(() => log.durablePosition === entryEnd(first[0]!));
     await log.close();
     expect(log.durablePosition).toBe(log.endPosition);
   });
@@ -320,7 +321,7 @@ describe('ASYNC_FLUSH', () => {
     const entries = makeEntries({ count: 2 });
     await log.append(entries.slice(0, 1));
     fixture.clock.advance(200);
-    await eventually(() => fixture.failures.length > 0);
+    await waitFor(() => fixture.failures.length > 0);
     expect(fixture.failures[0]).toMatchObject({ code: 'DISK_FAILED' });
     const before = disk.notes.length;
     await expect(log.append(entries.slice(1))).rejects.toBe(log.failure);

@@ -1,6 +1,7 @@
 import { afterEach, beforeEach, describe, expect, it } from '@jest/globals';
+import { waitFor } from '@raftmq/base/testing';
 import { makeEntries, makeEntriesBehind } from '../testing/entries.js';
-import { eventually, frames, LogFixture, readAll } from './testing/log-fixture.js';
+import { frames, LogFixture, readAll } from './testing/log-fixture.js';
 import { NotingDisk } from './testing/noting-disk.js';
 
 let fixture: LogFixture;
@@ -34,7 +35,7 @@ describe('cutting a tail', () => {
     const log = await fixture.open({}, disk);
     const old = makeEntries({ count: 15, payloadBytes: 12_000 });
     await log.append(old);
-    await eventually(() => disk.notes.filter((note) => note.startsWith('rename')).length === 2);
+    await waitFor(() => disk.notes.filter((note) => note.startsWith('rename')).length === 2);
     await log.close();
     disk.notes.length = 0;
     const again = await fixture.open({}, disk);
@@ -177,9 +178,9 @@ describe('the durable mark', () => {
     expect(disk.notes).toEqual([]);
     expect(fixture.clock.timerCount).toBe(1);
     fixture.clock.advance(200);
-    await eventually(() => disk.notes.length === 2);
+    await waitFor(() => disk.notes.length === 2);
     expect(disk.notes).toEqual(['mark 0', 'sync 0']);
-    await eventually(() => log.counters.syncs === 3);
+    await waitFor(() => log.counters.syncs === 3);
     fixture.clock.advance(10_000);
     expect(fixture.clock.timerCount).toBe(0);
     expect(disk.notes).toHaveLength(2);

@@ -10,7 +10,8 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { eventually, LogFixture } from '../commitlog/testing/log-fixture.js';
+import { waitFor } from '@raftmq/base/testing';
+import { LogFixture } from '../commitlog/testing/log-fixture.js';
 import { MessageIndex } from './message-index.js';
 import { keyTerm, messageIdTerm, queueRangeTerm, type Term } from './term-collector.js';
 import { hastyClock, IndexedLog, type EntryPlan } from './testing/indexed-log.js';
@@ -223,7 +224,7 @@ describe('MessageIndex', () => {
     };
     const index = await log.open(directory, 0, small, disk);
     fill(index, 600);
-    await eventually(() => index.counters.failures > 0);
+    await waitFor(() => index.counters.failures > 0);
     expect(index.missingBytes).toBeGreaterThan(0);
     const last = await index.find(messageIdTerm('id-0'), everything);
     expect(last.missingBytes).toBeGreaterThan(0);

@@ -2,6 +2,7 @@ import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { waitFor } from '@raftmq/base/testing';
 import { type Output } from '../output.js';
 import { type ClusterPlan, planCluster } from './plan.js';
 import { PortAllocator } from './ports.js';
@@ -91,14 +92,6 @@ interface ReadyFile {
 const readyFile = (): ReadyFile =>
   JSON.parse(readFileSync(join(directory, 'ready.json'), 'utf8')) as ReadyFile;
 
-async function until(condition: () => boolean): Promise<void> {
-  const endsAt = Date.now() + 60_000;
-  while (!condition()) {
-    if (Date.now() > endsAt) throw new Error('condition not met in time');
-    await new Promise((resolve) => setTimeout(resolve, 5));
-  }
-}
-
 const never = new AbortController().signal;
 
 describe('Supervisor', () => {
@@ -152,9 +145,11 @@ describe('Supervisor', () => {
     await cluster.start(never);
     const before = readyFile().nodes[1]!.pid;
     process.kill(before, 'SIGKILL');
-    await until(() => readyFile().nodes[1]!.pid !== before);
+    await waitFor(() => readyFile().nodes[1]!.pid !== before);
     const after = readyFile().nodes[1]!.pid;
-    await until(() => readFileSync(join(directory, 'broker-a-0', 'up'), 'utf8') === String(after));
+    await waitFor(
+      () => readFileSync(join(directory, 'broker-a-0', 'up'), 'utf8') === String(after),
+    );
     expect(notes.some((note) => note.includes('SIGKILL'))).toBe(true);
   });
 
@@ -163,7 +158,7 @@ describe('Supervisor', () => {
     await cluster.start(never);
     const before = readFileSync(join(directory, 'ready.json'), 'utf8');
     process.kill(cluster.nodes[1]!.pid, 'SIGKILL');
-    await until(() => !cluster.nodes[1]!.running);
+    await waitFor(() => !cluster.nodes[1]!.running);
     expect(notes).toEqual([expect.stringContaining('it stays down')]);
     expect(readFileSync(join(directory, 'ready.json'), 'utf8')).toBe(before);
   });
@@ -198,7 +193,7 @@ describe('Supervisor', () => {
     rmSync(readyDirectory, { recursive: true });
     const before = cluster.nodes[1]!.pid;
     process.kill(before, 'SIGKILL');
-    await until(() => notes.some((note) => note.includes('started again')));
+    await waitFor(() => notes.some((note) => note.includes('started again')));
     expect(notes).toContainEqual(expect.stringMatching(/cannot write the ready file.*ENOENT/));
     expect(cluster.nodes[1]!.pid).not.toBe(before);
   });

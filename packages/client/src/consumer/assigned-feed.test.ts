@@ -1,6 +1,7 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import { waitFor } from '@raftmq/base/testing';
 import { encodeQueryAssignmentResponse, OK_STATUS } from '@raftmq/protocol';
-import { FakeBroker, fakeMessage, until } from '../testing/fake-broker.js';
+import { FakeBroker, fakeMessage } from '../testing/fake-broker.js';
 import { PushConsumer } from './push-consumer.js';
 
 let broker: FakeBroker;
@@ -16,7 +17,7 @@ beforeEach(async () => {
     listener: () => undefined,
   });
   await consumer.start();
-  await until(() => broker.received.length > 0);
+  await waitFor(() => broker.received.length > 0);
 });
 
 afterEach(async () => {
@@ -28,14 +29,14 @@ test('a poll that follows its broker to other addresses is the same attempt', as
   const moved = new FakeBroker();
   await moved.start();
   broker.routeAddresses = [{ host: '127.0.0.1', port: moved.port }];
-  await until(() => moved.received.length > 0).finally(() => moved.stop());
+  await waitFor(() => moved.received.length > 0).finally(() => moved.stop());
   expect(moved.received[0]!.attemptId).toBe(broker.received[0]!.attemptId);
 });
 
 test('the last poll of a queue that was taken away brings its messages', async () => {
   broker.onRoute = () => encodeQueryAssignmentResponse({ status: OK_STATUS, queues: [] });
-  await until(() => broker.calls('queryAssignment') > 1);
+  await waitFor(() => broker.calls('queryAssignment') > 1);
   await new Promise((resolve) => setTimeout(resolve, 200));
   broker.offer('topic', fakeMessage('m1'));
-  await until(() => broker.acked.length === 1);
+  await waitFor(() => broker.acked.length === 1);
 });

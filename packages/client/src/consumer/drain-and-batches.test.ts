@@ -1,4 +1,5 @@
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
+import { waitFor } from '@raftmq/base/testing';
 import {
   DEAD_LETTER_REASON_HEADER,
   encodeStatusResponse,
@@ -7,7 +8,7 @@ import {
   statusCode,
   statusWithName,
 } from '@raftmq/protocol';
-import { FakeBroker, fakeMessage, until } from '../testing/fake-broker.js';
+import { FakeBroker, fakeMessage } from '../testing/fake-broker.js';
 import { PushConsumer, type PushConsumerOptions, RejectedMessage } from './push-consumer.js';
 
 const NOT_INTERVALS = [
@@ -62,9 +63,9 @@ describe('closing', () => {
         await gate;
       },
     });
-    await until(() => begun.length === 2 && consumer.held >= 6);
+    await waitFor(() => begun.length === 2 && consumer.held >= 6);
     const closed = consumer.close();
-    await until(() => broker.changed.length === 4);
+    await waitFor(() => broker.changed.length === 4);
     expect(broker.changed.map(({ messageId }) => messageId)).toEqual(['m2', 'm3', 'm4', 'm5']);
     for (const { invisibleMs, suspend } of broker.changed)
       expect([invisibleMs, suspend]).toEqual([0, true]);
@@ -90,7 +91,7 @@ describe('closing', () => {
         throw new Error('not yet');
       },
     });
-    await until(() => failed === 1 && consumer.held >= 3);
+    await waitFor(() => failed === 1 && consumer.held >= 3);
     await consumer.close();
     expect(broker.changed.map(({ messageId }) => messageId).sort()).toEqual(['m0', 'm1', 'm2']);
     expect(broker.deadLettered).toEqual([]);
@@ -108,7 +109,7 @@ describe('closing', () => {
         return gate;
       },
     });
-    await until(() => working);
+    await waitFor(() => working);
     await consumer.close(20);
     expect(broker.acked).toEqual([]);
     release();
@@ -123,7 +124,7 @@ describe('batches', () => {
       batchSizeMax: 3,
       batchListener: (messages) => void sizes.push(messages.length),
     });
-    await until(() => broker.acked.length === 7);
+    await waitFor(() => broker.acked.length === 7);
     expect(sizes.sort()).toEqual([1, 3, 3]);
   });
 
@@ -137,7 +138,7 @@ describe('batches', () => {
         throw new Error('none of them');
       },
     });
-    await until(() => broker.changed.length === 3);
+    await waitFor(() => broker.changed.length === 3);
     expect(broker.changed.map(({ invisibleMs }) => invisibleMs)).toEqual([5_000, 5_000, 5_000]);
   });
 
@@ -156,7 +157,7 @@ describe('batches', () => {
       batchSizeMax: 2,
       batchListener: (messages) => void seen.push(messages.map((m) => m.messageId).join()),
     });
-    await until(() => broker.acked.length === 5);
+    await waitFor(() => broker.acked.length === 5);
     expect(seen.filter((batch) => batch.startsWith('a'))).toEqual(['a1,a2', 'a3']);
     expect(seen.filter((batch) => batch.startsWith('b'))).toEqual(['b1,b2']);
   });
@@ -190,7 +191,7 @@ describe('a message that the listener rejects', () => {
           throw new RejectedMessage('kein Kunde\n😀');
         },
       });
-      await until(() => broker.deadLettered.length === 1);
+      await waitFor(() => broker.deadLettered.length === 1);
       const reason = broker.headersSeen
         .map((headers) => headers[DEAD_LETTER_REASON_HEADER])
         .find((header) => header !== undefined);
@@ -214,7 +215,7 @@ describe('broadcasting', () => {
       await start({ listener: nothing, messageModel: 'broadcasting' });
       const untilMs = Date.now();
       jest.advanceTimersByTime(5_000);
-      await until(() => asked.length === 2);
+      await waitFor(() => asked.length === 2);
       expect(asked[0]!.policy).toBe(queryOffsetPolicy.END);
       expect(asked[1]!.policy).toBe(queryOffsetPolicy.TIMESTAMP);
       expect(asked[1]!.timestampMs).toBeGreaterThanOrEqual(fromMs);

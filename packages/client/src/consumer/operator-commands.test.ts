@@ -1,4 +1,5 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
+import { waitFor } from '@raftmq/base/testing';
 import {
   encodeStoredMessage,
   encodeVerifyMessage,
@@ -7,7 +8,7 @@ import {
 } from '@raftmq/protocol';
 import { telemetryCodec } from '../messaging-rpc.js';
 import { Producer } from '../producer/producer.js';
-import { FakeBroker, fakeMessage, until } from '../testing/fake-broker.js';
+import { FakeBroker, fakeMessage } from '../testing/fake-broker.js';
 import { type MessageListener, PushConsumer } from './push-consumer.js';
 
 /* What a client answers when a broker asks on behalf of an operator. */
@@ -51,7 +52,7 @@ async function verify(): Promise<unknown> {
     ),
   );
   broker.push(encodeVerifyMessage(record, 'n-1'));
-  await until(() => broker.clientResponses.length > 0);
+  await waitFor(() => broker.clientResponses.length > 0);
   const response = broker.clientResponses.pop()!;
   expect(response.verifyMessageResult).toEqual({ nonce: 'n-1' });
   return response.status;
@@ -59,7 +60,7 @@ async function verify(): Promise<unknown> {
 
 async function stack(): Promise<string> {
   broker.push(telemetryCodec().encode({ printThreadStackTraceCommand: { nonce: 'n-2' } }));
-  await until(() => broker.clientResponses.length > 0);
+  await waitFor(() => broker.clientResponses.length > 0);
   const response = broker.clientResponses.pop()!;
   expect(response).toMatchObject({ status: { code: 20000 }, threadStackTrace: { nonce: 'n-2' } });
   return response.threadStackTrace!.threadStackTrace;
@@ -99,11 +100,11 @@ test('the stack of a consumer says what its listeners work on', async () => {
   await consume(() => new Promise((resolve) => (finish = resolve)));
   expect(await stack()).toContain('no listener is at work');
   broker.offer('topic', fakeMessage('slow'), 3);
-  await until(() => finish !== null);
+  await waitFor(() => finish !== null);
   expect(await stack()).toMatch(
     /listener at work for \d+ ms: message slow, topic topic, .* attempt 3/,
   );
   finish!();
-  await until(() => broker.acked.length === 1);
+  await waitFor(() => broker.acked.length === 1);
   expect(await stack()).toContain('no listener is at work');
 });

@@ -1,6 +1,7 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
+import { waitFor } from '@raftmq/base/testing';
 import { digestType, encodeStatusResponse, statusCode, statusWithName } from '@raftmq/protocol';
-import { FakeBroker, fakeMessage, until } from '../testing/fake-broker.js';
+import { FakeBroker, fakeMessage } from '../testing/fake-broker.js';
 import { type MessageView } from './message-view.js';
 import { type MessageListener, PushConsumer, type PushConsumerOptions } from './push-consumer.js';
 
@@ -45,7 +46,7 @@ describe('PushConsumer of a plain group', () => {
     broker.offer('topic', fakeMessage('m1', { userProperties: ['a', '1'], keys: ['k'] }));
     await start((message) => void seen.push(message));
     broker.offer('topic', fakeMessage('m2'));
-    await until(() => broker.acked.length === 2);
+    await waitFor(() => broker.acked.length === 2);
     expect(seen.map((message) => message.messageId)).toEqual(['m1', 'm2']);
     expect(seen[0]!.properties.get('a')).toBe('1');
     expect(seen[0]!.body.toString()).toBe('body of m1');
@@ -69,7 +70,7 @@ describe('PushConsumer of a plain group', () => {
     await start(() => {
       throw new Error('not today');
     });
-    await until(() => broker.changed.length === 3);
+    await waitFor(() => broker.changed.length === 3);
     const pauses = Object.fromEntries(
       broker.changed.map((request) => [request.messageId, request.invisibleMs]),
     );
@@ -90,7 +91,7 @@ describe('PushConsumer of a plain group', () => {
       },
       { concurrency: 3 },
     );
-    await until(() => waiting.length === 3);
+    await waitFor(() => waiting.length === 3);
     while (broker.acked.length < 10) {
       for (const wake of waiting.splice(0)) wake();
       await new Promise((resolve) => setImmediate(resolve));
@@ -105,7 +106,7 @@ describe('PushConsumer of a plain group', () => {
     const listener: MessageListener = ({ messageId }) =>
       messageId === 'endless' ? endless : undefined;
     await start(listener, { concurrency: 1, listenerTimeoutMs: 20 });
-    await until(() => broker.acked.length === 2 && broker.changed.length === 1);
+    await waitFor(() => broker.acked.length === 2 && broker.changed.length === 1);
     expect(ackedIds()).toEqual(['m1', 'm2']);
     expect(broker.changed).toMatchObject([{ messageId: 'endless', invisibleMs: 100 }]);
   });
@@ -116,11 +117,11 @@ describe('PushConsumer of a plain group', () => {
     await start(() => new Promise<void>((resolve) => waiting.push(resolve)), {
       cacheMessagesMax: 5,
     });
-    await until(() => waiting.length === 5);
+    await waitFor(() => waiting.length === 5);
     expect(consumer.held).toBe(5);
     expect(broker.received).toHaveLength(1);
     waiting.shift()!();
-    await until(() => waiting.length === 5);
+    await waitFor(() => waiting.length === 5);
     expect(broker.received[1]!.batchSize).toBe(1);
   });
 
@@ -129,11 +130,11 @@ describe('PushConsumer of a plain group', () => {
       call === 1 ? encodeStatusResponse(statusWithName(statusCode.INTERNAL_SERVER_ERROR)) : null;
     broker.offer('topic', fakeMessage('m1'));
     await start(() => undefined);
-    await until(() => ackedIds().includes('m1'));
+    await waitFor(() => ackedIds().includes('m1'));
     broker.onAck = () => encodeStatusResponse(statusWithName(statusCode.INVALID_RECEIPT_HANDLE));
     const before = broker.calls('ackMessage');
     broker.offer('topic', fakeMessage('m2'));
-    await until(() => broker.calls('ackMessage') === before + 1);
+    await waitFor(() => broker.calls('ackMessage') === before + 1);
     await consumer.close(5_000);
     expect(broker.calls('ackMessage')).toBe(before + 1);
   });
@@ -146,7 +147,7 @@ describe('PushConsumer of a plain group', () => {
     );
     broker.offer('topic', fakeMessage('good'));
     await start((message) => void seen.push(message.messageId));
-    await until(() => broker.changed.length === 1 && broker.acked.length === 1);
+    await waitFor(() => broker.changed.length === 1 && broker.acked.length === 1);
     expect(seen).toEqual(['good']);
     expect(broker.changed[0]!.messageId).toBe('bad');
   });
@@ -156,10 +157,10 @@ describe('PushConsumer of a plain group', () => {
     broker.offer('topic', fakeMessage('m1'));
     broker.offer('topic', fakeMessage('m2'));
     await start(() => new Promise<void>((resolve) => waiting.push(resolve)), { concurrency: 1 });
-    await until(() => waiting.length === 1);
+    await waitFor(() => waiting.length === 1);
     const closing = consumer.close();
     waiting.shift()!();
-    await until(() => waiting.length === 1);
+    await waitFor(() => waiting.length === 1);
     expect(broker.terminated).toEqual([]);
     waiting.shift()!();
     await closing;
@@ -181,13 +182,13 @@ describe('PushConsumer of a group in order mode', () => {
       if (message.messageGroup === 'b') return undefined;
       return new Promise<void>((resolve) => waiting.set(message.messageId, resolve));
     });
-    await until(() => seen.includes('b2'));
+    await waitFor(() => seen.includes('b2'));
     expect(seen).toEqual(['a1', 'b1', 'b2']);
     for (const id of ['a1', 'a2', 'a3']) {
-      await until(() => waiting.has(id));
+      await waitFor(() => waiting.has(id));
       waiting.get(id)!();
     }
-    await until(() => broker.acked.length === 5);
+    await waitFor(() => broker.acked.length === 5);
     expect(ackedIds().filter((id) => id.startsWith('a'))).toEqual(['a1', 'a2', 'a3']);
   });
 
@@ -200,7 +201,7 @@ describe('PushConsumer of a group in order mode', () => {
       seen.push(`${message.messageId} ${message.deliveryAttempt}`);
       if (message.messageId === 'bad') throw new Error('never');
     });
-    await until(() => broker.acked.length === 1);
+    await waitFor(() => broker.acked.length === 1);
     expect(seen).toEqual(['bad 1', 'bad 2', 'bad 3', 'next 1']);
     expect(broker.deadLettered).toMatchObject([
       { messageId: 'bad', deliveryAttempt: 3, maxDeliveryAttempts: 3 },
@@ -218,6 +219,6 @@ test('a message is acknowledged where its broker is now, when the replica that g
     broker.routeAddresses = null;
     await removed.stop();
   });
-  await until(() => broker.acked.length === 1);
+  await waitFor(() => broker.acked.length === 1);
   expect(ackedIds()).toEqual(['m1']);
 });

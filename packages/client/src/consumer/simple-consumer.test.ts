@@ -1,7 +1,8 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { gzipSync } from 'node:zlib';
+import { waitFor } from '@raftmq/base/testing';
 import { encodeAckMessageResponse, statusCode, statusWithName } from '@raftmq/protocol';
-import { FakeBroker, fakeMessage, until } from '../testing/fake-broker.js';
+import { FakeBroker, fakeMessage } from '../testing/fake-broker.js';
 import { SimpleConsumer, type SimpleConsumerOptions } from './simple-consumer.js';
 
 let broker: FakeBroker;
@@ -101,7 +102,7 @@ describe('SimpleConsumer', () => {
     });
     await expect(consumer.subscribe('nowhere')).rejects.toMatchObject({ code: 'TOPIC_NOT_FOUND' });
     await consumer.subscribe('topic', 'A');
-    await until(() => broker.settingsSeen.length > 0);
+    await waitFor(() => broker.settingsSeen.length > 0);
     expect(await consumer.receive(1, 15_000, 1)).toEqual([]);
     consumer.unsubscribe('topic');
     await expect(consumer.receive(1, 15_000)).rejects.toMatchObject({
@@ -139,7 +140,7 @@ describe('SimpleConsumer', () => {
       () => 'messages',
       (error: { code?: string }) => error.code,
     );
-    await until(() => broker.calls('receiveMessage') === 1);
+    await waitFor(() => broker.calls('receiveMessage') === 1);
     await consumer.close();
     expect(await poll).toBe('REQUEST_TIMEOUT');
     await expect(consumer.receive(1, 15_000)).rejects.toMatchObject({

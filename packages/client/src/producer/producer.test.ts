@@ -1,5 +1,6 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { isMqError, type MqError } from '@raftmq/base';
+import { waitFor } from '@raftmq/base/testing';
 import {
   encodeSendMessageResponse,
   encodeStatusResponse,
@@ -8,7 +9,7 @@ import {
   statusWithName,
 } from '@raftmq/protocol';
 import { RpcError } from '@raftmq/rpc';
-import { FakeBroker, until } from '../testing/fake-broker.js';
+import { FakeBroker } from '../testing/fake-broker.js';
 import { Producer, type ProducerOptions } from './producer.js';
 
 let broker: FakeBroker;
@@ -84,7 +85,7 @@ describe('Producer', () => {
     });
     broker.topics.add('other');
     await producer.send({ topic: 'other', body: 'x' });
-    await until(() => broker.settingsSeen.length > 1);
+    await waitFor(() => broker.settingsSeen.length > 1);
     expect(broker.settingsSeen.at(-1)).toMatchObject({
       publishing: { topics: [{ name: 'topic' }, { name: 'other' }] },
     });
@@ -176,7 +177,7 @@ describe('Producer', () => {
     broker.onSend = (_, call) => (call === 1 ? opened : null);
     await start({ batchFifo: true });
     const first = producer.send({ topic: 'topic', body: '0', messageGroup: 'g' });
-    await until(() => broker.calls('sendMessage') === 1);
+    await waitFor(() => broker.calls('sendMessage') === 1);
     const rest = [1, 2, 3].map((i) =>
       producer.send({ topic: 'topic', body: `${i}`, messageGroup: 'g' }),
     );
@@ -257,7 +258,7 @@ describe('Producer', () => {
       { host: '127.0.0.1', port: other.port },
     ];
     await start();
-    await until(() => broker.heartbeats > 0);
+    await waitFor(() => broker.heartbeats > 0);
     await producer.send({ topic: 'topic', body: '1' });
     await producer.send({ topic: 'topic', body: '2' });
     expect(other.stored).toHaveLength(2);
@@ -281,7 +282,7 @@ describe('Producer', () => {
   test('a server that was never reached leaves nothing open', async () => {
     await start({ attemptsMax: 2 });
     await broker.stop();
-    await until(() => true);
+    await waitFor(() => true);
     const code = await codeOf(producer.send({ topic: 'topic', body: 'x' }));
     expect(['HA_NOT_AVAILABLE', 'REQUEST_TIMEOUT']).toContain(code);
     const again = await codeOf(producer.send({ topic: 'topic', body: 'x' }));
@@ -343,7 +344,7 @@ describe('Producer', () => {
     await start({ inFlightMax: 1, batchMessagesMax: 1 });
     const first = codeOf(producer.send({ topic: 'topic', body: '1' }));
     const second = codeOf(producer.send({ topic: 'topic', body: '2' }));
-    await until(() => broker.calls('sendMessage') === 1);
+    await waitFor(() => broker.calls('sendMessage') === 1);
     await producer.close(20);
     expect(await second).toBe('PRECONDITION_FAILED');
     open();

@@ -1,5 +1,6 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { isMqError } from '@raftmq/base';
+import { waitFor } from '@raftmq/base/testing';
 import {
   encodeRecoverOrphanedTransaction,
   encodeSendMessageResponse,
@@ -11,7 +12,7 @@ import {
   statusWithName,
   sysFlag,
 } from '@raftmq/protocol';
-import { FakeBroker, until } from '../testing/fake-broker.js';
+import { FakeBroker } from '../testing/fake-broker.js';
 import { Producer, type ProducerOptions } from './producer.js';
 import { type TransactionChecker, type TransactionResolution } from './transaction.js';
 
@@ -144,10 +145,10 @@ describe('questions of brokers', () => {
   test('are answered by the checker', async () => {
     await start();
     broker.push(orphan('a'));
-    await until(() => broker.ended.length === 1);
+    await waitFor(() => broker.ended.length === 1);
     response = 'rollback';
     broker.push(orphan('b'));
-    await until(() => broker.ended.length === 2);
+    await waitFor(() => broker.ended.length === 2);
     expect(asked).toEqual(['a body', 'b body']);
     expect(broker.ended).toMatchObject([
       { transactionId: 'a', resolution: 1, source: 2, topic: { namespace: 'ns', name: 'topic' } },
@@ -159,13 +160,13 @@ describe('questions of brokers', () => {
     await start();
     response = 'unknown';
     broker.push(orphan('a'));
-    await until(() => asked.length === 1);
+    await waitFor(() => asked.length === 1);
     response = new Error('the database is away');
     broker.push(orphan('b'));
-    await until(() => asked.length === 2);
+    await waitFor(() => asked.length === 2);
     response = 'commit';
     broker.push(orphan('c'));
-    await until(() => broker.ended.length === 1);
+    await waitFor(() => broker.ended.length === 1);
     expect(broker.ended).toMatchObject([{ transactionId: 'c' }]);
   });
 
@@ -185,15 +186,15 @@ describe('questions of brokers', () => {
     await producer.send({ topic: 'topic', body: 'x' });
     broker.topics.add('other');
     await producer.send({ topic: 'other', body: 'x' });
-    await until(() => broker.settingsSeen.length > seen && asked.length === 2);
+    await waitFor(() => broker.settingsSeen.length > seen && asked.length === 2);
     for (const done of open) done();
-    await until(() => broker.ended.length === 2);
+    await waitFor(() => broker.ended.length === 2);
     expect(asked).toEqual(['a', 'b']);
     // Answered behind the decisions: these are over for the producer, too.
     await producer.send({ topic: 'topic', body: 'x' });
     broker.push(orphan('c'));
-    await until(() => asked.length === 3);
+    await waitFor(() => asked.length === 3);
     open.at(-1)!();
-    await until(() => broker.ended.length === 3);
+    await waitFor(() => broker.ended.length === 3);
   });
 });

@@ -366,12 +366,3 @@ export function fakeMessage(
     ...changes,
   };
 }
-
-/** Polls until `condition` holds. @throws Error after a minute, before the test itself times out */
-export async function until(condition: () => boolean): Promise<void> {
-  const endsAt = Date.now() + 60_000;
-  while (!condition()) {
-    if (Date.now() > endsAt) throw new Error('the condition did not come true in time');
-    await new Promise((resolve) => setTimeout(resolve, 2));
-  }
-}

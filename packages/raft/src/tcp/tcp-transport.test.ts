@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { afterEach, describe, expect, test } from '@jest/globals';
 import { nodeDisk, silentLogger, systemClock } from '@raftmq/base';
+import { waitFor } from '@raftmq/base/testing';
 import { ENTRY_HEADER_SIZE_BYTES, entryType, sealEntry } from '../core/entry.js';
 import { type AppendRequest, type PeerMessage, type NodeId } from '../core/types.js';
 import { PeerRegistry } from '../log/peer-registry.js';
@@ -102,19 +103,11 @@ async function startPair(
   const b = await startNode(1, addresses[1]!.set(0, '127.0.0.1:1'), options);
   const a = await startNode(0, addresses[0]!.set(1, address(b)), options);
   addresses[1]!.set(0, address(a));
-  await until(() => a.transport.isConnected(1) && b.transport.isConnected(0), 'both connected');
+  await waitFor(() => a.transport.isConnected(1) && b.transport.isConnected(0), 'both connected');
   return { a, b, addresses };
 }
 
 const address = (node: Node): string => `127.0.0.1:${node.transport.port}`;
-
-async function until(holds: () => boolean, what: string): Promise<void> {
-  const endsAt = Date.now() + 60_000;
-  while (!holds()) {
-    if (Date.now() > endsAt) throw new Error(`never happened: ${what}`);
-    await new Promise((resolve) => setTimeout(resolve, 5));
-  }
-}
 
 const vote = (from: NodeId, to: NodeId, term: number): PeerMessage => ({
   kind: 'vote-response',
@@ -160,7 +153,7 @@ describe('two replicas', () => {
     const sent = Array.from({ length: 40 }, (_, i) => append(i + 1, i === 20 ? 9_000_000 : 3_000));
     for (const message of sent) a.transport.send(message);
     b.transport.send(vote(1, 0, 5));
-    await until(() => b.received.length === 40 && a.received.length === 1, 'all arrived');
+    await waitFor(() => b.received.length === 40 && a.received.length === 1, 'all arrived');
     expect(a.received).toEqual([vote(1, 0, 5)]);
     expect(b.received.map((message) => (message as AppendRequest).entries[0]!.index)).toEqual(
       sent.map((_, i) => i + 1),
@@ -175,26 +168,26 @@ describe('two replicas', () => {
   test('hear at once that the other is gone, drop meanwhile, and connect again when it is back', async () => {
     const { a, b, addresses } = await startPair();
     await b.transport.stop();
-    await until(() => a.events.includes('-1'), 'a heard of it');
+    await waitFor(() => a.events.includes('-1'), 'a heard of it');
     expect(a.transport.isConnected(1)).toBe(false);
     a.transport.send(vote(0, 1, 1));
     expect(a.transport.probes.get(1)?.droppedNotConnected).toBe(1);
     const again = await startNode(1, addresses[1]!);
     addresses[0]!.set(1, address(again));
-    await until(
+    await waitFor(
       () => a.transport.isConnected(1) && again.transport.isConnected(0),
       'connected again',
     );
     expect(a.events).toEqual(['+1', '-1', '+1']);
     a.transport.send(vote(0, 1, 2));
-    await until(() => again.received.length === 1, 'the message arrived');
+    await waitFor(() => again.received.length === 1, 'the message arrived');
     expect(again.received).toEqual([vote(0, 1, 2)]);
   });
 
   test('drop what a peer does not read, within the memory cap', async () => {
     const deaf = await startDeaf();
     const a = await startNode(0, new Map([[1, deaf]]), { limits: { pendingBytesMax: 1_000_000 } });
-    await until(() => a.transport.isConnected(1), 'connected');
+    await waitFor(() => a.transport.isConnected(1), 'connected');
     const probe = a.transport.probes.get(1)!;
     const message = append(1, 100_000);
     // The kernels at both ends take some megabytes before anything has to wait here.
@@ -214,7 +207,7 @@ describe('two replicas', () => {
       [2, address(live)],
     ]);
     const a = await startNode(0, peers, { limits });
-    await until(() => a.events.filter((event) => event === '-1').length === 2, 'given up twice');
+    await waitFor(() => a.events.filter((event) => event === '-1').length === 2, 'given up twice');
     expect(a.transport.probes.get(2)?.connects).toBe(1);
     expect(a.transport.isConnected(2)).toBe(true);
   });
@@ -294,7 +287,7 @@ describe('a hello is refused with the reason, and no message behind it is read:'
     const { connection, responses, end } = unknownPeer(node);
     connection.send(encodeHello(identity, to), []);
     connection.send(encodeHead(vote(identity.nodeId, 0, 9)), []);
-    await until(() => end() !== undefined, 'closed');
+    await waitFor(() => end() !== undefined, 'closed');
     expect(responses).toEqual([
       expect.objectContaining({ refused: expect.stringContaining(reason) }),
     ]);
@@ -307,13 +300,13 @@ describe('a hello is refused with the reason, and no message behind it is read:'
     const node = await alone();
     const first = unknownPeer(node);
     first.connection.send(encodeHello(peer, 0), []);
-    await until(() => first.responses.length === 1, 'accepted');
+    await waitFor(() => first.responses.length === 1, 'accepted');
     const second = unknownPeer(node);
     second.connection.send(encodeHello({ ...peer, session: 's2' }, 0), []);
-    await until(() => second.end() !== undefined, 'closed');
+    await waitFor(() => second.end() !== undefined, 'closed');
     expect(second.responses[0]?.refused).toContain('another process with node id 1');
     first.connection.send(encodeHead(vote(1, 0, 1)), []);
-    await until(() => node.received.length === 1, 'the first one goes on');
+    await waitFor(() => node.received.length === 1, 'the first one goes on');
   });
 });
 
@@ -321,15 +314,15 @@ test('the same process may call again: its newer connection counts', async () =>
   const node = await alone();
   const first = unknownPeer(node);
   first.connection.send(encodeHello(peer, 0), []);
-  await until(() => first.responses.length === 1, 'accepted');
+  await waitFor(() => first.responses.length === 1, 'accepted');
   const second = unknownPeer(node);
   second.connection.send(encodeHello(peer, 0), []);
-  await until(
+  await waitFor(
     () => second.responses.length === 1 && first.end() !== undefined,
     'the first one is closed',
   );
   second.connection.send(encodeHead(vote(1, 0, 1)), []);
-  await until(() => node.received.length === 1, 'the message arrived');
+  await waitFor(() => node.received.length === 1, 'the message arrived');
 });
 
 describe('a connection is closed at', () => {
@@ -354,10 +347,10 @@ describe('a connection is closed at', () => {
     const node = await alone({ limits: { bodySizeBytesMax: 1_000_000 } });
     const { connection, responses, end } = unknownPeer(node);
     connection.send(encodeHello(peer, 0), []);
-    await until(() => responses.length === 1, 'accepted');
+    await waitFor(() => responses.length === 1, 'accepted');
     connection.send(frame, []);
     connection.send(encodeHead(vote(1, 0, 1)), []);
-    await until(() => end() !== undefined, 'closed');
+    await waitFor(() => end() !== undefined, 'closed');
     expect(end()?.message).toMatch(reason);
     expect(node.received).toEqual([]);
   });
@@ -367,9 +360,9 @@ describe('a connection is closed at', () => {
     node.term = 0;
     const { connection, responses } = unknownPeer(node);
     connection.send(encodeHello(peer, 0), []);
-    await until(() => responses.length === 1, 'accepted');
+    await waitFor(() => responses.length === 1, 'accepted');
     connection.send(encodeHead(vote(1, 0, 2 ** 30)), []);
-    await until(() => node.received.length === 1, 'the message arrived');
+    await waitFor(() => node.received.length === 1, 'the message arrived');
   });
 
   test('a message before the hello, and silence', async () => {
@@ -377,7 +370,7 @@ describe('a connection is closed at', () => {
     const early = unknownPeer(node);
     early.connection.send(encodeHead(vote(1, 0, 1)), []);
     const silent = unknownPeer(await alone({ limits: { helloTimeoutMs: 50 } }));
-    await until(() => early.end() !== undefined && silent.end() !== undefined, 'both closed');
+    await waitFor(() => early.end() !== undefined && silent.end() !== undefined, 'both closed');
     expect(early.end()?.message).toContain('no hello');
     expect(silent.end()?.message).toContain('in time');
     expect(node.received).toEqual([]);
@@ -388,10 +381,10 @@ test('a peer that calls with a new session makes us leave the connection to its 
   // Node 1 does not call back, so that only our own connection to it stands.
   const old = await startNode(1, new Map([[0, '127.0.0.1:1']]));
   const node = await startNode(0, new Map([[1, address(old)]]));
-  await until(() => node.transport.isConnected(1), 'connected');
+  await waitFor(() => node.transport.isConnected(1), 'connected');
   const restarted = unknownPeer(node);
   restarted.connection.send(encodeHello({ ...peer, session: 'after the restart' }, 0), []);
-  await until(
+  await waitFor(
     () => node.events.length >= 2 && restarted.responses.length === 1,
     'the old connection is left',
   );
@@ -414,9 +407,9 @@ describe('who is known as what (R22):', () => {
   const hello = async (node: Node, peerEpoch: Partial<Identity>): Promise<HelloResponse> => {
     const { connection, responses, end } = unknownPeer(node);
     connection.send(encodeHello({ ...peer, ...peerEpoch }, 0), []);
-    await until(() => responses.length === 1, 'answered');
+    await waitFor(() => responses.length === 1, 'answered');
     connection.close();
-    await until(() => end() !== undefined, 'gone');
+    await waitFor(() => end() !== undefined, 'gone');
     return responses[0]!;
   };
 
@@ -435,18 +428,18 @@ describe('who is known as what (R22):', () => {
     const { connection, responses } = unknownPeer(node);
     const other = { ...peer, incarnation: 'disk-new', session: 's2' };
     connection.send(encodeHello(other, 0), []);
-    await until(() => responses.length === 1, 'answered');
+    await waitFor(() => responses.length === 1, 'answered');
     expect(responses[0]!.known).toBe(false);
     connection.send(encodeReplicaState(12), []);
     connection.send(encodeHead(vote(1, 0, 1)), []);
-    await until(() => node.received.length === 1, 'both were read');
+    await waitFor(() => node.received.length === 1, 'both were read');
     connection.close();
     expect(await hello(node, {})).toMatchObject({ known: false });
   });
 
   test('two new replicas take part when they know each other', async () => {
     const { a, b } = await startPair();
-    await until(
+    await waitFor(
       () => a.replicaStates.length === 1 && b.replicaStates.length === 1,
       'both take part',
     );

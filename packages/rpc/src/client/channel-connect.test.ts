@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { createServer as createTlsServer } from 'node:tls';
 import { afterEach, describe, expect, jest, test } from '@jest/globals';
 import { silentLogger } from '@raftmq/base';
+import { waitFor } from '@raftmq/base/testing';
 import { loadCertificate } from '../certificate.js';
 import { RpcServer } from '../server/server.js';
 import { failureOf } from '../testing/failure-of.js';
@@ -46,14 +47,6 @@ function tlsDirectory(): string {
   const directory = mkdtempSync(join(tmpdir(), 'raftmq-channel-'));
   opened.add(() => rmSync(directory, { recursive: true, force: true }));
   return directory;
-}
-
-async function until(what: string, holds: () => boolean): Promise<void> {
-  const endsAt = Date.now() + 60_000;
-  while (!holds()) {
-    if (Date.now() > endsAt) throw new Error(`never happened: ${what}`);
-    await new Promise((resolve) => setTimeout(resolve, 2));
-  }
 }
 
 describe('an address', () => {
@@ -104,7 +97,7 @@ describe('an address', () => {
       const ends: unknown[] = [];
       stream.listen({ message: () => undefined, closed: (failure) => ends.push(failure) });
       expect(ends).toEqual([]);
-      await until('the end', () => ends.length === 1);
+      await waitFor(() => ends.length === 1, 'the end');
       expect(ends).toEqual([expect.objectContaining({ status: 'UNAVAILABLE' })]);
     },
   );

@@ -1,6 +1,7 @@
 import { getEventListeners } from 'node:events';
 import { createServer, type AddressInfo } from 'node:net';
 import { afterEach, describe, expect, jest, test } from '@jest/globals';
+import { waitFor } from '@raftmq/base/testing';
 import { type StreamListener } from '../call.js';
 import type { RpcChannel } from './channel.js';
 import { channelHost } from './channel-host.js';
@@ -18,14 +19,6 @@ afterEach(() => opened.close());
 
 const NOTHING = Buffer.alloc(0);
 const open = { deadlineMs: null };
-
-async function until(what: string, holds: () => boolean): Promise<void> {
-  const endsAt = Date.now() + 60_000;
-  while (!holds()) {
-    if (Date.now() > endsAt) throw new Error(`never happened: ${what}`);
-    await new Promise((resolve) => setTimeout(resolve, 2));
-  }
-}
 
 /** Answers the first call of each connection. */
 function responding(server: RawServer): void {
@@ -133,8 +126,11 @@ describe('closing a channel', () => {
       message: 'the channel is closed',
       neverBegun: true,
     });
-    await until('a connection', () => raw.peers.some((peer) => !peer.closed));
-    await until('the other one gone', () => raw.peers.filter(({ closed }) => !closed).length === 1);
+    await waitFor(() => raw.peers.some((peer) => !peer.closed), 'a connection');
+    await waitFor(
+      () => raw.peers.filter(({ closed }) => !closed).length === 1,
+      'the other one gone',
+    );
     const peer = raw.peers.find(({ closed }) => !closed)!;
     peer.send(settingsFrame([]));
     await requested(peer, 1);
@@ -157,7 +153,7 @@ describe('closing a channel', () => {
         channel.close();
       },
     });
-    await until('the end', () => ends.length === 1);
+    await waitFor(() => ends.length === 1, 'the end');
     expect(ends).toEqual([null]);
     const peer = raw.peers[0]!;
     await peer.until('the end', () => peer.closed);
@@ -210,7 +206,7 @@ describe('listeners', () => {
     const kept = channel.unary('/t/Echo', NOTHING, open);
     const peer = await raw.peer(0);
     await requested(peer, 7);
-    await until('all ends', () => ends.length === 3);
+    await waitFor(() => ends.length === 3, 'all ends');
     expect(ends).toEqual(['a', 'b', 'c'].map((name) => `${name} DEADLINE_EXCEEDED`));
     peer.send(responseFrames(7, 'well'));
     expect((await kept).toString()).toBe('well');
@@ -238,7 +234,7 @@ describe('listeners', () => {
         },
       });
     begin(3);
-    await until('four ends', () => ends.length === 4);
+    await waitFor(() => ends.length === 4, 'four ends');
     expect(new Set(ends)).toEqual(new Set(['DEADLINE_EXCEEDED']));
   });
 
@@ -293,7 +289,7 @@ describe('listeners', () => {
     const ends: (Error | null)[] = [];
     stream.listen({ ...silent, closed: (failure) => ends.push(failure) });
     expect(ends).toEqual([]);
-    await until('the end', () => ends.length === 1);
+    await waitFor(() => ends.length === 1, 'the end');
     expect(ends).toEqual([expect.objectContaining({ status: 'CANCELLED' })]);
   });
 });
@@ -379,9 +375,9 @@ describe('as time passes', () => {
     await peer.frame('GOAWAY', ({ type }) => type === frameType.GOAWAY);
     made[0]!.tick(inMs(0), 0);
     made[0]!.tick(inMs(2_000), 0);
-    await until('its end', () => {
+    await waitFor(() => {
       if (!peer.socket.destroyed) peer.send(settingsFrame([]));
       return peer.closed;
-    });
+    }, 'its end');
   });
 });

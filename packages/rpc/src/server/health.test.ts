@@ -2,6 +2,7 @@ import { credentials, loadPackageDefinition, type Client, type ServiceError } fr
 import { loadSync } from '@grpc/proto-loader';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { systemClock } from '@raftmq/base';
+import { waitFor } from '@raftmq/base/testing';
 import { Health, HEALTH_SERVICE } from './health.js';
 import { serve, type Served } from '../testing/serve.js';
 import { PROTO_DIRECTORY } from '../load.js';
@@ -62,13 +63,7 @@ function watch(service: string): { readonly told: string[]; readonly end: Promis
   return { told, end };
 }
 
-async function until(what: string, holds: () => boolean): Promise<void> {
-  const endsAt = Date.now() + 10_000;
-  while (!holds()) {
-    if (Date.now() > endsAt) throw new Error(`never came: ${what}`);
-    await new Promise((resolve) => setTimeout(resolve, 5));
-  }
-}
+const WAIT_MS = 10_000;
 
 const SERVING = '0801';
 const NOT_SERVING = '0802';
@@ -116,26 +111,26 @@ test('List has them all', async () => {
 describe('Watch', () => {
   test('tells how things are, and every change', async () => {
     const { told } = watch('');
-    await until('the first answer', () => told.length === 1);
+    await waitFor(() => told.length === 1, 'the first answer', WAIT_MS);
     ready = false;
-    await until('the change', () => told.length === 2);
+    await waitFor(() => told.length === 2, 'the change', WAIT_MS);
     ready = true;
-    await until('the next one', () => told.length === 3);
+    await waitFor(() => told.length === 3, 'the next one', WAIT_MS);
     expect(told).toEqual([SERVING, NOT_SERVING, SERVING]);
   });
 
   test('of a service that is not known goes on', async () => {
     const { told } = watch('other');
     const other = watch('');
-    await until('the answer', () => told.length === 1);
+    await waitFor(() => told.length === 1, 'the answer', WAIT_MS);
     ready = false;
-    await until('a change elsewhere', () => other.told.length === 2);
+    await waitFor(() => other.told.length === 2, 'a change elsewhere', WAIT_MS);
     expect(told).toEqual([SERVICE_UNKNOWN]);
   });
 
   test('ends with the server, and with the last word', async () => {
     const { told, end } = watch('');
-    await until('the first answer', () => told.length === 1);
+    await waitFor(() => told.length === 1, 'the first answer', WAIT_MS);
     ready = false;
     health.close();
     await end;

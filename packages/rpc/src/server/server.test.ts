@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { connect as tlsConnect } from 'node:tls';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { MqError, silentLogger, type CancelSignal, type Logger } from '@raftmq/base';
+import { waitFor } from '@raftmq/base/testing';
 import { type RpcStream } from '../call.js';
 import { type RpcChannel } from '../client/channel.js';
 import { RpcServer, type RpcServerLimits } from './server.js';
@@ -49,15 +50,6 @@ async function start(
     channel: ({ tls = false } = {}) =>
       opened.channelTo(`127.0.0.1:${server.port}`, { tls: tls ? { verify: false } : null }),
   };
-}
-
-/** Polls until `holds`, at most a minute. */
-async function until(holds: () => boolean, what: string): Promise<void> {
-  const endsAt = Date.now() + 60_000;
-  while (!holds()) {
-    if (Date.now() > endsAt) throw new Error(`never happened: ${what}`);
-    await new Promise((resolve) => setTimeout(resolve, 5));
-  }
 }
 
 const soon = (): { deadlineMs: number } => ({ deadlineMs: Date.now() + 60_000 });
@@ -106,7 +98,7 @@ describe('one port', () => {
       'PRI * HTTP/3.0 and then rubbish, much more than the preface needs',
     );
     await responseTo(server.port, '\x16\x03\x01\x00\x05hello and more rubbish behind the record');
-    await until(() => server.connections === 0, 'both connections closed');
+    await waitFor(() => server.connections === 0, 'both connections closed');
     expect(server.listenerProbe.refusedProtocol).toBe(1);
     expect(server.connectionProbe.protocolErrors).toBe(1);
     expect((await channel().unary('/t.T/Echo', Buffer.from('x'), soon())).toString()).toBe('x');
@@ -137,7 +129,7 @@ describe('one port', () => {
       await new Promise((resolve) => setImmediate(resolve));
     }
     // A settings frame and its acknowledgement: 9 bytes each at least.
-    await until(() => received >= 18, 'the server spoke HTTP/2');
+    await waitFor(() => received >= 18, 'the server spoke HTTP/2');
     socket.destroy();
   });
 
@@ -181,20 +173,20 @@ describe('one port', () => {
       limits: { maxConnections: 3, connectionsPerAddressMax: 2 },
     });
     const kept = [await open(server.port), await open(server.port)];
-    await until(() => server.connections === 2, 'two connections');
+    await waitFor(() => server.connections === 2, 'two connections');
     await closedBy(await open(server.port));
     expect(server.listenerProbe.refusedOverLimit).toBe(1);
     kept[0]!.destroy();
-    await until(() => server.connections === 1, 'one left');
+    await waitFor(() => server.connections === 1, 'one left');
     kept.push(await open(server.port));
-    await until(() => server.connections === 2, 'room again');
+    await waitFor(() => server.connections === 2, 'room again');
     for (const socket of kept) socket.destroy();
   });
 
   test('closes connections without calls after the idle time', async () => {
     const { server, channel } = await start(echo, { limits: { idleMs: 50 } });
     await channel().unary('/t.T/Echo', Buffer.from('x'), soon());
-    await until(() => server.connections === 0, 'the idle connection closed');
+    await waitFor(() => server.connections === 0, 'the idle connection closed');
   });
 
   test('says clearly that a port is taken', async () => {
@@ -339,10 +331,10 @@ describe('calls', () => {
     const failure = failureOf(
       channel().unary('/t.T/Wait', Buffer.alloc(0), { deadlineMs: null, signal: abort.signal }),
     );
-    await until(() => signal !== null, 'the handler ran');
+    await waitFor(() => signal !== null, 'the handler ran');
     abort.abort();
     expect((await failure).status).toBe('CANCELLED');
-    await until(() => signal!.aborted, 'the handler heard of it');
+    await waitFor(() => signal!.aborted, 'the handler heard of it');
   });
 });
 
@@ -412,7 +404,7 @@ describe('streams', () => {
       expect(message.length).toBe(1000);
       break;
     }
-    await until(() => over, 'the handler stopped');
+    await waitFor(() => over, 'the handler stopped');
   });
 
   test('in both directions send headers at once, echo, and end once', async () => {
@@ -439,7 +431,7 @@ describe('streams', () => {
     });
     for (const word of ['a', '', 'c']) stream.write(Buffer.from(word));
     stream.end();
-    await until(() => log.length === 5, 'everything said');
+    await waitFor(() => log.length === 5, 'everything said');
     expect(log.slice().sort()).toEqual(['client ok', 're:', 're:a', 're:c', 'server ok']);
     expect(log.indexOf('client ok')).toBeGreaterThan(log.indexOf('re:c'));
   });
@@ -474,7 +466,7 @@ describe('streams', () => {
     const stream = channel().bidi('/t.T/Talk', { deadlineMs: null });
     stream.listen({ message: () => undefined, closed: (failure) => void ends.push(failure) });
     provoke(stream);
-    await until(() => ends.length === 2, 'both ends closed');
+    await waitFor(() => ends.length === 2, 'both ends closed');
     expect(ends.map((end) => isRpcError(end) && end.status)).toEqual([status, status]);
     expect(stream.closed).toBe(true);
     expect(stream.write(Buffer.from('late'))).toBe(false);
@@ -494,9 +486,9 @@ describe('streams', () => {
     const stream = client.bidi('/t.T/Talk', { deadlineMs: null });
     stream.listen({ message: () => undefined, closed: (failure) => void ends.push(failure) });
     stream.write(Buffer.from('x'));
-    await until(() => server.probe.calls === 1, 'the call arrived');
+    await waitFor(() => server.probe.calls === 1, 'the call arrived');
     await server.close(0);
-    await until(() => ends.length === 2, 'both ends closed');
+    await waitFor(() => ends.length === 2, 'both ends closed');
     expect(ends.every((end) => end !== null)).toBe(true);
   });
 });
@@ -515,7 +507,7 @@ test('close lets a call in progress finish and refuses new ones', async () => {
     }),
   );
   const call = channel().unary('/t.T/Slow', Buffer.alloc(0), soon());
-  await until(() => entered, 'the call is in progress');
+  await waitFor(() => entered, 'the call is in progress');
   const closed = server.close(5_000);
   const late = failureOf(
     channel().unary('/t.T/Slow', Buffer.alloc(0), { deadlineMs: Date.now() + 2_000 }),

@@ -1,4 +1,6 @@
 import { connect, type Socket } from 'node:net';
+import { errorText } from '@raftmq/base';
+import { waitFor } from '@raftmq/base/testing';
 import { literalField, indexedField } from '../http2/hpack/encoder.js';
 import { errorCodeName, frameFlag, frameType, PREFACE } from '../http2/frames/protocol.js';
 import { settingsFrame } from '../http2/frames/settings.js';
@@ -120,14 +122,10 @@ export class RawPeer {
   }
 
   async until(what: string, holds: () => boolean): Promise<void> {
-    const endsAt = Date.now() + 60_000;
-    while (!holds()) {
-      if (Date.now() > endsAt) {
-        const seen = this.frames.map(({ type, streamId }) => `${type}/${streamId}`).join(' ');
-        throw new Error(`never came: ${what}; seen ${seen}, closed ${this.closed}`);
-      }
-      await new Promise((resolve) => setTimeout(resolve, 2));
-    }
+    await waitFor(holds, what).catch((error: unknown) => {
+      const seen = this.frames.map(({ type, streamId }) => `${type}/${streamId}`).join(' ');
+      throw new Error(`${errorText(error)}; frames seen: ${seen}; closed: ${this.closed}`);
+    });
   }
 
   /** The name of the code of the GOAWAY that ends the connection; waits for the end. */

@@ -1,4 +1,5 @@
 import { createServer, type AddressInfo, type Server } from 'node:net';
+import { waitFor } from '@raftmq/base/testing';
 import { RESPONSE_OK, RESPONSE_START } from '../server/response-blocks.js';
 import { frameFlag, frameType, PREFACE } from '../http2/frames/protocol.js';
 import { settingsFrame } from '../http2/frames/settings.js';
@@ -51,14 +52,9 @@ export class RawServer {
     return `127.0.0.1:${this.port}`;
   }
 
-  /** Waits for a connection, at most 5 s. */
-  async peer(index: number): Promise<RawPeer> {
-    const endsAt = Date.now() + 60_000;
-    while (this.peers.length <= index) {
-      if (Date.now() > endsAt) throw new Error(`connection ${index} never came`);
-      await new Promise((resolve) => setTimeout(resolve, 2));
-    }
-    return this.peers[index]!;
+  /** Waits for the connection with this index. */
+  peer(index: number): Promise<RawPeer> {
+    return waitFor(() => this.peers[index], `connection ${index}`);
   }
 
   async close(): Promise<void> {

@@ -96,12 +96,3 @@ export function readAll(log: CommitLog): readonly Entry[] {
 export function frames(entries: readonly Entry[]): string[] {
   return entries.map((entry) => `${entry.index}/${entry.term} ${entry.frame.toString('latin1')}`);
 }
-
-/** Resolves when `condition` holds; rejects after five seconds. */
-export async function eventually(condition: () => boolean): Promise<void> {
-  const endsAt = performance.now() + 5_000;
-  while (!condition()) {
-    if (performance.now() > endsAt) throw new Error('it did not happen within five seconds');
-    await new Promise((resolve) => setImmediate(resolve));
-  }
-}

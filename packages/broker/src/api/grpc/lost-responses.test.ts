@@ -2,6 +2,7 @@ import { connect as connectHttp2, type ClientHttp2Session } from 'node:http2';
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { silentLogger } from '@raftmq/base';
+import { waitFor } from '@raftmq/base/testing';
 import { encodeReceiveMessageRequest } from '@raftmq/protocol';
 import { RpcChannel, RpcServer } from '@raftmq/rpc';
 import { ApiFixture } from '../../testing/api-fixture.js';
@@ -156,13 +157,7 @@ async function poll(port: number, body: Buffer, signal?: AbortSignal): Promise<v
   }
 }
 
-async function until(what: string, holds: () => boolean): Promise<void> {
-  const endsAt = Date.now() + 10_000;
-  while (!holds()) {
-    if (Date.now() > endsAt) throw new Error(`never came: ${what}`);
-    await new Promise((resolve) => setTimeout(resolve, 5));
-  }
-}
+const WAIT_MS = 10_000;
 
 /** How long others wait for a message, while the client lives on over another connection. */
 async function hiddenMs(): Promise<number> {
@@ -181,11 +176,11 @@ describe.each(places)('a client that is connected to the %s', (place) => {
   test('and whose connection is half-open has not got its messages', async () => {
     const relay = await Relay.open(ports[place]);
     void poll(relay.port, request(true, 'new each time'));
-    await until('the poll', () => store.service.waitingPolls === 1);
+    await waitFor(() => store.service.waitingPolls === 1, 'the poll', WAIT_MS);
     relay.swallowsResponses = true;
     relay.swallowsRequests = true;
     await store.send('a');
-    await until('that the answer is missed', () => lost() > 0);
+    await waitFor(() => lost() > 0, 'that the answer is missed', WAIT_MS);
     expect(await hiddenMs()).toBeLessThanOrEqual(60_000);
   });
 
@@ -195,10 +190,10 @@ describe.each(places)('a client that is connected to the %s', (place) => {
       settings: { initialWindowSize: 0 },
     });
     post(session, request(false, null));
-    await until('the lease', () => store.service.probe.messagesDelivered === 2);
+    await waitFor(() => store.service.probe.messagesDelivered === 2, 'the lease', WAIT_MS);
     // The answer is where the client is connected, and waits for its window.
     session.destroy();
-    await until('that the answer is missed', () => lost() > 0);
+    await waitFor(() => lost() > 0, 'that the answer is missed', WAIT_MS);
     expect(await hiddenMs()).toBeLessThanOrEqual(1_000);
   });
 });
@@ -211,24 +206,32 @@ test('a machine that vanished holds nothing any more', async () => {
   for await (const part of response) void part;
   void poll(relay.port, request(true, null));
   channel.bidi(TELEMETRY, { deadlineMs: null, headers }).listen(deaf);
-  await until('poll and stream', () => {
-    return store.service.waitingPolls === 1 && leader.registry.streams === 1;
-  });
+  await waitFor(
+    () => {
+      return store.service.waitingPolls === 1 && leader.registry.streams === 1;
+    },
+    'poll and stream',
+    WAIT_MS,
+  );
   // The server knows by the answer to a ping that the message has come. Now nothing but such answers is on the way.
   const { heard } = relay;
-  await until('two answers to pings', () => relay.heard >= heard + 2);
+  await waitFor(() => relay.heard >= heard + 2, 'two answers to pings', WAIT_MS);
   // It is at work on the message, and its last heartbeat is a while ago.
   await leader.clock.advance(LOST_SILENCE_MS);
   relay.swallowsResponses = true;
   relay.swallowsRequests = true;
-  await until('the end of both', () => {
-    return store.service.waitingPolls === 0 && leader.registry.streams === 0;
-  });
+  await waitFor(
+    () => {
+      return store.service.waitingPolls === 0 && leader.registry.streams === 0;
+    },
+    'the end of both',
+    WAIT_MS,
+  );
   await store.clock.advance(LOST_SILENCE_MS);
   await leader.clock.advance(1_000);
   await store.clock.advance(1_000);
   // Its time is that of the log: no jump may come before the entry.
-  await until('the release', () => store.service.probe.leasesReleased === 1);
+  await waitFor(() => store.service.probe.leasesReleased === 1, 'the release', WAIT_MS);
   await store.clock.advance(3_000);
   expect(await store.receive({ clientId: 'other' })).toHaveLength(1);
 });
@@ -236,24 +239,24 @@ test('a machine that vanished holds nothing any more', async () => {
 test('a client that leaves while the answer is between leader and follower gives its messages back', async () => {
   const caller = new AbortController();
   const end = poll(ports.follower, request(false, null), caller.signal);
-  await until('the poll', () => store.service.waitingPolls === 1);
+  await waitFor(() => store.service.waitingPolls === 1, 'the poll', WAIT_MS);
   link.swallowsResponses = true;
   await store.send('a');
-  await until('the lease', () => store.service.probe.messagesDelivered === 1);
+  await waitFor(() => store.service.probe.messagesDelivered === 1, 'the lease', WAIT_MS);
   caller.abort();
   await end;
-  await until('that the answer is missed', () => lost() > 0);
+  await waitFor(() => lost() > 0, 'that the answer is missed', WAIT_MS);
   expect(await hiddenMs()).toBeLessThanOrEqual(1_000);
 });
 
 test('a push consumer has not got what a replica was passing on when it was killed', async () => {
   void poll(ports.follower, request(true, 'new each time'));
-  await until('the poll', () => store.service.waitingPolls === 1);
+  await waitFor(() => store.service.waitingPolls === 1, 'the poll', WAIT_MS);
   link.swallowsResponses = true;
   await store.send('a');
-  await until('the lease', () => store.service.probe.messagesDelivered === 1);
+  await waitFor(() => store.service.probe.messagesDelivered === 1, 'the lease', WAIT_MS);
   link.hangUp();
-  await until('that the answer is missed', () => lost() > 0);
+  await waitFor(() => lost() > 0, 'that the answer is missed', WAIT_MS);
   expect(await hiddenMs()).toBeLessThanOrEqual(60_000);
 });
 

@@ -1,5 +1,6 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { silentLogger } from '@raftmq/base';
+import { waitFor } from '@raftmq/base/testing';
 import { type BrokerRegistration, NAMESRV_SERVICE, type RegistrationAck } from '@raftmq/protocol';
 import { RpcServer, type RpcStream } from '@raftmq/rpc';
 import { RegistrationClient } from './registration-client.js';
@@ -93,19 +94,11 @@ function start(intervalMs?: number): void {
   client.start();
 }
 
-async function until(holds: () => boolean, what: string): Promise<void> {
-  const endsAt = Date.now() + 60_000;
-  while (!holds()) {
-    if (Date.now() > endsAt) throw new Error(`never happened: ${what}`);
-    await new Promise((resolve) => setTimeout(resolve, 5));
-  }
-}
-
 test('registers with all NameServers, and again after the interval, without the topics they have', async () => {
   start(20);
   const unchanged = ({ received }: FakeNameserver): boolean =>
     received.at(-1)?.topicsUnchanged === true;
-  await until(() => nameservers.every(unchanged), 'registered again');
+  await waitFor(() => nameservers.every(unchanged), 'registered again');
   for (const { received, streams } of nameservers) {
     expect(received[0]).toEqual(now);
     expect(received.at(-1)).toEqual({ ...now, topics: [], topicsUnchanged: true });
@@ -116,15 +109,15 @@ test('registers with all NameServers, and again after the interval, without the 
 
 test('tells changes at once and together, with the topics when they changed', async () => {
   start();
-  await until(() => client.registeredCount === 2, 'registered');
+  await waitFor(() => client.registeredCount === 2, 'registered');
   now = { ...now, term: 4, leaderId: 1 };
   client.changed();
   client.changed();
-  await until(() => nameservers[0]!.received.length === 2, 'the change arrived');
+  await waitFor(() => nameservers[0]!.received.length === 2, 'the change arrived');
   expect(nameservers[0]!.received[1]).toEqual({ ...now, topics: [], topicsUnchanged: true });
   now = { ...now, topicsVersion: 8, topics: [] };
   client.changed();
-  await until(() => nameservers[0]!.received.length === 3, 'the second change arrived');
+  await waitFor(() => nameservers[0]!.received.length === 3, 'the second change arrived');
   expect(nameservers[0]!.received[2]).toEqual(now);
 });
 
@@ -132,47 +125,47 @@ test('sends the topics again when a NameServer does not have them', async () => 
   nameservers[0]!.refuse = ({ topicsUnchanged }) =>
     topicsUnchanged ? 'send the list of topics' : '';
   start();
-  await until(() => client.registeredCount === 2, 'registered');
+  await waitFor(() => client.registeredCount === 2, 'registered');
   client.changed();
-  await until(() => nameservers[0]!.received.length === 3, 'sent again');
+  await waitFor(() => nameservers[0]!.received.length === 3, 'sent again');
   expect(nameservers[0]!.received.map(({ topicsUnchanged }) => topicsUnchanged)).toEqual([
     false,
     true,
     false,
   ]);
-  await until(() => client.registeredCount === 2, 'registered again');
+  await waitFor(() => client.registeredCount === 2, 'registered again');
 });
 
 test('does not ask again and again when it is refused for good', async () => {
   nameservers[0]!.refuse = () => 'a newer start is registered';
   start();
-  await until(
+  await waitFor(
     () => nameservers[0]!.received.length === 1 && client.registeredCount === 1,
     'refused by one',
   );
   client.changed();
-  await until(() => nameservers[1]!.received.length === 2, 'the other one goes on');
-  await until(() => nameservers[0]!.received.length === 2, 'the change was told');
+  await waitFor(() => nameservers[1]!.received.length === 2, 'the other one goes on');
+  await waitFor(() => nameservers[0]!.received.length === 2, 'the change was told');
   expect(client.registeredCount).toBe(1);
 });
 
 test('comes back when a NameServer was away, with everything', async () => {
   start();
-  await until(() => client.registeredCount === 2, 'registered');
+  await waitFor(() => client.registeredCount === 2, 'registered');
   const { port } = nameservers[0]!;
   await nameservers[0]!.stop();
-  await until(() => client.registeredCount === 1, 'one lost');
+  await waitFor(() => client.registeredCount === 1, 'one lost');
   nameservers[0] = new FakeNameserver(port);
   await nameservers[0].start();
-  await until(() => client.registeredCount === 2, 'registered again');
+  await waitFor(() => client.registeredCount === 2, 'registered again');
   expect(nameservers[0].received[0]).toEqual(now);
 });
 
 test('close ends the streams', async () => {
   start();
-  await until(() => client.registeredCount === 2, 'registered');
+  await waitFor(() => client.registeredCount === 2, 'registered');
   client.close();
-  await until(() => nameservers.every(({ closed }) => closed === 1), 'both streams closed');
+  await waitFor(() => nameservers.every(({ closed }) => closed === 1), 'both streams closed');
   expect(client.registeredCount).toBe(0);
 });
 
@@ -186,6 +179,6 @@ test('the event loop turns while a long list is written, and a change meanwhile 
   expect(isRead).toBe(false);
   now = { ...now, topicsVersion: 8, topics };
   client.changed();
-  await until(() => nameservers[0]!.received.length === 2, 'both arrived');
+  await waitFor(() => nameservers[0]!.received.length === 2, 'both arrived');
   expect(nameservers[0]!.received).toEqual([first, now]);
 });

@@ -1,0 +1,3 @@
+/* Test helpers for all packages, imported as `@raftmq/base/testing`. Not published. */
+
+export { waitFor } from './wait-for.js';
