@@ -1,8 +1,13 @@
 import { type GroupConfig, type TopicConfig } from '@raftmq/broker/internal';
-import { ALL_MESSAGES, parseMessageFilter, tagFilter, type MessageFilter } from '@raftmq/protocol';
+import {
+  ALL_MESSAGES,
+  parseMessageFilter,
+  READ_WRITE,
+  tagFilter,
+  type MessageFilter,
+} from '@raftmq/protocol';
 import { type LoggedMessage, type SeenDelivery } from '@raftmq/simulator';
 
-const READ_WRITE = 6;
 /** What a model run sends to. */
 export const TOPICS: readonly TopicConfig[] = [
   { name: 'normal', type: 'NORMAL', queues: 2, permission: READ_WRITE },

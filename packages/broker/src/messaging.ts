@@ -13,9 +13,7 @@ import { type RoleStatus } from '@raftmq/raft';
 export { type PublishMessage, type BrokerGroupState, type TopicType } from '@raftmq/protocol';
 
 /** Bits of {@link TopicConfig.permission}. */
-export const READABLE = 4;
-export const WRITABLE = 2;
-export const READ_WRITE = READABLE | WRITABLE;
+export { READ_WRITE, READABLE, WRITABLE } from '@raftmq/protocol';
 
 /** The failure of a topic whose permission does not allow the operation. */
 export function notAllowed(name: string, operation: 'readable' | 'writable'): MqError {

@@ -1,5 +1,6 @@
 import { isMqError, type Clock, type Logger } from '@raftmq/base';
 import {
+  READ_WRITE,
   responseCode,
   failureResponse,
   fieldsResponse,
@@ -15,6 +16,7 @@ import {
   TRACE_TOPIC,
   unsupportedResponse,
   Values,
+  WRITABLE,
   type GroupRoute,
 } from '@raftmq/protocol';
 import { type Frame, type FrameContent, type RemotingHandler } from '@raftmq/rpc';
@@ -35,8 +37,6 @@ interface ApiParts {
 
 /** A producer sends along the route of this name when its own topic has none. */
 const TEMPLATE_TOPIC = 'TBW102';
-const READ_WRITE = 6;
-const WRITABLE = 2;
 /** The namespace of `mqadmin updateOrderConf`: by topic, the queues that producers use, as `broker-a:4;broker-b:4`. */
 const ORDER_NAMESPACE = 'ORDER_TOPIC_CONFIG';
 /** RocketMQ's name of `scanIntervalMs`. */

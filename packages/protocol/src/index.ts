@@ -203,9 +203,12 @@ export {
   messageType,
   messageTypeName,
   parseTopicType,
+  READ_WRITE,
+  READABLE,
   topicAccepts,
   topicTypeFor,
   topicTypes,
+  WRITABLE,
   type MessageType,
   type TopicType,
 } from './model/topic.js';

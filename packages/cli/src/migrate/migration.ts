@@ -1,5 +1,5 @@
 import { errorText, isMqError, MqError } from '@raftmq/base';
-import { checkGroupName, checkTopicName, groupOfGroupTopic } from '@raftmq/protocol';
+import { checkGroupName, checkTopicName, groupOfGroupTopic, READ_WRITE } from '@raftmq/protocol';
 import { RemotingClient } from '@raftmq/rpc';
 import { queuesOf, readCatalog, typeOf, type Catalog, type TopicEntry } from './catalog.js';
 import { RemotingBroker, type Queue } from './remoting-broker.js';
@@ -9,7 +9,6 @@ import { hasMembers, unfinishedAt } from './unfinished.js';
 /** Of one broker group. */
 const QUEUES_AT_ONCE = 16;
 const RETRIES_MAX = 999;
-const READ_WRITE = 6;
 
 export interface MigrationOptions {
   /** NameServers of the old cluster, and of the new one: `host:port`. */

@@ -18,6 +18,7 @@ import {
   deadLetterTopic,
   isGroupTopic,
   PARKED_TRANSACTIONS_TOPIC,
+  READ_WRITE,
 } from '@raftmq/protocol';
 import { type ClusterView, MirrorSide, type SeenQueue } from './cluster-view.js';
 import { Copier } from './copier.js';
@@ -53,7 +54,6 @@ interface Reader {
 }
 
 const GROUP_PREFIX = 'raftmq-mirror-';
-const READ_WRITE = 6;
 const TROUBLES_MAX = 20;
 const BATCHES_AT_ONCE = 128;
 const QUEUES_AT_ONCE = 8;

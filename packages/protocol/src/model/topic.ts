@@ -60,3 +60,10 @@ const names: Readonly<Record<MessageType, MessageTypeName>> = {
   5: 'LITE',
   6: 'PRIORITY',
 };
+
+/** Bit of a topic's permission that allows consuming: RocketMQ's `PERM_READ`. */
+export const READABLE = 4;
+/** Bit of a topic's permission that allows sending: RocketMQ's `PERM_WRITE`. */
+export const WRITABLE = 2;
+/** The default permission of a topic. gRPC routes use other numbers: see `queuePermission`. */
+export const READ_WRITE = READABLE | WRITABLE;

@@ -6,7 +6,7 @@ import {
   type TopicConfig,
   type StateSettings,
 } from '@raftmq/broker/internal';
-import { parseMessageFilter, tagFilter, type MessageFilter } from '@raftmq/protocol';
+import { parseMessageFilter, READ_WRITE, tagFilter, type MessageFilter } from '@raftmq/protocol';
 import { drawScenario, type Scenario } from '../cluster/scenario.js';
 import { type BrokerSetup } from './broker-application.js';
 
@@ -72,7 +72,6 @@ export interface BrokerScenario {
   readonly digestEvery: number;
 }
 
-const READ_WRITE = 6;
 const HOUR_MS = 3_600_000;
 
 /** Draws a broker group, its clients and its troubles. */
