@@ -1,3 +1,4 @@
+import { setTimeout as pause } from 'node:timers/promises';
 import { isOk, messagingPath, statusToError } from '@raftmq/client/internal';
 import {
   decodeAckMessageResponse,
@@ -43,7 +44,7 @@ export class BenchReceiver {
     const brokers = this.#target.brokers();
     const broker = brokers[this.#turn++ % Math.max(1, brokers.length)];
     if (broker === undefined) {
-      await pause();
+      await pause(FAILURE_PAUSE_MS);
       return NOTHING;
     }
     const { core, topic } = this.#target;
@@ -68,7 +69,7 @@ export class BenchReceiver {
     } catch (error) {
       if (signal.aborted) throw error;
       core.routes.refresh(topic);
-      await pause();
+      await pause(FAILURE_PAUSE_MS);
       throw error;
     }
   }
@@ -86,8 +87,4 @@ export class BenchReceiver {
     if (peekStatusCode(bytes) === statusCode.OK) return messages.length;
     return decodeAckMessageResponse(bytes).entries.filter((entry) => isOk(entry.status)).length;
   }
-}
-
-function pause(): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, FAILURE_PAUSE_MS));
 }

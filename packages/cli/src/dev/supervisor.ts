@@ -1,3 +1,4 @@
+import { setTimeout as pause } from 'node:timers/promises';
 import { assert, errorText } from '@raftmq/base';
 import { type Output } from '../output.js';
 import { type NodeExit, NodeProcess } from './node-process.js';
@@ -204,8 +205,4 @@ export class Supervisor {
       ...(lines.length === 0 ? ['  (empty)'] : lines.map((line) => `  ${line}`)),
     ].join('\n');
   }
-}
-
-function pause(delayMs: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, delayMs));
 }

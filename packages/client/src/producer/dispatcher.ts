@@ -1,3 +1,4 @@
+import { setTimeout as pause } from 'node:timers/promises';
 import { MqError } from '@raftmq/base';
 import {
   decodeSendMessageResponse,
@@ -236,8 +237,4 @@ function asUnknown(outcome: SendOutcome): SendOutcome {
 
 function jitter(ms: number): number {
   return ms * (0.75 + Math.random() * 0.5);
-}
-
-function pause(delayMs: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, delayMs));
 }
