@@ -12,7 +12,7 @@ import { summarize } from './report/summary.js';
 import { clockText, summaryText } from './report/text.js';
 import { timelines } from './report/timeline.js';
 import { type Means, type Target } from './targets/target.js';
-import { Trial } from './trial.js';
+import { Trial } from './runner/test-run.js';
 
 const MEANS_OF_SHIM: readonly Means[] = ['links', 'disk', 'clock'];
 

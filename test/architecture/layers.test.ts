@@ -1,6 +1,6 @@
 import { describe, expect, test } from '@jest/globals';
 import { dirname } from 'node:path';
-import { isTest, ofPackage, packageNames } from './sources.js';
+import { isTest, packageNames, sources } from './sources.js';
 
 /**
  * The rooms of each package, lowest first: a file imports from its own room and from those before it, types included. `.`
@@ -28,6 +28,18 @@ const LAYERS: Readonly<Record<string, readonly string[]>> = {
   cli: ['.', 'dev', 'bench', 'mirror', 'migrate', 'commands'],
   testkit: ['embedded'],
   simulator: ['model', 'sim', 'suites', 'fixtures'],
+  chaos: [
+    'util',
+    'history',
+    'checkers',
+    'clients',
+    'machines',
+    'targets',
+    'faults',
+    'runner',
+    'report',
+    '.',
+  ],
 };
 /** What other packages, the command and tests load; these see every room. */
 const ENTRIES = /^(index|internal|main)\.ts$|(^|\/)testing\//;
@@ -43,11 +55,11 @@ function cycles(edges: readonly Edge[]): string[] {
   return [...new Set(left.map(([from, to]) => `${from} -> ${to}`))];
 }
 
-describe.each(packageNames)('inside %s', (name) => {
-  const start = `packages/${name}/src/`;
+describe.each([...packageNames, 'chaos'])('inside %s', (name) => {
+  const start = name === 'chaos' ? 'chaos/src/' : `packages/${name}/src/`;
   const isLayer = (path: string): boolean => path.startsWith(start) && !ENTRIES.test(inside(path));
   const inside = (path: string): string => path.slice(start.length);
-  const files = ofPackage(name).filter((source) => !isTest(source) && isLayer(source.path));
+  const files = sources.filter((source) => !isTest(source) && isLayer(source.path));
   const edges = files.flatMap(({ path, imports }) =>
     imports
       .filter(({ target }) => target?.startsWith(start))

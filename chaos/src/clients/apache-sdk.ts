@@ -1,6 +1,6 @@
 import { createRequire } from 'node:module';
 import type * as Apache from 'rocketmq-client-nodejs';
-import { within } from '../time.js';
+import { within } from '../util/time.js';
 import {
   AWAIT_MS,
   BATCH_MESSAGES,

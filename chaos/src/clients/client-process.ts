@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { closeSync, openSync } from 'node:fs';
 import { join } from 'node:path';
 import { type HistoryWriter } from '../history/files.js';
-import { nowMs } from '../time.js';
+import { nowMs } from '../util/time.js';
 import { type Job } from './job.js';
 
 /** A process that does a job, as the run sees it. */

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { PullConsumer } from '@raftmq/client';
 import { type Span, type Workload } from '../history/events.js';
-import { nowMs, until } from '../time.js';
+import { nowMs, until } from '../util/time.js';
 import { contentOf } from './body.js';
 import { auditGroupOf, nameOf, PAUSE_MS, timed, type Work } from './job.js';
 import { started } from './raftmq-sdk.js';

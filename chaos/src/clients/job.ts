@@ -1,7 +1,7 @@
 import { errorText, type Prng } from '@raftmq/base';
 import { type Outcome, type Span, type Workload } from '../history/events.js';
 import { type HistoryWriter } from '../history/files.js';
-import { nowMs, within } from '../time.js';
+import { nowMs, within } from '../util/time.js';
 import { type ClientName, type Sdk } from './sdk.js';
 
 /** Far beyond all timeouts of the libraries. */

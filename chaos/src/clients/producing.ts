@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Send, type Workload } from '../history/events.js';
-import { nowMs, until } from '../time.js';
+import { nowMs, until } from '../util/time.js';
 import { bodyOf, contentOf } from './body.js';
 import { DELAY_MS_MAX, nameOf, timed, type Work } from './job.js';
 import { type Outgoing, type Sender } from './sdk.js';

@@ -1,5 +1,6 @@
 import { type Prng } from '@raftmq/base';
-import { type Cluster, type Means, type Server, type Site } from '../targets/target.js';
+import { type Server, type Site } from '../machines/server.js';
+import { type Cluster, type Means } from '../targets/target.js';
 
 /** A whole cluster at the moment of a fault. */
 export interface Scene<S extends Server = Server> {

@@ -3,7 +3,7 @@ import { relative, sep } from 'node:path';
 import { type Prng } from '@raftmq/base';
 import { type Machine } from '../machines/machine.js';
 import { filesBelow } from '../machines/power-loss.js';
-import { until } from '../time.js';
+import { until } from '../util/time.js';
 import { victimOf, type FaultKind, type FaultKinds } from './fault.js';
 
 /** Each part of the data directory as often as the others, however many files it has. */

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type LinkFault } from '../machines/network.js';
-import { type Server } from '../targets/target.js';
+import { type Server } from '../machines/server.js';
 import { type Blow, type FaultKinds, type Scene } from './fault.js';
 
 type Link = readonly [from: Server, to: Server];

@@ -1,6 +1,6 @@
 import { type Machine } from '../machines/machine.js';
 import { type Switch } from '../machines/shim.js';
-import { nowMs } from '../time.js';
+import { nowMs } from '../util/time.js';
 import { victimOf, type Blow, type FaultKinds, type Scene } from './fault.js';
 import { bothWays, disturb } from './links.js';
 

@@ -1,8 +1,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorText } from '@raftmq/base';
 import { type Machine } from '../machines/machine.js';
-import { type Server } from '../targets/target.js';
-import { until } from '../time.js';
+import { type Server } from '../machines/server.js';
+import { until } from '../util/time.js';
 import { shuffled, victimOf, type Blow, type FaultKinds, type Scene } from './fault.js';
 
 async function kill(servers: readonly Server[], downUntil: () => Promise<unknown>): Promise<Blow> {

@@ -4,8 +4,8 @@ import { closeSync, mkdirSync, openSync, readFileSync, rmSync, writeFileSync } f
 import { join } from 'node:path';
 import { type Prng } from '@raftmq/base';
 import { type NodeState } from '../history/events.js';
-import { type Server, type Site } from '../targets/target.js';
-import { nowMs, within } from '../time.js';
+import { type Server, type Site } from './server.js';
+import { nowMs, within } from '../util/time.js';
 import { dropUnsynced } from './power-loss.js';
 import { Switches } from './shim.js';
 

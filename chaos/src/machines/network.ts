@@ -2,8 +2,8 @@ import { once } from 'node:events';
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Prng } from '@raftmq/base';
-import { nowMs } from '../time.js';
-import { type Machine } from './machine.js';
+import { nowMs } from '../util/time.js';
+import { type Switches } from './shim.js';
 
 const HOST = '127.0.0.1';
 /** The least that TCP on Linux waits before it sends a packet again; it doubles with each further loss. */
@@ -27,13 +27,21 @@ export interface LinkFault {
   readonly flips?: number;
 }
 
+/** The part of a machine that the network uses. */
+interface NetworkHost {
+  readonly name: string;
+  readonly ports: readonly number[];
+  readonly switches: Switches;
+  kill(): Promise<void>;
+}
+
 /** Carries all connections between machines: a relay for each machine and each port that it may call. */
 export class Network {
   /** Packets that a fault had an effect on. */
   hits = 0;
   readonly #random: Prng;
   readonly #faults = new Map<string, LinkFault>();
-  readonly #machines = new Set<Machine>();
+  readonly #machines = new Set<NetworkHost>();
   readonly #relays: Server[] = [];
 
   constructor(random: Prng) {
@@ -41,7 +49,7 @@ export class Network {
   }
 
   /** Before the machine starts. */
-  async attach(machine: Machine): Promise<void> {
+  async attach(machine: NetworkHost): Promise<void> {
     for (const other of this.#machines) {
       for (const port of other.ports) await this.#relay(machine, other, port);
       for (const port of machine.ports) await this.#relay(other, machine, port);
@@ -64,7 +72,7 @@ export class Network {
     for (const relay of this.#relays) relay.close();
   }
 
-  async #relay(from: Machine, to: Machine, port: number): Promise<void> {
+  async #relay(from: NetworkHost, to: NetworkHost, port: number): Promise<void> {
     const options = { noDelay: true, allowHalfOpen: true };
     const relay = createServer(options, (caller) => {
       const callee = connect({ host: HOST, port, ...options });

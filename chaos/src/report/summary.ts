@@ -2,7 +2,7 @@ import { only, type Event, type Fault, type Span } from '../history/events.js';
 import { gapsMs, spreadOf, type Spread } from '../checkers/gaps.js';
 import { type Verdict } from '../checkers/check.js';
 import { RULES, type Promises, type Rule } from '../checkers/rules.js';
-import { type TrialPlan } from '../trial.js';
+import { type TrialPlan } from '../runner/test-run.js';
 
 const EXAMPLES_MAX = 5;
 /** A gap begins before its fault, and ends after it. */

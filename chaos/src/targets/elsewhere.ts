@@ -3,9 +3,10 @@ import { promisify } from 'node:util';
 import { AdminClient } from '@raftmq/client';
 import { CLIENTS } from '../clients/sdk.js';
 import { WORKLOADS, type NodeState } from '../history/events.js';
-import { nowMs } from '../time.js';
+import { nowMs } from '../util/time.js';
 import { promisesOf, RaftMqCluster } from './raftmq-cluster.js';
-import { type Server, type Site, type Target } from './target.js';
+import { type Server, type Site } from '../machines/server.js';
+import { type Target } from './target.js';
 
 /**
  * A broker group of RaftMQ that runs already.

@@ -11,7 +11,8 @@ import {
   type Durability,
   type Replica,
 } from './raftmq-cluster.js';
-import { type Cluster, type Site, type Target } from './target.js';
+import { type Site } from '../machines/server.js';
+import { type Cluster, type Target } from './target.js';
 
 const HOST = '127.0.0.1';
 const GROUP = 'broker-a';

@@ -1,7 +1,8 @@
 import { AdminClient, type RaftGroupStatus } from '@raftmq/client';
 import { type Promises } from '../checkers/rules.js';
 import { checkListens } from './listens.js';
-import { ATTEMPTS_MAX, QUEUES, type Cluster, type Server, type TopicType } from './target.js';
+import { type Server } from '../machines/server.js';
+import { ATTEMPTS_MAX, QUEUES, type Cluster, type TopicType } from './target.js';
 
 /** The settings behind each. The first is the default of brokers. */
 export const DURABILITIES = {

@@ -5,14 +5,8 @@ import { WORKLOADS } from '../history/events.js';
 import { Machine } from '../machines/machine.js';
 import { checkListens } from './listens.js';
 import { callRocketMq } from './rocketmq-call.js';
-import {
-  ATTEMPTS_MAX,
-  QUEUES,
-  type Cluster,
-  type Site,
-  type Target,
-  type TopicType,
-} from './target.js';
+import { type Site } from '../machines/server.js';
+import { ATTEMPTS_MAX, QUEUES, type Cluster, type Target, type TopicType } from './target.js';
 
 const HOST = '127.0.0.1';
 const GROUP = 'broker-a';

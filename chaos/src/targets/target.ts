@@ -1,8 +1,7 @@
 import { type ClientName } from '../clients/sdk.js';
 import { type Workload } from '../history/events.js';
-import { type HistoryWriter } from '../history/files.js';
 import { type Promises } from '../checkers/rules.js';
-import { type Network } from '../machines/network.js';
+import { type Server, type Site } from '../machines/server.js';
 
 /** What can be done to a cluster. With `disk`, `files` or `clock`, its brokers are of the class `Machine`. */
 export type Means =
@@ -17,34 +16,6 @@ export type Means =
   | 'disk'
   | 'files'
   | 'clock';
-
-/** A broker or a NameServer. */
-export interface Server {
-  readonly name: string;
-  /** It has said that its files are damaged. */
-  readonly metDamage?: boolean;
-  /** Does nothing when it runs; does not wait until it serves. */
-  start(): Promise<void>;
-  /** As kill -9. */
-  kill(): Promise<void>;
-  /** Asks it to end, and waits for that. */
-  stop(): Promise<void>;
-  pause(): Promise<void>;
-  resume(): Promise<void>;
-}
-
-/** What a run gives its cluster. */
-export interface Site {
-  readonly machinesDirectory: string;
-  readonly logDirectory: string;
-  readonly history: HistoryWriter;
-  readonly network: Network;
-  /** The library of shim.c; null = this machine cannot have it. */
-  readonly shim: string | null;
-  /** Whether writes have to be noted. */
-  readonly cutsPower: boolean;
-  readonly timeoutMs: number;
-}
 
 export type TopicType = 'NORMAL' | 'FIFO' | 'TRANSACTION' | 'DELAY';
 export const QUEUES = 4;

@@ -1,21 +1,16 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { createPrng, errorText, type Prng } from '@raftmq/base';
-import { ClientProcess } from './clients/client-process.js';
-import { auditGroupOf, DELAY_MS_MAX, nameOf, type Job } from './clients/job.js';
-import { type ClientName } from './clients/sdk.js';
-import { FAULTS } from './faults/catalog.js';
-import { shuffled, type Blow, type Scene } from './faults/fault.js';
-import { only, type Event, type Workload } from './history/events.js';
-import { HistoryReader } from './history/files.js';
-import { check } from './checkers/check.js';
-import {
-  type Cluster,
-  type Server,
-  type Site,
-  type Target,
-  type TopicType,
-} from './targets/target.js';
-import { nowMs, until } from './time.js';
+import { ClientProcess } from '../clients/client-process.js';
+import { auditGroupOf, DELAY_MS_MAX, nameOf, type Job } from '../clients/job.js';
+import { type ClientName } from '../clients/sdk.js';
+import { FAULTS } from '../faults/catalog.js';
+import { shuffled, type Blow, type Scene } from '../faults/fault.js';
+import { only, type Event, type Workload } from '../history/events.js';
+import { HistoryReader } from '../history/files.js';
+import { check } from '../checkers/check.js';
+import { type Server, type Site } from '../machines/server.js';
+import { type Cluster, type Target, type TopicType } from '../targets/target.js';
+import { nowMs, until } from '../util/time.js';
 
 const TOPIC_TYPES: Partial<Record<Workload, TopicType>> = {
   order: 'FIFO',
