@@ -7,14 +7,14 @@ import { check } from './checkers/check.js';
 import { Network } from './machines/network.js';
 import { buildShim } from './machines/shim.js';
 import { HELP, MESSAGES_MAX, readOptions, type Options } from './options.js';
-import { page, type Chapter } from './report/page.js';
+import { page, type ReportSection } from './report/page.js';
 import { summarize } from './report/summary.js';
 import { clockText, summaryText } from './report/text.js';
 import { timelines } from './report/timeline.js';
-import { type Means, type Target } from './targets/target.js';
-import { Trial } from './runner/test-run.js';
+import { type Capability, type Target } from './targets/target.js';
+import { TestRun } from './runner/test-run.js';
 
-const MEANS_OF_SHIM: readonly Means[] = ['links', 'disk', 'clock'];
+const SHIM_CAPABILITIES: readonly Capability[] = ['links', 'disk', 'clock'];
 
 const say = (line: string): void =>
   void process.stderr.write(`${clockText(performance.now()).padStart(6)}  ${line}\n`);
@@ -50,27 +50,27 @@ async function run(options: Options): Promise<boolean> {
   const shim = buildShim(directory);
   if (shim instanceof Error) say(`no faults of networks, disks and clocks: ${shim.message}`);
 
-  const chapters: Chapter[] = [];
+  const sections: ReportSection[] = [];
   for (const [i, target] of targets.entries()) {
     if (interrupt.signal.aborted) break;
     const share = targets.length === 1 ? 1 : i === 0 ? 0.75 : 0.25 / (targets.length - 1);
     const timeMs = Math.min(options.timeMs * share, (MESSAGES_MAX / options.rate) * 1000);
-    const chapter = await tryTarget(
+    const section = await tryTarget(
       target,
       { ...options, timeMs },
       shim instanceof Error ? null : shim,
       interrupt.signal,
     );
-    chapters.push(chapter);
-    process.stdout.write(`\n${summaryText(chapter.summary)}\n`);
-    writeFileSync(join(directory, 'report.html'), page(command, chapters));
+    sections.push(section);
+    process.stdout.write(`\n${summaryText(section.summary)}\n`);
+    writeFileSync(join(directory, 'report.html'), page(command, sections));
     writeFileSync(
       join(directory, 'summary.json'),
-      JSON.stringify({ command, trials: chapters.map(({ summary }) => summary) }, null, 2),
+      JSON.stringify({ command, trials: sections.map(({ summary }) => summary) }, null, 2),
     );
   }
   process.stdout.write(`report: ${join(directory, 'report.html')}\nagain:  ${command}\n`);
-  return chapters.every(({ summary }) => summary.passed);
+  return sections.every(({ summary }) => summary.passed);
 }
 
 async function tryTarget(
@@ -78,10 +78,12 @@ async function tryTarget(
   options: Options,
   shim: string | null,
   signal: AbortSignal,
-): Promise<Chapter> {
-  const means = target.means.filter((one) => shim !== null || !MEANS_OF_SHIM.includes(one));
+): Promise<ReportSection> {
+  const capabilities = target.capabilities.filter(
+    (one) => shim !== null || !SHIM_CAPABILITIES.includes(one),
+  );
   const faults = options.faults.filter((name) =>
-    FAULTS.get(name)!.needs.every((one) => means.includes(one)),
+    FAULTS.get(name)!.needs.every((one) => capabilities.includes(one)),
   );
   const workloads = options.workloads.filter((one) => target.workloads.includes(one));
   const clients = options.clients.filter((one) => target.clients.includes(one));
@@ -92,29 +94,29 @@ async function tryTarget(
 
   const directory = join(options.directory, target.name);
   const historyDirectory = made(join(directory, 'history'));
-  const site = {
+  const env = {
     machinesDirectory: join(directory, 'machines'),
     logDirectory: made(join(directory, 'logs')),
     history: new HistoryWriter(historyDirectory, 'run'),
     network: new Network(createPrng(options.seed).fork('network')),
     shim,
-    cutsPower: faults.some((name) => FAULTS.get(name)!.family === 'power'),
+    injectsPowerLoss: faults.some((name) => FAULTS.get(name)!.family === 'power'),
     timeoutMs: options.timeoutMs,
   };
   const plan = { ...options, target, faults, workloads, clients, historyDirectory, signal, say };
-  say(`${target.title}: starting, with logs in ${site.logDirectory}`);
+  say(`${target.title}: starting, with logs in ${env.logDirectory}`);
   const events = await target
-    .open(site)
-    .then((cluster) => new Trial(plan, site, cluster).run().finally(() => cluster.close()))
-    .finally(() => site.network.close());
+    .open(env)
+    .then((cluster) => new TestRun(plan, env, cluster).run().finally(() => cluster.close()))
+    .finally(() => env.network.close());
 
-  const verdict = check(events, target.promises);
+  const verdict = check(events, target.guarantees);
   const summary = summarize(plan, options.faults, events, verdict);
   // Data directories are evidence only where something went wrong.
-  if (summary.passed) rmSync(site.machinesDirectory, { recursive: true, force: true });
-  const pictures = timelines(events, verdict.findings);
-  writeFileSync(join(directory, 'timeline.svg'), pictures[0]!);
-  return { summary, pictures };
+  if (summary.passed) rmSync(env.machinesDirectory, { recursive: true, force: true });
+  const charts = timelines(events, verdict.findings);
+  writeFileSync(join(directory, 'timeline.svg'), charts[0]!);
+  return { summary, charts };
 }
 
 function made(directory: string): string {

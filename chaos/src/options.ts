@@ -6,7 +6,7 @@ import { apacheSdkPath } from './clients/apache-sdk.js';
 import { CLIENTS, type ClientName } from './clients/sdk.js';
 import { FAMILIES, FAULTS } from './faults/catalog.js';
 import { WORKLOADS, type Workload } from './history/events.js';
-import { targetElsewhere } from './targets/elsewhere.js';
+import { externalTarget } from './targets/external.js';
 import { localTarget } from './targets/local.js';
 import { DURABILITIES, type Durability } from './targets/raftmq-cluster.js';
 import { rocketMqTarget } from './targets/rocketmq.js';
@@ -159,9 +159,7 @@ function targetsOf(
     refuse('does not go with --endpoints', 'rocketmq', 'durability', 'replicas', 'set');
     if (values.control === undefined)
       throw new Error('--endpoints needs --control, a command that kills and starts its brokers');
-    return [
-      targetElsewhere(values.endpoints, values['broker-group'] ?? 'broker-a', values.control),
-    ];
+    return [externalTarget(values.endpoints, values['broker-group'] ?? 'broker-a', values.control)];
   }
   refuse('needs --endpoints', 'control', 'broker-group');
   if (values.rocketmq !== undefined) {

@@ -7,7 +7,7 @@ import {
 } from '@raftmq/broker/internal';
 import { ManualClock, settle, SingleNode } from '@raftmq/broker/testing';
 import { messageType, transactionSource, type RetryPolicy } from '@raftmq/protocol';
-import { BrokerWatch } from '@raftmq/simulator';
+import { BrokerChecker } from '@raftmq/simulator';
 import { LiteClients } from './lite-clients.js';
 import { GROUPS, placeOf, TOPICS, type Handle, type ModelGroup } from './model-groups.js';
 import { OffsetOperations } from './offset-operations.js';
@@ -26,7 +26,7 @@ const DRAIN_ROUNDS = 120;
 export class ModelRun implements ReplicaSurroundings {
   readonly clock = new ManualClock();
   readonly node = new SingleNode(this.clock);
-  readonly watch: BrokerWatch;
+  readonly watch: BrokerChecker;
   readonly producers = {
     find: () => Promise.resolve([{ clientId: 'producer', nodeId: 0 }]),
     hand: () => Promise.resolve(true),
@@ -54,7 +54,7 @@ export class ModelRun implements ReplicaSurroundings {
 
   constructor(seed: number) {
     this.#prng = createPrng(seed);
-    this.watch = new BrokerWatch({
+    this.watch = new BrokerChecker({
       violate: (invariant, message) => assert.fail(`${invariant}: ${message}`),
       wants: (group, message) => GROUPS.find(({ config }) => config.name === group)!.wants(message),
       lapsed: (group, { messageId }) =>

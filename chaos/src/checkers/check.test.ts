@@ -11,9 +11,9 @@ import {
 } from '../history/events.js';
 import { gapsMs } from './gaps.js';
 import { check } from './check.js';
-import { type Promises, type Rule } from './rules.js';
+import { type Guarantees, type Rule } from './rules.js';
 
-const STRICT: Promises = { blackoutLossMs: 0, failoverLossMs: 0, notPromised: [] };
+const STRICT: Guarantees = { blackoutLossMs: 0, failoverLossMs: 0, notPromised: [] };
 const at = (fromMs: number) => ({ client: 'c', outcome: 'ok', fromMs, toMs: fromMs + 10 }) as const;
 const message = (n: number) => ({ workload: 'queue', id: `m${n}`, offset: n }) as const;
 
@@ -50,8 +50,8 @@ const offset = (op: OffsetCall['op'], value: number, fromMs: number): Event => (
 });
 const grouped = { messageGroup: 'g' };
 
-function broken(events: readonly Event[], promises = STRICT): Rule[] {
-  const { findings } = check([...messageHistory(0), ...events], promises);
+function broken(events: readonly Event[], guarantees = STRICT): Rule[] {
+  const { findings } = check([...messageHistory(0), ...events], guarantees);
   return findings.filter(({ allowed }) => !allowed).map(({ rule }) => rule);
 }
 

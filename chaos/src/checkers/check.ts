@@ -3,7 +3,7 @@ import { Evidence } from './evidence.js';
 import { checkMessage } from './messages.js';
 import { checkOffsets } from './offsets.js';
 import { checkMessageGroups, checkQueues } from './order.js';
-import { type Finding, type Promises } from './rules.js';
+import { type Finding, type Guarantees } from './rules.js';
 
 export interface Verdict {
   readonly findings: readonly Finding[];
@@ -16,8 +16,8 @@ export interface Verdict {
 }
 
 /** Judges a history. Knows nothing but the events: no code of a broker or a client is behind it. */
-export function check(events: readonly Event[], promises: Promises): Verdict {
-  const evidence = new Evidence(events, promises);
+export function check(events: readonly Event[], guarantees: Guarantees): Verdict {
+  const evidence = new Evidence(events, guarantees);
   const sends = { ok: 0, refused: 0, unknown: 0, unknownStored: 0 };
   let oldestLossMs = 0;
   const failoverLoss = { count: 0, longestMs: 0 };

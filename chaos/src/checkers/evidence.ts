@@ -7,8 +7,8 @@ import {
   type Span,
   type Stored,
 } from '../history/events.js';
-import { lostWithLeaders } from './failovers.js';
-import { type Finding, type Promises, type Rule } from './rules.js';
+import { allowedFailoverLosses } from './failovers.js';
+import { type Finding, type Guarantees, type Rule } from './rules.js';
 
 /** All that was written down of one message. */
 export interface MessageHistory {
@@ -28,14 +28,14 @@ export class Evidence {
   /** In the order in which they came. */
   readonly deliveries: readonly Delivery[];
   readonly findings: Finding[] = [];
-  /** See {@link lostWithLeaders}. */
+  /** See {@link allowedFailoverLosses}. */
   readonly failoverLosses: ReadonlyMap<Span, number> = new Map();
-  readonly #promises: Promises;
+  readonly #guarantees: Guarantees;
   readonly #blackouts: readonly Span[];
 
-  constructor(events: readonly Event[], promises: Promises) {
-    this.#promises = promises;
-    this.#blackouts = promises.blackoutLossMs > 0 ? only(events, 'blackout') : [];
+  constructor(events: readonly Event[], guarantees: Guarantees) {
+    this.#guarantees = guarantees;
+    this.#blackouts = guarantees.blackoutLossMs > 0 ? only(events, 'blackout') : [];
     this.deliveries = only(events, 'delivery').sort((a, b) => a.toMs - b.toMs);
     for (const send of only(events, 'send')) this.#messageHistory(send.id).send = send;
     for (const delivery of this.deliveries)
@@ -44,7 +44,7 @@ export class Evidence {
       const messageHistory = this.#messageHistory(ack.id);
       if (
         ack.outcome === 'ok' &&
-        this.binds(ack) &&
+        this.isGuaranteed(ack) &&
         ack.toMs < (messageHistory.ack?.toMs ?? Infinity)
       )
         messageHistory.ack = ack;
@@ -57,23 +57,27 @@ export class Evidence {
     const undone = [...this.messageHistories.values()].flatMap(({ send, places }) =>
       send?.outcome === 'ok' &&
       !places.some(({ offset }) => offset === send.offset) &&
-      this.binds(send)
+      this.isGuaranteed(send)
         ? [send]
         : [],
     );
-    this.failoverLosses = lostWithLeaders(undone, only(events, 'fault'), promises.failoverLossMs);
+    this.failoverLosses = allowedFailoverLosses(
+      undone,
+      only(events, 'fault'),
+      guarantees.failoverLossMs,
+    );
   }
 
   /** The power cut that may have undone what this call was told. */
   blackoutAfter(call: Span): Span | undefined {
-    const { blackoutLossMs } = this.#promises;
+    const { blackoutLossMs } = this.#guarantees;
     return this.#blackouts.find(
       (cut) => call.toMs >= cut.fromMs - blackoutLossMs && call.fromMs <= cut.toMs,
     );
   }
 
   /** Whether what this call was told holds for ever. */
-  binds(call: Span): boolean {
+  isGuaranteed(call: Span): boolean {
     return this.blackoutAfter(call) === undefined && !this.failoverLosses.has(call);
   }
 
@@ -82,7 +86,7 @@ export class Evidence {
       rule,
       atMs,
       text,
-      allowed: excused || this.#promises.notPromised.includes(rule),
+      allowed: excused || this.#guarantees.notPromised.includes(rule),
     });
   }
 

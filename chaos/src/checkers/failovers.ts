@@ -5,7 +5,7 @@ import { type Fault, type Send } from '../history/events.js';
  * of `lossMs`, which begins no earlier than that before the fault.
  * @returns for each, how long after the first one of its stretch it was acknowledged, at least
  */
-export function lostWithLeaders(
+export function allowedFailoverLosses(
   undone: readonly Send[],
   faults: readonly Fault[],
   lossMs: number,

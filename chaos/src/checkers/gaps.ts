@@ -25,14 +25,14 @@ export function gapsMs(events: readonly Event[], client: string): Map<Fault, num
   return gaps;
 }
 
-export interface Spread {
+export interface Percentiles {
   readonly p50: number;
   readonly p99: number;
   readonly max: number;
 }
 
 /** By nearest rank; zeros when there are no values. */
-export function spreadOf(values: readonly number[]): Spread {
+export function percentilesOf(values: readonly number[]): Percentiles {
   const sorted = values.toSorted((a, b) => a - b);
   const at = (share: number): number =>
     Math.round(sorted[Math.ceil(share * sorted.length) - 1] ?? 0);

@@ -17,11 +17,11 @@ export function checkMessage(evidence: Evidence, messageHistory: MessageHistory)
   if (seen.some(({ workload }) => workload !== send.workload))
     evidence.find('invented', send.toMs, `${id} was sent to another topic`);
 
-  const told = send.outcome === 'ok' ? [send, ...deliveries] : deliveries;
-  const binding = told.filter((call) => evidence.binds(call));
-  if (places.length === 0 && told.length > 0) {
+  const observed = send.outcome === 'ok' ? [send, ...deliveries] : deliveries;
+  const guaranteed = observed.filter((call) => evidence.isGuaranteed(call));
+  if (places.length === 0 && observed.length > 0) {
     const how = send.outcome === 'ok' ? 'acknowledged' : 'delivered';
-    evidence.find('lost', told[0]!.toMs, `${id} was ${how}`, binding.length === 0);
+    evidence.find('lost', observed[0]!.toMs, `${id} was ${how}`, guaranteed.length === 0);
   }
   if (places.length > 0 && first === undefined)
     evidence.find('undelivered', send.toMs, `${id} is at ${placesOf(messageHistory)}`);
@@ -30,14 +30,14 @@ export function checkMessage(evidence: Evidence, messageHistory: MessageHistory)
   else checkRepeats(evidence, messageHistory);
 
   // Further attempts may come out of a queue for retries.
-  const misled = binding
+  const mismatch = guaranteed
     .filter((call) => (call.op === 'send' ? call.offset !== undefined : call.attempt === 1))
     .find((call) => places.length > 0 && !places.some(({ offset }) => offset === call.offset));
-  if (misled !== undefined)
+  if (mismatch !== undefined)
     evidence.find(
       'moved',
-      misled.toMs,
-      `${id} had offset ${misled.offset} at its ${misled.op}, and is at ${placesOf(messageHistory)}`,
+      mismatch.toMs,
+      `${id} had offset ${mismatch.offset} at its ${mismatch.op}, and is at ${placesOf(messageHistory)}`,
     );
 
   const earlyMs = (send.dueMs ?? -Infinity) - (first?.toMs ?? Infinity);
@@ -54,7 +54,8 @@ function checkRepeats(evidence: Evidence, { id, deliveries, ack }: MessageHistor
         `${id} came ${Math.round(delivery.toMs - ack.toMs)} ms after its acknowledgement`,
       );
     const before = deliveries[i - 1];
-    if (before === undefined || !evidence.binds(before) || !evidence.binds(delivery)) continue;
+    if (before === undefined || !evidence.isGuaranteed(before) || !evidence.isGuaranteed(delivery))
+      continue;
     // Both were handed out within this time, whichever was first.
     const apartMs = delivery.toMs - Math.min(before.fromMs, delivery.fromMs);
     if (apartMs < before.invisibleMs - CLOCK_TOLERANCE_MS)

@@ -8,7 +8,7 @@ import { type Evidence } from './evidence.js';
 export function checkOffsets(evidence: Evidence, calls: readonly OffsetCall[]): void {
   const begun = calls.toSorted((a, b) => a.fromMs - b.fromMs);
   const over = calls
-    .filter((call) => call.outcome === 'ok' && evidence.binds(call))
+    .filter((call) => call.outcome === 'ok' && evidence.isGuaranteed(call))
     .sort((a, b) => a.toMs - b.toMs);
   const committedFromMs = new Map([[0, -Infinity]]);
   for (const { op, offset, fromMs } of begun)

@@ -49,7 +49,7 @@ function checkSequence(evidence: Evidence, sends: readonly Send[], how: string):
         'reordered',
         send.toMs,
         `${latest.id} ${how} before ${send.id}`,
-        !evidence.binds(send),
+        !evidence.isGuaranteed(send),
       );
     if (latest === undefined || send.fromMs > latest.fromMs) latest = send;
   }

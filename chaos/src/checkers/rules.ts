@@ -16,7 +16,7 @@ export const RULES = {
 export type Rule = keyof typeof RULES;
 
 /** What the system under test says of itself. What it does not promise is counted, and no failure. */
-export interface Promises {
+export interface Guarantees {
   /** What was answered so shortly before most machines lost their power may be undone; 0 = nothing. */
   readonly blackoutLossMs: number;
   /** A leader that fails may take with it the sends of so long a time, which no consumer has seen; 0 = none. */

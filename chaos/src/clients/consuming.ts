@@ -3,7 +3,7 @@ import { PullConsumer } from '@raftmq/client';
 import { type Span, type Workload } from '../history/events.js';
 import { nowMs, until } from '../util/time.js';
 import { contentOf } from './body.js';
-import { auditGroupOf, nameOf, PAUSE_MS, timed, type Work } from './job.js';
+import { auditGroupOf, nameOf, PAUSE_MS, timed, type JobContext } from './job.js';
 import { started } from './raftmq-sdk.js';
 import { BATCH_MESSAGES, INVISIBLE_MS, type Incoming } from './sdk.js';
 
@@ -15,7 +15,7 @@ import { BATCH_MESSAGES, INVISIBLE_MS, type Incoming } from './sdk.js';
  * @param isOver nothing more is sent: members stay from then on
  */
 export async function consume(
-  work: Work,
+  work: JobContext,
   workload: Workload,
   isOver: () => boolean,
 ): Promise<void> {
@@ -64,7 +64,10 @@ export async function consume(
 }
 
 /** Moves the offset of a consumer group to the end of a queue again and again, or asks for it. */
-export async function useOffset(work: Work, op: 'commit-offset' | 'read-offset'): Promise<never> {
+export async function useOffset(
+  work: JobContext,
+  op: 'commit-offset' | 'read-offset',
+): Promise<never> {
   const { client, endpoints, history, timeoutMs } = work;
   const topic = nameOf(work.prefix, 'offsets');
   const consumer = await started(new PullConsumer({ endpoints, group: `${topic}-pull` }));
@@ -89,7 +92,7 @@ export async function useOffset(work: Work, op: 'commit-offset' | 'read-offset')
 
 /** Reads the topic of a workload from its beginning, in a consumer group that has read nothing yet. */
 export async function audit(
-  { sdk, prefix, history, timeoutMs }: Work,
+  { sdk, prefix, history, timeoutMs }: JobContext,
   workload: Workload,
 ): Promise<never> {
   const receiver = await until('a consumer to start', timeoutMs, () =>

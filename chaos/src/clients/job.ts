@@ -22,14 +22,14 @@ export interface Job {
   /** Sends a second, of all workloads together. */
   readonly rate: number;
   /** Whether the brokers' errors tell a message that was not stored from one that may be. */
-  readonly refusalsBind: boolean;
+  readonly hasDefiniteErrors: boolean;
   readonly seed: number;
   readonly timeoutMs: number;
   readonly historyDirectory: string;
 }
 
 /** A job while it is done. */
-export interface Work extends Job {
+export interface JobContext extends Job {
   readonly sdk: Sdk;
   readonly history: HistoryWriter;
   readonly random: Prng;

@@ -4,17 +4,17 @@ import { createPrng } from '@raftmq/base';
 import { HistoryWriter } from '../history/files.js';
 import { apacheSdk } from './apache-sdk.js';
 import { audit, consume, useOffset } from './consuming.js';
-import { type Job, type Work } from './job.js';
-import { Producing } from './producing.js';
+import { type Job, type JobContext } from './job.js';
+import { ProducerLoop } from './producing.js';
 import { raftmqSdk } from './raftmq-sdk.js';
 
 /* A client process. A message from its parent ends the sending, and is answered; it ends when its parent lets go. */
 
-const tell = (error: unknown): void => void process.stderr.write(`${inspect(error)}\n`);
+const logError = (error: unknown): void => void process.stderr.write(`${inspect(error)}\n`);
 
 async function main(job: Job): Promise<unknown> {
   const { client, endpoints, workloads } = job;
-  const work: Work = {
+  const work: JobContext = {
     ...job,
     sdk: job.library === 'apache' ? apacheSdk(endpoints) : raftmqSdk(endpoints),
     history: new HistoryWriter(job.historyDirectory, client),
@@ -22,11 +22,11 @@ async function main(job: Job): Promise<unknown> {
   };
   if (client === 'audit') return Promise.all(workloads.map((workload) => audit(work, workload)));
   // Only our own library is on trial.
-  if (client === 'apache') process.on('uncaughtException', tell);
+  if (client === 'apache') process.on('uncaughtException', logError);
 
   let isOver = false;
   const produce = async (): Promise<void> => {
-    const [producing] = await Promise.all([Producing.start(work), once(process, 'message')]);
+    const [producing] = await Promise.all([ProducerLoop.start(work), once(process, 'message')]);
     isOver = true;
     await producing.stop();
     work.history.flush();
@@ -46,6 +46,6 @@ async function main(job: Job): Promise<unknown> {
 
 process.on('disconnect', () => process.exit(0));
 main(JSON.parse(process.argv[2]!) as Job).catch((error: unknown) => {
-  tell(error);
+  logError(error);
   process.exit(1);
 });

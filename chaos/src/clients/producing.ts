@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { type Send, type Workload } from '../history/events.js';
 import { nowMs, until } from '../util/time.js';
 import { bodyOf, contentOf } from './body.js';
-import { DELAY_MS_MAX, nameOf, timed, type Work } from './job.js';
+import { DELAY_MS_MAX, nameOf, timed, type JobContext } from './job.js';
 import { type Outgoing, type Sender } from './sdk.js';
 
 const MESSAGE_GROUPS = 8;
@@ -11,8 +11,8 @@ const IN_FLIGHT_MAX = 2_000;
 const TRANSACTION_MS_MAX = 300;
 
 /** Sends at a steady rate, to each workload in turn, without waiting for answers. */
-export class Producing {
-  readonly #work: Work;
+export class ProducerLoop {
+  readonly #work: JobContext;
   readonly #sender: Sender;
   readonly #inFlight = new Set<Promise<void>>();
   /** Message groups that have no send under way. */
@@ -20,7 +20,7 @@ export class Producing {
   readonly #timer: NodeJS.Timeout;
   #count = 0;
 
-  static async start(work: Work): Promise<Producing> {
+  static async start(work: JobContext): Promise<ProducerLoop> {
     const topics = work.workloads.map((workload) => nameOf(work.prefix, workload));
     const sender = await until('a producer to start', work.timeoutMs, () =>
       work.sdk.sender(topics, (body) => {
@@ -28,10 +28,10 @@ export class Producing {
         return nowMs() < dueMs ? 'unknown' : decision;
       }),
     );
-    return new Producing(work, sender);
+    return new ProducerLoop(work, sender);
   }
 
-  private constructor(work: Work, sender: Sender) {
+  private constructor(work: JobContext, sender: Sender) {
     this.#work = work;
     this.#sender = sender;
     this.#idleGroups = Array.from({ length: MESSAGE_GROUPS }, (_, i) => `${work.client}-${i}`);
@@ -113,5 +113,5 @@ export class Producing {
   }
 
   readonly #isRefusal = (error: unknown): boolean =>
-    this.#work.refusalsBind && this.#work.sdk.isRefusal(error);
+    this.#work.hasDefiniteErrors && this.#work.sdk.isRefusal(error);
 }

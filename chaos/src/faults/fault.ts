@@ -1,10 +1,10 @@
 import { type Prng } from '@raftmq/base';
-import { type Server, type Site } from '../machines/server.js';
-import { type Cluster, type Means } from '../targets/target.js';
+import { type Server, type Environment } from '../machines/server.js';
+import { type Cluster, type Capability } from '../targets/target.js';
 
 /** A whole cluster at the moment of a fault. */
-export interface Scene<S extends Server = Server> {
-  readonly site: Site;
+export interface FaultContext<S extends Server = Server> {
+  readonly env: Environment;
   readonly cluster: Cluster;
   readonly random: Prng;
   readonly leader: S;
@@ -15,12 +15,12 @@ export interface Scene<S extends Server = Server> {
   /** Waits as long as a fault lasts. */
   readonly hold: () => Promise<void>;
   /** Waits until each client had a send acknowledged that it began from now on. */
-  readonly served: () => Promise<void>;
+  readonly waitForSends: () => Promise<void>;
   /** Starts what is down, and waits until all replicas are up to date. */
-  readonly whole: () => Promise<void>;
+  readonly recover: () => Promise<void>;
 }
 
-export interface Blow {
+export interface FaultResult {
   readonly detail: string;
   /** False = nothing shows that it had an effect. */
   readonly struck?: boolean;
@@ -28,16 +28,16 @@ export interface Blow {
 
 export interface FaultKind<S extends Server = Server> {
   readonly what: string;
-  readonly needs: readonly Means[];
+  readonly needs: readonly Capability[];
   /** Leaders hand over: no durability may lose anything by it. */
   readonly isOrderly?: true;
   /** Afterwards the run heals all links, and starts what is down. */
-  strike(scene: Scene<S>): Promise<Blow>;
+  inject(context: FaultContext<S>): Promise<FaultResult>;
 }
 
 export type FaultKinds<S extends Server = Server> = Readonly<Record<string, FaultKind<S>>>;
 
-export function victimOf({ victim, leader }: Scene): string {
+export function describeVictim({ victim, leader }: FaultContext): string {
   return `${victim === leader ? 'leader' : 'follower'} ${victim.name}`;
 }
 

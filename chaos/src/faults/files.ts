@@ -4,7 +4,7 @@ import { type Prng } from '@raftmq/base';
 import { type Machine } from '../machines/machine.js';
 import { filesBelow } from '../machines/power-loss.js';
 import { until } from '../util/time.js';
-import { victimOf, type FaultKind, type FaultKinds } from './fault.js';
+import { describeVictim, type FaultKind, type FaultKinds } from './fault.js';
 
 /** Each part of the data directory as often as the others, however many files it has. */
 function pickFile(directory: string, random: Prng): string {
@@ -15,27 +15,27 @@ function pickFile(directory: string, random: Prng): string {
 }
 
 /** A broker that refuses its files gets an empty data directory, as an operator would give it. */
-function damaging(
+function corruptionFault(
   what: string,
   damage: (path: string, position: number) => string,
 ): FaultKind<Machine> {
   return {
     what,
     needs: ['files'],
-    async strike(scene) {
-      const { victim, random, cluster, site } = scene;
+    async inject(context) {
+      const { victim, random, cluster, env } = context;
       await victim.kill();
-      victim.forgetWrites();
+      victim.clearJournals();
       const path = pickFile(victim.dataDirectory, random);
       const how = damage(path, random.integer(0, statSync(path).size - 1));
-      const detail = `${victimOf(scene)}, ${relative(victim.dataDirectory, path)} ${how}`;
+      const detail = `${describeVictim(context)}, ${relative(victim.dataDirectory, path)} ${how}`;
       victim.damagedFiles.push(path);
-      victim.mayGiveUp = true;
+      victim.mayExit = true;
       await victim.start();
-      await until(`${detail}, to come back or give up`, site.timeoutMs, () =>
-        victim.isRunning ? cluster.checkWhole() : undefined,
+      await until(`${detail}, to come back or give up`, env.timeoutMs, () =>
+        victim.isRunning ? cluster.checkHealthy() : undefined,
       );
-      victim.mayGiveUp = false;
+      victim.mayExit = false;
       if (victim.isRunning) return { detail: `${detail}: it went on` };
       victim.wipe();
       return { detail: `${detail}: it refused, and got an empty disk` };
@@ -44,28 +44,30 @@ function damaging(
 }
 
 export const fileFaults: FaultKinds<Machine> = {
-  'flip-bit': damaging('a bit flips in a file of a killed broker', (path, position) => {
+  'flip-bit': corruptionFault('a bit flips in a file of a killed broker', (path, position) => {
     const bytes = readFileSync(path);
     bytes[position]! ^= 1 << (position % 7);
     writeFileSync(path, bytes);
     return `at byte ${position}`;
   }),
-  'truncate-file': damaging('a file of a killed broker loses its end', (path, position) => {
+  'truncate-file': corruptionFault('a file of a killed broker loses its end', (path, position) => {
     truncateSync(path, position);
     return `cut to ${position} bytes`;
   }),
-  'delete-file': damaging('a file of a killed broker is gone', (path) => {
+  'delete-file': corruptionFault('a file of a killed broker is gone', (path) => {
     rmSync(path);
     return 'deleted';
   }),
   'wipe-disk': {
     what: 'a killed broker comes back with an empty disk',
     needs: ['files'],
-    async strike(scene) {
-      const why = scene.victim.metDamage ? ', which had met an earlier damage of its files' : '';
-      await scene.victim.kill();
-      scene.victim.wipe();
-      return { detail: victimOf(scene) + why };
+    async inject(context) {
+      const why = context.victim.detectedCorruption
+        ? ', which had met an earlier damage of its files'
+        : '';
+      await context.victim.kill();
+      context.victim.wipe();
+      return { detail: describeVictim(context) + why };
     },
   },
 };

@@ -4,7 +4,7 @@ import { closeSync, mkdirSync, openSync, readFileSync, rmSync, writeFileSync } f
 import { join } from 'node:path';
 import { type Prng } from '@raftmq/base';
 import { type NodeState } from '../history/events.js';
-import { type Server, type Site } from './server.js';
+import { type Server, type Environment } from './server.js';
 import { nowMs, within } from '../util/time.js';
 import { dropUnsynced } from './power-loss.js';
 import { Switches } from './shim.js';
@@ -19,12 +19,12 @@ export class Machine implements Server {
   readonly bootIdFile: string;
   readonly switches: Switches;
   /** It was given a reason to end with code 1. */
-  mayGiveUp = false;
+  mayExit = false;
   /** Paths of files that a fault has damaged. A process that ends with one of them in its last words had a reason. */
   readonly damagedFiles: string[] = [];
   /** It has met such damage while it ran, and was started again at once. */
-  metDamage = false;
-  readonly #site: Site;
+  detectedCorruption = false;
+  readonly #env: Environment;
   readonly #command: (machine: Machine) => readonly string[];
   readonly #logFile: string;
   #journals: string[] = [];
@@ -33,19 +33,19 @@ export class Machine implements Server {
   #isEnding = false;
 
   constructor(
-    site: Site,
+    env: Environment,
     name: string,
     ports: readonly number[],
     command: (machine: Machine) => readonly string[],
   ) {
-    this.#site = site;
+    this.#env = env;
     this.name = name;
     this.ports = ports;
     this.#command = command;
-    this.directory = join(site.machinesDirectory, name);
+    this.directory = join(env.machinesDirectory, name);
     this.dataDirectory = join(this.directory, 'data');
     this.bootIdFile = join(this.directory, 'boot-id');
-    this.#logFile = join(site.logDirectory, `${name}.log`);
+    this.#logFile = join(env.logDirectory, `${name}.log`);
     mkdirSync(this.directory, { recursive: true });
     writeFileSync(this.bootIdFile, randomUUID());
     this.switches = new Switches(join(this.directory, 'switches'));
@@ -56,7 +56,7 @@ export class Machine implements Server {
   }
 
   /** The last line of its log. */
-  get lastWords(): string {
+  get lastLogLine(): string {
     const lines = readFileSync(this.#logFile, 'utf8').split('\n');
     // The lines of a stack are indented.
     return (lines.findLast((line) => /^\S/.test(line)) ?? '').slice(0, 500);
@@ -83,7 +83,7 @@ export class Machine implements Server {
         this.#note('down');
         // A JVM that was asked to stop ends with 143.
         const asked = this.#isEnding && ['SIGKILL', 'SIGTERM', 0, 143].includes(signal ?? code!);
-        if (!asked && !(this.mayGiveUp && code === 1)) this.#endedByItself(signal ?? code);
+        if (!asked && !(this.mayExit && code === 1)) this.#onUnexpectedExit(signal ?? code);
         resolve();
       });
     });
@@ -95,7 +95,7 @@ export class Machine implements Server {
   }
 
   stop(): Promise<void> {
-    return within(this.#site.timeoutMs, this.#end('SIGTERM'));
+    return within(this.#env.timeoutMs, this.#end('SIGTERM'));
   }
 
   async pause(): Promise<void> {
@@ -110,34 +110,34 @@ export class Machine implements Server {
   wipe(): void {
     rmSync(this.dataDirectory, { recursive: true, force: true });
     this.damagedFiles.length = 0;
-    this.metDamage = false;
-    this.forgetWrites();
+    this.detectedCorruption = false;
+    this.clearJournals();
   }
 
   /** Its process has been killed: now that was a power cut. @returns the bytes that it lost */
   losePower(tear: Prng | null): number {
     const droppedBytes = dropUnsynced(this.dataDirectory, this.#journals, tear);
-    this.forgetWrites();
+    this.clearJournals();
     writeFileSync(this.bootIdFile, randomUUID());
     return droppedBytes;
   }
 
   /** While it is down: its files are on the disk as they are. */
-  forgetWrites(): void {
+  clearJournals(): void {
     for (const journal of this.#journals.splice(0)) rmSync(journal, { force: true });
   }
 
-  #endedByItself(how: string | number | null): void {
-    const { lastWords } = this;
-    if (how === 1 && this.damagedFiles.some((path) => lastWords.includes(path))) {
-      this.metDamage = true;
+  #onUnexpectedExit(how: string | number | null): void {
+    const { lastLogLine } = this;
+    if (how === 1 && this.damagedFiles.some((path) => lastLogLine.includes(path))) {
+      this.detectedCorruption = true;
       // So it says that it does not start.
-      if (lastWords.startsWith('raftmq broker: ')) this.wipe();
+      if (lastLogLine.startsWith('raftmq broker: ')) this.wipe();
       if (!this.#isEnding) void this.start();
       return;
     }
-    const text = `${this.name} ended with ${how}: ${lastWords}`;
-    this.#site.history.add({ op: 'trouble', atMs: nowMs(), rule: 'crashed', text });
+    const text = `${this.name} ended with ${how}: ${lastLogLine}`;
+    this.#env.history.add({ op: 'trouble', atMs: nowMs(), rule: 'crashed', text });
   }
 
   #end(signal: NodeJS.Signals): Promise<void> {
@@ -148,7 +148,7 @@ export class Machine implements Server {
 
   /** None of the user's settings: they could lead to a cluster that matters. */
   #environment(): NodeJS.ProcessEnv {
-    const { shim, cutsPower } = this.#site;
+    const { shim, injectsPowerLoss } = this.#env;
     const inherited = Object.entries(process.env).filter(
       ([name]) => !/^(RAFTMQ_|ROCKETMQ_|NAMESRV_ADDR)/.test(name),
     );
@@ -161,12 +161,12 @@ export class Machine implements Server {
       CHAOS_SWITCHES: this.switches.path,
       UV_USE_IO_URING: '0',
     };
-    if (!cutsPower) return shimmed;
+    if (!injectsPowerLoss) return shimmed;
     this.#journals.push(join(this.directory, `journal-${this.#journals.length}`));
     return { ...shimmed, CHAOS_JOURNAL: this.#journals.at(-1) };
   }
 
   #note(state: NodeState['state']): void {
-    this.#site.history.add({ op: 'node', atMs: nowMs(), node: this.name, state });
+    this.#env.history.add({ op: 'node', atMs: nowMs(), node: this.name, state });
   }
 }

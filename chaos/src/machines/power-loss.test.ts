@@ -8,14 +8,14 @@ import { dropUnsynced } from './power-loss.js';
 import { buildShim, Switches } from './shim.js';
 
 (process.platform === 'linux' ? describe : describe.skip)('a power cut', () => {
-  const home = mkdtempSync(join(tmpdir(), 'raftmq-power-'));
-  const shim = buildShim(home);
-  afterAll(() => rmSync(home, { recursive: true }));
+  const directory = mkdtempSync(join(tmpdir(), 'raftmq-power-'));
+  const shim = buildShim(directory);
+  afterAll(() => rmSync(directory, { recursive: true }));
 
   /** What is left of the file `fd` after these programs, each a process. */
   function left(programs: readonly string[], tear: Prng | null = null): string {
     if (typeof shim !== 'string') throw shim;
-    const cwd = mkdtempSync(join(home, 'disk-'));
+    const cwd = mkdtempSync(join(directory, 'disk-'));
     const journals = programs.map((program, i) => {
       const env = {
         LD_PRELOAD: shim,

@@ -5,7 +5,7 @@ import { type Network } from './network.js';
 export interface Server {
   readonly name: string;
   /** It has said that its files are damaged. */
-  readonly metDamage?: boolean;
+  readonly detectedCorruption?: boolean;
   /** Does nothing when it runs; does not wait until it serves. */
   start(): Promise<void>;
   /** As kill -9. */
@@ -17,7 +17,7 @@ export interface Server {
 }
 
 /** What a run gives its cluster. */
-export interface Site {
+export interface Environment {
   readonly machinesDirectory: string;
   readonly logDirectory: string;
   readonly history: HistoryWriter;
@@ -25,6 +25,6 @@ export interface Site {
   /** The library of shim.c; null = this machine cannot have it. */
   readonly shim: string | null;
   /** Whether writes have to be noted. */
-  readonly cutsPower: boolean;
+  readonly injectsPowerLoss: boolean;
   readonly timeoutMs: number;
 }

@@ -5,10 +5,10 @@ import { type Summary } from './summary.js';
 import { escaped, examples, faultTable, figure, GAP_TEXT, sentences } from './text.js';
 
 /** What the page shows of one trial. */
-export interface Chapter {
+export interface ReportSection {
   readonly summary: Summary;
   /** SVG, a few minutes each. */
-  readonly pictures: readonly string[];
+  readonly charts: readonly string[];
 }
 
 const STYLE = `
@@ -24,7 +24,7 @@ td:last-child { color: #616e7c; white-space: normal }
 .FAIL { background: #c62828 }`;
 
 /** One file that needs no other, and no network. */
-export function page(command: string, chapters: readonly Chapter[]): string {
+export function page(command: string, sections: readonly ReportSection[]): string {
   const machine = `${availableParallelism()} cores with a load of ${loadavg()[1]!.toFixed(1)}, ${process.platform}, Node.js ${process.versions.node}`;
   return `<!doctype html>
 <html lang="en">
@@ -33,15 +33,15 @@ export function page(command: string, chapters: readonly Chapter[]): string {
 <title>Chaos report</title>
 <style>${STYLE}</style>
 <h1>Chaos report</h1>
-${chapters.map(({ summary }, i) => `<p>${badge(summary)} <a href="#trial-${i}">${escaped(summary.title)}</a></p>`).join('\n')}
+${sections.map(({ summary }, i) => `<p>${badge(summary)} <a href="#trial-${i}">${escaped(summary.title)}</a></p>`).join('\n')}
 <p>${new Date().toISOString().slice(0, 10)}, on ${machine}. To repeat it:</p>
 <pre>${escaped(command)}</pre>
-${chapters.map(chapter).join('\n')}
+${sections.map(section).join('\n')}
 </html>
 `;
 }
 
-function chapter({ summary, pictures: [first, ...later] }: Chapter, i: number): string {
+function section({ summary, charts: [first, ...later] }: ReportSection, i: number): string {
   const found = examples(summary);
   const faults = faultTable(summary).map((row) => [...row, FAULTS.get(row[0]!)?.what ?? '']);
   const rules = summary.rules.map(({ rule, broken, allowed }) => [

@@ -1,8 +1,8 @@
 import { only, type Event, type Fault, type Span } from '../history/events.js';
-import { gapsMs, spreadOf, type Spread } from '../checkers/gaps.js';
+import { gapsMs, percentilesOf, type Percentiles } from '../checkers/gaps.js';
 import { type Verdict } from '../checkers/check.js';
-import { RULES, type Promises, type Rule } from '../checkers/rules.js';
-import { type TrialPlan } from '../runner/test-run.js';
+import { RULES, type Guarantees, type Rule } from '../checkers/rules.js';
+import { type TestPlan } from '../runner/test-run.js';
 
 const EXAMPLES_MAX = 5;
 /** A gap begins before its fault, and ends after it. */
@@ -13,7 +13,7 @@ interface FaultRow {
   readonly kind: string;
   readonly count: number;
   /** By client. */
-  readonly gapMs: Readonly<Record<string, Spread>>;
+  readonly gapMs: Readonly<Record<string, Percentiles>>;
   /** Sends that were under way meanwhile, and not acknowledged after all attempts of their client. */
   readonly failedSends: number;
 }
@@ -30,7 +30,7 @@ interface RuleRow {
 export interface Summary extends Omit<Verdict, 'findings'> {
   readonly title: string;
   readonly passed: boolean;
-  readonly promises: Promises;
+  readonly promises: Guarantees;
   readonly clients: readonly string[];
   readonly workloads: readonly string[];
   readonly durationMs: number;
@@ -54,7 +54,7 @@ export function spanOf(events: readonly Event[]): Span {
 }
 
 export function summarize(
-  plan: TrialPlan,
+  plan: TestPlan,
   asked: readonly string[],
   events: readonly Event[],
   { findings, ...figures }: Verdict,
@@ -66,7 +66,7 @@ export function summarize(
   const struck = effective.filter(
     (fault) =>
       !stalls.some(
-        (still) => still.fromMs < fault.wholeMs + NEAR_MS && still.toMs > fault.fromMs - NEAR_MS,
+        (stall) => stall.fromMs < fault.wholeMs + NEAR_MS && stall.toMs > fault.fromMs - NEAR_MS,
       ),
   );
   const failed = only(events, 'send').filter(({ outcome }) => outcome !== 'ok');
@@ -75,7 +75,7 @@ export function summarize(
     kind,
     count: faults.length,
     gapMs: Object.fromEntries(
-      gaps.map(([client, of]) => [client, spreadOf(faults.map((fault) => of.get(fault)!))]),
+      gaps.map(([client, of]) => [client, percentilesOf(faults.map((fault) => of.get(fault)!))]),
     ),
     failedSends: failed.filter((send) =>
       faults.some((fault) => send.toMs > fault.fromMs && send.fromMs < fault.wholeMs),
@@ -90,7 +90,7 @@ export function summarize(
   return {
     title: target.title,
     passed: findings.every(({ allowed }) => allowed),
-    promises: target.promises,
+    promises: target.guarantees,
     clients,
     workloads,
     durationMs: Math.round(toMs - fromMs),

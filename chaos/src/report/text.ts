@@ -15,19 +15,20 @@ export function escaped(text: string): string {
 /** What was lost, beside what the promise allows. */
 function losses({ rules, promises, failoverLoss, oldestLossMs }: Summary): string[] {
   const { broken, allowed } = rules.find(({ rule }) => rule === 'lost')!;
-  const room = [];
+  const allowances = [];
   if (promises.blackoutLossMs > 0)
-    room.push(
+    allowances.push(
       `It allows those acknowledged in the last ${figure(promises.blackoutLossMs)} ms before most machines lose power: ${figure(allowed - failoverLoss.count)} were, at most ${oldestLossMs} ms before.`,
     );
   if (promises.failoverLossMs > 0)
-    room.push(
+    allowances.push(
       `It allows those of ${figure(promises.failoverLossMs)} ms for each leader that fails: ${figure(failoverLoss.count)} were, in stretches of up to ${failoverLoss.longestMs} ms.`,
     );
-  if (room.length === 0) return [`Lost: ${figure(broken + allowed)}. The promise allows none.`];
+  if (allowances.length === 0)
+    return [`Lost: ${figure(broken + allowed)}. The promise allows none.`];
   return [
     `Lost: ${figure(broken + allowed)}, of them ${figure(broken)} against the promise.`,
-    ...room,
+    ...allowances,
   ];
 }
 

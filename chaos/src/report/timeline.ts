@@ -1,6 +1,6 @@
 import { FAMILIES, FAULTS } from '../faults/catalog.js';
 import { only, type Event, type NodeState, type Span } from '../history/events.js';
-import { spreadOf } from '../checkers/gaps.js';
+import { percentilesOf } from '../checkers/gaps.js';
 import { type Finding } from '../checkers/rules.js';
 import { spanOf } from './summary.js';
 import { clockText, escaped, figure } from './text.js';
@@ -10,39 +10,39 @@ const LEFT = 90;
 const RIGHT = WIDTH - 60;
 const CHART_HEIGHT = 110;
 /** So that each fault has room for its name. */
-const PICTURE_MS_MAX = 300_000;
+const CHART_MS_MAX = 300_000;
 const FAMILY_COLORS = ['#d55e00', '#0072b2', '#7b3294', '#b8860b', '#8c564b', '#cc79a7', '#009e73'];
 const STATE_COLORS = { leader: '#2b6cb0', up: '#cfe0f3', paused: '#f0b429', down: '#323f4b' };
 const SEND_COLORS = { acknowledged: '#8fd0ab', failed: '#e66a6a', delivered: '#1f5f40' };
 const LATENCY_COLORS = { p50: '#2b6cb0', p99: '#d55e00' };
 
-type Stretch = Span & Pick<NodeState, 'node' | 'state'>;
+type StateInterval = Span & Pick<NodeState, 'node' | 'state'>;
 
 /** The run as SVG pictures of equal length: faults and servers above, throughput and latency below. */
 export function timelines(events: readonly Event[], findings: readonly Finding[]): string[] {
   const run = spanOf(events);
-  const count = Math.ceil((run.toMs - run.fromMs) / PICTURE_MS_MAX);
+  const count = Math.ceil((run.toMs - run.fromMs) / CHART_MS_MAX);
   const seconds = Math.ceil((run.toMs - run.fromMs) / count / 1000);
-  const stretches = stretchesOf(only(events, 'node'));
+  const intervals = intervalsOf(only(events, 'node'));
   return Array.from({ length: count }, (_, i) => {
-    const picture = new Picture(run.fromMs + i * seconds * 1000, seconds);
-    picture.faults(events);
-    picture.servers(stretches);
-    picture.throughput(events);
-    picture.latency(events);
-    return picture.finish(run.fromMs, findings);
+    const chart = new Chart(run.fromMs + i * seconds * 1000, seconds);
+    chart.faults(events);
+    chart.servers(intervals);
+    chart.throughput(events);
+    chart.latency(events);
+    return chart.finish(run.fromMs, findings);
   });
 }
 
 /** A server leads from when it was seen to, until it fails or another one is. */
-function stretchesOf(states: readonly NodeState[]): Stretch[] {
-  const stretches: Stretch[] = [];
-  const current = new Map<string, Stretch & { toMs: number }>();
+function intervalsOf(states: readonly NodeState[]): StateInterval[] {
+  const intervals: StateInterval[] = [];
+  const current = new Map<string, StateInterval & { toMs: number }>();
   const change = (node: string, state: NodeState['state'], atMs: number): void => {
     const before = current.get(node);
     if (before !== undefined) before.toMs = atMs;
     current.set(node, { node, state, fromMs: atMs, toMs: Infinity });
-    stretches.push(current.get(node)!);
+    intervals.push(current.get(node)!);
   };
   for (const { node, state, atMs } of states.toSorted((a, b) => a.atMs - b.atMs)) {
     if (state === 'leader') {
@@ -52,11 +52,11 @@ function stretchesOf(states: readonly NodeState[]): Stretch[] {
     }
     change(node, state, atMs);
   }
-  return stretches;
+  return intervals;
 }
 
 /** Drawn from top to bottom. */
-class Picture {
+class Chart {
   readonly #fromMs: number;
   readonly #seconds: number;
   readonly #parts: string[] = [];
@@ -89,9 +89,9 @@ class Picture {
     this.#y += 14;
   }
 
-  servers(stretches: readonly Stretch[]): void {
+  servers(intervals: readonly StateInterval[]): void {
     this.#heading('Servers', STATE_COLORS);
-    const shown = stretches.filter((one) => this.#shows(one));
+    const shown = intervals.filter((one) => this.#shows(one));
     for (const node of [...new Set(shown.map((one) => one.node))].sort()) {
       this.#text(LEFT - 8, this.#y + 10, node, 'text-anchor="end"');
       for (const one of shown)
@@ -129,7 +129,7 @@ class Picture {
     const spreads = this.#bySecond(
       only(events, 'send').filter(({ outcome }) => outcome === 'ok'),
     ).map((some) =>
-      some.length === 0 ? null : spreadOf(some.map(({ fromMs, toMs }) => toMs - fromMs)),
+      some.length === 0 ? null : percentilesOf(some.map(({ fromMs, toMs }) => toMs - fromMs)),
     );
     this.#y += CHART_HEIGHT;
     this.#grid(['1 ms', '10 ms', '100 ms', '1 s', '10 s']);

@@ -4,11 +4,11 @@ import { ClientProcess } from '../clients/client-process.js';
 import { auditGroupOf, DELAY_MS_MAX, nameOf, type Job } from '../clients/job.js';
 import { type ClientName } from '../clients/sdk.js';
 import { FAULTS } from '../faults/catalog.js';
-import { shuffled, type Blow, type Scene } from '../faults/fault.js';
+import { shuffled, type FaultResult, type FaultContext } from '../faults/fault.js';
 import { only, type Event, type Workload } from '../history/events.js';
 import { HistoryReader } from '../history/files.js';
 import { check } from '../checkers/check.js';
-import { type Server, type Site } from '../machines/server.js';
+import { type Server, type Environment } from '../machines/server.js';
 import { type Cluster, type Target, type TopicType } from '../targets/target.js';
 import { nowMs, until } from '../util/time.js';
 
@@ -19,11 +19,11 @@ const TOPIC_TYPES: Partial<Record<Workload, TopicType>> = {
 };
 const WATCH_EVERY_MS = 500;
 /** Between two faults. */
-const CALM_MS_MAX = 1_000;
+const QUIET_MS_MAX = 1_000;
 /** A timer that is so late was not held up by work: the machine was suspended. */
 const STALL_MS_MIN = 5_000;
 
-export interface TrialPlan {
+export interface TestPlan {
   readonly target: Target;
   readonly faults: readonly string[];
   readonly workloads: readonly Workload[];
@@ -41,9 +41,9 @@ export interface TrialPlan {
 }
 
 /** One cluster under load, one fault after the other, and a last reading of all that it has. */
-export class Trial {
-  readonly #plan: TrialPlan;
-  readonly #site: Site;
+export class TestRun {
+  readonly #plan: TestPlan;
+  readonly #env: Environment;
   readonly #cluster: Cluster;
   readonly #reader: HistoryReader;
   readonly #prefix = `chaos-${Date.now().toString(36)}`;
@@ -53,21 +53,21 @@ export class Trial {
   #acknowledged = 0;
   #isOver = false;
 
-  constructor(plan: TrialPlan, site: Site, cluster: Cluster) {
+  constructor(plan: TestPlan, env: Environment, cluster: Cluster) {
     this.#plan = plan;
-    this.#site = site;
+    this.#env = env;
     this.#cluster = cluster;
     this.#reader = new HistoryReader(plan.historyDirectory);
   }
 
   /** @throws Error when the cluster does not serve before any fault; what goes wrong later is in the history */
   async run(): Promise<readonly Event[]> {
-    const { history, timeoutMs } = this.#site;
+    const { history, timeoutMs } = this.#env;
     try {
       await this.#begin();
       void this.#watchLeader();
-      void this.#watchItself();
-      await this.#strikeAll().catch((error: unknown) => this.#trouble('stuck', error));
+      void this.#watchForStalls();
+      await this.#injectAll().catch((error: unknown) => this.#trouble('stuck', error));
       await Promise.all(this.#processes.map((one) => one.stopSending()));
       await this.#audit();
     } finally {
@@ -86,25 +86,25 @@ export class Trial {
     const cluster = this.#cluster;
     const trouble = await until(
       'all replicas',
-      this.#site.timeoutMs,
+      this.#env.timeoutMs,
       async () => only(this.#read(), 'trouble')[0] ?? (await this.#startAndCheck()),
     );
     if (trouble !== undefined) throw new Error(trouble.text);
     for (const workload of this.#plan.workloads) {
       const name = nameOf(this.#prefix, workload);
-      await until(`topic ${name}`, this.#site.timeoutMs, async () => {
+      await until(`topic ${name}`, this.#env.timeoutMs, async () => {
         await cluster.createTopic(name, TOPIC_TYPES[workload] ?? 'NORMAL');
         await cluster.createGroup(name, workload === 'order');
         await cluster.createGroup(auditGroupOf(this.#prefix, workload), false);
       });
     }
     for (const client of this.#plan.clients) this.#startClient(client);
-    await this.#served();
+    await this.#waitForSends();
   }
 
   #startClient(client: Job['client']): void {
     const { workloads, rate, clients, seed, historyDirectory, target } = this.#plan;
-    const { logDirectory, history, timeoutMs } = this.#site;
+    const { logDirectory, history, timeoutMs } = this.#env;
     const job = {
       client,
       library: client === 'audit' ? target.clients[0]! : client,
@@ -112,7 +112,7 @@ export class Trial {
       prefix: this.#prefix,
       workloads,
       rate: rate / clients.length,
-      refusalsBind: target.refusalsBind,
+      hasDefiniteErrors: target.hasDefiniteErrors,
       seed,
       timeoutMs,
       historyDirectory,
@@ -120,85 +120,85 @@ export class Trial {
     this.#processes.push(new ClientProcess(job, logDirectory, history));
   }
 
-  async #strikeAll(): Promise<void> {
+  async #injectAll(): Promise<void> {
     const { faults, timeMs, rounds, seed, signal } = this.#plan;
     const random = createPrng(seed);
     const endMs = nowMs() + timeMs;
-    const calmMs = Math.min(CALM_MS_MAX, this.#plan.holdMs);
+    const quietMs = Math.min(QUIET_MS_MAX, this.#plan.holdMs);
     for (let round = 0; round < rounds; round++) {
       for (const kind of shuffled(faults, random)) {
-        await sleep(random.integer(Math.round(0.3 * calmMs), calmMs));
+        await sleep(random.integer(Math.round(0.3 * quietMs), quietMs));
         if (nowMs() > endMs || signal.aborted) return;
-        await this.#strike(kind, random.fork(`${round} ${kind}`));
+        await this.#inject(kind, random.fork(`${round} ${kind}`));
         // As its error message advises.
         for (const broker of this.#cluster.brokers)
-          if (broker.metDamage === true)
-            await this.#strike('wipe-disk', random.fork('advised'), broker);
+          if (broker.detectedCorruption === true)
+            await this.#inject('wipe-disk', random.fork('advised'), broker);
       }
     }
   }
 
-  async #strike(kind: string, random: Prng, victim?: Server): Promise<void> {
-    const { history, network } = this.#site;
-    const scene = await this.#scene(random);
+  async #inject(kind: string, random: Prng, victim?: Server): Promise<void> {
+    const { history, network } = this.#env;
+    const context = await this.#context(random);
     const fault = FAULTS.get(kind)!;
     const { term = 0 } = this.#cluster;
     const fromMs = nowMs();
 
-    let blow: Blow = { detail: 'it did not come to its end' };
+    let result: FaultResult = { detail: 'it did not come to its end' };
     try {
-      blow = await fault.strike({ ...scene, victim: victim ?? scene.victim });
+      result = await fault.inject({ ...context, victim: victim ?? context.victim });
     } finally {
       const toMs = nowMs();
       network.heal();
-      await this.#whole()
-        .then(() => this.#served())
+      await this.#recover()
+        .then(() => this.#waitForSends())
         .finally(() => {
           const failovers = fault.isOrderly === true ? 0 : (this.#cluster.term ?? 0) - term;
           const times = { fromMs, toMs, wholeMs: nowMs() };
-          history.add({ op: 'fault', kind, struck: true, ...blow, ...times, failovers });
+          history.add({ op: 'fault', kind, struck: true, ...result, ...times, failovers });
         });
     }
     this.#plan.say(
-      `${String(this.#acknowledged).padStart(7)} acknowledged  ${kind}: ${blow.detail}${blow.struck === false ? ' (no effect)' : ''}`,
+      `${String(this.#acknowledged).padStart(7)} acknowledged  ${kind}: ${result.detail}${result.struck === false ? ' (no effect)' : ''}`,
     );
   }
 
-  async #scene(random: Prng): Promise<Scene> {
+  async #context(random: Prng): Promise<FaultContext> {
     const cluster = this.#cluster;
     const { holdMs } = this.#plan;
-    const leader = await until('a leader', this.#site.timeoutMs, () => cluster.leader());
+    const leader = await until('a leader', this.#env.timeoutMs, () => cluster.leader());
     const followers = shuffled(
       cluster.brokers.filter((one) => one !== leader),
       random,
     ) as [Server, ...Server[]];
     return {
-      site: this.#site,
+      env: this.#env,
       cluster,
       random,
       leader,
       followers,
       victim: random.withProbability(0.5) ? leader : followers[0],
       hold: () => sleep(random.integer(holdMs / 2, holdMs)),
-      served: () => this.#served(),
-      whole: () => this.#whole(),
+      waitForSends: () => this.#waitForSends(),
+      recover: () => this.#recover(),
     };
   }
 
-  #whole(): Promise<void> {
-    return until('all replicas', this.#site.timeoutMs, () => this.#startAndCheck());
+  #recover(): Promise<void> {
+    return until('all replicas', this.#env.timeoutMs, () => this.#startAndCheck());
   }
 
   async #startAndCheck(): Promise<undefined> {
     const cluster = this.#cluster;
     for (const server of [...cluster.nameServers, ...cluster.brokers]) await server.start();
-    await cluster.checkWhole();
+    await cluster.checkHealthy();
   }
 
-  async #served(): Promise<void> {
+  async #waitForSends(): Promise<void> {
     const fromMs = nowMs();
     for (const client of this.#plan.clients) {
-      await until(`a send of client ${client} to be acknowledged`, this.#site.timeoutMs, () => {
+      await until(`a send of client ${client} to be acknowledged`, this.#env.timeoutMs, () => {
         this.#read();
         return (this.#servedMs.get(client) ?? 0) > fromMs;
       });
@@ -221,17 +221,17 @@ export class Trial {
       const atMs = nowMs();
       const leader = await this.#cluster.leader().catch(() => null);
       if (leader !== null)
-        this.#site.history.add({ op: 'node', atMs, node: leader.name, state: 'leader' });
+        this.#env.history.add({ op: 'node', atMs, node: leader.name, state: 'leader' });
       await sleep(WATCH_EVERY_MS);
     }
   }
 
-  async #watchItself(): Promise<void> {
+  async #watchForStalls(): Promise<void> {
     while (!this.#isOver) {
       const fromMs = nowMs();
       await sleep(WATCH_EVERY_MS);
       const toMs = nowMs();
-      if (toMs - fromMs > STALL_MS_MIN) this.#site.history.add({ op: 'standstill', fromMs, toMs });
+      if (toMs - fromMs > STALL_MS_MIN) this.#env.history.add({ op: 'standstill', fromMs, toMs });
     }
   }
 
@@ -245,8 +245,8 @@ export class Trial {
     const found = new Set<string>();
     let state = '';
     for (
-      let newsMs = nowMs(), saidMs = newsMs, checkingMs = 0;
-      nowMs() - newsMs < this.#site.timeoutMs;
+      let progressMs = nowMs(), loggedMs = progressMs, checkingMs = 0;
+      nowMs() - progressMs < this.#env.timeoutMs;
     ) {
       await sleep(WATCH_EVERY_MS + 5 * checkingMs);
       for (const event of only(this.#read(), 'stored', 'end')) {
@@ -258,16 +258,16 @@ export class Trial {
       // Late and seldom: a long history takes seconds, in which this process relays nothing between the brokers.
       if (unread.size === 0) {
         const fromMs = nowMs();
-        const missing = check(this.#reader.events, target.promises).findings.filter(
+        const missing = check(this.#reader.events, target.guarantees).findings.filter(
           ({ rule, allowed }) => !allowed && (rule === 'lost' || rule === 'undelivered'),
         ).length;
         if (missing === 0) return;
         checkingMs = nowMs() - fromMs;
         state = `waiting for ${missing} messages`;
       }
-      if (state !== before) newsMs = nowMs();
-      if (nowMs() - saidMs < 10_000) continue;
-      saidMs = nowMs();
+      if (state !== before) progressMs = nowMs();
+      if (nowMs() - loggedMs < 10_000) continue;
+      loggedMs = nowMs();
       say(state);
     }
     if (unread.size > 0) this.#trouble('stuck', `not read to the end: ${[...unread].join(', ')}`);
@@ -275,6 +275,6 @@ export class Trial {
 
   #trouble(rule: 'stuck' | 'diverged', error: unknown): void {
     this.#plan.say(errorText(error));
-    this.#site.history.add({ op: 'trouble', atMs: nowMs(), rule, text: errorText(error) });
+    this.#env.history.add({ op: 'trouble', atMs: nowMs(), rule, text: errorText(error) });
   }
 }

@@ -6,12 +6,12 @@ import { WORKLOADS } from '../history/events.js';
 import { Machine } from '../machines/machine.js';
 import {
   DURABILITIES,
-  promisesOf,
+  guaranteesOf,
   RaftMqCluster,
   type Durability,
   type Replica,
 } from './raftmq-cluster.js';
-import { type Site } from '../machines/server.js';
+import { type Environment } from '../machines/server.js';
 import { type Cluster, type Target } from './target.js';
 
 const HOST = '127.0.0.1';
@@ -37,9 +37,9 @@ export function localTarget(durability: Durability, replicas: number, settings: 
   return {
     name: durability,
     title: `RaftMQ, ${replicas} replicas, ${Object.values(DURABILITIES[durability]).join(' and ')}`,
-    promises: promisesOf(durability),
-    refusalsBind: true,
-    means: [
+    guarantees: guaranteesOf(durability),
+    hasDefiniteErrors: true,
+    capabilities: [
       'kill',
       'stop',
       'pause',
@@ -54,17 +54,17 @@ export function localTarget(durability: Durability, replicas: number, settings: 
     ],
     workloads: WORKLOADS,
     clients: CLIENTS,
-    open: (site) => open(site, replicas, { ...SETTINGS, ...DURABILITIES[durability], ...settings }),
+    open: (env) => open(env, replicas, { ...SETTINGS, ...DURABILITIES[durability], ...settings }),
   };
 }
 
-async function open(site: Site, count: number, settings: Settings): Promise<Cluster> {
+async function open(env: Environment, count: number, settings: Settings): Promise<Cluster> {
   const ports = new PortAllocator(loopbackPortIsFree, Math.random);
   const nameServers: Machine[] = [];
   for (const name of ['namesrv-0', 'namesrv-1']) {
     const port = await ports.any();
     nameServers.push(
-      new Machine(site, name, [port], (machine) =>
+      new Machine(env, name, [port], (machine) =>
         command(machine, 'namesrv', { port, metricsPort: 0 }),
       ),
     );
@@ -73,7 +73,7 @@ async function open(site: Site, count: number, settings: Settings): Promise<Clus
   for (let id = 0; id < count; id++) blocks.push(await ports.brokerPorts(0));
   const peers = blocks.map(({ raft, grpc }, id) => `${id}@${HOST}:${raft}@${HOST}:${grpc}`);
   const replicas: Replica[] = blocks.map(({ raft, grpc, remoting, metrics }, id) => {
-    const server = new Machine(site, `broker-${id}`, [raft, grpc], (machine) =>
+    const server = new Machine(env, `broker-${id}`, [raft, grpc], (machine) =>
       command(machine, 'broker', {
         group: GROUP,
         nodeId: replicas[id]!.id,
@@ -91,7 +91,7 @@ async function open(site: Site, count: number, settings: Settings): Promise<Clus
     return { id, server, address: `${HOST}:${grpc}`, raftAddress: `${HOST}:${raft}` };
   });
   for (const machine of [...nameServers, ...replicas.map(({ server }) => server as Machine)])
-    await site.network.attach(machine);
+    await env.network.attach(machine);
   return new RaftMqCluster(GROUP, replicas, nameServers);
 }
 

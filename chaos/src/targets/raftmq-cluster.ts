@@ -1,5 +1,5 @@
 import { AdminClient, type RaftGroupStatus } from '@raftmq/client';
-import { type Promises } from '../checkers/rules.js';
+import { type Guarantees } from '../checkers/rules.js';
 import { checkListens } from './listens.js';
 import { type Server } from '../machines/server.js';
 import { ATTEMPTS_MAX, QUEUES, type Cluster, type TopicType } from './target.js';
@@ -21,7 +21,7 @@ const NODE_ID_MAX = 31;
 const READ_AND_WRITE = 6;
 
 /** As docs/durability.md gives them. */
-export function promisesOf(durability: Durability): Promises {
+export function guaranteesOf(durability: Durability): Guarantees {
   const { brokerRole, flushDiskType } = DURABILITIES[durability];
   return {
     blackoutLossMs: flushDiskType === 'ASYNC_FLUSH' ? UNFLUSHED_MS : 0,
@@ -82,7 +82,7 @@ export class RaftMqCluster implements Cluster {
     return this.#replicas.find(({ id }) => id === leader)?.server ?? null;
   }
 
-  async checkWhole(): Promise<void> {
+  async checkHealthy(): Promise<void> {
     // A status costs every replica a digest: not worth asking for while one of them starts.
     for (const { address } of this.#replicas) await checkListens(address);
     const { replicas } = await this.#status();

@@ -5,7 +5,7 @@ import { WORKLOADS } from '../history/events.js';
 import { Machine } from '../machines/machine.js';
 import { checkListens } from './listens.js';
 import { callRocketMq } from './rocketmq-call.js';
-import { type Site } from '../machines/server.js';
+import { type Environment } from '../machines/server.js';
 import { ATTEMPTS_MAX, QUEUES, type Cluster, type Target, type TopicType } from './target.js';
 
 const HOST = '127.0.0.1';
@@ -34,8 +34,8 @@ const SETTINGS = {
  * @param installation a directory with its jars, or with `lib/`
  * @throws Error when they are not there
  */
-export function rocketMqTarget(installSnapshot: string, settings: object): Target {
-  const jars = resolve(installSnapshot, existsSync(join(installSnapshot, 'lib')) ? 'lib' : '.');
+export function rocketMqTarget(installDirectory: string, settings: object): Target {
+  const jars = resolve(installDirectory, existsSync(join(installDirectory, 'lib')) ? 'lib' : '.');
   const version = /^rocketmq-proxy-(.+)\.jar$/m.exec(
     existsSync(jars) ? readdirSync(jars).join('\n') : '',
   )?.[1];
@@ -45,33 +45,33 @@ export function rocketMqTarget(installSnapshot: string, settings: object): Targe
     name: 'rocketmq',
     title: `Apache RocketMQ ${version}, 3 replicas, DLedger`,
     // At least once.
-    promises: { blackoutLossMs: 0, failoverLossMs: 0, notPromised: ['duplicated', 'repeated'] },
-    refusalsBind: false,
+    guarantees: { blackoutLossMs: 0, failoverLossMs: 0, notPromised: ['duplicated', 'repeated'] },
+    hasDefiniteErrors: false,
     // It writes through mapped memory, which the shim does not see.
-    means: ['kill', 'stop', 'pause', 'namesrv', 'links'],
+    capabilities: ['kill', 'stop', 'pause', 'namesrv', 'links'],
     // Its proxy has no calls for offsets.
     workloads: WORKLOADS.filter((one) => one !== 'offsets'),
     // It serves consumers of the official SDKs only.
     clients: ['apache'],
-    open: (site) => open(site, jars, settings),
+    open: (env) => open(env, jars, settings),
   };
 }
 
-async function open(site: Site, jars: string, settings: object): Promise<Cluster> {
-  if (site.shim === null)
+async function open(env: Environment, jars: string, settings: object): Promise<Cluster> {
+  if (env.shim === null)
     throw new Error(
       'without the shim Apache RocketMQ would be open to the network: it takes Linux and a C compiler',
     );
   const java = ({ directory }: Machine, main: string, flag: string, text: string): string[] => {
     const file = join(directory, 'settings');
     writeFileSync(file, text);
-    const homes = ['user.home', 'rocketmq.home.dir', 'RMQ_PROXY_HOME'].map(
+    const directoryFlags = ['user.home', 'rocketmq.home.dir', 'RMQ_PROXY_HOME'].map(
       (name) => `-D${name}=${directory}`,
     );
     return [
       'java',
       ...JVM,
-      ...homes,
+      ...directoryFlags,
       '-cp',
       join(jars, '*'),
       `org.apache.rocketmq.${main}`,
@@ -86,7 +86,7 @@ async function open(site: Site, jars: string, settings: object): Promise<Cluster
     await ports.any(),
   ];
   const namesrvAddr = `${HOST}:${namesPort}`;
-  const nameServer = new Machine(site, 'namesrv', [namesPort], (machine) =>
+  const nameServer = new Machine(env, 'namesrv', [namesPort], (machine) =>
     java(machine, 'namesrv.NamesrvStartup', '-c', properties({ listenPort: namesPort })),
   );
   const ofProxy = {
@@ -97,7 +97,7 @@ async function open(site: Site, jars: string, settings: object): Promise<Cluster
     grpcServerPort,
     remotingListenPort,
   };
-  const proxy = new Machine(site, 'proxy', [grpcServerPort], (machine) =>
+  const proxy = new Machine(env, 'proxy', [grpcServerPort], (machine) =>
     java(machine, 'proxy.ProxyStartup', '-pc', JSON.stringify(ofProxy)),
   );
 
@@ -123,7 +123,7 @@ async function open(site: Site, jars: string, settings: object): Promise<Cluster
   });
   const brokers = pairs.map(
     (pair, id) =>
-      new Machine(site, `broker-${id}`, pair, (machine) =>
+      new Machine(env, `broker-${id}`, pair, (machine) =>
         java(
           machine,
           'broker.BrokerStartup',
@@ -132,7 +132,7 @@ async function open(site: Site, jars: string, settings: object): Promise<Cluster
         ),
       ),
   );
-  for (const machine of [nameServer, proxy, ...brokers]) await site.network.attach(machine);
+  for (const machine of [nameServer, proxy, ...brokers]) await env.network.attach(machine);
   return new RocketMqCluster(nameServer, proxy, brokers);
 }
 
@@ -189,7 +189,7 @@ class RocketMqCluster implements Cluster {
     );
   }
 
-  async checkWhole(): Promise<void> {
+  async checkHealthy(): Promise<void> {
     if ((await this.leader()) === null) throw new Error('nobody leads');
     const states = await Promise.all(
       this.brokers.map((broker) => callRocketMq(portOf(broker), 'brokerState')),

@@ -1,10 +1,10 @@
 import { type ClientName } from '../clients/sdk.js';
 import { type Workload } from '../history/events.js';
-import { type Promises } from '../checkers/rules.js';
-import { type Server, type Site } from '../machines/server.js';
+import { type Guarantees } from '../checkers/rules.js';
+import { type Server, type Environment } from '../machines/server.js';
 
 /** What can be done to a cluster. With `disk`, `files` or `clock`, its brokers are of the class `Machine`. */
-export type Means =
+export type Capability =
   | 'kill'
   | 'stop'
   | 'pause'
@@ -27,14 +27,14 @@ export interface Target {
   /** Fit for the name of a directory. */
   readonly name: string;
   readonly title: string;
-  readonly promises: Promises;
+  readonly guarantees: Guarantees;
   /** Whether its errors tell a message that was not stored from one that may be. */
-  readonly refusalsBind: boolean;
-  readonly means: readonly Means[];
+  readonly hasDefiniteErrors: boolean;
+  readonly capabilities: readonly Capability[];
   readonly workloads: readonly Workload[];
   /** That it serves. The first one does the last reading. */
   readonly clients: readonly ClientName[];
-  open(site: Site): Promise<Cluster>;
+  open(env: Environment): Promise<Cluster>;
 }
 
 /** One broker group with what it needs. Any question may fail while a fault lasts. */
@@ -49,7 +49,7 @@ export interface Cluster {
   createGroup(name: string, fifo: boolean): Promise<void>;
   leader(): Promise<Server | null>;
   /** @throws Error that says what is missing, unless all replicas take part and are up to date */
-  checkWhole(): Promise<void>;
+  checkHealthy(): Promise<void>;
   /** @throws Error unless all replicas have the same state */
   checkEqual?(): Promise<void>;
   transfer?(to: Server): Promise<void>;

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorText } from '@raftmq/base';
 
-const LOOK_EVERY_MS = 100;
+const POLL_INTERVAL_MS = 100;
 
 /** The machine's monotonic clock: the same in all its processes. */
 export function nowMs(): number {
@@ -29,7 +29,7 @@ export async function until<T>(
     }
     if (nowMs() > endMs)
       throw new Error(`waited ${timeoutMs / 1000} s in vain for ${what}${reason}`);
-    await sleep(LOOK_EVERY_MS);
+    await sleep(POLL_INTERVAL_MS);
   }
 }
 

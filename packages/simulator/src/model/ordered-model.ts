@@ -34,7 +34,7 @@ export class OrderedModel implements DeliveryModel {
   /** Deliveries that count, by offset. */
   readonly #attempts = new Map<number, number>();
   /** Dead letters, and what was passed over: they never come again. */
-  readonly #buried = new Set<number>();
+  readonly #removed = new Set<number>();
   #committed: number;
   #batch: OrderedBatch | null = null;
   readonly epoch: number;
@@ -105,7 +105,7 @@ export class OrderedModel implements DeliveryModel {
     const leases = [...(repeats ? before.leases : []), facts.leaseId];
     // What was acknowledged and is left out now is consumed for good.
     for (const { acked, offset } of before?.items ?? [])
-      if (acked && offset < endOffset && !wanted.includes(offset)) this.#buried.add(offset);
+      if (acked && offset < endOffset && !wanted.includes(offset)) this.#removed.add(offset);
     this.#committed = items[0]?.offset ?? endOffset;
     this.#batch =
       items.length === 0
@@ -173,12 +173,12 @@ export class OrderedModel implements DeliveryModel {
     const item = this.#batch?.items.find((one) => one.offset === offset);
     if (item !== undefined) {
       item.acked = true;
-      this.#buried.add(offset);
+      this.#removed.add(offset);
       this.#advance();
       return 'done';
     }
     if (offset === this.#committed) this.#committed = offset + 1;
-    else if (this.#attempts.has(offset)) this.#buried.add(offset);
+    else if (this.#attempts.has(offset)) this.#removed.add(offset);
     else return 'stale';
     return 'done';
   }
@@ -199,7 +199,7 @@ export class OrderedModel implements DeliveryModel {
   }
 
   #gone(offset: number): boolean {
-    return offset < this.#committed || this.#buried.has(offset);
+    return offset < this.#committed || this.#removed.has(offset);
   }
 
   #holding(offset: number, leaseId: number): OrderedItem | ModelOutcome {

@@ -1,5 +1,5 @@
 import { type CancelTimer, type Clock } from '@raftmq/base';
-import { type Life } from './event-heap.js';
+import { type SimProcess } from './event-heap.js';
 import { type World } from './world.js';
 
 /** 2024-01-01T00:00:00Z: where the wall clocks of the simulation start. */
@@ -19,14 +19,14 @@ export interface ClockSkew {
  */
 export class SimClock implements Clock {
   readonly #world: World;
-  readonly #life: Life;
+  readonly #simProcess: SimProcess;
   readonly #skew: ClockSkew;
   readonly #bornAtMs: number;
   readonly #startMs: number;
 
-  constructor(world: World, life: Life, skew: ClockSkew, startMs: number) {
+  constructor(world: World, simProcess: SimProcess, skew: ClockSkew, startMs: number) {
     this.#world = world;
-    this.#life = life;
+    this.#simProcess = simProcess;
     this.#skew = skew;
     this.#bornAtMs = world.nowMs;
     this.#startMs = startMs;
@@ -41,7 +41,7 @@ export class SimClock implements Clock {
   }
 
   setTimer(delayMs: number, fire: () => void): CancelTimer {
-    const event = this.#world.schedule(delayMs / this.#skew.rate, this.#life, 'timer', fire);
+    const event = this.#world.schedule(delayMs / this.#skew.rate, this.#simProcess, 'timer', fire);
     return () => {
       event.run = null;
     };

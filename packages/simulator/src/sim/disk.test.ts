@@ -2,7 +2,7 @@ import { describe, expect, it } from '@jest/globals';
 import { createPrng, type Disk } from '@raftmq/base';
 import { diskCases } from '../suites/disk.js';
 import { SimDisk } from './disk.js';
-import { type Life } from './event-heap.js';
+import { type SimProcess } from './event-heap.js';
 import { World } from './world.js';
 
 const times = { writeMinMs: 0.01, writeMaxMs: 0.1, syncMinMs: 0.1, syncMaxMs: 1 };
@@ -11,14 +11,14 @@ interface Machine {
   readonly world: World;
   readonly disk: SimDisk;
   readonly attached: Disk;
-  readonly life: Life;
+  readonly simProcess: SimProcess;
 }
 
 function machine(seed: number): Machine {
   const world = new World(null);
   const disk = new SimDisk(world, createPrng(seed), times);
-  const life: Life = { node: 0, alive: true, pausedUntilMs: 0 };
-  return { world, disk, attached: disk.attach(life), life };
+  const simProcess: SimProcess = { node: 0, alive: true, pausedUntilMs: 0 };
+  return { world, disk, attached: disk.attach(simProcess), simProcess };
 }
 
 /** Lets virtual time run until `work` is through. */
@@ -161,7 +161,7 @@ describe('SimDisk: power cuts', () => {
     const host = machine(1);
     const file = await host.attached.open('/d/f', { create: true });
     let respondedAtMs = 0;
-    host.life.pausedUntilMs = 500;
+    host.simProcess.pausedUntilMs = 500;
     const write = file.write([Buffer.from('abc')], 0).then(() => {
       respondedAtMs = host.world.nowMs;
     });
@@ -171,7 +171,7 @@ describe('SimDisk: power cuts', () => {
     void file.sync().then(() => {
       responded = true;
     });
-    host.life.alive = false;
+    host.simProcess.alive = false;
     await host.world.run(() => false);
     expect(responded).toBe(false);
   });

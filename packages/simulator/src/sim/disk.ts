@@ -1,5 +1,5 @@
 import { type Disk, type DiskFile, type DiskUsage, type FileOrigin, type Prng } from '@raftmq/base';
-import { type Life } from './event-heap.js';
+import { type SimProcess } from './event-heap.js';
 import { SimDirectory } from './sim-directory.js';
 import { SimInode } from './sim-inode.js';
 import { type World } from './world.js';
@@ -45,7 +45,7 @@ export class SimDisk {
   #slowness = 1;
   #planned: DiskError | null = null;
   /** The operation `label` failed as planned, and the process that asked for it hears of it now. */
-  onError: (life: Life, label: string, error: Error) => void = () => undefined;
+  onError: (simProcess: SimProcess, label: string, error: Error) => void = () => undefined;
 
   constructor(world: World, random: Prng, times: DiskTimes) {
     this.#world = world;
@@ -161,8 +161,8 @@ export class SimDisk {
   }
 
   /** The disk as the process `life` sees it. */
-  attach(life: Life): Disk {
-    return new AttachedDisk(this, life);
+  attach(simProcess: SimProcess): Disk {
+    return new AttachedDisk(this, simProcess);
   }
 
   /** @internal */
@@ -186,7 +186,7 @@ export class SimDisk {
    * @param failed what happens instead when the operation fails
    */
   operate(
-    life: Life,
+    simProcess: SimProcess,
     kind: 'write' | 'sync',
     label: string,
     effect: () => void,
@@ -207,12 +207,12 @@ export class SimDisk {
         else failed();
         const respond = (): void => {
           if (error === null) return resolve();
-          this.onError(life, label, error);
+          this.onError(simProcess, label, error);
           reject(error);
         };
-        if (life.pausedUntilMs > this.#world.nowMs)
-          this.#world.schedule(0, life, 'io done', respond);
-        else if (life.alive) respond();
+        if (simProcess.pausedUntilMs > this.#world.nowMs)
+          this.#world.schedule(0, simProcess, 'io done', respond);
+        else if (simProcess.alive) respond();
       });
     });
   }
@@ -233,11 +233,11 @@ function missing(path: string): Error {
 
 class AttachedDisk implements Disk {
   readonly #disk: SimDisk;
-  readonly #life: Life;
+  readonly #simProcess: SimProcess;
 
-  constructor(disk: SimDisk, life: Life) {
+  constructor(disk: SimDisk, simProcess: SimProcess) {
     this.#disk = disk;
-    this.#life = life;
+    this.#simProcess = simProcess;
   }
 
   async open(path: string, options: { readonly create: boolean }): Promise<DiskFile> {
@@ -249,7 +249,7 @@ class AttachedDisk implements Disk {
   openSync(path: string): DiskFile {
     const inode = this.#disk.directory.inode(path);
     if (inode === null) throw missing(path);
-    return new SimFile(this.#disk, this.#life, path, inode);
+    return new SimFile(this.#disk, this.#simProcess, path, inode);
   }
 
   async list(directory: string): Promise<string[]> {
@@ -267,27 +267,27 @@ class AttachedDisk implements Disk {
 
   rename(from: string, to: string): Promise<void> {
     if (this.#disk.directory.inode(from) === null) return Promise.reject(missing(from));
-    return this.#disk.operate(this.#life, 'write', `rename ${from}`, () =>
+    return this.#disk.operate(this.#simProcess, 'write', `rename ${from}`, () =>
       this.#disk.directory.rename(from, to),
     );
   }
 
   unlink(path: string): Promise<void> {
     if (this.#disk.directory.inode(path) === null) return Promise.reject(missing(path));
-    return this.#disk.operate(this.#life, 'write', `unlink ${path}`, () =>
+    return this.#disk.operate(this.#simProcess, 'write', `unlink ${path}`, () =>
       this.#disk.directory.unlink(path),
     );
   }
 
   removeDirectory(path: string): Promise<void> {
-    return this.#disk.operate(this.#life, 'write', `remove ${path}`, () =>
+    return this.#disk.operate(this.#simProcess, 'write', `remove ${path}`, () =>
       this.#disk.directory.removeUnder(path),
     );
   }
 
   syncDirectory(directory: string): Promise<void> {
     const mark = this.#disk.directory.mark(directory);
-    return this.#disk.operate(this.#life, 'sync', `sync-dir ${directory}`, () =>
+    return this.#disk.operate(this.#simProcess, 'sync', `sync-dir ${directory}`, () =>
       this.#disk.directory.sync(directory, mark),
     );
   }
@@ -304,12 +304,12 @@ class AttachedDisk implements Disk {
 class SimFile implements DiskFile {
   readonly path: string;
   readonly #disk: SimDisk;
-  readonly #life: Life;
+  readonly #simProcess: SimProcess;
   readonly #inode: SimInode;
 
-  constructor(disk: SimDisk, life: Life, path: string, inode: SimInode) {
+  constructor(disk: SimDisk, simProcess: SimProcess, path: string, inode: SimInode) {
     this.#disk = disk;
-    this.#life = life;
+    this.#simProcess = simProcess;
     this.path = path;
     this.#inode = inode;
   }
@@ -319,7 +319,7 @@ class SimFile implements DiskFile {
   }
 
   write(buffers: readonly Buffer[], position: number): Promise<void> {
-    return this.#disk.operate(this.#life, 'write', `write ${this.path} @${position}`, () =>
+    return this.#disk.operate(this.#simProcess, 'write', `write ${this.path} @${position}`, () =>
       this.#inode.write(Buffer.concat(buffers), position),
     );
   }
@@ -333,7 +333,7 @@ class SimFile implements DiskFile {
   }
 
   truncate(sizeBytes: number): Promise<void> {
-    return this.#disk.operate(this.#life, 'write', `truncate ${this.path} ${sizeBytes}`, () =>
+    return this.#disk.operate(this.#simProcess, 'write', `truncate ${this.path} ${sizeBytes}`, () =>
       this.#inode.truncate(sizeBytes),
     );
   }
@@ -341,7 +341,7 @@ class SimFile implements DiskFile {
   sync(): Promise<void> {
     const mark = this.#inode.mark();
     return this.#disk.operate(
-      this.#life,
+      this.#simProcess,
       'sync',
       `sync ${this.path}`,
       () => this.#inode.sync(mark),

@@ -6,7 +6,7 @@ export interface SimEvent extends HeapItem {
   /** Order among events of the same time. */
   readonly sequence: number;
   /** The process it happens to; null for the world outside of processes. */
-  readonly life: Life | null;
+  readonly simProcess: SimProcess | null;
   readonly label: string;
   /** Mixed into the rolling hash: what tells two events with the same label apart. */
   readonly mark: number;
@@ -14,7 +14,7 @@ export interface SimEvent extends HeapItem {
 }
 
 /** One run of one process, from boot to death. What belongs to a dead process never happens. */
-export interface Life {
+export interface SimProcess {
   readonly node: number;
   alive: boolean;
   /** Stopped until then: its events wait, in order. */

@@ -6,7 +6,7 @@ import {
   type Transport,
   type TransportReceiver,
 } from '@raftmq/raft';
-import { type Life } from './event-heap.js';
+import { type SimProcess } from './event-heap.js';
 import { type World } from './world.js';
 
 /** How the network behaves; drawn once per seed. */
@@ -44,7 +44,7 @@ interface Link {
 }
 
 interface Endpoint {
-  readonly life: Life;
+  readonly simProcess: SimProcess;
   readonly receiver: TransportReceiver;
 }
 
@@ -82,11 +82,11 @@ export class SimNetwork {
   }
 
   /** The transport of the process `life` on its node. */
-  transport(life: Life): Transport {
-    const id = life.node;
+  transport(simProcess: SimProcess): Transport {
+    const id = simProcess.node;
     return {
       start: async (receiver) => {
-        this.#endpoints.set(id, { life, receiver });
+        this.#endpoints.set(id, { simProcess, receiver });
         for (const peer of this.#nodes) if (peer !== id) this.#connectSoon(id, peer);
       },
       send: (message) => this.#send(message),
@@ -170,7 +170,7 @@ export class SimNetwork {
     const endpoint = this.#endpoints.get(at);
     if (endpoint === undefined) return;
     const delayMs = this.#random.next() * this.#times.reconnectMs;
-    this.#world.schedule(delayMs, endpoint.life, `lost n${peer}`, () => {
+    this.#world.schedule(delayMs, endpoint.simProcess, `lost n${peer}`, () => {
       // Already connected again: the loss was told together with it.
       if (this.#link(at, peer).up) return;
       this.#link(peer, at).session++;
@@ -182,7 +182,7 @@ export class SimNetwork {
     const endpoint = this.#endpoints.get(a);
     if (endpoint === undefined) return;
     const delayMs = this.#times.reconnectMs * (0.5 + this.#random.next());
-    this.#world.schedule(delayMs, endpoint.life, `connect n${b}`, () => this.#connect(a, b));
+    this.#world.schedule(delayMs, endpoint.simProcess, `connect n${b}`, () => this.#connect(a, b));
   }
 
   #connect(a: NodeId, b: NodeId): void {
@@ -207,7 +207,7 @@ export class SimNetwork {
   }
 
   #inform(endpoint: Endpoint, tell: (receiver: TransportReceiver) => void): void {
-    this.#world.schedule(0, endpoint.life, 'connection', () => tell(endpoint.receiver));
+    this.#world.schedule(0, endpoint.simProcess, 'connection', () => tell(endpoint.receiver));
   }
 
   #send(message: PeerMessage): void {
@@ -244,7 +244,7 @@ export class SimNetwork {
     };
     this.#world.schedule(
       arrivesMs - this.#world.nowMs,
-      endpoint.life,
+      endpoint.simProcess,
       message.kind,
       deliver,
       markOf(message),

@@ -54,7 +54,7 @@ class Bytes {
  */
 export class SimInode {
   readonly #cache = new Bytes();
-  readonly #platter = new Bytes();
+  readonly #persisted = new Bytes();
   #changes: Change[] = [];
   /** Number of changes made durable or forgotten before `#changes[0]`. */
   #settled = 0;
@@ -89,7 +89,7 @@ export class SimInode {
   /** Makes the changes before `mark` durable. */
   sync(mark: number): void {
     const count = Math.max(0, mark - this.#settled);
-    for (let i = 0; i < count; i++) apply(this.#platter, this.#changes[i]!);
+    for (let i = 0; i < count; i++) apply(this.#persisted, this.#changes[i]!);
     this.#changes = this.#changes.slice(count);
     this.#settled += count;
   }
@@ -118,7 +118,7 @@ export class SimInode {
       this.#forgotten.delete(page);
       const at = page * PAGE_BYTES;
       const shown = Buffer.alloc(Math.min(PAGE_BYTES, Math.max(0, this.#cache.sizeBytes - at)));
-      this.#platter.view(at, shown.length).copy(shown);
+      this.#persisted.view(at, shown.length).copy(shown);
       if (shown.length > 0) this.#cache.write(shown, at);
     }
   }
@@ -138,24 +138,24 @@ export class SimInode {
 
   /** Some of it is on the platter. */
   get isDurable(): boolean {
-    return this.#platter.sizeBytes > 0;
+    return this.#persisted.sizeBytes > 0;
   }
 
   durableBytes(): Buffer {
-    return Buffer.from(this.#platter.view(0, this.#platter.sizeBytes));
+    return Buffer.from(this.#persisted.view(0, this.#persisted.sizeBytes));
   }
 
   holdsDurably(offset: number, bytes: Buffer): boolean {
-    return this.#platter.view(offset, bytes.length).equals(bytes);
+    return this.#persisted.view(offset, bytes.length).equals(bytes);
   }
 
   powerLoss(random: Prng): void {
-    if (this.#changes.length === 0 && this.#cache.sizeBytes === this.#platter.sizeBytes) {
+    if (this.#changes.length === 0 && this.#cache.sizeBytes === this.#persisted.sizeBytes) {
       // Nothing was changed since the last sync, unless a failed sync dropped it: then cache and platter differ.
       if (
         this.#cache
           .view(0, this.#cache.sizeBytes)
-          .equals(this.#platter.view(0, this.#platter.sizeBytes))
+          .equals(this.#persisted.view(0, this.#persisted.sizeBytes))
       )
         return;
     }
@@ -163,22 +163,22 @@ export class SimInode {
     const sizesThrough = random.integer(0, this.#changes.length);
     this.#changes.forEach((change, i) => {
       if (change.kind !== 'write') {
-        if (i < sizesThrough) apply(this.#platter, change);
+        if (i < sizesThrough) apply(this.#persisted, change);
         return;
       }
       const end = change.position + change.data.length;
-      if (i < sizesThrough && end > this.#platter.sizeBytes) this.#platter.resize(end);
+      if (i < sizesThrough && end > this.#persisted.sizeBytes) this.#persisted.resize(end);
       this.#keepPages(change.data, change.position, keep, random);
     });
     this.#settled += this.#changes.length;
     this.#changes = [];
     this.#forgotten.clear();
     this.#cache.resize(0);
-    this.#cache.write(this.#platter.view(0, this.#platter.sizeBytes), 0);
+    this.#cache.write(this.#persisted.view(0, this.#persisted.sizeBytes), 0);
   }
 
   #keepPages(data: Buffer, position: number, keep: number, random: Prng): void {
-    const end = Math.min(position + data.length, this.#platter.sizeBytes);
+    const end = Math.min(position + data.length, this.#persisted.sizeBytes);
     for (let at = position; at < end; at = pageEnd(at)) {
       const through = Math.min(pageEnd(at), end);
       if (!random.withProbability(keep)) continue;
@@ -186,7 +186,7 @@ export class SimInode {
         ? at - (at % SECTOR_BYTES) + SECTOR_BYTES * random.integer(0, 7)
         : through;
       const keptEnd = Math.min(through, tornAt);
-      if (keptEnd > at) this.#platter.write(data.subarray(at - position, keptEnd - position), at);
+      if (keptEnd > at) this.#persisted.write(data.subarray(at - position, keptEnd - position), at);
     }
   }
 }

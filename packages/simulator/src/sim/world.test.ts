@@ -2,11 +2,11 @@ import { describe, expect, it } from '@jest/globals';
 import { createPrng } from '@raftmq/base';
 import { type Message, type TransportReceiver } from '@raftmq/raft';
 import { SimClock } from './clock.js';
-import { EventHeap, type Life, type SimEvent } from './event-heap.js';
+import { EventHeap, type SimProcess, type SimEvent } from './event-heap.js';
 import { SimNetwork, type NetworkTimes } from './network.js';
 import { Violation, World } from './world.js';
 
-const life = (node: number): Life => ({ node, alive: true, pausedUntilMs: 0 });
+const simProcess = (node: number): SimProcess => ({ node, alive: true, pausedUntilMs: 0 });
 
 describe('EventHeap', () => {
   it('gives events by time, then in the order they came', () => {
@@ -14,7 +14,7 @@ describe('EventHeap', () => {
     const heap = new EventHeap();
     const events = Array.from({ length: 500 }, (_, sequence): SimEvent => {
       const atMs = random.integer(0, 40);
-      return { atMs, sequence, life: null, label: '', mark: 0, run: null, heapIndex: -1 };
+      return { atMs, sequence, simProcess: null, label: '', mark: 0, run: null, heapIndex: -1 };
     });
     for (const event of events) heap.push(event);
     const sorted = [...events].sort((a, b) => a.atMs - b.atMs || a.sequence - b.sequence);
@@ -58,7 +58,7 @@ describe('World', () => {
 
   it('holds back events of a paused process, in order, and drops those of a dead one', async () => {
     const world = new World(null);
-    const [paused, dead] = [life(0), life(1)];
+    const [paused, dead] = [simProcess(0), simProcess(1)];
     const seen: string[] = [];
     world.schedule(5, paused, 'x', () => seen.push(`x ${world.nowMs}`));
     world.schedule(6, paused, 'y', () => seen.push(`y ${world.nowMs}`));
@@ -102,7 +102,7 @@ describe('SimClock', () => {
   it('drifts, jumps only on the wall, and fires timers by its own time', async () => {
     const world = new World(null);
     const skew = { rate: 2, wallOffsetMs: 0 };
-    const clock = new SimClock(world, life(0), skew, 1000);
+    const clock = new SimClock(world, simProcess(0), skew, 1000);
     const wallMs = clock.wallMs();
     let firedAtMs = 0;
     clock.setTimer(100, () => {
@@ -120,7 +120,7 @@ describe('SimClock', () => {
 });
 
 describe('SimNetwork', () => {
-  const calm: NetworkTimes = {
+  const reliable: NetworkTimes = {
     latencyMinMs: 1,
     latencyMeanMs: 5,
     loss: 0,
@@ -140,7 +140,7 @@ describe('SimNetwork', () => {
     const world = new World(null);
     const network = new SimNetwork(world, createPrng(7), times, [0, 1]);
     const seen: string[] = [];
-    const lives = [life(0), life(1)] as const;
+    const simProcesses = [simProcess(0), simProcess(1)] as const;
     const receiver = (node: number): TransportReceiver => ({
       term: () => 0,
       received: ({ term }) => seen.push(`n${node} got ${term}`),
@@ -148,15 +148,18 @@ describe('SimNetwork', () => {
       peerLost: (peer) => seen.push(`n${node} lost n${peer}`),
       replicaState: () => undefined,
     });
-    const transports = [network.transport(lives[0]), network.transport(lives[1])] as const;
+    const transports = [
+      network.transport(simProcesses[0]),
+      network.transport(simProcesses[1]),
+    ] as const;
     await transports[0].start(receiver(0));
     await transports[1].start(receiver(1));
     await world.run(() => false);
-    return { world, network, seen, transports, lives, receiver };
+    return { world, network, seen, transports, simProcesses, receiver };
   }
 
   it('connects, and keeps the order of a stream', async () => {
-    const { world, seen, transports } = await pair(calm);
+    const { world, seen, transports } = await pair(reliable);
     expect(seen.splice(0).sort()).toEqual(['n0 up n1', 'n1 up n0']);
     expect(transports[0].isConnected(1)).toBe(true);
     for (let term = 1; term <= 20; term++) transports[0].send(message(1, term));
@@ -165,7 +168,7 @@ describe('SimNetwork', () => {
   });
 
   it('swallows in drop mode, keeps back in hold mode, loses with the connection', async () => {
-    const { world, network, seen, transports } = await pair(calm);
+    const { world, network, seen, transports } = await pair(reliable);
     seen.length = 0;
     network.setMode(0, 1, 'drop');
     transports[0].send(message(1, 1));
@@ -188,13 +191,13 @@ describe('SimNetwork', () => {
 
   it('tells peers of a killed process, and not of one that lost power until it is back', async () => {
     for (const noticed of [true, false]) {
-      const { world, network, seen, lives, receiver } = await pair(calm);
+      const { world, network, seen, simProcesses, receiver } = await pair(reliable);
       seen.length = 0;
-      lives[1].alive = false;
+      simProcesses[1].alive = false;
       network.nodeDown(1, noticed);
       await world.run(() => false);
       expect(seen).toEqual(noticed ? ['n0 lost n1'] : []);
-      await network.transport(life(1)).start(receiver(1));
+      await network.transport(simProcess(1)).start(receiver(1));
       await world.run(() => false);
       expect(seen.filter((line) => line === 'n0 up n1')).toHaveLength(1);
     }
@@ -202,7 +205,7 @@ describe('SimNetwork', () => {
 
   it('doubles and reorders only when the seed says so', async () => {
     const { world, network, seen, transports } = await pair({
-      ...calm,
+      ...reliable,
       duplicates: 0.5,
       reorders: true,
     });

@@ -1,4 +1,4 @@
-import { EventHeap, type Life, type SimEvent } from './event-heap.js';
+import { EventHeap, type SimProcess, type SimEvent } from './event-heap.js';
 
 /** An invariant does not hold: what the simulator is looking for. */
 export class Violation extends Error {
@@ -52,11 +52,17 @@ export class World {
   }
 
   /** Runs `run` after `delayMs`, unless `life` ends before; later while `life` is paused. */
-  schedule(delayMs: number, life: Life | null, label: string, run: () => void, mark = 0): SimEvent {
+  schedule(
+    delayMs: number,
+    simProcess: SimProcess | null,
+    label: string,
+    run: () => void,
+    mark = 0,
+  ): SimEvent {
     const event: SimEvent = {
       atMs: this.#nowMs + Math.max(0, delayMs),
       sequence: this.#sequence++,
-      life,
+      simProcess,
       label,
       mark,
       run,
@@ -114,16 +120,17 @@ export class World {
 
   #execute(event: SimEvent): void {
     this.#nowMs = Math.max(this.#nowMs, event.atMs);
-    const { life, run } = event;
-    if (run === null || (life !== null && !life.alive)) return;
-    if (life !== null && life.pausedUntilMs > this.#nowMs) {
-      this.#heap.push({ ...event, atMs: life.pausedUntilMs });
+    const { simProcess, run } = event;
+    if (run === null || (simProcess !== null && !simProcess.alive)) return;
+    if (simProcess !== null && simProcess.pausedUntilMs > this.#nowMs) {
+      this.#heap.push({ ...event, atMs: simProcess.pausedUntilMs });
       return;
     }
     this.#steps++;
     this.#mix(Math.round(this.#nowMs * 1000));
-    this.#mix(event.mark ^ ((life?.node ?? 31) << 24) ^ (event.label.length << 16));
-    if (this.#trace !== null && event.label !== 'timer') this.note(life?.node ?? null, event.label);
+    this.#mix(event.mark ^ ((simProcess?.node ?? 31) << 24) ^ (event.label.length << 16));
+    if (this.#trace !== null && event.label !== 'timer')
+      this.note(simProcess?.node ?? null, event.label);
     run();
   }
 

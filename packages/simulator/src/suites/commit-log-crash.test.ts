@@ -28,11 +28,11 @@ class CrashedLog {
   /** What readers saw after each append since the last one that was acknowledged; that one is first. */
   #states: Entry[][] = [[]];
   /** Entries that must be there after a power cut: acknowledged, and not cut off by anything called since. */
-  #promisedCount = 0;
+  #guaranteedCount = 0;
   /** The same without the batch that was acknowledged last. */
   #provenCount = 0;
   #steps = 0;
-  #promisedAtStep = -1;
+  #guaranteedAtStep = -1;
 
   constructor(seed: number, flushDiskType: 'SYNC_FLUSH' | 'ASYNC_FLUSH') {
     this.#random = createPrng(seed);
@@ -109,18 +109,19 @@ class CrashedLog {
     const added = last === undefined ? makeEntries(plan) : makeEntriesBehind(last, plan);
     const state = [...before.slice(0, kept), ...added];
     this.#states.push(state);
-    this.#promisedCount = Math.min(this.#promisedCount, kept);
+    this.#guaranteedCount = Math.min(this.#guaranteedCount, kept);
     this.#provenCount = Math.min(this.#provenCount, kept);
     this.#log.append(added).then(
       () => {
         const at = this.#states.indexOf(state);
         if (this.#flushDiskType === 'ASYNC_FLUSH') return;
         this.#states.splice(0, at);
-        if (this.#promisedAtStep !== this.#steps) this.#provenCount = this.#promisedCount;
-        this.#promisedAtStep = this.#steps;
-        let promised = state.length;
-        for (const later of this.#states) promised = Math.min(promised, commonCount(state, later));
-        this.#promisedCount = promised;
+        if (this.#guaranteedAtStep !== this.#steps) this.#provenCount = this.#guaranteedCount;
+        this.#guaranteedAtStep = this.#steps;
+        let guaranteed = state.length;
+        for (const later of this.#states)
+          guaranteed = Math.min(guaranteed, commonCount(state, later));
+        this.#guaranteedCount = guaranteed;
       },
       () => undefined,
     );
@@ -156,7 +157,7 @@ class CrashedLog {
   async settle(): Promise<void> {
     await this.disk.drive(this.#log.close());
     if (this.#log.failure !== null) return;
-    this.#promisedCount = this.entries.length;
+    this.#guaranteedCount = this.entries.length;
     this.#provenCount = this.entries.length;
     this.#states = [[...this.entries]];
   }
@@ -164,7 +165,7 @@ class CrashedLog {
   /** Checks what is there after a restart, and goes on from it. */
   checkFound(): void {
     const { lastIndex } = this.#log;
-    expect(lastIndex).toBeGreaterThanOrEqual(this.#promisedCount);
+    expect(lastIndex).toBeGreaterThanOrEqual(this.#guaranteedCount);
     const found = lastIndex === 0 ? [] : this.#log.read(1, lastIndex, Infinity);
     const matching = this.#states.find((state) =>
       found.every((entry, i) => state[i]?.frame.equals(entry.frame)),
@@ -172,7 +173,7 @@ class CrashedLog {
     expect(matching).toBeDefined();
     sameEntries(found, matching!.slice(0, lastIndex));
     this.#states = [[...found]];
-    this.#promisedCount = lastIndex;
+    this.#guaranteedCount = lastIndex;
     this.#term += 1;
   }
 }

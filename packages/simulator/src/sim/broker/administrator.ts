@@ -9,7 +9,7 @@ import { SimClient, type ClientTools } from './clients.js';
 export class Administrator extends SimClient {
   /** Everything is there, and as the scenario says. */
   ready = false;
-  #meddles = true;
+  #makesChanges = true;
   readonly #shapes: Prng;
   readonly #sizes: Prng;
 
@@ -21,7 +21,7 @@ export class Administrator extends SimClient {
 
   /** No more changes: what is left has to be consumed. */
   finish(): void {
-    this.#meddles = false;
+    this.#makesChanges = false;
     this.ready = false;
   }
 
@@ -40,13 +40,14 @@ export class Administrator extends SimClient {
         run: (messaging) => messaging.transactions.resume(null, null),
       });
       const due = (everyMs: number): boolean =>
-        this.#meddles && this.random.withProbability(unitMs / everyMs);
-      if (this.#meddles && this.#sizes.withProbability(resizeProbability)) await this.#resize();
+        this.#makesChanges && this.random.withProbability(unitMs / everyMs);
+      if (this.#makesChanges && this.#sizes.withProbability(resizeProbability))
+        await this.#resize();
       if (due(scenario.resetEveryMs)) await this.#reset();
       if (due(scenario.recreateTopicEveryMs)) await this.#recreateTopic();
       if (due(scenario.groupChangeEveryMs)) await this.#changeGroup();
       // Whatever was done to them before.
-      if (!this.#meddles && !this.ready) await this.#setUp();
+      if (!this.#makesChanges && !this.ready) await this.#setUp();
     }
   }
 
@@ -55,7 +56,7 @@ export class Administrator extends SimClient {
     const { topics, groups } = this.tools.scenario;
     for (const topic of topics) if (!later.includes(topic)) await this.#putTopic(topic);
     for (const { config } of groups) {
-      await this.insist({
+      await this.retry({
         label: `put group ${config.name}`,
         run: (messaging) => messaging.metadata.putGroup(config),
       });
@@ -64,7 +65,7 @@ export class Administrator extends SimClient {
   }
 
   #putTopic(topic: TopicConfig): Promise<unknown> {
-    return this.insist({
+    return this.retry({
       label: `put topic ${topic.name}`,
       run: (messaging) => messaging.metadata.putTopic(topic),
     });
@@ -132,7 +133,7 @@ export class Administrator extends SimClient {
       run: (messaging) => messaging.metadata.putGroup(config),
     });
     await deleted;
-    await this.insist({
+    await this.retry({
       label: `put group ${config.name}`,
       run: (messaging) => messaging.metadata.putGroup(config),
     });

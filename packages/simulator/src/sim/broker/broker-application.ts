@@ -140,14 +140,14 @@ export class BrokerApplication implements Application {
     secrets: Prng,
   ): Promise<BrokerApplication> {
     const { setup } = host;
-    const { disk, directory, clock, log, inbox, logger, onFatal, life } = context;
+    const { disk, directory, clock, log, inbox, logger, onFatal, simProcess } = context;
     const consumeQueues = await FileConsumeQueueStore.open({
       disk,
       directory: `${directory}/queues`,
       entriesPerFile: setup.queueFileEntries,
       openFilesMax: setup.openQueueFilesMax,
     });
-    const portableState = new KvStateStore(kv.attach(life));
+    const portableState = new KvStateStore(kv.attach(simProcess));
     await inbox.takeOver(log, portableState);
     const stateStore = mutateStore(host.mutation, portableState);
     const randomBytes = (sizeBytes: number): Buffer =>

@@ -7,7 +7,7 @@ import { type World } from '../world.js';
 import { Administrator } from './administrator.js';
 import { BrokerHost, type BrokerApplication, type Neighbors } from './broker-application.js';
 import { type BrokerScenario, type SimGroup } from './broker-scenario.js';
-import { BrokerWatch } from '../../model/broker-watch.js';
+import { BrokerChecker } from '../../model/broker-checker.js';
 import { ClientNetwork, type BrokerNode } from './client-network.js';
 import { type ClientTools, type SimClient } from './clients.js';
 import { Consumer } from './consumer.js';
@@ -37,7 +37,7 @@ export interface ClusterShare extends Neighbors {
 
 /** Producers and consumers of a simulated broker group. */
 export class BrokerLoad implements Load<BrokerApplication> {
-  readonly watch: BrokerWatch;
+  readonly watch: BrokerChecker;
   readonly #world: World;
   readonly #random: Prng;
   readonly #scenario: BrokerScenario;
@@ -68,7 +68,7 @@ export class BrokerLoad implements Load<BrokerApplication> {
     this.#mutation = mutation;
     this.#groups = new Map(scenario.groups.map((group) => [group.config.name, group]));
     this.#network = share?.network ?? clientNetwork(world, random, scenario);
-    this.watch = new BrokerWatch({
+    this.watch = new BrokerChecker({
       violate: (invariant, message) => world.violate(invariant, message),
       wants: (group, message) => this.#wants(group, message),
       stored: (index) => {

@@ -83,9 +83,9 @@ export class ClientNetwork {
       };
       const { latencyMs, timeoutMs } = this.#times;
       const timeout: SimEvent = this.#later(timeoutMs + (call.timeoutMs ?? 0), () => {
-        const life = node.life;
-        if (life !== null)
-          this.#world.schedule(latencyMs, life, 'client gone', () => controller.abort());
+        const simProcess = node.simProcess;
+        if (simProcess !== null)
+          this.#world.schedule(latencyMs, simProcess, 'client gone', () => controller.abort());
         settle({ kind: 'unknown' });
       });
       const heldMs = this.#heldBackMs(call);
@@ -112,8 +112,8 @@ export class ClientNetwork {
     signal: AbortSignal,
     settle: (outcome: CallOutcome<T>) => void,
   ): void {
-    const { life } = node;
-    if (life === null || !node.serving) {
+    const { simProcess } = node;
+    if (simProcess === null || !node.serving) {
       this.#later(this.#latency(), () => settle({ kind: 'refused', code: 'NOT_CONNECTED' }));
       return;
     }
@@ -125,13 +125,13 @@ export class ClientNetwork {
     const calls = this.#open.get(node) ?? new Set<OpenCall>();
     this.#open.set(node, calls.add(open));
     const respond = (outcome: CallOutcome<T>): void => {
-      if (!life.alive) return;
+      if (!simProcess.alive) return;
       calls.delete(open);
       if (this.#random.withProbability(this.#times.responseLoss)) return;
       this.#later(this.#latency(), () => settle(outcome));
     };
     // Through the process's own queue: a stopped process finds the request when it goes on.
-    this.#world.schedule(0, life, call.label, () => {
+    this.#world.schedule(0, simProcess, call.label, () => {
       const application = node.application;
       if (application === null || !node.serving)
         return respond({ kind: 'refused', code: 'NOT_CONNECTED' });

@@ -7,7 +7,7 @@ import {
   type ClientCall,
   type ClientNetwork,
 } from './client-network.js';
-import { type BrokerWatch } from '../../model/broker-watch.js';
+import { type BrokerChecker } from '../../model/broker-checker.js';
 
 /** What every simulated client works with. */
 export interface ClientTools {
@@ -15,7 +15,7 @@ export interface ClientTools {
   readonly random: Prng;
   readonly scenario: BrokerScenario;
   readonly network: ClientNetwork;
-  readonly watch: BrokerWatch;
+  readonly watch: BrokerChecker;
   readonly nodes: readonly BrokerNode[];
 }
 
@@ -77,7 +77,7 @@ export abstract class SimClient {
   }
 
   /** Tries until it is done; for what has to be there before anything else. */
-  protected async insist<T>(call: ClientCall<T>): Promise<T | null> {
+  protected async retry<T>(call: ClientCall<T>): Promise<T | null> {
     while (!this.stopping) {
       const outcome = await this.call(call);
       if (outcome.kind === 'ok') return outcome.value;

@@ -1,7 +1,7 @@
 import { type AckTarget } from '@raftmq/broker/internal';
 import { consumeLimits, liteAction } from '@raftmq/protocol';
 import { type SimGroup } from './broker-scenario.js';
-import { type SeenDelivery } from '../../model/broker-watch.js';
+import { type SeenDelivery } from '../../model/broker-checker.js';
 import { type CallOutcome } from './client-network.js';
 import { SimClient, type ClientTools } from './clients.js';
 
@@ -14,7 +14,7 @@ export class Consumer extends SimClient {
   readonly #group: SimGroup;
   readonly #push: boolean;
   /** From now on everything is acknowledged. */
-  #diligent = false;
+  #wellBehaved = false;
   #attempts = 0;
 
   constructor(name: string, tools: ClientTools, group: SimGroup) {
@@ -25,7 +25,7 @@ export class Consumer extends SimClient {
 
   /** No more mischief: whatever comes is acknowledged. */
   finish(): void {
-    this.#diligent = true;
+    this.#wellBehaved = true;
   }
 
   protected override async run(): Promise<void> {
@@ -34,8 +34,8 @@ export class Consumer extends SimClient {
     while (!this.stopping) {
       if (this.#group.topic === 'lite') await this.#subscribe();
       const says = scenario.autoRenewProbability > 0 && !this.#push;
-      if (says && this.random.withProbability(this.#diligent ? 0.5 : 0.05))
-        await this.#sayGoodbye();
+      if (says && this.random.withProbability(this.#wellBehaved ? 0.5 : 0.05))
+        await this.#terminate();
       const deliveries = await this.#receive(attemptId);
       // A poll whose answer was lost is made again under the same name.
       if (deliveries === null && (this.#push || this.random.withProbability(0.7))) {
@@ -45,7 +45,7 @@ export class Consumer extends SimClient {
       attemptId = this.#nextAttempt();
       if (deliveries !== null && deliveries.length > 0) await this.#consume(deliveries);
       else await this.pause(scenario.unitMs * 0.3);
-      if (this.#diligent) continue;
+      if (this.#wellBehaved) continue;
       if (this.#group.topic !== 'lite' && this.random.withProbability(scenario.offsetProbability))
         await this.#workWithOffsets();
       await this.pause(scenario.consumerThinkMs);
@@ -55,8 +55,8 @@ export class Consumer extends SimClient {
   /** Takes from some lite topics, from all of them in the end; says so again and again, as the topic may be a new one. */
   async #subscribe(): Promise<void> {
     const { liteNames } = this.tools.scenario;
-    if (!this.#diligent && this.random.withProbability(0.7)) return;
-    const action = this.#diligent
+    if (!this.#wellBehaved && this.random.withProbability(0.7)) return;
+    const action = this.#wellBehaved
       ? liteAction.COMPLETE_ADD
       : this.random.pick([
           liteAction.PARTIAL_ADD,
@@ -65,7 +65,7 @@ export class Consumer extends SimClient {
           liteAction.COMPLETE_REMOVE,
         ]);
     const { config, topic } = this.#group;
-    const names = liteNames.filter(() => this.#diligent || this.random.withProbability(0.5));
+    const names = liteNames.filter(() => this.#wellBehaved || this.random.withProbability(0.5));
     const change = { topic, group: config.name, clientId: this.name, action, names, start: null };
     await this.call({
       label: `subscribe ${this.name}`,
@@ -74,7 +74,7 @@ export class Consumer extends SimClient {
   }
 
   /** What is renewed for it becomes visible soon. It goes on under its name, like a process that starts anew. */
-  async #sayGoodbye(): Promise<void> {
+  async #terminate(): Promise<void> {
     const group = this.#group.config.name;
     await this.call({
       label: `goodbye ${this.name}`,
@@ -133,10 +133,10 @@ export class Consumer extends SimClient {
     const oneQueue = this.random.withProbability(0.3) ? this.random.integer(0, queues - 1) : null;
     // As the edge has it: what a push consumer says of queues is ignored.
     const queueId = this.#push ? null : oneQueue;
-    const renews = !this.#diligent && this.random.withProbability(scenario.autoRenewProbability);
+    const renews = !this.#wellBehaved && this.random.withProbability(scenario.autoRenewProbability);
     const autoRenew = this.#push || renews;
-    const batchSize = this.#diligent ? 32 : this.random.integer(1, scenario.receiveBatchMax);
-    const ownInvisibleMs = this.#diligent
+    const batchSize = this.#wellBehaved ? 32 : this.random.integer(1, scenario.receiveBatchMax);
+    const ownInvisibleMs = this.#wellBehaved
       ? scenario.unitMs * 5
       : Math.max(1, Math.round(this.random.next() * scenario.invisibleMaxMs));
     const invisibleMs = this.#push ? consumeLimits.autoRenewInvisibleMs : ownInvisibleMs;
@@ -173,9 +173,9 @@ export class Consumer extends SimClient {
     const tookMs = this.random.withProbability(0.1)
       ? scenario.invisibleMaxMs
       : scenario.consumerThinkMs;
-    if (!this.#diligent) await this.pause(tookMs);
+    if (!this.#wellBehaved) await this.pause(tookMs);
     for (const delivery of deliveries) {
-      const draw = this.#diligent ? 1 : this.random.next();
+      const draw = this.#wellBehaved ? 1 : this.random.next();
       if (this.#push) {
         if (draw < nackProbability) await this.#nack(delivery);
         else acks.push(delivery);
@@ -183,7 +183,7 @@ export class Consumer extends SimClient {
         await this.#change(delivery, this.random.next() * scenario.unitMs);
       else if (draw < nackProbability + forgetProbability) continue;
       else if (draw < nackProbability + forgetProbability + deadLetterProbability)
-        await this.#bury(delivery);
+        await this.#deadLetter(delivery);
       else if (
         draw <
         nackProbability + forgetProbability + deadLetterProbability + extendProbability
@@ -216,7 +216,7 @@ export class Consumer extends SimClient {
           watch.acked(config.name, deliveries, responses);
         },
       });
-    const tries = this.#diligent ? 3 : this.random.integer(1, 2);
+    const tries = this.#wellBehaved ? 3 : this.random.integer(1, 2);
     for (let left = this.#push ? Infinity : tries; left > 0 && !this.stopping; left--) {
       if ((await attempt()).kind === 'ok') return;
       await this.pause(this.tools.scenario.unitMs * 0.2);
@@ -255,14 +255,14 @@ export class Consumer extends SimClient {
     });
   }
 
-  async #bury(delivery: SeenDelivery): Promise<void> {
+  async #deadLetter(delivery: SeenDelivery): Promise<void> {
     const { watch } = this.tools;
     const { config, topic } = this.#group;
     await this.call({
       label: `bury ${this.name}`,
       run: async (messaging) => {
         await messaging.receipts.forwardToDeadLetterQueue(config.name, topic, targetOf(delivery));
-        watch.buried(config.name, delivery);
+        watch.deadLettered(config.name, delivery);
       },
     });
   }

@@ -11,7 +11,7 @@ type MessagePlace = Partial<Pick<PublishMessage, 'messageGroup' | 'priority' | '
 /** Sends, and sends again what was not answered, under the same ids. Message groups of one producer are its own. */
 export class Producer extends SimClient {
   #sequence = 0;
-  #diligent = false;
+  #wellBehaved = false;
 
   protected override async run(): Promise<void> {
     const { scenario } = this.tools;
@@ -36,7 +36,7 @@ export class Producer extends SimClient {
     const { watch } = this.tools;
     const messages = this.#messages(place);
     const ids = messages.map((message) => message.messageId);
-    await this.#insistOnSend(topic, ids, (before) =>
+    await this.#sendWithRetries(topic, ids, (before) =>
       this.call({
         label: `send ${ids[0]}`,
         run: async (messaging) => {
@@ -56,7 +56,7 @@ export class Producer extends SimClient {
       deliveryTimestampMs: nowMs + Math.floor(this.random.next() * scenario.delayMaxMs),
     }));
     const ids = messages.map((message) => message.messageId);
-    const results = await this.#insistOnSend(topic, ids, () =>
+    const results = await this.#sendWithRetries(topic, ids, () =>
       this.call({
         label: `send timed ${ids[0]}`,
         run: async (messaging) => {
@@ -85,7 +85,7 @@ export class Producer extends SimClient {
       messageType: messageType.TRANSACTION,
     }));
     const ids = messages.map((message) => message.messageId);
-    const sent = await this.#insistOnSend(topic, ids, () =>
+    const sent = await this.#sendWithRetries(topic, ids, () =>
       this.call({
         label: `send half ${ids[0]}`,
         run: async (messaging) => {
@@ -109,14 +109,14 @@ export class Producer extends SimClient {
   /** The broker asks about a half message. */
   async check(topic: string, id: string): Promise<void> {
     const { scenario } = this.tools;
-    if (!this.#diligent && this.random.withProbability(0.2)) return;
+    if (!this.#wellBehaved && this.random.withProbability(0.2)) return;
     await this.pause(scenario.unitMs * 0.05);
     await this.#decide(topic, id, verdictOf(id), transactionSource.SERVER_CHECK);
   }
 
   /** From now on it answers whenever it is asked. */
   finish(): void {
-    this.#diligent = true;
+    this.#wellBehaved = true;
     this.stop();
   }
 
@@ -136,7 +136,7 @@ export class Producer extends SimClient {
   }
 
   /** Sends under the same ids until there is an answer, or patience ends. */
-  async #insistOnSend<T>(
+  async #sendWithRetries<T>(
     topic: string,
     ids: readonly string[],
     send: (before: ReadonlyMap<string, number>) => Promise<CallOutcome<T>>,

@@ -1,7 +1,7 @@
 import { type Prng } from '@raftmq/base';
 import { MemoryKvEngine, type KvBatch, type KvEngine } from '@raftmq/broker-store';
 import { type SimDisk } from '../disk.js';
-import { type Life } from '../event-heap.js';
+import { type SimProcess } from '../event-heap.js';
 
 /**
  * The key-value engine of one machine. A batch is there as a whole or not at all. What was written survives a kill; of
@@ -33,11 +33,12 @@ export class SimKv {
   }
 
   /** The engine as the process `life` sees it. */
-  attach(life: Life): KvEngine {
+  attach(simProcess: SimProcess): KvEngine {
     const operate = (kind: 'write' | 'sync', effect: () => void): Promise<void> =>
-      this.#disk.operate(life, kind, `kv ${kind}`, effect);
+      this.#disk.operate(simProcess, kind, `kv ${kind}`, effect);
     // As slow as a write.
-    const read = (): Promise<void> => this.#disk.operate(life, 'write', 'kv read', () => undefined);
+    const read = (): Promise<void> =>
+      this.#disk.operate(simProcess, 'write', 'kv read', () => undefined);
     const engine = this.#engine;
     return {
       get: async (key) => {

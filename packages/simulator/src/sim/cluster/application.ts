@@ -2,11 +2,11 @@ import { type Clock, type Disk, type Logger } from '@raftmq/base';
 import { type CommitLog, type InstallInbox, type PortableState } from '@raftmq/broker-store';
 import { type Proposal, type StateMachine } from '@raftmq/raft';
 import { type SimDisk } from '../disk.js';
-import { type Life } from '../event-heap.js';
+import { type SimProcess } from '../event-heap.js';
 
 /** What a process has when its application starts up: its log is open, its driver is not made yet. */
 export interface ApplicationContext {
-  readonly life: Life;
+  readonly simProcess: SimProcess;
   readonly clock: Clock;
   readonly disk: Disk;
   /** The same disk as the machine has it, for stand-ins of what is no file. */

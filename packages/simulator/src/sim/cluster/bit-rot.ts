@@ -6,12 +6,13 @@ import { type SimNode } from './node.js';
  * @returns what kills the node and starts it with a flipped bit in that entry. It does so once a later batch is durable, as damage in the
  *   last one looks like a torn write; and only in the last file, which a start reads (R24)
  */
-export function planRot(node: SimNode, random: Prng): () => void {
-  const { life, disk, durableIndex } = node;
+export function planBitRot(node: SimNode, random: Prng): () => void {
+  const { simProcess, disk, durableIndex } = node;
   const index = Math.min(durableIndex, node.driver!.status().commitIndex);
   const [entry] = node.read(index, index);
   return () => {
-    if (entry === undefined || node.life !== life || node.durableIndex <= durableIndex) return;
+    if (entry === undefined || node.simProcess !== simProcess || node.durableIndex <= durableIndex)
+      return;
     node.kill();
     const files = [...disk.directory.files()].filter(([path]) => /commitlog\/\d+$/.test(path));
     const [, inode] = files.reduce((last, file) => (file[0] > last[0] ? file : last));

@@ -2,8 +2,8 @@ import { type Prng } from '@raftmq/base';
 import { type Entry } from '@raftmq/raft';
 import { BackedByMajority } from './response-invariants.js';
 import { type Application } from './application.js';
-import { KeptLongEnough, LeaderStays, SteadyTime } from './calm-invariants.js';
-import { LeaderIsHeard, OneVote } from './election-invariants.js';
+import { MinimumRetention, LeaderStays, SteadyTime } from './stability-invariants.js';
+import { CheckQuorum, OneVote } from './election-invariants.js';
 import { CommittedHistory, createInvariants, type Invariant } from './invariants.js';
 import { type Load } from './load.js';
 import { Nemesis } from './nemesis.js';
@@ -51,7 +51,7 @@ export class Cluster<A extends Application = Application> {
     const ids = nodeIds(scenario);
     const network = new SimNetwork(world, random.fork('network'), scenario.network, ids);
     this.load = load(random.fork('workload'), (node, index) => this.#acked(node, index));
-    const around = {
+    const shared = {
       world,
       network,
       scenario,
@@ -67,10 +67,10 @@ export class Cluster<A extends Application = Application> {
         new SimNode<A>(
           id,
           {
-            ...around,
+            ...shared,
             onElected: () => this.nemesis.leaderElected(this.nodes[i]!),
             onDeath: () => this.load.nodeDied(this.nodes[i]!),
-            mayForget: () => this.#mayForget(this.nodes[i]!),
+            mayLoseWrites: () => this.#mayLoseWrites(this.nodes[i]!),
           },
           this.load.host(id),
           random.fork(`node ${id}`),
@@ -89,12 +89,12 @@ export class Cluster<A extends Application = Application> {
         ? []
         : [
             new OneVote(world),
-            new LeaderIsHeard(world, scenario.core.leaseMs!),
+            new CheckQuorum(world, scenario.core.leaseMs!),
             new BackedByMajority(world, scenario),
           ]),
       ...(scenario.retentionMs === undefined
         ? []
-        : [new KeptLongEnough(world, scenario.retentionMs)]),
+        : [new MinimumRetention(world, scenario.retentionMs)]),
       new SteadyTime(world, scenario.faultLengthMaxMs * 2),
       ...(scenario.leaderStays ? [new LeaderStays(world, scenario.safetyMs)] : []),
       ...(this.operator === null ? [] : [this.operator]),
@@ -113,7 +113,7 @@ export class Cluster<A extends Application = Application> {
 
   /** How often a node took over the state of another one. */
   get installs(): number {
-    return this.nodes.reduce((checksum, node) => checksum + node.installs, 0);
+    return this.nodes.reduce((total, node) => total + node.installs, 0);
   }
 
   /** Phase one: everything at once. */
@@ -149,7 +149,7 @@ export class Cluster<A extends Application = Application> {
     }
     for (const node of this.nodes.filter((each) => !operator.members.includes(each))) {
       this.#members.splice(this.#members.indexOf(node), 1);
-      node.seat.isEmpty = true;
+      node.nodeConfig.isEmpty = true;
       node.kill();
     }
   }
@@ -194,7 +194,7 @@ export class Cluster<A extends Application = Application> {
       const { driver, role } = node;
       if (driver === null) return `n${node.id} down`;
       const status = driver.status();
-      const paused = node.life !== null && node.life.pausedUntilMs > this.world.nowMs;
+      const paused = node.simProcess !== null && node.simProcess.pausedUntilMs > this.world.nowMs;
       return (
         `n${node.id} ${role.role}${role.writable ? '*' : ''} term=${status.term} leader=${status.leaderId ?? '-'} ` +
         `log=${status.firstIndex}..${status.lastIndex} durable=${status.durableIndex} commit=${status.commitIndex} ` +
@@ -253,10 +253,10 @@ export class Cluster<A extends Application = Application> {
   }
 
   /** Whether the node's machine may lose power, with all that its disk does not have. */
-  #mayForget(node: SimNode<A>): boolean {
+  #mayLoseWrites(node: SimNode<A>): boolean {
     const { logUnverified, nodeCount } = this.scenario;
     if (logUnverified === 'any') return true;
-    const others = this.nodes.filter((other) => other !== node && other.hasForgotten);
+    const others = this.nodes.filter((other) => other !== node && other.hasLostEntries);
     return (others.length + 1) * 2 < nodeCount;
   }
 

@@ -25,7 +25,7 @@ export class OneVote implements Invariant {
 }
 
 /** A leader that nobody answers gives up (R08). Times are of its own clock, which answers echo. */
-export class LeaderIsHeard implements Invariant {
+export class CheckQuorum implements Invariant {
   readonly name = 'leader-is-heard';
   readonly #world: World;
   readonly #leaseMs: number;

@@ -16,13 +16,13 @@ export interface WatchedNode {
   readonly role: RoleStatus;
   /** What its log says of the members; null = nothing. */
   readonly membership: Membership | null;
-  readonly seat: { readonly voters: readonly NodeId[] };
+  readonly nodeConfig: { readonly voters: readonly NodeId[] };
   readonly chain: LogChain;
   readonly durable: DurableView;
   /** Its process has followed a leader. */
   readonly hasFollowed: boolean;
   /** Its machine lost power after its log had reached the entry at `index`, with ASYNC_FLUSH: it may be gone. */
-  mayHaveForgotten(index: number): boolean;
+  mayHaveLost(index: number): boolean;
   /** The entry at `index` is no longer in its log, as its state has it for good. */
   isPast(index: number): boolean;
   /** Entries `fromIndex` .. `throughIndex` of the log as the process sees it. */
@@ -62,18 +62,18 @@ export interface Invariant {
 
 /** One history of committed entries, as first seen on any node. */
 export class CommittedHistory {
-  readonly #sums: number[] = [0];
+  readonly #checksums: number[] = [0];
   readonly #digests: string[] = [''];
   readonly #seenInTerm: number[] = [0];
 
   /** Highest index seen committed anywhere. */
   get lastIndex(): number {
-    return this.#sums.length - 1;
+    return this.#checksums.length - 1;
   }
 
   /** The chain sum at a committed index. */
   checksumAt(index: number): number {
-    return this.#sums[index]!;
+    return this.#checksums[index]!;
   }
 
   digestAt(index: number): string {
@@ -90,18 +90,18 @@ export class CommittedHistory {
   /** The last index through which a log holds what was committed. */
   heldBy(chain: LogChain): number {
     let index = Math.min(chain.lastIndex, this.lastIndex);
-    while (chain.at(index) !== null && chain.at(index) !== this.#sums[index]) index--;
+    while (chain.at(index) !== null && chain.at(index) !== this.#checksums[index]) index--;
     return index;
   }
 
   /** No log holds the entries behind `index` any more: history goes on from there. */
   loseBehind(index: number): void {
-    for (const list of [this.#sums, this.#digests, this.#seenInTerm]) list.length = index + 1;
+    for (const list of [this.#checksums, this.#digests, this.#seenInTerm]) list.length = index + 1;
   }
 
   /** The next index, applied first by a node that is in `term`. */
   add(checksum: number, digest: string, term: number): void {
-    this.#sums.push(checksum);
+    this.#checksums.push(checksum);
     this.#digests.push(digest);
     this.#seenInTerm.push(term);
   }
@@ -158,7 +158,7 @@ class LeaderAppendOnly implements Invariant {
 class LogMatching implements Invariant {
   readonly name = 'log-matching';
   readonly #world: World;
-  readonly #sums = new Map<number, number>();
+  readonly #checksums = new Map<number, number>();
 
   constructor(world: World) {
     this.#world = world;
@@ -169,8 +169,8 @@ class LogMatching implements Invariant {
     if (node.role.role === 'leader' && !node.role.writable && node.durable.vote().term < entry.term)
       return;
     const key = entry.index * 0x10_0000 + entry.term;
-    const known = this.#sums.get(key);
-    if (known === undefined) this.#sums.set(key, chainChecksum);
+    const known = this.#checksums.get(key);
+    if (known === undefined) this.#checksums.set(key, chainChecksum);
     else if (known !== chainChecksum) {
       this.#world.violate(
         this.name,
@@ -285,17 +285,15 @@ class AckDurability implements Invariant {
     this.#nodes = nodes;
   }
 
-  acked({ membership, seat }: WatchedNode, entry: Entry): void {
+  acked({ membership, nodeConfig }: WatchedNode, entry: Entry): void {
     const holders = this.#nodes
       .filter(
         (node) =>
-          node.durable.holds(entry) ||
-          node.isPast(entry.index) ||
-          node.mayHaveForgotten(entry.index),
+          node.durable.holds(entry) || node.isPast(entry.index) || node.mayHaveLost(entry.index),
       )
       .map((node) => node.id);
     const areMajority = (members: readonly Member[] | undefined): boolean => {
-      const voters = members?.filter(({ voter }) => voter).map(({ id }) => id) ?? seat.voters;
+      const voters = members?.filter(({ voter }) => voter).map(({ id }) => id) ?? nodeConfig.voters;
       return voters.filter((id) => holders.includes(id)).length * 2 > voters.length;
     };
     if (areMajority(membership?.members)) return;
@@ -344,7 +342,7 @@ class EffectsAfterSync implements Invariant {
 
   opened(node: WatchedNode, { firstIndex, lastIndex }: OpenedLog): void {
     const acknowledged = this.#verified.get(node.id) ?? 0;
-    if (acknowledged <= lastIndex || node.mayHaveForgotten(acknowledged)) return;
+    if (acknowledged <= lastIndex || node.mayHaveLost(acknowledged)) return;
     // A log that differs from what is committed before its new beginning had nothing behind that could count.
     const baseIndex = firstIndex - 1;
     if (node.chain.at(baseIndex) !== this.#committed.checksumAt(baseIndex)) return;

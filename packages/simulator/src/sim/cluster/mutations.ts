@@ -131,7 +131,7 @@ export function isMutation(name: string): name is Mutation {
 }
 
 /** A log whose appends resolve before anything is on disk. */
-export class HastyLog extends WatchedLog {
+export class EarlyAckLog extends WatchedLog {
   constructor(log: LogStorage) {
     super(log, () => undefined);
   }
@@ -143,7 +143,7 @@ export class HastyLog extends WatchedLog {
 }
 
 /** A hard-state store whose saves resolve before anything is on disk. */
-export class HastyHardStateStore implements HardStateStore {
+export class EarlyAckHardStateStore implements HardStateStore {
   readonly #store: HardStateStore;
 
   constructor(store: HardStateStore) {

@@ -1,7 +1,7 @@
 import { type Prng } from '@raftmq/base';
 import { type DiskError } from '../disk.js';
 import { type SimNetwork, type LinkMode } from '../network.js';
-import { planRot } from './bit-rot.js';
+import { planBitRot } from './bit-rot.js';
 import { type SimNode } from './node.js';
 import { type FaultKind, type Scenario } from './scenario.js';
 import { type World } from '../world.js';
@@ -10,7 +10,7 @@ import { type World } from '../world.js';
  * The file of the log that grows, so that it is often one that has just begun; term and vote, each of their files; how the
  * last run ended; the saved state; the index of a queue; a state that comes from another replica.
  */
-const SYNCS_THAT_HURT: readonly RegExp[] = [
+const CRITICAL_SYNC_PATHS: readonly RegExp[] = [
   /commitlog\/\d+$/,
   /raft\/vote-a/,
   /raft\/vote-b/,
@@ -60,14 +60,18 @@ export class Nemesis {
 
   /** A node was elected: the most dangerous moments of a leader are its first. */
   leaderElected(node: SimNode): void {
-    const { huntProbability, huntWithinMs } = this.#scenario;
-    if (!this.#running || huntProbability === 0 || !this.#random.withProbability(huntProbability))
+    const { newLeaderFaultProbability, newLeaderFaultWithinMs } = this.#scenario;
+    if (
+      !this.#running ||
+      newLeaderFaultProbability === 0 ||
+      !this.#random.withProbability(newLeaderFaultProbability)
+    )
       return;
-    this.hunt(node, huntWithinMs);
+    this.injectSoon(node, newLeaderFaultWithinMs);
   }
 
   /** Soon the node is killed, loses its power, stands still or is cut off. */
-  hunt(node: SimNode, withinMs: number): void {
+  injectSoon(node: SimNode, withinMs: number): void {
     this.#world.schedule(this.#random.next() * withinMs, null, 'hunt', () => {
       if (!this.#running) return;
       this.#injected++;
@@ -89,8 +93,8 @@ export class Nemesis {
 
   /** A vote was granted. Candidates are held up and voters start again, so that a second request of a term meets a new process. */
   voted({ pre, from, to }: { pre: boolean; from: number; to: number }): void {
-    const { voterHuntProbability, core } = this.#scenario;
-    if (voterHuntProbability === undefined || !this.#random.withProbability(voterHuntProbability))
+    const { voteFaultProbability, core } = this.#scenario;
+    if (voteFaultProbability === undefined || !this.#random.withProbability(voteFaultProbability))
       return;
     const node = this.#nodes.find(({ id }) => id === (pre ? to : from))!;
     this.#later(0, () => {
@@ -176,7 +180,7 @@ export class Nemesis {
       case 'power-cut-behind':
         return this.#loseBehind(lengthMs, (node) => node.powerLoss());
       case 'bit-rot':
-        if (victim.serving) this.#later(lengthMs, planRot(victim, this.#random));
+        if (victim.serving) this.#later(lengthMs, planBitRot(victim, this.#random));
         return;
       case 'old-copy':
         return this.#restoreOldCopy(lengthMs);
@@ -210,7 +214,7 @@ export class Nemesis {
         return this.#failDisk(victim, { operation, code: 'ENOSPC' }, lengthMs);
       }
       case 'failed-sync-then-power-cut':
-        return this.#cutPowerAfterFailedSync(victim, lengthMs);
+        return this.#powerLossAfterFailedSync(victim, lengthMs);
       case 'slow-sync': {
         const slowness = this.#random.pick([5, 30, 200]);
         this.#world.note(victim.id, `syncs are ${slowness} times slower`);
@@ -274,15 +278,15 @@ export class Nemesis {
   }
 
   /** What the process that comes back takes for durable has to be so when the power goes. */
-  #cutPowerAfterFailedSync(victim: SimNode, lengthMs: number): void {
-    const life = victim.life;
-    const where = this.#random.pick(SYNCS_THAT_HURT);
+  #powerLossAfterFailedSync(victim: SimNode, lengthMs: number): void {
+    const simProcess = victim.simProcess;
+    const where = this.#random.pick(CRITICAL_SYNC_PATHS);
     this.#world.note(victim.id, `the next sync of ${where.source} fails`);
     victim.planDiskError({ operation: 'sync', code: 'EIO', where });
     const unitMs = this.#scenario.core.minElectionTimeoutMs!;
     const giveUpAtMs = this.#world.nowMs + unitMs * 10;
     const look = (): void => {
-      if (victim.life === life) {
+      if (victim.simProcess === simProcess) {
         if (this.#world.nowMs < giveUpAtMs) this.#later(unitMs / 20, look);
         return;
       }
@@ -341,7 +345,7 @@ export class Nemesis {
 
   /** A clean stop may still be under way; then it is tried again. */
   #restart(node: SimNode): void {
-    if (node.life === null) return node.boot();
+    if (node.simProcess === null) return node.boot();
     if (!node.serving) this.#later(this.#scenario.faultLengthMaxMs / 4, () => this.#restart(node));
   }
 
@@ -385,9 +389,9 @@ export class Nemesis {
 
   #transfer(): void {
     const leader = this.#leader();
-    if (leader?.life === null || leader?.life === undefined) return;
+    if (leader?.simProcess === null || leader?.simProcess === undefined) return;
     const target = this.#random.withProbability(0.3) ? null : this.#random.pick(this.#nodes).id;
-    this.#world.schedule(0, leader.life, 'transfer', () => {
+    this.#world.schedule(0, leader.simProcess, 'transfer', () => {
       leader.driver
         ?.transferLeadership(target === leader.id ? null : target)
         .catch(() => undefined);

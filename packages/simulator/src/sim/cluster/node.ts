@@ -15,14 +15,19 @@ import { type Application, type ApplicationHost } from './application.js';
 import { SimClock, type ClockSkew } from '../clock.js';
 import { SimDisk, type DiskCopy, type DiskError } from '../disk.js';
 import { DurableView } from './durable-view.js';
-import { type Life } from '../event-heap.js';
+import { type SimProcess } from '../event-heap.js';
 import { type CommittedHistory, type Invariant, type WatchedNode } from './invariants.js';
 import { LogChain } from './log-chain.js';
 import { type SimNetwork } from '../network.js';
-import { HastyHardStateStore, HastyLog, withoutLinkWindow, type Mutation } from './mutations.js';
-import { Power } from './power.js';
+import {
+  EarlyAckHardStateStore,
+  EarlyAckLog,
+  withoutLinkWindow,
+  type Mutation,
+} from './mutations.js';
+import { PowerLossTracker } from './power-loss-tracker.js';
 import { type Scenario } from './scenario.js';
-import { Seat } from './seat.js';
+import { NodeConfig } from './node-config.js';
 import { WatchedLog } from './watched-log.js';
 import { WatchedMachine } from './watched-machine.js';
 import { type World } from '../world.js';
@@ -30,7 +35,7 @@ import { type World } from '../world.js';
 const IDLE: RoleStatus = { role: 'follower', term: 0, leaderId: null, writable: false };
 
 /** What all nodes of a run share. */
-interface NodeSurroundings {
+interface NodeContext {
   readonly world: World;
   readonly network: SimNetwork;
   readonly scenario: Scenario;
@@ -44,7 +49,7 @@ interface NodeSurroundings {
   /** A node became leader. */
   readonly onElected: (node: SimNode) => void;
   /** Whether the machine may lose what it acknowledged and its disk does not have (ASYNC_FLUSH). */
-  readonly mayForget: () => boolean;
+  readonly mayLoseWrites: () => boolean;
   /** A process ended, and with it everyone who waited for it. */
   readonly onDeath: (node: SimNode) => void;
 }
@@ -56,14 +61,14 @@ export class SimNode<A extends Application = Application> implements WatchedNode
   readonly durable: DurableView;
   readonly chain = new LogChain();
   readonly skew: ClockSkew;
-  readonly seat: Seat;
+  readonly nodeConfig: NodeConfig;
   role: RoleStatus = IDLE;
-  readonly #around: NodeSurroundings;
+  readonly #shared: NodeContext;
   readonly #random: Prng;
   readonly #diskErrors: Prng;
   readonly #host: ApplicationHost<A>;
   readonly #directory: string;
-  #life: Life | null = null;
+  #simProcess: SimProcess | null = null;
   #driver: RaftDriver | null = null;
   #log: CommitLog | null = null;
   #application: A | null = null;
@@ -72,7 +77,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
   #manifest: BootManifest | null = null;
   #peerRegistry: PeerRegistry | null = null;
   #takesPart = false;
-  readonly #power = new Power();
+  readonly #power = new PowerLossTracker();
   #diskErrorPlanned = false;
   #stopping = false;
   #keepUp = false;
@@ -84,11 +89,11 @@ export class SimNode<A extends Application = Application> implements WatchedNode
   #hadState = true;
   hasFollowed = false;
 
-  constructor(id: NodeId, around: NodeSurroundings, host: ApplicationHost<A>, random: Prng) {
-    const { world, scenario } = around;
+  constructor(id: NodeId, shared: NodeContext, host: ApplicationHost<A>, random: Prng) {
+    const { world, scenario } = shared;
     this.id = id;
-    this.seat = new Seat(id, scenario, around.mutation);
-    this.#around = around;
+    this.nodeConfig = new NodeConfig(id, scenario, shared.mutation);
+    this.#shared = shared;
     this.#host = host;
     this.#random = random;
     this.#diskErrors = random.fork('disk errors');
@@ -100,14 +105,14 @@ export class SimNode<A extends Application = Application> implements WatchedNode
       `${this.#directory}/raft`,
       scenario.flushDiskType,
     );
-    this.disk.onError = (life, label, error) => {
+    this.disk.onError = (simProcess, label, error) => {
       if (label.includes('/install/incoming') && error.message.startsWith('ENOSPC')) {
         // The one file that a process may do without.
         this.#diskErrorPlanned = false;
         return;
       }
       // A process that goes on would answer for what its disk does not have.
-      world.schedule(scenario.core.minElectionTimeoutMs!, life, 'alive', () => {
+      world.schedule(scenario.core.minElectionTimeoutMs!, simProcess, 'alive', () => {
         world.violate(
           'stops-on-disk-error',
           `n${id} goes on after an operation of its disk failed`,
@@ -122,8 +127,8 @@ export class SimNode<A extends Application = Application> implements WatchedNode
   }
 
   /** The process that runs, null when none does. */
-  get life(): Life | null {
-    return this.#life;
+  get simProcess(): SimProcess | null {
+    return this.#simProcess;
   }
 
   /** The driver once the process has started up. */
@@ -174,17 +179,17 @@ export class SimNode<A extends Application = Application> implements WatchedNode
     return Math.min(written, log.indexAt(log.durablePosition) - 1);
   }
 
-  /** See {@link Power.hasForgotten}. */
-  get hasForgotten(): boolean {
-    return this.#power.hasForgotten(this.chain, this.#around.committed);
+  /** See {@link PowerLossTracker.hasLostEntries}. */
+  get hasLostEntries(): boolean {
+    return this.#power.hasLostEntries(this.chain, this.#shared.committed);
   }
 
-  mayHaveForgotten(index: number): boolean {
-    return this.#power.mayHaveForgotten(index);
+  mayHaveLost(index: number): boolean {
+    return this.#power.mayHaveLost(index);
   }
 
   get #acknowledgesUnsynced(): boolean {
-    return this.#around.scenario.flushDiskType === 'ASYNC_FLUSH';
+    return this.#shared.scenario.flushDiskType === 'ASYNC_FLUSH';
   }
 
   /** Up, and not on its way down. */
@@ -204,11 +209,13 @@ export class SimNode<A extends Application = Application> implements WatchedNode
 
   /** It votes, and is counted; as of the end of the last process while none runs. */
   get takesPart(): boolean {
-    return this.seat.isReplicaStateSaved && (this.#peerRegistry?.takesPart ?? this.#takesPart);
+    return (
+      this.nodeConfig.isReplicaStateSaved && (this.#peerRegistry?.takesPart ?? this.#takesPart)
+    );
   }
 
   get invariants(): readonly Invariant[] {
-    return this.#around.invariants();
+    return this.#shared.invariants();
   }
 
   /**
@@ -216,13 +223,13 @@ export class SimNode<A extends Application = Application> implements WatchedNode
    * @param repair its log is damaged: called when the process has refused it, before the next one starts
    */
   boot(repair?: () => void): void {
-    if (this.#life !== null || this.seat.isEmpty) return;
-    const life: Life = { node: this.id, alive: true, pausedUntilMs: 0 };
-    this.#life = life;
+    if (this.#simProcess !== null || this.nodeConfig.isEmpty) return;
+    const simProcess: SimProcess = { node: this.id, alive: true, pausedUntilMs: 0 };
+    this.#simProcess = simProcess;
     this.#stopping = false;
-    this.#around.world.note(this.id, 'boot');
-    this.#start(life).catch((error: unknown) => {
-      if (!life.alive) return;
+    this.#shared.world.note(this.id, 'boot');
+    this.#start(simProcess).catch((error: unknown) => {
+      if (!simProcess.alive) return;
       if (repair === undefined || !isMqError(error) || error.code !== 'LOG_CORRUPTED')
         return this.#failed('restart', error);
       this.#die('refuses its damaged log', true);
@@ -234,7 +241,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
   /** From now on the process runs, and is started again should it end. */
   keepUp(): void {
     this.#keepUp = true;
-    if (this.#life !== null) this.#life.pausedUntilMs = 0;
+    if (this.#simProcess !== null) this.#simProcess.pausedUntilMs = 0;
     this.boot();
   }
 
@@ -246,36 +253,36 @@ export class SimNode<A extends Application = Application> implements WatchedNode
   /** The machine loses power; see {@link Scenario.log-unverified}. */
   powerLoss(): void {
     if (this.#acknowledgesUnsynced) {
-      if (!this.#around.mayForget()) return this.kill();
+      if (!this.#shared.mayLoseWrites()) return this.kill();
       this.#power.cut(this.chain);
     }
-    if (this.#life !== null) this.#die('power cut', false);
+    if (this.#simProcess !== null) this.#die('power cut', false);
     this.disk.powerLoss();
     this.#host.powerLoss();
   }
 
   /** SIGSTOP for a while. */
   pause(lengthMs: number): void {
-    if (this.#life === null) return;
-    this.#around.world.note(this.id, `pause ${lengthMs.toFixed(0)} ms`);
-    this.#life.pausedUntilMs = Math.max(
-      this.#life.pausedUntilMs,
-      this.#around.world.nowMs + lengthMs,
+    if (this.#simProcess === null) return;
+    this.#shared.world.note(this.id, `pause ${lengthMs.toFixed(0)} ms`);
+    this.#simProcess.pausedUntilMs = Math.max(
+      this.#simProcess.pausedUntilMs,
+      this.#shared.world.nowMs + lengthMs,
     );
   }
 
   /** SIGTERM: serves nobody, stops the driver, closes state and log, exits. */
   stopCleanly(): void {
-    const [life, driver, log, application] = [
-      this.#life,
+    const [simProcess, driver, log, application] = [
+      this.#simProcess,
       this.#driver,
       this.#log,
       this.#application,
     ];
-    if (life === null || driver === null || log === null || application === null) return;
+    if (simProcess === null || driver === null || log === null || application === null) return;
     if (this.#stopping) return;
     this.#stopping = true;
-    this.#around.world.note(this.id, 'clean stop');
+    this.#shared.world.note(this.id, 'clean stop');
     const stopped = async (): Promise<void> => {
       application.stopServing();
       await driver.stop();
@@ -284,16 +291,16 @@ export class SimNode<A extends Application = Application> implements WatchedNode
       await this.#peerRegistry?.close();
       this.#manifest?.flushed();
       await this.#manifest?.close();
-      if (life.alive) this.#die('stopped', true);
+      if (simProcess.alive) this.#die('stopped', true);
     };
     stopped().catch((error: unknown) => {
-      if (life.alive) this.#failed('clean-stop', error);
+      if (simProcess.alive) this.#failed('clean-stop', error);
     });
   }
 
   /** The next operation of the kind fails; the process must not survive it. */
   planDiskError(error: DiskError): void {
-    if (this.#life === null) return;
+    if (this.#simProcess === null) return;
     this.#diskErrorPlanned = true;
     this.disk.failNext(error);
   }
@@ -306,8 +313,10 @@ export class SimNode<A extends Application = Application> implements WatchedNode
       (path) => /trail-/.test(path) && !copy.has(path),
     );
     const over =
-      isOlder && !this.seat.isEmpty && this.#diskErrors.withProbability(0.5) ? /\/raft\// : null;
-    this.#around.world.note(
+      isOlder && !this.nodeConfig.isEmpty && this.#diskErrors.withProbability(0.5)
+        ? /\/raft\//
+        : null;
+    this.#shared.world.note(
       this.id,
       `gets an old copy of its files${over === null ? '' : ', written over them'}`,
     );
@@ -319,8 +328,8 @@ export class SimNode<A extends Application = Application> implements WatchedNode
 
   /** Someone removes the saved state while no process runs. */
   wipeState(): void {
-    if (this.#life !== null) return;
-    this.#around.world.note(this.id, 'loses its state');
+    if (this.#simProcess !== null) return;
+    this.#shared.world.note(this.id, 'loses its state');
     this.#hadState = false;
     this.#host.wipeState();
   }
@@ -329,11 +338,11 @@ export class SimNode<A extends Application = Application> implements WatchedNode
    * Forgets log entries through `index`, as far as whole segments allow.
    * @param ruthless also those that others need next, who are just being given the state
    */
-  compact(index: number, ruthless = false): void {
+  compact(index: number, force = false): void {
     if (this.#log === null || this.#source === null || this.#stopping) return;
-    const keepFromIndex = ruthless ? Infinity : this.#source.keepFromIndex;
+    const keepFromIndex = force ? Infinity : this.#source.keepFromIndex;
     const throughIndex = Math.min(index, keepFromIndex - 1);
-    const { retentionMs } = this.#around.scenario;
+    const { retentionMs } = this.#shared.scenario;
     const done =
       retentionMs === undefined
         ? this.#log.compactThrough(throughIndex)
@@ -356,10 +365,15 @@ export class SimNode<A extends Application = Application> implements WatchedNode
     for (const invariant of this.invariants) invariant.expired?.(this, log.firstIndex - 1);
   }
 
-  async #start(life: Life): Promise<void> {
-    const { world, scenario, network, mutation } = this.#around;
-    const machineClock = new SimClock(world, life, this.skew, this.#random.integer(0, 1_000_000));
-    const disk = this.disk.attach(life);
+  async #start(simProcess: SimProcess): Promise<void> {
+    const { world, scenario, network, mutation } = this.#shared;
+    const machineClock = new SimClock(
+      world,
+      simProcess,
+      this.skew,
+      this.#random.integer(0, 1_000_000),
+    );
+    const disk = this.disk.attach(simProcess);
     const logger = silentLogger;
     const groupClock = new GroupClock(machineClock, logger);
     const clock = mutation === 'time-jumps' ? machineClock : groupClock;
@@ -394,24 +408,24 @@ export class SimNode<A extends Application = Application> implements WatchedNode
       directory: `${this.#directory}/raft`,
       logger,
     });
-    const peerRegistry = this.seat.needsPeerRegistry
-      ? await this.seat.openPeerRegistry({
+    const peerRegistry = this.nodeConfig.needsPeerRegistry
+      ? await this.nodeConfig.openPeerRegistry({
           disk,
           directory: `${this.#directory}/raft`,
           log,
-          hasBegun: () => this.#around.committed.lastIndex > 0,
+          hasBegun: () => this.#shared.committed.lastIndex > 0,
           onFailure: (error) => this.#failed('no-crash', error),
         })
       : null;
     for (const invariant of this.invariants) invariant.opened?.(this, log);
-    this.chain.rebuild(log, this.#around.committed.checksumAt(log.firstIndex - 1));
+    this.chain.rebuild(log, this.#shared.committed.checksumAt(log.firstIndex - 1));
     this.#power.seen();
     for (const invariant of this.invariants) invariant.booted?.(this);
     this.#log = log;
     this.#manifest = manifest;
     this.#peerRegistry = peerRegistry;
     const application = await this.#host.open({
-      life,
+      simProcess,
       clock,
       disk,
       machineDisk: this.disk,
@@ -423,33 +437,35 @@ export class SimNode<A extends Application = Application> implements WatchedNode
     });
     this.#application = application;
     this.#source = new SavedStateSource(application.portableState, log, () => application.save());
-    const machine = new WatchedMachine(application, this.#around.digestAt, {
-      installed: (index, digest) => this.#tookOver(index, digest),
+    const machine = new WatchedMachine(application, this.#shared.digestAt, {
+      installed: (index, digest) => this.#snapshotInstalled(index, digest),
       applied: (entry, results, digest) => this.#applied(entry, results, digest),
       roleChanged: (status) => this.#roleChanged(status),
     });
     const driver = new RaftDriver({
       id: this.id,
-      voters: this.seat.voters,
+      voters: this.nodeConfig.voters,
       config: {
         ...scenario.driver,
         core: mutation === 'links-overfilled' ? withoutLinkWindow(scenario.core) : scenario.core,
       },
-      log: new WatchedLog(mutation === 'ack-before-sync' ? new HastyLog(log) : log, (entries) =>
+      log: new WatchedLog(mutation === 'ack-before-sync' ? new EarlyAckLog(log) : log, (entries) =>
         this.#appending(entries),
       ),
-      hardState: mutation === 'vote-not-synced' ? new HastyHardStateStore(hardState) : hardState,
+      hardState: mutation === 'vote-not-synced' ? new EarlyAckHardStateStore(hardState) : hardState,
       time: groupClock,
-      ...(peerRegistry === null ? {} : { replicaState: this.seat.replicaState(peerRegistry) }),
+      ...(peerRegistry === null
+        ? {}
+        : { replicaState: this.nodeConfig.replicaState(peerRegistry) }),
       ...(manifest === null || mutation === 'power-cuts-forgotten' ? {} : { memory: manifest }),
       installSnapshot: { source: this.#source, inbox, received: () => this.#restartProcess() },
-      transport: network.transport(life),
+      transport: network.transport(simProcess),
       stateMachine: machine,
       clock,
       random: this.#random.fork(`election ${world.nowMs}`),
       logger,
       onFatal: (error) => this.#failed('no-crash', error),
-      scheduler: { defer: (run) => void world.schedule(0, life, 'turn end', run) },
+      scheduler: { defer: (run) => void world.schedule(0, simProcess, 'turn end', run) },
       testOnlyBugs: {
         commitsOldTerms: mutation === 'commit-old-term',
         changesMembersEarly: mutation === 'members-before-noop',
@@ -469,8 +485,8 @@ export class SimNode<A extends Application = Application> implements WatchedNode
     this.stopCleanly();
   }
 
-  #tookOver(index: number, digest: string): void {
-    this.#around.world.note(this.id, `has the state of entry ${index} from another node`);
+  #snapshotInstalled(index: number, digest: string): void {
+    this.#shared.world.note(this.id, `has the state of entry ${index} from another node`);
     for (const invariant of this.invariants) invariant.installed?.(this, index, digest);
   }
 
@@ -489,32 +505,32 @@ export class SimNode<A extends Application = Application> implements WatchedNode
 
   #applied(entry: Entry, results: readonly unknown[], digest: string): void {
     this.#peerRegistry?.goneOn();
-    const first = entry.index === this.#around.committed.lastIndex + 1;
+    const first = entry.index === this.#shared.committed.lastIndex + 1;
     for (const invariant of this.invariants) invariant.applied?.(this, entry, digest);
-    if (first) this.#around.onCommitted(entry, results);
+    if (first) this.#shared.onCommitted(entry, results);
   }
 
   #roleChanged(status: RoleStatus): void {
     const elected = status.role === 'leader' && this.role.role !== 'leader';
     this.role = status;
     this.hasFollowed ||= status.leaderId !== null && status.leaderId !== this.id;
-    this.#around.world.note(
+    this.#shared.world.note(
       this.id,
       `${status.role} term=${status.term} leader=${status.leaderId ?? '-'}${status.writable ? ' writable' : ''}`,
     );
     for (const invariant of this.invariants) invariant.roleChanged?.(this, status);
-    if (elected) this.#around.onElected(this);
+    if (elected) this.#shared.onElected(this);
   }
 
   #appending(entries: readonly Entry[]): void {
     const [first, last] = [entries[0]!, entries[entries.length - 1]!];
     if (first.index <= this.chain.lastIndex) {
-      this.#around.world.note(
+      this.#shared.world.note(
         this.id,
         `truncates ${first.index}..${this.chain.lastIndex}, appends through ${last.index} term=${last.term}`,
       );
     }
-    const invariants = this.#around.invariants();
+    const invariants = this.#shared.invariants();
     for (const invariant of invariants) invariant.appending?.(this, entries);
     for (const entry of entries) {
       const checksum = this.chain.append(entry);
@@ -526,9 +542,9 @@ export class SimNode<A extends Application = Application> implements WatchedNode
   #failed(invariant: string, error: unknown): void {
     if (!this.#diskErrorPlanned) return this.#broken(invariant, error);
     this.#manifest?.diskFailed(error);
-    if (this.#around.mutation === 'disk-errors-ignored') return;
-    this.#around.world.note(this.id, `dies of a disk error: ${errorText(error)}`);
-    this.#around.world.schedule(0, null, 'disk error', () => this.#endAfterDiskError());
+    if (this.#shared.mutation === 'disk-errors-ignored') return;
+    this.#shared.world.note(this.id, `dies of a disk error: ${errorText(error)}`);
+    this.#shared.world.schedule(0, null, 'disk error', () => this.#endAfterDiskError());
   }
 
   /**
@@ -548,15 +564,15 @@ export class SimNode<A extends Application = Application> implements WatchedNode
       typeof error === 'object' && error !== null && 'stack' in error
         ? String(error.stack)
         : errorText(error);
-    this.#around.world.report(invariant, `n${this.id}: ${detail}`);
+    this.#shared.world.report(invariant, `n${this.id}: ${detail}`);
   }
 
   #die(how: string, noticed: boolean): void {
-    if (this.#life === null) return;
-    this.#around.world.note(this.id, how);
+    if (this.#simProcess === null) return;
+    this.#shared.world.note(this.id, how);
     this.#hadState = this.hasState;
-    this.#life.alive = false;
-    this.#life = null;
+    this.#simProcess.alive = false;
+    this.#simProcess = null;
     this.#driver = null;
     this.#application = null;
     this.#firstLogIndex = this.#log?.firstIndex ?? this.#firstLogIndex;
@@ -568,12 +584,12 @@ export class SimNode<A extends Application = Application> implements WatchedNode
     this.#stopping = false;
     this.#diskErrorPlanned = false;
     this.role = IDLE;
-    this.#around.network.nodeDown(this.id, noticed);
+    this.#shared.network.nodeDown(this.id, noticed);
     this.disk.processDied();
-    this.#around.onDeath(this);
+    this.#shared.onDeath(this);
     const isRestarting = this.#isRestarting && how === 'stopped';
     this.#isRestarting = false;
     if (this.#keepUp || isRestarting)
-      this.#around.world.schedule(0, null, 'start again', () => this.boot());
+      this.#shared.world.schedule(0, null, 'start again', () => this.boot());
   }
 }

@@ -40,7 +40,7 @@ export class Operator implements Invariant {
   members: readonly SimNode[];
   readonly #group: OperatedGroup;
   readonly #random: Prng;
-  readonly #strikeProbability: number;
+  readonly #faultProbability: number;
   readonly #spares: SimNode[];
   #subject: SimNode;
   /** By term, the index of its first entry. */
@@ -52,11 +52,11 @@ export class Operator implements Invariant {
   constructor(group: OperatedGroup, random: Prng) {
     this.#group = group;
     this.#random = random;
-    this.#strikeProbability = random.pick([0.05, 0.15, 0.4]);
+    this.#faultProbability = random.pick([0.05, 0.15, 0.4]);
     this.#subject = group.nodes[0]!;
     this.members = [this.#subject];
     this.#spares = group.nodes.slice(1);
-    for (const { seat } of this.#spares) seat.isEmpty = true;
+    for (const { nodeConfig } of this.#spares) nodeConfig.isEmpty = true;
   }
 
   start(): void {
@@ -77,13 +77,13 @@ export class Operator implements Invariant {
   sent(message: PeerMessage, from: WatchedNode): void {
     if (message.kind !== 'admission' || message.index === this.#admissionIndex) return;
     this.#admissionIndex = message.index;
-    this.#strike(from);
+    this.#maybeInjectFault(from);
   }
 
   appended(node: WatchedNode, entry: Entry): void {
     this.#firstIndexes[entry.term] ??= entry.index;
     if (entry.type !== entryType.membership || entry.index <= this.#appliedIndex) return;
-    this.#strike(node);
+    this.#maybeInjectFault(node);
     if (node.role.role !== 'leader') return;
     if (this.#group.nodes[node.id]!.driver!.status().commitIndex < this.#firstIndexes[entry.term]!)
       this.#group.world.violate(
@@ -103,7 +103,7 @@ export class Operator implements Invariant {
   applied(node: WatchedNode, entry: Entry): void {
     if (entry.type !== entryType.membership || entry.index <= this.#appliedIndex) return;
     this.#appliedIndex = entry.index;
-    this.#strike(node);
+    this.#maybeInjectFault(node);
   }
 
   *#plan(): Work {
@@ -118,14 +118,14 @@ export class Operator implements Invariant {
   *#resize(count: number): Work {
     while (this.members.length < count) {
       const node = this.#spares.shift()!;
-      node.seat.isEmpty = false;
+      node.nodeConfig.isEmpty = false;
       node.boot();
-      yield* this.#pursue(node, { kind: 'add', id: node.id, address: 'first' });
+      yield* this.#applyChange(node, { kind: 'add', id: node.id, address: 'first' });
       this.members = [...this.members, node];
     }
     while (this.members.length > count) {
       const node = this.#random.pick(this.members);
-      yield* this.#pursue(node, { kind: 'remove', id: node.id });
+      yield* this.#applyChange(node, { kind: 'remove', id: node.id });
       this.members = this.members.filter((member) => member !== node);
     }
   }
@@ -134,9 +134,13 @@ export class Operator implements Invariant {
     // With more than one disk gone nothing can be promised.
     while (!this.members.every((node) => node.takesPart && node.hasState)) yield 'whole replicas';
     const node = this.#random.pick(this.members);
-    node.seat.isEmpty = node.seat.join = true;
+    node.nodeConfig.isEmpty = node.nodeConfig.join = true;
     node.restore(new Map());
-    yield* this.#pursue(node, { kind: 'replace', id: node.id, address: `next ${this.changes}` });
+    yield* this.#applyChange(node, {
+      kind: 'replace',
+      id: node.id,
+      address: `next ${this.changes}`,
+    });
   }
 
   /** The survivor is one that has all that was committed, so that every promise to clients can still be checked. */
@@ -151,20 +155,20 @@ export class Operator implements Invariant {
     const survivor = this.#random.pick(this.members.filter(hasAll));
     world.note(survivor.id, 'is the only one left');
     for (const node of this.members) {
-      node.seat.isEmpty = node !== survivor;
+      node.nodeConfig.isEmpty = node !== survivor;
       node.kill();
     }
     this.members = [(this.#subject = survivor)];
-    survivor.seat.forgetPeers = true;
+    survivor.nodeConfig.forgetPeers = true;
     survivor.boot();
-    this.#strike(survivor);
+    this.#maybeInjectFault(survivor);
     while (!survivor.role.writable) yield `n${survivor.id} to go on alone`;
-    survivor.seat.forgetPeers = false;
+    survivor.nodeConfig.forgetPeers = false;
     this.changes++;
   }
 
   /** As the commands do: asks whoever leads, again and again, until it is so. */
-  *#pursue(subject: SimNode, change: MemberChange): Work {
+  *#applyChange(subject: SimNode, change: MemberChange): Work {
     const { world, nodes } = this.#group;
     const what = `${change.kind} n${change.id}`;
     world.note(null, what);
@@ -172,7 +176,7 @@ export class Operator implements Invariant {
     const outcome = { isDone: false };
     while (!outcome.isDone) {
       for (const node of nodes.filter(({ role }) => role.writable))
-        world.schedule(0, node.life, 'change', () => {
+        world.schedule(0, node.simProcess, 'change', () => {
           outcome.isDone ||= this.#ask(node, subject, change);
         });
       yield what;
@@ -189,9 +193,9 @@ export class Operator implements Invariant {
     const member = members.find((each) => each.id === change.id);
     const isBegun =
       change.kind === 'remove' ? member === undefined : member?.address === change.address;
-    if (change.kind === 'replace' && subject.seat.isEmpty === isBegun) {
+    if (change.kind === 'replace' && subject.nodeConfig.isEmpty === isBegun) {
       // Only a leader that has its address reaches a successor.
-      subject.seat.isEmpty = !isBegun;
+      subject.nodeConfig.isEmpty = !isBegun;
       this.#group.world.schedule(0, null, 'successor', () =>
         isBegun ? subject.boot() : subject.kill(),
       );
@@ -208,12 +212,12 @@ export class Operator implements Invariant {
   }
 
   /** Perhaps strikes the one at which a step happened, the one that it is about, or all. */
-  #strike({ id }: WatchedNode): void {
-    if (!this.#random.withProbability(this.#strikeProbability)) return;
+  #maybeInjectFault({ id }: WatchedNode): void {
+    if (!this.#random.withProbability(this.#faultProbability)) return;
     const { nodes, nemesis, scenario } = this.#group;
     const [here, subject] = [[nodes[id]!], [this.#subject]];
     const withinMs = this.#random.pick([0, 1, 5]) * scenario.disk.syncMaxMs;
     for (const node of this.#random.pick([here, here, subject, subject, this.members]))
-      nemesis.hunt(node, withinMs);
+      nemesis.injectSoon(node, withinMs);
   }
 }

@@ -34,7 +34,7 @@ const stateFaultKinds = ['lose-state'] as const;
 const clockFaultKinds = ['clock-glitch', 'clock-drift'] as const;
 const linkFaultKinds = ['narrow-link'] as const;
 /** Drawn where the leader has to stay: it can do without one follower. */
-const calmFaultKinds = ['stall-follower'] as const;
+const stableLeaderFaultKinds = ['stall-follower'] as const;
 export type FaultKind =
   // Only where a seed aims at it.
   | 'bit-rot'
@@ -46,7 +46,7 @@ export type FaultKind =
   | (typeof stateFaultKinds)[number]
   | (typeof clockFaultKinds)[number]
   | (typeof linkFaultKinds)[number]
-  | (typeof calmFaultKinds)[number];
+  | (typeof stableLeaderFaultKinds)[number];
 
 /** Everything one seed decides before its first event. */
 export interface Scenario {
@@ -79,11 +79,11 @@ export interface Scenario {
   /** How long faults last at most: cuts, pauses, stalls, downtime. */
   readonly faultLengthMaxMs: number;
   /** Share of new leaders that are struck within moments of their election. */
-  readonly huntProbability: number;
+  readonly newLeaderFaultProbability: number;
   /** Longest time a new leader has before it is struck. */
-  readonly huntWithinMs: number;
+  readonly newLeaderFaultWithinMs: number;
   /** Share of the votes right after which voter or candidate is struck. */
-  readonly voterHuntProbability?: number;
+  readonly voteFaultProbability?: number;
   /** Length of the phase with faults. */
   readonly safetyMs: number;
   /** Once healed, the group must agree within this time. */
@@ -127,8 +127,8 @@ function contested(scenario: Scenario, unitMs: number, random: Prng): Scenario {
       latencyMeanMs: unitMs * random.pick([0.005, 0.02]),
       loss: random.pick([0.2, 0.3, 0.4]),
     },
-    huntProbability: 0.9,
-    huntWithinMs: unitMs * random.pick([0.1, 0.3]),
+    newLeaderFaultProbability: 0.9,
+    newLeaderFaultWithinMs: unitMs * random.pick([0.1, 0.3]),
     faults: ['reset'],
     faultEveryMs: unitMs * 8,
     faultLengthMaxMs: unitMs * random.pick([3, 6, 10]),
@@ -168,8 +168,8 @@ function narrow(scenario: Scenario, unitMs: number, random: Prng): Scenario {
       reorders: false,
       bytesPerMs,
     },
-    faults: ['wall-jump', ...clockFaultKinds, ...calmFaultKinds],
-    huntProbability: 0,
+    faults: ['wall-jump', ...clockFaultKinds, ...stableLeaderFaultKinds],
+    newLeaderFaultProbability: 0,
     thinkMs: unitMs * 0.3,
     recordBytesMax,
     readProbability: 0.1,
@@ -259,8 +259,9 @@ export function drawScenario(seed: number, random: Prng): Scenario {
     leaderStays: false,
     faultEveryMs: unitMs * random.pick([1, 3, 8]),
     faultLengthMaxMs: unitMs * random.pick([1, 4, 10]),
-    huntProbability: faults.length > 0 && random.withProbability(0.3) ? random.pick([0.3, 0.9]) : 0,
-    huntWithinMs: unitMs * random.pick([0.02, 0.1, 0.5]),
+    newLeaderFaultProbability:
+      faults.length > 0 && random.withProbability(0.3) ? random.pick([0.3, 0.9]) : 0,
+    newLeaderFaultWithinMs: unitMs * random.pick([0.02, 0.1, 0.5]),
     safetyMs: unitMs * random.pick([20, 40, 60]),
     // Small requests make catching up slow.
     livenessMs: unitMs * (maxAppendBytes <= 2048 ? 120 : 60) + proposalTimeoutMs,
@@ -276,7 +277,7 @@ export function drawScenario(seed: number, random: Prng): Scenario {
     wallJumpsMs: [-3_600_000, 3_600_000, 1_000],
   };
   if (!isContested && links.withProbability(0.06)) return narrow(scenario, unitMs, links);
-  if (ownRetention) return forgetting(scenario, unitMs, retention);
+  if (ownRetention) return withOwnRetention(scenario, unitMs, retention);
   return isContested ? contested(scenario, unitMs, random) : scenario;
 }
 
@@ -301,7 +302,7 @@ export function withReplicaChanges(scenario: Scenario): Scenario {
     core: { ...scenario.core, maxAppendBytes: Math.max(scenario.core.maxAppendBytes!, 2048) },
     recordBytesMax: Math.min(scenario.recordBytesMax, 2000),
     thinkMs: Math.max(scenario.thinkMs, unitMs / 2),
-    huntProbability: Math.min(scenario.huntProbability, 0.3),
+    newLeaderFaultProbability: Math.min(scenario.newLeaderFaultProbability, 0.3),
     faultLengthMaxMs: Math.min(scenario.faultLengthMaxMs, unitMs * 4),
     safetyMs: unitMs * 120,
     livenessMs: scenario.livenessMs * 4,
@@ -309,7 +310,7 @@ export function withReplicaChanges(scenario: Scenario): Scenario {
 }
 
 /** Short logs, and states that are saved often enough for them to lose their beginning. */
-function forgetting(scenario: Scenario, unitMs: number, random: Prng): Scenario {
+function withOwnRetention(scenario: Scenario, unitMs: number, random: Prng): Scenario {
   return {
     ...scenario,
     ownRetention: true,

@@ -21,7 +21,7 @@ export class ClusterAdministrator extends Administrator {
 }
 
 /** Makes, grows and deletes topics and consumer groups that nobody uses, at either broker group: some stay, some do not. */
-export class PassingNames extends SimClient {
+export class MetadataChurnClient extends SimClient {
   readonly #members: readonly Member[];
 
   constructor(tools: ClientTools, members: readonly Member[]) {

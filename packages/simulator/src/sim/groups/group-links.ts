@@ -72,7 +72,7 @@ export class GroupLinks {
   sync(
     brokerGroup: string,
     { messaging }: BrokerApplication,
-    { life, clock, logger }: ApplicationContext,
+    { simProcess, clock, logger }: ApplicationContext,
   ): MetadataSync {
     const { unitMs } = this.#options;
     const own = (): readonly BrokerNode[] =>
@@ -89,14 +89,14 @@ export class GroupLinks {
       peers: {
         askOthers: async <T extends object>() =>
           own().flatMap(({ id, serving }) =>
-            id === life.node || !serving
+            id === simProcess.node || !serving
               ? []
               : [{ nodeId: id, response: { features: FEATURES } as T }],
           ),
       },
       peerCount: own().length - 1,
       replicas: () => own().map(({ id }) => ({ nodeId: id, host: hostOf(id), port: 1 })),
-      channel: (address) => this.#channel(address, () => life.alive),
+      channel: (address) => this.#channel(address, () => simProcess.alive),
       joinAlone: false,
       clock: {
         wallMs: () => clock.wallMs(),

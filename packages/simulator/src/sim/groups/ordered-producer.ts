@@ -2,7 +2,7 @@ import { ownersOf, type PlacementSources, type MessagingService } from '@raftmq/
 import { type BrokerNode } from '../broker/client-network.js';
 import { SimClient, type ClientTools } from '../broker/clients.js';
 import { newMessage } from '../broker/producer.js';
-import { type BrokerWatch } from '../../model/broker-watch.js';
+import { type BrokerChecker } from '../../model/broker-checker.js';
 import { type LoggedMessage } from '../../model/logged-message.js';
 import { type Mutation } from '../cluster/mutations.js';
 import { mutateSources } from './group-mutations.js';
@@ -10,7 +10,7 @@ import { type Member } from './group-links.js';
 
 /** A broker group, and who watches what it answers. */
 export interface WatchedMember extends Member {
-  readonly watch: BrokerWatch;
+  readonly watch: BrokerChecker;
 }
 
 /** A message that was acknowledged. */

@@ -14,12 +14,12 @@ import { type ClientTools } from '../broker/clients.js';
 import { Cluster } from '../cluster/cluster.js';
 import { type Mutation } from '../cluster/mutations.js';
 import { type World } from '../world.js';
-import { ClusterAdministrator, PassingNames } from './cluster-clients.js';
+import { ClusterAdministrator, MetadataChurnClient } from './cluster-clients.js';
 import { GroupLinks } from './group-links.js';
 import { mutateMoves } from './group-mutations.js';
-import { Mover } from './mover.js';
+import { DecommissionClient } from './decommission-client.js';
 import { OrderedProducer, type WatchedMember } from './ordered-producer.js';
-import { commandsOf, SharedTruth } from './shared-truth.js';
+import { commandsOf, MetadataOracle } from './metadata-oracle.js';
 
 /** Ids of the nodes of the second broker group begin here. */
 const SECOND_FROM_ID = 10;
@@ -39,13 +39,13 @@ export class TwoGroups {
   readonly #scenario: BrokerScenario;
   readonly #mutation: Mutation | null;
   readonly #links: GroupLinks;
-  readonly #truth = new SharedTruth();
+  readonly #metadataOracle = new MetadataOracle();
   /** When the second one joins. */
   readonly #joinsAtMs: number;
   #administrator: ClusterAdministrator | null = null;
-  #passing: PassingNames | null = null;
+  #churn: MetadataChurnClient | null = null;
   #ordered: OrderedProducer | null = null;
-  #mover: Mover | null = null;
+  #decommissioner: DecommissionClient | null = null;
 
   constructor(world: World, scenario: BrokerScenario, random: Prng, mutation: Mutation | null) {
     const { unitMs, cluster } = scenario;
@@ -63,8 +63,8 @@ export class TwoGroups {
       cutMaxMs: unitMs * draw.pick([2, 10, 30]),
       mutation,
     });
-    const strikes = draw.fork('strikes');
-    const strikeProbability = cluster.leaderStays ? 0 : strikes.pick([0, 0.1, 0.4]);
+    const faultRandom = draw.fork('strikes');
+    const faultProbability = cluster.leaderStays ? 0 : faultRandom.pick([0, 0.1, 0.4]);
     this.groups = ['sim', 'sim-b'].map((brokerGroup, i) => {
       const share: ClusterShare = {
         brokerGroup,
@@ -78,11 +78,11 @@ export class TwoGroups {
         committed: (entry, results, nodes) => {
           const at = nodes.find(({ application }) => application?.appliedIndex === entry.index)!;
           const { table } = at.application!.messaging.cluster;
-          this.#truth.committed(brokerGroup, entry, results, table);
+          this.#metadataOracle.committed(brokerGroup, entry, results, table);
           const overtaking = this.#ordered?.overtaking() ?? null;
           if (overtaking !== null) world.violate('order-across-groups', overtaking);
-          if (commandsOf(entry).some(isStepOfMove) && strikes.withProbability(strikeProbability))
-            this.groups[i]!.cluster.nemesis.hunt(at, unitMs * 0.05);
+          if (commandsOf(entry).some(isStepOfMove) && faultRandom.withProbability(faultProbability))
+            this.groups[i]!.cluster.nemesis.injectSoon(at, unitMs * 0.05);
         },
       };
       const { core } = cluster;
@@ -122,9 +122,9 @@ export class TwoGroups {
 
   async livenessPhase(): Promise<void> {
     this.#links.heal();
-    this.#passing!.stop();
+    this.#churn!.stop();
     this.#ordered!.stop();
-    this.#mover!.stop();
+    this.#decommissioner!.stop();
     for (const { cluster } of this.groups) cluster.heal();
     // Calls that were held back have arrived by then, and change nothing any more.
     const quietAtMs = this.#world.nowMs + this.#scenario.clientTimeoutMs * 2.5;
@@ -135,9 +135,9 @@ export class TwoGroups {
     await this.#world.run(
       () =>
         this.#world.nowMs >= deadlineMs ||
-        (this.#mover!.ended && this.groups.every(({ load }) => load.decided)),
+        (this.#decommissioner!.ended && this.groups.every(({ load }) => load.decided)),
     );
-    if (!this.#mover!.ended) this.#world.violate('move-ends', this.#mover!.state);
+    if (!this.#decommissioner!.ended) this.#world.violate('move-ends', this.#decommissioner!.state);
     const moved = this.groups.flatMap(({ load }) => [...load.watch.resetGroups]);
     for (const { load } of this.groups) for (const name of moved) load.watch.resetGroups.add(name);
     for (const { cluster } of this.groups) await cluster.converge();
@@ -145,13 +145,13 @@ export class TwoGroups {
   }
 
   #administratorOf(tools: ClientTools): ClusterAdministrator {
-    if (this.#passing === null) {
-      this.#passing = new PassingNames(tools, this.groups);
-      this.#passing.start();
+    if (this.#churn === null) {
+      this.#churn = new MetadataChurnClient(tools, this.groups);
+      this.#churn.start();
       this.#ordered = new OrderedProducer('ordered', tools, this.groups, this.#mutation);
       this.#ordered.start();
-      this.#mover = new Mover(tools, this.groups);
-      this.#mover.start();
+      this.#decommissioner = new DecommissionClient(tools, this.groups);
+      this.#decommissioner.start();
     }
     return (this.#administrator ??= new ClusterAdministrator(tools, this.groups));
   }
@@ -163,10 +163,7 @@ export class TwoGroups {
     const deadlineMs = world.nowMs + livenessMs;
     for (;;) {
       const done = (): boolean =>
-        this.#administrator!.ready &&
-        this.#passing!.ended &&
-        this.#ordered!.ended &&
-        this.#isEqual();
+        this.#administrator!.ready && this.#churn!.ended && this.#ordered!.ended && this.#isEqual();
       await world.run(() => world.nowMs >= deadlineMs || done());
       const unlike = this.groups.map((group) => this.#unlike(group)).find((one) => one !== null);
       if (!done() || unlike !== undefined) {
@@ -224,7 +221,7 @@ export class TwoGroups {
   /** The records of the broker group say what somebody wanted last, and nothing is left of what was deleted. */
   #check({ brokerGroup, nodes, load }: BrokerGroup): void {
     const { table } = leaderOf(nodes)!.application!.messaging.cluster;
-    for (const [key, { value }] of this.#truth.changes) {
+    for (const [key, { value }] of this.#metadataOracle.changes) {
       const [last, is] = [settingsOf(key, value), settingsOf(key, table.value(key))];
       if (isDeepStrictEqual(last, is)) continue;
       this.#world.violate(
@@ -237,7 +234,7 @@ export class TwoGroups {
       const [kind, name] = [record.key.slice(0, 5), record.key.slice(6)];
       const isTopic = kind === 'topic';
       const madeAt = (isTopic ? oracle.topics : oracle.groups).get(name)?.epoch ?? Infinity;
-      const madeAfter = this.#truth.madeAfter(brokerGroup, record.key);
+      const madeAfter = this.#metadataOracle.madeAfter(brokerGroup, record.key);
       if (madeAt > madeAfter) continue;
       this.#world.violate(
         'deleted-is-gone',
@@ -261,9 +258,9 @@ function leaderOf(nodes: readonly BrokerNode[]): BrokerNode | undefined {
 /** The topic or consumer group as the record has it; null = it is not to be there. */
 function wantedAt(brokerGroup: string, { key, value }: MetadataRecord): object | null {
   const isTopic = value !== null && key.startsWith('topic/');
-  const isElsewhere =
+  const isOnOtherGroups =
     isTopic && decodeClusterTopic(value).brokerGroups?.includes(brokerGroup) === false;
-  return isElsewhere ? null : settingsOf(key, value);
+  return isOnOtherGroups ? null : settingsOf(key, value);
 }
 
 function settingsOf(key: string, value: Buffer | null): object | null {

@@ -1,7 +1,7 @@
 import { parseArgs } from 'node:util';
 import { errorText, nearest } from '@raftmq/base';
 import { isMutation, mutations, type Mutation } from '../cluster/mutations.js';
-import { hunt } from './hunt.js';
+import { testMutations } from './mutation-testing.js';
 import { mutatedProgram } from './mutated-program.js';
 import { failureReport } from './report.js';
 import { type RunResult, type WorkloadName } from './run-seed.js';
@@ -70,7 +70,7 @@ export async function main(argv: readonly string[]): Promise<number> {
     process.stdout.write(HELP);
     return 0;
   }
-  if (parsed.hunted.length > 0) return (await hunt(parsed.hunted, parsed.seeds)) ? 0 : 1;
+  if (parsed.hunted.length > 0) return (await testMutations(parsed.hunted, parsed.seeds)) ? 0 : 1;
   const runSeed = mutatedProgram(parsed.mutation);
   const startedAtMs = performance.now();
   const totals: Totals = {

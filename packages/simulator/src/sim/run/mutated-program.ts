@@ -12,9 +12,12 @@ const NO_ASSERTIONS: Edit = ['base/src/assert.ts', 'if (!condition)', 'if (false
  * @throws Error when an edit does not fit the code any more
  */
 export function mutatedProgram(mutation: Mutation | null): typeof runSeed {
-  const mistake = mutation === null ? null : mutations[mutation];
-  if (mistake === null || !('edits' in mistake)) return runSeed;
-  const text = [NO_ASSERTIONS, ...mistake.edits].reduce(edited, readFileSync(__filename, 'utf8'));
+  const definition = mutation === null ? null : mutations[mutation];
+  if (definition === null || !('edits' in definition)) return runSeed;
+  const text = [NO_ASSERTIONS, ...definition.edits].reduce(
+    edited,
+    readFileSync(__filename, 'utf8'),
+  );
   const scope = { require, module: {}, exports: {}, __filename, __dirname };
   const load = compileFunction(`${text}\nreturn ${runSeed.name};`, Object.keys(scope), {
     filename: mutation!,

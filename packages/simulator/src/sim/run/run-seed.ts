@@ -2,7 +2,7 @@ import { createPrng, errorText } from '@raftmq/base';
 import { type BrokerApplication } from '../broker/broker-application.js';
 import { BrokerLoad } from '../broker/broker-load.js';
 import { drawBrokerScenario } from '../broker/broker-scenario.js';
-import { aimed } from '../cluster/aims.js';
+import { withBias } from '../cluster/scenario-bias.js';
 import { Cluster } from '../cluster/cluster.js';
 import { type Mutation } from '../cluster/mutations.js';
 import { drawScenario, withReplicaChanges, type Scenario } from '../cluster/scenario.js';
@@ -82,7 +82,7 @@ function adapted({ workload }: RunOptions, scenario: Scenario): Scenario {
 
 function runRaft(options: RunOptions, world: World): Promise<RunResult> {
   const random = createPrng(options.seed);
-  const scenario = aimed(adapted(options, drawScenario(options.seed, random.fork('scenario'))));
+  const scenario = withBias(adapted(options, drawScenario(options.seed, random.fork('scenario'))));
   const mutation = options.mutation ?? null;
   const cluster = new Cluster(
     world,

@@ -180,11 +180,11 @@ export class ValueLoad implements Load<HashStateMachine> {
     if (!this.#running) return;
     this.#think(-this.#scenario.thinkMs * Math.log(1 - this.#random.next()));
     const node = this.#target();
-    if (node?.life === null || node?.life === undefined) return;
+    if (node?.simProcess === null || node?.simProcess === undefined) return;
     const burst = this.#random.integer(1, this.#scenario.burstMax);
     const reads = this.#random.withProbability(this.#scenario.readProbability);
     // Through the process's own queue: a stopped process finds the requests when it goes on.
-    this.#world.schedule(0, node.life, 'request', () => {
+    this.#world.schedule(0, node.simProcess, 'request', () => {
       if (!node.serving) return;
       for (let i = 0; i < burst; i++) this.proposeTo(node);
       if (reads) this.#read(node);
@@ -199,12 +199,12 @@ export class ValueLoad implements Load<HashStateMachine> {
   }
 
   #read(node: HashNode): void {
-    const { life } = node;
+    const { simProcess } = node;
     const askedMs = this.#world.nowMs;
     const { ackedIndexMax: mustSee, losses } = this.history;
     node.driver!.readIndex().then(
       (index) => {
-        if (life === null || !life.alive) return;
+        if (simProcess === null || !simProcess.alive) return;
         this.#reads++;
         for (const invariant of node.invariants) invariant.readServed?.(node, askedMs);
         const applied = node.application?.appliedIndex ?? index;

@@ -2,7 +2,7 @@ import { type CommittedHistory } from './invariants.js';
 import { type LogChain } from './log-chain.js';
 
 /** The power of one machine that acknowledges what its disk does not have (ASYNC_FLUSH), and what its cuts may have cost. */
-export class Power {
+export class PowerLossTracker {
   /** Entries through here may have been in the log when the power went. */
   #hadThrough = 0;
   /** Since the power went no process has looked what is left. */
@@ -31,12 +31,12 @@ export class Power {
     this.#unseen = false;
   }
 
-  mayHaveForgotten(index: number): boolean {
+  mayHaveLost(index: number): boolean {
     return index <= this.#hadThrough;
   }
 
   /** Whether the log lacks a committed entry that it once had; or nobody has looked yet. */
-  hasForgotten(chain: LogChain, committed: CommittedHistory): boolean {
+  hasLostEntries(chain: LogChain, committed: CommittedHistory): boolean {
     if (this.#unseen) return true;
     return committed.heldBy(chain) < Math.min(this.#hadThrough, committed.lastIndex);
   }

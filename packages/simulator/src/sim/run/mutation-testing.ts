@@ -6,14 +6,14 @@ import { runSeed } from './run-seed.js';
  * Looks for one mistake after the other, and prints a row of a Markdown table for each.
  * @returns whether all were found
  */
-export async function hunt(
+export async function testMutations(
   wanted: readonly Mutation[],
   seeds: readonly number[],
 ): Promise<boolean> {
   process.stdout.write('| planted | what it is | first seed | found by |\n|---|---|---|---|\n');
   const needed: number[] = [];
   for (const mutation of wanted) {
-    const found = await firstFind(mutation, seeds);
+    const found = await firstFailingSeed(mutation, seeds);
     if (found !== null) needed.push(seeds.indexOf(found.seed) + 1);
     process.stdout.write(
       `| \`${mutation}\` | ${mutations[mutation].what} | ${found?.seed ?? 'NONE'} | ${found?.invariant ?? ''} |\n`,
@@ -26,7 +26,7 @@ export async function hunt(
   return needed.length === wanted.length;
 }
 
-async function firstFind(
+async function firstFailingSeed(
   mutation: Mutation,
   seeds: readonly number[],
 ): Promise<{ seed: number; invariant: string } | null> {

@@ -5,7 +5,7 @@ import { SimClient, type ClientTools } from '../broker/clients.js';
 import { type WatchedMember } from './ordered-producer.js';
 
 /** Lets broker groups retire and join again, as `raftmq cluster` does; now and then it changes its mind halfway. */
-export class Mover extends SimClient {
+export class DecommissionClient extends SimClient {
   /** What it does, and what it heard last. */
   state = '';
   readonly #members: readonly WatchedMember[];
@@ -24,7 +24,7 @@ export class Mover extends SimClient {
     const { unitMs } = this.tools.scenario;
     if (this.random.withProbability(0.3)) return;
     const giveUpProbability = this.random.pick([0, 0.05, 0.3]);
-    const insist = async (step: () => Promise<boolean>): Promise<void> => {
+    const retry = async (step: () => Promise<boolean>): Promise<void> => {
       await this.pause(unitMs * 2);
       while (!(await step()) && (this.stopping || !this.random.withProbability(giveUpProbability)))
         await this.pause(unitMs * 0.3);
@@ -32,9 +32,8 @@ export class Mover extends SimClient {
     await this.pause(unitMs * 3);
     while (!this.stopping) {
       const member = this.random.pick(this.#members);
-      await insist(() => this.#decommission(member));
-      if (!this.stopping || this.random.withProbability(0.5))
-        await insist(() => this.#join(member));
+      await retry(() => this.#decommission(member));
+      if (!this.stopping || this.random.withProbability(0.5)) await retry(() => this.#join(member));
     }
   }
 

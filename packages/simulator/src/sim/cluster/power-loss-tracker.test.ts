@@ -2,7 +2,7 @@ import { describe, expect, it } from '@jest/globals';
 import { sealEntry, ENTRY_HEADER_SIZE_BYTES, entryType, type Entry } from '@raftmq/raft';
 import { CommittedHistory, LeaderCompleteness, type WatchedNode } from './invariants.js';
 import { LogChain } from './log-chain.js';
-import { Power } from './power.js';
+import { PowerLossTracker } from './power-loss-tracker.js';
 import { World } from '../world.js';
 
 const entry = (index: number, term: number): Entry =>
@@ -30,22 +30,22 @@ function committedAs(chain: LogChain): CommittedHistory {
 
 describe('the power of a machine', () => {
   it('may have cost what the log had, until the committed part of that is there again', () => {
-    const [power, committed] = [new Power(), committedAs(chainOf(1, 1, 1))];
+    const [power, committed] = [new PowerLossTracker(), committedAs(chainOf(1, 1, 1))];
     const had = chainOf(1, 1, 1, 1);
-    expect(power.hasForgotten(chainOf(1), committed)).toBe(false);
+    expect(power.hasLostEntries(chainOf(1), committed)).toBe(false);
     const { bootId } = power;
     power.cut(had);
     expect(power.bootId).not.toBe(bootId);
-    expect(power.hasForgotten(had, committed)).toBe(true);
+    expect(power.hasLostEntries(had, committed)).toBe(true);
     power.seen();
     expect(
       [1, 2, 3, 4].map((count) =>
-        power.hasForgotten(chainOf(...Array<number>(count).fill(1)), committed),
+        power.hasLostEntries(chainOf(...Array<number>(count).fill(1)), committed),
       ),
     ).toEqual([true, true, false, false]);
-    expect([power.mayHaveForgotten(4), power.mayHaveForgotten(5)]).toEqual([true, false]);
+    expect([power.mayHaveLost(4), power.mayHaveLost(5)]).toEqual([true, false]);
     // Another log of the same length is not the one that was committed.
-    expect(power.hasForgotten(chainOf(1, 2, 2), committed)).toBe(true);
+    expect(power.hasLostEntries(chainOf(1, 2, 2), committed)).toBe(true);
   });
 });
 

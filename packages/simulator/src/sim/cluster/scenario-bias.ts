@@ -1,18 +1,18 @@
 import { type Scenario } from './scenario.js';
 
 /** Makes common a moment that chance seldom brings. `unitMs` is the shortest election timeout. */
-type Aim = (scenario: Scenario, unitMs: number) => Partial<Scenario>;
+type Bias = (scenario: Scenario, unitMs: number) => Partial<Scenario>;
 
-const AIMS: readonly Aim[] = [
+const BIASES: readonly Bias[] = [
   // Several candidates in a term, and voters that start again between their requests.
   ({ network }, unitMs) => ({
     network: { ...network, latencyMeanMs: unitMs * 0.03, loss: 0, reconnectMs: unitMs * 0.01 },
     faults: ['kill'],
-    huntProbability: 0.7,
-    huntWithinMs: unitMs * 0.02,
+    newLeaderFaultProbability: 0.7,
+    newLeaderFaultWithinMs: unitMs * 0.02,
     faultEveryMs: unitMs * 4,
     faultLengthMaxMs: unitMs * 0.3,
-    voterHuntProbability: 0.8,
+    voteFaultProbability: 0.8,
     thinkMs: unitMs,
   }),
   // Reads at a leader that was replaced within its lease.
@@ -33,7 +33,7 @@ const AIMS: readonly Aim[] = [
 ];
 
 /** What other seeds do not have at all, by the rest of a seed's division by 50. */
-const RARE_AIMS: Readonly<Record<number, Aim>> = {
+const RARE_BIASES: Readonly<Record<number, Bias>> = {
   15: () => ({ faults: ['bit-rot'], segmentSizeBytes: 200_000 }),
   // Files that go by their age while clocks jump.
   35: ({ recordBytesMax }, unitMs) => ({
@@ -46,10 +46,11 @@ const RARE_AIMS: Readonly<Record<number, Aim>> = {
 };
 
 /** Those seeds, and in turn all that end with 1, aim at one kind of moment, with a quick disk and few kinds of faults. Others stay as they are. */
-export function aimed(scenario: Scenario): Scenario {
+export function withBias(scenario: Scenario): Scenario {
   const { seed, core, leaderStays, changesReplicas } = scenario;
-  const aim = seed % 10 === 1 ? AIMS[Math.floor(seed / 10) % AIMS.length] : RARE_AIMS[seed % 50];
-  if (aim === undefined || leaderStays || changesReplicas) return scenario;
+  const bias =
+    seed % 10 === 1 ? BIASES[Math.floor(seed / 10) % BIASES.length] : RARE_BIASES[seed % 50];
+  if (bias === undefined || leaderStays || changesReplicas) return scenario;
   const unitMs = core.minElectionTimeoutMs!;
   return {
     ...scenario,
@@ -58,8 +59,8 @@ export function aimed(scenario: Scenario): Scenario {
     disk: { ...scenario.disk, writeMaxMs: unitMs * 0.0002, syncMaxMs: unitMs * 0.001 },
     faultEveryMs: unitMs,
     faultLengthMaxMs: unitMs * 2,
-    huntProbability: 0,
+    newLeaderFaultProbability: 0,
     burstMax: 1,
-    ...aim(scenario, unitMs),
+    ...bias(scenario, unitMs),
   };
 }

@@ -30,7 +30,7 @@ interface Deletion {
  * What people made of topics and consumer groups, whichever broker group they asked: the newest change stands. What broker
  * groups do by themselves to follow each other is none.
  */
-export class SharedTruth {
+export class MetadataOracle {
   readonly #changes = new Map<string, Change>();
   /** The newest change at each broker group, by it and the key. */
   readonly #ownChanges = new Map<string, MetadataVersion>();

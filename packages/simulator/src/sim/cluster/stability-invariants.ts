@@ -83,7 +83,7 @@ export class LeaderStays implements Invariant {
 }
 
 /** No entry goes by its age before that time has really passed, whatever wall clocks do (R29). */
-export class KeptLongEnough implements Invariant {
+export class MinimumRetention implements Invariant {
   readonly name = 'kept-long-enough';
   readonly #world: World;
   readonly #retentionMs: number;

@@ -21,7 +21,7 @@ interface PeerRegistryContext {
 }
 
 /** What the configuration of one machine says of its place in the group. */
-export class Seat {
+export class NodeConfig {
   /** False while a new replica takes part, and would not know that after a crash. */
   isReplicaStateSaved = true;
   /** No process starts on it. */

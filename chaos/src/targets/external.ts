@@ -4,25 +4,25 @@ import { AdminClient } from '@raftmq/client';
 import { CLIENTS } from '../clients/sdk.js';
 import { WORKLOADS, type NodeState } from '../history/events.js';
 import { nowMs } from '../util/time.js';
-import { promisesOf, RaftMqCluster } from './raftmq-cluster.js';
-import { type Server, type Site } from '../machines/server.js';
+import { guaranteesOf, RaftMqCluster } from './raftmq-cluster.js';
+import { type Server, type Environment } from '../machines/server.js';
 import { type Target } from './target.js';
 
 /**
  * A broker group of RaftMQ that runs already.
  * @param control a shell command that takes a verb and `GROUP-ID`, as `docker compose` does
  */
-export function targetElsewhere(endpoints: string, group: string, control: string): Target {
+export function externalTarget(endpoints: string, group: string, control: string): Target {
   return {
     name: 'cluster',
     title: `RaftMQ, ${group} at ${endpoints}`,
     // No power is cut, so it is the same with either flushDiskType. A loss by brokerRole ASYNC is a failure.
-    promises: promisesOf('SYNC_FLUSH'),
-    refusalsBind: true,
-    means: ['kill', 'stop', 'pause', 'transfer'],
+    guarantees: guaranteesOf('SYNC_FLUSH'),
+    hasDefiniteErrors: true,
+    capabilities: ['kill', 'stop', 'pause', 'transfer'],
     workloads: WORKLOADS,
     clients: CLIENTS,
-    async open(site) {
+    async open(env) {
       const admin = new AdminClient({ endpoints });
       const groups = await admin.groups().finally(() => admin.close());
       const found = groups.find((one) => one.group === group)?.replicas ?? [];
@@ -33,14 +33,14 @@ export function targetElsewhere(endpoints: string, group: string, control: strin
       const replicas = found.map(({ nodeId: id, grpcAddress: address }) => ({
         id,
         address,
-        server: controlled(site, `${group}-${id}`, control),
+        server: controlled(env, `${group}-${id}`, control),
       }));
       return new RaftMqCluster(group, replicas, []);
     },
   };
 }
 
-function controlled({ history, timeoutMs }: Site, name: string, control: string): Server {
+function controlled({ history, timeoutMs }: Environment, name: string, control: string): Server {
   let state: NodeState['state'] = 'up';
   const note = (): void => history.add({ op: 'node', atMs: nowMs(), node: name, state });
   const change = (verb: string, to: typeof state) => async (): Promise<void> => {

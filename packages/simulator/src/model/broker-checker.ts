@@ -19,7 +19,7 @@ export interface SeenDelivery {
   readonly epoch: number;
 }
 
-interface WatchOptions {
+interface CheckerOptions {
   readonly violate: (invariant: string, message: string) => never;
   readonly wants: (group: string, message: LoggedMessage) => boolean;
   /** See {@link OracleOptions.lapsed}. */
@@ -44,10 +44,10 @@ interface OffsetKnown {
 }
 
 /** Compares what the messaging service answers, the moment it answers, with what the committed log says. */
-export class BrokerWatch {
+export class BrokerChecker {
   readonly oracle: LogOracle;
   readonly sends = new SendHistory();
-  readonly #options: WatchOptions;
+  readonly #options: CheckerOptions;
   /** Groups whose offsets were moved by hand. */
   readonly resetGroups = new Set<string>();
   /** By group, topic and queue. */
@@ -55,9 +55,9 @@ export class BrokerWatch {
   receivedCount = 0;
   ackedCount = 0;
   redeliveredCount = 0;
-  buriedCount = 0;
+  deadLetteredCount = 0;
 
-  constructor(options: WatchOptions) {
+  constructor(options: CheckerOptions) {
     this.#options = options;
     this.oracle = new LogOracle(options);
   }
@@ -261,8 +261,8 @@ export class BrokerWatch {
   }
 
   /** A move to the dead-letter queue is answered. */
-  buried(group: string, delivery: SeenDelivery): void {
-    this.buriedCount++;
+  deadLettered(group: string, delivery: SeenDelivery): void {
+    this.deadLetteredCount++;
     this.#consumed(group, delivery);
   }
 
