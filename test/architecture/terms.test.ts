@@ -1,0 +1,46 @@
+import { expect, test } from '@jest/globals';
+import { readdirSync, readFileSync } from 'node:fs';
+import { join, posix } from 'node:path';
+import { root } from './sources.js';
+import { findPrivateTerms } from './terms.js';
+
+const FOLDERS = ['packages', 'chaos', 'test', 'proto', 'deploy', 'scripts', '.ci', '.github'];
+/** Build output, and lock files that list the names of other projects. */
+const GENERATED = /^(node_modules|dist|bundle|target|__pycache__|go\.sum|Cargo\.lock)$/;
+/** Files whose purpose is to name the terms, and the interface that RocketMQ defines. */
+const EXEMPT = /^test\/architecture\/terms(\.test)?\.ts$|\/config\/aliases\.ts$|^proto\/apache\//;
+
+function filesIn(folder: string): string[] {
+  return readdirSync(join(root, folder), { withFileTypes: true })
+    .filter(({ name }) => !GENERATED.test(name))
+    .flatMap((entry) => {
+      const path = posix.join(folder, entry.name);
+      return entry.isDirectory() ? filesIn(path) : [path];
+    });
+}
+
+test.each(FOLDERS)('file names, identifiers, texts and comments in %s use standard terms', (folder) => {
+  const files = filesIn(folder).filter((path) => !EXEMPT.test(path));
+  expect(files).not.toEqual([]);
+  const found = files.flatMap((path) =>
+    [
+      ...findPrivateTerms(path).map((finding) => finding.replace(/^1/, ' file name')),
+      ...findPrivateTerms(readFileSync(join(root, path), 'utf8')),
+    ].map((finding) => `${path}:${finding}`),
+  );
+  expect(found).toEqual([]);
+});
+
+test.each([
+  ['class FrontDoor {}', 'door'],
+  ['const UNDER_WAY_MAX = 1;', 'under way'],
+  ['src/once-only.ts', 'once only'],
+  ["logger.warn('the event loop stood still');", 'stood still'],
+  ["option('--patience <ms>')", 'patience'],
+])('a private term is found in: %s', (text, term) => {
+  expect(findPrivateTerms(text)).toEqual([expect.stringContaining(`"${term}"`)]);
+});
+
+test('fixed names, and words that only contain a term, are accepted', () => {
+  expect(findPrivateTerms('AnswerFrame JAVA_HOME outstanding indoors')).toEqual([]);
+});
