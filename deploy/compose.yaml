@@ -5,8 +5,8 @@
 #   docker compose -f deploy/compose.yaml exec broker-a-0 raftmq quickstart
 #
 # Clients connect to ports 8081 to 8086 of this machine, from the machine itself and from containers. Routes name brokers by
-# RAFTMQ_ADVERTISED_HOST, which both have to reach: on Linux the default does; with Docker Desktop say host.docker.internal, and for
-# clients on other machines the address of this one. Classic clients ask the NameServers, at ports 9876 to 9878.
+# RAFTMQ_ADVERTISED_HOST, which both must be able to reach. The default works on Linux. With Docker Desktop, use host.docker.internal; for
+# clients on other machines, use the address of this machine. Remoting clients use the NameServers on ports 9876 to 9878.
 
 name: raftmq
 
@@ -17,12 +17,12 @@ x-node: &node
   read_only: true
   cap_drop: [ALL]
   security_opt: ['no-new-privileges:true']
-  # Longer than a clean stop, which hands the leadership over.
+  # Longer than a clean shutdown, which transfers leadership.
   stop_grace_period: 30s
   depends_on: &after-secret
     secret: { condition: service_completed_successfully }
 
-# By it the nodes know each other.
+# The nodes authenticate each other with the cluster secret.
 x-secret: &secret secret:/run/raftmq:ro
 x-secret-file: &secret-file
   RAFTMQ_CLUSTER_SECRET_FILE: /run/raftmq/cluster-secret
@@ -33,7 +33,7 @@ x-namesrv: &namesrv
   mem_limit: 256m
   environment: *secret-file
   volumes: [*secret]
-  healthcheck: &healthcheck # Not by Node.js, whose start takes CPU and memory from the container.
+  healthcheck: &healthcheck # Avoids Node.js, whose startup would take CPU and memory from the container.
     test:
       - CMD
       - bash
@@ -53,7 +53,7 @@ x-broker: &broker
     namesrv-1: { condition: service_started }
     namesrv-2: { condition: service_started }
 
-x-environment: &environment # By this name tools in the container find it, too.
+x-environment: &environment # The tools in the container read these variables too.
   <<: *secret-file
   NAMESRV_ADDR: namesrv-0:9876;namesrv-1:9876;namesrv-2:9876
   RAFTMQ_ADVERTISED_HOST: ${RAFTMQ_ADVERTISED_HOST:-172.31.81.1}
@@ -72,7 +72,7 @@ x-broker-b: &broker-b
     RAFTMQ_PEERS: 0@broker-b-0:10912@broker-b-0:8081;1@broker-b-1:10912@broker-b-1:8081;2@broker-b-2:10912@broker-b-2:8081
 
 services:
-  secret: # Makes it, unless it is there, and ends.
+  secret: # Creates the cluster secret if it does not exist, then exits.
     <<: *node
     restart: 'no'
     depends_on: []
@@ -133,7 +133,7 @@ services:
     image: persesdev/perses:v0.54.0
     command: --config=/etc/raftmq/perses.yaml
     restart: unless-stopped
-    # It asks for no password.
+    # The dashboard requires no password.
     ports: ['127.0.0.1:8080:8080']
     volumes: ['./dashboard:/etc/raftmq:ro']
 

@@ -85,7 +85,7 @@ spec:
     - { name: metrics, port: 5557 }
 ---
 # Source: raftmq/templates/brokers.yaml
-# What routes tell clients for this broker group: it stays while pods come and go.
+# The address of this broker group in routes. It stays the same when pods are replaced.
 apiVersion: v1
 kind: Service
 metadata:
@@ -130,7 +130,7 @@ spec:
     - { name: metrics, port: 5557 }
 ---
 # Source: raftmq/templates/brokers.yaml
-# What routes tell clients for this broker group: it stays while pods come and go.
+# The address of this broker group in routes. It stays the same when pods are replaced.
 apiVersion: v1
 kind: Service
 metadata:
@@ -152,7 +152,7 @@ spec:
     - { name: grpc, port: 8081 }
 ---
 # Source: raftmq/templates/endpoints.yaml
-# What clients are given: any broker tells them the routes.
+# The endpoint for clients. Any broker behind it serves the routes.
 apiVersion: v1
 kind: Service
 metadata:
@@ -295,7 +295,7 @@ spec:
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 3
-          # Then SIGTERM: a leader hands over, and clients are asked to connect anew.
+          # Then SIGTERM: a leader transfers leadership, and clients are asked to reconnect.
           lifecycle:
             preStop:
               sleep: { seconds: 5 }
@@ -429,7 +429,7 @@ spec:
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 3
-          # Then SIGTERM: a leader hands over, and clients are asked to connect anew.
+          # Then SIGTERM: a leader transfers leadership, and clients are asked to reconnect.
           lifecycle:
             preStop:
               sleep: { seconds: 5 }

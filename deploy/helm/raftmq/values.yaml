@@ -10,13 +10,13 @@ image:
 
 clusterDomain: cluster.local
 
-# A Secret whose key `secret` brokers prove themselves with: docs/kubernetes.md. Empty = whoever says that he is a broker is believed.
+# A Secret whose key `secret` holds the cluster secret. Empty = any pod that can reach the ports can impersonate a broker.
 clusterSecret: ''
 
 # Pods of one StatefulSet on different nodes: `required`, or `preferred` to try it out with fewer nodes than replicas.
 spread: required
 
-# Pause between two pods of an update: as long as the cluster's DNS may tell the former address of a pod.
+# The pause between two pods of a rolling update: at least as long as DNS may cache the old address of a pod.
 minReadySeconds: 30
 
 namesrv:
@@ -32,9 +32,9 @@ namesrv:
   priorityClassName: ''
 
 broker:
-  # A StatefulSet each. Another one may be added at any time.
+  # One StatefulSet per broker group. You can add a group at any time.
   groups: [broker-a, broker-b]
-  # Of each group: 1, 3 or 5.
+  # Replicas per broker group: 1, 3 or 5.
   replicas: 3
   # By their names in docs/configuration.md, such as { retentionMs: 7d, autoCreateTopic: true }.
   settings: {}
@@ -46,7 +46,7 @@ broker:
     size: 50Gi
     # Empty = the default of the cluster.
     className: ''
-  # A Secret of type kubernetes.io/tls. Empty = brokers make certificates that nobody can verify.
+  # A Secret of type kubernetes.io/tls. Empty = brokers use self-signed certificates, which clients cannot verify.
   tlsSecret: ''
   # The Service of each broker group.
   service:
@@ -54,7 +54,7 @@ broker:
     annotations: {}
   # For clients outside of Kubernetes: where they reach those Services, such as '{group}.mq.example.com:8081'.
   routeAddress: ''
-  # A pod that is to stop serves so long yet, until no node sends new connections to it.
+  # How long a terminating pod keeps serving, until no node sends it new connections.
   stopDelaySeconds: 5
   podAnnotations: {}
   nodeSelector: {}

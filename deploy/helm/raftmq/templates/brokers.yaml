@@ -19,7 +19,7 @@
 ---
 {{ include "raftmq.namesAndBudget" $part }}
 ---
-# What routes tell clients for this broker group: it stays while pods come and go.
+# The address of this broker group in routes. It stays the same when pods are replaced.
 apiVersion: v1
 kind: Service
 metadata:
@@ -40,7 +40,7 @@ spec:
       containers:
         - name: broker
           {{- include "raftmq.container" $part | nindent 10 }}
-          # Then SIGTERM: a leader hands over, and clients are asked to connect anew.
+          # Then SIGTERM: a leader transfers leadership, and clients are asked to reconnect.
           lifecycle:
             preStop:
               sleep: { seconds: {{ $broker.stopDelaySeconds }} }

@@ -1,5 +1,5 @@
 {{- $brokers := dict "root" $ "component" "broker" -}}
-# What clients are given: any broker tells them the routes.
+# The endpoint for clients. Any broker behind it serves the routes.
 apiVersion: v1
 kind: Service
 metadata:
