@@ -47,7 +47,7 @@ export default tseslint.config(
     },
   },
   {
-    // The pure rooms: functions of their inputs, time and chance included.
+    // Pure modules: their results depend only on their inputs, which include time and randomness.
     files: [
       'packages/raft/src/core/**/*.ts',
       'packages/broker/src/state/deliveries/**/*.ts',

@@ -1,7 +1,7 @@
 #!/bin/sh
 # Node.js 20.20.2 (V8 11.3): an object literal that begins with a spread and then adds a property, `{ ...o, d: 1 }`, gives every object
 # that it makes a hidden class of its own, once the function is warm. With the property first, `{ d: 1, ...o }`, all share one.
-# The first form took some 4 µs where the second took 0.15, and whoever reads such objects meets a new shape each time.
+# The first form took some 4 µs where the second took 0.15, and code that reads such objects meets a new shape each time.
 #
 # Seen: "spread first: false, spread last: true", for whether two results have the same hidden class. Ends with 1 when that has changed.
 set -eu

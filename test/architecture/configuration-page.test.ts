@@ -6,7 +6,7 @@ import { brokerSettings } from '@raftmq/broker';
 import { LIVE_SETTINGS } from '@raftmq/broker/internal';
 import { namesrvSettings } from '@raftmq/namesrv';
 
-/* docs/configuration.md is made from the settings tables. `REWRITE=1` writes it anew. */
+/* docs/configuration.md is generated from the settings tables. `REWRITE=1` updates it. */
 
 const path = join(__dirname, '..', '..', 'docs', 'configuration.md');
 

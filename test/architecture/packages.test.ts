@@ -20,8 +20,8 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   simulator: ['base', 'rpc', 'protocol', 'raft', 'broker-store', 'namesrv', 'broker', 'client'],
 };
 
-/** Exports that nobody imports, and why they are there. */
-const UNASKED: Readonly<Record<string, readonly string[]>> = {
+/** Exports that no file imports, and why they exist. */
+const UNUSED_EXPORTS: Readonly<Record<string, readonly string[]>> = {
   // The launcher starts the bundles of these.
   'packages/broker/src/main.ts': ['main'],
   'packages/namesrv/src/main.ts': ['main'],
@@ -32,12 +32,12 @@ const UNASKED: Readonly<Record<string, readonly string[]>> = {
 const manifestOf = (name: string): string =>
   readFileSync(join(root, 'packages', name, 'package.json'), 'utf8');
 
-describe('doors between packages open one way', () => {
-  test('every package is on the map', () => {
+describe('dependencies between packages', () => {
+  test('every package has a list of allowed imports', () => {
     expect(packageNames).toEqual(Object.keys(ALLOWED_IMPORTS).sort());
   });
 
-  test('every server stands behind the gate', () => {
+  test('every server checks requests with the authorizer', () => {
     const serving = packageNames
       .flatMap(ofPackage)
       .filter((source) => !isForTests(source))
@@ -122,24 +122,24 @@ describe('doors between packages open one way', () => {
   });
 });
 
-test('what is exported, somebody imports', () => {
+test('every export is imported', () => {
   const used = new Set<string>();
   const use = (file: string, name: string): void => {
     const key = `${file} ${name}`;
     if (used.has(key)) return;
     used.add(key);
-    // What a door hands on is used where it comes from.
-    for (const { target, names, handsOn } of byPath.get(file)?.imports ?? [])
-      if (handsOn && target !== null && names?.includes(name)) use(target, name);
+    // Using a re-export also uses the original.
+    for (const { target, names, isReExport } of byPath.get(file)?.imports ?? [])
+      if (isReExport && target !== null && names?.includes(name)) use(target, name);
   };
   const byPath = new Map(sources.map((source) => [source.path, source]));
   for (const { imports } of sources) {
-    for (const { target, names, handsOn } of imports) {
-      if (target === null || handsOn) continue;
+    for (const { target, names, isReExport } of imports) {
+      if (target === null || isReExport) continue;
       for (const name of names ?? byPath.get(target)?.exports ?? []) use(target, name);
     }
   }
-  // People import it who are not here.
+  // Applications import these.
   for (const name of ['client', 'testkit']) {
     const library = byPath.get(`packages/${name}/src/index.ts`)!;
     for (const one of library.exports) use(library.path, one);
@@ -154,7 +154,7 @@ test('what is exported, somebody imports', () => {
         !isEntryPoint && new RegExp(`^export (interface|type) ${name}\\b`, 'm').test(text);
       return exports
         .filter((name) => !used.has(`${path} ${name}`) && !isType(name))
-        .filter((name) => UNASKED[path]?.includes(name) !== true)
+        .filter((name) => UNUSED_EXPORTS[path]?.includes(name) !== true)
         .map((name) => `${path}: ${name}`);
     });
   expect(unused).toEqual([]);

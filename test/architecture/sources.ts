@@ -1,7 +1,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, posix } from 'node:path';
 
-/* What the house tests know of the code: every file, what it imports, and what it exports. */
+/* The architecture tests' view of the code: every file with its imports and exports. */
 
 export const root = join(__dirname, '..', '..');
 export const packageNames = readdirSync(join(root, 'packages')).sort();
@@ -13,8 +13,8 @@ interface Import {
   readonly target: string | null;
   /** Null = all that the file exports. */
   readonly names: readonly string[] | null;
-  /** What it hands on, and under which names. */
-  readonly handsOn: boolean;
+  /** Whether the statement is `export … from`. */
+  readonly isReExport: boolean;
 }
 
 export interface Source {
@@ -41,7 +41,7 @@ const namesIn = (list: string, side: 0 | -1): string[] =>
     .filter((name) => name !== '')
     .map((name) => name.split(' as ').at(side)!);
 
-/** Where an import leads: `./x.js`, `@raftmq/NAME`, or a door of a package such as `@raftmq/NAME/internal`. */
+/** Where an import leads: `./x.js`, `@raftmq/NAME`, or an entry point of a package such as `@raftmq/NAME/internal`. */
 function targetOf(from: string, specifier: string): string | null {
   if (specifier.startsWith('.'))
     return posix.join(dirname(from), specifier).replace(/\.js$/, '.ts');
@@ -59,10 +59,10 @@ function read(path: string): Source {
   const exports = [...text.matchAll(DECLARATION)].map(([, name]) => name!);
   for (const [, word, clause, specifier] of text.matchAll(STATEMENT)) {
     const list = /\{([^}]*)\}/.exec(clause!)?.[1];
-    const handsOn = word === 'export';
+    const isReExport = word === 'export';
     const names = list === undefined ? null : namesIn(list, 0);
-    imports.push({ specifier: specifier!, target: targetOf(path, specifier!), names, handsOn });
-    if (handsOn) exports.push(...namesIn(list ?? '', -1));
+    imports.push({ specifier: specifier!, target: targetOf(path, specifier!), names, isReExport });
+    if (isReExport) exports.push(...namesIn(list ?? '', -1));
   }
   for (const [, list, specifier, member] of text.matchAll(CALL)) {
     const names =
@@ -71,7 +71,7 @@ function read(path: string): Source {
       specifier: specifier!,
       target: targetOf(path, specifier!),
       names: names || null,
-      handsOn: false,
+      isReExport: false,
     });
   }
   const owner = /^packages\/([^/]+)/.exec(path)?.[1] ?? '';
@@ -91,7 +91,7 @@ export const sources: readonly Source[] = [
 
 export const isTest = ({ path }: Source): boolean => path.endsWith('.test.ts');
 
-/** Stand-ins and fixtures are kept out of what is published: whoever imports them must be kept out too. */
+/** Fakes and fixtures are not published, so a file that imports them must not be published either. */
 export const isForTests = (source: Source): boolean =>
   isTest(source) || source.path.includes('/testing/') || source.owner === 'simulator';
 

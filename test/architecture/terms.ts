@@ -39,7 +39,7 @@ const FIXED_NAMES: readonly RegExp[] = [
   // The key of a replicated metadata record.
   /['`]standing[/'`]/g,
   // Names that belong to other programs and to the operating system.
-  /[A-Z_]*HOME\b|\b(user|java|rocketmq)\.home\b|\bhome:/g,
+  /[A-Z_]*HOME\b|\b(user|java|rocketmq)\.home\b|\bhome:|ProtectHome/g,
 ];
 
 const PATTERNS = TERMS.map(([pattern, instead]) => ({

@@ -5,7 +5,7 @@ import { environmentName } from '@raftmq/base';
 import { brokerSettings } from '@raftmq/broker';
 import { namesrvSettings } from '@raftmq/namesrv';
 
-/* Every program knows the environment variables of all of them. `REWRITE=1` writes their list anew. */
+/* Every program knows the environment variables of all of them. `REWRITE=1` updates their list. */
 
 const packages = join(__dirname, '..', '..', 'packages');
 const path = join(packages, 'base/src/config/variables.ts');

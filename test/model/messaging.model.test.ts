@@ -9,7 +9,7 @@ describe('the messaging service against a naive model', () => {
   afterAll(() => worker.stop());
 
   it.each([1, 2, 3, 4, 5, 6])(
-    'seed %i: random operations, with failovers, restarts and lost answers',
+    'seed %i: random operations, with failovers, restarts and lost responses',
     async (seed) => {
       const counts = await worker.ask({ seed, operations: OPERATIONS });
       for (const count of counts.values()) expect(count).toBeGreaterThan(0);

@@ -20,8 +20,8 @@ const DRAIN_ROUNDS = 120;
 
 /**
  * Random operations on the messaging service of one node, one after the other, each compared with what a naive model of
- * the contract expects; the log of it all is read by the referee. Now and then another replica takes the lead, a process
- * restarts from its checkpoint, and proposals get no answer.
+ * the contract expects; the log of it all is read by the oracle. Now and then another replica takes the lead, a process
+ * restarts from its checkpoint, and proposals get no response.
  */
 export class ModelRun implements ReplicaSurroundings {
   readonly clock = new ManualClock();
@@ -98,11 +98,11 @@ export class ModelRun implements ReplicaSurroundings {
       [3, 'subscribe', () => this.#lite.subscribe(this.#client())],
       [0.3, 'client gone', () => this.#clientGone()],
       [0.5, 'change group', () => this.#changeGroup()],
-      [1, 'no answer', () => this.#noResponse()],
+      [1, 'no response', () => this.#noResponse()],
       [1, 'checkpoint', () => this.#prng.pick(this.#replicas).save()],
       [0.4, 'failover', () => this.#failOver()],
       [0.4, 'restart', () => this.#restart()],
-      [0.1, 'topic anew', () => this.#recreateTopic()],
+      [0.1, 'recreate topic', () => this.#recreateTopic()],
     ];
     const total = operations.reduce((sum, [weight]) => sum + weight, 0);
     let draw = this.#prng.next() * total;
@@ -159,7 +159,7 @@ export class ModelRun implements ReplicaSurroundings {
     return this.#replicas[0]!.service;
   }
 
-  /** The first replica leads, and the referee reads what it applies. */
+  /** The first replica leads, and the oracle reads what it applies. */
   #connect(): void {
     const [leader, ...others] = this.#replicas;
     this.node.machines.length = 0;
@@ -370,10 +370,10 @@ export class ModelRun implements ReplicaSurroundings {
     const responses = await this.#service.receipts.ack(group.config.name, group.topic, handles);
     handles.forEach((handle, i) => {
       const known = oracle.delivery(group.config.name, group.topic, handle.queueId);
-      // A place that was given up, or an ordered batch that was repeated: the referee judges these.
+      // A place that was given up, or an ordered batch that was repeated: the oracle checks these.
       if (handle.epoch !== (known?.epoch ?? 0)) return;
       const valid = this.#valid.get(placeOf(handle));
-      // Nobody knows which handle is the last one, or the same call acknowledges it twice.
+      // The latest handle is unknown, or the same call acknowledges it twice.
       if (valid === undefined) return;
       if (handles.findIndex((other) => placeOf(other) === placeOf(handle)) < i) return;
       const last = valid.includes(handle.receiptHandle);

@@ -4,7 +4,7 @@ import { type OffsetQuery, type ResetTarget } from '@raftmq/broker/internal';
 import { GROUPS, TOPICS, type ModelGroup } from './model-groups.js';
 import { type ModelTools } from './model-tools.js';
 
-/** A pull that finds nothing among so many messages may answer before it has seen all of them. */
+/** A pull that finds nothing among so many messages may respond before it has seen all of them. */
 const PULL_LOOKS_AT = 1_000;
 
 interface Place {

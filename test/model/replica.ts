@@ -25,7 +25,7 @@ export interface ReplicaSurroundings {
   readonly producers: ProducerLink;
 }
 
-/** One replica's state over what it has saved, with the service that answers clients while it leads. */
+/** One replica's state over what it has saved, with the service that serves clients while it leads. */
 export class Replica {
   readonly state: BrokerStateMachine;
   readonly service: MessagingService;
@@ -72,7 +72,7 @@ export class Replica {
       consumeQueues,
       stateStore,
       log: node.log,
-      // The model's time stands still while it waits for a checkpoint, which pauses between its steps.
+      // The model's time does not advance while it waits for a checkpoint, which pauses between its steps.
       clock: systemClock,
       logger,
       settings: defaultsOf(stateSettings),

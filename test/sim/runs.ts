@@ -14,7 +14,7 @@ import { type SeedResponse } from './seed-worker.js';
 const worker = new TestWorker<RunOptions, SeedResponse>('seed-worker');
 afterAll(() => worker.stop());
 
-/** Worlds of a commit's own: new with each one, and the same wherever and however often it is tested. */
+/** Each commit gets its own fresh seeds, which are the same on every machine and in every run. */
 function seedOfCommit(): number {
   const { stdout } = spawnSync('git', ['rev-parse', 'HEAD'], { cwd: __dirname, encoding: 'utf8' });
   const seed = parseInt((stdout ?? '').slice(0, 8), 16) * 1_000;
@@ -26,7 +26,7 @@ function seedOfCommit(): number {
 const given = Number(process.env['RAFTMQ_SIM_SEED'] ?? NaN);
 export const baseSeed = Number.isSafeInteger(given) && given >= 0 ? given : seedOfCommit();
 
-/** Seeds with the reason why each is run for ever. */
+/** Seeds that once found a bug, each with a description of that bug. */
 export function knownSeeds(file: string): readonly (readonly [seed: number, reason: string])[] {
   return readFileSync(join(__dirname, file), 'utf8')
     .split('\n')
@@ -41,7 +41,10 @@ export async function expectClean(workload: WorkloadName, seed: number): Promise
   return result;
 }
 
-/** Looks for a planted mistake. @returns the invariant that it broke, null when it stayed hidden */
+/**
+ * Runs seeds with an injected bug until an invariant fails.
+ * @returns the name of that invariant, or null if no seed detected the bug
+ */
 export async function foundWithin(
   workload: WorkloadName,
   mutation: Mutation,

@@ -1,7 +1,7 @@
 import { failureReport, runSeed, type RunOptions, type RunResult } from '@raftmq/simulator';
 import { serve } from '../workers/serve.js';
 
-/** What a seed did, and the report for whoever looks into its failure. */
+/** The result of one seed, and the report to print if it failed. */
 export interface SeedResponse {
   readonly result: RunResult;
   readonly report: string;

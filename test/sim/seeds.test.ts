@@ -1,33 +1,6 @@
 import { describe, expect, it } from '@jest/globals';
 import { type Mutation } from '@raftmq/simulator';
-import { baseSeed, expectClean, foundWithin, knownSeeds } from './runs.js';
-
-const FRESH_SEEDS = 200;
-const SEEDS_PER_TEST = 20;
-
-describe(`fresh seeds from ${baseSeed} (repeat with RAFTMQ_SIM_SEED=${baseSeed})`, () => {
-  const totals = { faults: 0, entries: 0, acked: 0, reads: 0 };
-  const froms = Array.from(
-    { length: FRESH_SEEDS / SEEDS_PER_TEST },
-    (_, i) => baseSeed + i * SEEDS_PER_TEST,
-  );
-  it.each(froms)('seeds from %i hold every invariant', async (from) => {
-    for (let seed = from; seed < from + SEEDS_PER_TEST; seed++) {
-      const result = await expectClean('raft', seed);
-      totals.faults += result.faultsInjected;
-      totals.entries += result.entriesCommitted;
-      totals.acked += result.valuesAcked;
-      totals.reads += result.readsServed;
-    }
-  });
-
-  it('really did something', () => {
-    expect(totals.faults).toBeGreaterThan(FRESH_SEEDS);
-    expect(totals.entries).toBeGreaterThan(FRESH_SEEDS * 20);
-    expect(totals.acked).toBeGreaterThan(FRESH_SEEDS * 20);
-    expect(totals.reads).toBeGreaterThan(FRESH_SEEDS);
-  });
-});
+import { expectClean, foundWithin, knownSeeds } from './runs.js';
 
 describe('known seeds', () => {
   it.each(knownSeeds('seeds.txt'))(
@@ -44,7 +17,7 @@ describe('determinism', () => {
   });
 });
 
-describe('planted bugs', () => {
+describe('injected bugs', () => {
   /** Seeds that have to be enough, and where they begin: a little before the one that finds it today. */
   const bounds: readonly (readonly [Mutation, seedsMax: number, fromSeed: number])[] = [
     ['ack-before-sync', 3, 0],

@@ -3,7 +3,7 @@ import { Worker } from 'node:worker_threads';
 
 const BUNDLES = join(__dirname, '..', '..', '.build', 'test-workers');
 
-/** What a worker answers: values that a structured clone keeps. */
+/** The response of a worker. It must survive a structured clone. */
 export type WorkerResponse<A> =
   | { readonly ok: true; readonly response: A }
   /** The call failed; errors lose their class on the way, so it is text. */
@@ -17,7 +17,7 @@ interface Waiting<A> {
 /**
  * Runs what takes minutes of computing in a thread, as one bundle (`scripts/bundle.mjs --test-workers`): in Jest's own
  * context the same code takes about twice as long, because every look-up of a global and of an import is a call there.
- * The thread starts with the first question, keeps what it has compiled from one to the next, and answers one at a time.
+ * The thread starts with the first request, keeps its compiled code between requests, and handles one at a time.
  */
 export class TestWorker<Q, A> {
   readonly #path: string;
