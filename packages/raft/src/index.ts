@@ -1,3 +1,16 @@
+/*
+ * @raftmq/raft: Raft consensus for one broker group. It knows nothing about topics or messages.
+ *
+ *   core/     the algorithm: leader election, log replication, ReadIndex, membership change
+ *   driver/   runs the core: group commit, applying entries, InstallSnapshot
+ *   log/      durable term, vote and crash detection
+ *   tcp/      the transport between replicas
+ *   ports.ts  the interfaces that the broker implements: log, state machine, snapshots
+ *
+ * Invariant: every replica applies the same committed entries in the same order. The broker and the
+ * simulator create one RaftDriver per replica.
+ */
+
 export { type ChangeRefusal } from './core/changes.js';
 export { checkRaftCoreConfig, raftCoreSettings, type RaftCoreConfig } from './core/config.js';
 export {

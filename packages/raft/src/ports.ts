@@ -3,63 +3,64 @@ import { type Member, type Membership } from './core/membership.js';
 import { type HardState, type NodeId, type PeerMessage, type Role } from './core/types.js';
 
 /**
- * The replicated log on one replica. Reads see every entry handed to `append`, durable or not.
- * The broker's CommitLog implements it; `simulator` has the contract suite.
+ * The replicated log on one replica. Reads see every appended entry, durable or not. The broker's
+ * CommitLog implements it; the `simulator` package has the contract tests.
  */
 export interface LogStorage {
-  /** First index still held; 1 on a fresh log, lastIndex + 1 when empty. */
+  /** First retained index; 1 on a new log, lastIndex + 1 if the log is empty. */
   readonly firstIndex: number;
   /** 0 on a fresh log. */
   readonly lastIndex: number;
-  /** Position right behind the last entry: where the next one will start. */
+  /** Position immediately after the last entry, where the next entry will start. */
   readonly endPosition: number;
   /** Store timestamp of the last entry, 0 on a fresh log. */
   readonly lastStoreTimestampMs: number;
-  /** As its last entry of that kind says, whether still held or not (R13); null = there never was one. */
+  /** From the last membership entry, even if compacted (R13); null if there never was one. */
   readonly membership: Membership | null;
-  /** Term of the entry; also known for firstIndex - 1. 0 for index 0. Asserts that the index is in that range. */
+  /** Term of the entry, for firstIndex - 1 <= index <= lastIndex (asserted); 0 for index 0. */
   termAt(index: number): number;
-  /** First index in the log whose entry has the same term as the one at `index` (at least firstIndex). */
+  /** Returns the first retained index that has the same term as the entry at `index`. */
   firstIndexOfTermAt(index: number): number;
   /**
-   * At least one entry, then as many as fit in `bytesMax`, checked against their sums.
-   * The caller may keep the array and the Buffers, not write to them.
+   * Reads at least one entry, and more while they fit in `bytesMax`, and verifies their checksums.
+   * The caller may keep the array and the Buffers but must not modify them.
    * @throws MqError LOG_CORRUPTED naming file, position and index
    */
   read(fromIndex: number, throughIndex: number, bytesMax: number): readonly Entry[];
   /**
-   * Replaces any tail from `entries[0].index` on. Takes effect for readers in this call; resolves when the entries are
-   * durable (SYNC_FLUSH) or written (ASYNC_FLUSH), in call order. A rejection means the process must stop (R25).
+   * Truncates any tail from `entries[0].index` on, and appends. Readers see the change immediately.
+   * Calls resolve in order, when the entries are durable (SYNC_FLUSH) or written (ASYNC_FLUSH).
+   * After a rejection the process must stop (R25).
    */
   append(entries: readonly Entry[]): Promise<void>;
-  /** Forgets entries through `index` as far as whole segments allow. */
+  /** Log compaction: deletes the whole segments that end at or before `index`. */
   compactThrough(index: number): Promise<void>;
   close(): Promise<void>;
 }
 
-/** Where term and vote live (R01). */
+/** Durable storage for term and vote (R01). */
 export interface HardStateStore {
   load(): Promise<HardState>;
   /** Resolves when the record is durable. A rejection means the process must stop. */
   save(state: HardState): Promise<void>;
 }
 
-/** Carries messages between replicas: at most once, in order per peer while a connection lasts, no promise beyond. */
+/** Delivers messages between replicas at most once, and in order per peer within a connection. */
 export interface Transport {
   /** Starts listening and connecting. */
   start(receiver: TransportReceiver): Promise<void>;
-  /** Hands a message over; drops it when the peer is not connected or its window is full. */
+  /** Sends a message, or drops it if the peer is not connected or its window is full. */
   send(message: PeerMessage): void;
   isConnected(peer: NodeId): boolean;
   /**
-   * Called before `start`, and whenever it may have changed whom this replica has to talk to (R13). Left out by a transport
-   * that reaches everybody anyway.
+   * Called before `start` and whenever the membership may have changed (R13). A transport that can
+   * reach every replica may omit it.
    */
   follow?(group: GroupView): void;
   stop(): Promise<void>;
 }
 
-/** What a replica's log says of its group, always as of now. */
+/** A live view of the group according to this replica's log. */
 export interface GroupView {
   readonly members: readonly Member[];
   readonly membership: Membership | null;
@@ -69,61 +70,66 @@ export interface GroupView {
 }
 
 export interface TransportReceiver {
-  /** The term that this replica is in; 0 = it has heard of none. */
+  /** The current term; 0 if this replica has not seen any. */
   term(): number;
   received(message: PeerMessage): void;
-  /** A peer's connection came up, with a fresh session: forget what was in flight to it. */
+  /** A peer connected with a new session. Requests that were in flight to it are lost. */
   peerConnected(peer: NodeId): void;
   peerLost(peer: NodeId): void;
-  /** What the peers know of this replica changed: whether it may vote and be counted (R22). */
+  /** The peers changed their verdict on whether this replica may vote and count (R22). */
   replicaState(takesPart: boolean): void;
 }
 
 /**
- * The state of this replica as it was last saved, for one that the log cannot bring up to date (R14): a row of blocks that
- * only the other end's {@link StateInbox} has to understand.
+ * Provides the last saved state as a snapshot, for a replica that the log cannot catch up (R14).
+ * The snapshot is a sequence of blocks that only the receiver's {@link StateInbox} interprets.
  */
 export interface StateSource {
-  /** Null when nothing is saved yet: ask again later. What was opened before for the same peer is closed by then. */
+  /**
+   * Returns null if nothing is saved yet; retry later. Any earlier reader for the same peer has
+   * been closed.
+   */
   open(): Promise<StateReader | null>;
 }
 
 export interface StateReader {
-  /** The next block, at most some hundred KiB unless one row is larger; null behind the last one. */
+  /**
+   * Returns the next block (a few hundred KiB at most, unless one row is larger); null at the end.
+   */
   next(): Promise<Buffer | null>;
   close(): Promise<void>;
 }
 
 /**
- * Takes in the state of another replica. What has come stays beside this replica's own data until its next start.
+ * Receives a snapshot, and stages it beside this replica's data until the next start.
  *
- * Each call may throw MqError DISK_FULL: what came is removed then, and this replica goes on without it. Whatever else
- * the disk throws means that the process must stop (R25).
+ * Any call may throw MqError DISK_FULL; the staged data is then deleted and the replica continues
+ * without it. After any other disk error the process must stop (R25).
  */
 export interface StateInbox {
-  /** Forgets what came so far. */
+  /** Discards any staged data. */
   begin(): Promise<void>;
-  /** @throws MqError BAD_REQUEST when this is not the block that has to come next: begin again */
+  /** @throws MqError BAD_REQUEST if this is not the expected block; restart the transfer */
   write(block: Buffer): Promise<void>;
   /**
-   * All blocks have come. Durable when it resolves: the next start on this data directory takes the state over.
-   * @throws MqError BAD_REQUEST when some are missing
+   * Durably completes the snapshot. The next start on this data directory installs it.
+   * @throws MqError BAD_REQUEST if blocks are missing
    */
   finish(): Promise<void>;
 }
 
-/** What the log drives. All calls come from one thread, one at a time, in log order. */
+/** The replicated state machine. All calls come from one thread, one at a time, in log order. */
 export interface StateMachine {
-  /** Index of the last entry applied; the driver continues behind it. */
+  /** Index of the last applied entry; the driver continues after it. */
   readonly appliedIndex: number;
   /**
    * Applies one committed entry, deterministically.
-   * @param results when someone on this replica waits: push one value per record, in record order; else null
+   * @param results null unless a local proposer is waiting; push one value per record, in order
    */
   apply(entry: Entry, results: unknown[] | null): void;
   /** Called after a step that changed role, term, leader or writability. */
   roleChanged(status: RoleStatus): void;
-  /** Called once after each run of `apply` calls: wake those who wait for news. */
+  /** Called once after each batch of `apply` calls, so that waiting requests can be woken. */
   applied(): void;
 }
 
@@ -131,59 +137,59 @@ export interface RoleStatus {
   readonly role: Role;
   readonly term: number;
   readonly leaderId: NodeId | null;
-  /** Leader, and its own no-op is applied: everything committed before is visible, writes are open (R06). */
+  /** This replica leads and has applied its no-op, so all earlier commits are visible (R06). */
   readonly writable: boolean;
 }
 
-/** What is known when a batch is written into its frame. */
+/** The entry fields that are known when a batch is written into its frame. */
 export interface SealContext {
   readonly index: number;
   readonly term: number;
-  /** Position of the frame in the log; a record at `frame[at]` lies at `position + at`. */
+  /** Position of the frame in the log; a record at `frame[at]` is stored at `position + at`. */
   readonly position: number;
   readonly storeTimestampMs: number;
 }
 
-/** Why a proposal did not, or may not, take effect. `lost` = proven not committed; `unknown` = may still commit. */
+/** Why a proposal failed. `lost`: it is certainly not committed; `unknown`: it may still commit. */
 export type RejectReason =
   'not-leader' | 'overloaded' | 'no-quorum' | 'lost' | 'unknown' | 'stopped';
 
 /**
- * Records that want to enter the log together, in one entry. Exactly one of `committed` and `rejected` is called; after
- * `rejected('unknown')` at most once `committedLate`.
+ * Records to append atomically, in one entry. Exactly one of `committed` and `rejected` is called.
+ * After `rejected('unknown')`, `committedLate` is called at most once.
  */
 export interface Proposal {
   /** Exact bytes that `write` will fill. */
   readonly sizeBytes: number;
   readonly recordCount: number;
-  /** Writes the records to `frame` from `at`; returns the offset behind them. Called once, when the batch is sealed. */
+  /** Writes the records to `frame` at `at` and returns the end offset. Called once, on sealing. */
   write(frame: Buffer, at: number, context: SealContext): number;
   /** Committed and applied; its records' results are `results[from .. from + recordCount)`. */
   committed(results: readonly unknown[], from: number): void;
   rejected(reason: RejectReason): void;
   /**
-   * As `committed`, after the proposer was told that the outcome is unknown: for what has to be undone when nobody waits
-   * for it any more. Not promised: a replica that stops, or waits for too many, does not call it.
+   * Like `committed`, but after `rejected('unknown')`, so that effects that no caller is waiting
+   * for can be undone. Best effort: a replica that stops does not call it.
    */
   committedLate?(results: readonly unknown[], from: number): void;
   /**
-   * With `brokerRole` ASYNC, at most once and before its outcome: the leader's own log has it, and whoever accepts that another
-   * leader may not can be answered.
+   * With `brokerRole` ASYNC, called at most once, before the outcome, when the leader's own log has
+   * the entry. The caller may acknowledge now if it accepts that a failover can lose the entry.
    */
   storedByLeader?(): void;
 }
 
-/** Whether this replica may have forgotten the end of its log (R23). Survives restarts. */
+/** Persists whether this replica may have lost the end of its log (R23). */
 export interface MemoryStore {
   readonly logUnverified: boolean;
   /**
-   * A leader brought this replica up to date, or it leads. Resolves when that is durable; nobody has to wait for it, since
-   * a replica that forgets it is only brought up to date once more.
+   * Records that a leader caught this replica up, or that it was elected. Resolves when durable.
+   * Callers need not wait: losing this write only repeats the recovery.
    */
   remembers(): Promise<void>;
 }
 
-/** Whether this replica may vote and be counted (R22). Survives restarts. */
+/** Persists whether this replica may vote and count toward quorums (R22). */
 export interface ReplicaStateStore {
   readonly takesPart: boolean;
   /**

@@ -3,7 +3,10 @@ import { voteResult, type Vote } from './quorum.js';
 import { type Replica } from './replica.js';
 import { type Message, type NodeId, type VoteResponse } from './types.js';
 
-/** Asks whether enough would vote, without touching the term (R07). A group of one goes on at once. */
+/**
+ * Starts a pre-vote, which polls the voters without incrementing the term (R07). A sole voter
+ * proceeds to the election immediately.
+ */
 export function preCampaign(replica: Replica): void {
   replica.setRole('pre-candidate', null);
   replica.resetElectionTimer();
@@ -17,9 +20,9 @@ export function preCampaign(replica: Replica): void {
 }
 
 /**
- * A real election in the next term. The requests leave after this replica's own vote is durable; so its own vote can
- * be counted at once.
- * @param transfer the leader asked for it: voters answer although they are in contact with a leader
+ * Starts a leader election in the next term. The requests are sent only after this replica's own
+ * vote is durable, so that vote can be counted immediately.
+ * @param transfer true for a leadership transfer: voters respond even if they have a leader
  */
 export function campaign(replica: Replica, transfer: boolean): void {
   replica.enterTerm(replica.term + 1);
@@ -35,7 +38,10 @@ export function campaign(replica: Replica, transfer: boolean): void {
   }
 }
 
-/** An answer of this term (or a granted pre-vote for the next one). Late answers to another kind of vote do nothing. */
+/**
+ * Handles a vote response of this term, or a granted pre-vote for the next term. Ignores late
+ * responses from the other phase.
+ */
 export function onVoteResponse(replica: Replica, response: VoteResponse): void {
   const asked = replica.role === 'pre-candidate' || replica.role === 'candidate';
   if (!asked || response.pre !== (replica.role === 'pre-candidate')) return;
@@ -49,12 +55,12 @@ function ownVote(replica: Replica): Vote {
   return replica.logUnverified ? 'log-unverified-yes' : 'yes';
 }
 
-/** Takes an answer to the vote under way in, and goes on when that decides it. */
+/** Records a vote and changes role if the vote decides the election. */
 function count(replica: Replica, from: NodeId, vote: Vote): void {
   replica.votes.set(from, vote);
   const result = voteResult(replica.votes.values(), replica.voters.length);
   if (result === 'pending') return;
-  // The election deadline stays: losing is no reason to be earlier or later than the dice said.
+  // Losing does not reset the randomized election deadline.
   if (result === 'lost') replica.setRole('follower', null);
   else if (replica.role === 'pre-candidate') campaign(replica, false);
   else becomeLeader(replica, result === 'won-by-all');

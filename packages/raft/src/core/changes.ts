@@ -7,31 +7,35 @@ import { majority } from './quorum.js';
 import { type Replica } from './replica.js';
 import { type MemberChange, type NodeId } from './types.js';
 
-/** Why a change is refused. Nothing was appended then. */
+/** Why a membership change was rejected. Nothing was appended. */
 export type ChangeRefusal =
-  /** It does not lead, hands over, has not committed in its own term yet, or does not know yet who follows it. */
+  /**
+   * This replica is not the leader, is transferring leadership, has not committed an entry in its
+   * term, or has not yet confirmed which followers are replicating.
+   */
   | 'not-ready'
-  /** A change before is not committed, or a learner has not caught up. */
+  /** An earlier change is uncommitted, or a learner has not caught up. */
   | 'change-under-way'
   | 'unknown-id'
   | 'known-id'
-  /** The id was that of a replica that was removed. */
+  /** The ID belonged to a removed replica. */
   | 'id-used-before'
-  /** It is the leader: hand leadership over first. */
+  /** The target is the leader; transfer leadership first. */
   | 'leads'
-  /** Replicas that answer would be no majority any more. */
+  /** The responsive replicas would no longer form a majority. */
   | 'no-majority'
-  /** The replica to be replaced answers. */
+  /** The replica to be replaced is still responding. */
   | 'still-there'
   | 'too-many'
   | 'address-too-long';
 
 /**
- * Whether the members of the group may be changed now (R13).
+ * Whether a membership change may start now (R13).
  *
- * One change at a time, so that any majority of before has somebody in common with any majority of after. That is not enough
- * between terms: two leaders can each have begun one that the other has not seen. So a leader has to commit an entry of its
- * own term first: then a majority holds its log, and no change of an earlier term can still be committed behind its back.
+ * Only one change runs at a time, so that any old majority overlaps any new majority. That is not
+ * sufficient across terms, because two leaders can each start a change that the other has not seen.
+ * A leader must therefore commit an entry of its own term first. After that, no uncommitted change
+ * from an earlier term that its log lacks can be committed.
  */
 function isSettled(replica: Replica, leader: LeaderState): boolean {
   const { commitIndex, membership } = replica;
@@ -42,7 +46,7 @@ function hasCommitted(replica: Replica, leader: LeaderState): boolean {
   return replica.commitIndex >= leader.noopIndex || replica.bugs.changesMembersEarly === true;
 }
 
-/** @returns null when `change` can be begun now */
+/** @returns why `change` cannot start now, or null if it can */
 export function refusalOf(
   replica: Replica,
   leader: LeaderState | null,
@@ -64,7 +68,7 @@ export function refusalOf(
   }
   if (member === undefined) return 'unknown-id';
   if (id === replica.id) return 'leads';
-  // A learner that does not come can always be taken back.
+  // A learner can always be removed, even if it never connected.
   if (member.voter && members.some(({ voter }) => !voter)) return 'change-under-way';
   if (change.kind === 'replace') return responses(replica, leader, id) ? 'still-there' : null;
   const left = voters.filter((voter) => voter !== id);
@@ -74,8 +78,9 @@ export function refusalOf(
 }
 
 /**
- * Appends the members as `change` makes them; it has to be asked for with {@link refusalOf} in the same step.
- * @param addresses of those that the group began with, for as long as the log does not name them; one that is alone may have moved
+ * Appends the membership entry for `change`. Check {@link refusalOf} in the same step first.
+ * @param addresses of the founding members; used if the log has no address for a member, and for a
+ *   sole member, whose address may have changed
  */
 export function changeMembers(
   replica: Replica,
@@ -97,8 +102,8 @@ export function changeMembers(
 }
 
 /**
- * A learner becomes a voter when a whole round took less than an election timeout: then the group does not have to wait for it
- * (Raft thesis, section 4.2.1).
+ * Promotes a learner to voter once a catch-up round takes less than an election timeout, so that
+ * the new voter does not delay commits (Raft thesis, section 4.2.1).
  */
 export function continueJoining(replica: Replica, leader: LeaderState, progress: Progress): void {
   const { id } = progress;
@@ -137,7 +142,7 @@ function append(
   appendOwn(replica, leader, sealOwn(replica, frame, entryType.membership));
 }
 
-/** Whether more than half of `voters` are this replica and others that are there. */
+/** Whether this replica and the available peers form a majority of `voters`. */
 function isMajority(
   replica: Replica,
   voters: readonly NodeId[],
@@ -152,7 +157,10 @@ function responses(replica: Replica, leader: LeaderState, id: NodeId): boolean {
   return counts && contactMs + replica.config.leaseMs > replica.nowMs;
 }
 
-/** A new leader takes everybody for answering during its first lease, also the dead: this asks for proof. */
+/**
+ * Whether the follower has acknowledged an entry of this term. Responsiveness is not enough: during
+ * its first lease, a new leader assumes that every follower is responsive.
+ */
 function follows(replica: Replica, leader: LeaderState, id: NodeId): boolean {
   const { state, matchIndex } = leader.progressOf(id)!;
   const isProven = state === 'replicate' && matchIndex >= leader.noopIndex;

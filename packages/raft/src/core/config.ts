@@ -4,8 +4,8 @@ const KiB = 1024;
 const MiB = 1024 * KiB;
 
 /**
- * Every number the Raft core depends on, with its default. Times are measured on the monotonic clock that the driver
- * passes to `step`; the core looks at them when something happens, so a tick that comes late delays them by as much.
+ * The settings of the Raft core and their defaults. Times refer to the monotonic clock that the
+ * driver passes to `step`. Deadlines are checked only during a step, so a late tick delays them.
  */
 export const raftCoreSettings = {
   minElectionTimeoutMs: ms({
@@ -116,10 +116,10 @@ export const raftCoreSettings = {
   }),
 } as const satisfies SettingsTable;
 
-/** The settings as values; every field is required, so that nothing outside the table invents a default. */
+/** The settings as values. Every field is required, so defaults exist only in the table. */
 export type RaftCoreConfig = SettingsOf<typeof raftCoreSettings>;
 
-/** All defaults, with `changes` on top. */
+/** Returns the defaults, overridden by `changes`. */
 export function raftCoreConfig(changes: Partial<RaftCoreConfig> = {}): RaftCoreConfig {
   const values: Record<string, number> = {};
   for (const [name, entry] of Object.entries(raftCoreSettings)) values[name] = entry.default;
@@ -127,8 +127,8 @@ export function raftCoreConfig(changes: Partial<RaftCoreConfig> = {}): RaftCoreC
 }
 
 /**
- * Checks what no single bound can see.
- * @throws MqError CONFIG_INVALID naming the two settings that contradict each other
+ * Validates the constraints between settings.
+ * @throws MqError CONFIG_INVALID naming the two settings that conflict
  */
 export function checkRaftCoreConfig(config: RaftCoreConfig): void {
   const ordered: readonly (readonly [keyof RaftCoreConfig, keyof RaftCoreConfig])[] = [

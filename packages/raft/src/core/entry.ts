@@ -1,7 +1,7 @@
 import { assert, crc32, MqError, readInt64, writeInt64 } from '@raftmq/base';
 
 /**
- * One entry of the replicated log: a batch, framed exactly as it lies on every replica's disk.
+ * One entry of the replicated log: a batch of records, in the frame that every replica stores.
  *
  *   offset size field
  *        0    4 magic 0x524d5145 ("RMQE")
@@ -9,16 +9,17 @@ import { assert, crc32, MqError, readInt64, writeInt64 } from '@raftmq/base';
  *        5    1 type: 1 no-op, 2 records, 3 membership
  *        6    2 reserved, 0
  *        8    4 sizeBytes of the whole frame, header included
- *       12    4 CRC-32 of the payload
+ *       12    4 CRC-32 checksum of the payload
  *       16    8 index, from 1
  *       24    8 term, from 1
- *       32    8 position: where this frame starts in the log, in bytes from the log's beginning
- *       40    8 storeTimestampMs: the group's time at append; never lower than in the entry before
+ *       32    8 position: byte offset of this frame from the start of the log
+ *       40    8 storeTimestampMs: group time at append; never lower than in the previous entry
  *       48    4 recordCount in the payload
- *       52    4 CRC-32 of the 52 bytes above
- *       56      payload: records back to back; or who the replicas of the group are (see membership.ts)
+ *       52    4 CRC-32 checksum of the 52 bytes above
+ *       56      payload: contiguous records, or the membership (see membership.ts)
  *
- * The position in the header exposes stale and misdirected blocks (R26). `frame` is immutable once sealed.
+ * The position in the header exposes stale and misdirected blocks (R26). `frame` is immutable once
+ * sealed.
  */
 export interface Entry {
   readonly index: number;
@@ -34,7 +35,7 @@ export interface Entry {
 export const ENTRY_HEADER_SIZE_BYTES = 56;
 const ENTRY_MAGIC = 0x524d5145;
 const ENTRY_FORMAT_VERSION = 1;
-/** A frame beyond this is refused everywhere: it bounds buffers and makes a damaged length visible. */
+/** Maximum frame size, enforced everywhere. It bounds buffers and exposes a corrupted length. */
 export const ENTRY_SIZE_BYTES_MAX = 64 * 1024 * 1024;
 
 export const entryType = { noop: 1, records: 2, membership: 3 } as const;
@@ -44,7 +45,7 @@ function isEntryType(type: number): type is EntryType {
   return type >= entryType.noop && type <= entryType.membership;
 }
 
-/** What the header of a frame says besides its payload. */
+/** The header fields that do not derive from the payload bytes. */
 export interface EntryMeta {
   readonly index: number;
   readonly term: number;
@@ -54,12 +55,12 @@ export interface EntryMeta {
   readonly recordCount: number;
 }
 
-/** First position behind the entry. */
+/** Returns the position immediately after the entry. */
 export function entryEnd(entry: Entry): number {
   return entry.position + entry.frame.length;
 }
 
-/** Fills in the header of `frame` (whose payload is complete) and gives the finished entry; takes over `frame`. */
+/** Writes the header of `frame`, whose payload must be complete. The entry then owns `frame`. */
 export function sealEntry(frame: Buffer, meta: EntryMeta): Entry {
   assert(frame.length >= ENTRY_HEADER_SIZE_BYTES, 'an entry frame has room for its header');
   assert(frame.length <= ENTRY_SIZE_BYTES_MAX, 'an entry frame is within the limit');
@@ -78,21 +79,22 @@ export function sealEntry(frame: Buffer, meta: EntryMeta): Entry {
   return entryOf(meta, frame);
 }
 
-/** Field by field, so that all entries have one hidden class. */
+/** Copies field by field, so that all entries share one hidden class. */
 function entryOf(meta: EntryMeta, frame: Buffer): Entry {
   const { index, term, position, type, storeTimestampMs, recordCount } = meta;
   return { index, term, position, type, storeTimestampMs, recordCount, frame };
 }
 
-/** A frame's header as read back: size and payload sum beside the meta data. */
+/** A decoded frame header: the metadata plus the size and the payload checksum. */
 export interface EntryHeader extends EntryMeta {
   readonly sizeBytes: number;
   readonly payloadCrc: number;
 }
 
 /**
- * Reads a header from at least 56 bytes.
- * @returns null when magic, version, type, size or the header's own sum is wrong: these bytes are no entry
+ * Decodes a 56-byte header.
+ * @returns null if the bytes are too short, or the magic, size or header checksum is invalid
+ * @throws MqError VERSION_UNSUPPORTED for an unknown format version or entry type
  */
 export function readEntryHeader(bytes: Buffer, at = 0): EntryHeader | null {
   if (bytes.length - at < ENTRY_HEADER_SIZE_BYTES || bytes.readUInt32BE(at) !== ENTRY_MAGIC)
@@ -101,7 +103,7 @@ export function readEntryHeader(bytes: Buffer, at = 0): EntryHeader | null {
   const type = bytes[at + 5]!;
   const sizeBytes = bytes.readUInt32BE(at + 8);
   if (bytes[at + 4] !== ENTRY_FORMAT_VERSION || !isEntryType(type)) {
-    // The sum is right, so another version wrote this: never skip what we cannot read (R32).
+    // The checksum is valid, so another version wrote this entry. Never skip it (R32).
     throw new MqError(
       'VERSION_UNSUPPORTED',
       `entry format ${bytes[at + 4]} type ${type}: written by a newer version of RaftMQ`,
@@ -121,10 +123,10 @@ export function readEntryHeader(bytes: Buffer, at = 0): EntryHeader | null {
 }
 
 /**
- * Reads one whole frame: header, length and payload sum.
- * @param frame exactly one frame, or more bytes that start with one; the entry holds a view of it
- * @param checksumOf gives the CRC-32 of the payload
- * @returns null when the frame is torn or damaged
+ * Decodes one frame and verifies its header, length and payload checksum.
+ * @param frame bytes that start with a frame; the entry holds a view of them
+ * @param checksumOf computes the CRC-32 of the payload
+ * @returns null if the frame is torn or corrupted
  */
 export function readEntry(frame: Buffer, sumOf: (payload: Buffer) => number = crc32): Entry | null {
   const header = readEntryHeader(frame);

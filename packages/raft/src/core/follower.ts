@@ -11,32 +11,33 @@ import {
   type TimeoutNow,
 } from './types.js';
 
-/** The election deadline passed without a sign of a leader; the same for all who do not lead. */
+/** Starts a pre-vote if the election timeout has expired. Applies to every role but leader. */
 export function tickFollower(replica: Replica): void {
   if (replica.mayCampaign && replica.nowMs >= replica.electionDeadlineMs) preCampaign(replica);
 }
 
-/** When {@link tickFollower} has something to do; Infinity when it only listens: as a learner, or after a lost disk. */
+/** When {@link tickFollower} next has work; Infinity for a learner or after a lost disk. */
 export function followerDeadlineMs(replica: Replica): number {
   return replica.mayCampaign ? replica.electionDeadlineMs : Infinity;
 }
 
-/** The leader's connection broke. In other roles, or from other peers, this means nothing here. */
+/** Handles a broken connection. Only a follower's connection to its leader matters here. */
 export function onLeaderLost(replica: Replica, peer: NodeId): void {
   if (replica.role === 'follower' && replica.leaderId === peer) replica.lostLeader();
 }
 
-/** The leader of this term hands over: campaign without asking for willingness first (R11). */
+/** Handles a leadership transfer: starts an election without a pre-vote (R11). */
 export function onTimeoutNow(replica: Replica, message: TimeoutNow): void {
   if (replica.recovery !== 0 || !replica.isVoter) return;
   if (replica.role === 'follower' && replica.leaderId === message.from) campaign(replica, true);
 }
 
 /**
- * Entries or a heartbeat from the leader of this term.
+ * Handles AppendEntries (entries or a heartbeat) from the leader of this term.
  *
- * Everything at or below the commit index matches any later leader, so a request that starts there needs no proof, and
- * the tail is cut only at an entry whose term differs from the leader's at the same index (R03).
+ * Entries up to the commit index match the log of every later leader, so they always pass the
+ * consistency check. Log truncation starts only at an entry whose term conflicts with the leader's
+ * entry at the same index (R03).
  */
 export function onAppendRequest(replica: Replica, request: AppendRequest): void {
   replica.heardLeader(request.from);
@@ -49,14 +50,17 @@ export function onAppendRequest(replica: Replica, request: AppendRequest): void 
     checkChain(request);
     for (let i = fresh; i < entries.length; i++) replica.append(entries[i]!);
   }
-  // Only what this request proved, never the leader's commit index alone: behind it may be a stale tail (R04).
+  // Commit only entries that this request verified: a stale tail may follow them (R04).
   const provenIndex = prevIndex + entries.length;
   const commitIndex = Math.min(request.commitIndex, provenIndex);
   if (commitIndex > replica.commitIndex) replica.commitThrough(commitIndex);
   accept(replica, request, Math.max(provenIndex, replica.commitIndex));
 }
 
-/** Puts a piece to those that came before. One that is missing comes to light when the leader goes on: that is refused. */
+/**
+ * Adds a part to the entry being reassembled. If a part is missing, the entry stays incomplete and
+ * the leader's next request fails the consistency check.
+ */
 export function onAppendPart(replica: Replica, request: AppendPart): void {
   const { prevIndex, term } = request;
   const [part] = request.entries;
@@ -76,7 +80,7 @@ export function onAppendPart(replica: Replica, request: AppendPart): void {
   onAppendRequest(replica, { ...request, kind: 'append-request', entries });
 }
 
-/** Whether the log holds the entry in front of the request's. */
+/** The consistency check: whether the log has an entry that matches prevIndex and prevTerm. */
 function hasPrevious(replica: Replica, request: AppendRequest): boolean {
   const { prevIndex, prevTerm } = request;
   const { log, commitIndex } = replica;
@@ -87,7 +91,7 @@ function hasPrevious(replica: Replica, request: AppendRequest): boolean {
   return matches;
 }
 
-/** Offset in the request of the first entry that the log lacks, or holds with another term. */
+/** Returns the offset in the request of the first entry that is missing or conflicts. */
 function firstFresh(replica: Replica, request: AppendRequest): number {
   const { log, commitIndex } = replica;
   const { entries, prevIndex } = request;
@@ -114,7 +118,7 @@ function checkChain(request: AppendRequest): void {
   }
 }
 
-/** @param knownIndex through here this log equals the leader's */
+/** @param knownIndex the last index known to match the leader's log */
 function accept(replica: Replica, request: AppendRequest, knownIndex: number): void {
   const writes = replica.effects.appends.length > 0;
   const matchIndex = writes ? knownIndex : Math.min(knownIndex, replica.durableIndex);
@@ -166,7 +170,7 @@ function refuse(replica: Replica, request: AppendRequest): void {
   else replica.send(response);
 }
 
-/** A leader of an earlier term does not know yet: the answer's term tells it, so that it steps down. */
+/** Rejects a request from an earlier term. The term in the response makes its sender step down. */
 export function refuseOldLeader(replica: Replica, request: AppendRequest | AppendPart): void {
   replica.send({
     kind: 'append-response',

@@ -5,24 +5,28 @@ import { Progress } from './progress.js';
 import { ReadIndex } from './read-index.js';
 import { type NodeId } from './types.js';
 
-/** What a replica knows only while it leads. */
+/** The volatile state of a leader. */
 export class LeaderState {
-  /** One per peer, in the order of the replica's `peers`. */
+  /** One element per peer, in the order of the replica's `peers`. */
   progress: readonly Progress[] = [];
   readonly reads: ReadIndex;
-  /** Index of the first entry of this leader's term: nothing is committed by counting below it (R06). */
+  /** Index of the first entry of this term. Lower indexes are never committed by counting (R06). */
   readonly noopIndex: number;
-  /** It needed the votes of replicas that may have forgotten something, so all had to vote (R23). */
+  /**
+   * Whether the election needed votes from replicas with unverified logs, and so all votes (R23).
+   */
   readonly electedByAll: boolean;
-  /** Scratch for quorum arithmetic, one slot per voter. */
+  /** Scratch array for quorum arithmetic, with one slot per voter. */
   scratch = new Float64Array(0);
   readonly #config: RaftCoreConfig;
   heartbeatDueMs: number;
-  /** Who takes over (R11); while set, proposals and the lease are closed. */
+  /**
+   * The target of a leadership transfer (R11). While set, proposals and the lease are suspended.
+   */
   transferTarget: NodeId | null = null;
   transferDeadlineMs = 0;
   transferSent = false;
-  /** End positions of this term's entries that are not committed, oldest first. */
+  /** End positions of this term's uncommitted entries, oldest first. */
   readonly #uncommittedEnds = new RingQueue<number>();
   #committedIndex: number;
   #committedEnd: number;
@@ -49,7 +53,9 @@ export class LeaderState {
     this.follow(members, ownId, noopIndex, nowMs);
   }
 
-  /** Feeds these members from now on: new ones from `nextIndex`, the others as before. */
+  /**
+   * Updates the tracked peers. New members start at `nextIndex`; the others keep their progress.
+   */
   follow(members: readonly Member[], ownId: NodeId, nextIndex: number, nowMs: number): void {
     const before = this.progress;
     this.progress = members
@@ -68,13 +74,13 @@ export class LeaderState {
     return this.#end - this.#committedEnd;
   }
 
-  /** Undefined for one that is no member. */
+  /** Returns undefined if `peer` is not a member. */
   progressOf(peer: NodeId): Progress | undefined {
     for (const progress of this.progress) if (progress.id === peer) return progress;
     return undefined;
   }
 
-  /** An entry of this term that ends at `endPosition` was appended. */
+  /** Records that an entry of this term, ending at `endPosition`, was appended. */
   appended(endPosition: number): void {
     this.#uncommittedEnds.push(endPosition);
     this.#end = endPosition;

@@ -11,14 +11,15 @@ import { abortTransfer, continueTransfer } from './transfer.js';
 import { type AppendResponse, type MemberChange, type NodeId } from './types.js';
 
 /**
- * Won the election: the first entry of the term is a no-op, which commits everything before it (R06).
- * @param byAll with the votes of replicas that may have forgotten something: this log is now the group's (R23)
+ * Takes office and appends a no-op, whose commit also commits all earlier entries (R06).
+ * @param byAll whether the election needed votes from replicas with unverified logs; this replica's
+ *   log then becomes authoritative (R23)
  */
 export function becomeLeader(replica: Replica, byAll: boolean): void {
   const { log, nowMs, config } = replica;
   const noopIndex = log.lastIndex + 1;
   replica.setRole('leader', replica.id);
-  // Whatever it forgot and the group still has is in its log again, or nobody who has it had voted.
+  // The election verified this log: no voter has an acknowledged entry that it lacks.
   if (replica.logUnverified) replica.endRecovery();
   replica.leader = new LeaderState(
     replica.members,
@@ -32,7 +33,7 @@ export function becomeLeader(replica: Replica, byAll: boolean): void {
   appendNoop(replica, replica.leader);
 }
 
-/** The next entry, sealed by the driver after asking canPropose in the same turn. */
+/** Appends the next entry. The driver must have checked `canPropose` in the same turn. */
 export function onPropose(replica: Replica, leader: LeaderState, entry: Entry): void {
   assert(leader.transferTarget === null, 'no proposals during a transfer');
   assert(entry.term === replica.term, 'a proposal is sealed in the current term');
@@ -44,7 +45,7 @@ export function onPropose(replica: Replica, leader: LeaderState, entry: Entry): 
   appendOwn(replica, leader, entry);
 }
 
-/** Heartbeats and deadlines. The lease was checked when the step began. */
+/** Sends heartbeats and checks the transfer deadline. The step has already checked the lease. */
 export function tickLeader(replica: Replica, leader: LeaderState): void {
   if (leader.transferTarget !== null && replica.nowMs >= leader.transferDeadlineMs) {
     abortTransfer(leader);
@@ -52,14 +53,17 @@ export function tickLeader(replica: Replica, leader: LeaderState): void {
   if (replica.nowMs >= leader.heartbeatDueMs) heartbeatAll(replica, leader);
 }
 
-/** When the next heartbeat is due, a transfer is taken back, or the lease ends: whichever comes first. */
+/** Returns the earliest of the next heartbeat, the transfer deadline and the end of the lease. */
 export function leaderDeadlineMs(replica: Replica, leader: LeaderState): number {
   const leaseEndMs = quorumContactMs(replica, leader, replica.nowMs) + replica.config.leaseMs;
   const dueMs = Math.min(leader.heartbeatDueMs, leaseEndMs);
   return leader.transferTarget === null ? dueMs : Math.min(dueMs, leader.transferDeadlineMs);
 }
 
-/** When the majority's newest answered requests were sent: the lease runs from there (R08). */
+/**
+ * Returns the start of the leader lease: the latest time such that a majority has responded to
+ * requests sent at or after it (R08).
+ */
 export function quorumContactMs(replica: Replica, leader: LeaderState, nowMs: number): number {
   const { scratch, progress } = leader;
   let at = 0;
@@ -71,7 +75,10 @@ export function quorumContactMs(replica: Replica, leader: LeaderState, nowMs: nu
   return quorumValue(scratch);
 }
 
-/** Without a majority's answers for leaseMs, another leader may be about to be elected: step down (R08). */
+/**
+ * Check quorum: steps down if no majority has responded within `leaseMs`, because another leader
+ * may be about to be elected (R08).
+ */
 export function checkQuorum(replica: Replica, leader: LeaderState): void {
   const contactMs = quorumContactMs(replica, leader, replica.nowMs);
   if (replica.nowMs - contactMs >= replica.config.leaseMs) {
@@ -103,7 +110,7 @@ export function onAppendResponse(
   confirmReads(replica, leader);
 }
 
-/** This replica's own write is durable: from now on it counts itself (R18). */
+/** Handles the leader's own fsync. Only now does its copy count toward the quorum (R18). */
 export function onOwnSync(replica: Replica, leader: LeaderState): void {
   advanceCommit(replica, leader);
   confirmReads(replica, leader);
@@ -117,7 +124,7 @@ export function onRead(replica: Replica, leader: LeaderState, id: number): void 
   confirmReads(replica, leader);
 }
 
-/** One that is refused changes nothing: whoever asks looks at `RaftCore.refusalOf` first. */
+/** Starts a membership change, or ignores it if rejected. Callers check `RaftCore.refusalOf`. */
 export function onChange(
   replica: Replica,
   leader: LeaderState,
@@ -126,17 +133,20 @@ export function onChange(
 ): void {
   if (refusalOf(replica, leader, change) !== null) return;
   changeMembers(replica, leader, change, addresses);
-  // One that leaves may have been what commits waited for.
+  // Removing a slow voter can complete a quorum.
   advanceCommit(replica, leader);
 }
 
-/** A follower's connection broke: what was under way may be lost, and it cannot take over now. */
+/**
+ * Handles a broken connection to a follower: in-flight requests may be lost, and a leadership
+ * transfer to that follower is aborted.
+ */
 export function onFollowerLost(leader: LeaderState, peer: NodeId): void {
   leader.progressOf(peer)?.connectionLost();
   if (leader.transferTarget === peer) abortTransfer(leader);
 }
 
-/** A follower is back, perhaps as a new process: find out what it has. */
+/** Handles a new connection to a follower, which may have restarted, by probing its log. */
 export function onFollowerConnected(replica: Replica, leader: LeaderState, peer: NodeId): void {
   const progress = leader.progressOf(peer);
   if (progress === undefined) return;
@@ -144,7 +154,10 @@ export function onFollowerConnected(replica: Replica, leader: LeaderState, peer:
   replicateTo(replica, leader, progress);
 }
 
-/** Only entries of this term are committed by counting; they carry everything before them along (R06). */
+/**
+ * Advances the commit index to the highest index that a majority has stored. Only entries of this
+ * term are committed by counting replicas; earlier entries commit with them (R06).
+ */
 function advanceCommit(replica: Replica, leader: LeaderState): void {
   const { scratch, progress } = leader;
   let at = 0;
@@ -172,7 +185,7 @@ function advanceCommit(replica: Replica, leader: LeaderState): void {
   leader.committed(index);
 }
 
-/** Finishes the read round under way when a majority answered it, and starts the next. */
+/** Completes the ReadIndex round in flight once a majority has responded, and starts the next. */
 function confirmReads(replica: Replica, leader: LeaderState): void {
   const { reads } = leader;
   if (replica.commitIndex < leader.noopIndex) return;
@@ -192,7 +205,7 @@ function confirmReads(replica: Replica, leader: LeaderState): void {
 function heartbeatAll(replica: Replica, leader: LeaderState): void {
   leader.heartbeatDueMs = replica.nowMs + replica.config.heartbeatIntervalMs;
   for (const progress of leader.progress) {
-    // A probe that was not sent yet is a heartbeat too.
+    // A probe that is about to be sent doubles as the heartbeat.
     const probes = progress.state === 'probe' && progress.hasCapacity;
     if (!probes) sendHeartbeat(replica, leader, progress);
     replicateTo(replica, leader, progress);

@@ -1,40 +1,42 @@
 import { assert } from '@raftmq/base';
 
 export interface LinkWindowOptions {
-  /** The limit in the beginning, and however slow the link is. */
+  /** The initial limit, and the minimum however slow the link is. */
   readonly minBytes: number;
   readonly maxBytes: number;
-  /** How long what is sent may take on top of what the way alone takes. */
+  /** The acceptable queueing delay, in addition to the round-trip time. */
   readonly targetMs: number;
 }
 
-/** A request takes at most this share of the limit, so that the window empties in steps. */
+/** One request uses at most 1/REQUESTS of the limit, so that the window drains gradually. */
 const REQUESTS = 4;
 
 /**
- * How many entry bytes may be on their way to one follower: as many as its link carries within a set time. More would not
- * arrive any sooner, and heartbeats would wait behind them until the leader is taken for dead (R17).
+ * Congestion control for one follower: limits the entry bytes in transit to what the link delivers
+ * within a target time. More bytes would not arrive sooner, and heartbeats would queue behind them
+ * until the follower considers the leader dead (R17).
  *
- * Each request carries the number of all entry bytes sent so far, and its answer gives it back. What has not arrived is
- * one thing; what is not durable yet is another, which {@link Progress} counts. The link is measured by requests without
- * entries, as no disk delays their answers: what was ahead of one, and how long it took, is what the link carries.
+ * Each request carries the total entry bytes sent so far, and the response echoes that total. This
+ * class tracks bytes that have not arrived; {@link Progress} tracks entries that are not yet
+ * durable. Throughput is measured with empty requests, whose responses do not wait for the disk: it
+ * is the bytes queued ahead of the request, divided by the response time.
  *
- *   full and quick   the limit doubles, until it is what the link can do
- *   too slow         it falls at once to what would have been in time
+ *   window full, response fast   the limit at most doubles, up to the link's capacity
+ *   response too slow            the limit drops at once to what would have arrived in time
  */
 export class LinkWindow {
   readonly #options: LinkWindowOptions;
   #limitBytes: number;
   #sentBytes = 0;
   #arrivedBytes = 0;
-  /** The request without entries that is timed: bytes sent before it, and those of them that had not arrived. */
+  /** The timed empty request: the bytes sent before it, and how many of them were in transit. */
   #asked = false;
   #askedBytes = 0;
   #askedAheadBytes = 0;
   #askedAtMs = 0;
-  /** What an answer took at least on this connection: the way itself, there and back. */
+  /** The lowest round-trip time seen on this connection. */
   #wayMs = Infinity;
-  /** Taken for granted until it answers: nothing large is sent before. */
+  /** Assumed until the follower responds; nothing large is sent before then. */
   #takesParts = true;
 
   constructor(options: LinkWindowOptions) {
@@ -48,7 +50,7 @@ export class LinkWindow {
     return this.#limitBytes;
   }
 
-  /** All entry bytes ever sent, those that never arrived included. */
+  /** Total entry bytes sent, including bytes that never arrived. */
   get sentBytes(): number {
     return this.#sentBytes;
   }
@@ -57,12 +59,12 @@ export class LinkWindow {
     return !this.#takesParts || this.#sentBytes - this.#arrivedBytes < this.#limitBytes;
   }
 
-  /** Larger entries travel in parts; Infinity for a follower that cannot put them together. */
+  /** Larger entries are split into parts. Infinity if the follower cannot reassemble parts. */
   get requestBytesMax(): number {
     return this.#takesParts ? Math.ceil(this.#limitBytes / REQUESTS) : Infinity;
   }
 
-  /** A request is being timed: another one would tell nothing more. */
+  /** Whether a measurement is in flight. A second measurement would add no information. */
   get isAsked(): boolean {
     return this.#asked;
   }
@@ -71,7 +73,7 @@ export class LinkWindow {
     this.#sentBytes += sizeBytes;
   }
 
-  /** A request without entries leaves. */
+  /** Starts timing an empty request that is being sent. */
   asked(nowMs: number): void {
     if (this.#asked) return;
     this.#asked = true;
@@ -81,20 +83,23 @@ export class LinkWindow {
   }
 
   /**
-   * An answer came.
-   * @param sentBytes what its request carried; null = the follower's version does not say, nor does it take parts
+   * Handles a response.
+   * @param sentBytes the echoed total; null from an older follower, which also does not accept
+   *   parts
    */
   responded(sentBytes: number | null, nowMs: number): void {
     this.#takesParts = sentBytes !== null;
     if (sentBytes === null) return;
-    // An answer may also be one to what an earlier connection carried.
+    // The response may belong to a request sent on an earlier connection.
     this.#arrivedBytes = Math.max(this.#arrivedBytes, Math.min(sentBytes, this.#sentBytes));
     if (!this.#asked || sentBytes < this.#askedBytes) return;
     this.#asked = false;
     this.#learn(this.#askedAheadBytes, Math.max(1, nowMs - this.#askedAtMs));
   }
 
-  /** Another connection: nothing is on its way, and what the last one could do says nothing. */
+  /**
+   * Resets the window for a new connection: nothing is in transit and old measurements are void.
+   */
   reset(): void {
     this.#arrivedBytes = this.#sentBytes;
     this.#limitBytes = this.#options.minBytes;
@@ -108,7 +113,7 @@ export class LinkWindow {
     this.#wayMs = Math.min(this.#wayMs, tookMs);
     const allowedMs = this.#wayMs + targetMs;
     const carriesBytes = (aheadBytes * allowedMs) / tookMs;
-    // Little that arrived soon says only what the link carries at least.
+    // A fast response with few bytes ahead gives only a lower bound on the capacity.
     if (tookMs <= allowedMs && carriesBytes <= this.#limitBytes) return;
     const limitBytes = Math.min(carriesBytes, 2 * this.#limitBytes, maxBytes);
     this.#limitBytes = Math.max(minBytes, limitBytes);

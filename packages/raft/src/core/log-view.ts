@@ -2,15 +2,15 @@ import { assert } from '@raftmq/base';
 import { entryEnd, type Entry } from './entry.js';
 import { type Membership } from './membership.js';
 
-/** What the core reads of the log; `LogStorage` has all of it. */
+/** The subset of `LogStorage` that the core reads. */
 export interface LogSource {
-  /** First index still held; 1 on a fresh log, lastIndex + 1 when empty. */
+  /** First retained index; 1 on a new log, lastIndex + 1 if the log is empty. */
   readonly firstIndex: number;
   /** 0 on a fresh log. */
   readonly lastIndex: number;
   readonly endPosition: number;
   readonly lastStoreTimestampMs: number;
-  /** Who the replicas of the group are at the end of the log; null or left out = it has no entry that says so (R13). */
+  /** The membership at the end of the log; null or omitted if no entry defines it (R13). */
   readonly membership?: Membership | null;
   /** Known from firstIndex - 1 on; 0 for index 0. */
   termAt(index: number): number;
@@ -19,13 +19,15 @@ export interface LogSource {
 }
 
 /**
- * The log as the core sees it during one step: what the storage has, overlaid by what this step appends.
+ * The log as the core sees it during one step: the storage, overlaid by this step's appends (like
+ * etcd's unstable log).
  *
  *   storage:  1 2 3 4 5 6 7
- *   pending:          5'6'          (a conflicting tail is replaced)
+ *   pending:          5'6'          (a conflicting tail is truncated)
  *   view:     1 2 3 4 5'6'
  *
- * The driver hands `pending` to the storage before the next step, which {@link LogView.begin} checks.
+ * The driver must append `pending` to the storage before the next step, which {@link LogView.begin}
+ * asserts.
  */
 export class LogView {
   readonly #source: LogSource;
@@ -80,7 +82,7 @@ export class LogView {
     return index < from ? this.#source.termAt(index) : this.#pending[index - from]!.term;
   }
 
-  /** First index, from firstIndex on, whose entry has the term of the one at `index`. */
+  /** Returns the first retained index that has the same term as the entry at `index`. */
   firstIndexOfTermAt(index: number): number {
     assert(index >= this.firstIndex, 'a run of one term is asked for an entry that is held');
     const term = this.termAt(index);
@@ -94,8 +96,9 @@ export class LogView {
   }
 
   /**
-   * At least one entry from `fromIndex` on, then as many through `throughIndex` as fit in `bytesMax`; perhaps fewer
-   * where storage and pending entries meet. The caller keeps the array and does not write to the Buffers.
+   * Reads at least one entry from `fromIndex`, and more up to `throughIndex` while they fit in
+   * `bytesMax`. A read stops at the boundary between stored and pending entries. The caller may
+   * keep the array but must not modify the Buffers.
    * @throws MqError LOG_CORRUPTED from the storage
    */
   read(fromIndex: number, throughIndex: number, bytesMax: number): readonly Entry[] {
@@ -116,7 +119,7 @@ export class LogView {
     return pending.slice(fromIndex - from, end - from);
   }
 
-  /** Appends `entry` at the end, or replaces the tail from its index on when it is the first of this step. */
+  /** Appends `entry`. The first entry of a step may instead replace the tail from its index on. */
   append(entry: Entry): void {
     const replaces = this.#pending.length === 0 && entry.index <= this.lastIndex;
     if (!replaces) {

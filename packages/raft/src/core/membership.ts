@@ -2,47 +2,47 @@ import { assert, MqError } from '@raftmq/base';
 import { ENTRY_HEADER_SIZE_BYTES, entryType, type Entry } from './entry.js';
 import { type NodeId } from './types.js';
 
-/** One replica of a group, as its log names it. */
+/** One replica of a group, as recorded in the log. */
 export interface Member {
   readonly id: NodeId;
-  /** False = a learner: it gets the log, but neither votes nor is counted, until it has caught up. */
+  /** False for a learner, which receives the log but does not vote or count toward quorums. */
   readonly voter: boolean;
-  /** Where it is reached. The core only keeps it: drivers and brokers know what it means. */
+  /** The replica's address. The core stores it without interpreting it. */
   readonly address: string;
 }
 
-/** The replicas of a group from the entry at `index` on (R13). */
+/** The cluster configuration, in Raft's terms: the members from the entry at `index` on (R13). */
 export interface Membership {
   readonly index: number;
-  /** Ascending by id. None = the group begins anew here, with those that it is started with. */
+  /** Sorted by ID. If empty, the group restarts here with its configured initial members. */
   readonly members: readonly Member[];
-  /** Ids that were members: they never come again. */
+  /** IDs of former members, which are never reused. */
   readonly removed: readonly NodeId[];
   /**
-   * What was in force before, which comes back when the entry is cut off. It is committed: a leader changes nothing while
-   * another change is under way. Null where the group had what it began with.
+   * The previous membership, which is restored if this entry is truncated. It is always committed,
+   * because only one change runs at a time. Null if the group had its initial members.
    */
   readonly before: Omit<Membership, 'before'> | null;
 }
 
-/** Those that a log names; null = the group has those that it began with. */
+/** Returns the members recorded in the log, or null if the group has its initial members. */
 export function namedMembers(membership: Membership | null): readonly Member[] | null {
   return membership === null || membership.members.length === 0 ? null : membership.members;
 }
 
-/** More are refused: five that vote, and one that takes the place of another. */
+/** Five voters, plus one learner that will replace a voter. */
 export const MEMBERS_MAX = 6;
-/** Of an encoded membership: the head of a log file has room for so much. */
+/** Maximum size of an encoded membership; a segment header reserves this much. */
 export const MEMBERSHIP_SIZE_BYTES_MAX = 3 * 1024;
-/** So that it fits, with all members as they are and as they were. */
+/** Keeps the current and the previous membership within MEMBERSHIP_SIZE_BYTES_MAX. */
 export const ADDRESS_LENGTH_MAX = 200;
 
-/** The payload of a membership entry; the index is that of the entry. */
+/** Encodes the payload of a membership entry. The index comes from the entry header. */
 export function encodeMembership({ members, removed, before }: Omit<Membership, 'index'>): Buffer {
   return Buffer.from(JSON.stringify({ members, removed, before }));
 }
 
-/** @throws MqError LOG_CORRUPTED when it is none */
+/** @throws MqError LOG_CORRUPTED if the payload is not a valid membership */
 export function decodeMembership(payload: Buffer, index: number): Membership {
   try {
     const { members, removed, before } = JSON.parse(payload.toString('utf8')) as Membership;
@@ -55,8 +55,8 @@ export function decodeMembership(payload: Buffer, index: number): Membership {
 }
 
 /**
- * What is in force when `entry` has been appended, also in place of others.
- * @param current null = the log names no members: the group has those that it began with
+ * Returns the membership in effect after appending `entry`, which may replace other entries.
+ * @param current null if the group has its initial members
  */
 export function membershipAfter(current: Membership | null, entry: Entry): Membership | null {
   if (entry.type === entryType.membership)
@@ -64,7 +64,7 @@ export function membershipAfter(current: Membership | null, entry: Entry): Membe
   return membershipThrough(current, entry.index - 1);
 }
 
-/** What is in force when everything behind `index` has been cut off. */
+/** Returns the membership in effect after truncating all entries after `index`. */
 export function membershipThrough(current: Membership | null, index: number): Membership | null {
   if (current === null || current.index <= index) return current;
   return current.before === null ? null : { ...current.before, before: null };

@@ -2,14 +2,14 @@ import { assert } from '@raftmq/base';
 import { readEntry, type Entry } from './entry.js';
 import { type EntryPart } from './types.js';
 
-/** An entry that comes in parts, as far as it has come. */
+/** Reassembles an entry that arrives in parts. */
 export class PartialEntry {
   readonly #index: number;
   readonly #term: number;
   readonly #frame: Buffer;
   #fill = 0;
 
-  /** @param term the leader's who sends it; its entry may be older */
+  /** @param term the term of the sending leader; the entry's own term may be lower */
   constructor(index: number, term: number, sizeBytes: number) {
     this.#index = index;
     this.#term = term;
@@ -20,21 +20,21 @@ export class PartialEntry {
     return this.#fill === this.#frame.length;
   }
 
-  /** Whether the part is one of this entry: a leader never has two entries at one index in its term. */
+  /** Whether the part belongs to this entry. Within a term, a leader has one entry per index. */
   has(index: number, term: number, part: EntryPart): boolean {
     return (
       index === this.#index && term === this.#term && part.entrySizeBytes === this.#frame.length
     );
   }
 
-  /** Passes over a part when one before it is missing; one that comes again does no harm. */
+  /** Copies a part. Skips it if an earlier part is missing; duplicates are harmless. */
   take({ offset, frame }: EntryPart): void {
     if (offset > this.#fill) return;
     const end = offset + frame.copy(this.#frame, offset);
     this.#fill = Math.max(this.#fill, end);
   }
 
-  /** @returns null when the bytes are not the entry that was announced: it has to be sent again */
+  /** @returns null if the bytes are not the announced entry, which the leader must then resend */
   read(): Entry | null {
     assert(this.isWhole, 'an entry is read when all of it is here');
     const entry = readEntry(this.#frame);

@@ -4,15 +4,15 @@ import { LinkWindow } from './link-window.js';
 import { type NodeId } from './types.js';
 
 /**
- * How a leader feeds one follower:
+ * How the leader replicates to one follower (etcd's StateProbe, StateReplicate, StateSnapshot):
  *
- *   probe          looks for the last common entry; one request at a time, moved by refusals
- *   replicate      sends ahead without waiting, as far as the window allows
- *   needs-install  needs entries that this log no longer holds; gets heartbeats only
+ *   probe          searches for the last matching entry, one request at a time
+ *   replicate      pipelines entries without waiting, as far as the window allows
+ *   needs-install  needs compacted entries, and so a snapshot; receives only heartbeats
  */
 export type ProgressState = 'probe' | 'replicate' | 'needs-install';
 
-/** The limits of one follower's window. */
+/** The limits of one follower's in-flight window. */
 export interface WindowLimits {
   readonly maxInflightAppends: number;
   readonly maxInflightBytes: number;
@@ -20,42 +20,52 @@ export interface WindowLimits {
   readonly leaseMs: number;
 }
 
-/** An entry that travels in parts, and how much of its frame has left. */
+/** An entry that is being sent in parts, and the number of its bytes sent so far. */
 export interface CutEntry {
   readonly entry: Entry;
   offset: number;
 }
 
-/** Share of the lease that heartbeats may wait behind entries: with the pause between two of them it stays below half. */
+/**
+ * The fraction of the lease that a heartbeat may queue behind entries. With the default heartbeat
+ * interval added, the total stays below half of the lease.
+ */
 const LINK_SHARE = 1 / 4;
 
 /**
- * One follower as its leader sees it: pure bookkeeping.
+ * The leader's view of one follower's replication progress. Performs no I/O.
  *
- *   1 .. matchIndex          durable there (R02)
- *   matchIndex+1 .. next-1   sent, or proven to be there but not known to be durable
- *   nextIndex ..             to be sent
+ *   1 .. matchIndex          durable on the follower (R02)
+ *   matchIndex+1 .. next-1   sent, or known to match but not known to be durable
+ *   nextIndex ..             not yet sent
  *
- * The window (R17) is a ring of the requests with entries under way: last index and size of each.
+ * The in-flight window (R17) is a ring buffer that holds the last index and the size of each
+ * unacknowledged request with entries.
  */
 export class Progress {
   readonly id: NodeId;
-  /** 0 = takes part. Else the number of the follower's recovery (R22, R23). */
+  /** The ID of the follower's current recovery, or 0 if it participates normally (R22, R23). */
   recovery = 0;
-  /** What it acknowledges is counted: not so while it recovers from a lost disk (R22). */
+  /**
+   * Whether the follower's responses count toward quorums, provided that it is a voter. False while
+   * it recovers from a lost disk (R22).
+   */
   counts = true;
-  /** The entry that it has to hold before it is admitted; 0 = not chosen yet. */
+  /** Index of the entry that the follower must store before admission; 0 if not yet chosen. */
   admissionIndex = 0;
-  /** False = a learner: see {@link counts}, which is about voters only. */
+  /** False for a learner, which never counts toward quorums. */
   isVoter = true;
-  /** A learner catches up in rounds: each is over when it holds the entry that was the last when the round began (R13). */
+  /**
+   * A learner catches up in rounds. A round ends when the learner has stored the entry that was
+   * last when the round began (R13).
+   */
   roundEndIndex = 0;
   roundBeganMs = -Infinity;
-  /** A newcomer that has not answered yet gets more when the log has grown to here. */
+  /** A throttled follower that has not responded is sent more once the log reaches this index. */
   feedAtIndex = 0;
-  /** What may be under way on the link to it. */
+  /** Limits the bytes in transit to the follower. */
   readonly link: LinkWindow;
-  /** The entry at `nextIndex`, while it is being sent in parts. */
+  /** The entry at `nextIndex` while it is being sent in parts; otherwise null. */
   cut: CutEntry | null = null;
   readonly #limits: WindowLimits;
   readonly #throughIndexes: Float64Array;
@@ -70,7 +80,10 @@ export class Progress {
   #contactMs: number;
   #readRound = 0;
 
-  /** @param nowMs counts as the first contact, so that a new leader has a whole lease to hear from its followers */
+  /**
+   * @param nowMs counts as the first contact, so that a new leader has a full lease to reach its
+   *   followers
+   */
   constructor(id: NodeId, nextIndex: number, nowMs: number, limits: WindowLimits) {
     assert(nextIndex >= 1, 'the next index is at least 1');
     this.id = id;
@@ -104,22 +117,22 @@ export class Progress {
     return this.#bytes;
   }
 
-  /** When the newest answered request was sent, on the leader's monotonic clock. */
+  /** Send time of the latest request that got a response, on the leader's monotonic clock. */
   get contactMs(): number {
     return this.#contactMs;
   }
 
-  /** Newest read round that was answered. */
+  /** The latest ReadIndex round to which the follower responded. */
   get readRound(): number {
     return this.#readRound;
   }
 
-  /** A request with entries may be sent now. */
+  /** Whether a request with entries may be sent now. */
   get hasCapacity(): boolean {
     return this.#mayWait && (this.#state !== 'replicate' || this.link.hasCapacity);
   }
 
-  /** One more request may be without an answer. */
+  /** Whether the in-flight window allows another unacknowledged request. */
   get #mayWait(): boolean {
     if (this.#state === 'needs-install') return false;
     if (this.#state === 'probe') return !this.#probeSent;
@@ -128,13 +141,15 @@ export class Progress {
     );
   }
 
-  /** Any answer of the current term: the follower knows this leader. */
+  /**
+   * Records any response of the current term, which shows that the follower accepts this leader.
+   */
   responded(sentAtMs: number, readRound: number): void {
     if (sentAtMs > this.#contactMs) this.#contactMs = sentAtMs;
     if (readRound > this.#readRound) this.#readRound = readRound;
   }
 
-  /** What an answer says about its sender. A new recovery starts from the beginning. */
+  /** Records the recovery state that a response reports. A new recovery restarts admission. */
   standsAt(recovery: number, counts: boolean): void {
     if (recovery === this.recovery) return;
     this.counts = counts;
@@ -142,7 +157,7 @@ export class Progress {
     this.admissionIndex = 0;
   }
 
-  /** A request with entries through `throughIndex` left (or, while probing, without any: `sizeBytes` 0). */
+  /** Records a request with entries up to `throughIndex`. A probe may be empty (`sizeBytes` 0). */
   sent(throughIndex: number, sizeBytes: number): void {
     assert(this.#mayWait, 'a request is sent only when the window has room');
     if (this.#state === 'probe') {
@@ -159,9 +174,10 @@ export class Progress {
   }
 
   /**
-   * A request was accepted; everything through `matchIndex` is durable there.
-   * @param firstIndex where the leader's log starts, which tells whether a follower can be fed from the log again
-   * @returns whether the match moved
+   * Records a successful response: the follower has durably stored entries up to `matchIndex`.
+   * @param firstIndex the leader's first retained index, which decides whether the follower still
+   *   needs a snapshot
+   * @returns whether `matchIndex` advanced
    */
   accepted(matchIndex: number, firstIndex: number): boolean {
     const moved = matchIndex > this.#matchIndex;
@@ -183,21 +199,21 @@ export class Progress {
     return moved;
   }
 
-  /** Whether a refusal of a request behind `prevIndex` says nothing new: it was late, or another one was faster. */
+  /** Whether the rejection of the request with this `prevIndex` is outdated or a duplicate. */
   isStaleRefusal(prevIndex: number): boolean {
     if (prevIndex <= this.#matchIndex) return true;
     if (this.#state === 'probe') return prevIndex !== this.#nextIndex - 1;
     return this.#state === 'needs-install' || prevIndex >= this.#nextIndex;
   }
 
-  /** A fresh refusal behind `prevIndex`: look for the common entry from `nextIndex` downwards. */
+  /** Handles a current rejection by probing backward from `nextIndex` for a matching entry. */
   refused(prevIndex: number, nextIndex: number): void {
     assert(!this.isStaleRefusal(prevIndex), 'a late refusal moves nothing');
     this.#nextIndex = Math.max(this.#matchIndex + 1, Math.min(nextIndex, prevIndex));
     this.#enter('probe');
   }
 
-  /** Requests under way may be lost: start again behind what is known to be there. */
+  /** Returns to probing, because the in-flight requests may be lost. */
   connectionLost(): void {
     this.link.reset();
     if (this.#state === 'needs-install') return;
@@ -206,8 +222,9 @@ export class Progress {
   }
 
   /**
-   * The follower may be a new process that lost what it acknowledged: forget its match too. Commits already made stay.
-   * @param lastIndex end of the leader's log, where probing starts
+   * Also resets `matchIndex`, because the follower may have restarted and lost acknowledged
+   * entries. The commit index is unaffected.
+   * @param lastIndex the leader's last index, where probing starts
    */
   reconnected(lastIndex: number): void {
     this.link.reset();
@@ -216,7 +233,7 @@ export class Progress {
     this.#enter('probe');
   }
 
-  /** The log no longer holds what this follower needs next. */
+  /** Records that the entries the follower needs next have been compacted. */
   needsInstall(): void {
     this.#enter('needs-install');
   }

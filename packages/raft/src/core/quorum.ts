@@ -1,18 +1,18 @@
 import { assert } from '@raftmq/base';
 
-/** How many of `voterCount` voters are more than half. */
+/** Returns the quorum size: more than half of `voterCount`. */
 export function majority(voterCount: number): number {
   assert(voterCount >= 1, 'a group has at least one voter');
   return Math.floor(voterCount / 2) + 1;
 }
 
 /**
- * The largest value that a majority, or as many as are `needed`, has reached: with match indexes the commit candidate, with contact times the
- * moment from which the lease runs.
+ * Returns the largest value that `needed` voters, by default a majority, have reached. For match
+ * indexes this is the candidate commit index; for contact times, the start of the lease.
  * @param values one per voter; sorted in place, so pass a scratch array
  */
 export function quorumValue(values: Float64Array, needed = majority(values.length)): number {
-  // Insertion sort, largest first: groups have at most a handful of voters, and this runs for each answer.
+  // Insertion sort, largest first: a group has few voters, and this runs for every response.
   for (let i = 1; i < values.length; i++) {
     const value = values[i]!;
     let at = i;
@@ -25,16 +25,16 @@ export function quorumValue(values: Float64Array, needed = majority(values.lengt
   return values[needed - 1]!;
 }
 
-/** One answer: no, yes, or the yes of a replica that may have forgotten the end of its log (R23). */
+/** `log-unverified-yes` is granted by a replica that may have lost the end of its log (R23). */
 export type Vote = 'no' | 'yes' | 'log-unverified-yes';
-/** `won-by-all`: without those who may have forgotten something it would not have been enough. */
+/** `won-by-all`: the win needed votes from replicas with unverified logs. */
 export type VoteResult = 'won' | 'won-by-all' | 'lost' | 'pending';
 
 /**
- * What the answers so far say: won or lost as soon as the missing ones cannot change it.
+ * Tallies the votes. The result is pending until the missing votes cannot change it.
  *
- * A majority wins of those who have what they ever acknowledged; or everyone together, as then no log of the group is
- * better than the winner's (R23).
+ * A candidate wins with a majority of voters whose logs are verified. It also wins with all votes,
+ * because then no log in the group is more up to date than its own (R23).
  */
 export function voteResult(votes: Iterable<Vote>, voterCount: number): VoteResult {
   let [yes, logUnverified, no] = [0, 0, 0];

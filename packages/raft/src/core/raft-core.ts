@@ -1,3 +1,22 @@
+/*
+ * The Raft consensus algorithm as a deterministic state machine, without I/O or timers.
+ *
+ *   candidate.ts, vote.ts        leader election (RequestVote) and pre-vote
+ *   leader.ts                    commit index, check quorum, leader lease, heartbeats
+ *   replication.ts, progress.ts  log replication (AppendEntries), pipelining, flow control
+ *   follower.ts                  consistency check and log truncation on conflict
+ *   read-index.ts                linearizable reads (ReadIndex)
+ *   transfer.ts                  leadership transfer (TimeoutNow)
+ *   changes.ts, membership.ts    single-server membership change, learners
+ *   recovery.ts                  readmission of a replica that lost data
+ *
+ * Invariants: the term and the commit index never decrease, a committed entry is never replaced,
+ * and a vote or an acknowledgment is sent only after the state it reports is durable. Numbers such
+ * as R06 refer to `docs/raft-rules.md`.
+ *
+ * RaftDriver calls `step` and executes the returned effects.
+ */
+
 import { assert } from '@raftmq/base';
 import { onVoteResponse } from './candidate.js';
 import { refusalOf, type ChangeRefusal } from './changes.js';
@@ -40,7 +59,7 @@ import {
 } from './types.js';
 import { onVoteRequest } from './vote.js';
 
-/** One follower as its leader sees it, for status pages. */
+/** The leader's view of one follower, for status output. */
 export interface PeerStatus {
   readonly id: NodeId;
   readonly state: ProgressState;
@@ -48,47 +67,48 @@ export interface PeerStatus {
   readonly nextIndex: number;
   readonly inflightAppends: number;
   readonly inflightBytes: number;
-  /** How many entry bytes may be on the link to it. */
+  /** Limit on the entry bytes in transit to the follower. */
   readonly linkWindowBytes: number;
-  /** When the newest answered request was sent, on the leader's monotonic clock. */
+  /** Send time of the latest request that got a response, on the leader's monotonic clock. */
   readonly contactMs: number;
   readonly recovery: RecoveryKind;
 }
 
 /**
- * One replica of a Raft group as a function: inputs go into {@link step}, effects come out. It owns no disk, network,
- * timer, clock or dice, so the same inputs give the same effects, always.
+ * One Raft replica as a function: {@link step} takes an input and returns effects. The core has no
+ * disk, network, timer, clock or randomness of its own, so equal inputs give equal effects.
  *
- * What the driver owes it:
- * - one step at a time; carry out the effects (see {@link Effects}) before the next step, as far as "before" is
- *   visible here: `log` must show the appends, while their sync, and all sending, may still be under way;
- * - disk work becomes durable in the order of the steps, term and vote no later than the appends of the same step;
- * - after each sync of appends, the input 'synced';
- * - a tick when {@link deadlineMs} has come, asked anew after each step: all deadlines are checked there. Ticks in
- *   between do no harm; a late one delays elections and heartbeats by as much.
+ * The driver must:
+ * - run one step at a time, and start its {@link Effects} before the next step. `log` must show the
+ *   appends by then, but their fsync and all sends may still be in flight;
+ * - make writes durable in step order, with term and vote no later than that step's appends;
+ * - pass the input 'synced' after each fsync of appends;
+ * - pass a tick when {@link deadlineMs} is reached, and reread the deadline after each step. Extra
+ *   ticks are harmless; a late tick delays elections and heartbeats.
  *
- * A failed assertion (or a log that cannot be read) means that the process must stop: the state is not usable then.
+ * After a failed assertion or a log read error, the state is unusable and the process must stop.
  */
 export class RaftCore {
   readonly #replica: Replica;
 
-  /** @throws MqError CONFIG_INVALID when settings contradict each other */
+  /** @throws MqError CONFIG_INVALID if settings conflict */
   constructor(options: RaftCoreOptions) {
     this.#replica = new Replica(options);
   }
 
   /**
-   * Takes one input in.
-   * @param nowMs the monotonic clock, fractions allowed; never lower than in the step before
-   * @param wallMs the group's time: the store timestamp of a new leader's no-op, and what others are told
-   * @returns what to do, in an object that the next step reuses
+   * Processes one input.
+   * @param nowMs the monotonic clock; may be fractional, and must never decrease
+   * @param wallMs group time, which stamps a new leader's no-op and is sent to peers
+   * @returns the effects, in an object that the next step reuses
    */
   step(input: Input, nowMs: number, wallMs: number): Effects {
     const replica = this.#replica;
     const { role, term, leaderId } = replica;
     replica.begin(nowMs, wallMs);
-    // First of all: after a long pause nothing may be decided on a lease that ran out meanwhile (R31). A proposal was
-    // sealed on the promise of canPropose; it is appended, which is safe in any case, and the next step looks again.
+    // Check quorum first, so that nothing relies on a lease that expired during a long pause (R31).
+    // A proposal is exempt: it was sealed after canPropose, appending it is always safe, and the
+    // next step checks again.
     if (replica.leader !== null && input.kind !== 'propose') checkQuorum(replica, replica.leader);
     this.#dispatch(input);
     replica.effects.roleChanged =
@@ -98,8 +118,8 @@ export class RaftCore {
   }
 
   /**
-   * When a tick next has something to do, on the monotonic clock of the steps; Infinity when only an input can change
-   * anything. Each step may move it, in either direction.
+   * The monotonic time at which the next tick is needed; Infinity if only another input can change
+   * anything. Each step may move the deadline in either direction.
    */
   get deadlineMs(): number {
     const replica = this.#replica;
@@ -115,27 +135,27 @@ export class RaftCore {
     return this.#replica.voters;
   }
 
-  /** All replicas of the group as this one's log names them, learners too; see {@link Membership} for when it counts. */
+  /** All members according to this replica's log, including learners. */
   get members(): readonly Member[] {
     return this.#replica.members;
   }
 
-  /** Null while the group has the members that it began with. */
+  /** Null while the group has its initial members. */
   get membership(): Membership | null {
     return this.#replica.membership;
   }
 
-  /** Whether this id is known to be removed for good. */
+  /** Whether this ID is known to be removed permanently. */
   isRemoved(id: NodeId): boolean {
     return this.#replica.isRemoved(id);
   }
 
-  /** Whether the members are known to be committed. */
+  /** Whether the current membership is known to be committed. */
   get membersCommitted(): boolean {
     return (this.#replica.membership?.index ?? 0) <= this.#replica.commitIndex;
   }
 
-  /** Why the members cannot be changed like this now; null = it is begun by 'change-members' in the next step. */
+  /** Why the change is rejected now; null if 'change-members' in the next step would start it. */
   refusalOf(change: MemberChange): ChangeRefusal | null {
     return refusalOf(this.#replica, this.#replica.leader, change);
   }
@@ -156,22 +176,22 @@ export class RaftCore {
     return this.#replica.votedFor;
   }
 
-  /** Whether it recovers: from a lost disk (R22), or because it may have forgotten the end of its log (R23). */
+  /** Whether this replica is recovering from a lost disk (R22) or an unverified log (R23). */
   get recovery(): RecoveryKind {
     return recoveryKind(this.#replica.recovery, this.#replica.lostDisk);
   }
 
-  /** It leads by the votes of all, as a majority may have forgotten what it acknowledged (R23). */
+  /** Whether this leader needed all votes because too many logs were unverified (R23). */
   get electedByAll(): boolean {
     return this.#replica.leader?.electedByAll ?? false;
   }
 
-  /** Itself when it leads; null while nobody is known to lead in this term. */
+  /** This replica's own ID if it leads; null while no leader of this term is known. */
   get leaderId(): NodeId | null {
     return this.#replica.leaderId;
   }
 
-  /** Whether its wall time is that of the group: it has led, or heard a leader. */
+  /** Whether this replica has group time, which it gets by leading or by hearing from a leader. */
   get knowsTime(): boolean {
     return this.#replica.knowsTime;
   }
@@ -189,25 +209,26 @@ export class RaftCore {
   }
 
   /**
-   * Through here this replica's log is on its own disk. The commit index may be ahead of it: others can be a majority.
+   * The last index that is durable locally. The commit index can be higher, because the other
+   * replicas can form a majority.
    */
   get durableIndex(): number {
     return this.#replica.durableIndex;
   }
 
-  /** Index of the no-op of the term it leads, null in other roles. Writes open when it is applied (R06). */
+  /** Index of this leader's no-op; null in other roles. Writes open when it is applied (R06). */
   get noopIndex(): number | null {
     return this.#replica.leader?.noopIndex ?? null;
   }
 
-  /** Who is to take over, null when no transfer is under way. */
+  /** The target of the leadership transfer in progress, or null. */
   get transferTarget(): NodeId | null {
     return this.#replica.leader?.transferTarget ?? null;
   }
 
   /**
-   * Whether 'propose' is allowed now: it leads, hands over to nobody, and has room for uncommitted bytes. Ask right
-   * before sealing; 'propose' without it is a failed assertion.
+   * Whether 'propose' is allowed: this replica leads, is not transferring leadership, and is below
+   * `maxUncommittedBytes` (backpressure). Check immediately before sealing an entry.
    */
   get canPropose(): boolean {
     const { leader, config } = this.#replica;
@@ -215,12 +236,12 @@ export class RaftCore {
     return leader.uncommittedBytes < config.maxUncommittedBytes;
   }
 
-  /** Bytes of its own term that are not committed; 0 when it does not lead. */
+  /** Uncommitted bytes of this leader's term; 0 in other roles. */
   get uncommittedBytes(): number {
     return this.#replica.leader?.uncommittedBytes ?? 0;
   }
 
-  /** One element per peer while it leads, else empty. */
+  /** One element per peer on the leader; empty in other roles. */
   get progress(): readonly PeerStatus[] {
     const { leader } = this.#replica;
     if (leader === null) return [];
@@ -238,9 +259,10 @@ export class RaftCore {
   }
 
   /**
-   * Whether it leads and a majority answered requests sent less than leaseMs ago: no other replica that heard them has
-   * voted since. A follower that restarts, or whose connection here breaks, votes earlier; so this bounds what an
-   * isolated leader may still say, and a linearizable read asks with 'read'.
+   * Whether this replica leads and a majority has responded to requests sent less than `leaseMs`
+   * ago. Those followers normally have not voted since, but one that restarts or loses its
+   * connection votes earlier. The lease therefore only limits how long an isolated leader acts; a
+   * linearizable read must use the input 'read'.
    */
   leaseValid(nowMs: number): boolean {
     const replica = this.#replica;
@@ -285,8 +307,9 @@ export class RaftCore {
   }
 
   /**
-   * Settles terms, then lets the role act. Messages of those who were removed, and those meant for others, are dropped. One that
-   * this log does not name may be a member by a later entry, and even lead: it is heard (R13).
+   * Compares terms, then dispatches the message. Drops messages from removed replicas and messages
+   * for other replicas. Accepts unknown senders, because an entry that this log lacks may have made
+   * them a member or even the leader (R13).
    */
   #receive(message: Message): void {
     const replica = this.#replica;
@@ -298,7 +321,7 @@ export class RaftCore {
         refuseOldLeader(replica, message);
       return;
     }
-    // A granted pre-vote carries the term that was asked about, which nobody is in yet.
+    // A granted pre-vote carries the proposed term, which has not started yet.
     const hypothetical = message.kind === 'vote-response' && message.pre && message.granted;
     if (message.term > replica.term && !hypothetical) replica.becomeFollower(message.term, null);
     switch (message.kind) {
@@ -319,9 +342,9 @@ export class RaftCore {
   }
 
   /**
-   * A sync counts only in the term of its write. Within one term nothing that was written is cut again; an older
-   * term's write may have been replaced since, even by entries that look the same (R02). Nothing is lost by that: each
-   * new term writes at least its no-op, whose sync covers everything before.
+   * An fsync counts only in the term of its write. Nothing is truncated within a term, but a write
+   * from an older term may have been replaced, even at the same indexes (R02). Ignoring that fsync
+   * is harmless: each new term writes at least a no-op, whose fsync covers all earlier entries.
    */
   #synced(throughIndex: number, term: number): void {
     const replica = this.#replica;

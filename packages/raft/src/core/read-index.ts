@@ -2,9 +2,9 @@ import { assert } from '@raftmq/base';
 import { type ReadResult } from './types.js';
 
 /**
- * Linearizable reads without a log entry (Raft thesis, section 6.4): the leader notes its commit index, hears from a
- * majority in a round that started after the request, and only then answers. Requests that arrive during a round wait
- * together for the next one, so that a thousand reads cost as few rounds as one.
+ * Linearizable reads without a log entry (ReadIndex; Raft thesis, section 6.4). The leader records
+ * its commit index and confirms its leadership with a heartbeat round that starts after the
+ * request. Reads that arrive during a round are batched into the next round.
  */
 export class ReadIndex {
   readonly #maxReads: number;
@@ -17,12 +17,12 @@ export class ReadIndex {
     this.#maxReads = maxReads;
   }
 
-  /** Number of the newest round; each request of the leader carries it. */
+  /** Number of the latest round; every request from the leader carries it. */
   get round(): number {
     return this.#round;
   }
 
-  /** Reads that wait, in a round or for the next one. */
+  /** Number of reads in the current round or waiting for the next. */
   get size(): number {
     return this.#waiting.length + this.#confirming.length;
   }
@@ -31,7 +31,7 @@ export class ReadIndex {
     return this.#confirming.length > 0;
   }
 
-  /** Takes a request in; false at the limit, and then the caller has to refuse it. */
+  /** Queues a read. Returns false at the limit; the caller must then reject the read. */
   add(id: number): boolean {
     if (this.size >= this.#maxReads) return false;
     this.#waiting.push(id);
@@ -39,9 +39,9 @@ export class ReadIndex {
   }
 
   /**
-   * Starts a round for all that wait, unless one is under way or nobody waits.
-   * @param commitIndex the leader's, with an entry of its own term committed
-   * @returns whether a round was started: the caller sends it to all followers
+   * Starts a round for all waiting reads, unless a round is in flight or no read is waiting.
+   * @param commitIndex the leader's commit index, which must include an entry of its own term
+   * @returns whether a round started; the caller then sends a heartbeat to all followers
    */
   startRound(commitIndex: number): boolean {
     if (this.roundInFlight || this.#waiting.length === 0) return false;
@@ -52,14 +52,16 @@ export class ReadIndex {
     return true;
   }
 
-  /** A majority answered the round under way: its reads go to `results` with their index. */
+  /**
+   * Completes the round after a majority responded: adds its reads to `results` with their index.
+   */
   confirm(results: ReadResult[]): void {
     assert(this.roundInFlight, 'only a round under way can be confirmed');
     for (const id of this.#confirming) results.push({ id, index: this.#index });
     this.#confirming = [];
   }
 
-  /** Leadership ended: all reads go to `results` without an index. */
+  /** Fails all reads when leadership ends, by adding them to `results` without an index. */
   refuseAll(results: ReadResult[]): void {
     for (const id of this.#confirming) results.push({ id, index: null });
     for (const id of this.#waiting) results.push({ id, index: null });

@@ -6,29 +6,32 @@ import { type Replica } from './replica.js';
 import { type Admission } from './types.js';
 
 /**
- * A replica that forgot something gets entries as any other, until the leader admits it:
+ * Advances the admission of a replica that lost data. Until the leader admits it, the replica
+ * receives entries like any other follower:
  *
  *   recovering replica           leader
- *     |--- any answer, recovery=n ->|  appends a no-op X, once for each n
- *     |<------------ … entries … X -|  commits X
- *     |--- match >= X, recovery=n ->|
- *     |<- admission recovery=n, X --|
- *     |<--------- heartbeat --------|
- *   takes part                      relies on it from its next answer on
+ *     |-- any response, recovery=n ->|  appends a no-op X, once for each n
+ *     |<------------- … entries … X -|  commits X
+ *     |---- match >= X, recovery=n ->|
+ *     |<-- admission recovery=n, X --|
+ *     |<---------- heartbeat --------|
+ *   participates                     relies on the replica from its next response on
  *
- * There are two kinds, by what is gone:
+ * There are two kinds of recovery:
  *
- * - Its disk, or it has an old one back (R22): votes and entries. It neither votes nor counts, so X is committed without
- *   it. Why X, and not the commit index of that moment: nobody who holds X votes for a log without X, so no vote that
- *   this replica gave before can elect anybody any more. `docs/adr/0006-lost-disk.md` has the argument.
- * - The end of its log, when its machine lost power before a flush (R23): it remembers its votes, and what it
- *   acknowledges now it has, so it counts. But a candidate's log is not compared with what it forgot: its vote counts
- *   only where all voted (`voteResult`). `docs/adr/0010-power-loss.md` has the argument.
+ * - Lost disk, or a restored old copy (R22): votes and entries are lost. The replica neither votes
+ *   nor counts toward quorums, so X is committed without it. The current commit index would not do
+ *   instead of X: a replica that stores X never votes for a log without X, so no forgotten vote can
+ *   still elect a leader. See `docs/adr/0006-lost-disk.md`.
+ * - Unverified log, after a power loss before a flush (R23): the votes are intact, and new
+ *   acknowledgments count. But the replica cannot compare a candidate's log with the entries it
+ *   lost, so its vote counts only in a unanimous election (`voteResult`). See
+ *   `docs/adr/0010-power-loss.md`.
  */
 export function continueAdmission(replica: Replica, leader: LeaderState, progress: Progress): void {
   if (progress.recovery === 0) return;
   if (progress.admissionIndex === 0) {
-    // During a transfer nothing is appended; the answer to the next heartbeat comes back here.
+    // Nothing is appended during a leadership transfer. The next heartbeat response retries.
     if (leader.transferTarget !== null) return;
     progress.admissionIndex = replica.log.lastIndex + 1;
     appendNoop(replica, leader);
@@ -44,11 +47,12 @@ export function continueAdmission(replica: Replica, leader: LeaderState, progres
     recovery: progress.recovery,
     index,
   });
-  // Its answer tells this leader at once that it takes part; until then no leadership can be handed to it.
+  // The response confirms promptly that the replica participates; until then it cannot be the
+  // target of a leadership transfer.
   sendHeartbeat(replica, leader, progress);
 }
 
-/** The leader of this term counts on this replica again. Late ones, for a recovery of before, mean nothing. */
+/** Handles admission by the leader of this term. Ignores admissions for an earlier recovery. */
 export function onAdmission(replica: Replica, admission: Admission): void {
   if (replica.recovery === 0 || admission.recovery !== replica.recovery) return;
   if (replica.leaderId !== admission.from || replica.durableIndex < admission.index) return;
@@ -57,8 +61,8 @@ export function onAdmission(replica: Replica, admission: Admission): void {
 }
 
 /**
- * What the peers know about this replica changed: they know it as another one, and so it has to recover; or all of them
- * know it as it is, in a group that is just beginning.
+ * Handles a verdict from the peer handshakes: either a peer rejected this replica's epoch and
+ * recovery starts, or all founding members of a new group have accepted the epoch.
  */
 export function onReplicaState(replica: Replica, takesPart: boolean): void {
   if (takesPart === !replica.lostDisk) return;

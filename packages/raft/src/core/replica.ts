@@ -8,47 +8,52 @@ import { type PartialEntry } from './partial-entry.js';
 import { type Vote } from './quorum.js';
 import { type Effects, type HardState, type Message, type NodeId, type Role } from './types.js';
 
-/** What a replica is started with. */
+/** The initial state and dependencies of a replica. */
 export interface RaftCoreOptions {
   readonly id: NodeId;
   /**
-   * The members that the group began with, each once; in force until the log names others (R13). One that is not among them
-   * waits until a leader adds it.
+   * The initial members, without duplicates. They apply until the log has a membership entry (R13).
+   * A replica that is not listed waits until a leader adds it.
    */
   readonly voters: readonly NodeId[];
   readonly config: RaftCoreConfig;
-  /** The log as recovered from disk; all of it is taken to be durable. Read again in each step. */
+  /**
+   * The log as recovered from disk, assumed to be fully durable. The core reads it in each step.
+   */
   readonly log: LogSource;
-  /** As loaded from disk; `{ term: 0, votedFor: null }` on a fresh replica. May be behind the log's last term. */
+  /**
+   * As loaded from disk; `{ term: 0, votedFor: null }` on a new replica. The term may be lower than
+   * the log's last term.
+   */
   readonly hardState: HardState;
   readonly random: Prng;
-  /** What the state machine has applied already is committed; 0 when nothing. */
+  /** The last applied index, which is the initial commit index. Default: 0. */
   readonly appliedIndex?: number;
-  /** False = starts recovering: it lost its disk, or its group does not know it yet (R22). Default true. */
+  /** False starts a recovery: the disk was lost, or is new to the group (R22). Default: true. */
   readonly takesPart?: boolean;
-  /** True = entries that it acknowledged may be missing at the end of its log; its votes are not (R23). Default false. */
+  /** True if acknowledged entries may be missing but the vote is intact (R23). Default: false. */
   readonly logUnverified?: boolean;
-  /** Mistakes on purpose, for tests that must notice them; never set elsewhere. */
+  /** Injected bugs that tests must detect. Never set in production. */
   readonly testOnlyBugs?: TestOnlyBugs;
 }
 
-/** Mistakes that a simulator must be able to find. */
+/** Injected bugs that the simulator must be able to find. */
 export interface TestOnlyBugs {
   /** A leader commits entries of earlier terms by counting replicas: figure 8 of the Raft paper. */
   readonly commitsOldTerms?: boolean;
-  /** What a learner has counts as if a voter had it. */
+  /** A learner's match index counts toward the quorum. */
   readonly countsLearners?: boolean;
   /** A new leader changes members before it has committed an entry of its own term. */
   readonly changesMembersEarly?: boolean;
 }
 
 /**
- * The state that all roles share, and the moves between roles. The files follower, candidate, leader and vote work on
- * it; only RaftCore shows it to the outside.
+ * The state that all roles share, and the role transitions. The functions in follower.ts,
+ * candidate.ts, leader.ts and vote.ts operate on it; only RaftCore exposes it.
  *
- *   follower ──silence──► pre-candidate ──majority willing──► candidate ──majority──► leader
- *       ▲                      │                                 │                      │
- *       └──── a leader, a higher term, or (leader only) no majority within the lease ───┘
+ *   follower ──timeout──► pre-candidate ──pre-vote won──► candidate ──majority──► leader
+ *       ▲                      │                             │                      │
+ *       └──── a leader, a higher term, or (leader only) check quorum fails ─────────┘
  */
 export class Replica {
   readonly id: NodeId;
@@ -59,9 +64,9 @@ export class Replica {
   readonly #firstVoters: readonly NodeId[];
   readonly #random: Prng;
 
-  /** As the last entry of the log says that names members, committed or not; null = there is none (R13). */
+  /** From the last membership entry in the log, committed or not; null if there is none (R13). */
   membership: Membership | null;
-  /** All members, learners too. Without addresses while the log names none. */
+  /** All members, including learners. Addresses are empty until the log has a membership entry. */
   members!: readonly Member[];
   voters!: readonly NodeId[];
   /** All members but this replica. */
@@ -70,28 +75,31 @@ export class Replica {
   term: number;
   votedFor: NodeId | null;
   leaderId: NodeId | null = null;
-  /** It has led or heard a leader, so that its wall time is that of the group (R29). */
+  /** Whether this replica has led or heard from a leader, and so has group time (R29). */
   knowsTime = false;
   commitIndex: number;
-  /** Through here this replica's own log is known to be on disk (R02). */
+  /** The last index known to be durable on this replica (R02). */
   durableIndex: number;
   /** Present exactly while the role is leader. */
   leader: LeaderState | null = null;
-  /** 0 = takes part. Else this recovery's number, until a leader admits it. */
+  /** The ID of the current recovery until a leader admits this replica; otherwise 0. */
   recovery = 0;
-  /** The recovery is that of a lost disk: it votes for nobody, not even itself, and is not counted (R22). */
+  /** Whether it recovers from a lost disk, and so neither votes nor counts toward quorums (R22). */
   lostDisk = false;
-  /** The entry that its leader sends in parts. */
+  /** The entry that the leader is sending in parts. */
   partial: PartialEntry | null = null;
-  /** Answers to the vote under way, this replica's own included. */
+  /** The votes of the current election or pre-vote, including this replica's own. */
   readonly votes = new Map<NodeId, Vote>();
 
   nowMs = -Infinity;
   wallMs = 0;
   electionDeadlineMs = -Infinity;
-  /** Last sign of life of the leader of this term; votes are ignored for a while after it (R09). */
+  /**
+   * Time of the last message from this term's leader. Vote requests are ignored for an election
+   * timeout afterward (leader stickiness, R09).
+   */
   leaderContactMs = -Infinity;
-  /** Until then election timeouts come from the short ranges: after the start, and after the leader's socket broke. */
+  /** Short election timeouts apply until this time: after startup, or a lost leader connection. */
   #hurryUntilMs = -Infinity;
   #hurry: 'none' | 'start' | 'peer-lost' = 'none';
 
@@ -109,8 +117,9 @@ export class Replica {
     this.#nameMembers();
     if (options.takesPart === false) this.startRecovery(true);
     else if (options.logUnverified === true) this.startRecovery(false);
-    // Appends and the term of their step are written side by side. When only the appends survived a power cut, that
-    // term had a leader, and no vote of this replica in it has left: it may take the term from its log.
+    // A step writes its appends and its term in parallel. If only the appends survived a power
+    // loss, that term had a leader and this replica sent no vote in it, so taking the term from the
+    // log is safe.
     const behindLog = options.hardState.term < this.log.lastTerm;
     this.term = behindLog ? this.log.lastTerm : options.hardState.term;
     this.votedFor = behindLog ? null : options.hardState.votedFor;
@@ -131,7 +140,9 @@ export class Replica {
     };
   }
 
-  /** Starts a step with empty effects. The arrays are new: the driver may still hold those of the step before. */
+  /**
+   * Starts a step with empty effects. Uses new arrays, because the driver may hold the old ones.
+   */
   begin(nowMs: number, wallMs: number): void {
     assert(nowMs >= this.nowMs, 'monotonic time does not go back');
     const effects = this.effects;
@@ -151,7 +162,7 @@ export class Replica {
     if (first) this.#beginFirst();
   }
 
-  /** Ends a step: what must always hold is checked here. */
+  /** Ends a step and asserts the invariants. */
   finish(): Effects {
     assert(this.commitIndex >= this.effects.committedThrough, 'the commit index never goes back');
     assert(this.commitIndex <= this.log.lastIndex, 'what is committed is in the log');
@@ -173,34 +184,41 @@ export class Replica {
     return this.voters.includes(this.id);
   }
 
-  /** Whether it stands for election when it hears no leader: not as a learner, nor without its votes (R13, R22). */
+  /**
+   * Whether this replica may start an election: not as a learner or after a lost disk (R13, R22).
+   */
   get mayCampaign(): boolean {
     return this.isVoter && !this.lostDisk;
   }
 
-  /** Whether this id was removed for good. By an entry that may still be cut off it can be the next leader's. */
+  /**
+   * Whether a committed entry removed this ID. An uncommitted removal can be truncated, and the
+   * replica could even be the next leader.
+   */
   isRemoved(id: NodeId): boolean {
     const { membership } = this;
-    // One that gets the log from its beginning may be passing through the group of which a backup was taken, with the same ids.
+    // A replica that replays the log from the start may see removals from before a restored backup,
+    // whose group used the same IDs.
     if (membership === null || this.lostDisk) return false;
     const committed = membership.index <= this.commitIndex ? membership : membership.before;
     return committed?.removed.includes(id) ?? false;
   }
 
-  /** Whether the leader of this term was heard so recently that votes are ignored (R09). */
+  /** Whether this term's leader was heard so recently that vote requests are ignored (R09). */
   get inContact(): boolean {
     if (this.role === 'leader') return true;
     return this.nowMs - this.leaderContactMs < this.config.minElectionTimeoutMs;
   }
 
   send(message: Message): void {
-    // An only voter leads before its term is on disk. After a crash it would lead in that term again, with other entries than a
-    // learner has got. So it is silent until then; the next heartbeat makes up for it.
+    // A sole voter becomes leader before its term is durable. After a crash it could lead the same
+    // term again, with entries that differ from those a learner received. It therefore sends
+    // nothing until its no-op is durable; the next heartbeat catches up.
     if (this.voters.length === 1 && this.durableIndex < (this.leader?.noopIndex ?? 0)) return;
     this.effects.sendNow.push(message);
   }
 
-  /** For what promises something about the disk: leaves when everything of this step is durable. */
+  /** Queues a message that reports disk state. It is sent once this step's writes are durable. */
   sendAfterSync(message: Message): void {
     assert(
       this.effects.hardState !== null || this.effects.appends.length > 0,
@@ -209,7 +227,7 @@ export class Replica {
     this.effects.sendAfterSync.push(message);
   }
 
-  /** Appends to the log; a conflicting tail goes, and with it the claim that it was durable. */
+  /** Appends an entry. Truncating a conflicting tail also lowers `durableIndex`. */
   append(entry: Entry): void {
     if (entry.index <= this.log.lastIndex) {
       assert(entry.index > this.commitIndex, 'committed entries are never replaced');
@@ -223,7 +241,7 @@ export class Replica {
     this.#nameMembers();
   }
 
-  /** A membership holds from when it is in the log, and until it is cut off (R13). */
+  /** A membership takes effect when it is appended, and is reverted if it is truncated (R13). */
   #nameMembers(): void {
     this.members =
       namedMembers(this.membership) ??
@@ -239,12 +257,14 @@ export class Replica {
     this.commitIndex = index;
   }
 
-  /** Persists term and vote in this step, even when unchanged: an earlier save may still be on its way. */
+  /**
+   * Persists term and vote in this step even if unchanged: an earlier save may still be in flight.
+   */
   persist(): void {
     this.effects.hardState = { term: this.term, votedFor: this.votedFor };
   }
 
-  /** Moves to a later term, in which nothing has been voted yet. */
+  /** Moves to a higher term and clears the vote. */
   enterTerm(term: number): void {
     assert(term > this.term, 'terms only grow');
     this.term = term;
@@ -258,7 +278,9 @@ export class Replica {
     this.persist();
   }
 
-  /** Follower of `leaderId` (null = not known yet) in `term`, which is not below the current one. */
+  /**
+   * Becomes a follower of `leaderId` (null if unknown). `term` must not be below the current term.
+   */
   becomeFollower(term: number, leaderId: NodeId | null): void {
     const before = this.role;
     if (term !== this.term) this.enterTerm(term);
@@ -266,19 +288,21 @@ export class Replica {
     if (before === 'leader') this.leaderContactMs = -Infinity;
     this.setRole('follower', leaderId);
     if (before === 'pre-candidate') {
-      // It asked in an outdated term, which is the only reason why it was refused: ask again soon.
+      // The pre-vote used an outdated term and was rejected for that reason, so retry soon.
       this.electionDeadlineMs = this.nowMs + this.#drawRetryMs();
     } else if (before !== 'follower') {
       this.resetElectionTimer();
     }
   }
 
-  /** It may lack entries that it acknowledged, but none of its votes: see recovery.ts (R23). */
+  /**
+   * Whether acknowledged entries may be missing while the vote is intact; see recovery.ts (R23).
+   */
   get logUnverified(): boolean {
     return this.recovery !== 0 && !this.lostDisk;
   }
 
-  /** @param lostDisk its votes are gone too: from now on this replica only follows */
+  /** @param lostDisk whether the vote was lost too, so that this replica may only follow */
   startRecovery(lostDisk: boolean): void {
     this.lostDisk = lostDisk;
     this.recovery = this.#random.integer(1, 2 ** 32 - 1);
@@ -290,7 +314,7 @@ export class Replica {
     this.effects.remembers = true;
   }
 
-  /** The leader of this term spoke. */
+  /** Records a message from the leader of this term and resets the election timer. */
   heardLeader(leaderId: NodeId): void {
     assert(this.role !== 'leader', 'a term has one leader');
     assert(this.leaderId === null || this.leaderId === leaderId, 'a term has one leader only');
@@ -300,7 +324,9 @@ export class Replica {
     this.resetElectionTimer();
   }
 
-  /** The connection to the leader broke: forget it and ask for a pre-vote within moments. */
+  /**
+   * Handles a broken leader connection by scheduling an almost immediate pre-vote (fast failover).
+   */
   lostLeader(): void {
     this.leaderContactMs = -Infinity;
     this.setRole('follower', null);
@@ -320,8 +346,9 @@ export class Replica {
   }
 
   /**
-   * Draws the next election deadline: short while in a hurry, else from the ordinary range.
-   * @param electionInFlight a vote was just asked for or given: even in a hurry, leave it the time to succeed
+   * Picks the next randomized election timeout, from a short range during a fast election.
+   * @param electionInFlight a vote was just requested or granted, so leave that election time to
+   *   finish
    */
   resetElectionTimer(electionInFlight = false): void {
     this.electionDeadlineMs = this.nowMs + this.#drawTimeoutMs(electionInFlight);

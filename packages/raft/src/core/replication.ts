@@ -7,13 +7,16 @@ import { type AppendRequest, type AppendResponse } from './types.js';
 
 const NO_ENTRIES: readonly Entry[] = [];
 
-/** What is read for a follower that catches up, in one step: clients wait meanwhile. Its answers ask for more. */
+/**
+ * Limits on the catch-up reads for one follower in one step, because they block client requests.
+ * Each response triggers the next read.
+ */
 const STEP_ENTRIES_MAX = 64;
 const STEP_BYTES_MAX = 2 * 1024 * 1024;
-/** However far away it is, a newcomer gets so many entries for each new one. */
+/** A throttled follower still receives this many entries per new entry, whatever its latency. */
 const CATCH_UP_FACTOR = 4;
 
-/** Sends what the follower's window has room for; nothing when there is nothing new. */
+/** Sends AppendEntries requests while there are new entries and the follower's window allows. */
 export function replicateTo(replica: Replica, leader: LeaderState, progress: Progress): void {
   const { log } = replica;
   noticeCompaction(replica, progress);
@@ -34,19 +37,22 @@ export function replicateTo(replica: Replica, leader: LeaderState, progress: Pro
     else sendEntries(replica, leader, progress, entries, sizeBytes);
   }
   progress.feedAtIndex = log.lastIndex + (progress.nextIndex - fromIndex) / CATCH_UP_FACTOR;
-  // The answer comes as soon as all of it has arrived, whatever the follower's disk does.
+  // The heartbeat's response reopens the link window without waiting for the follower's disk.
   if (!progress.link.hasCapacity && !progress.link.isAsked)
     sendHeartbeat(replica, leader, progress);
 }
 
-/** No commit waits for a newcomer: while it is far behind it is fed step by step, and clients have the time in between. */
+/**
+ * Commits do not wait for a learner or a replica with a lost disk. While it is far behind, it is
+ * sent one batch at a time, which leaves time for client requests.
+ */
 function waitsItsTurn(progress: Progress, lastIndex: number): boolean {
   if (progress.isVoter && progress.counts) return false;
   const isFarBehind = lastIndex - progress.nextIndex >= STEP_ENTRIES_MAX;
   return isFarBehind && progress.inflightAppends > 0 && lastIndex < progress.feedAtIndex;
 }
 
-/** The leader appended one entry: followers that are up to date share one array, the others take their turn. */
+/** Replicates a newly appended entry. Followers that are up to date share one entry array. */
 export function replicateNew(replica: Replica, leader: LeaderState, entry: Entry): void {
   const entries: readonly Entry[] = [entry];
   const sizeBytes = entry.frame.length;
@@ -62,8 +68,8 @@ export function replicateNew(replica: Replica, leader: LeaderState, entry: Entry
 }
 
 /**
- * A request without entries, on a fixed schedule whatever else is under way: the follower answers at once, even while
- * its disk is slow, and a gap before `nextIndex` comes to light by its refusal.
+ * Sends an empty AppendEntries request, whatever else is in flight. The follower responds without
+ * waiting for its disk, and a rejection reveals a gap before `nextIndex`.
  */
 export function sendHeartbeat(replica: Replica, leader: LeaderState, progress: Progress): void {
   noticeCompaction(replica, progress);
@@ -72,15 +78,15 @@ export function sendHeartbeat(replica: Replica, leader: LeaderState, progress: P
 }
 
 /**
- * Where a refused follower may have the last entry in common (R16): never above what it refused, and at most one
- * refusal for each term that differs.
+ * Returns the next index to probe after a rejection (fast log backtracking, R16). The search never
+ * moves above the rejected index, and needs at most one rejection per conflicting term.
  */
 export function nextAfterRefusal(replica: Replica, refusal: AppendResponse): number {
   const { log } = replica;
   const { conflictTerm, conflictFirstIndex } = refusal;
   const hintIndex = Math.min(refusal.matchIndex, refusal.lastIndex, log.lastIndex);
   if (hintIndex < log.firstIndex - 1) return hintIndex + 1;
-  // The last entry here, up to the hint, whose term is not above the follower's.
+  // Find the last local entry, up to the hint, whose term is not above the follower's.
   let index = hintIndex;
   while (index >= log.firstIndex && log.termAt(index) > conflictTerm) {
     index = log.firstIndexOfTermAt(index) - 1;
@@ -89,15 +95,16 @@ export function nextAfterRefusal(replica: Replica, refusal: AppendResponse): num
   return Math.max(1, Math.min(index + 1, conflictFirstIndex));
 }
 
-/** Retention may pass a follower at any time: from then on the log cannot feed it. */
+/** Switches to needs-install if log compaction (retention) removed the follower's next entry. */
 function noticeCompaction(replica: Replica, progress: Progress): void {
   if (progress.state === 'needs-install' || progress.nextIndex >= replica.log.firstIndex) return;
   progress.needsInstall();
 }
 
 /**
- * One request behind nextIndex - 1. Entries go along only when they are of this term, so that a follower that is up
- * to date commits the no-op in one round, and a long search moves no data.
+ * Sends one request with prevIndex = nextIndex - 1. It carries entries only if they are of this
+ * term, so an up-to-date follower stores the no-op in one round trip and a long search sends no
+ * data.
  */
 function probe(replica: Replica, leader: LeaderState, progress: Progress): void {
   if (!progress.hasCapacity) return;
@@ -119,7 +126,7 @@ function readFrom({ log, config }: Replica, { nextIndex, link }: Progress): read
   return log.read(nextIndex, throughIndex, Math.min(config.maxAppendBytes, link.requestBytesMax));
 }
 
-/** The next part of an entry. It counts as sent when its last part has left. */
+/** Sends the next part of an entry. The entry counts as sent with its last part. */
 function sendPart(replica: Replica, leader: LeaderState, progress: Progress, cut: CutEntry): void {
   const { frame } = cut.entry;
   const { offset } = cut;
@@ -146,7 +153,7 @@ function sendEntries(
   progress.sent(progress.nextIndex + entries.length - 1, sizeBytes);
 }
 
-/** What the follower is told with `entries`, or with none. */
+/** Builds an AppendEntries request; `entries` may be empty. */
 function requestTo(
   replica: Replica,
   leader: LeaderState,
@@ -154,7 +161,7 @@ function requestTo(
   entries: readonly Entry[],
 ): AppendRequest {
   const { log } = replica;
-  // Index 0 matches every log: all that a follower can be told for whom this log starts too late.
+  // Index 0 matches every log, so it is safe for a follower that needs a snapshot.
   const prevIndex = progress.state === 'needs-install' ? 0 : progress.nextIndex - 1;
   assert(prevIndex === 0 || prevIndex >= log.firstIndex - 1, 'the entry before is still known');
   return {

@@ -4,9 +4,9 @@ import { type Replica } from './replica.js';
 import { type NodeId } from './types.js';
 
 /**
- * Handing leadership over (R11, Raft thesis section 3.10): close proposals and the lease, let the target catch up,
- * tell it to campaign at once, and take everything back when that did not work within one election timeout.
- * Refused without effect: a target that is no other voter, nobody to hand over to, a transfer already under way.
+ * Starts a leadership transfer (R11; Raft thesis, section 3.10): suspends proposals and the lease,
+ * lets the target catch up, and sends it TimeoutNow. The transfer is aborted after one election
+ * timeout. Does nothing if no eligible voter matches, or a transfer is already in progress.
  */
 export function startTransfer(replica: Replica, leader: LeaderState, target: NodeId | null): void {
   if (leader.transferTarget !== null) return;
@@ -18,7 +18,7 @@ export function startTransfer(replica: Replica, leader: LeaderState, target: Nod
   continueTransfer(replica, leader);
 }
 
-/** Sends the hand-over as soon as the target has the whole log. */
+/** Sends TimeoutNow as soon as the target has the whole log. */
 export function continueTransfer(replica: Replica, leader: LeaderState): void {
   if (leader.transferTarget === null || leader.transferSent) return;
   const progress = leader.progressOf(leader.transferTarget);
@@ -33,13 +33,13 @@ export function continueTransfer(replica: Replica, leader: LeaderState): void {
   });
 }
 
-/** Opens proposals again: the deadline passed, or the target is gone. */
+/** Resumes proposals after the transfer timed out or the target was lost. */
 export function abortTransfer(leader: LeaderState): void {
   leader.transferTarget = null;
   leader.transferSent = false;
 }
 
-/** The named peer; or, with null, the one with most of the log among those heard within the lease. */
+/** Returns the requested voter or, for null, the most up-to-date voter heard within the lease. */
 function chooseTarget(
   replica: Replica,
   leader: LeaderState,

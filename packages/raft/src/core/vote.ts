@@ -2,13 +2,16 @@ import { type Replica } from './replica.js';
 import { type VoteRequest } from './types.js';
 
 /**
- * The voter's side, in any role. Comes before terms are settled: a vote that is ignored must not move the term.
+ * Handles RequestVote in any role. Runs before the general term check, because an ignored request
+ * must not advance the term.
  *
- * - In contact with a leader, nobody's vote is wanted (R09): a pre-vote is refused, a vote not even answered.
- * - A pre-vote is an opinion: nothing is remembered, and it can be given to many (R07).
- * - A replica that lost its disk does not know what it voted before, or had acknowledged: it votes for nobody (R22).
- * - One that may have forgotten the end of its log says so: its vote counts only where all voted (R23).
- * - A vote is given once in a term, to a log that is no older than this one (R05), and leaves after its sync (R01).
+ * - A replica with a live leader rejects a pre-vote and ignores a vote request (R09).
+ * - A pre-vote is not persisted and may be granted to several candidates (R07).
+ * - A replica that lost its disk knows neither its vote nor its log, so it never votes (R22).
+ * - A replica with an unverified log flags its vote, which then counts only in a unanimous election
+ *   (R23).
+ * - A vote is granted once per term, to a log at least as up to date as the local log (R05), and is
+ *   sent only after fsync (R01).
  */
 export function onVoteRequest(replica: Replica, request: VoteRequest): void {
   if (request.term < replica.term || replica.lostDisk) return refuse(replica, request);
@@ -33,7 +36,7 @@ export function onVoteRequest(replica: Replica, request: VoteRequest): void {
   respond(replica, request, replica.term, true);
 }
 
-/** Raft section 5.4.1: the later last term wins, then the longer log. */
+/** The election restriction (Raft paper, 5.4.1): the higher last term wins, then the longer log. */
 function isLogRecent(replica: Replica, request: VoteRequest): boolean {
   const { lastTerm, lastIndex } = replica.log;
   if (request.lastTerm !== lastTerm) return request.lastTerm > lastTerm;

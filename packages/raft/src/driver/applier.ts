@@ -4,7 +4,7 @@ import { type LogStorage, type StateMachine } from '../ports.js';
 import { type RaftProbe } from './probe.js';
 import { type WaitingEntries } from './waiting-entries.js';
 
-/** Bytes taken from the log in one read; a slice is made of several. */
+/** Maximum bytes per log read; a slice consists of several reads. */
 const READ_BYTES_MAX = 1024 * 1024;
 
 export interface ApplierOptions {
@@ -17,7 +17,7 @@ export interface ApplierOptions {
   readonly applySliceMs: number;
 }
 
-/** Feeds committed entries to the state machine, in log order, a slice per turn, and settles who waits for them. */
+/** Applies committed entries in log order, one slice per event loop turn, and settles proposals. */
 export class Applier {
   readonly #options: ApplierOptions;
   #appliedIndex: number;
@@ -28,28 +28,28 @@ export class Applier {
     this.#appliedIndex = options.stateMachine.appliedIndex;
   }
 
-  /** The last entry the state machine has seen; may lie behind the log's end after a power cut. */
+  /** The last applied index. After a power loss it can exceed the log's last index. */
   get appliedIndex(): number {
     return this.#appliedIndex;
   }
 
   /**
-   * The log begins behind the entries that the state machine would need next: nothing can be applied until this process
-   * has started anew with another replica's state (R14). Retention never comes to that.
+   * Whether the log starts after the next entry to apply. Nothing can then be applied until the
+   * replica restarts from a snapshot (R14). Retention never causes this.
    */
   get stateMissing(): boolean {
     return this.#appliedIndex + 1 < this.#options.log.firstIndex;
   }
 
-  /** Position right behind the last entry applied in this life of the process; 0 before the first one. */
+  /** Position after the last entry that this process applied; 0 before the first. */
   get appliedEndPosition(): number {
     return this.#appliedEndPosition;
   }
 
   /**
-   * Applies through `throughIndex`, or less when the slice is full.
-   * @returns whether everything through `throughIndex` is applied
-   * @throws MqError LOG_CORRUPTED from the log; whatever the state machine throws: both end the process
+   * Applies entries up to `throughIndex`, or fewer if the slice is full.
+   * @returns whether no further slice is needed
+   * @throws MqError LOG_CORRUPTED from the log, or any error of the state machine; both are fatal
    */
   run(throughIndex: number): boolean {
     if (this.#appliedIndex >= throughIndex || this.stateMissing) return true;

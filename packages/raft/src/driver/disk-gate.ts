@@ -1,9 +1,9 @@
 import { RingQueue } from '@raftmq/base';
 import { type Message } from '../core/types.js';
 
-/** One step with disk work, and what may happen when it is durable. */
+/** A step with disk writes, and what to release when they are durable. */
 export interface GatedStep {
-  /** Writes of this step that are still under way. */
+  /** Number of this step's writes still in flight. */
   pending: number;
   readonly messages: readonly Message[];
   /** Last index appended in this step, 0 without appends. */
@@ -13,17 +13,18 @@ export interface GatedStep {
 }
 
 /**
- * Holds back votes and acknowledgements until the disk work of their own step, and of every step before, is durable.
+ * Holds back votes and acknowledgments until the writes of their step, and of every earlier step,
+ * are durable.
  *
  *   step:      41      42        43
  *   disk:    writing  durable  durable
- *   held:     ack      vote      ack      nothing leaves before 41 is done; then all three leave, in order
+ *   held:     ack      vote      ack      all three are sent, in order, once 41 is durable
  */
 export class DiskGate {
   readonly #steps = new RingQueue<GatedStep>();
   readonly #release: (step: GatedStep) => void;
 
-  /** @param release called once per step, in order; it may enter new steps */
+  /** @param release called once per step, in order; may call `enter` */
   constructor(release: (step: GatedStep) => void) {
     this.#release = release;
   }
@@ -33,7 +34,7 @@ export class DiskGate {
     return this.#steps.size;
   }
 
-  /** Takes a step in that has started `pending` writes; each has to be reported with {@link done}. */
+  /** Adds a step that has started `pending` writes. Report each write with {@link done}. */
   enter(step: GatedStep): void {
     if (step.pending === 0 && this.#steps.size === 0) this.#release(step);
     else this.#steps.push(step);
@@ -52,7 +53,7 @@ export class DiskGate {
     }
   }
 
-  /** Forgets everything: the process is dying, nothing may leave any more. */
+  /** Discards all held steps, because the process is stopping and must send nothing more. */
   clear(): void {
     this.#steps.clear();
   }

@@ -10,17 +10,20 @@ export interface DiskWorkOptions {
   readonly hardState: HardStateStore;
   readonly clock: Clock;
   readonly probe: RaftProbe;
-  /** Sends what had to wait for the disk; `term` was the core's when it was made. */
+  /** Sends messages that waited for fsync. `term` is the core's term when they were created. */
   readonly send: (messages: readonly Message[], term: number) => void;
-  /** Appends through `throughIndex`, and all disk work before them, are durable; `term` was the core's at their step. */
+  /**
+   * Reports that appends up to `throughIndex`, and all earlier writes, are durable. `term` is the
+   * core's term at their step.
+   */
   readonly synced: (throughIndex: number, term: number) => void;
-  /** An own append finished, perhaps behind others that have not: the disk has room for the next batch. */
+  /** An append finished, though earlier writes may not have. The next batch can be sealed. */
   readonly appendEnded: () => void;
-  /** A write or sync failed: nothing may leave any more (R25). */
+  /** A write or fsync failed; nothing more may be sent (R25). */
   readonly failed: (error: unknown) => void;
 }
 
-/** Carries out the disk half of the core's effects, and tells what is durable when it is. */
+/** Executes the disk writes in the core's effects and reports when they are durable. */
 export class DiskWork {
   readonly #options: DiskWorkOptions;
   readonly #gate = new DiskGate((step) => this.#release(step));
@@ -40,8 +43,8 @@ export class DiskWork {
   }
 
   /**
-   * Starts the writes of one step and holds back its `sendAfterSync`; without writes, under way or new, that leaves
-   * at once.
+   * Starts the writes of one step and holds back its `sendAfterSync` messages. They are sent
+   * immediately if no write is new or in flight.
    * @param term the core's term right after the step
    */
   carryOut(effects: Effects, term: number): void {
@@ -65,7 +68,7 @@ export class DiskWork {
     this.#gate.clear();
   }
 
-  /** Resolves when no write is under way. */
+  /** Resolves when no write is in flight. */
   async idle(): Promise<void> {
     if (this.#writesInFlight > 0) await new Promise<void>((resolve) => (this.#idle = resolve));
   }
@@ -73,7 +76,7 @@ export class DiskWork {
   #save(hardState: HardState, step: GatedStep): void {
     this.#options.probe.hardStateSaves++;
     this.#writesInFlight++;
-    // One after the other: an older record must never land behind a newer one.
+    // Save sequentially: an older record must never overwrite a newer record.
     this.#hardStateSaves = this.#hardStateSaves
       .then(() => this.#options.hardState.save(hardState))
       .then(
@@ -98,8 +101,8 @@ export class DiskWork {
       },
       (error: unknown) => this.#writeFailed(error),
     );
-    // A log that failed in the background refuses without effect. What it shows then may be a tail that the core has
-    // just replaced: nothing may be read from it, not even in this turn.
+    // After a background failure, the log ignores appends. It may then still show a tail that the
+    // core has just replaced, so nothing may be read from it, even in this turn.
     if (log.lastIndex !== last.index || log.termAt(last.index) !== last.term) {
       throw new MqError(
         'DISK_FAILED',

@@ -10,7 +10,7 @@ interface Uncommitted {
   readonly index: number;
   readonly term: number;
   readonly sealedAtMs: number;
-  /** Until they are told. */
+  /** Emptied once they are acknowledged. */
   proposals: readonly Proposal[];
   toldRecords: number;
 }
@@ -18,22 +18,23 @@ interface Uncommitted {
 type Parts = Pick<RaftDriverOptions, 'log' | 'clock' | 'logger'>;
 
 /**
- * Asynchronous replication (docs/adr/0022-asynchronous-replication.md): tells proposals that the leader's own log has them, while
- * it holds its lease and its oldest uncommitted entry is young. So all that one leader can lose was told within `maxAsyncLagMs`.
+ * Asynchronous replication (docs/adr/0022-asynchronous-replication.md). Notifies proposals once the
+ * leader's own log has them, provided that the lease is valid and the oldest uncommitted entry is
+ * recent. A failover can therefore lose at most `maxAsyncLagMs` of acknowledged writes.
  */
 export class EarlyAcks {
   readonly #parts: Parts;
   readonly #probe: RaftProbe;
   readonly #lagMaxMs: number;
-  /** Of one term, oldest first; `maxUncommittedEntries` at most. */
+  /** Entries of one term, oldest first; at most `maxUncommittedEntries`. */
   readonly #entries = new RingQueue<Uncommitted>();
-  /** So many of them were told. */
+  /** How many of `#entries` have been acknowledged. */
   #told = 0;
 
   constructor(parts: Parts, config: RaftDriverConfig, probe: RaftProbe) {
     this.#parts = parts;
     this.#probe = probe;
-    // Whoever waited longer has heard "unknown".
+    // A proposal older than its timeout has already been rejected as "unknown".
     this.#lagMaxMs = Math.min(config.maxAsyncLagMs, config.proposalTimeoutMs);
   }
 
@@ -41,7 +42,7 @@ export class EarlyAcks {
     this.#entries.push({ index, term, sealedAtMs, proposals, toldRecords: 0 });
   }
 
-  /** Behind each step of the core. */
+  /** Call after each step of the core. */
   stepped(core: RaftCore): void {
     this.#dropDecided(core.commitIndex);
     for (;;) {
@@ -61,7 +62,7 @@ export class EarlyAcks {
     }
   }
 
-  /** An entry is decided when its index is committed, or any entry of a later term. */
+  /** An entry's outcome is known once its index, or any entry of a later term, is committed. */
   #dropDecided(commitIndex: number): void {
     const { log, logger } = this.#parts;
     let messages = 0;

@@ -1,36 +1,38 @@
 import { assert, LogRateLimiter, type CancelTimer, type Clock, type Logger } from '@raftmq/base';
 
 /**
- * How much faster or slower than the monotonic clock group time may run, to come closer to the leader's wall clock. Enough
- * to follow any clock that a time service disciplines; so little that no wait is noticeably shorter or longer.
+ * The maximum rate at which group time slews toward the leader's wall clock. It is enough to follow
+ * an NTP-disciplined clock, and too small to change any wait noticeably.
  */
 export const SLEW_MAX = 0.001;
-/** A wall clock that moves so much against the monotonic one was set, or the machine slept. */
+/**
+ * A wall clock change of this size relative to the monotonic clock is a clock step or a suspend.
+ */
 const JUMP_MS = 1_000;
 const LOG_INTERVAL_MS = 10_000;
-/** What others tell is no older than this: if it seems so, it is another time. */
+/** The maximum plausible message delay. A larger difference means that group time has changed. */
 const LATE_MAX_MS = 5_000;
-/** More than two monotonic clocks ever differ in their pace. */
+/** Upper bound on the clock drift between two monotonic clocks. */
 const DRIFT_MAX = 0.05;
 const LAG_INTERVAL_MS = 1_000;
 /** A smaller change of the lag is not worth a write. */
 const LAG_STEP_MS = 25;
 
-/** Keeps, from one process to the next, what the group's time is behind the wall clock of the machine. */
+/** Persists across restarts how far group time lags the machine's wall clock. */
 export interface LagStore {
   readonly lagMs: number;
   saveLag(lagMs: number): Promise<void>;
 }
 
 /**
- * A clock whose wall time is the time of the broker group: it never jumps, whatever this machine's wall clock does
- * (`docs/adr/0013-group-time.md`).
+ * A clock whose wall time is the broker group's time, which does not follow jumps of this machine's
+ * wall clock (clock skew; see `docs/adr/0013-group-time.md`).
  *
- *   the leader   goes on by its monotonic clock, and comes closer to its wall clock by at most 0.1 %
- *   a follower   has the time that its leader's requests tell, so that it can go on from there when it is elected
+ *   leader     advances by its monotonic clock, and slews toward its wall clock by at most 0.1 %
+ *   follower   adopts the time in the leader's requests, and continues from it if elected
  *
- * A process that has heard neither a leader nor a voter that had begins with its wall clock, less the lag that the
- * process before it had, but not before the last entry of its log.
+ * Until a process learns group time from a leader or a voter, it uses its wall clock minus the lag
+ * saved by the previous process, but no less than the timestamp of the last log entry.
  */
 export class GroupClock implements Clock {
   readonly #machine: Clock;
@@ -38,13 +40,13 @@ export class GroupClock implements Clock {
   readonly #gate = new LogRateLimiter(LOG_INTERVAL_MS);
   #timeMs: number;
   #atMs: number;
-  /** Another replica told the group's time. */
+  /** When another replica last reported group time. */
   #heardAtMs = -Infinity;
   #heardTerm = 0;
-  /** What this machine's wall clock was ahead of its monotonic one at the last look. */
+  /** The wall clock minus the monotonic clock, at the last reading. */
   #wallLeadMs: number;
   #sleptMs: number;
-  /** Times that this machine's wall clock jumped. */
+  /** Number of wall clock jumps detected. */
   jumps = 0;
 
   constructor(machine: Clock, logger: Logger) {
@@ -78,17 +80,17 @@ export class GroupClock implements Clock {
     return Math.floor(this.#timeMs);
   }
 
-  /** What this machine's wall clock is ahead of the group's time. */
+  /** How far this machine's wall clock is ahead of group time. */
   get differenceMs(): number {
     const timeMs = this.wallMs();
     return this.#machine.wallMs() - timeMs;
   }
 
   /**
-   * The group's time, as it was when another replica told it. It is later by now: so what came soonest counts, and only as
-   * much of the others as two clocks may have drifted apart.
-   * @param leaderTerm of the leader that told it, 0 for a voter. The first word of a leader counts in full: the group's time may
-   *   have begun anew with it
+   * Adopts the group time in a message. Messages are delayed, so the least delayed report wins;
+   * other reports move the clock back by no more than the possible drift.
+   * @param leaderTerm the term of the reporting leader, or 0 for a voter. A leader's first report
+   *   is adopted in full, because group time may have restarted with that leader
    */
   heard(timeMs: number, leaderTerm = 0): void {
     const nowMs = this.#machine.monotonicMs();
@@ -101,9 +103,10 @@ export class GroupClock implements Clock {
   }
 
   /**
-   * Goes on as far behind the wall clock as the process before was, and keeps that for the next: else the group's time would
-   * jump ahead when all replicas start anew. A lag of 5 s or more is a wrong clock, and is not kept. Called once, at the start.
-   * @returns ends the keeping
+   * Restores the previous process's lag behind the wall clock, and saves the lag periodically.
+   * Otherwise group time would jump ahead when all replicas restart. A lag of 5 s or more indicates
+   * a wrong clock and is not saved. Call once, at startup.
+   * @returns a function that stops the saving
    */
   keepLag(store: LagStore, onFailure: (error: unknown) => void): CancelTimer {
     this.#timeMs -= store.lagMs;
@@ -120,7 +123,7 @@ export class GroupClock implements Clock {
     return () => cancel();
   }
 
-  /** The log has this time already: it goes on from there, and does not stand still until this clock has caught up. */
+  /** Advances to a timestamp found in the log, so that store timestamps do not stall. */
   passed(timeMs: number): void {
     if (this.wallMs() < timeMs) this.#timeMs = timeMs;
   }
@@ -138,7 +141,7 @@ export class GroupClock implements Clock {
     );
   }
 
-  /** While a machine sleeps, time passes for everyone: then the group's goes on as well. */
+  /** Detects a system suspend. Real time passed during it, so group time advances too. */
   #hasSlept(jumpMs: number): boolean {
     const sleptMs = this.#machine.sleptMs?.() ?? 0;
     const lengthMs = sleptMs - this.#sleptMs;

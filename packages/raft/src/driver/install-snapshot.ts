@@ -6,29 +6,30 @@ import { SnapshotReceiver } from './snapshot-receiver.js';
 import { SnapshotSender } from './snapshot-sender.js';
 import { type StateTransferOptions } from './state-transfer-options.js';
 
-/** What a driver needs to bring replicas back that no log can bring up to date (R14). */
+/** The dependencies for sending and receiving snapshots (R14). */
 export interface InstallSnapshotParts {
   readonly source: StateSource;
   readonly inbox: StateInbox;
   /**
-   * The inbox has another replica's state: stop this driver, and open everything on the data directory anew. Called
-   * once.
+   * Called once, when the inbox has a complete snapshot. The callee must stop this driver and
+   * reopen the data directory.
    */
   readonly received: () => void;
 }
 
 export interface InstallSnapshotOptions extends StateTransferOptions {
   readonly parts: InstallSnapshotParts;
-  /** The state machine has no state that the log could go on from. */
+  /** Whether the state machine needs entries from before the start of the log. */
   readonly stateMissing: boolean;
   readonly logger: Logger;
   readonly random: Prng;
 }
 
 /**
- * Brings back replicas that no log can bring up to date (R14), by the state of another one: `docs/adr/0011-install-snapshot.md`.
- * One whose log was outrun goes on as it is until the new state is there. One whose state is missing votes and
- * acknowledges, so that the group can have a leader to ask; should it be elected itself, it hands over.
+ * InstallSnapshot: catches up a replica whose missing entries have been compacted, by copying the
+ * leader's state (R14, `docs/adr/0011-install-snapshot.md`). A lagging replica keeps running until
+ * the snapshot is complete. A replica without usable state still votes and acknowledges, so that
+ * the group can elect a leader; if elected itself, it transfers leadership.
  */
 export class InstallSnapshot {
   readonly #options: InstallSnapshotOptions;
@@ -58,7 +59,7 @@ export class InstallSnapshot {
     return this.#receiver.obstacle;
   }
 
-  /** After each step of the core. */
+  /** Call after each step of the core. */
   stepped(
     { id, leaderId }: Pick<RaftCore, 'id' | 'leaderId'>,
     { needsInstall }: Pick<Effects, 'needsInstall'>,
@@ -67,7 +68,10 @@ export class InstallSnapshot {
     if (leaderId !== null && leaderId !== id) this.#receiver.needed(leaderId);
   }
 
-  /** Whether this replica leads without a state, and has to hand over now; at most once in a retry time. */
+  /**
+   * Whether this replica leads without usable state and must transfer leadership now. Returns true
+   * at most once per `retryMs`.
+   */
   mustHandOver(core: Pick<RaftCore, 'noopIndex' | 'commitIndex'>, nowMs: number): boolean {
     const { stateMissing, retryMs, logger } = this.#options;
     if (!stateMissing || core.noopIndex === null || core.commitIndex < core.noopIndex) return false;

@@ -1,20 +1,22 @@
 import { type Clock, type Logger } from '@raftmq/base';
 import { type Input, type NodeId } from '../core/types.js';
 
-/** What one replica saw of the end of a leader. `stalled` and `no-majority` are known to that leader alone. */
+/**
+ * Why a leader's term ended, as seen locally. Only that leader sees `stalled` and `no-majority`.
+ */
 type Cause =
   'start' | 'handed-over' | 'connection-lost' | 'silent' | 'no-majority' | 'stalled' | 'outvoted';
 
 export interface LeaderChange {
   readonly term: number;
   readonly leaderId: NodeId;
-  /** The leader that this replica knew before; both -1 when it knew none since its start. */
+  /** The previous known leader; both fields are -1 if there was none since startup. */
   readonly previousTerm: number;
   readonly previousId: NodeId;
   readonly cause: Cause;
-  /** Unix milliseconds at which this replica heard of the new one. */
+  /** When this replica learned of the new leader, in Unix milliseconds. */
   readonly electedAtMs: number;
-  /** Time before that in which it had none. */
+  /** How long this replica had no leader before that. */
   readonly leaderlessMs: number;
 }
 
@@ -31,16 +33,18 @@ interface LeaderHistoryOptions {
 
 const CHANGES_MAX = 32;
 
-/** Why leaders changed, told by the input that ended each of them. It only watches the core, and is not saved. */
+/**
+ * Records recent leader changes and their causes. It only observes the core and is not persisted.
+ */
 export class LeaderHistory {
   /** Oldest first. */
   readonly changes: LeaderChange[] = [];
   readonly #options: LeaderHistoryOptions;
   #term = -1;
   #leaderId = -1;
-  /** null while that leader is followed. */
+  /** Null while the recorded leader is current. */
   #cause: Cause | null = 'start';
-  /** Its last sign of life. */
+  /** When the recorded leader was last heard from. */
   #aliveAtMs: number | null = null;
   #stalledAtMs = -1;
 
@@ -48,12 +52,15 @@ export class LeaderHistory {
     this.#options = options;
   }
 
-  /** The event loop stood still until `nowMs`. */
+  /** Records that the event loop was blocked until `nowMs`. */
   stalled(nowMs: number): void {
     this.#stalledAtMs = nowMs;
   }
 
-  /** After each step of the core. @param nowMs monotonic */
+  /**
+   * Call after each step of the core.
+   * @param nowMs the monotonic clock
+   */
   stepped(input: Input, { term, leaderId }: ReplicaState, nowMs: number): void {
     const { id, clock, logger } = this.#options;
     if (term === this.#term && leaderId === this.#leaderId) {
@@ -64,7 +71,7 @@ export class LeaderHistory {
     }
     if (this.#cause === null) {
       this.#cause = this.#causeOf(input, term, nowMs);
-      // Of the other ends nobody knows the moment.
+      // Only for these causes is the exact end of the leadership known.
       if (this.#cause === 'handed-over' || this.#cause === 'connection-lost')
         this.#aliveAtMs = nowMs;
     }

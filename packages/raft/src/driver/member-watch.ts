@@ -5,7 +5,7 @@ import { type RaftDriverOptions } from './raft-driver-options.js';
 
 type MemberWatchOptions = Pick<RaftDriverOptions, 'transport' | 'logger' | 'onMembers'>;
 
-/** Tells the transport, and whoever runs the driver, who the members are (R13). */
+/** Notifies the transport and the driver's owner of membership changes (R13). */
 export class MemberWatch {
   readonly #options: MemberWatchOptions;
   #members: readonly Member[] | null = null;
@@ -16,7 +16,7 @@ export class MemberWatch {
     this.#options = options;
   }
 
-  /** At the start, and after each step before its messages leave. */
+  /** Call at startup, and after each step before its messages are sent. */
   look(core: RaftCore, roleChanged: boolean): void {
     const { members, membersCommitted, recovery } = core;
     const areOthers = members !== this.#members;

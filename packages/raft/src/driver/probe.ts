@@ -1,8 +1,8 @@
 import { type RejectReason, type RoleStatus } from '../ports.js';
 
 /**
- * What one driver counts: plain fields, bumped in place and read by whoever exports metrics. Sums and counts only grow
- * while the process lives; maxima belong to the reader, who may set them back to 0.
+ * The metrics of one driver: plain fields, updated in place and read by the metrics exporter.
+ * Totals and counts only increase; the reader may reset the maxima to 0.
  */
 export interface RaftProbe {
   /** Entries this replica sealed as leader. */
@@ -20,21 +20,21 @@ export interface RaftProbe {
   commitLatencySumMs: number;
   commitLatencyMaxMs: number;
   settledEntries: number;
-  /** From handing an append to the log to its promise, over `appends` appends: disk time including group commit. */
+  /** Total time from `append` to its completion, over `appends` calls. Includes group commit. */
   appendLatencySumMs: number;
   appendLatencyMaxMs: number;
   appends: number;
   /** Saves of term and vote. */
   hardStateSaves: number;
-  /** Times this replica asked for pre-votes, and times it became leader. */
+  /** Number of pre-votes started, and of elections won. */
   campaigns: number;
   electionsWon: number;
-  /** Among the elections won, those that all replicas had to take part in: entries may have been lost (R23). */
+  /** Elections won that needed every replica's vote; entries may have been lost (R23). */
   electionsByAll: number;
   leadershipLost: number;
   /** Changes of the known leader. */
   leaderChanges: number;
-  /** Records that were acknowledged before a majority had them, and those of them that this process saw replaced. */
+  /** Records acknowledged before a majority had them, and how many of those were then truncated. */
   earlyRecords: number;
   earlyRecordsLost: number;
   messagesReceived: number;
@@ -44,12 +44,12 @@ export interface RaftProbe {
   rejectedNoQuorum: number;
   rejectedLost: number;
   rejectedUnknown: number;
-  /** Times the event loop stood still longer than `stallMs`, and the longest such time. */
+  /** Number of times the event loop was blocked longer than `stallMs`, and the longest time. */
   stalls: number;
   stallMaxMs: number;
 }
 
-/** A probe with everything at 0. */
+/** Creates a probe with all counters at 0. */
 export function createRaftProbe(): RaftProbe {
   return {
     sealedEntries: 0,
@@ -85,7 +85,7 @@ export function createRaftProbe(): RaftProbe {
   };
 }
 
-/** Counts `count` proposals that were answered with `reason`. */
+/** Counts `count` proposals that were rejected with `reason`. */
 export function countRejected(probe: RaftProbe, reason: RejectReason, count: number): void {
   switch (reason) {
     case 'not-leader':
@@ -108,7 +108,7 @@ export function countRejected(probe: RaftProbe, reason: RejectReason, count: num
   }
 }
 
-/** Counts what a change of role means. */
+/** Updates the election counters after a role change. */
 export function countRole(probe: RaftProbe, before: RoleStatus, now: RoleStatus): void {
   if (now.role === 'pre-candidate' && before.role !== 'pre-candidate') probe.campaigns++;
   if (now.role === 'leader' && before.role !== 'leader') probe.electionsWon++;

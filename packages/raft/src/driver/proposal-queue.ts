@@ -20,7 +20,7 @@ export interface ProposalQueueLimits {
   readonly proposalTimeoutMs: number;
 }
 
-/** A sealed entry, and who waits for it. */
+/** A sealed entry and the proposals in it. */
 export interface SealedBatch {
   readonly entry: Entry;
   readonly proposals: readonly Proposal[];
@@ -33,12 +33,12 @@ interface Mark {
 }
 
 /**
- * Proposals on their way into the log. One `seal` turns what has gathered into one entry:
+ * Group commit: queues proposals, and `seal` combines the oldest into one log entry.
  *
  *   p p p p p p p          proposals, oldest first
  *   [header|p p p p] p p p the next entry: as many as fit the batch limits, at least one
  *
- * Nothing here is kept per proposal but its place in the ring. Ages are kept by marks, at most a few per timeout.
+ * The queue allocates nothing per proposal. Ages are tracked by marks, a few per timeout.
  */
 export class ProposalQueue {
   readonly #limits: ProposalQueueLimits;
@@ -61,18 +61,18 @@ export class ProposalQueue {
     return this.#bytes;
   }
 
-  /** Whether the next entry would get no larger by waiting. */
+  /** Whether enough bytes are queued to fill an entry. */
   get fillsEntry(): boolean {
     return this.#bytes >= this.#limits.maxBatchBytes;
   }
 
   /**
-   * Adds a proposal behind the others.
-   * @returns false when a limit is reached; the proposal is then not kept
+   * Appends a proposal to the queue.
+   * @returns false if the queue is full; the proposal is then not queued
    */
   push(proposal: Proposal): boolean {
     if (this.#proposals.size >= this.#limits.maxQueuedProposals) return false;
-    // One proposal is always let in, whatever its size: a queue smaller than it would refuse it for ever.
+    // An empty queue accepts a proposal of any size; otherwise a large one could never be queued.
     if (
       this.#proposals.size > 0 &&
       this.#bytes + proposal.sizeBytes > this.#limits.maxQueuedProposalBytes
@@ -127,12 +127,12 @@ export class ProposalQueue {
     return { entry, proposals };
   }
 
-  /** Rejects everything that waits; returns how many that were. */
+  /** Rejects all queued proposals and returns their number. */
   rejectAll(reason: RejectReason): number {
     return this.#reject(this.#proposals.size, reason);
   }
 
-  /** To be called now and then: rejects what has waited for longer than the timeout, plus the distance of two marks. */
+  /** Call periodically. Rejects proposals older than the timeout, up to one mark interval late. */
   expire(nowMs: number): number {
     if (nowMs - this.#lastMarkAtMs >= this.#limits.proposalTimeoutMs / 8) {
       this.#lastMarkAtMs = nowMs;

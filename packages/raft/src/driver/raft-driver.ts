@@ -1,3 +1,20 @@
+/*
+ * Connects the Raft core to the disk, the network, the clock and the state machine.
+ *
+ *   proposal-queue.ts    group commit: batches proposals into one entry and one fsync; backpressure
+ *   disk-work.ts         starts writes, and holds responses until their fsync
+ *   applier.ts           applies committed entries
+ *   read-requests.ts     batches linearizable reads (ReadIndex)
+ *   install-snapshot.ts  InstallSnapshot, for a replica that the log cannot catch up
+ *   early-acks.ts        asynchronous replication
+ *   group-clock.ts       group time, which is immune to wall clock jumps
+ *
+ * Invariants: the core runs one step at a time; a vote or an acknowledgment to a peer is sent only
+ * after the writes it reports are durable; after a disk error nothing is sent (fail-stop, R25).
+ *
+ * The broker calls `propose`, `readIndex`, `transferLeadership` and `changeMembers`.
+ */
+
 import { assert, MqError, RingQueue, type CancelTimer, type Clock } from '@raftmq/base';
 import { type ChangeRefusal } from '../core/changes.js';
 import { raftCoreConfig } from '../core/config.js';
@@ -40,13 +57,15 @@ const TIMER_MS_MIN = 1;
 type State = 'new' | 'running' | 'stopping' | 'stopped' | 'dead';
 
 /**
- * Runs one replica of one group: feeds the core with messages, time and finished disk work, and carries out its effects
- * in the order they demand. It decides nothing about the protocol.
+ * Runs one replica of one group. It passes messages, ticks and completed writes to the core, and
+ * executes the effects in the required order. Protocol decisions belong to the core.
  *
- * A proposal's way: `propose` queues it; at the end of a turn of the event loop, when the disk is free, the queue is
- * sealed into one entry; the core replicates it; when it is applied, everyone in it is answered in one pass.
+ * The write path: `propose` queues a proposal. At the end of the event loop turn, if the disk is
+ * free, the queue is sealed into one entry (group commit). The core replicates the entry, and
+ * applying it settles all its proposals.
  *
- * Everything runs on one thread. The state machine may call `propose` and `status` while it applies, nothing else.
+ * Everything runs on one thread. While applying, the state machine may call only `propose` and
+ * `status`.
  */
 export class RaftDriver {
   /** Counters, for metrics; see {@link RaftProbe}. */
@@ -124,7 +143,7 @@ export class RaftDriver {
       hardState,
       clock,
       probe,
-      // What a term that is over promised may have been cut since, and nobody counts it any more.
+      // Drop messages from an earlier term: the entries they report may have been truncated.
       send: (messages, term) => {
         if (term === this.#core!.term) this.#send(messages);
       },
@@ -135,15 +154,17 @@ export class RaftDriver {
   }
 
   /**
-   * Loads term and vote, starts the transport and takes part in elections. Call once.
-   * @throws MqError CONFIG_INVALID, or whatever store and transport throw; the driver is then stopped
+   * Loads term and vote, starts the transport and starts the election timer. Call once.
+   * @throws MqError CONFIG_INVALID, or an error from the store or transport; the driver is then
+   *   stopped
    */
   async start(): Promise<void> {
     assert(this.#state === 'new', 'a driver is started once');
     const { id, voters, random, config, replicaState, memory, testOnlyBugs } = this.#options;
     const log = this.#log;
     const hardState = raised(await this.#options.hardState.load(), log);
-    // The core is not told what is applied: after a power cut the log may end before it, and grows again from a leader.
+    // Do not pass the applied index: after a power loss, the log may end before it until a leader
+    // resends the entries.
     this.#core = new RaftCore({
       id,
       voters,
@@ -176,8 +197,8 @@ export class RaftDriver {
   }
 
   /**
-   * Leaves the group without ceremony (hand leadership over first for a clean stop): rejects what was not sealed with
-   * "stopped", what was with "unknown", and resolves when no disk work is under way any more.
+   * Stops immediately; for a graceful shutdown, transfer leadership first. Rejects unsealed
+   * proposals with "stopped" and sealed ones with "unknown". Resolves when no write is in flight.
    */
   async stop(): Promise<void> {
     if (this.#state === 'stopped' || this.#state === 'stopping') return;
@@ -196,8 +217,8 @@ export class RaftDriver {
   }
 
   /**
-   * Queues records for the log; the proposal is answered exactly once, within this call when it is refused at once.
-   * Its records are written later, so what they are made from must stay as it is until then.
+   * Queues records for the log. The proposal is settled exactly once, possibly within this call.
+   * Its records are written later, so their source data must not change until then.
    */
   propose(proposal: Proposal): void {
     assert(proposal.sizeBytes <= PROPOSAL_SIZE_BYTES_MAX, 'a proposal fits into one entry');
@@ -209,9 +230,10 @@ export class RaftDriver {
   }
 
   /**
-   * A linearizable read (R10): asks a majority whether this replica still leads.
-   * @returns an index that is applied here when the promise resolves; whatever was committed before the call is visible
-   * @throws MqError HA_NOT_AVAILABLE not the leader; TOO_MANY_REQUESTS; REQUEST_TIMEOUT no majority answered in time
+   * A linearizable read (ReadIndex, R10): confirms with a majority that this replica still leads.
+   * @returns an index that is applied locally and covers everything committed before the call
+   * @throws MqError HA_NOT_AVAILABLE if not the leader; TOO_MANY_REQUESTS; REQUEST_TIMEOUT if no
+   *   majority responded in time
    */
   readIndex(): Promise<number> {
     if (!this.#running() || this.#role.role !== 'leader') {
@@ -225,10 +247,10 @@ export class RaftDriver {
   }
 
   /**
-   * Hands leadership to `target`, or to the replica that is furthest ahead when null. Resolves when this replica does
-   * not lead any more.
-   * @throws MqError PRECONDITION_FAILED not the leader, or nobody to hand over to; HA_NOT_AVAILABLE the target did not
-   * take over in time, and this replica leads on
+   * Transfers leadership to `target`, or to the most up-to-date follower if null. Resolves when
+   * this replica has stepped down.
+   * @throws MqError PRECONDITION_FAILED if not the leader, or no target is eligible;
+   *   HA_NOT_AVAILABLE if the transfer timed out and this replica still leads
    */
   transferLeadership(target: NodeId | null): Promise<void> {
     if (!this.#running() || this.#role.role !== 'leader') {
@@ -244,26 +266,27 @@ export class RaftDriver {
     return done;
   }
 
-  /** Whether proposals hear {@link Proposal.storedByLeader}. */
+  /** Whether {@link Proposal.storedByLeader} is called. */
   get acknowledgesEarly(): boolean {
     return this.#early !== null;
   }
 
-  /** The last ones since the start, oldest first. */
+  /** The most recent leader changes since startup, oldest first. */
   get leaderChanges(): readonly LeaderChange[] {
     return this.#history.changes;
   }
 
   /**
-   * Begins a change of the members (R13); {@link status} tells how it goes on. A leader that is deposed may take it along.
-   * @param addresses of the members that the log has none for
-   * @returns why nothing was begun, or null
+   * Starts a membership change (R13); {@link status} shows its progress. The change can be lost if
+   * the leader is deposed.
+   * @param addresses of the members whose address is not in the log
+   * @returns why the change was rejected, or null if it started
    */
   changeMembers(
     change: MemberChange,
     addresses: ReadonlyMap<NodeId, string>,
   ): ChangeRefusal | null {
-    // Who answers is judged by the time of the last step.
+    // Tick first: the core measures responsiveness against the time of its last step.
     this.#input({ kind: 'tick' });
     if (!this.#running()) return 'not-ready';
     const refusal = this.#core!.refusalOf(change);
@@ -271,7 +294,7 @@ export class RaftDriver {
     return refusal;
   }
 
-  /** The role as the state machine was last told. */
+  /** The role last reported to the state machine. */
   get role(): RoleStatus {
     return this.#role;
   }
@@ -338,7 +361,7 @@ export class RaftDriver {
     });
   }
 
-  /** The one door of the core: handles `input`, and whatever inputs come up while it is handled. */
+  /** The entry point to the core. Inputs that arise during a step are queued and run after it. */
   #input(input: Input, nowMs = this.#clock.monotonicMs()): void {
     if (!this.#running()) return;
     if (this.#stepping) return this.#inputs.push(input);
@@ -362,7 +385,7 @@ export class RaftDriver {
     return this.#state === 'running';
   }
 
-  /** A loop that stood still may have outlived its lease: the core looks at the clock before anything else (R31). */
+  /** The lease may have expired while the event loop was blocked, so tick the core first (R31). */
   #noticeStall(nowMs: number): void {
     const gapMs = nowMs - this.#lastTurnAtMs;
     this.#lastTurnAtMs = nowMs;
@@ -394,7 +417,9 @@ export class RaftDriver {
     if (reads.length > 0) this.#reads.applied(this.#applier.appliedIndex);
   }
 
-  /** The leader has the group's time; voters tell it to a candidate that has heard no leader yet (R29). */
+  /**
+   * Adopts group time from the leader or, on a candidate that has not heard one, from voters (R29).
+   */
   #hearTime(core: RaftCore, message: Message): void {
     let known: boolean;
     if (message.kind === 'vote-response') known = core.knowsTime;
@@ -406,9 +431,10 @@ export class RaftDriver {
   }
 
   /**
-   * What is applied is committed, and is not replaced. It can be all the same when a majority forgot what it had
-   * acknowledged: after a power cut with ASYNC_FLUSH. This replica's state is then of a log that no longer is.
-   * A log that ends before what is applied may grow again from a leader, to the same entries; a leader's own may not.
+   * Applied entries are committed and are never replaced, unless a majority lost acknowledged
+   * entries in a power loss with ASYNC_FLUSH. The local state then derives from a log that no
+   * longer exists. A follower whose log ends before the applied index may receive the same entries
+   * again; a leader must not append there.
    */
   #checkApplied(index: number, leads: boolean): void {
     const { appliedIndex } = this.#applier;
@@ -444,7 +470,7 @@ export class RaftDriver {
     this.#scheduleTurnEnd();
   }
 
-  /** Runs a piece of a turn outside of `#input`; what it throws ends the driver. */
+  /** Runs work outside `#input`. An exception is fatal to the driver. */
   #guarded(work: () => void): void {
     if (!this.#running()) return;
     try {
@@ -473,7 +499,7 @@ export class RaftDriver {
     this.#armTick(nowMs);
   };
 
-  /** The lease is asked about the very time that the step will see: no quorum, no entry nobody can commit. */
+  /** Checks the lease at the time that the step will use, so nothing is sealed without a quorum. */
   #maySeal(nowMs: number): boolean {
     const core = this.#core!;
     return (
@@ -515,7 +541,7 @@ export class RaftDriver {
     this.#input({ kind: 'propose', entry }, nowMs);
   }
 
-  /** Tells the state machine when role, term, leader or writability changed. */
+  /** Notifies the state machine when role, term, leader or writability changed. */
   #publishRole(core: RaftCore): void {
     const before = this.#role;
     const { role, term, leaderId, noopIndex } = core;
@@ -535,7 +561,8 @@ export class RaftDriver {
     if (role !== before.role) this.#recovery.roleChanged(core, this.#clock.monotonicMs());
     this.#options.logger.info({ ...now }, 'role changed');
     if (before.role === 'leader' && (role !== 'leader' || term !== before.term)) {
-      // Same term: nobody took over, the majority went away (R30). None of these was sealed, so none can commit.
+      // An unchanged term means that check quorum failed (R30). The queued proposals were not
+      // sealed, so they cannot commit.
       const reason = term === before.term ? 'no-quorum' : 'not-leader';
       countRejected(this.probe, reason, this.#queue.rejectAll(reason));
       this.#transfer.succeed();
@@ -544,8 +571,8 @@ export class RaftDriver {
   }
 
   /**
-   * Sleeps until the core needs a tick, or something that waits has to be looked at. A timer that is set already for an
-   * earlier time stays: when it fires it finds nothing to do and sleeps on, which costs less than moving it at each step.
+   * Sets the timer for the core's next deadline or the next timeout check. An earlier timer is
+   * kept, because a spurious tick costs less than resetting the timer on every step.
    */
   #armTick(nowMs: number): void {
     if (!this.#running()) return;
@@ -555,7 +582,7 @@ export class RaftDriver {
       this.#queue.size > 0 ||
       this.#reads.waiting > 0 ||
       this.#transfer.waiting;
-    // Never so long that a loop that slept looks like one that stood still.
+    // Wake often enough that an idle event loop is not mistaken for a blocked one.
     const lookAtMs = nowMs + (waits ? tickMs : stallMs / 2);
     const dueMs = Math.min(lookAtMs, this.#core!.deadlineMs);
     if (dueMs >= this.#tickAtMs) return;
@@ -590,7 +617,7 @@ export class RaftDriver {
     }
   }
 
-  /** Stops everything at once, without an answer to anyone (R25). */
+  /** Stops immediately, without responding to peers or proposers (fail-stop, R25). */
   #fail(error: unknown): void {
     if (!this.#running()) return;
     this.#state = 'dead';
@@ -602,8 +629,8 @@ export class RaftDriver {
 }
 
 /**
- * An entry of a later term than the saved one means that the entry reached the disk and the record did not. No vote of
- * that term can have left then, so starting in it without a vote is safe.
+ * If the log has a higher term than the hard state, the entry reached the disk and the hard state
+ * did not. No vote of that term can have been sent, so starting in it without a vote is safe.
  */
 function raised(saved: HardState, log: LogStorage): HardState {
   const lastTerm = log.termAt(log.lastIndex);

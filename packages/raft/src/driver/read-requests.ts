@@ -10,19 +10,19 @@ interface Round {
   readonly id: number;
   readonly askedAtMs: number;
   readonly waiters: readonly Waiter[];
-  /** Set once the core answered; the waiters are served when it is applied. */
+  /** Set by the core's result. The waiters are resolved when this index is applied. */
   index: number | null;
 }
 
 /**
- * Linearizable reads of one replica (R10). All reads that arrive in one turn of the event loop share one request to the
- * core, made after the last of them arrived; a later read never joins an earlier round.
+ * Batches linearizable reads (R10). All reads of one event loop turn share one request to the core,
+ * made after the last of them arrived. A read never joins an earlier round.
  */
 export class ReadRequests {
   readonly #waitingMax: number;
   readonly #timeoutMs: number;
   #gathering: Waiter[] = [];
-  /** Open rounds by id, in the order they were asked. */
+  /** Open rounds by ID, oldest first. */
   readonly #rounds = new Map<number, Round>();
   #nextId = 1;
   #waiting = 0;
@@ -32,19 +32,20 @@ export class ReadRequests {
     this.#timeoutMs = timeoutMs;
   }
 
-  /** Whether reads wait to be asked about. */
+  /** Whether reads are waiting for the next round. */
   get gathering(): boolean {
     return this.#gathering.length > 0;
   }
 
-  /** Reads without an answer so far. */
+  /** Number of unresolved reads. */
   get waiting(): number {
     return this.#waiting;
   }
 
   /**
-   * @returns the index to be applied before the read is served; it is applied here when the promise resolves
-   * @throws MqError TOO_MANY_REQUESTS at the limit; HA_NOT_AVAILABLE when this replica does not lead; REQUEST_TIMEOUT
+   * @returns the read index, which is applied locally when the promise resolves
+   * @throws MqError TOO_MANY_REQUESTS at the limit; HA_NOT_AVAILABLE if this replica is not the
+   *   leader; REQUEST_TIMEOUT
    */
   add(): Promise<number> {
     if (this.#waiting >= this.#waitingMax) {
@@ -59,7 +60,7 @@ export class ReadRequests {
     return new Promise<number>((resolve, reject) => this.#gathering.push({ resolve, reject }));
   }
 
-  /** Closes the gathering round; returns the id to ask the core with, or null when nobody waits. */
+  /** Starts a round for the gathered reads. Returns its ID for the core, or null without reads. */
   ask(nowMs: number): number | null {
     if (this.#gathering.length === 0) return null;
     const id = this.#nextId++;
@@ -68,7 +69,7 @@ export class ReadRequests {
     return id;
   }
 
-  /** The core's answer to one round; answers to rounds that are over are ignored. */
+  /** Handles the core's result for one round. Ignores results for closed rounds. */
   responded(result: ReadResult): void {
     const round = this.#rounds.get(result.id);
     if (round === undefined) return;
@@ -98,7 +99,7 @@ export class ReadRequests {
     }
   }
 
-  /** Fails everything that waits: the driver stops. */
+  /** Rejects all reads when the driver stops. */
   rejectAll(): void {
     this.ask(0);
     for (const round of this.#rounds.values())

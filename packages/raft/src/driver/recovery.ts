@@ -4,9 +4,9 @@ import { type Effects, type Message, type NodeId } from '../core/types.js';
 import { type MemoryStore, type ReplicaStateStore } from '../ports.js';
 import { type RaftProbe } from './probe.js';
 
-/** How often a replica says that it waits for others. */
+/** How often a replica logs that it is waiting for other replicas. */
 const WAIT_LOG_INTERVAL_MS = 10_000;
-/** More answers are dropped, as a network may. */
+/** Responses beyond this limit are dropped, which Raft tolerates like packet loss. */
 const HELD_MAX = 1_024;
 
 export interface RecoveryOptions {
@@ -21,11 +21,11 @@ export interface RecoveryOptions {
   readonly failed: (error: unknown) => void;
 }
 
-/** Notes on disk when a replica takes part again (R22, R23), and tells people what that needed, or still needs. */
+/** Persists the end of a recovery (R22, R23), and logs its progress and any risk of data loss. */
 export class Recovery {
   readonly #options: RecoveryOptions;
   readonly #gate = new LogRateLimiter(WAIT_LOG_INTERVAL_MS);
-  /** Not null while an admission is on its way to the disk. */
+  /** Non-null while an admission is being persisted. */
   #held: Message[] | null = null;
 
   constructor(options: RecoveryOptions) {
@@ -38,8 +38,9 @@ export class Recovery {
   }
 
   /**
-   * Whether a message has to wait. A leader hears that this replica takes part only when a crash cannot undo that: it may go on
-   * to a group of two with it, which could never admit it again (R13).
+   * Holds an append response until the admission is durable, and returns whether it did. Once the
+   * leader learns that this replica participates, it may shrink the group to these two members, and
+   * such a group could never admit the replica again after a crash (R13).
    */
   holds(message: Message): boolean {
     if (this.#held === null || message.kind !== 'append-response') return false;

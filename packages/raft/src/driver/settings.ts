@@ -1,8 +1,9 @@
 import { bytes, choice, count, ms, type SettingsOf } from '@raftmq/base';
 
 /**
- * Full entries whose disk write may be under way. A write and its sync take two turns of the event loop, in which busy clients
- * bring many entries' worth: with one at a time, the more came in the less would be stored.
+ * Maximum full entries whose write may be in flight. A write and its fsync take two event loop
+ * turns, in which busy clients can fill many entries. With a limit of one, throughput would fall as
+ * load rises.
  */
 export const UNSYNCED_ENTRIES_MAX = 16;
 
@@ -108,7 +109,7 @@ export const raftDriverSettings = {
 
 export type RaftDriverConfig = SettingsOf<typeof raftDriverSettings>;
 
-/** The defaults of the table, with `overrides` laid over them. Values are not checked: the caller's loader did. */
+/** Returns the defaults with `overrides` applied. The caller's loader validates the values. */
 export function raftDriverConfig(overrides: Partial<RaftDriverConfig> = {}): RaftDriverConfig {
   const config: Record<string, unknown> = {};
   for (const [name, entry] of Object.entries(raftDriverSettings)) config[name] = entry.default;

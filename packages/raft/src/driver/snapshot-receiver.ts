@@ -3,27 +3,27 @@ import { type NodeId, type StateBlock } from '../core/types.js';
 import { type StateInbox } from '../ports.js';
 import { type StateTransferOptions } from './state-transfer-options.js';
 
-/** Requests in a row without an answer, after which the transfer is given up. */
+/** The transfer is abandoned after this many consecutive requests without a response. */
 const OUTSTANDING_MAX = 10;
-/** A full disk is tried again after this time, then after twice as long, and so on. */
+/** Bounds of the exponential backoff after the disk was full. */
 const NO_SPACE_RETRY_MIN_MS = 5_000;
 const NO_SPACE_RETRY_MAX_MS = 5 * 60_000;
 
-/** A piece of a block takes at most this share of a retry time: heartbeats of the leader wait behind it (R17). */
+/** A piece may take this fraction of `retryMs`, because heartbeats queue behind it (R17). */
 const PIECE_TIME_SHARE = 0.25;
 const PIECE_BYTES_MAX = 1024 * 1024;
 
 interface Transfer {
   readonly number: number;
   readonly peer: NodeId;
-  /** The block that was asked for. */
+  /** The block being requested. */
   block: number;
   outstanding: number;
-  /** What came of it. */
+  /** The pieces of that block received so far. */
   pieces: Buffer[];
   pieceBytes: number;
   askedAtMs: number;
-  /** The inbox is busy with a block, or with being emptied: nothing is asked for. */
+  /** Whether the inbox is writing or being cleared. Nothing is requested meanwhile. */
   busy: boolean;
 }
 
@@ -37,25 +37,25 @@ interface NoSpace {
 export interface SnapshotReceiverOptions extends StateTransferOptions {
   readonly inbox: StateInbox;
   readonly logger: Logger;
-  /** Draws the number of a transfer. */
+  /** Returns a random transfer ID. */
   readonly drawNumber: () => number;
-  /** The whole state is in the inbox, durably. Called once. */
+  /** Called once, when the whole snapshot is durable in the inbox. */
   readonly received: () => void;
 }
 
 /**
- * Fetches the state of another replica, one block at a time: that bounds the memory at both ends, and a block that does
- * not come is asked for again. A transfer that breaks is begun anew when the leader next says that it is needed; after one
- * that found the disk full, this takes longer each time.
+ * Fetches a snapshot one block at a time, which bounds memory at both ends, and retries lost
+ * requests. A failed transfer restarts when the leader next reports that a snapshot is needed, with
+ * exponential backoff if the disk was full.
  */
 export class SnapshotReceiver {
   readonly #options: SnapshotReceiverOptions;
   #transfer: Transfer | null = null;
-  /** Until a transfer is complete. */
+  /** Cleared when a transfer completes. */
   #noSpace: NoSpace | null = null;
   #cancelTimer: CancelTimer = () => undefined;
   #receivedBytes = 0;
-  /** How much is asked for at once: as much as came in time. */
+  /** The size of the next request, adapted to the measured throughput. */
   #pieceBytesMax: number;
   #complete = false;
   #stopped = false;
@@ -65,18 +65,18 @@ export class SnapshotReceiver {
     this.#pieceBytesMax = options.pieceBytesMin;
   }
 
-  /** Bytes of state that came so far; null while none is being received, nor waited for because of {@link obstacle}. */
+  /** Snapshot bytes received; null unless a transfer is running, complete or blocked. */
   get receivedBytes(): number | null {
     const wanted = this.#transfer !== null || this.#complete || this.#noSpace !== null;
     return wanted ? this.#receivedBytes : null;
   }
 
-  /** Why no state is being received although this replica needs one; null = nothing is in the way. */
+  /** Why a needed snapshot is not being received; null if nothing blocks it. */
   get obstacle(): string | null {
     return this.#transfer === null ? (this.#noSpace?.reason ?? null) : null;
   }
 
-  /** This replica needs the state of `peer`. Does nothing while one is on its way, or was received. */
+  /** Starts fetching a snapshot from `peer`, unless a transfer is running or complete. */
   needed(peer: NodeId): void {
     if (this.#transfer !== null || this.#complete || this.#stopped) return;
     const { clock, drawNumber, inbox, logger } = this.#options;
@@ -114,7 +114,7 @@ export class SnapshotReceiver {
     }
   }
 
-  /** What came too late was too much; a full piece that came soon may be followed by one of twice its size. */
+  /** Shrinks the piece size after a slow piece, and at most doubles it after a fast, full piece. */
   #learn(sizeBytes: number, { askedAtMs }: Transfer): void {
     const { clock, retryMs, pieceBytesMin } = this.#options;
     const tookMs = Math.max(1, clock.monotonicMs() - askedAtMs);
@@ -130,7 +130,7 @@ export class SnapshotReceiver {
     this.#transfer = null;
   }
 
-  /** @param nextBlock what to ask for when `work` is done; null = that was the last one */
+  /** @param nextBlock the block to request after `work`; null if the transfer is then complete */
   #busyWith(transfer: Transfer, work: () => Promise<void>, nextBlock: number | null): void {
     this.#cancelTimer();
     transfer.busy = true;
@@ -154,7 +154,9 @@ export class SnapshotReceiver {
     );
   }
 
-  /** Said once: until there is room, each attempt ends in the same way. */
+  /**
+   * Backs off after a full disk. Logs only the first failure, because retries fail the same way.
+   */
   #waitForSpace(reason: string): void {
     const { clock, logger } = this.#options;
     const before = this.#noSpace;

@@ -3,7 +3,7 @@ import { type NodeId, type StateBlock, type StateRequest } from '../core/types.j
 import { type StateReader, type StateSource } from '../ports.js';
 import { type StateTransferOptions } from './state-transfer-options.js';
 
-/** A transfer that nobody has asked about for so many retry times is closed. */
+/** A transfer is closed after this many retry intervals without a request. */
 const IDLE_RETRIES = 30;
 const EMPTY = Buffer.alloc(0);
 
@@ -16,7 +16,7 @@ interface GivenBlock {
 interface Transfer {
   readonly number: number;
   reader: StateReader | null;
-  /** The block that the peer has not got all of, as far as is known; null before the first. */
+  /** The last block read, kept for further pieces and retries; null before the first. */
   last: GivenBlock | null;
   busy: boolean;
   cancelTimer: CancelTimer;
@@ -27,13 +27,13 @@ export interface SnapshotSenderOptions extends StateTransferOptions {
 }
 
 /**
- * Gives this replica's saved state to others, one transfer at a time for each of them. It keeps one block in memory, and
- * what the source has open; both go when the peer begins anew, or is not heard for a while.
+ * Serves snapshots of the saved state, one transfer per peer. Each transfer holds one block in
+ * memory and one open reader, until the peer restarts the transfer or goes idle.
  */
 export class SnapshotSender {
   readonly #options: SnapshotSenderOptions;
   readonly #transfers = new Map<NodeId, Transfer>();
-  /** Reads and closes under way. */
+  /** Reads and closes in flight. */
   readonly #work = new Set<Promise<void>>();
   #stopped = false;
 
@@ -59,7 +59,7 @@ export class SnapshotSender {
     this.#track(this.#give(transfer, request));
   }
 
-  /** Resolves when nothing of the source is open any more. */
+  /** Resolves when all readers are closed. */
   async stop(): Promise<void> {
     this.#stopped = true;
     for (const [peer, transfer] of this.#transfers) this.#close(peer, transfer);
@@ -72,7 +72,7 @@ export class SnapshotSender {
     const body = reader === null ? null : await reader.next();
     transfer.busy = false;
     if (this.#transfers.get(request.from) !== transfer) return reader?.close();
-    // Nothing is saved yet: the peer asks again.
+    // Nothing is saved yet; the peer will retry.
     if (reader === null) return;
     const { block } = request;
     transfer.last = { block, outcome: body === null ? 'end' : 'more', body: body ?? EMPTY };
@@ -97,7 +97,10 @@ export class SnapshotSender {
     });
   }
 
-  /** Also behind the last block: what the peer needs next must stay until it has started anew. */
+  /**
+   * Resets the idle timer. The reader stays open after the last block too, because the entries that
+   * follow the snapshot must be retained until the peer has restarted.
+   */
   #keepOpen(peer: NodeId, transfer: Transfer): void {
     const { clock, retryMs } = this.#options;
     transfer.cancelTimer();
@@ -109,7 +112,7 @@ export class SnapshotSender {
   #close(peer: NodeId, transfer: Transfer): void {
     transfer.cancelTimer();
     if (this.#transfers.get(peer) === transfer) this.#transfers.delete(peer);
-    // A read under way closes it when it ends.
+    // If a read is in flight, it closes the reader when it completes.
     if (!transfer.busy && transfer.reader !== null) this.#track(transfer.reader.close());
   }
 

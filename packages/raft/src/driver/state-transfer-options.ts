@@ -1,16 +1,16 @@
 import { type Clock } from '@raftmq/base';
 import { type NodeId, type PeerMessage } from '../core/types.js';
 
-/** What both ends of a transfer need. */
+/** The options shared by the snapshot sender and receiver. */
 export interface StateTransferOptions {
   readonly id: NodeId;
   readonly clock: Clock;
   /** The core's present term. */
   readonly term: () => number;
   readonly send: (message: PeerMessage) => void;
-  /** A request without an answer is repeated after this time. */
+  /** A request is retried after this time without a response. */
   readonly retryMs: number;
-  /** What may be on a link however slow it is. */
+  /** The minimum piece size, however slow the link is. */
   readonly pieceBytesMin: number;
   /** Disk or store failed: the process must stop. */
   readonly failed: (error: unknown) => void;

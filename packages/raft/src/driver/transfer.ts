@@ -5,7 +5,7 @@ interface Waiter {
   readonly reject: (error: MqError) => void;
 }
 
-/** Who waits for a leadership transfer under way; several callers share one transfer. */
+/** The callers waiting for a leadership transfer. Concurrent callers share one transfer. */
 export class Transfer {
   #waiters: Waiter[] = [];
 
@@ -21,7 +21,7 @@ export class Transfer {
     for (const waiter of this.#take()) waiter.resolve();
   }
 
-  /** Does nothing when nobody waits. */
+  /** Does nothing if no caller is waiting. */
   fail(
     message: string,
     code: 'HA_NOT_AVAILABLE' | 'PRECONDITION_FAILED' = 'HA_NOT_AVAILABLE',

@@ -9,29 +9,29 @@ interface Waiting {
   readonly proposals: readonly Proposal[];
 }
 
-/** An entry whose proposers were told "unknown", with those who want to hear of it nevertheless. */
+/** An entry whose proposals were rejected as "unknown", with those that define `committedLate`. */
 interface Expired {
   readonly index: number;
   readonly term: number;
   readonly proposals: readonly { readonly proposal: Proposal; readonly from: number }[];
 }
 
-/** What became of the waiting entries when one entry was applied. */
+/** The outcome for the waiting entries of applying one entry. */
 export interface Settled {
   committedEntries: number;
   lostProposals: number;
-  /** When the committed one was sealed. */
+  /** When the committed entry was sealed. */
   sealedAtMs: number;
 }
 
 /**
- * Sealed entries whose outcome is open, oldest first. Terms never fall along the ring, and within a term the index
- * grows. They outlive leadership: a later leader may still commit them, and whoever waits deserves the true answer.
- * None is forgotten before its outcome is known: `maxUncommittedEntries` says how many there can be.
+ * Sealed entries without an outcome, ordered by term and then by index. They are kept after
+ * leadership ends, because a later leader may still commit them. None is dropped before its outcome
+ * is known; `maxUncommittedEntries` bounds their number.
  */
 export class WaitingEntries {
   readonly #ring = new RingQueue<Waiting>();
-  /** Older than all in the ring, oldest first. */
+  /** Timed-out entries, oldest first. All are older than those in `#ring`. */
   readonly #expired = new RingQueue<Expired>();
   readonly #settled: Settled = { committedEntries: 0, lostProposals: 0, sealedAtMs: 0 };
 
@@ -40,7 +40,7 @@ export class WaitingEntries {
     return this.#ring.size;
   }
 
-  /** Nobody waits, and nobody wants to hear of what comes late. */
+  /** Whether no proposal is waiting for an outcome, even a late one. */
   get isEmpty(): boolean {
     return this.#ring.size === 0 && this.#expired.size === 0;
   }
@@ -49,16 +49,16 @@ export class WaitingEntries {
     this.#ring.push({ index: entry.index, term: entry.term, sealedAtMs, proposals });
   }
 
-  /** Whether someone waits for the results of exactly this entry, which is about to be applied. */
+  /** Whether a proposal needs the results of this entry, which is about to be applied. */
   expects(entry: Entry): boolean {
     return isAwaited(this.#expired, entry) || isAwaited(this.#ring, entry);
   }
 
   /**
-   * Answers those who wait for `entry`, now committed and applied, and those whose entry it proves lost: behind a
-   * committed entry of a later term, no log ever holds entries of an earlier one.
-   * @param results one value per record of the entry; only looked at when someone waits for it
-   * @returns a count of what happened, valid until the next call
+   * Settles the proposals of the applied `entry`. Rejects waiting entries of earlier terms as lost,
+   * because no log can have them after a committed entry of a later term.
+   * @param results one value per record of the entry; read only if a proposal is waiting
+   * @returns the counts, in an object that the next call reuses
    */
   applied(entry: Entry, results: readonly unknown[] | null): Settled {
     this.#appliedLate(entry, results);
@@ -86,7 +86,7 @@ export class WaitingEntries {
     return settled;
   }
 
-  /** Answers "unknown" to those who wait since before `sealedBeforeMs`; returns how many proposals that were. */
+  /** Rejects proposals sealed before `sealedBeforeMs` as "unknown" and returns their number. */
   expire(sealedBeforeMs: number): number {
     let count = 0;
     for (
@@ -121,7 +121,7 @@ export class WaitingEntries {
       const same = head.term === entry.term;
       if (same && head.index > entry.index) return;
       this.#expired.shift();
-      // Of an earlier term: it is lost, and there is nothing to undo.
+      // An entry of an earlier term is lost, so there is nothing to undo.
       if (!same) continue;
       assert(head.index === entry.index, 'no expired entry is passed over');
       assert(results !== null, 'results were collected for an entry someone waits for');

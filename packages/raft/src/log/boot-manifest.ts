@@ -3,16 +3,17 @@ import { type MemoryStore } from '../ports.js';
 import { TwoSlotFile, type TwoSlotFormat } from './two-slot-file.js';
 
 /**
- * `boot-a` and `boot-b`, two slots (see {@link TwoSlotFormat}) with this payload:
+ * `boot-a` and `boot-b` are two slots (see {@link TwoSlotFormat}) with this payload:
  *
  *   offset size field
- *        0    1 flags: 1 stopped cleanly, 2 acknowledged before its disk had it, 4 may have forgotten the end of its log
- *        1    1 size of the boot id
- *        2   64 boot id of the machine during that run; size 0 = not known
- *       66    2 ms that the group's time was behind the wall clock of the machine
+ *        0    1 flags: 1 clean shutdown, 2 acknowledged before fsync, 4 log unverified
+ *        1    1 size of the boot ID
+ *        2   64 boot ID of the machine during that run; size 0 = unknown
+ *       66    2 milliseconds by which group time lagged the machine's wall clock
  *       68    4 reserved, 0
  *
- * Beside them `disk-failed`, a text for people, while the last process ended because its disk failed.
+ * The text file `disk-failed` in the same directory records that the last process exited because of
+ * a disk error.
  */
 const FORMAT: TwoSlotFormat = {
   names: ['boot-a', 'boot-b'],
@@ -33,15 +34,15 @@ const LAG_OFFSET = 66;
 const MARKER_NAME = 'disk-failed';
 
 /**
- * What became of the run before this one:
+ * How the previous run ended:
  *
- *   none         a new data directory
- *   clean        stopped after everything was flushed
- *   synced       ended somehow, but acknowledged nothing before its disk had it
- *   same-boot    ended somehow, on a machine that runs on: the kernel kept what was written
- *   power-cut    the machine was restarted, or is not known to be the same: what was not flushed may be gone
- *   disk-failed  a write or sync failed, so the kernel may show what the disk does not have
- *   unknown      a data directory that is older than this record, or lost it
+ *   none         there was no previous run: the data directory is new
+ *   clean        clean shutdown, with everything flushed
+ *   synced       crash, but nothing was acknowledged before fsync
+ *   same-boot    crash without a reboot, so the page cache kept all writes
+ *   power-loss   crash, and the boot ID changed or is unknown: unflushed writes may be lost
+ *   disk-failed  a write or fsync failed, so the page cache may differ from the disk
+ *   unknown      the data directory has no boot manifest: it predates the format, or lost the files
  */
 export type LastRun =
   'none' | 'clean' | 'synced' | 'same-boot' | 'power-cut' | 'disk-failed' | 'unknown';
@@ -56,24 +57,25 @@ interface Run {
 
 export interface BootManifestOptions {
   readonly disk: Disk;
-  /** `<data>/raft`. Created when missing. */
+  /** `<data>/raft`. Created if missing. */
   readonly directory: string;
   readonly logger: Logger;
-  /** The data directory was used before. */
+  /** Whether the data directory has been used before. */
   readonly isKnown: boolean;
-  /** Changes when the machine starts anew; null = not known. */
+  /** The operating system's boot ID, which changes on every reboot; null if unknown. */
   readonly bootId: string | null;
-  /** From now on entries are acknowledged before they are on disk (ASYNC_FLUSH). */
+  /** Whether this run acknowledges entries before fsync (ASYNC_FLUSH). */
   readonly unsynced: boolean;
-  /** An operator says that nothing is missing, or that it may be: see the setting `trustLogAfterPowerLoss`. */
+  /** The setting `trustLogAfterPowerLoss`: treat the log as complete even if it may not be. */
   readonly trustLog: boolean;
-  /** Writes a small file at once, for a process that is about to end. Best effort: may throw. */
+  /** Writes a small file synchronously, just before the process exits. Best effort; may throw. */
   readonly mark: (path: string, text: string) => void;
 }
 
 /**
- * Knows, after a start, whether the machine may have lost what this replica acknowledged (R23): the boot id of each run,
- * and how it ended. `docs/adr/0010-power-loss.md` tells what follows from it.
+ * Records the boot ID of each run and whether the run shut down cleanly. At startup, this shows
+ * whether a power loss may have dropped acknowledged entries (R23). See
+ * `docs/adr/0010-power-loss.md`.
  */
 export class BootManifest implements MemoryStore {
   readonly #options: BootManifestOptions;
@@ -91,7 +93,7 @@ export class BootManifest implements MemoryStore {
   }
 
   /**
-   * Judges the last run and notes this one; durable when it resolves. To be called before the log is opened.
+   * Classifies the previous run and durably records the current run. Call before opening the log.
    * @throws MqError LOG_CORRUPTED, VERSION_UNSUPPORTED, DISK_FAILED
    */
   static async open(options: BootManifestOptions): Promise<BootManifest> {
@@ -110,7 +112,7 @@ export class BootManifest implements MemoryStore {
     return this.#lastRun;
   }
 
-  /** Entries that this replica acknowledged may be missing at the end of its log. */
+  /** Whether acknowledged entries may be missing from the end of the log. */
   get logUnverified(): boolean {
     return this.#logUnverified;
   }
@@ -120,7 +122,7 @@ export class BootManifest implements MemoryStore {
     return this.#save(false);
   }
 
-  /** What the group's time was behind the wall clock when that was last saved, also by the run before. */
+  /** The last saved lag of group time behind the wall clock, from this run or the previous run. */
   get lagMs(): number {
     return this.#lagMs;
   }
@@ -130,25 +132,28 @@ export class BootManifest implements MemoryStore {
     return this.#save(false);
   }
 
-  /** Everything that was acknowledged is on disk, and nothing will be any more: a clean stop, unless its disk failed. */
+  /**
+   * Declares that all acknowledged entries are on disk and no more will be acknowledged. `close`
+   * then records a clean shutdown, unless the disk has failed.
+   */
   flushed(): void {
     this.#isFlushed = true;
   }
 
-  /** The process ends because its disk failed (R25). Takes effect in this call, as far as the disk allows. */
+  /** Synchronously records, if the disk allows, that the process exits on a disk error (R25). */
   diskFailed(error: unknown): void {
     if (this.#hasFailed) return;
     this.#hasFailed = true;
     const { directory, logger, mark } = this.#options;
     try {
-      // Not synced: a machine that is restarted as well has another boot id.
+      // No fsync is needed: if the machine also reboots, the changed boot ID is evidence enough.
       mark(`${directory}/${MARKER_NAME}`, `${errorText(error)}\n`);
     } catch (cause) {
       logger.warn({ error: errorText(cause) }, 'could not note that the disk failed');
     }
   }
 
-  /** Notes the clean stop, if it is one, and closes the files. */
+  /** Records a clean shutdown if `flushed` was called, and closes the files. */
   async close(): Promise<void> {
     if (this.#isFlushed && !this.#hasFailed) await this.#save(true);
     await this.#slots.close();
@@ -166,7 +171,8 @@ export class BootManifest implements MemoryStore {
       (this.#lastRun === 'unknown' && unsynced);
     const suspect = forgets || last?.logUnverified === true;
     this.#logUnverified = suspect && !trustLog;
-    // What the run before wrote may still be in memory: this run's own mode counts only after a clean stop.
+    // After a crash, the previous run's writes may still be only in the page cache. The flag is
+    // therefore inherited until the next clean shutdown.
     this.#unsynced = unsynced || (last !== null && last.unsynced && !last.clean);
     await this.#save(false);
     if (hasMarker) {

@@ -3,13 +3,14 @@ import { type Disk } from '@raftmq/base';
 const NAME = /^trail-(\d+)$/;
 
 /**
- * An empty file, `trail-N`, whose name changes while the replica works: a copy that is written over later files leaves two of
- * them. None says nothing: the directory is new, or of a version without it.
+ * Detects a backup that was copied over a newer data directory. The marker is an empty file,
+ * `trail-N`, that is renamed as the replica runs, so such a copy leaves two markers. A directory
+ * without a marker is new, or was written by an older version.
  */
 export class CopyMarker {
   readonly #disk: Disk;
   readonly #directory: string;
-  /** Those that are there, ascending. */
+  /** The numbers N of the marker files on disk, ascending. */
   #steps: readonly number[] = [];
   #moving: Promise<void> | null = null;
 
@@ -18,7 +19,7 @@ export class CopyMarker {
     this.#directory = directory;
   }
 
-  /** @returns whether files of two times lie here */
+  /** @returns whether the directory has several markers, and so mixes files of different ages */
   async isMixed(): Promise<boolean> {
     const names = await this.#disk.list(this.#directory);
     const steps = names.flatMap((name) => NAME.exec(name)?.[1] ?? []).map(Number);
@@ -26,7 +27,10 @@ export class CopyMarker {
     return steps.length > 1;
   }
 
-  /** Leaves one. What two of them say has to be on disk elsewhere by then. */
+  /**
+   * Deletes all marker files but the newest, or creates the first. Persist the "directory was
+   * copied" state first: the extra markers are its only evidence.
+   */
   async begin(): Promise<void> {
     if (this.#steps.length === 1) return;
     const step = this.#steps.at(-1) ?? 1;
@@ -36,7 +40,7 @@ export class CopyMarker {
     this.#steps = [step];
   }
 
-  /** Nobody waits for it. When it fails, the next one does the same. */
+  /** Renames the marker in the background. If the rename fails, the next call retries it. */
   goOn(): void {
     if (this.#moving !== null) return;
     const step = this.#steps[0]!;

@@ -1,14 +1,28 @@
+/*
+ * Durable Raft state other than the log entries, which the CommitLog in `broker-store` holds.
+ *
+ *   file-hard-state-store.ts  the hard state: current term and vote (R01)
+ *   boot-manifest.ts          detects an unclean shutdown or a power loss (R23)
+ *   peer-registry.ts          detects a replica with a lost or copied data directory (R22)
+ *   force-membership.ts       offline membership change, for disaster recovery
+ *
+ * Invariant: every record is stored in a TwoSlotFile, so a save is atomic, has a checksum and
+ * resolves only after fsync. After a failed save the process must stop (R25).
+ *
+ * The broker opens these stores at startup and passes them to RaftDriver and TcpTransport.
+ */
+
 import { readInt64, writeInt64, type Disk, type Logger } from '@raftmq/base';
 import { type HardState } from '../core/types.js';
 import { type HardStateStore } from '../ports.js';
 import { TwoSlotFile, type TwoSlotFormat } from './two-slot-file.js';
 
 /**
- * `vote-a` and `vote-b`, two slots (see {@link TwoSlotFormat}) with this payload:
+ * `vote-a` and `vote-b` are two slots (see {@link TwoSlotFormat}) with this payload:
  *
  *   offset size field
  *        0    8 term
- *        8    4 votedFor, -1 for nobody
+ *        8    4 votedFor; -1 = no vote
  */
 const FORMAT: TwoSlotFormat = {
   names: ['vote-a', 'vote-b'],
@@ -26,14 +40,14 @@ const FORMAT: TwoSlotFormat = {
 
 export interface FileHardStateStoreOptions {
   readonly disk: Disk;
-  /** Directory of the two slots: `<data>/raft`. Created when missing. */
+  /** Directory of the two slots: `<data>/raft`. Created if missing. */
   readonly directory: string;
   readonly logger: Logger;
-  /** This replica has voted before: missing files are refused, not taken for term 0. Default false. */
+  /** If true, missing files are an error instead of meaning term 0. Default: false. */
   readonly mustExist?: boolean;
 }
 
-/** Term and vote in two files (R01). Saves run one after the other; after a failed one all later ones reject. */
+/** Stores term and vote (R01). Saves run sequentially; after a failure, all later saves reject. */
 export class FileHardStateStore implements HardStateStore {
   readonly #slots: TwoSlotFile;
 
@@ -42,25 +56,25 @@ export class FileHardStateStore implements HardStateStore {
   }
 
   /**
-   * Reads what was saved last and makes both slots equal; term 0 in a fresh directory. Call it once, before `save`.
-   * @throws MqError LOG_CORRUPTED when files exist and none is readable; VERSION_UNSUPPORTED
+   * Reads the last saved state and repairs both slots. A new directory has term 0. Call once,
+   * before `save`.
+   * @throws MqError LOG_CORRUPTED if files exist but none is readable; VERSION_UNSUPPORTED
    */
   async load(): Promise<HardState> {
     const payload = await this.#slots.load();
     const state = payload === null ? { term: 0, votedFor: null } : decode(payload);
-    // Also what was there: after a failed sync the kernel may show a vote that the disk does not have.
+    // Always rewrite the state: after a failed fsync, the page cache may hold a vote that is not on
+    // disk.
     await this.save(state);
     return state;
   }
 
-  /**
-   * @throws MqError DISK_FAILED when a write or sync failed; the process must stop
-   */
+  /** @throws MqError DISK_FAILED if a write or fsync failed; the process must stop */
   save(state: HardState): Promise<void> {
     return this.#slots.save(encode(state));
   }
 
-  /** Waits for saves on their way and closes the files. */
+  /** Waits for pending saves and closes the files. */
   close(): Promise<void> {
     return this.#slots.close();
   }

@@ -4,9 +4,10 @@ import { type NodeId } from '../core/types.js';
 import { type LogStorage } from '../ports.js';
 
 /**
- * Names the members by a person's word, without a leader, in a log that no driver runs on. The same log and arguments give the
- * same bytes. Whoever has this log without that entry belongs to another group from then on.
- * @param savedTerm the term that this replica is in; the entry gets a later one
+ * Forces a membership change without a leader, by appending an entry to a log that no driver is
+ * using. The result is deterministic: the same log and arguments produce the same bytes. A replica
+ * whose log lacks this entry no longer belongs to the same group.
+ * @param savedTerm the replica's current term; the entry gets a higher term
  */
 export function imposeMembers(
   log: LogStorage,
@@ -26,9 +27,9 @@ export function imposeMembers(
 }
 
 /**
- * Imposes that `self` alone is the group, unless it is.
- * @param founders the others, where the log names no members
- * @returns those that were given up
+ * Forces `self` to be the only member. Does nothing if it already is.
+ * @param founders the other founding members; used if the log has no membership entry
+ * @returns the members that were removed
  */
 export async function leaveOthers(
   log: LogStorage,

@@ -2,30 +2,34 @@ import { assert, readInt64, writeInt64 } from '@raftmq/base';
 import { type NodeId } from '../core/types.js';
 import { type TwoSlotFormat } from './two-slot-file.js';
 
-/** Who a replica is, as far as its group has to know (R22). */
+/** Identifies a replica's data directory and process, so that peers detect data loss (R22). */
 export interface PeerEpoch {
-  /** Random, made with the data directory. */
+  /** Random ID, generated when the data directory is created. */
   readonly incarnation: string;
-  /** Index of the entry with which a leader admitted it; 0 when it never had to recover. */
+  /** Index of the entry with which a leader last admitted the replica; 0 if it never recovered. */
   readonly admittedAt: number;
-  /** How often a process was started on this data directory. */
+  /** Number of process starts on this data directory. */
   readonly starts: number;
-  /** Random, of one run of a process. */
+  /** Random ID of the current process run. */
   readonly session: string;
 }
 
 /**
- * `peers-a` and `peers-b`, two slots (see {@link TwoSlotFormat}) with this payload:
+ * `peers-a` and `peers-b` are two slots (see {@link TwoSlotFormat}) with this payload:
  *
  *   offset size field
- *        0    1 standing: 0 new, 1 takes part, 2 recovering, 3 dismissed; plus 128 when it joined a group that had begun
- *        1    1 count of peers
- *        2    3 inodes of the two files, summed up; 0 = not noted
- *        5    3 the same of the times when they were made; 0 = not known
+ *        0    1 replica state: 0 new, 1 participating, 2 recovering, 3 dismissed;
+ *               plus 128 if the replica joined an existing group
+ *        1    1 number of peers
+ *        2    3 checksum of the inode numbers of the two files; 0 = not recorded
+ *        5    3 checksum of their creation times; 0 = unknown
  *        8    8 admittedAt
  *       16    8 starts
- *       24      per peer: id 4, flags 1 (1 = it knows us, 2 = we know it, 4 = no founder), admittedAt 8, starts 8,
- *               incarnation and session, each with its length in 1 byte in front
+ *       24      per peer: ID 4, flags 1, admittedAt 8, starts 8, then incarnation and session,
+ *               each with a 1-byte length prefix
+ *
+ * Peer flags: 1 = the peer has registered this replica, 2 = the peer's epoch is known, 4 = the peer
+ * is not a founding member.
  */
 export const FORMAT: TwoSlotFormat = {
   names: ['peers-a', 'peers-b'],
@@ -45,30 +49,30 @@ const KNOWS_US = 1;
 const KNOWN = 2;
 const LATER = 4;
 const JOINED = 128;
-/** Longest incarnation or session, in bytes of UTF-8. */
+/** Maximum size of an incarnation or session ID, in UTF-8 bytes. */
 export const PEER_EPOCH_TEXT_SIZE_BYTES_MAX = 64;
 const PEER_SIZE_BYTES_MAX = 23 + 2 * PEER_EPOCH_TEXT_SIZE_BYTES_MAX;
 
 export type ReplicaState = (typeof REPLICA_STATES)[number];
 
-/** Where the two files lie, in three bytes each; 0 = not known. */
+/** 24-bit checksums of file metadata that changes when the two files are copied; 0 = unknown. */
 export interface Place {
   readonly inodes: number;
   readonly made: number;
 }
 
 export interface Peer {
-  /** The group began with it, and with this replica. */
+  /** Whether the peer and this replica are both founding members of the group. */
   readonly isFounder: boolean;
   peerEpoch: PeerEpoch | null;
-  /** It has this replica, as it is now, on its disk. */
+  /** Whether the peer has persisted this replica's epoch. */
   knowsUs: boolean;
 }
 
-/** All that a peer book keeps. */
+/** The persistent state of a PeerRegistry. */
 export interface PeerRecord {
   readonly replicaState: ReplicaState;
-  /** This replica is none of those that the group began with. */
+  /** Whether this replica joined an existing group instead of being a founding member. */
   readonly joined: boolean;
   readonly place: Place;
   readonly admittedAt: number;
@@ -76,7 +80,10 @@ export interface PeerRecord {
   readonly peers: ReadonlyMap<NodeId, Peer>;
 }
 
-/** Thirteen peers fit whatever their names are. Those beyond the room are left out, and met anew after a restart. */
+/**
+ * At least 13 peers always fit. Peers that do not fit are omitted, and register again after a
+ * restart.
+ */
 export function encodePeerRecord(record: PeerRecord): Buffer {
   const payload = Buffer.alloc(FORMAT.payloadSizeBytes);
   payload[0] = REPLICA_STATES.indexOf(record.replicaState) | (record.joined ? JOINED : 0);

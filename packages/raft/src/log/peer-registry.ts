@@ -16,36 +16,48 @@ import { TwoSlotFile } from './two-slot-file.js';
 
 export interface PeerRegistryOptions {
   readonly disk: Disk;
-  /** `<data>/raft`. Created when missing. */
+  /** `<data>/raft`. Created if missing. */
   readonly directory: string;
   readonly logger: Logger;
-  /** This data directory has met peers before: missing files are refused. */
+  /** If true, missing files are an error: this data directory has registered peers before. */
   readonly mustExist: boolean;
-  /** The other replicas that the group begins with; none = it takes part from the beginning, unless it joins. */
+  /** The other founding members. If empty, the replica participates at once, unless it joins. */
   readonly peers: readonly NodeId[];
-  /** The other replicas as the log names them (R13): then `peers` says nothing any more. Left out: it names none. */
+  /**
+   * The other members according to the log (R13), which override `peers`. Omit if the log has no
+   * membership entry.
+   */
   readonly named?: readonly NodeId[] | undefined;
-  /** A new data directory begins no group: it waits for a leader to admit it. */
+  /**
+   * If true, a new data directory does not bootstrap a group but waits for admission by a leader.
+   */
   readonly joins?: boolean;
-  /** An operator says that this directory is a copy, and that nothing is missing in it. */
+  /** The setting `trustDataCopy`: treat a copied directory as complete. */
   readonly trustCopy: boolean;
-  /** An operator says that those which are missing in `peers` are lost for ever, and that this replica goes on without them. */
+  /** Operator override: founding members absent from `peers` are lost permanently; drop them. */
   readonly forgetPeers: boolean;
-  /** As in {@link Life}; asked when the book is open, since it has to be there before its data directory has a name. */
+  /**
+   * See {@link PeerEpoch}. A function, because the registry is opened before the data directory
+   * gets its identity.
+   */
   readonly incarnation: () => string;
   readonly session: string;
-  /** A write or sync failed: the process must stop. */
+  /** Called when a write or fsync fails; the process must stop. */
   readonly onFailure: (error: unknown) => void;
 }
 
 /**
- * What a replica and its peers know of each other, kept on disk, so that one that lost its disk cannot pass for what it
- * was before (R22). `docs/adr/0006-lost-disk.md` tells why these rules are enough:
+ * Persists the epoch of this replica and of each peer, so that a replica that lost its disk cannot
+ * vote as if it still had its data (R22). `docs/adr/0006-lost-disk.md` shows that these rules are
+ * sufficient:
  *
- * - A new replica takes part once *every* peer has it on disk, and none of them had a log. Until then nobody counts on it.
- * - One that a peer knows as another, or that is new while a peer has a log, recovers until a leader admits it.
- * - So does one whose files were copied: it may lack what it has promised since (`docs/adr/0016-copied-data.md`).
- * - What is known of a peer changes by an admission, or when the same data directory is started again.
+ * - A new replica participates (votes and counts toward quorums) once every founding peer has
+ *   persisted its epoch, provided that none of them had log entries.
+ * - A replica must recover until a leader admits it if a peer knows it under a conflicting epoch,
+ *   or if it is new while a peer has log entries.
+ * - A replica whose files were copied must also recover, because the copy may lack later votes and
+ *   acknowledged entries (`docs/adr/0016-copied-data.md`).
+ * - A peer's recorded epoch changes only on admission, or when the same data directory restarts.
  */
 export class PeerRegistry implements ReplicaStateStore {
   readonly #options: PeerRegistryOptions;
@@ -58,9 +70,9 @@ export class PeerRegistry implements ReplicaStateStore {
   #admittedAt = 0;
   #starts = 0;
   #place: Place = { inodes: 0, made: 0 };
-  /** The save that was begun last: saves end in order, so it holds all that is known. */
+  /** The latest save. Saves complete in order, so it covers all current state. */
   #saved: Promise<void> = Promise.resolve();
-  /** Called when this replica was admitted, after `life` changed. */
+  /** Called when this replica is admitted, after `peerEpoch` has changed. */
   onAdmitted: () => void = () => undefined;
 
   private constructor(options: PeerRegistryOptions) {
@@ -72,9 +84,9 @@ export class PeerRegistry implements ReplicaStateStore {
   }
 
   /**
-   * Reads what is known and counts this start; durable when it resolves.
-   * @throws MqError LOG_CORRUPTED, VERSION_UNSUPPORTED, DISK_FAILED; DATA_DIRECTORY_MISMATCH when the group was begun
-   *   with other peers, or has dismissed this replica
+   * Loads the registry and durably increments the start count.
+   * @throws MqError LOG_CORRUPTED, VERSION_UNSUPPORTED, DISK_FAILED; DATA_DIRECTORY_MISMATCH if the
+   *   group was founded with different peers or has dismissed this replica
    */
   static async open(options: PeerRegistryOptions): Promise<PeerRegistry> {
     const peerRegistry = new PeerRegistry(options);
@@ -97,7 +109,7 @@ export class PeerRegistry implements ReplicaStateStore {
     return peerRegistry;
   }
 
-  /** What a hello says of this replica. */
+  /** This replica's epoch, as sent in the handshake. */
   get peerEpoch(): PeerEpoch {
     const { incarnation, session } = this.#options;
     return {
@@ -112,18 +124,21 @@ export class PeerRegistry implements ReplicaStateStore {
     return this.#replicaState === 'takes-part';
   }
 
-  /** The others that the group began with; null = this replica was not there. */
+  /** The other founding members; null if this replica joined later. */
   get founders(): readonly NodeId[] | null {
     if (this.#joined) return null;
     return [...this.#peers].filter(([, { isFounder }]) => isFounder).map(([id]) => id);
   }
 
-  /** Founders that an operator gave up at this start. */
+  /** Founding members that `forgetPeers` dropped at this start. */
   get forgotten(): readonly NodeId[] {
     return this.#forgotten;
   }
 
-  /** Whether it was started as a group of one. One that recovers may only be passing through a time when it was. */
+  /**
+   * Whether this replica is a single-member group. A recovering replica is not: it may be replaying
+   * a part of the log from a time when the group had one member.
+   */
   get isAlone(): boolean {
     const { named, peers, forgetPeers } = this.#options;
     if (forgetPeers && peers.length === 0 && !this.#joined) return true;
@@ -131,7 +146,7 @@ export class PeerRegistry implements ReplicaStateStore {
     return named.length === 0 && this.takesPart;
   }
 
-  /** Whether a later one has taken the place of the peer that says this of itself. */
+  /** Whether the peer with this epoch has been replaced by one that was admitted later. */
   isSucceeded(id: NodeId, peerEpoch: PeerEpoch): boolean {
     const known = this.#peers.get(id)?.peerEpoch ?? null;
     return (
@@ -141,37 +156,38 @@ export class PeerRegistry implements ReplicaStateStore {
     );
   }
 
-  /** These are gone for good: their room is free from the next save on. */
+  /** Forgets removed peers other than founders. The next save frees their space in the record. */
   drop(isRemoved: (id: NodeId) => boolean): void {
     for (const [id, { isFounder }] of this.#peers)
       if (!isFounder && isRemoved(id)) this.#peers.delete(id);
   }
 
-  /** The group goes on without this replica: its data directory is not opened again. Durable when it resolves. */
+  /** Durably records that this replica left the group. Its data directory will no longer open. */
   dismiss(): Promise<void> {
     this.#replicaState = 'dismissed';
     return this.#save();
   }
 
   /**
-   * A peer says who it is.
-   * @returns null when it is known as another, later one, and has to recover; else resolves when it is known on disk
+   * Registers the epoch from a peer's handshake.
+   * @returns null if the epoch is stale and the peer must recover; otherwise a promise that
+   *   resolves when the epoch is persisted
    */
   meet(id: NodeId, peerEpoch: PeerEpoch): Promise<void> | null {
     const peer = this.#peerOf(id);
     if (peer.peerEpoch !== null && isAnother(peerEpoch, peer.peerEpoch)) return null;
-    // It may have called before, and be on its way to the disk only.
+    // The save for an earlier handshake with the same epoch may still be in flight.
     if (peer.peerEpoch !== null && isSame(peerEpoch, peer.peerEpoch)) return this.#saved;
     peer.peerEpoch = peerEpoch;
     return this.#save();
   }
 
   /**
-   * A peer answered our hello.
-   * @param known whether it knows this replica as what it is
-   * @param hasLog whether it has entries
-   * @param tell called when that made this replica take part, or recover: recovering at once, taking part when that is
-   *   durable
+   * Handles a peer's response to this replica's handshake.
+   * @param known whether the peer accepted this replica's epoch
+   * @param hasLog whether the peer has log entries
+   * @param notify called if participation changes: immediately when recovery starts, and only after
+   *   the save when participation starts
    */
   responded(id: NodeId, known: boolean, hasLog: boolean, tell: (takesPart: boolean) => void): void {
     const peer = this.#peerOf(id);
@@ -184,12 +200,12 @@ export class PeerRegistry implements ReplicaStateStore {
       const { logger } = this.#options;
       logger.warn({ peer: id, known }, 'this replica takes no part until a leader admits it');
     }
-    // To recover is safe before it is on disk: after a restart the same peer says the same again.
+    // Starting recovery before the save is safe: after a restart, the peer responds the same way.
     if (before && !this.takesPart) tell(false);
     const saved = this.#save();
     if (before || !this.takesPart) return;
     const takePart = (): void => {
-      // Another peer may have said meanwhile that it knows this replica as another.
+      // Another peer may have rejected this replica's epoch during the save.
       if (this.takesPart) tell(true);
     };
     saved.then(takePart, () => undefined);
@@ -205,18 +221,19 @@ export class PeerRegistry implements ReplicaStateStore {
     return all ? 'takes-part' : 'new';
   }
 
-  /** A leader admitted this replica with the entry at `index`. */
+  /** Records that a leader admitted this replica with the entry at `index`. */
   admitted(index: number): Promise<void> {
     this.#replicaState = 'takes-part';
-    // Each admission comes with an entry of its own, and indexes come again only where a majority lost power (R23).
+    // Keep the value increasing: an index can repeat if a majority lost power (R23).
     this.#admittedAt = Math.max(index, this.#admittedAt + 1);
     this.onAdmitted();
     return this.#save();
   }
 
   /**
-   * This replica has promised more: copies of its files that were made before are old ones. One that is written over them leaves
-   * another trail, and tools that replace only files that have changed replace the one that is touched here.
+   * Makes earlier copies of this directory detectable as stale. Advances the copy marker, which
+   * exposes a copy made over the directory, and touches a slot file, so that tools that copy only
+   * modified files replace that file too.
    */
   goneOn(): void {
     this.#copyMarker.goOn();
@@ -228,13 +245,13 @@ export class PeerRegistry implements ReplicaStateStore {
     await this.#slots.close();
   }
 
-  /** Files that were copied have other inodes than they say, or lie beside later ones. */
+  /** Detects a copied directory by changed inodes or creation times, or by several copy markers. */
   async #findPlace(): Promise<void> {
     const { directory, logger, trustCopy } = this.#options;
     const before = this.#place;
     let now = await this.#lookAtFiles();
     if (now.made === 0) {
-      // A file that has just been made tells when only after it was written to once more.
+      // The creation time of a new file is reported only after another write to the file.
       await this.#slots.save(this.#encode());
       now = await this.#lookAtFiles();
     }
@@ -287,7 +304,7 @@ export class PeerRegistry implements ReplicaStateStore {
     });
   }
 
-  /** @throws MqError DATA_DIRECTORY_MISMATCH when it does not go with the configuration */
+  /** @throws MqError DATA_DIRECTORY_MISMATCH if the record contradicts the configuration */
   #take(record: PeerRecord): void {
     const { peers, named, forgetPeers } = this.#options;
     this.#replicaState = record.replicaState;
@@ -312,8 +329,9 @@ export class PeerRegistry implements ReplicaStateStore {
   }
 
   /**
-   * Nobody may count on new peers until a leader admits them, and without them there may be no majority that could elect one.
-   * And one that forgets a peer makes a group of its own, beside the others that go on.
+   * Rejects membership changes made through the configuration. An added peer cannot vote until a
+   * leader admits it, so the group might never elect that leader. Dropping a peer would split the
+   * group in two (split brain).
    */
   #checkPeers(known: readonly NodeId[]): void {
     const named = this.#options.peers;
@@ -343,7 +361,10 @@ function isElsewhere(before: Place, now: Place): boolean {
   return differs(before.inodes, now.inodes) || differs(before.made, now.made);
 }
 
-/** Whether `life` cannot be what `known` went on to be: another directory, or an old copy of the same one. */
+/**
+ * Whether `peerEpoch` cannot be a successor of `known`, because it comes from a different data
+ * directory or from an older copy.
+ */
 function isAnother(peerEpoch: PeerEpoch, known: PeerEpoch): boolean {
   if (peerEpoch.admittedAt !== known.admittedAt) return peerEpoch.admittedAt < known.admittedAt;
   if (peerEpoch.incarnation !== known.incarnation) return true;

@@ -11,36 +11,36 @@ import {
 } from '@raftmq/base';
 
 /**
- * Two files with one slot each:
+ * Two files, each holding one slot:
  *
  *   offset size field
  *        0    4 magic
  *        4    4 format version
- *        8    8 sequence, from 1
+ *        8    8 sequence number, from 1
  *       16    n payload
- *     16+n    4 CRC-32 of everything above
+ *     16+n    4 CRC-32 checksum of everything above
  *
- * A save writes and syncs one slot, then the other: a torn write spoils at most the slot that was being written, and a
- * slot that rots later has a twin with the same content.
+ * A save writes and fsyncs the first slot, then the second. A torn write therefore damages at most
+ * one slot, and a slot that is corrupted later has an identical copy.
  */
 export interface TwoSlotFormat {
   readonly names: readonly [string, string];
   readonly magic: number;
   readonly formatVersion: number;
   readonly payloadSizeBytes: number;
-  /** What the slots hold, for error messages: "term and vote". */
+  /** What the slots hold, for error messages. Example: "term and vote". */
   readonly content: string;
-  /** What an operator should know when `names` are missing or damaged: why we stop, and what to do. */
+  /** The end of the error message for missing or corrupted files: the risk and the fix. */
   readonly missingAdvice: string;
   readonly damagedAdvice: string;
 }
 
 export interface TwoSlotOptions {
   readonly disk: Disk;
-  /** Created when missing. */
+  /** Created if missing. */
   readonly directory: string;
   readonly logger: Logger;
-  /** Something was saved before: missing files are refused. */
+  /** If true, missing files are an error: a record has been saved before. */
   readonly mustExist: boolean;
 }
 
@@ -51,13 +51,16 @@ interface Slot {
   readonly payload: Buffer;
 }
 
-/** A small record that survives power cuts, torn writes and one rotten copy. Saves run one after the other. */
+/**
+ * A small record that survives power loss, a torn write and the corruption of one copy. Saves run
+ * sequentially.
+ */
 export class TwoSlotFile {
   readonly #options: TwoSlotOptions;
   readonly #format: TwoSlotFormat;
   #files: DiskFile[] = [];
   #sequence = 0;
-  /** What the last save wrote. */
+  /** The bytes of the last save. */
   #written: Buffer = Buffer.alloc(0);
   #saves: Promise<void> = Promise.resolve();
   #failure: MqError | null = null;
@@ -68,9 +71,9 @@ export class TwoSlotFile {
   }
 
   /**
-   * Reads what was saved last and makes both slots equal. Call it once, before `save`.
-   * @returns the payload, which the caller owns; null when nothing was ever saved
-   * @throws MqError LOG_CORRUPTED when files exist and none is readable; VERSION_UNSUPPORTED
+   * Reads the last saved record and repairs an outdated slot. Call once, before `save`.
+   * @returns the payload, which the caller owns; null if nothing was ever saved
+   * @throws MqError LOG_CORRUPTED if files exist but none is readable; VERSION_UNSUPPORTED
    */
   async load(): Promise<Buffer | null> {
     const { disk, directory } = this.#options;
@@ -97,7 +100,8 @@ export class TwoSlotFile {
       slots.push(this.#decode(paths[i]!, await file.read(0, this.#slotSizeBytes)));
     }
     const newest = newestOf(slots);
-    // The first save syncs a before it touches b. With b empty it never finished, so nothing was ever answered.
+    // The first save fsyncs slot a before it writes slot b. If b is empty, that save never
+    // completed, so no response depended on it.
     const neverSaved = this.#files[1]!.sizeBytes() === 0 && !mustExist;
     if (newest === null) {
       if (!neverSaved) throw this.#damaged();
@@ -113,9 +117,9 @@ export class TwoSlotFile {
   }
 
   /**
-   * Resolves when both slots are durable. After a failed save all later ones reject.
-   * @param payload must not change until then
-   * @throws MqError DISK_FAILED when a write or sync failed; the process must stop
+   * Resolves when both slots are durable. After a failure, all later saves reject.
+   * @param payload must not be modified until the promise settles
+   * @throws MqError DISK_FAILED if a write or fsync failed; the process must stop
    */
   save(payload: Buffer): Promise<void> {
     assert(this.#files.length > 0, 'slots are loaded before they are saved');
@@ -130,14 +134,14 @@ export class TwoSlotFile {
   }
 
   /**
-   * Writes what one slot has once more, for the time of its last change.
-   * @throws as {@link save}
+   * Rewrites the first slot unchanged, to update its modification time.
+   * @throws the same errors as {@link save}
    */
   touch(): Promise<void> {
     return this.#change(() => this.#files[0]!.write([this.#written], 0));
   }
 
-  /** Waits for saves on their way and closes the files. */
+  /** Waits for pending saves and closes the files. */
   async close(): Promise<void> {
     await this.#saves;
     const files = this.#files;
@@ -149,7 +153,7 @@ export class TwoSlotFile {
     return PAYLOAD_AT + this.#format.payloadSizeBytes + 4;
   }
 
-  /** After the changes before, and unless one of them failed. */
+  /** Runs `write` after all earlier writes, unless one of them failed. */
   #change(write: () => Promise<void>): Promise<void> {
     const changed = this.#saves.then(() => this.#attempt(write));
     this.#saves = changed.catch(() => undefined);

@@ -25,20 +25,21 @@ export interface AcceptorOptions {
   readonly probeOf: (peer: NodeId) => PeerProbe;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** A caller has to say hello within this time. */
+  /** A connecting peer must send its hello within this time. */
   readonly helloTimeoutMs: number;
   /** A frame with a larger body closes its connection. */
   readonly bodySizeBytesMax: number;
-  /** A term this far above our own is refused (a forged term would stop all elections). */
+  /** A term more than this above the local term is rejected: a forged term could stop elections. */
   readonly termJumpMax: number;
   /** See `TransportReceiver.term`. */
   readonly term: () => number;
   /**
-   * A peer said hello and is accepted.
-   * @returns what to answer, when the peer is on disk; a rejection leaves it without an answer
+   * Called when a peer's hello is accepted.
+   * @returns the response fields, once the peer's epoch is persisted; a rejection closes the
+   *   connection without a response
    */
   readonly accepted: (hello: Hello) => Promise<Pick<HelloResponse, 'known' | 'hasLog'>>;
-  /** A peer was admitted, or knows better where it is: this would be its hello now. */
+  /** Called with the updated hello when a peer is admitted or reports a new address. */
   readonly amended: (hello: Hello) => void;
   readonly received: (message: PeerMessage) => void;
 }
@@ -46,16 +47,16 @@ export interface AcceptorOptions {
 const LOG_INTERVAL_MS = 10_000;
 
 /**
- * Receives the connections that peers make to this replica: checks the hello before anything else, then every message,
- * and closes a connection at the first thing that is wrong. One connection per peer: while one lives, a second process
- * with the same node id is refused.
+ * Accepts inbound peer connections. Validates the hello first, then every message, and closes the
+ * connection on the first violation. Each peer has one connection; while it is open, a second
+ * process with the same node ID is rejected.
  */
 export class Acceptor {
   readonly #options: AcceptorOptions;
   readonly #gate = new LogRateLimiter(LOG_INTERVAL_MS);
   readonly #open = new Set<Connection>();
   readonly #live = new Map<NodeId, { readonly session: string; readonly connection: Connection }>();
-  /** Connections refused before they could be told to belong to a peer. */
+  /** Connections rejected before they were identified as a peer. */
   refusedUnknownPeers = 0;
 
   constructor(options: AcceptorOptions) {
@@ -86,12 +87,12 @@ export class Acceptor {
     });
   }
 
-  /** Ends all connections that were accepted, known or not. */
+  /** Closes all accepted connections, identified or not. */
   close(): void {
     for (const connection of [...this.#open]) connection.close();
   }
 
-  /** Ends the connection of one that is no peer any more: when it calls again it hears why. */
+  /** Closes a former member's connection. It learns the reason when it reconnects. */
   hangUp(peer: NodeId): void {
     this.#live.get(peer)?.connection.close();
     this.#live.delete(peer);
@@ -124,7 +125,7 @@ export class Acceptor {
       ({ known, hasLog }) => respond(known, hasLog),
       () => connection.close(),
     );
-    // The same process called again before we noticed that its first connection broke.
+    // The same process reconnected before its broken connection was detected.
     live?.connection.fail(new MqError('PRECONDITION_FAILED', 'replaced by a newer connection'));
     connection.bodySizeBytesMax = this.#options.bodySizeBytesMax;
     this.#live.set(hello.from, { session: hello.session, connection });
@@ -149,7 +150,7 @@ export class Acceptor {
         `a message from ${message.from} to ${message.to} on the connection of node ${hello.from}`,
       );
     }
-    // One that lost its disk has nothing to compare with: whatever term the group is in, it has to join there.
+    // A replica in term 0, as after a lost disk, must accept whatever term the group is in.
     if (term() !== 0 && message.term > term() + termJumpMax) {
       throw new MqError(
         'BAD_REQUEST',
@@ -170,7 +171,7 @@ export class Acceptor {
   ): void {
     if (hello !== null && this.#live.get(hello.from)?.connection === connection)
       this.#live.delete(hello.from);
-    // Sockets break; only what the peer did wrong is a reason to raise one's voice.
+    // Log only protocol violations; socket errors are routine.
     if (!isMqError(failure)) return;
     if (hello === null) this.refusedUnknownPeers++;
     else this.#options.probeOf(hello.from).refused++;

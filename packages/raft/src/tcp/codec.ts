@@ -22,7 +22,7 @@ import {
   type BodyPart,
 } from './frame.js';
 
-/** Entries in one request, at most, however small they are. */
+/** Maximum number of entries in one request. */
 const APPEND_ENTRIES_MAX = 65_536;
 
 const NONE: readonly BodyPart[] = [];
@@ -43,16 +43,16 @@ const controlSizeBytes = {
   'state-block': ROUTED_SIZE_BYTES + 21,
 } as const satisfies Record<PeerMessage['kind'], number>;
 
-/** Bits of the last byte of votes and of answers to appends. */
+/** Flag bits of vote messages and append responses. */
 const PRE = 1;
 const TRANSFER = 2;
 const GRANTED = 2;
 const SUCCESS = 1;
-/** In answers to votes and to appends. */
+/** Flag bit of vote responses and append responses. */
 const LOG_UNVERIFIED = 4;
-/** Last byte of appends. */
+/** Flag bit of append requests. */
 const NEEDS_INSTALL = 1;
-/** By the number on the wire. */
+/** The largest size that the 32-bit wire field can hold. */
 const BLOCK_SIZE_BYTES_MAX = 2 ** 32 - 1;
 const BLOCK_OUTCOMES = ['more', 'end', 'unknown'] as const satisfies StateBlock['outcome'][];
 
@@ -67,7 +67,7 @@ export function messageSizeBytes(message: PeerMessage): number {
   return FRAME_PREFIX_SIZE_BYTES + controlSizeBytes[message.kind] + bodySizeBytes(message);
 }
 
-/** The head of a message's frame; what {@link bodyOf} gives follows it as it is. */
+/** Encodes the head of a message's frame. The buffers from {@link bodyOf} follow it unchanged. */
 export function encodeHead(message: PeerMessage): Buffer {
   const { kind } = message;
   const head = newFrame(frameKind[kind], controlSizeBytes[kind], bodySizeBytes(message));
@@ -108,10 +108,10 @@ export function encodeHead(message: PeerMessage): Buffer {
 }
 
 /**
- * Reads a message. Its entries are views of `body`, checked against their sums, and follow `prevIndex` without a gap,
- * with terms that never go down nor beyond the message's.
- * @throws MqError BAD_REQUEST when the bytes are no such message, VERSION_UNSUPPORTED for a kind of message or entry
- * that this version does not know (R32)
+ * Decodes a message. Its entries are views of `body` with verified checksums. They follow
+ * `prevIndex` without a gap, and their terms neither decrease nor exceed the message's term.
+ * @throws MqError BAD_REQUEST for malformed bytes; VERSION_UNSUPPORTED for an unknown kind of
+ *   message or entry (R32)
  */
 export function decodeMessage(kind: number, control: Buffer, body: Buffer): PeerMessage {
   if (body.length > 0 && !KINDS_WITH_BODY.has(kind)) throw malformed(`kind ${kind} has no body`);
@@ -145,7 +145,7 @@ export function decodeMessage(kind: number, control: Buffer, body: Buffer): Peer
   }
 }
 
-/** What follows the head of a message: frames of entries, or a block of state. */
+/** Returns the body of a message: entry frames, or snapshot data. */
 export function bodyOf(message: PeerMessage): readonly BodyPart[] {
   if (message.kind === 'append-request' || message.kind === 'append-part') return message.entries;
   return message.kind === 'state-block' && message.body.length > 0
@@ -250,7 +250,7 @@ function readAppendRequest(reader: ControlReader, body: Buffer): AppendRequest {
   return request;
 }
 
-/** The sum of the entry is checked when all of it is there. */
+/** The entry's checksum is verified after reassembly. */
 function readAppendPart(reader: ControlReader, frame: Buffer): AppendPart {
   const [head, entryCount] = readFromLeader(reader);
   const offset = reader.uint32();
@@ -278,7 +278,7 @@ function readFromLeader(
   const entryCount = reader.uint32();
   const flags = reader.ended ? 0 : reader.byte();
   const needsInstall = (flags & NEEDS_INSTALL) !== 0;
-  // An older leader does not count what it sends.
+  // An older leader does not send this field.
   const sentBytes = reader.ended ? 0 : reader.number();
   return [
     {
@@ -300,7 +300,7 @@ function readFromLeader(
   ];
 }
 
-/** The group's time, which older versions do not tell. */
+/** Reads group time, which older versions do not send. */
 function readTime(reader: ControlReader): number {
   return reader.ended ? 0 : reader.number();
 }
@@ -335,7 +335,7 @@ function readEntries(
   return entries;
 }
 
-/** One bad frame must not be able to stop this process, so whatever reading it throws is the sender's fault. */
+/** Reports any decoding failure as the sender's error, so a bad frame cannot crash this process. */
 function readSoundEntry(bytes: Buffer, index: number): Entry {
   let entry: Entry | null;
   try {
@@ -415,7 +415,7 @@ function readStateRequest(reader: ControlReader): StateRequest {
   };
 }
 
-/** Its sum is checked by whoever takes the state over. */
+/** The snapshot inbox verifies the block's checksum. */
 function readStateBlock(reader: ControlReader, body: Buffer): StateBlock {
   const from = reader.uint32();
   const to = reader.uint32();

@@ -21,34 +21,37 @@ import { FrameDecoder } from './frame-decoder.js';
 
 export interface ConnectionOptions {
   readonly clock: Clock;
-  /** A peer without a sign of life for up to twice this long is given up; one is sent twice in this time. */
+  /** Keepalives are sent twice per period. A silent peer is dropped within two periods. */
   readonly keepaliveMs: number;
 }
 
 export interface ConnectionListener {
   /**
-   * A frame arrived. `control` is reused afterwards, `body` belongs to the callee. What it throws as MqError closes the
-   * connection with {@link Connection.fail}.
+   * Called for each frame. `control` is reused afterward; the callee owns `body`. Throwing an
+   * MqError closes the connection with {@link Connection.fail}.
    */
   frame(kind: number, control: Buffer, body: Buffer): void;
-  /** Called once. @param failure null when the peer ended it without giving a reason */
+  /**
+   * Called once.
+   * @param failure null if the connection ended without a reason
+   */
   closed(failure: Error | null): void;
 }
 
 const GOODBYE_TEXT_MAX = 1000;
-/** How long the last frames get to leave. */
+/** Time allowed to flush the last frames after closing. */
 const LINGER_MS = 200;
-/** Checks in a row without a byte from the peer; one stands for an own event loop that stood still. */
+/** Consecutive checks without data that end the connection. One allows for a blocked event loop. */
 const SILENT_CHECKS_MAX = 3;
-/** Parts of a body below this size are joined with the head: a copy costs less than a buffer of its own in a system call. */
+/** Smaller body parts are copied into one buffer, which is cheaper than a separate write vector. */
 const JOIN_BELOW_BYTES = 4096;
-/** For heads, and what follows them in the same read. One for all connections: nothing of it is kept. */
+/** The read buffer for frame heads. All connections share it, because nothing in it is retained. */
 const CHUNK = Buffer.allocUnsafeSlow(64 * 1024);
 const ALIVE = sealFrame(newFrame(frameKind.alive, 0, 0));
 
 /**
- * One TCP connection between two replicas, carrying frames in both directions. It never waits for the peer: what the
- * socket does not take at once is counted in `pendingBytes`, and the caller stops in time.
+ * One TCP connection between two replicas, carrying frames in both directions. Sending never
+ * blocks: buffered bytes appear in `pendingBytes`, and the caller applies backpressure.
  */
 export class Connection {
   readonly #socket: Socket;
@@ -56,15 +59,15 @@ export class Connection {
   readonly #options: ConnectionOptions;
   #listener: ConnectionListener | null = null;
   #closed = false;
-  /** Why the peer closes, as its goodbye told. */
+  /** The reason from the peer's goodbye frame. */
   #reason: MqError | null = null;
   #heard = false;
   #silentChecks = 0;
   #cancelTimer: CancelTimer = () => undefined;
-  /** What the next read goes to. */
+  /** The buffer for the next read. */
   #target: Buffer = CHUNK;
 
-  /** @param given a socket that connects, or one that was accepted and is paused: entries come over those */
+  /** @param given an outbound socket, or an accepted and paused socket, which will carry entries */
   constructor(given: Socket, options: ConnectionOptions) {
     this.#options = options;
     this.#decoder = new FrameDecoder((kind, control, body) => this.#frame(kind, control, body));
@@ -76,23 +79,23 @@ export class Connection {
     socket.on('close', () => this.#end(this.#reason));
   }
 
-  /** Starts to pass frames on. */
+  /** Starts delivering frames to `listener`. */
   listen(listener: ConnectionListener): void {
     this.#listener = listener;
     this.#arm();
   }
 
-  /** Bytes that were handed over and not taken by the socket yet. */
+  /** Bytes queued that the socket has not yet written. */
   get pendingBytes(): number {
     return this.#socket.writableLength;
   }
 
-  /** Largest body that is accepted; 0 in the beginning. */
+  /** The largest accepted body; initially 0. */
   set bodySizeBytesMax(sizeBytes: number) {
     this.#decoder.bodySizeBytesMax = sizeBytes;
   }
 
-  /** Sends a head and the body behind it. Its frames are not copied, unless they are small. */
+  /** Sends a head and its body. Only small body parts are copied. */
   send(head: Buffer, body: readonly BodyPart[]): void {
     const socket = this.#socket;
     if (this.#closed) return;
@@ -115,7 +118,7 @@ export class Connection {
     socket.uncork();
   }
 
-  /** Closes the connection because of something the peer did, and tells it why. */
+  /** Closes the connection for a protocol violation and sends the reason to the peer. */
   fail(error: MqError): void {
     if (this.#closed) return;
     const text = error.message.slice(0, GOODBYE_TEXT_MAX);
@@ -125,33 +128,35 @@ export class Connection {
     this.close(error);
   }
 
-  /** Closes the connection; what was handed over before has a moment to leave. */
+  /** Closes the connection, allowing a short time to flush queued frames. */
   close(failure: Error | null = null): void {
     const socket = this.#socket;
     this.#end(failure);
     socket.end();
-    // What still arrives is passed over, so that the peer reads our last frames before the connection is reset.
+    // Keep discarding input for a while, so that the peer reads the last frames before a reset.
     this.#cancelTimer = this.#options.clock.setTimer(LINGER_MS, () => socket.destroy());
   }
 
-  /** Gives the socket up at once. */
+  /** Destroys the socket immediately. */
   destroy(): void {
     this.#end(null);
     this.#socket.destroy();
   }
 
-  /** Large bodies are read to where they stay. */
+  /**
+   * Adopts the socket, so that large bodies are read directly into their final buffer (zero copy).
+   */
   #adopt(accepted: Socket): Socket | null {
     const adopted = adoptSocket(
       accepted,
       () => (this.#target = this.#decoder.room ?? CHUNK),
       (sizeBytes) => (this.#read(this.#target === CHUNK ? CHUNK : null, sizeBytes), true),
     );
-    // The server counts its connections by the sockets that it gave out.
+    // The server counts connections by the original socket, so destroy that too.
     return adopted?.once('close', () => accepted.destroy()) ?? null;
   }
 
-  /** @param chunk null = the bytes are in the decoder's room */
+  /** @param chunk null if the bytes were read into the decoder's `bodySpace` */
   #read(chunk: Buffer | null, sizeBytes: number): void {
     this.#heard = true;
     try {
@@ -184,7 +189,7 @@ export class Connection {
   #arm(): void {
     if (this.#closed) return;
     const { clock, keepaliveMs } = this.#options;
-    // All connections of a process look at the same moments: an idle one wakes up once for them, not once for each.
+    // Align the checks of all connections, so that an idle process wakes only once for them.
     const intervalMs = keepaliveMs / 2;
     const nowMs = clock.monotonicMs();
     const checkAtMs = (Math.round(nowMs / intervalMs) + 1) * intervalMs;
@@ -215,7 +220,7 @@ function writeJoined(socket: Socket, buffers: readonly Buffer[]): void {
   socket.write(buffers.length === 1 ? buffers[0]! : Buffer.concat(buffers));
 }
 
-/** What a closed connection says in a log line. */
+/** Formats the reason for a closed connection, for logging. */
 export function closeReason(failure: Error | null): string {
   return failure === null ? 'ended by the peer' : errorText(failure);
 }
