@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { environmentName, type SettingsTable } from '@raftmq/base';
+import { environmentName, flagName, type SettingsTable } from '@raftmq/base';
 import { brokerSettings } from '@raftmq/broker';
 import { LIVE_SETTINGS } from '@raftmq/broker/internal';
 import { namesrvSettings } from '@raftmq/namesrv';
@@ -10,8 +10,6 @@ import { namesrvSettings } from '@raftmq/namesrv';
 
 const path = join(__dirname, '..', '..', 'docs', 'configuration.md');
 
-const flag = (name: string): string =>
-  `--${name.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)}`;
 const cell = (text: string): string => text.replaceAll('|', '\\|');
 
 function section(title: string, table: SettingsTable): string {
@@ -25,7 +23,7 @@ function section(title: string, table: SettingsTable): string {
     const value = Array.isArray(setting.default) ? setting.default.join(';') : setting.default;
     const environment = [environmentName(name), setting.env].filter((one) => one !== undefined);
     lines.push(
-      `| \`${name}\`<br>\`${flag(name)}\` | ${value === '' ? '(empty)' : `\`${String(value)}\``} | ` +
+      `| \`${name}\`<br>\`--${flagName(name)}\` | ${value === '' ? '(empty)' : `\`${String(value)}\``} | ` +
         `${cell(`${setting.kind}${setting.range === '' ? '' : `, ${setting.range}`}`)} | ${setting.scope} | ` +
         `${environment.map((one) => `\`${one}\``).join(' ')} | ${cell(setting.doc)} |`,
     );
@@ -39,7 +37,7 @@ function page(): string {
     '',
     'Made from the settings tables by `REWRITE=1 npx jest test/architecture`; do not edit.',
     '',
-    'A setting comes from its flag, else from its environment variable, else from the JSON file named by `--config` (keys as',
+    'A setting comes from its flag, else from its environment variable, else from the YAML or JSON file named by `--config` (keys as',
     'in the first column), else it has its default. Unknown flags and keys are refused; an unknown variable `RAFTMQ_…` is named',
     'in the log at the start. Durations are milliseconds, or a number with `s`, `m`, `h` or `d`; sizes are bytes, or a number',
     'with `KiB`, `MiB` or `GiB`; items of a list are separated by `;`. Scope `cluster` means: equal on all nodes that belong together. `--print-config` prints what a node would use.',

@@ -59,7 +59,9 @@ describe('dependencies between packages', () => {
           const allowed =
             ALLOWED_IMPORTS[name]!.includes(other) || (isTest(source) && other === 'simulator');
           const open =
-            entryPoint === '/internal' || (entryPoint === '/testing' && isForTests(source));
+            entryPoint === '/internal' ||
+            (entryPoint === '/command-line' && name !== 'client') ||
+            (entryPoint === '/testing' && isForTests(source));
           return !allowed || (entryPoint !== undefined && !open);
         })
         .map(({ specifier }) => `${source.path}: ${specifier}`),

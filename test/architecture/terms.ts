@@ -38,6 +38,8 @@ const FIXED_NAMES: readonly RegExp[] = [
   /AnswerFrame|FindClassicClients|AskClassicClient|RetireFromCluster/g,
   // The key of a replicated metadata record.
   /['`]standing[/'`]/g,
+  // The key under which the live setting `maxQueryResponseBytes` is stored.
+  /setting\/queryAnswerBytesMax/g,
   // Names that belong to other programs and to the operating system.
   /[A-Z_]*HOME\b|\b(user|java|rocketmq)\.home\b|\bhome:|ProtectHome/g,
 ];

@@ -19,6 +19,7 @@ export {
   count,
   environmentName,
   flag,
+  flagName,
   list,
   defaultsOf,
   loadConfig,
@@ -31,7 +32,8 @@ export {
 } from './config/config.js';
 export { tellUnknownVariables, unknownVariables } from './config/variables.js';
 export { logSettings } from './config/log-settings.js';
-export { readCommandLine, type CommandLine } from './config/command-line.js';
+export { currentSettingName, settingNames } from './config/aliases.js';
+export { formatDuration, parseDurationMs } from './duration.js';
 export { type Disk, type DiskFile, type DiskUsage, type FileOrigin } from './disk/disk.js';
 export { makeDirectories } from './disk/make-directories.js';
 export { nodeDisk } from './disk/node-disk.js';

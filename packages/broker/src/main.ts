@@ -3,12 +3,11 @@ import {
   createLogger,
   errorText,
   isMqError,
-  readCommandLine,
   stopSignal,
   tellUnknownVariables,
-  type CommandLine,
   type Logger,
 } from '@raftmq/base';
+import { readCommandLine, type CommandLine } from '@raftmq/base/command-line';
 import { Broker } from './node/broker.js';
 import { telemetryCommandCodec } from './cluster/clients/telemetry-command.js';
 import { runOnThreads, settingsOfGroups, type ReplicaOrder } from './node/group-threads.js';

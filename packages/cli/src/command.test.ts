@@ -65,17 +65,18 @@ describe('ParsedOptions', () => {
     ['500ms', 500],
     ['1.5m', 90_000],
     ['1h', 3_600_000],
+    ['1d', 86_400_000],
     ['7', 7_000],
   ])('%s is a duration', (text, ms) => {
     expect(parse(['x', '--time', text]).options.durationMs('time', 1, 1e9)).toBe(ms);
   });
 
   test('values out of range are refused with the range', () => {
-    const { options } = parse(['x', '--count', '10', '--time', '1d', '--kind', 'FIVO']);
+    const { options } = parse(['x', '--count', '10', '--time', '12d', '--kind', 'FIVO']);
     expect(() => options.integer('count', 0, 9)).toThrow(
       '--count is "10"; it must be an integer, 0 .. 9',
     );
-    expect(() => options.durationMs('time', 1, 1e9)).toThrow('--time is "1d"');
+    expect(() => options.durationMs('time', 1, 1e9)).toThrow('--time is "12d"');
     expect(() => options.choice('kind', ['NORMAL', 'FIFO'])).toThrow('did you mean "FIFO"?');
     expect(parse(['x', '--kind', 'fifo']).options.choice('kind', ['NORMAL', 'FIFO'])).toBe('FIFO');
     expect(() => parse(['x', '--count', '1e1']).options.integer('count', 0, 99)).toThrow('1e1');

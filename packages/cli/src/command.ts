@@ -1,5 +1,5 @@
 import { parseArgs } from 'node:util';
-import { nearest } from '@raftmq/base';
+import { nearest, parseDurationMs } from '@raftmq/base';
 import { type Output } from './output.js';
 
 /** The command line is wrong: printed with a hint at `--help`, exit code 2. */
@@ -115,8 +115,7 @@ export class ParsedOptions {
   /** A duration such as `500ms`, `30s`, `5m` or `1h`; a bare number counts seconds. */
   durationMs(name: string, minMs: number, maxMs: number): number {
     const value = this.text(name);
-    const match = /^(\d+(?:\.\d+)?)(ms|s|m|h)?$/.exec(value);
-    const ms = match === null ? NaN : Number(match[1]) * DURATION_UNITS_MS[match[2] ?? 's']!;
+    const ms = parseDurationMs(value, 's') ?? NaN;
     if (!(ms >= minMs && ms <= maxMs)) {
       throw new UsageError(
         `--${name} is "${value}"; it must be a duration such as 30s, from ${minMs} ms to ${maxMs} ms`,
@@ -136,13 +135,6 @@ export class ParsedOptions {
     );
   }
 }
-
-const DURATION_UNITS_MS: Readonly<Record<string, number>> = {
-  ms: 1,
-  s: 1000,
-  m: 60_000,
-  h: 3_600_000,
-};
 
 /** Flags that every command takes. */
 const HELP_OPTION: OptionTable = { help: { doc: 'print this help' } };

@@ -1,12 +1,5 @@
-import {
-  createLogger,
-  errorText,
-  isMqError,
-  readCommandLine,
-  stopSignal,
-  tellUnknownVariables,
-  type CommandLine,
-} from '@raftmq/base';
+import { createLogger, errorText, isMqError, stopSignal, tellUnknownVariables } from '@raftmq/base';
+import { readCommandLine, type CommandLine } from '@raftmq/base/command-line';
 import { Namesrv } from './namesrv.js';
 import { namesrvSettings } from './settings.js';
 

@@ -1,4 +1,13 @@
-import { count, flag, logSettings, MqError, ms, text, type SettingsOf } from '@raftmq/base';
+import {
+  currentSettingName,
+  count,
+  flag,
+  logSettings,
+  MqError,
+  ms,
+  text,
+  type SettingsOf,
+} from '@raftmq/base';
 import { accessSettings } from '@raftmq/auth';
 
 /** All settings of a NameServer. */
@@ -73,7 +82,7 @@ const LIVE_SETTINGS = [
 
 /** Changes a setting in place. @param text as behind its flag. @throws MqError BAD_REQUEST */
 export function changeSetting(config: NamesrvConfig, name: string, text: string): void {
-  const live = LIVE_SETTINGS.find((one) => one === name);
+  const live = LIVE_SETTINGS.find((one) => one === currentSettingName(name));
   if (live === undefined)
     throw new MqError(
       'BAD_REQUEST',

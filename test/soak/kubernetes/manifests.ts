@@ -1,4 +1,4 @@
-import { createRequire } from 'node:module';
+import { parseAllDocuments } from 'yaml';
 
 /* Kubernetes' objects, as far as the chart's pods need them to run. */
 
@@ -71,10 +71,10 @@ export interface Pod {
 }
 
 export function parseManifests(text: string): Manifests {
-  const yaml = createRequire(__filename)('js-yaml') as {
-    loadAll(text: string): (StatefulSet | Service | null)[];
-  };
-  const all = yaml.loadAll(text);
+  const all = parseAllDocuments(text).map((document) => {
+    if (document.errors.length > 0) throw document.errors[0]!;
+    return document.toJS() as StatefulSet | Service | null;
+  });
   return {
     sets: all.filter((one) => one?.kind === 'StatefulSet'),
     services: all.filter((one) => one?.kind === 'Service'),

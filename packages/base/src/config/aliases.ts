@@ -3,7 +3,12 @@
  * This is the only place that may contain a former name.
  */
 
-/** Former name of a setting, and its current name. Covers flags, variables and files. */
+/**
+ * Former name of a setting, and its current name. Covers flags, variables and files.
+ *
+ * Never remove or reorder an entry: a live setting is stored in the replicated metadata under its
+ * first name, so that brokers of all versions read the same record.
+ */
 export const SETTING_ALIASES: Readonly<Record<string, string>> = {
   readyLagEntriesMax: 'maxReadyLagEntries',
   receiveFrameBytesMax: 'maxReceiveFrameBytes',
@@ -54,3 +59,15 @@ export const SETTING_ALIASES: Readonly<Record<string, string>> = {
   queryAnswerBytesMax: 'maxQueryResponseBytes',
   trustLogAfterPowerCut: 'trustLogAfterPowerLoss',
 };
+
+const FORMER_NAMES = Object.keys(SETTING_ALIASES);
+
+/** Returns the current name for a former name of a setting, and any other name unchanged. */
+export function currentSettingName(name: string): string {
+  return Object.hasOwn(SETTING_ALIASES, name) ? SETTING_ALIASES[name]! : name;
+}
+
+/** Returns all names of a setting, oldest first. The last one is `currentName`. */
+export function settingNames(currentName: string): readonly string[] {
+  return [...FORMER_NAMES.filter((name) => SETTING_ALIASES[name] === currentName), currentName];
+}

@@ -1,4 +1,6 @@
 import { MqError } from '../errors.js';
+import { currentSettingName } from './aliases.js';
+import { readConfigFile } from './config-file.js';
 import {
   environmentName,
   loadConfig,
@@ -46,7 +48,7 @@ export function readCommandLine<T extends SettingsTable>(
         `cannot read the argument "${argument}"; settings are written --name value`,
       );
     const name = camelCase(match[1]!);
-    const known = name === 'config' || Object.hasOwn(table, name);
+    const known = name === 'config' || Object.hasOwn(table, currentSettingName(name));
     if (!known) {
       const near = kebabCase(
         nearest(name, [...Object.keys(table), 'config', 'help', 'printConfig']),
@@ -64,7 +66,11 @@ export function readCommandLine<T extends SettingsTable>(
     else flags[name] = value;
   }
   const given = new Set<string>();
-  const sources = { flags, environment, ...(file === undefined ? {} : { file }) };
+  const sources = {
+    flags,
+    environment,
+    ...(file === undefined ? {} : { file: readConfigFile(file) }),
+  };
   const settings = loadConfig(table, sources, given);
   return printConfig
     ? { kind: 'print', text: `${JSON.stringify(settings, null, 2)}\n` }
@@ -76,7 +82,8 @@ function takeValue(
   name: string,
   next: string | undefined,
 ): string | undefined {
-  if (table[name]?.kind === 'flag') return next === 'true' || next === 'false' ? next : 'true';
+  if (table[currentSettingName(name)]?.kind === 'flag')
+    return next === 'true' || next === 'false' ? next : 'true';
   return next;
 }
 
@@ -92,7 +99,7 @@ function helpText(command: string, table: SettingsTable): string {
   const lines = [
     `Usage: ${command} [--config FILE] [--print-config] [--SETTING VALUE ...]`,
     '',
-    'Settings come from flags, then the environment, then the JSON file named by --config, then the defaults below.',
+    'Settings come from flags, then the environment, then the YAML or JSON file named by --config, then the defaults below.',
     '',
   ];
   for (const [name, setting] of Object.entries(table)) {

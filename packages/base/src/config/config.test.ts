@@ -2,6 +2,7 @@ import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { readConfigFile } from './config-file.js';
 import {
   bytes,
   choice,
@@ -57,8 +58,10 @@ describe('loadConfig', () => {
         RAFTMQ_FLUSH_INTERVAL_MS: '2s',
         NAMESRV_ADDR: 'a:1; b:2',
       },
-      file: file(
-        '{"queuesMax": 5, "flushIntervalMs": 7, "segmentSizeBytes": "2MiB", "autoCreate": true, "namesrvAddr": ["x:1"]}',
+      file: readConfigFile(
+        file(
+          '{"queuesMax": 5, "flushIntervalMs": 7, "segmentSizeBytes": "2MiB", "autoCreate": true, "namesrvAddr": ["x:1"]}',
+        ),
       ),
     };
     expect(loadConfig(table, sources)).toMatchObject({
@@ -96,13 +99,61 @@ describe('loadConfig', () => {
 
   test.each([['{"a"'], ['[1]'], ['{"modes": 1}']])('refuses the file %s', (content) => {
     const path = file(content);
-    expect(() => loadConfig(table, { file: path })).toThrow(
+    expect(() => loadConfig(table, { file: readConfigFile(path) })).toThrow(
       expect.objectContaining({ code: 'CONFIG_INVALID', message: expect.stringContaining(path) }),
     );
   });
 
   test('a missing file is named', () => {
-    expect(() => loadConfig(table, { file: '/nonexistent/x.json' })).toThrow('/nonexistent/x.json');
+    expect(() => loadConfig(table, { file: readConfigFile('/nonexistent/x.json') })).toThrow(
+      '/nonexistent/x.json',
+    );
+  });
+});
+
+describe('configuration files', () => {
+  const wide = { ...table, label: text({ default: '', doc: 'label' }) };
+  const load = (content: string) => loadConfig(wide, { file: readConfigFile(file(content)) });
+
+  test('YAML may have comments, units and lists', () => {
+    const yaml =
+      '# Test\nflushIntervalMs: 2s # slow\nautoCreate: true\nnamesrvAddr:\n  - a:1\n  - b:2\n';
+    expect(load(yaml)).toMatchObject({
+      flushIntervalMs: 2000,
+      autoCreate: true,
+      namesrvAddr: ['a:1', 'b:2'],
+    });
+    expect(load('# Nothing is set.\n')).toEqual(loadConfig(wide, {}));
+  });
+
+  test('JSON may have tabs and exponents', () => {
+    expect(load('{\n\t"flushIntervalMs":1e3,\n\t"label":"a\\tb"\n}')).toMatchObject({
+      flushIntervalMs: 1000,
+      label: 'a\tb',
+    });
+  });
+
+  test.each(['007', '1.10', '0x1F', '1e3', 'no', 'True', '12345678901234567890'])(
+    'the text %s stays as written',
+    (value) => expect(load(`label: ${value}`).label).toBe(value),
+  );
+
+  test.each([
+    ['mode: FAST\nmodes: FAST', /unknown setting "modes" in file \S+:2; did you mean "mode"/],
+    ['mode: FAST\nmode: SAFE', /:2: Map keys must be unique/],
+    ['\nautoCreate: yes', /:2\) is "yes": must be true or false/],
+    ['queuesMax: 0x10', /:1\) is "0x10": must be a number/],
+    ['queuesMax: [3]', /:1\) is "3": must be a single value/],
+    ['mode: FAST\nlabel:', /:2: "label" has no value/],
+    ['{"label": null}', /:1: "label" has no value/],
+    ['label:\n  a: b', /:1: "label" must be a value or a list/],
+    ['label: *missing', /:1: "label" must be a value or a list/],
+    ['label: !secret x', /:1: Unresolved tag/],
+    ['mode: FAST\n---\nmode: SAFE', /:2: expected one document/],
+    ['mode=FAST', /:1: expected a mapping/],
+    ['mode: FAST\nlabel: "x', /:2: Missing closing/],
+  ])('%j is rejected with its line number', (content, message) => {
+    expect(() => load(content)).toThrow(message);
   });
 });
 

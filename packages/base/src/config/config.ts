@@ -1,19 +1,29 @@
-import { readFileSync } from 'node:fs';
-import { MqError } from '../errors.js';
+/*
+ * Configuration: typed settings tables, and loading their values from flags, environment variables
+ * and a configuration file, in that order of precedence.
+ *
+ * A table is the only definition of its settings: flags, help and the reference page are generated
+ * from it. An unknown name or an invalid value is an error; neither is ignored. Callers are the
+ * broker, the NameServer and the test kit. Applications load this file with `@raftmq/client`, so it
+ * must not import `commander` or `yaml` (see `command-line.ts`).
+ */
+import { parseDurationMs } from '../duration.js';
+import { errorText, MqError } from '../errors.js';
+import { currentSettingName, settingNames } from './aliases.js';
 
-/** How a setting is written, checked and documented. Built by the functions below, one per kind. */
+/** The definition of one setting. Create it with one of the functions below. */
 export interface Setting<T> {
   readonly kind: string;
   readonly default: T;
-  /** What it means and what a bad value does. */
+  /** The description in help and in the reference page. */
   readonly doc: string;
-  /** `cluster`: equal on all nodes; `process`: this node's own. */
+  /** `cluster`: must be equal on all nodes. `process`: may differ from node to node. */
   readonly scope: 'cluster' | 'process';
-  /** A further environment variable that sets it, beside `RAFTMQ_<NAME>`. */
+  /** An environment variable that sets it, in addition to `RAFTMQ_<NAME>`. */
   readonly env?: string;
-  /** Bounds or choices, for people. */
+  /** The allowed values, for help. */
   readonly range: string;
-  /** @throws Error with the reason when `text` is not a value of this kind */
+  /** @throws Error with the reason if `text` is not a valid value */
   readonly parse: (text: string) => T;
 }
 
@@ -22,7 +32,7 @@ export type SettingsOf<T extends SettingsTable> = {
   readonly [K in keyof T]: T[K] extends Setting<infer V> ? V : never;
 };
 
-/** The default of every setting: for tests, and for parts used by themselves. */
+/** Returns the default of every setting, for tests and for components that run standalone. */
 export function defaultsOf<T extends SettingsTable>(table: T): SettingsOf<T> {
   const defaults: Record<string, unknown> = {};
   for (const [name, { default: value }] of Object.entries(table)) defaults[name] = value;
@@ -89,7 +99,7 @@ export function flag(options: Common & { readonly default: boolean }): Setting<b
   });
 }
 
-/** One of a closed list of words. */
+/** One of a fixed list of words. */
 export function choice<const T extends string>(
   options: Common & { readonly default: T; readonly of: readonly T[] },
 ): Setting<T> {
@@ -106,40 +116,59 @@ interface Bounds extends Common {
   readonly max: number;
 }
 
+/** @param toNumber parses an unsigned value; returns null if the text is invalid */
 function bounded(
   kind: string,
-  units: Readonly<Record<string, number>>,
+  units: string,
   options: Bounds,
+  toNumber: (text: string) => number | null,
 ): Setting<number> {
   return setting(kind, `${options.min} .. ${options.max}`, options, (value) => {
-    const match = /^(-?\d+(?:\.\d+)?)\s*([A-Za-z]*)$/.exec(value.trim());
-    const factor = match === null ? undefined : units[match[2]!];
-    if (match === null || factor === undefined)
-      throw new Error(
-        `must be a number${Object.keys(units).length > 1 ? ` with one of the units ${Object.keys(units).filter(Boolean).join(', ')}` : ''}`,
-      );
-    const number = Number(match[1]) * factor;
+    const trimmed = value.trim();
+    const magnitude = toNumber(trimmed.replace(/^-/, ''));
+    if (magnitude === null)
+      throw new Error(`must be a number${units === '' ? '' : ` with one of the units ${units}`}`);
+    const number = trimmed.startsWith('-') ? -magnitude : magnitude;
     if (!(number >= options.min && number <= options.max))
       throw new Error(`must be between ${options.min} and ${options.max}`);
     return number;
   });
 }
 
-/** A plain number. */
-export const count = (options: Bounds): Setting<number> => bounded('count', { '': 1 }, options);
-/** A duration in milliseconds; `s`, `m`, `h` and `d` may follow the number. */
-export const ms = (options: Bounds): Setting<number> =>
-  bounded('ms', { '': 1, ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 }, options);
-/** A size in bytes; `KiB`, `MiB` and `GiB` may follow the number. */
-export const bytes = (options: Bounds): Setting<number> =>
-  bounded('bytes', { '': 1, KiB: 1024, MiB: 1024 ** 2, GiB: 1024 ** 3 }, options);
+const BYTE_UNITS = ['', 'KiB', 'MiB', 'GiB'];
 
-/** Where settings come from; flags win over environment, environment over file, file over defaults. */
+/** A plain number. */
+export const count = (options: Bounds): Setting<number> =>
+  bounded('count', '', options, (value) => (/^\d+(\.\d+)?$/.test(value) ? Number(value) : null));
+/** A duration in milliseconds; `ms`, `s`, `m`, `h` or `d` may follow the number. */
+export const ms = (options: Bounds): Setting<number> =>
+  bounded('ms', 'ms, s, m, h, d', options, (value) => parseDurationMs(value, 'ms'));
+/** A size in bytes; `KiB`, `MiB` or `GiB` may follow the number. */
+export const bytes = (options: Bounds): Setting<number> =>
+  bounded('bytes', 'KiB, MiB, GiB', options, (value) => {
+    const match = /^(\d+(?:\.\d+)?)\s*([KMG]iB|)$/.exec(value);
+    return match === null ? null : Number(match[1]) * 1024 ** BYTE_UNITS.indexOf(match[2]!);
+  });
+
+/** A parsed configuration file; see `readConfigFile`. */
+export interface ConfigFile {
+  readonly path: string;
+  readonly entries: readonly {
+    readonly name: string;
+    readonly line: number;
+    /** The text as written in the file, or the items of a list. */
+    readonly value: string | readonly string[];
+    /** The value of a number written with an exponent. Only numeric settings use it. */
+    readonly number?: number;
+  }[];
+}
+
+/** Flags override the environment, which overrides the file, which overrides the defaults. */
 export interface ConfigSources {
+  /** Values by setting name. */
   readonly flags?: Readonly<Record<string, string>>;
   readonly environment?: Readonly<Record<string, string | undefined>>;
-  /** Path of a JSON file with setting names as keys. */
-  readonly file?: string;
+  readonly file?: ConfigFile;
 }
 
 /** `segmentSizeBytes` becomes `RAFTMQ_SEGMENT_SIZE_BYTES`. */
@@ -147,73 +176,92 @@ export function environmentName(name: string): string {
   return 'RAFTMQ_' + name.replace(/[A-Z]/g, (letter) => '_' + letter).toUpperCase();
 }
 
+/** `segmentSizeBytes` becomes `segment-size-bytes`. */
+export function flagName(name: string): string {
+  return name.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
+}
+
+/** One value that a source gives for a setting. */
+interface Assignment {
+  /** The current or a former name of the setting, or the name of the variable. */
+  readonly name: string;
+  /** The source, for error messages. */
+  readonly from: string;
+  readonly value: string | readonly string[];
+  readonly number?: number;
+}
+
 /**
- * Reads all settings of `table`. Unknown keys in flags and file are refused; for the environment, which programs share, see
- * `unknownVariables`.
- * @param given gets the names of all settings that do not have their default by silence
- * @throws MqError CONFIG_INVALID naming the key, the value, where it came from and what is allowed
+ * Loads all settings of `table`. Former names (`aliases.ts`) are accepted in every source.
+ *
+ * Unknown names in flags and in the file are errors. Unknown environment variables are not,
+ * because several programs share an environment; see `unknownVariables`.
+ *
+ * @param given receives the name of every setting that some source sets
+ * @throws MqError CONFIG_INVALID with the name, the value, its source and the allowed values
  */
 export function loadConfig<T extends SettingsTable>(
   table: T,
   sources: ConfigSources,
   given: Set<string> = new Set(),
 ): SettingsOf<T> {
-  const file = sources.file === undefined ? {} : readConfigFile(sources.file);
-  for (const [where, values] of [
-    [`file ${sources.file}`, file],
-    ['flags', sources.flags ?? {}],
-  ] as const) {
-    for (const key of Object.keys(values)) {
-      if (Object.hasOwn(table, key)) continue;
-      const near = nearest(key, Object.keys(table));
-      throw new MqError(
-        'CONFIG_INVALID',
-        `unknown setting "${key}" in ${where}; did you mean "${near}"?`,
-      );
-    }
+  const { flags = {}, environment = {}, file } = sources;
+  const inFlags = Object.entries(flags).map(([name, value]) => ({ name, value, from: 'flag' }));
+  const inFile = (file?.entries ?? []).map((entry) => ({
+    ...entry,
+    from: `file ${file!.path}:${entry.line}`,
+  }));
+  const inEnvironment = (variables: readonly string[]): Assignment[] =>
+    variables.flatMap((name) => {
+      const value = environment[name];
+      return value === undefined ? [] : [{ name, value, from: name }];
+    });
+  for (const { name, from } of [...inFile, ...inFlags]) {
+    if (Object.hasOwn(table, currentSettingName(name))) continue;
+    const where = from === 'flag' ? 'flags' : from;
+    const near = nearest(name, Object.keys(table));
+    throw invalid(`unknown setting "${name}" in ${where}; did you mean "${near}"?`);
   }
   const result: Record<string, unknown> = {};
   for (const [key, entry] of Object.entries(table)) {
-    const environment = sources.environment ?? {};
-    const candidates: [string, unknown][] = [
-      ['flag', sources.flags?.[key]],
-      [environmentName(key), environment[environmentName(key)]],
-      [entry.env ?? '', entry.env === undefined ? undefined : environment[entry.env]],
-      [`file ${sources.file}`, file[key]],
-    ];
-    const found = candidates.find(([, value]) => value !== undefined);
-    if (found === undefined) {
-      result[key] = entry.default;
-      continue;
-    }
-    given.add(key);
-    const written = Array.isArray(found[1]) ? found[1].join(';') : String(found[1]);
-    try {
-      result[key] = entry.parse(written);
-    } catch (error) {
-      throw new MqError(
-        'CONFIG_INVALID',
-        `setting "${key}" (from ${found[0]}) is "${written}": ${(error as Error).message}`,
-      );
-    }
+    const names = settingNames(key);
+    const found = [
+      inFlags.filter(({ name }) => names.includes(name)),
+      inEnvironment(names.map(environmentName)),
+      inEnvironment(entry.env === undefined ? [] : [entry.env]),
+      inFile.filter(({ name }) => names.includes(name)),
+    ].find((assignments) => assignments.length > 0);
+    if (found !== undefined) given.add(key);
+    result[key] = found === undefined ? entry.default : agreedValue(key, entry, found);
   }
   return result as SettingsOf<T>;
 }
 
-function readConfigFile(path: string): Record<string, unknown> {
-  let parsed: unknown;
+/** Parses what one source gives for a setting. Its current and former name must not disagree. */
+function agreedValue(key: string, entry: Setting<unknown>, found: readonly Assignment[]): unknown {
+  const values = found.map((assignment) => parseAssignment(key, entry, assignment));
+  if (values.every((value) => String(value) === String(values[0]))) return values[0];
+  const both = found.map(({ name, value, from }) =>
+    name === from ? `${name}="${String(value)}"` : `${name}="${String(value)}" (${from})`,
+  );
+  throw invalid(`setting "${key}" has two different values: ${both.join(' and ')}; remove one`);
+}
+
+function parseAssignment(key: string, entry: Setting<unknown>, assignment: Assignment): unknown {
+  const { value, number, from } = assignment;
+  const written = typeof value === 'string' ? value : value.join(';');
   try {
-    parsed = JSON.parse(readFileSync(path, 'utf8'));
+    if (typeof value !== 'string' && entry.kind !== 'list')
+      throw new Error('must be a single value, not a list');
+    const isNumeric = number !== undefined && typeof entry.default === 'number';
+    return entry.parse(isNumeric ? String(number) : written);
   } catch (error) {
-    throw new MqError(
-      'CONFIG_INVALID',
-      `cannot read the config file ${path}: ${(error as Error).message}`,
-    );
+    throw invalid(`setting "${key}" (from ${from}) is "${written}": ${errorText(error)}`);
   }
-  if (typeof parsed !== 'object' || parsed === null || Array.isArray(parsed)) {
-    throw new MqError('CONFIG_INVALID', `the config file ${path} must hold one JSON object`);
-  }
-  return parsed as Record<string, unknown>;
+}
+
+function invalid(message: string): MqError {
+  return new MqError('CONFIG_INVALID', message);
 }
 
 /** The candidate with the smallest edit distance to `word`. */

@@ -1,15 +1,15 @@
 import { choice } from './config.js';
 
-/** What servers are told about their log. */
+/** Logging settings of the broker and the NameServer. */
 export const logSettings = {
   logLevel: choice({
     default: 'info',
     of: ['fatal', 'error', 'warn', 'info', 'debug', 'silent'],
-    doc: 'Least severity that is logged, on stderr.',
+    doc: 'Minimum severity of the messages logged to stderr.',
   }),
   logFormat: choice({
     default: 'text',
     of: ['text', 'json'],
-    doc: 'Lines of the log: text for people, or one JSON object each for programs that collect them.',
+    doc: 'Log format: plain text, or one JSON object per line for log collectors.',
   }),
 };

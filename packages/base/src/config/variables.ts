@@ -1,9 +1,11 @@
 import { type Logger } from '../logger.js';
-import { nearest } from './config.js';
+import { SETTING_ALIASES } from './aliases.js';
+import { environmentName, nearest } from './config.js';
 
 /**
- * What any program of RaftMQ reads from the environment, without `RAFTMQ_`: programs share an environment, and each of them
- * must know the others' names. Made from the tables of settings and flags by `REWRITE=1 npx jest test/architecture`.
+ * Every environment variable that some RaftMQ program reads, without the prefix `RAFTMQ_`. The
+ * programs share an environment, so each must know the variables of the others. Generated from the
+ * settings and flag tables by `REWRITE=1 npx jest test/architecture`.
  */
 const NAMES = `
 ABSENT_REPLICA_BYTES ABSENT_REPLICA_MS ADVERTISED_HOST ADVERTISED_PORT APPLY_SLICE_BYTES APPLY_SLICE_MS ASYNC_LAG_MAX_MS
@@ -32,7 +34,8 @@ VIP_CHANNEL WAITING_MESSAGES_BYTES
 `;
 
 const KNOWN = new Set(NAMES.trim().split(/\s+/));
-/** Of tests, and those that Kubernetes makes for a service of this name. */
+const FORMER = new Set(Object.keys(SETTING_ALIASES).map(environmentName));
+/** Variables of tests, and those that Kubernetes sets for a Service named `raftmq`. */
 const IGNORED = /^(TEST|SIM)_|(^|_)SERVICE_(HOST|PORT)(_|$)|(^|_)PORT_\d+_(TCP|UDP)/;
 const KUBERNETES_PORT = /^(tcp|udp):\/\//;
 
@@ -42,12 +45,12 @@ export interface UnknownVariable {
   readonly nearest: string;
 }
 
-/** Variables `RAFTMQ_…` that no program of RaftMQ reads: most likely mistyped. They have no effect, and people should hear of it. */
+/** Returns the `RAFTMQ_*` variables that no RaftMQ program reads. They are probably typos. */
 export function unknownVariables(
   environment: Readonly<Record<string, string | undefined>>,
 ): readonly UnknownVariable[] {
   return Object.entries(environment).flatMap(([variable, value]) => {
-    if (!variable.startsWith('RAFTMQ_')) return [];
+    if (!variable.startsWith('RAFTMQ_') || FORMER.has(variable)) return [];
     const name = variable.slice('RAFTMQ_'.length);
     if (KNOWN.has(name) || IGNORED.test(name) || KUBERNETES_PORT.test(value ?? '')) return [];
     return [{ variable, nearest: `RAFTMQ_${nearest(name, [...KNOWN])}` }];
@@ -60,5 +63,5 @@ export function tellUnknownVariables(
   logger: Logger,
 ): void {
   for (const unknown of unknownVariables(environment))
-    logger.warn({ ...unknown }, 'nothing reads this environment variable: mistyped?');
+    logger.warn({ ...unknown }, 'unknown environment variable ignored');
 }

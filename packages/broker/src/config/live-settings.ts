@@ -1,4 +1,11 @@
-import { errorText, type Logger, MqError, nearest } from '@raftmq/base';
+import {
+  currentSettingName,
+  errorText,
+  type Logger,
+  MqError,
+  nearest,
+  settingNames,
+} from '@raftmq/base';
 import { type MetadataTable } from '../state/tables/metadata-table.js';
 import { type BrokerSettings, brokerSettings } from './settings.js';
 
@@ -55,7 +62,7 @@ export class LiveSettings {
   follow(table: MetadataTable): void {
     const take = (name: string): void => {
       try {
-        this.#take(name, table.value(`setting/${name}`)?.toString() ?? '');
+        this.#take(name, table.value(recordKey(name))?.toString() ?? '');
       } catch (error) {
         this.#logger.warn(
           { error: errorText(error) },
@@ -63,7 +70,7 @@ export class LiveSettings {
         );
       }
     };
-    table.watchKind('setting', take);
+    table.watchKind('setting', (storedName) => take(currentSettingName(storedName)));
     for (const name of LIVE_SETTINGS) take(name);
   }
 
@@ -72,7 +79,8 @@ export class LiveSettings {
    * @returns key and value of its record
    * @throws MqError BAD_REQUEST
    */
-  recordOf(name: string, text: string): [key: string, value: Buffer | null] {
+  recordOf(givenName: string, text: string): [key: string, value: Buffer | null] {
+    const name = currentSettingName(givenName);
     const value = this.#parse(name, text);
     const { diskWarnPercent, diskRefusePercent }: BrokerSettings = {
       ...this.current,
@@ -83,7 +91,7 @@ export class LiveSettings {
         'BAD_REQUEST',
         `diskWarnPercent (${diskWarnPercent}) must not be above diskRefusePercent (${diskRefusePercent}); change the other one first`,
       );
-    return [`setting/${name}`, text === '' ? null : Buffer.from(String(value))];
+    return [recordKey(name), text === '' ? null : Buffer.from(String(value))];
   }
 
   /** Each as `Setting` of the administration service. */
@@ -129,4 +137,9 @@ export class LiveSettings {
       throw new MqError('BAD_REQUEST', `setting ${name} ${(error as Error).message}`);
     }
   }
+}
+
+/** A renamed setting keeps the record key of its first name, which all broker versions read. */
+function recordKey(name: string): string {
+  return `setting/${settingNames(name)[0]!}`;
 }

@@ -1,5 +1,6 @@
 import { describe, expect, it } from '@jest/globals';
-import { formatHostPort, loadConfig, readCommandLine, tryParseHostPort } from '@raftmq/base';
+import { formatHostPort, loadConfig, tryParseHostPort } from '@raftmq/base';
+import { readCommandLine } from '@raftmq/base/command-line';
 import { brokerSettings, checkBrokerSettings } from './settings.js';
 import { advertisedHost, checkNodeSettings, nodeSettings, parsePeers } from './node-settings.js';
 

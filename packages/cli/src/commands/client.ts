@@ -1,9 +1,9 @@
+import { formatDuration } from '@raftmq/base';
 import { type ConnectedClient } from '@raftmq/client';
 import { type Command, JSON_OPTION, printJson } from '../command.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
 import { printable } from '../message-text.js';
 import { table } from '../output.js';
-import { durationText } from '../times.js';
 
 /** `raftmq client list`. */
 export const clientListCommand: Command = {
@@ -58,7 +58,7 @@ function rowsOf({
     ...client,
     printable(topic),
     held,
-    held === 0 ? '-' : durationText(heldMs),
+    held === 0 ? '-' : formatDuration(heldMs),
     printable(filter) || '-',
   ]);
 }

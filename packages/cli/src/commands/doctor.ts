@@ -1,9 +1,8 @@
-import { isMqError } from '@raftmq/base';
+import { formatDuration, isMqError } from '@raftmq/base';
 import { type Diagnosis, type Finding, type LeaderChange } from '@raftmq/client';
 import { type Command, JSON_OPTION, printJson } from '../command.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
 import { printable, timeText } from '../message-text.js';
-import { durationText } from '../times.js';
 
 const EXIT_CODES = { well: 0, failing: 1, attention: 3 } as const;
 const RECENT_MS = 3_600_000;
@@ -93,5 +92,5 @@ function changeText(change: LeaderChange): string {
   const { brokerGroup, term, leaderId, previousId, cause, electedAtMs, leaderlessMs } = change;
   const head = `  ${timeText(electedAtMs)} ${brokerGroup}: replica ${leaderId} leads term ${term}`;
   if (cause === 'start') return `${head}, the first that a running replica remembers`;
-  return `${head} after ${durationText(leaderlessMs)} without a leader: replica ${previousId} ${CAUSES[cause] ?? cause}`;
+  return `${head} after ${formatDuration(leaderlessMs)} without a leader: replica ${previousId} ${CAUSES[cause] ?? cause}`;
 }

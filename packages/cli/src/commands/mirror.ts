@@ -34,9 +34,9 @@ export const mirrorCommand: Command = {
       default: 'standby',
     },
     interval: {
-      value: 'SECONDS',
+      value: 'DURATION',
       doc: 'how often offsets and new topics are carried over, and the lag is shown',
-      default: '2',
+      default: '2s',
     },
     'until-caught-up': { doc: 'end with 0 when nothing is left to copy, for a planned switch' },
     'metrics-port': { value: 'PORT', doc: 'serve /metrics, /livez and /readyz' },
@@ -50,7 +50,7 @@ export const mirrorCommand: Command = {
   ],
   endsBySignal: true,
   run: async ({ options, output, signal }) => {
-    const intervalMs = options.integer('interval', 1, 3_600) * 1_000;
+    const intervalMs = options.durationMs('interval', 1_000, 3_600_000);
     const ends = options.flag('until-caught-up');
     const tls = tlsOf(options);
     const mirror = new Mirror({

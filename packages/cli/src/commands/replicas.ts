@@ -58,7 +58,7 @@ function changeCommand(
       ...JSON_OPTION,
     },
     run: async ({ positionals: [group = '', ...replicas], options, output }) => {
-      const timeoutMs = options.durationMs('patience', 100, TIMEOUT_MS_MAX);
+      const timeoutMs = options.durationMs('timeout', 100, TIMEOUT_MS_MAX);
       const onProgress = progressNotes(output);
       const voters = await withAdmin(options, (admin) =>
         admin.changeReplicas({ brokerGroup: group, kind, replicas, timeoutMs, onProgress }),

@@ -1,3 +1,4 @@
+import { formatDuration } from '@raftmq/base';
 import { type TopicStorage } from '@raftmq/client';
 import {
   type Command,
@@ -8,7 +9,7 @@ import {
 } from '../command.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
 import { parseTime } from '../message-text.js';
-import { durationMsOf, durationText } from '../times.js';
+import { durationMsOf } from '../times.js';
 
 const SIZE_UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB'];
 
@@ -115,7 +116,7 @@ function storageText({
   retentionMs,
   retentionBytes,
 }: TopicStorage): string {
-  const age = retentionMs === 0 ? 'as long as the log does' : `for ${durationText(retentionMs)}`;
+  const age = retentionMs === 0 ? 'as long as the log does' : `for ${formatDuration(retentionMs)}`;
   const size =
     retentionBytes === 0 ? '' : `, ${sizeText(retentionBytes)} at most on each broker group`;
   return `${sizeEstimated ? '~' : ''}${sizeText(sizeBytes)} of messages, and keeps them ${age}${size}`;

@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { MqError } from '@raftmq/base';
+import { flagName, MqError } from '@raftmq/base';
 import { type BrokerPorts, type PortAllocator } from './ports.js';
 
 /** What `raftmq dev` was asked for. */
@@ -144,7 +144,6 @@ function settingFlags(settings: readonly string[]): readonly string[] {
   return settings.flatMap((setting) => {
     const at = setting.indexOf('=');
     if (at < 1) throw new MqError('CONFIG_INVALID', `--set ${setting}: write it as name=value`);
-    const flag = setting.slice(0, at).replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
-    return [`--${flag}`, setting.slice(at + 1)];
+    return [`--${flagName(setting.slice(0, at))}`, setting.slice(at + 1)];
   });
 }

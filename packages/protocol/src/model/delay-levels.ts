@@ -1,14 +1,8 @@
-import { MqError } from '@raftmq/base';
+import { MqError, parseDurationMs } from '@raftmq/base';
 
 /** RocketMQ's 18 levels, as its brokers spell them. */
 export const DEFAULT_DELAY_LEVELS = '1s 5s 10s 30s 1m 2m 3m 4m 5m 6m 7m 8m 9m 10m 20m 30m 1h 2h';
 
-const unitMs: Readonly<Record<string, number>> = {
-  s: 1_000,
-  m: 60_000,
-  h: 3_600_000,
-  d: 86_400_000,
-};
 const LEVELS_MAX = 64;
 
 /**
@@ -27,8 +21,8 @@ export function parseDelayLevels(text: string): readonly number[] {
     );
   }
   return parts.map((part) => {
-    const match = /^(\d{1,9})([smhd])$/.exec(part);
-    const delayMs = match === null ? 0 : Number(match[1]) * unitMs[match[2]!]!;
+    // RocketMQ's syntax: an integer, and no unit below seconds.
+    const delayMs = /^\d{1,9}[smhd]$/.test(part) ? parseDurationMs(part)! : 0;
     if (delayMs > 0) return delayMs;
     throw new MqError(
       'CONFIG_INVALID',

@@ -1,17 +1,12 @@
+import { parseDurationMs } from '@raftmq/base';
+
 /** Property by which a sender says how long a message is worth reading; ours, RocketMQ has none. */
 export const TTL_PROPERTY = 'RAFTMQ_TTL';
 
-const UNIT_MS: Readonly<Record<string, number>> = {
-  ms: 1,
-  s: 1_000,
-  m: 60_000,
-  h: 3_600_000,
-  d: 86_400_000,
-};
-const TTL = /^([0-9]{1,9})(ms|s|m|h|d)$/;
+/** Stricter than other durations: all broker versions must read a stored message the same way. */
+const TTL = /^[0-9]{1,9}[a-z]+$/;
 
-/** Milliseconds of a time to live such as `500ms`, `2s`, `5m`, `1h` or `7d`; null when it is none. */
+/** Parses a time to live such as `500ms`, `2s` or `7d`. Returns null if the text is invalid. */
 export function parseTtlMs(text: string): number | null {
-  const match = TTL.exec(text);
-  return match === null ? null : Number(match[1]) * UNIT_MS[match[2]!]!;
+  return TTL.test(text) ? parseDurationMs(text) : null;
 }
