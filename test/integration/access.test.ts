@@ -7,15 +7,14 @@ import { waitFor } from '@raftmq/base/testing';
 import { Broker, brokerSettings } from '@raftmq/broker';
 import { Namesrv, namesrvSettings } from '@raftmq/namesrv';
 import { ClusterSecret, type AuthRequest } from '@raftmq/auth';
-import { decodeStatusResponse, NAMESRV_SERVICE, requestCode } from '@raftmq/protocol';
-import { HEALTH_SERVICE, loadService, RpcChannel, type RpcError } from '@raftmq/rpc';
 import {
-  TestRemotingClient,
-  heartbeatOf,
-  pullFields,
-  sendFields,
+  decodeStatusResponse,
+  NAMESRV_SERVICE,
+  requestCode,
   type RequestName,
-} from './remoting-client.js';
+} from '@raftmq/protocol';
+import { HEALTH_SERVICE, loadService, RpcChannel, type RpcError } from '@raftmq/rpc';
+import { TestRemotingClient, heartbeatOf, pullFields, sendFields } from './remoting-client.js';
 import { LocalGroup } from './local-group.js';
 import { metricSum } from './mutated-frames.js';
 

@@ -1,8 +1,8 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
 import { AdminClient, SimpleConsumer, type MessageView } from '@raftmq/client';
-import { requestCode } from '@raftmq/protocol';
-import { TestRemotingClient, messagesIn, pullFields, type Fields } from './remoting-client.js';
+import { messagesIn, requestCode } from '@raftmq/protocol';
+import { TestRemotingClient, pullFields, type Fields } from './remoting-client.js';
 import { LocalGroup } from './local-group.js';
 
 /* A group with members of both protocols. No hold ends by time here: that is in queue-shares.test.ts. */

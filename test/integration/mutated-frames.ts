@@ -1,15 +1,19 @@
 import { type Prng } from '@raftmq/base';
-import { propertyName, requestCode, TTL_PROPERTY } from '@raftmq/protocol';
+import {
+  propertyName,
+  requestCode,
+  remotingRequest,
+  TTL_PROPERTY,
+  type RequestName,
+} from '@raftmq/protocol';
 import { decodeFrame, encodeFrame } from '@raftmq/rpc';
 import {
   batchOf,
   TestRemotingClient,
   heartbeatOf,
   pullFields,
-  requestOf,
   sendFields,
   type Fields,
-  type RequestName,
 } from './remoting-client.js';
 
 const NAME = 'Mutated';
@@ -108,7 +112,7 @@ function oddFrame(prng: Prng): Buffer {
   );
   const body =
     name === 'SEND_BATCH_MESSAGE' ? withOddBytes(prng, batchOf(['a', 'bb'])) : Buffer.from(json);
-  return encodeFrame(requestOf(name, fields, body), {
+  return encodeFrame(remotingRequest(name, fields, body), {
     opaque: -prng.integer(1, 1e9),
     flag: prng.pick([0, 0, 0, 0, 1, 2]),
     compact: prng.withProbability(0.5),

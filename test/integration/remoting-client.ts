@@ -1,29 +1,21 @@
-import { connect, type Socket } from 'node:net';
+import { type Socket } from 'node:net';
 import {
-  decodeStoredMessage,
   encodeSendPart,
-  fieldsResponse,
-  requestCode,
+  messagesIn,
   SUCCESS,
+  TypedRemotingClient,
+  type RequestFields,
+  type RequestName,
   type StoredMessage,
 } from '@raftmq/protocol';
-import { decodeFrame, encodeFrame, type Frame, type FrameContent } from '@raftmq/rpc';
+import { RemotingLink, type Frame } from '@raftmq/rpc';
 
-export type Fields = Readonly<Record<string, string | number | boolean>>;
-export type RequestName = keyof typeof requestCode;
+export type Fields = RequestFields;
+/** A body that is not a Buffer is sent as JSON. */
+type Request = [name: RequestName, fields?: Fields, body?: object];
 
-/** A request; a body that is no Buffer goes as JSON. */
-export function requestOf(
-  name: RequestName,
-  fields: Fields = {},
-  body: object = Buffer.alloc(0),
-): FrameContent {
-  return {
-    ...fieldsResponse(fields),
-    code: requestCode[name],
-    body: Buffer.isBuffer(body) ? body : Buffer.from(JSON.stringify(body)),
-  };
-}
+/** As long as a test may run, so that only the server closes connections or times out. */
+const NO_TIMEOUT_MS = 600_000;
 
 /** The header of a send to queue 0. */
 export function sendFields(topic: string, properties: Fields = {}): Fields {
@@ -73,53 +65,47 @@ export function batchOf(bodies: readonly string[]): Buffer {
   );
 }
 
-/** The messages in a body. */
-export function messagesIn({ body }: Frame): StoredMessage[] {
-  const messages: StoredMessage[] = [];
-  for (let at = 0; at < body.length; at += body.readInt32BE(at))
-    messages.push(decodeStoredMessage(body.subarray(at)));
-  return messages;
-}
-
-/** One connection that speaks the classic protocol, frame by frame. It answers what it is asked with success. */
+/** The typed client on one connection that is never reopened. Responds to the server with SUCCESS. */
 export class TestRemotingClient {
-  /** Requests of the server. */
+  /** The requests that the server has sent. */
   readonly asked: Frame[] = [];
+  /** For tests that write raw bytes or close the connection. */
   readonly socket: Socket;
-  readonly #waiting = new Map<number, (response: Frame | null) => void>();
-  #bytes = Buffer.alloc(0);
-  #opaque = 0;
+  readonly #client: TypedRemotingClient;
 
   constructor(address: string) {
-    const [host, port] = address.split(':');
-    this.socket = connect({ host: host!, port: Number(port), noDelay: true });
-    this.socket.on('data', (bytes: Buffer) => this.#read(bytes));
-    this.socket.on('error', () => undefined);
-    this.socket.on('close', () => this.#waiting.forEach((settle) => settle(null)));
+    const link = new RemotingLink(address, {
+      idleMs: NO_TIMEOUT_MS,
+      handler: (request) => {
+        this.asked.push(request);
+        return Promise.resolve(SUCCESS);
+      },
+    });
+    let requests = 0;
+    this.socket = link.socket;
+    this.#client = new TypedRemotingClient({
+      // Alternates between JSON and binary headers, so that every test covers both.
+      transport: {
+        invoke: (_address, request, timeoutMs) =>
+          link.invoke(request, timeoutMs, ++requests % 2 === 0),
+      },
+      address,
+      timeoutMs: NO_TIMEOUT_MS,
+    });
   }
 
-  /** Uses the two kinds of header in turn. */
-  async call(...request: Parameters<typeof requestOf>): Promise<Frame> {
-    const opaque = ++this.#opaque;
-    this.socket.write(
-      encodeFrame(requestOf(...request), { opaque, flag: 0, compact: opaque % 2 === 0 }),
-    );
-    const response = await new Promise<Frame | null>((settle) => this.#waiting.set(opaque, settle));
-    this.#waiting.delete(opaque);
-    if (response === null)
-      throw new Error(`the connection ended before ${request[0]} was answered`);
-    return response;
+  /** Returns the response, whatever its code. */
+  call(...request: Request): Promise<Frame> {
+    return this.#client.invoke(...request);
   }
 
-  /** A call that has to succeed. */
-  async ok(...request: Parameters<typeof requestOf>): Promise<Frame> {
-    const response = await this.call(...request);
-    if (response.code !== 0)
-      throw new Error(`${request[0]}: code ${response.code}, ${response.remark}`);
-    return response;
+  /** Throws unless the response is SUCCESS. */
+  ok(...[name, fields, body = Buffer.alloc(0)]: Request): Promise<Frame> {
+    return this.#client.call(name, fields, { body });
   }
 
-  async json(...request: Parameters<typeof requestOf>): Promise<unknown> {
+  /** Accepts only standard JSON, unlike the typed client. */
+  async json(...request: Request): Promise<unknown> {
     return JSON.parse((await this.ok(...request)).body.toString());
   }
 
@@ -139,16 +125,5 @@ export class TestRemotingClient {
   /** Waits for messages. */
   async pull(topic: string, more: Fields = {}): Promise<StoredMessage[]> {
     return messagesIn(await this.ok('PULL_MESSAGE', { ...pullFields(topic), sysFlag: 6, ...more }));
-  }
-
-  #read(bytes: Buffer): void {
-    this.#bytes = Buffer.concat([this.#bytes, bytes]);
-    while (this.#bytes.length >= 4 && this.#bytes.length >= 4 + this.#bytes.readInt32BE()) {
-      const frame = decodeFrame(this.#bytes.subarray(0, 4 + this.#bytes.readInt32BE()))!;
-      this.#bytes = this.#bytes.subarray(frame.sizeBytes);
-      if (frame.flag === 1) this.#waiting.get(frame.opaque)?.(frame);
-      else this.asked.push(frame);
-      if (frame.flag === 0) this.socket.write(encodeFrame(SUCCESS, { ...frame, flag: 1 }));
-    }
   }
 }

@@ -4,15 +4,18 @@ import { deflateSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { createPrng, loadConfig, silentLogger } from '@raftmq/base';
 import { AdminClient, Producer, SimpleConsumer, type MessageView } from '@raftmq/client';
-import { decodeOffsetMessageId, type StoredMessage } from '@raftmq/protocol';
+import {
+  decodeOffsetMessageId,
+  messagesIn,
+  remotingRequest,
+  type StoredMessage,
+} from '@raftmq/protocol';
 import { encodeFrame, type Frame } from '@raftmq/rpc';
 import {
   TestRemotingClient,
   batchOf,
   heartbeatOf,
-  messagesIn,
   pullFields,
-  requestOf,
   sendFields,
   type Fields,
 } from './remoting-client.js';
@@ -123,7 +126,11 @@ describe('producers', () => {
 
   test('a message object that is sent twice is two messages; a request that comes twice is one', async () => {
     const frame = encodeFrame(
-      requestOf('SEND_MESSAGE_V2', sendFields('twice', { UNIQ_KEY: 'same' }), Buffer.from('a')),
+      remotingRequest(
+        'SEND_MESSAGE_V2',
+        sendFields('twice', { UNIQ_KEY: 'same' }),
+        Buffer.from('a'),
+      ),
     );
     await makeTopic('twice');
     client.socket.write(Buffer.concat([frame, frame]));

@@ -1,26 +1,23 @@
+import { TypedRemotingClient, type RequestFields, type RequestName } from '@raftmq/protocol';
 import { RemotingClient } from '@raftmq/rpc';
 
-const CALL_MS_MAX = 3_000;
-const CODES = { putTopic: 17, brokerState: 28, clusterInfo: 106, putGroup: 200 };
+const TIMEOUT_MS = 3_000;
 
 /**
- * One call of an operator to Apache RocketMQ on this machine, as `mqadmin` makes it, without a JVM for each.
- * @returns the body of the answer
+ * Sends one admin request to Apache RocketMQ on this machine, without starting `mqadmin`.
+ *
+ * @param body is sent as JSON
+ * @returns the body of the response
  */
 export async function callRocketMq(
   port: number,
-  call: keyof typeof CODES,
-  fields: Record<string, string> = {},
-  body = '',
+  name: RequestName,
+  fields: RequestFields = {},
+  body: object = Buffer.alloc(0),
 ): Promise<string> {
-  const client = new RemotingClient();
-  const request = { code: CODES[call], fields, body: Buffer.from(body) };
-  const response = await client
-    .invoke(`127.0.0.1:${port}`, request, CALL_MS_MAX)
-    .finally(() => client.close());
-  if (response.code !== 0)
-    throw new Error(
-      `${call} at port ${port} was answered with ${response.code}: ${response.remark}`,
-    );
+  const transport = new RemotingClient();
+  const address = `127.0.0.1:${port}`;
+  const client = new TypedRemotingClient({ transport, address, timeoutMs: TIMEOUT_MS });
+  const response = await client.call(name, fields, { body }).finally(() => transport.close());
   return response.body.toString();
 }

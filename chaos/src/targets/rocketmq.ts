@@ -171,18 +171,20 @@ class RocketMqCluster implements Cluster {
       order: 'false',
       attributes: `+message.type=${type}`,
     };
-    for (const broker of this.brokers) await callRocketMq(portOf(broker), 'putTopic', fields);
+    for (const broker of this.brokers)
+      await callRocketMq(portOf(broker), 'UPDATE_AND_CREATE_TOPIC', fields);
   }
 
   async createGroup(groupName: string, consumeMessageOrderly: boolean): Promise<void> {
-    const body = JSON.stringify({ groupName, consumeMessageOrderly, retryMaxTimes: ATTEMPTS_MAX });
-    for (const broker of this.brokers) await callRocketMq(portOf(broker), 'putGroup', {}, body);
+    const body = { groupName, consumeMessageOrderly, retryMaxTimes: ATTEMPTS_MAX };
+    for (const broker of this.brokers)
+      await callRocketMq(portOf(broker), 'UPDATE_AND_CREATE_SUBSCRIPTIONGROUP', {}, body);
   }
 
   /** As the NameServer has it: the broker with the id 0. */
   async leader(): Promise<Machine | null> {
     const port = /\b0"?:"[\d.]+:(\d+)"/.exec(
-      await callRocketMq(portOf(this.nameServers[0]), 'clusterInfo'),
+      await callRocketMq(portOf(this.nameServers[0]), 'GET_BROKER_CLUSTER_INFO'),
     )?.[1];
     return (
       this.brokers.find((broker) => broker.isRunning && portOf(broker) === Number(port)) ?? null
@@ -192,7 +194,7 @@ class RocketMqCluster implements Cluster {
   async checkHealthy(): Promise<void> {
     if ((await this.leader()) === null) throw new Error('nobody leads');
     const states = await Promise.all(
-      this.brokers.map((broker) => callRocketMq(portOf(broker), 'brokerState')),
+      this.brokers.map((broker) => callRocketMq(portOf(broker), 'GET_BROKER_RUNTIME_INFO')),
     );
     const positions = states.map((state) =>
       Number(/"commitLogMaxOffset":"(-?\d+)"/.exec(state)![1]),

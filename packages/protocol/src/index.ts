@@ -283,6 +283,14 @@ export {
   type SendHeader,
   type SendPart,
 } from './remoting/send.js';
+export {
+  messagesIn,
+  parseJsonBody,
+  remotingRequest,
+  TypedRemotingClient,
+  type RequestFields,
+  type RequestName,
+} from './remoting/typed-client.js';
 export { encodeTransactionCheck } from './remoting/transaction-check.js';
 export {
   fieldsResponse,

@@ -32,4 +32,4 @@ export {
   type Frame,
   type FrameContent,
 } from './remoting/frame.js';
-export { RemotingClient } from './remoting/client.js';
+export { RemotingClient, RemotingLink } from './remoting/client.js';

@@ -1,11 +1,10 @@
 import { isMqError, MqError } from '@raftmq/base';
 import {
+  messagesIn,
+  parseJsonBody,
   responseCode,
-  decodeStoredMessage,
-  fieldsResponse,
-  requestCode,
-  storedSizeBytes,
   TOOLS_GROUP,
+  TypedRemotingClient,
   Values,
   type StoredMessage,
 } from '@raftmq/protocol';
@@ -17,34 +16,22 @@ const NAMESERVER_TIMEOUT_MS = 5_000;
 /** The `sysFlag` of a pull that brings its own filter, commits nothing and does not wait. */
 const PULL_ONLY = 4;
 
-type Fields = Parameters<typeof fieldsResponse>[0];
-
 export interface Queue {
   readonly topic: string;
   readonly queueId: number;
 }
 
-/** What only some requests have. */
-interface Request {
-  readonly body?: Buffer;
-  /** Codes that are no failure, beside success. */
-  readonly accepted?: readonly number[];
-}
-
 /** The master of a broker group, of RocketMQ or RaftMQ. All calls throw MqError, whose text names the group. */
-export class RemotingBroker {
+export class RemotingBroker extends TypedRemotingClient {
   readonly name: string;
   readonly cluster: string;
-  readonly #client: RemotingClient;
-  readonly #address: string;
 
   private constructor(client: RemotingClient, { brokerName, cluster, brokerAddrs }: BrokerData) {
     if (brokerAddrs[0] === undefined)
       throw new MqError('HA_NOT_AVAILABLE', `${brokerName} has no master`);
+    super({ transport: client, address: brokerAddrs[0], timeoutMs: TIMEOUT_MS, name: brokerName });
     this.name = brokerName;
     this.cluster = cluster;
-    this.#client = client;
-    this.#address = brokerAddrs[0];
   }
 
   /** All that the first NameServer that answers knows, in the order of their names. */
@@ -53,15 +40,16 @@ export class RemotingBroker {
     [first, ...others]: readonly string[],
   ): Promise<RemotingBroker[]> {
     try {
-      const response = await client.invoke(
-        first ?? '',
-        { code: requestCode.GET_BROKER_CLUSTER_INFO },
-        NAMESERVER_TIMEOUT_MS,
-      );
+      const nameserver = new TypedRemotingClient({
+        transport: client,
+        address: first ?? '',
+        timeoutMs: NAMESERVER_TIMEOUT_MS,
+      });
+      const response = await nameserver.invoke('GET_BROKER_CLUSTER_INFO');
       if (response.code !== responseCode.SUCCESS)
         throw new MqError('CONFIG_INVALID', `${first} is no NameServer: ${response.remark}`);
       return Object.values(
-        bodyOf<{ brokerAddrTable: Record<string, BrokerData> }>(response).brokerAddrTable,
+        parseJsonBody<{ brokerAddrTable: Record<string, BrokerData> }>(response).brokerAddrTable,
       )
         .map((data) => new RemotingBroker(client, data))
         .sort((a, b) => (a.name < b.name ? -1 : 1));
@@ -69,27 +57,6 @@ export class RemotingBroker {
       if (!isMqError(error) || others.length === 0) throw error;
       return RemotingBroker.find(client, others);
     }
-  }
-
-  async call(
-    name: keyof typeof requestCode,
-    fields: Fields,
-    { body = Buffer.alloc(0), accepted = [] }: Request = {},
-  ): Promise<Frame> {
-    const response = await this.#client.invoke(
-      this.#address,
-      { ...fieldsResponse(fields), code: requestCode[name], body },
-      TIMEOUT_MS,
-    );
-    if (response.code === responseCode.SUCCESS || accepted.includes(response.code)) return response;
-    throw new MqError(
-      'PRECONDITION_FAILED',
-      `${this.name} at ${this.#address} refuses ${name}: ${response.remark} (code ${response.code})`,
-    );
-  }
-
-  async json<T>(name: keyof typeof requestCode, fields: Fields = {}): Promise<T> {
-    return bodyOf<T>(await this.call(name, fields));
   }
 
   /** The first offset of a queue, or the one behind its last message. */
@@ -126,7 +93,7 @@ export class RemotingBroker {
       commitOffset: 0,
       suspendTimeoutMillis: 0,
     };
-    const { body, fields } = await this.call(
+    const response = await this.call(
       'PULL_MESSAGE',
       { ...queue, ...all, ...how, queueOffset, maxMsgNums },
       {
@@ -137,12 +104,10 @@ export class RemotingBroker {
         ],
       },
     );
-    const messages: StoredMessage[] = [];
-    for (let at = 0; at < body.length;) {
-      const record = body.subarray(at, (at += storedSizeBytes(body, at)));
-      messages.push(decodeStoredMessage(record));
-    }
-    return { messages, nextOffset: new Values(fields).integer('nextBeginOffset') };
+    return {
+      messages: messagesIn(response),
+      nextOffset: new Values(response.fields).integer('nextBeginOffset'),
+    };
   }
 }
 
@@ -155,14 +120,4 @@ interface BrokerData {
 
 function offsetIn({ fields }: Frame): number {
   return new Values(fields).integer('offset');
-}
-
-/** RocketMQ writes keys that are numbers without quotes. */
-function bodyOf<T>({ body }: Frame): T {
-  const quoted = body
-    .toString()
-    .replace(/"(?:[^"\\]|\\.)*"|-?\d+(?=:)/g, (word) =>
-      word.startsWith('"') ? word : `"${word}"`,
-    );
-  return JSON.parse(quoted) as T;
 }

@@ -1,65 +1,89 @@
+/*
+ * The client transport of the remoting protocol: plain TCP connections that match responses to
+ * requests. It knows no request codes; `TypedRemotingClient` in `@raftmq/protocol` adds them.
+ */
+
 import { connect, type Socket } from 'node:net';
 import { MqError, parseHostPort } from '@raftmq/base';
 import { ByteBudget } from '../http2/message-memory.js';
-import { RemotingConnection } from './connection.js';
+import { RemotingConnection, type RemotingHandler } from './connection.js';
 import { FRAME_BYTES_MAX, type Frame, type FrameContent } from './frame.js';
 import { WritePages } from './write-pages.js';
 
 const NOT_SUPPORTED: FrameContent = { code: 3 };
 const LIMITS = {
-  callsPerConnectionMax: 16,
+  callsPerConnectionMax: 1_024,
   pendingBytesMax: 8 * FRAME_BYTES_MAX,
   pendingBytesPerConnectionMax: 8 * FRAME_BYTES_MAX,
-  idleMs: 60_000,
 };
+const DEFAULT_IDLE_MS = 60_000;
 
-interface Link {
-  readonly socket: Socket;
-  readonly connection: RemotingConnection;
+interface LinkOptions {
+  /** Handles requests from the server. The default responds REQUEST_CODE_NOT_SUPPORTED. */
+  readonly handler?: RemotingHandler;
+  /** The connection closes when no frame arrives for this long. */
+  readonly idleMs?: number;
+  readonly onClose?: () => void;
 }
 
-/** Asks servers by the classic protocol, without TLS: one connection to each, made when it is needed. */
-export class RemotingClient {
-  readonly #links = new Map<string, Link>();
-  #isClosed = false;
+/** One connection to a remoting server. It does not reconnect. */
+export class RemotingLink {
+  readonly socket: Socket;
+  readonly #connection: RemotingConnection;
 
-  /**
-   * @param address `host:port`
-   * @returns the answer, whatever its code
-   * @throws MqError HA_NOT_AVAILABLE when none came; the server may have acted all the same
-   */
-  async invoke(address: string, request: FrameContent, timeoutMs: number): Promise<Frame> {
-    if (this.#isClosed) throw new MqError('HA_NOT_AVAILABLE', 'the client is closed');
-    const { socket, connection } = this.#links.get(address) ?? this.#connect(address);
-    const response = await connection.invoke(request, timeoutMs);
-    if (response !== null) return response;
-    const why =
-      socket.errored?.message ?? (socket.destroyed ? 'it hung up' : `waited ${timeoutMs} ms`);
-    socket.destroy();
-    throw new MqError('HA_NOT_AVAILABLE', `${address} does not answer (${why})`);
-  }
-
-  /** Ends all connections, and with them what is under way; later questions fail at once. */
-  close(): void {
-    this.#isClosed = true;
-    for (const { socket } of this.#links.values()) socket.destroy();
-  }
-
-  #connect(address: string): Link {
+  /** @throws MqError CONFIG_INVALID when `address` is not `host:port` */
+  constructor(address: string, options: LinkOptions = {}) {
     const { host, port } = parseHostPort(address, { allowUnbracketedIpv6: true });
-    const socket = connect({ host, port, noDelay: true });
-    const connection = new RemotingConnection(socket, address, {
-      handler: () => Promise.resolve(NOT_SUPPORTED),
-      limits: LIMITS,
+    this.socket = connect({ host, port, noDelay: true });
+    this.#connection = new RemotingConnection(this.socket, address, {
+      handler: options.handler ?? (() => Promise.resolve(NOT_SUPPORTED)),
+      limits: { ...LIMITS, idleMs: options.idleMs ?? DEFAULT_IDLE_MS },
       partialMemory: new ByteBudget(FRAME_BYTES_MAX),
       pages: new WritePages(),
       pendingBytes: 0,
       refused: 0,
-      left: () => this.#links.delete(address),
+      left: () => options.onClose?.(),
     });
-    socket.on('data', (bytes: Buffer) => connection.received(bytes));
-    const link = { socket, connection };
-    this.#links.set(address, link);
-    return link;
+    this.socket.on('data', (bytes: Buffer) => this.#connection.received(bytes));
+  }
+
+  /**
+   * Sends a request. A timeout closes the connection.
+   *
+   * @param compact sends a binary header instead of a JSON header
+   * @returns the response, whatever its code
+   * @throws MqError HA_NOT_AVAILABLE without a response; the server may have run the request
+   */
+  async invoke(request: FrameContent, timeoutMs: number, compact = false): Promise<Frame> {
+    const response = await this.#connection.invoke(request, timeoutMs, compact);
+    if (response !== null) return response;
+    const { errored, destroyed } = this.socket;
+    const reason =
+      errored?.message ?? (destroyed ? 'connection closed' : `timed out after ${timeoutMs} ms`);
+    this.socket.destroy();
+    throw new MqError('HA_NOT_AVAILABLE', `${this.#connection.peer} does not respond (${reason})`);
+  }
+}
+
+/** Keeps one connection to each server, and connects or reconnects when a request needs it. */
+export class RemotingClient {
+  readonly #links = new Map<string, RemotingLink>();
+  #isClosed = false;
+
+  /** Sends a request to the server at `host:port`; see {@link RemotingLink.invoke}. */
+  async invoke(address: string, request: FrameContent, timeoutMs: number): Promise<Frame> {
+    if (this.#isClosed) throw new MqError('HA_NOT_AVAILABLE', 'the client is closed');
+    let link = this.#links.get(address);
+    if (link === undefined) {
+      link = new RemotingLink(address, { onClose: () => this.#links.delete(address) });
+      this.#links.set(address, link);
+    }
+    return link.invoke(request, timeoutMs);
+  }
+
+  /** Closes all connections. Requests in flight and later requests fail. */
+  close(): void {
+    this.#isClosed = true;
+    for (const { socket } of this.#links.values()) socket.destroy();
   }
 }

@@ -97,12 +97,12 @@ export class RemotingConnection {
 
   /** Sends a request that wants no answer. @returns false when the other side is gone, or does not read */
   invokeOneway(request: FrameContent): boolean {
-    return this.#request(request, frameFlag.ONE_WAY);
+    return this.#request(request, frameFlag.ONE_WAY, false);
   }
 
   /** Sends a request. @returns its answer; null when it could not be sent, or none came in time */
-  invoke(request: FrameContent, timeoutMs: number): Promise<Frame | null> {
-    if (this.#questions.size >= QUESTIONS_MAX || !this.#request(request, 0))
+  invoke(request: FrameContent, timeoutMs: number, compact = false): Promise<Frame | null> {
+    if (this.#questions.size >= QUESTIONS_MAX || !this.#request(request, 0, compact))
       return Promise.resolve(null);
     const opaque = this.#opaque;
     return new Promise((resolve) => {
@@ -124,10 +124,10 @@ export class RemotingConnection {
     this.#socket.end();
   }
 
-  #request(request: FrameContent, flag: number): boolean {
+  #request(request: FrameContent, flag: number, compact: boolean): boolean {
     if (this.#closed || this.#isFull()) return false;
     this.#opaque = (this.#opaque + 1) | 0;
-    this.#write(frameHead(request, { opaque: this.#opaque, flag, compact: false }), request);
+    this.#write(frameHead(request, { opaque: this.#opaque, flag, compact }), request);
     return true;
   }
 

@@ -77,13 +77,24 @@ export function frameSizeBytes(bytes: Buffer, at: number): number | 'too_large' 
   return sizeBytes > FRAME_BYTES_MAX || headerBytes > HEADER_BYTES_MAX ? 'too_large' : sizeBytes;
 }
 
-function headerSizeBytes(bytes: Buffer, at: number): number {
+/** Size of the header of the frame that begins at `bytes[at]`, without the prefix. */
+export function headerSizeBytes(bytes: Buffer, at: number): number {
   return readInt32(bytes, at + 4) & 0xff_ffff;
 }
 
 /** Reads exactly one frame; its body is a view of `bytes`. @returns null for anything else */
 export function decodeFrame(bytes: Buffer): Frame | null {
   if (bytes.length < FRAME_PREFIX_BYTES || frameSizeBytes(bytes, 0) !== bytes.length) return null;
+  return decodeFrameStart(bytes);
+}
+
+/**
+ * Decodes a frame whose body may be incomplete. The caller has checked the prefix with
+ * {@link frameSizeBytes}, and `bytes` contains the whole header.
+ *
+ * @returns null for a malformed header
+ */
+export function decodeFrameStart(bytes: Buffer): Frame | null {
   const bodyAt = FRAME_PREFIX_BYTES + headerSizeBytes(bytes, 0);
   return bytes[4] === 0 ? decodeJson(bytes, bodyAt) : decodeCompact(bytes, bodyAt);
 }

@@ -1,24 +1,26 @@
-/* Answers for those who speak another protocol than this port, in their own. */
+/* Tells an HTTP/1 or remoting client, in its own protocol, that it connected to the wrong port. */
+
+import {
+  decodeFrameStart,
+  encodeFrame,
+  FRAME_PREFIX_BYTES,
+  frameFlag,
+  frameSizeBytes,
+  headerSizeBytes,
+} from '../remoting/frame.js';
 
 const HTTP1 = /^(?:GET|HEAD|POST|PUT|DELETE|OPTIONS|PATCH|TRACE|CONNECT) /;
 const HTTP1_WORD_MAX = 8;
 
-/**
- * The classic protocol of RocketMQ: size of what follows (4), kind of header (1), its size (3), header, body. The header
- * is JSON or binary, and has the number that the answer must repeat, `opaque`.
- */
-const REMOTING_PREFIX_BYTES = 8;
+/** Limits how many bytes are buffered for a client that is about to be disconnected. */
 const REMOTING_HEADER_BYTES_MAX = 4096;
-const JSON_HEADER = 0;
-const BINARY_HEADER = 1;
-const BINARY_OPAQUE_AT = 5;
 const SYSTEM_ERROR = 1;
-const IS_RESPONSE = 1;
 
 /**
- * What a stranger reads that began with `seen`.
- * @param directions where to go instead, in sentences
- * @returns null = no protocol that we know; 'partial' = it may be one, and more has to come
+ * Builds the response for a connection whose first bytes are `seen`.
+ *
+ * @param hint sentences that name the right port
+ * @returns null for an unknown protocol; 'partial' when more bytes are needed to decide
  */
 export function wrongPortResponse(seen: Buffer, hint: string): Buffer | 'partial' | null {
   const word = seen.toString('latin1', 0, HTTP1_WORD_MAX);
@@ -39,43 +41,17 @@ function http1Response(hint: string): Buffer {
 }
 
 function remotingResponse(seen: Buffer, hint: string): Buffer | 'partial' | null {
-  // All sizes are far below 16 MiB, so the first byte alone tells it from text.
+  // A frame is smaller than 16 MiB, so its first byte is 0, unlike that of a text protocol.
   if (seen[0] !== 0) return null;
-  if (seen.length < REMOTING_PREFIX_BYTES) return 'partial';
-  const kind = seen[4];
-  const headerBytes = seen.readUIntBE(5, 3);
-  const fits = headerBytes + 4 <= seen.readUInt32BE(0) && headerBytes <= REMOTING_HEADER_BYTES_MAX;
-  if (!fits || (kind !== JSON_HEADER && kind !== BINARY_HEADER)) return null;
-  if (seen.length < REMOTING_PREFIX_BYTES + headerBytes) return 'partial';
-  const header = seen.subarray(REMOTING_PREFIX_BYTES, REMOTING_PREFIX_BYTES + headerBytes);
-  const opaque = kind === JSON_HEADER ? opaqueInJson(header) : opaqueInBinary(header);
-  if (opaque === null) return null;
-  const response = Buffer.from(
-    JSON.stringify({
-      code: SYSTEM_ERROR,
-      flag: IS_RESPONSE,
-      language: 'OTHER',
-      opaque,
-      remark: hint,
-      serializeTypeCurrentRPC: 'JSON',
-      version: 0,
-    }),
-  );
-  const prefix = Buffer.alloc(REMOTING_PREFIX_BYTES);
-  prefix.writeUInt32BE(4 + response.length, 0);
-  prefix.writeUInt32BE(response.length, 4);
-  return Buffer.concat([prefix, response]);
-}
-
-function opaqueInJson(header: Buffer): number | null {
-  try {
-    const { opaque } = JSON.parse(header.toString()) as { readonly opaque?: unknown };
-    return typeof opaque === 'number' ? opaque : null;
-  } catch {
+  if (seen.length < FRAME_PREFIX_BYTES) return 'partial';
+  const headerBytes = headerSizeBytes(seen, 0);
+  if (typeof frameSizeBytes(seen, 0) !== 'number' || headerBytes > REMOTING_HEADER_BYTES_MAX)
     return null;
-  }
-}
-
-function opaqueInBinary(header: Buffer): number | null {
-  return header.length < BINARY_OPAQUE_AT + 4 ? null : header.readInt32BE(BINARY_OPAQUE_AT);
+  if (seen.length < FRAME_PREFIX_BYTES + headerBytes) return 'partial';
+  const request = decodeFrameStart(seen);
+  if (request === null) return null;
+  return encodeFrame(
+    { code: SYSTEM_ERROR, remark: hint },
+    { opaque: request.opaque, flag: frameFlag.RESPONSE, compact: false },
+  );
 }
