@@ -1,5 +1,6 @@
 import { isIPv4, isIPv6 } from 'node:net';
 import { MqError, readInt32, readUInt16, readUInt32, tryParseHostPort } from '@raftmq/base';
+import { IPv6 } from 'ipaddr.js';
 
 /** An address as it lies in a record: 4 or 16 bytes of IP, then the port as a 32-bit number. */
 export interface StoredHost {
@@ -36,21 +37,8 @@ function hostOf(ip: readonly number[], port: number, ipv6: boolean): StoredHost 
 }
 
 function ipv6Bytes(text: string): number[] {
-  let groups = text;
-  const lastColon = text.lastIndexOf(':');
-  const tail = text.slice(lastColon + 1);
-  if (tail.includes('.')) {
-    const [a, b, c, d] = tail.split('.').map(Number) as [number, number, number, number];
-    groups = `${text.slice(0, lastColon + 1)}${((a << 8) | b).toString(16)}:${((c << 8) | d).toString(16)}`;
-  }
-  const [left, right] = groups.split('::');
-  const head = left === '' ? [] : left!.split(':');
-  const rest = right === undefined || right === '' ? [] : right.split(':');
-  const zeros = right === undefined ? 0 : 8 - head.length - rest.length;
-  const all = [...head, ...new Array<string>(zeros).fill('0'), ...rest].map((group) =>
-    parseInt(group, 16),
-  );
-  return all.flatMap((group) => [group >>> 8, group & 0xff]);
+  // ipaddr.js reads `::1.2.3.4` as `::ffff:1.2.3.4`, which is another address (RFC 4291, 2.5.5).
+  return IPv6.parse(text.replace(/^::(?=\d+\.)/, '0::')).toByteArray();
 }
 
 /** The messages of a batch have one host: what was read and written last. */
