@@ -1,6 +1,7 @@
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, readFileSync, statSync } from 'node:fs';
+import { constants, setPriority } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
@@ -18,20 +19,16 @@ export function run(command, args, options = {}) {
 }
 
 /**
- * Starts a command in the background with inherited output. It is killed when this process exits.
- * @returns a function that waits for the command, and exits with the command's code if it failed
+ * Runs a Node.js program at the lowest CPU priority, with inherited output. It is killed when this
+ * process exits.
+ * @returns whether it succeeded
  */
-function start(command, args) {
-  const child = spawn(command, args, { cwd: root, stdio: 'inherit' });
+async function runInBackground(args) {
+  const child = spawn(process.execPath, args, { cwd: root, stdio: 'inherit' });
+  setPriority(child.pid, constants.priority.PRIORITY_LOW);
   process.on('exit', () => child.kill());
-  const ended = once(child, 'close').catch((error) => {
-    console.error(`cannot run ${command}: ${error.message}`);
-    return [1];
-  });
-  return async () => {
-    const [code] = await ended;
-    if (code !== 0) process.exit(code ?? 1);
-  };
+  const [code] = await once(child, 'close');
+  return code === 0;
 }
 
 /** Runs `npm ci` unless node_modules is newer than package-lock.json. */
@@ -52,16 +49,25 @@ export function build() {
   run(process.execPath, [join(root, 'scripts', 'bundle.mjs')]);
 }
 
-/** Runs ESLint and Prettier side by side, and exits if either reports a problem. */
+/**
+ * Runs ESLint and Prettier in the background, so they use the CPU time that tests leave idle.
+ * @returns whether both found no problem
+ */
 export async function checkStyle() {
   console.error('Checking lint and format (eslint, prettier) ...');
   const cache = (name) => ['--cache', '--cache-location', `.build/${name}-cache`];
-  const bin = (...path) => join(root, 'node_modules', ...path);
-  const eslint = [bin('eslint', 'bin', 'eslint.js'), '.', '--max-warnings', '0'];
-  const prettier = [bin('prettier', 'bin', 'prettier.cjs'), '--check', '--log-level', 'warn', '.'];
-  const lint = start(process.execPath, [...eslint, ...cache('eslint')]);
-  run(process.execPath, [...prettier, ...cache('prettier')]);
-  await lint();
+  const bin = (name, file) => join(root, 'node_modules', name, 'bin', file);
+  const eslint = [bin('eslint', 'eslint.js'), '.', '--max-warnings', '0'];
+  const prettier = [bin('prettier', 'prettier.cjs'), '--check', '--log-level', 'warn', '.'];
+  const passed = await Promise.all([
+    runInBackground([...eslint, ...cache('eslint')]),
+    runInBackground([...prettier, ...cache('prettier')]),
+  ]);
+  if (!passed.includes(false)) return true;
+  console.error(
+    'Lint or format failed. Run `npm run fix`, then `npm run verify` to see what is left.',
+  );
+  return false;
 }
 
 /** Exits with an explanation if this Node.js is too old. */

@@ -72,13 +72,15 @@ if (tiers.length === 0) tiers.push('default');
 checkNode();
 ensureInstalled();
 build();
-if (jestArgs.length === 0 && tiers.some((name) => TIERS[name].checksStyle)) await checkStyle();
+const checksStyle = jestArgs.length === 0 && tiers.some((name) => TIERS[name].checksStyle);
+const style = checksStyle ? checkStyle() : true;
 
 const totals = { passed: 0, failed: 0, skipped: 0 };
 for (const name of tiers) {
   console.error(`Running the ${name} tier ...`);
   for (const [key, count] of Object.entries(runTier(name, jestArgs))) totals[key] += count;
 }
+if (!(await style)) totals.failed++;
 const { passed, failed, skipped } = totals;
 if (passed + failed === 0) console.error('No test ran.');
 console.log(`${passed} passed, ${failed} failed${skipped > 0 ? `, ${skipped} skipped` : ''}`);

@@ -4,4 +4,4 @@ import { build, checkNode, checkStyle, ensureInstalled } from './run.mjs';
 checkNode();
 ensureInstalled();
 build();
-await checkStyle();
+if (!(await checkStyle())) process.exit(1);

@@ -1,13 +1,13 @@
 const Sequencer = require('@jest/test-sequencer').default;
 
-/**
- * The simulator first: it takes minutes, and on a fresh checkout Jest knows nothing but the sizes of files, begins with the
- * largest, and would end with one core idle.
- */
+/** Files that take long. They are small, so Jest would start them last on a fresh checkout. */
+const LONG = /[\\/]test[\\/](sim|model|conformance)[\\/]|install-snapshot/;
+
+/** Starts the long files first, so that a run does not end with one idle core. */
 module.exports = class extends Sequencer {
   sort(tests) {
-    const long = ({ context }) => context.config.displayName?.name === 'sim';
+    const isLong = ({ path }) => LONG.test(path);
     const sorted = super.sort(tests);
-    return [...sorted.filter(long), ...sorted.filter((test) => !long(test))];
+    return [...sorted.filter(isLong), ...sorted.filter((test) => !isLong(test))];
   }
 };
