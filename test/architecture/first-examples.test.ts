@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { expect, test } from '@jest/globals';
 import { firstExamples, obstacleOf, WHAT_A_PAGE_NEEDS } from './first-examples.js';
 
-/* What reading tells. `test/integration/packages.test.ts` runs them. */
+/* What reading tells. `test/integration/packages.slow.test.ts` runs them. */
 
 test.each(firstExamples())('the first example of $page can be run', (example) => {
   if (example.triedBy !== undefined) {

@@ -10,7 +10,7 @@ packages and rocketmq-client-nodejs are installed and \`raftmq dev\` runs (127.0
   sql         a filter
   text, json  output and drawings: the next block counts
 An example that needs more gets a line <!-- tried by test/PATH --> in front, which names the program that tries it.
-Try a page: npx jest test/integration/packages --selectProjects integration -t PAGE.md`;
+Try a page: npm run test:slow -- test/integration/packages -t PAGE.md`;
 
 export interface Example {
   readonly page: string;
