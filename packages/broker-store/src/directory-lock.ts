@@ -3,26 +3,27 @@ import { connect, createServer, type Server } from 'node:net';
 import { errorText, makeDirectories, MqError } from '@raftmq/base';
 
 const SOCKET_NAME = 'lock.sock';
-/** Longest socket path that all systems take. */
+/** The longest Unix socket path that all systems accept. */
 const SOCKET_PATH_BYTES_MAX = 100;
 const ASK_TIMEOUT_MS = 1000;
 
-/** Keeps other processes out of a data directory until it is released or the process ends, however it ends. */
+/** Locks a data directory against other processes until it is released or the process exits. */
 export interface DirectoryLock {
   release(): Promise<void>;
 }
 
 /**
- * Takes the data directory for this process. The lock is a listening socket, so the kernel releases it with the
- * process and no stale lock is left to judge:
+ * Locks the data directory for this process. The lock is a listening socket, which the kernel
+ * releases when the process exits, so there are no stale locks. Two sockets are used:
  *
- * 1. on Linux an abstract socket named after the directory's device and inode: exclusive, without leftovers, and it
- *    orders two processes that start at the same time;
- * 2. `<data>/lock.sock`, which also keeps out containers that share the directory but not the network. A socket file
- *    that nobody listens on is left over and replaced.
+ * - On Linux, an abstract socket named after the directory's device and inode. It is exclusive,
+ *   leaves no file, and serializes processes that start at the same time.
+ * - `<data>/lock.sock`, which also excludes containers that share the directory but not the network
+ *   namespace. A socket file without a listener is stale and is replaced.
  *
- * It does not keep out another machine that mounts the same directory.
- * @throws MqError DATA_DIRECTORY_LOCKED naming the process that holds it, DISK_FAILED when it cannot be made or written
+ * The lock does not exclude another machine that mounts the same directory.
+ * @throws MqError DATA_DIRECTORY_LOCKED naming the process that holds the lock; DISK_FAILED if the
+ *   directory cannot be created or written
  */
 export async function lockDataDirectory(dataDirectory: string): Promise<DirectoryLock> {
   const directoryFd = openDirectory(dataDirectory);
@@ -34,7 +35,7 @@ export async function lockDataDirectory(dataDirectory: string): Promise<Director
     for (const server of servers.splice(0).reverse()) {
       await new Promise((resolve) => server.close(resolve));
     }
-    closeSync(directoryFd); // Not before: closing a server removes its file by the path it was given.
+    closeSync(directoryFd); // Last: closing a server unlinks its path, which may use this fd.
   };
   try {
     if (process.platform === 'linux') {
@@ -53,7 +54,7 @@ export async function lockDataDirectory(dataDirectory: string): Promise<Director
   return { release };
 }
 
-/** What the errors of the system mean for a directory that is to be made and written. */
+/** Explanations of the system errors from creating or writing the data directory. */
 const OBSTACLES: Readonly<Record<string, string>> = {
   EACCES: 'this user may not write there',
   EPERM: 'this user may not write there',
@@ -92,7 +93,7 @@ function socketPath(dataDirectory: string, directoryFd: number): string {
 
 async function listen(address: string, dataDirectory: string, askAt: string): Promise<Server> {
   const server = createServer((socket) => {
-    socket.on('error', () => undefined); // The one who asked has gone.
+    socket.on('error', () => undefined); // The client disconnected.
     socket.end(String(process.pid));
   });
   server.unref();
@@ -108,7 +109,7 @@ async function listen(address: string, dataDirectory: string, askAt: string): Pr
   );
 }
 
-/** Who listens on the socket file; removes a file that nobody listens on. */
+/** Returns the process that listens on the socket file. Removes the file if none does. */
 async function holderOf(path: string): Promise<string | null> {
   const { code, holder } = await ask(path);
   if (code === 'ENOENT') return null;
@@ -117,7 +118,7 @@ async function holderOf(path: string): Promise<string | null> {
   return null;
 }
 
-/** Asks the holder of a lock for its pid. */
+/** Queries the lock holder for its pid. */
 function ask(address: string): Promise<{ readonly code: string | null; readonly holder: string }> {
   return new Promise((resolve) => {
     let holder = '';

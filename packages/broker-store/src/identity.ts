@@ -5,28 +5,28 @@ import { crc32, MqError, type Disk } from '@raftmq/base';
 const DATA_FORMAT_VERSION = 1;
 const FILE_NAME = 'identity.json';
 
-/** Whose data directory this is. */
+/** Identifies the node that owns a data directory. */
 export interface Identity {
   readonly cluster: string;
   readonly group: string;
   readonly nodeId: number;
   /**
-   * Drawn when the directory was made: a wiped and refilled directory is another incarnation (R22). One that began with a
-   * backup says which: `<drawn>/<index of its last entry>.<sum>`.
+   * A random ID, generated with the directory, so that a wiped directory gets a new incarnation
+   * (R22). A restored directory also names its backup: `<random>/<last index>.<checksum>`.
    */
   readonly incarnation: string;
-  /** Wall clock of the creation, in ms since 1970. */
+  /** Creation time, in Unix milliseconds. */
   readonly createdAtMs: number;
   readonly formatVersion: number;
 }
 
-/** What the configuration says about this node. */
+/** The identity according to the configuration. */
 export type ExpectedIdentity = Pick<Identity, 'cluster' | 'group' | 'nodeId'>;
 
 /**
- * Reads `<data>/identity.json`; null when the directory has none yet.
- * @throws MqError DATA_DIRECTORY_MISMATCH when the file is damaged, or names another cluster, group or node;
- *   VERSION_UNSUPPORTED when a newer version made the directory
+ * Reads `<data>/identity.json`. Returns null if the file does not exist.
+ * @throws MqError DATA_DIRECTORY_MISMATCH if the file is corrupted or names another cluster, group
+ *   or node; VERSION_UNSUPPORTED if a newer version created the directory
  */
 export async function readIdentity(
   disk: Disk,
@@ -55,10 +55,10 @@ export async function readIdentity(
 }
 
 /**
- * Makes the identity of a new data directory, durable when it resolves. Call it after the log and the votes were
- * begun: a directory with an identity must have both.
- * @param beginning the backup that it begins with; '' = none
- * @param random gives that many random bytes; a seeded one makes simulations repeatable
+ * Durably creates the identity of a new data directory. Create the log and the hard state first: a
+ * directory with an identity must have both.
+ * @param beginning the ID of the backup that the directory was restored from; '' if none
+ * @param random returns that many random bytes; a seeded source makes simulations repeatable
  */
 export async function createIdentity(
   disk: Disk,
@@ -93,15 +93,15 @@ export async function createIdentity(
 }
 
 /**
- * Index of the last entry that two data directories began with, by their incarnations: that of a backup when both were given
- * the same one, else 0. What a log has beyond it is from its group.
+ * Returns the last index of the backup that both incarnations were restored from, or 0 if they
+ * share none. Entries after that index were written by the running group.
  */
 export function commonBeginning(incarnation: string, other: string): number {
   const [, beginning = ''] = incarnation.split('/');
   return beginning === (other.split('/')[1] ?? '') ? Number(beginning.split('.')[0]) : 0;
 }
 
-/** What the file may hold before it is checked. */
+/** The file's content before validation. */
 type WrittenIdentity = Partial<Record<keyof Identity | 'checksum', unknown>>;
 
 function encodeIdentity(identity: Identity): Buffer {
@@ -114,7 +114,7 @@ function decodeIdentity(path: string, written: string): Identity {
   try {
     value = JSON.parse(written) as WrittenIdentity | null;
   } catch {
-    // Judged below, together with JSON that is no identity.
+    // Rejected below, like any other JSON that is not an identity.
   }
   if (typeof value !== 'object' || value === null) throw damaged(path);
   const { cluster, group, nodeId, incarnation, createdAtMs, formatVersion, checksum } = value;

@@ -1,3 +1,19 @@
+/*
+ * @raftmq/broker-store: the storage engine for the data directory of one broker.
+ *
+ *   commitlog/         the CommitLog, which is also the Raft log; crash recovery; retention
+ *   consumequeue/      the ConsumeQueue, which maps queue offsets to log positions
+ *   messageindex/      lookup by message ID and key (RocketMQ's IndexFile)
+ *   state-store/, kv/  checkpoints of the state machine, in RocksDB
+ *   install/           the files of a snapshot install (InstallSnapshot)
+ *   backup/            backup and restore
+ *
+ * Invariant: the CommitLog is the source of truth. The indexes and the checkpoint are derived from
+ * it, and a snapshot replaces the part that retention has deleted.
+ *
+ * The broker opens these stores at startup; the CLI uses backup and restore.
+ */
+
 export { BackupTopic } from './backup/backup-topic.js';
 export { checkBackup } from './backup/check-backup.js';
 export { readManifest, type BackupManifest } from './backup/manifest.js';

@@ -14,11 +14,13 @@ export interface KvEngine {
     countMax: number,
     bytesMax?: number,
   ): Promise<readonly KvPair[]>;
-  /** All of it or nothing, even across a crash; durable after the next `flush` or by itself some time later. */
+  /**
+   * Writes atomically, even across a crash. The batch is durable after the next `flush` at latest.
+   */
   write(batch: KvBatch): Promise<void>;
-  /** The pairs as of this call, whatever is written later. To be closed before the engine is. */
+  /** Returns a point-in-time view. Close it before closing the engine. */
   snapshot(): KvSnapshot;
-  /** What was written before is durable when it resolves. */
+  /** Resolves when all earlier writes are durable. */
   flush(): Promise<void>;
   close(): Promise<void>;
 }
@@ -35,40 +37,40 @@ export interface KvBatch {
   readonly deletes: readonly Buffer[];
 }
 
-/** The CommitLog: the Raft log of a group, and the one place where messages lie. */
+/** The CommitLog: the Raft log of a group, and the store of its messages. */
 export interface CommitLogReader extends LogStorage {
-  /** Position of the first byte still held. */
+  /** Position of the first retained byte. */
   readonly firstPosition: number;
-  /** What is known of the entry before the first one. */
+  /** Describes the entry before the first retained entry. */
   readonly base: LogBase;
-  /** The record at `position` when memory has it (recently appended), else null. A view: do not write to it. */
+  /** Returns the record at `position` if it is cached, otherwise null. Do not modify the view. */
   cachedRecord(position: number, sizeBytes: number): Buffer | null;
-  /** The record at `position`, or several that lie back to back, from memory or disk; null when it is no longer held. */
+  /** Reads one record, or several contiguous records, from cache or disk; null if not retained. */
   readRecord(position: number, sizeBytes: number): Promise<Buffer | null>;
   /**
-   * Resolves when everything appended before this call would survive a power cut, also with ASYNC_FLUSH.
-   * @throws MqError DISK_FAILED as `append`
+   * Resolves when all earlier appends are fsynced, even with ASYNC_FLUSH.
+   * @throws MqError DISK_FAILED, like `append`
    */
   makeDurable(): Promise<void>;
 }
 
-/** Access to the log by position, for those who come from an index. */
+/** Access to the log by position, for readers that start from an index. */
 export interface LogByPosition {
   readonly firstPosition: number;
   readonly endPosition: number;
   /** Index of the entry that holds the byte at `position`, which must be in the log. */
   indexAt(position: number): number;
-  /** The entry that holds the byte at `position`, from memory or disk; null when it is not, or no longer, held. */
+  /** Reads the entry that contains `position`, from cache or disk; null if it is not in the log. */
   entryAt(position: number): Promise<Entry | null>;
 }
 
-/** Takes what messages and commands can be found by. Positions never go down. */
+/** Receives the search terms of messages and commands. Positions never decrease. */
 export interface TermSink {
-  /** Every id and key of a stored message whose record lies at `position`. The view is the caller's, for the next one. */
+  /** Adds the ID and keys of the message at `position`. The caller reuses the view. */
   message(message: StoredView, position: number): void;
-  /** A command in the entry at `position` names the message with this id. */
+  /** Records that a command in the entry at `position` refers to this message ID. */
   messageId(messageId: string, position: number): void;
-  /** A command in the entry at `position` is about these offsets of a queue. */
+  /** Records that a command in the entry at `position` refers to these queue offsets. */
   queueRange(
     topic: string,
     queueId: number,
@@ -89,8 +91,9 @@ export interface QueueSlice {
 }
 
 /**
- * Which message lies where: per queue a dense array of (position, size, tag hash), in memory at the tail and in a file
- * of fixed entries behind. Derived from the log: never synced on its own, cut back and appended again at recovery.
+ * The ConsumeQueue: per queue, a dense array of (position, size, tag hash) indexed by queue offset.
+ * The tail is in memory and the rest in files of fixed-size entries. It is derived from the log:
+ * crash recovery truncates it to the checkpoint and replays the log.
  */
 export interface ConsumeQueueStore {
   /** Smallest offset whose message the log still holds; 0 for an unknown queue. */
@@ -98,8 +101,9 @@ export interface ConsumeQueueStore {
   /** Offset that the next message will get; 0 for an unknown queue. */
   maxOffset(topic: string, queueId: number): number;
   /**
-   * `queueOffset` must equal maxOffset (asserted); lower ones, replayed after a restart, are ignored. An empty queue
-   * may begin anywhere: what came before is no longer in the log.
+   * Appends an entry. `queueOffset` must equal maxOffset (asserted); lower offsets, from a replay
+   * after a restart, are ignored. An empty queue may start at any offset, because the log may have
+   * lost the earlier messages to retention.
    */
   append(
     topic: string,
@@ -109,11 +113,11 @@ export interface ConsumeQueueStore {
     sizeBytes: number,
     tagHash: number,
   ): void;
-  /** Lets an unknown queue begin at `offset`, also over restarts: its messages before are no longer in the log. */
+  /** Starts an unknown queue at `offset`, also across restarts. The log has no earlier messages. */
   goOnAt(topic: string, queueId: number, offset: number): void;
   /** At most `countMax` entries from `fromOffset` on; fewer at the end of the queue. */
   read(topic: string, queueId: number, fromOffset: number, countMax: number): QueueSlice;
-  /** Messages with fromOffset <= offset < endOffset, as far as they are there, whose tag has one of the hashes. */
+  /** Counts the retained messages in [fromOffset, endOffset) whose tag has one of the hashes. */
   countTags(
     topic: string,
     queueId: number,
@@ -123,12 +127,12 @@ export interface ConsumeQueueStore {
   ): number;
   /** Everything appended before this call is durable when it resolves. */
   flush(): Promise<void>;
-  /** Forgets offsets from `endOffset` on: recovery cuts back to the checkpoint. */
+  /** Discards offsets from `endOffset` on. Crash recovery truncates to the checkpoint. */
   truncate(topic: string, queueId: number, endOffset: number): Promise<void>;
-  /** Moves minOffset past messages below `firstPosition`, in one queue after the other. */
+  /** Retention: moves minOffset past the messages below `firstPosition`, one queue per step. */
   dropBelow(firstPosition: number): Steps<void>;
   deleteTopic(topic: string): Promise<void>;
-  /** Topic and queue id of every queue there is. */
+  /** Lists the topic and queue ID of every queue. */
   queues(): Iterable<readonly [topic: string, queueId: number]>;
   close(): Promise<void>;
 }
@@ -139,27 +143,29 @@ export interface Checkpoint {
   /** Row by key; keys are `<table>/<name…>`. */
   readonly rows: ReadonlyMap<string, Buffer>;
   /**
-   * There while the rows are those that another replica gave, and nothing was saved since: the queue files lack messages
-   * at or below the applied index then.
+   * Set if the rows come from an installed snapshot and nothing has been saved since. The
+   * ConsumeQueue files then lack messages at or below the applied index.
    */
   readonly installed?: InstalledAt;
 }
 
-/** What is known of the entry at the applied index of an installed state. */
+/** Describes the entry at the applied index of an installed snapshot. */
 export interface InstalledAt {
   readonly term: number;
   readonly storeTimestampMs: number;
 }
 
-/** A saved state that can be given to another replica, and be replaced by that of another one (R14). */
+/** A saved state that can be exported as a snapshot and replaced by a snapshot (R14). */
 export interface PortableState {
   /** Applied index of the saved rows, 0 without any. */
   savedIndex(): Promise<number>;
-  /** The saved state, cold rows included, whatever is saved later; null when there is none. */
+  /**
+   * Returns a point-in-time view of the saved state, including cold rows; null if there is none.
+   */
   snapshot(): Promise<StateSnapshot | null>;
   /**
-   * Puts rows of another replica in the place of all there are. Durable when it resolves; when it is interrupted nothing
-   * is left that {@link StateStore.load} takes for a state.
+   * Durably replaces all rows with those of a snapshot. After an interruption,
+   * {@link StateStore.load} finds no state.
    */
   replace(
     appliedIndex: number,
@@ -170,39 +176,40 @@ export interface PortableState {
 
 export interface StateSnapshot {
   readonly appliedIndex: number;
-  /** The next rows, about `bytesMax` or a single larger one; none behind the last one. */
+  /** Returns the next rows, about `bytesMax` or one larger row; an empty array at the end. */
   next(bytesMax: number): Promise<readonly KvPair[]>;
   close(): Promise<void>;
 }
 
-/** Where a log begins whose first entries are gone: what has to be known of the last one of them. */
+/** The compaction point of a log: describes the last entry before the first retained entry. */
 export interface LogBase {
-  /** 0, as the other fields, for a log that begins with its first entry. */
+  /** 0, like the other numbers, if the log was never compacted. */
   readonly index: number;
   readonly term: number;
-  /** Position behind that entry. */
+  /** Position after that entry. */
   readonly endPosition: number;
   readonly storeTimestampMs: number;
-  /** Who the replicas of the group were there; null while the log had not said so. */
+  /** The membership at that entry; null if no membership entry precedes it. */
   readonly membership: Membership | null;
 }
 
-/** Rows to be saved: what changed since the last time. A key is in one of the two. */
+/** The rows changed since the last save. A key is in `puts` or in `deletes`, never in both. */
 export interface RowChanges {
   readonly puts: ReadonlyMap<string, Buffer>;
   readonly deletes: ReadonlySet<string>;
 }
 
-/** A row that is not kept in memory. Keys are ASCII, so that their order is that of their bytes. */
+/** A row that is stored only on disk. Keys are ASCII, so string order equals byte order. */
 export interface ColdRow {
   readonly key: string;
   readonly value: Buffer;
 }
 
 /**
- * Rows and the applied index, always changed together in one write batch (R19). Rows live in memory too and are loaded
- * at the start; cold rows lie on disk only and are asked for. After a crash in the middle of a save they may be ahead of
- * the applied index: applying the log from there must put and delete the same ones again, and no key is ever used twice.
+ * Stores checkpoints: the rows and the applied index always change atomically (R19). Rows are also
+ * kept in memory and are loaded at startup; cold rows are read from disk on demand. After a crash
+ * during a save, cold rows may be ahead of the applied index. Replaying the log must therefore
+ * repeat the same puts and deletes, and keys are never reused.
  */
 export interface StateStore {
   /** The last saved state without its cold rows; appliedIndex 0 and no rows when there is none. */
@@ -216,7 +223,7 @@ export interface StateStore {
     countMax: number,
     bytesMax?: number,
   ): Promise<readonly ColdRow[]>;
-  /** The last saved state survives a power cut once this resolves: call it before log entries behind it are dropped. */
+  /** Makes the last save durable. Call before deleting log entries that the save covers. */
   flush(): Promise<void>;
   close(): Promise<void>;
 }

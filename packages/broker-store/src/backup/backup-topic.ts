@@ -13,16 +13,16 @@ import { readBlocks } from '../install/install-inbox.js';
 import { type BackupSegment } from './check-backup.js';
 import { damaged, stateFileOf, type BackupManifest } from './manifest.js';
 
-/** How a row `topic/<name>` begins (`docs/formats/commands.md`). */
+/** The leading fields of a `topic/<name>` row (`docs/formats/commands.md`). */
 interface TopicRow {
-  /** Index of the entry that created it: messages before are of another topic of the name. */
+  /** Index of the entry that created the topic. Earlier messages belong to a deleted namesake. */
   readonly epoch: number;
   readonly type: TopicType;
   readonly queues: number;
   readonly permission: number;
 }
 
-/** One topic in the backup of a broker group. Messages are records in the stored layout, and come some MiB at a time. */
+/** Reads one topic from a broker group's backup. Yields stored records, a few MiB at a time. */
 export class BackupTopic {
   readonly row: TopicRow;
   readonly #disk: Disk;
@@ -50,8 +50,8 @@ export class BackupTopic {
   }
 
   /**
-   * Messages in its queues, in the order of storing.
-   * @param segments as `checkBackup` found them good
+   * Yields the messages in the topic's queues, in store order.
+   * @param segments as verified by `checkBackup`
    * @throws MqError BACKUP_DAMAGED
    */
   async *stored(
@@ -86,13 +86,13 @@ export class BackupTopic {
     }
   }
 
-  /** Messages that waited for their delivery time. */
+  /** Yields the delayed messages that were not yet due. */
   async *delayed(): AsyncGenerator<readonly Buffer[], void> {
     for await (const records of this.#waiting('c/timer/'))
       yield records.filter((record) => storedQueueOffset(record) === this.row.epoch);
   }
 
-  /** How many of its transactions were not decided. */
+  /** Counts the topic's unresolved transactions (half messages). */
   async undecided(): Promise<number> {
     let count = 0;
     for await (const records of this.#waiting('c/half/')) count += records.length;

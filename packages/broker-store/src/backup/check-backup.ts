@@ -11,16 +11,19 @@ import { damaged, logDirectoryOf, stateFileOf, type BackupManifest } from './man
 
 const CHUNK_SIZE_BYTES = 4 * 1024 ** 2;
 
-/** A file of the log in a backup, as far as it belongs to the backup. */
+/** A CommitLog segment, limited to the part that belongs to the backup. */
 export interface BackupSegment {
   readonly path: string;
   readonly name: string;
   readonly origin: SegmentOrigin;
-  /** Position behind the last entry that counts. */
+  /** Position after the last entry that belongs to the backup. */
   readonly end: number;
 }
 
-/** Files of the log, oldest first. @throws MqError BACKUP_DAMAGED when one is missing, or no part of it */
+/**
+ * Lists the segments, oldest first.
+ * @throws MqError BACKUP_DAMAGED if a segment is missing or does not belong to the log
+ */
 async function segmentsOf(
   disk: Disk,
   directory: string,
@@ -68,8 +71,8 @@ async function headOf(
 }
 
 /**
- * Reads the whole backup, and compares everything with its sums.
- * @throws MqError BACKUP_DAMAGED naming the file and the place in it
+ * Reads the whole backup and verifies all checksums.
+ * @throws MqError BACKUP_DAMAGED naming the file and the position in it
  */
 export async function checkBackup(
   disk: Disk,

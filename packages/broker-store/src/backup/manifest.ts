@@ -3,30 +3,32 @@ import { crc32, isMqError, MqError, type Disk } from '@raftmq/base';
 const FORMAT_VERSION = 1;
 const FILE_NAME = 'manifest.json';
 
-/** What the backup of a broker group holds: `<backup>/<group>/manifest.json`. There only when the backup is complete. */
+/**
+ * `<backup>/<group>/manifest.json`, which describes a backup and exists only once it is complete.
+ */
 export interface BackupManifest {
   readonly formatVersion: number;
   readonly cluster: string;
   readonly group: string;
   /** The replica that it was taken from. */
   readonly nodeId: number;
-  /** Of the command that took it. */
+  /** The version of the command that took the backup. */
   readonly raftmqVersion: string;
-  /** Wall clock when it was complete, in ms since 1970. */
+  /** Completion time, in Unix milliseconds. */
   readonly takenAtMs: number;
-  /** The cut: everything through this entry is in the backup, and nothing behind it. */
+  /** The last entry of the backup. All earlier entries are covered, and no later entry is. */
   readonly index: number;
   readonly term: number;
-  /** Store timestamp of that entry, and the position behind it. */
+  /** Store timestamp of that entry, and the position after it. */
   readonly storeTimestampMs: number;
   readonly endPosition: number;
-  /** The log in the backup reaches back to this position, or further. */
+  /** The backup's log starts at or before this position. */
   readonly fromPosition: number;
-  /** Of the file with the state, lower-case hex. */
+  /** SHA-256 digest of the state file, in lowercase hex. */
   readonly stateSha256: string;
 }
 
-/** Where the parts of a broker group's backup lie. */
+/** The paths within a broker group's backup. */
 export const logDirectoryOf = (directory: string): string => `${directory}/commitlog`;
 export const stateFileOf = (directory: string, index: number): string =>
   `${directory}/state-${index}`;
@@ -49,7 +51,7 @@ export async function readManifest(disk: Disk, directory: string): Promise<Backu
     if (checksum === checksumOf(manifest)) return manifest;
   } catch (error) {
     if (isMqError(error)) throw error;
-    // No JSON: as damaged as one with a wrong sum.
+    // Invalid JSON is reported like a checksum mismatch.
   }
   throw damaged(path, 'the file does not match its checksum');
 }
@@ -73,7 +75,7 @@ function checksumOf(manifest: object): string {
     .padStart(8, '0');
 }
 
-/** What is wrong with a backup, and what to do about it. */
+/** Creates the error for a corrupted backup, with the fix. */
 export function damaged(path: string, what: string): MqError {
   return new MqError(
     'BACKUP_DAMAGED',
@@ -91,7 +93,7 @@ export async function readText(disk: Disk, path: string): Promise<string> {
   }
 }
 
-/** Writes a whole file in the place of what is there; durable when it resolves. */
+/** Replaces a file atomically and durably. */
 export async function writeText(
   disk: Disk,
   directory: string,

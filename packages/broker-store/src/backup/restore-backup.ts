@@ -14,26 +14,28 @@ import { stateFileOf, type BackupManifest } from './manifest.js';
 import { noteRestored, RESTORING } from './restored.js';
 
 const COPY_SIZE_BYTES = 8 * 1024 ** 2;
-/** A new file system has it. */
+/** A new file system contains this directory, so it does not count as content. */
 const NOT_OURS = 'lost+found';
 
 export interface RestoreOptions {
   readonly disk: Disk;
-  /** Of one broker group. */
+  /** The backup directory of one broker group. */
   readonly directory: string;
   readonly manifest: BackupManifest;
-  /** As `checkBackup` found them good. */
+  /** As verified by `checkBackup`. */
   readonly segments: readonly BackupSegment[];
-  /** Data directories of replicas that have never run: empty, or left by a restore that was interrupted. */
+  /** The target data directories. Each must be empty, or left by an interrupted restore. */
   readonly dataDirectories: readonly string[];
   readonly logger: Logger;
   readonly progress: (writtenBytes: number) => void;
 }
 
 /**
- * Writes a backup into new data directories. Each is as one that has taken over a state (`docs/adr/0011-install-snapshot.md`), and
- * with a log that ends where that state does; its first start does the rest.
- * @throws MqError DATA_DIRECTORY_MISMATCH when a directory holds something, DISK_FULL, DATA_DIRECTORY_LOCKED
+ * Restores a backup into new data directories. Each gets the state as a staged snapshot
+ * (`docs/adr/0011-install-snapshot.md`) and a log that ends at the snapshot's index. The broker's
+ * first start installs the snapshot.
+ * @throws MqError DATA_DIRECTORY_MISMATCH if a directory is not empty; DISK_FULL;
+ *   DATA_DIRECTORY_LOCKED
  */
 export async function restoreBackup(options: RestoreOptions): Promise<void> {
   const { disk, directory, manifest, segments, dataDirectories, logger } = options;
@@ -80,7 +82,7 @@ async function requireSpace({
 }: RestoreOptions): Promise<void> {
   const { segments, dataDirectories } = options;
   const state = await disk.open(stateFileOf(directory, manifest.index), { create: false });
-  // The state is there twice while it is taken over.
+  // The state exists twice while the snapshot is installed.
   let neededBytes = 2 * state.sizeBytes();
   await state.close();
   for (const { origin, end } of segments) neededBytes += end - origin.start;
@@ -98,7 +100,7 @@ async function requireSpace({
   }
 }
 
-/** Removes what an interrupted restore has left; from here on no broker starts on it. */
+/** Marks the directory as being restored, which blocks startup, and clears an earlier attempt. */
 async function begin(disk: Disk, dataDirectory: string): Promise<void> {
   await (await disk.open(`${dataDirectory}/${RESTORING}`, { create: true })).close();
   await disk.syncDirectory(dataDirectory);
@@ -108,7 +110,9 @@ async function begin(disk: Disk, dataDirectory: string): Promise<void> {
   }
 }
 
-/** The marks of a file say what follows it, and in the backup more may. */
+/**
+ * Copies a segment with a new durable mark, because the source may extend past the backup's end.
+ */
 async function copySegment(
   options: RestoreOptions,
   { path, name, origin, end }: BackupSegment,
@@ -121,12 +125,12 @@ async function copySegment(
   const mark = { sequence: 1, durableEnd: end, batchEnd: end, strict: true, followed: !isLast };
   encodeMark(head.subarray(markOffset(mark.sequence)), mark);
   await copyFile(options, path, targets, { head, endOffset: fileOffsetOf(origin.start, end) });
-  // Made again when it is missing, by reading the whole file.
+  // The sidecar is optional, but rebuilding it needs a scan of the whole segment.
   if (!isLast && (await disk.exists(sidecarPath(path))))
     await copyFile(options, sidecarPath(path), targets.map(sidecarPath));
 }
 
-/** Reads once, and writes to all. Durable when it resolves. */
+/** Reads the source once and durably writes it to all targets. */
 async function copyFile(
   { disk, progress }: RestoreOptions,
   path: string,

@@ -2,17 +2,17 @@ import { crc32, MqError, type Disk } from '@raftmq/base';
 import { type ExpectedIdentity } from '../identity.js';
 import { readText, writeText, type BackupManifest } from './manifest.js';
 
-/** There while a backup is written into a data directory: what is there is not whole. */
+/** A marker that exists while a restore is in progress, and the directory is incomplete. */
 export const RESTORING = 'restoring';
-/** There once it is whole. The first start gives the directory its identity, and what is in here counts no more. */
+/** Written when a restore completes. Ignored once the first start has created the identity. */
 const RESTORED = 'restored.json';
 
-/** Which backup a data directory begins with. */
+/** The backup that a data directory was restored from. */
 interface Restored extends Omit<ExpectedIdentity, 'nodeId'> {
   readonly beginning: string;
 }
 
-/** Notes, in a directory that is whole but for that, which backup it has. */
+/** Completes a restore by recording which backup the directory contains. */
 export async function noteRestored(
   disk: Disk,
   dataDirectory: string,
@@ -29,8 +29,9 @@ export async function noteRestored(
 }
 
 /**
- * What a data directory without an identity begins with: '' for an empty one, else the name of a backup.
- * @throws MqError DATA_DIRECTORY_MISMATCH when a restore was interrupted, or the backup is of another group
+ * Returns the ID of the backup that a directory without an identity was restored from, or ''.
+ * @throws MqError DATA_DIRECTORY_MISMATCH if a restore was interrupted, or the backup belongs to
+ *   another group
  */
 export async function readBeginning(
   disk: Disk,

@@ -1,3 +1,14 @@
+/*
+ * Online, incremental backup of a broker group: a snapshot of the state plus the CommitLog up to
+ * the same entry (`docs/formats/backup.md`). check-backup.ts verifies a backup, restore-backup.ts
+ * restores it, and backup-topic.ts reads a single topic from it.
+ *
+ * Invariants: a backup is consistent as of one committed entry. The manifest is written last, so an
+ * interrupted backup leaves the previous backup valid.
+ *
+ * Called by `raftmq backup` and `raftmq restore`.
+ */
+
 import { createHash } from 'node:crypto';
 import { defaultsOf, MqError, type Clock, type Disk, type Logger } from '@raftmq/base';
 import { readEntry, type Entry } from '@raftmq/raft';
@@ -13,38 +24,44 @@ import {
 } from './manifest.js';
 
 const MIB = 1024 ** 2;
-/** Where the state is while it comes. */
+/** The state file while it is being downloaded. */
 const INCOMING = 'state-incoming';
 
 /** A replica that a backup is taken from. */
 export interface CopiedReplica {
-  /** Blocks of its saved state, which has entry `throughIndex` at least. */
+  /** Yields the blocks of a snapshot that includes at least entry `throughIndex`. */
   state(throughIndex: number): AsyncIterable<Buffer>;
-  /** Whole entries behind the given one, back to back; null when its log does not have that one. */
+  /** Returns contiguous whole entries after the given entry; null if the log lacks that entry. */
   entries(afterIndex: number, afterTerm: number, throughIndex: number): Promise<Buffer | null>;
 }
 
 export interface TakeBackupOptions {
   readonly disk: Disk;
-  /** Of this broker group alone. Made when it is missing. */
+  /** The backup directory of this broker group. Created if missing. */
   readonly directory: string;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly from: CopiedReplica;
   readonly about: Pick<BackupManifest, 'cluster' | 'group' | 'nodeId' | 'raftmqVersion'>;
-  /** What the group has committed: the backup has that, at least. */
+  /** The group's commit index. The backup includes at least this entry. */
   readonly committedIndex: number;
-  /** Files that are full never change: small ones leave less to those who copy the folder elsewhere. */
+  /**
+   * Finished segments never change, so smaller segments make incremental copies of a backup
+   * cheaper.
+   */
   readonly segmentSizeBytes?: number;
-  /** Some bytes came. @param share of the log that was missing, up to 1 */
+  /**
+   * Called as log data arrives.
+   * @param share the fetched fraction of the missing log, up to 1
+   */
   readonly progress: (newBytes: number, share: number) => void;
 }
 
 /**
- * Copies a broker group into a folder: first the state, as of some entry, then the log through that entry. What is in the
- * folder from an earlier backup, or from one that was interrupted, is not fetched again. The manifest comes last: until then
- * an earlier backup in the folder stays what it was.
- * @throws MqError DATA_DIRECTORY_MISMATCH when the folder holds another group, or a log that does not go on here
+ * Backs up a broker group: first a snapshot of the state, then the log up to the snapshot's entry.
+ * Log entries from an earlier or interrupted backup in the directory are not fetched again.
+ * @throws MqError DATA_DIRECTORY_MISMATCH if the directory holds another group, or a log that the
+ *   group's log does not continue
  */
 export async function takeBackup(options: TakeBackupOptions): Promise<BackupManifest> {
   const { disk, directory, about, committedIndex } = options;
@@ -112,11 +129,11 @@ async function takeState(
   return { head, stateSha256: hash.digest('hex') };
 }
 
-/** The log in the folder: a commit log like any other, so that one that was interrupted is found as far as it is good. */
+/** The backup's log. It is a regular CommitLog, so crash recovery resumes an interrupted backup. */
 class BackupLog {
   readonly #options: TakeBackupOptions;
   readonly #logOptions: CommitLogOptions;
-  /** A backup that is complete needs what is here. */
+  /** Whether a complete backup depends on this log. */
   readonly #isNeeded: boolean;
   #log: CommitLog | null = null;
 
@@ -144,7 +161,10 @@ class BackupLog {
     if (hasLog) this.#log = await CommitLog.open(this.#logOptions);
   }
 
-  /** @param base null = not known yet */
+  /**
+   * Discards the log and restarts it after `base`.
+   * @param base null if not yet known
+   */
   async beginAgain(base: StateHead['base'] | null): Promise<CommitLog | null> {
     if (this.#isNeeded)
       throw new MqError(
@@ -160,7 +180,7 @@ class BackupLog {
     return this.#log;
   }
 
-  /** Fetches what is missing through the entry that the state is of. */
+  /** Fetches the missing entries up to the snapshot's applied index. */
   async follow({ appliedIndex, base }: StateHead): Promise<void> {
     const { from, progress } = this.#options;
     let log = this.#log ?? (await this.beginAgain(base))!;
@@ -179,7 +199,7 @@ class BackupLog {
         log = (await this.beginAgain(base))!;
         continue;
       }
-      // The next ones are fetched while these are written.
+      // Fetch the next entries while these are written.
       written = log.append(entriesOf(bytes));
       written.catch(() => undefined);
       progress(bytes.length, (log.lastIndex - hadIndex) / (appliedIndex - hadIndex));
@@ -187,13 +207,13 @@ class BackupLog {
     await written;
   }
 
-  /** Position behind the last entry, once all of them are on disk. */
+  /** Makes all entries durable and returns the position after the last entry. */
   async durableEnd(): Promise<number> {
     await this.#log!.makeDurable();
     return this.#log!.endPosition;
   }
 
-  /** Removes what the group has deleted itself. */
+  /** Deletes the segments that the group's retention has also deleted. */
   dropThrough(index: number): Promise<void> {
     return this.#log!.compactThrough(index);
   }

@@ -1,24 +1,29 @@
 import { crc32 } from '@raftmq/base';
 
-/** Smaller ones make the first read of an entry dearer, larger ones the reads of its parts. */
+/** Smaller blocks make an entry's first read more expensive; larger blocks, each partial read. */
 export const BLOCK_SIZE_BYTES = 4 * 1024;
 
 /**
- * The checksum of an entry's payload as it stands at the end of each block. Once the last one has matched the entry's own, any
- * run of blocks can be checked by itself: the sum before it, carried on over its bytes, has to be the sum behind it.
+ * Running CRC-32 checksums of an entry's payload, one at the end of each block, which allow
+ * verified partial reads. Once the last value has matched the entry's checksum, any range of blocks
+ * can be verified alone: the CRC before the range, continued over its bytes, must equal the CRC
+ * after it.
  */
 export class BlockChecksums {
-  /** Of nothing, of one block, of two … */
+  /** Element i is the CRC-32 of the first i blocks. */
   readonly #checksums: Uint32Array;
   readonly #sizeBytes: number;
 
-  /** @param sizeBytes of the payload */
+  /** @param sizeBytes the size of the payload */
   constructor(sizeBytes: number) {
     this.#sizeBytes = sizeBytes;
     this.#checksums = new Uint32Array(Math.ceil(sizeBytes / BLOCK_SIZE_BYTES) + 1);
   }
 
-  /** Fills them in. @returns the CRC-32 of all of it */
+  /**
+   * Computes the block checksums.
+   * @returns the CRC-32 of the whole payload
+   */
   take(payload: Buffer): number {
     const checksums = this.#checksums;
     for (let block = 1, at = 0; block < checksums.length; block++)
@@ -30,8 +35,8 @@ export class BlockChecksums {
   }
 
   /**
-   * The blocks that hold these bytes of the payload, as a range of its bytes; null when it does not have them.
-   * @param aheadBytes so many behind them too, as far as the payload goes
+   * Expands a range of the payload to block boundaries. Returns null if it is out of bounds.
+   * @param aheadBytes read-ahead to include, up to the end of the payload
    */
   around(
     at: number,
@@ -43,7 +48,7 @@ export class BlockChecksums {
     return { from: at - (at % BLOCK_SIZE_BYTES), end: Math.min(end, this.#sizeBytes) };
   }
 
-  /** Whether `bytes` are those of a range that {@link around} gave. */
+  /** Verifies `bytes` against a range returned by {@link alignRange}. */
   match(bytes: Buffer, from: number, end: number): boolean {
     const checksum = crc32(bytes, this.#checksums[from / BLOCK_SIZE_BYTES]);
     return (

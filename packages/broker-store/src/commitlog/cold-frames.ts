@@ -4,18 +4,18 @@ export interface LogBytes {
   readonly frame: Buffer;
 }
 
-/** More frames than this make the linear search dearer than a read from the page cache. */
+/** With more frames, the linear search costs more than a read from the page cache. */
 const FRAMES_MAX = 64;
 const FACTS = 3;
 
 /**
- * Older entries, or parts of them, that were read back from disk, at most 64 and within a byte limit; the one that was not used for longest goes first.
- * A consumer that catches up finds all records of an entry here after one read and one check of its sum.
+ * An LRU cache of entries, or parts of entries, read from disk. Holds at most 64, within a byte
+ * limit. A consumer with a backlog gets all records of an entry for one read and one checksum.
  */
 export class ColdFrames<T extends LogBytes> {
   readonly #bytesMax: number;
   readonly #frames: T[] = [];
-  /** Of each of them, side by side so that a search touches little memory: its position, its end, the number of its last use. */
+  /** Position, end and last use of each frame, stored contiguously for a fast search. */
   readonly #facts = new Float64Array(FACTS * FRAMES_MAX);
   #bytes = 0;
   #uses = 0;
@@ -24,7 +24,7 @@ export class ColdFrames<T extends LogBytes> {
     this.#bytesMax = bytesMax;
   }
 
-  /** The one that has all of these bytes, undefined without one. */
+  /** Returns the cached frame that contains the whole range, or undefined. */
   holding(position: number, sizeBytes = 1): T | undefined {
     const facts = this.#facts;
     for (let i = 0, at = 0; i < this.#frames.length; i++, at += FACTS) {

@@ -7,34 +7,37 @@ import { logCorrupted } from './scan.js';
 import { type Segment } from './segment.js';
 import { type SegmentList } from './segment-list.js';
 
-/** Smaller entries are always read whole; so are larger ones, which by default are of one call. */
+/**
+ * Only entries in this size range are read partially. By default, a larger entry is one request.
+ */
 const PARTED_BYTES_MIN = 16 * BLOCK_SIZE_BYTES;
 const PARTED_BYTES_MAX = 512 * BLOCK_SIZE_BYTES;
-/** Entries whose parts can be read by themselves, at 2 KiB of memory each at most. */
+/** Maximum entries with cached block checksums, which take at most 2 KiB each. */
 const PARTED_ENTRIES_MAX = 4_096;
-/** Who wants less than a block of them gets so much read, as he is likely to ask for the rest next. */
+/** Read-ahead for reads smaller than a block, because the reader usually continues. */
 const READ_AHEAD_BYTES = 4 * BLOCK_SIZE_BYTES;
 /**
- * Their parts are most likely in the page cache, from where reading costs less than asking a thread to do it. In case they are not,
- * the event loop gives such reads this share of its time, and so much at a stretch; beyond it threads read.
+ * Partial reads usually hit the page cache, where a synchronous read is cheaper than the thread
+ * pool. To bound the cost of misses, synchronous reads get this share of the event loop's time and
+ * this maximum burst. Further reads use the thread pool.
  */
 const IN_PLACE_SHARE = 1 / 3;
 const IN_PLACE_STRETCH_MS = 10;
 
 /**
- * Reads older entries from disk, whole and checked, for those who want one record of them. Callers that want the same
- * entry share one read. An entry holds the batches of many queues, whose consumers come at different times: all but the first
- * of them read their own part only.
+ * Reads records that are no longer in the tail cache (cold reads), and verifies their checksums.
+ * Concurrent reads of one entry share one disk read. An entry holds batches for many queues, whose
+ * consumers arrive at different times: the first reads the whole entry, the others only their part.
  */
 export class ColdReader {
   readonly #segments: SegmentList;
   readonly #frames: ColdFrames<Entry>;
   readonly #parts: ColdFrames<LogBytes>;
   readonly #clock: Clock;
-  /** By index, in the order in which they were read. */
+  /** Block checksums by entry index, in the order of first read. */
   readonly #checksums = new Map<number, BlockChecksums>();
   #loads = new Map<number, Promise<Entry | null>>();
-  /** Reads in place have used up their share of the time until then; on the monotonic clock. */
+  /** The monotonic time until which the budget for synchronous reads is used up. */
   #usedUntilMs = -Infinity;
 
   constructor(segments: SegmentList, bytesMax: number, clock: Clock) {
@@ -49,7 +52,10 @@ export class ColdReader {
     return this.#frames.holding(position);
   }
 
-  /** Some records of one entry, when a recent read left them in memory. @throws MqError LOG_CORRUPTED */
+  /**
+   * Returns records of one entry if a recent read cached them.
+   * @throws MqError LOG_CORRUPTED
+   */
   cached(position: number, sizeBytes: number): Buffer | null {
     const part = this.#parts.holding(position, sizeBytes);
     if (part !== undefined) return cut(part, position, sizeBytes);
@@ -58,8 +64,8 @@ export class ColdReader {
   }
 
   /**
-   * The entry that holds `position`, which must be in the log and on disk.
-   * @returns null when it was deleted or cut off meanwhile
+   * Reads the entry that contains `position`, which must be in the log and on disk.
+   * @returns null if the entry was deleted or truncated during the read
    * @throws MqError LOG_CORRUPTED
    */
   load(position: number): Promise<Entry | null> {
@@ -73,7 +79,7 @@ export class ColdReader {
     return load;
   }
 
-  /** Some records of one entry; otherwise as {@link load}. */
+  /** Reads contiguous records of one entry; otherwise like {@link load}. */
   async records(position: number, sizeBytes: number): Promise<Buffer | null> {
     const segment = this.#segments.ofPosition(position);
     const index = segment.indexAt(position);
@@ -86,7 +92,7 @@ export class ColdReader {
       isSmall ? READ_AHEAD_BYTES : 0,
     );
     const isInPlace = this.#clock.monotonicMs() >= this.#usedUntilMs && segment.file !== null;
-    // A call may want many small ones of an entry: these share one read by a thread.
+    // A request may need many small records of one entry; they share one thread pool read.
     if (range === undefined || range === null || (isSmall && !isInPlace)) {
       const entry = await this.load(position);
       return entry === null ? null : recordOf(entry, position, sizeBytes);
@@ -109,7 +115,7 @@ export class ColdReader {
     return cut(part, position, sizeBytes);
   }
 
-  /** The tail of the log was cut off: forget everything, also what is being read. */
+  /** Discards all cached data and in-flight reads after a log truncation. */
   clear(): void {
     this.#frames.clear();
     this.#parts.clear();

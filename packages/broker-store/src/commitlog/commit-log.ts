@@ -1,3 +1,22 @@
+/*
+ * The CommitLog: the write-ahead log (WAL) that is both the Raft log and the message store
+ * (`docs/formats/commitlog.md`).
+ *
+ *   log-writer.ts   group commit, fsync (SYNC_FLUSH, ASYNC_FLUSH), segment roll, log truncation
+ *   recovery.ts     crash recovery: tells a torn write from corruption
+ *   retention.ts    retention by age and size
+ *   frame-cache.ts  the cache of recent entries
+ *   cold-reader.ts  reads from disk, with checksum verification
+ *   sidecar.ts      the position index of a finished segment
+ *
+ * Invariants: indexes and positions have no gaps; every entry read from disk is verified against
+ * its checksum; only a tail that is not known to be durable is dropped at startup; a failed fsync
+ * is never retried (R25).
+ *
+ * RaftDriver appends to and reads the log through `LogStorage`. The broker reads records by
+ * position.
+ */
+
 import { assert, isMqError, type Clock, type Disk, type Logger, type MqError } from '@raftmq/base';
 import { membershipThrough, type Entry, type Membership } from '@raftmq/raft';
 import { type CommitLogReader, type LogBase, type LogByPosition } from '../ports.js';
@@ -15,12 +34,13 @@ import { type CommitLogConfig } from './settings.js';
 import { sidecarPath } from './sidecar.js';
 import { type TermRanges } from './term-ranges.js';
 
-/** Blocks of finished segments' indexes in memory: 4 MiB. */
+/** Maximum cached index blocks of finished segments: 4 MiB. */
 const INDEX_BLOCKS_MAX = 256;
 /**
- * Old entries that were read back may take so much more than the newest ones. A group that catches up reads all queues at
- * about the same place, and an entry has messages of many: one that is dropped too early is read and checked again for
- * each of them (measured with 8 queues: 64 µs of CPU a message with a quarter, 42 with the same, 31 with twice as much).
+ * Size of the cold read cache relative to the tail cache. A lagging consumer group reads all queues
+ * near the same position, and one entry holds messages of many queues, so an entry that is evicted
+ * early is read and verified again for each queue. Measured CPU time per message with 8 queues: 64
+ * µs with a factor of 0.25, 42 µs with 1, and 31 µs with 2.
  */
 const COLD_CACHE_FACTOR = 2;
 
@@ -31,15 +51,15 @@ export interface CommitLogOptions {
   readonly config: CommitLogConfig;
   readonly logger: Logger;
   readonly clock: Clock;
-  /** This replica has had a log before: an empty directory is refused. Default false. */
+  /** If true, an empty directory is an error: this replica has had a log. Default: false. */
   readonly mustExist?: boolean;
   /** Called once, when a write or sync failed, also in the background: the process must stop. */
   readonly onFailure?: (error: MqError) => void;
-  /** The read of a record is about to fail with LOG_CORRUPTED. */
+  /** Called just before the read of a record fails with LOG_CORRUPTED. */
   readonly onDamage?: (error: MqError) => void;
 }
 
-/** What the log takes on disk, and how full the disk is. */
+/** The disk usage of the log and of its file system. */
 export interface CommitLogUsage {
   readonly logBytes: number;
   readonly segmentCount: number;
@@ -49,14 +69,14 @@ export interface CommitLogUsage {
 }
 
 /**
- * The Raft log of a broker group and the place where its messages lie: segment files of whole entries, positions
- * without gaps.
+ * The Raft log and message store of a broker group: segment files of whole entries, at contiguous
+ * positions.
  *
- *   append --> memory (readers see it) --> LogWriter --> segment file
- *   read   <-- recent frames in memory, else the segment file, sums checked
+ *   append --> memory (visible to readers) --> LogWriter --> segment file
+ *   read   <-- recent frames in memory, else the segment file, with checksum verification
  *
- * One instance owns its directory. After a failed write or sync every `append` rejects with DISK_FAILED, reads still
- * work, and the process has to stop.
+ * One instance owns its directory. After a failed write or fsync, every `append` rejects with
+ * DISK_FAILED, reads still work, and the process must stop.
  */
 export class CommitLog implements CommitLogReader, LogByPosition {
   readonly #options: CommitLogOptions;
@@ -74,8 +94,8 @@ export class CommitLog implements CommitLogReader, LogByPosition {
   #closing: Promise<void> | null = null;
 
   /**
-   * Opens the log, cutting off a torn tail; begins a new one in an empty directory.
-   * @throws MqError LOG_CORRUPTED naming file, byte and index; VERSION_UNSUPPORTED; errors of the disk
+   * Opens the log and truncates a torn tail. Creates a new log in an empty directory.
+   * @throws MqError LOG_CORRUPTED naming file, byte and index; VERSION_UNSUPPORTED; disk errors
    */
   static async open(options: CommitLogOptions): Promise<CommitLog> {
     const blocks = new BlockCache(INDEX_BLOCKS_MAX);
@@ -89,8 +109,8 @@ export class CommitLog implements CommitLogReader, LogByPosition {
   }
 
   /**
-   * Removes the log in the directory, which nobody has open, and begins another one behind `base`: a committed entry of
-   * the group. When this is interrupted it has to be called again before the log is opened.
+   * Deletes the log, which must not be open, and creates an empty log that continues after the
+   * committed entry `base`. If interrupted, call it again before opening the log.
    */
   static begin(options: CommitLogOptions, base: LogBase): Promise<void> {
     const { disk, directory, config } = options;
@@ -165,12 +185,12 @@ export class CommitLog implements CommitLogReader, LogByPosition {
     return this.#writer.durableEnd;
   }
 
-  /** Why the log no longer takes appends, null while it does. */
+  /** The disk error that stopped appends, or null. */
   get failure(): MqError | null {
     return this.#writer.failure;
   }
 
-  /** Retention would have deleted more, but for {@link RetentionRequest.isNeeded}. */
+  /** Whether {@link RetentionRequest.isNeeded} blocked the last deletion by retention. */
   get holdsOldFiles(): boolean {
     return this.#holdsOldFiles;
   }
@@ -228,7 +248,8 @@ export class CommitLog implements CommitLogReader, LogByPosition {
     for (let i = 0; i < entries.length; i++) this.#hot.push(entries[i]!);
     const written = new Promise<void>((resolve, reject) => this.#enqueue(entries, resolve, reject));
     if (this.membership === membership) return written;
-    // Whoever forgets who the others are could be elected without them: a power cut must not take that away (R13, R23).
+    // Always fsync a membership change: a replica that lost it in a power loss could be elected
+    // without the other members (R13, R23).
     return written.then(() => this.makeDurable());
   }
 
@@ -277,7 +298,7 @@ export class CommitLog implements CommitLogReader, LogByPosition {
       if (cached !== undefined) return cached;
       const epoch = this.#epoch;
       const entry = await this.#cold.load(position);
-      // Deleted, or cut off and perhaps written anew, while it was read.
+      // During the read, the entry may have been deleted, or truncated and then rewritten.
       if (entry !== null || epoch === this.#epoch) return entry;
     }
   }
@@ -291,9 +312,10 @@ export class CommitLog implements CommitLogReader, LogByPosition {
   }
 
   /**
-   * Deletes the oldest segment file when it is older than `maxAgeMs`, or when all take more than `maxTotalBytes`; at
-   * most one per call, never the one that is written to, never entries from `keepFromIndex` on.
-   * @returns why a segment was deleted; null when nothing was to do
+   * Retention: deletes the oldest segment if it is older than `maxAgeMs`, or if the log exceeds
+   * `maxTotalBytes`. Deletes at most one segment per call, and never the active segment or entries
+   * from `keepFromIndex` on.
+   * @returns why a segment was deleted, or null if none was
    */
   async retain(request: RetentionRequest): Promise<RetentionReason | null> {
     this.#holdsOldFiles = false;
@@ -316,7 +338,7 @@ export class CommitLog implements CommitLogReader, LogByPosition {
     return reason;
   }
 
-  /** Bytes and files of the log, and how full its disk is. */
+  /** Returns the size of the log and the usage of its file system. */
   async usage(): Promise<CommitLogUsage> {
     const disk = await this.#options.disk.usage(this.#options.directory);
     return {
@@ -328,7 +350,7 @@ export class CommitLog implements CommitLogReader, LogByPosition {
     };
   }
 
-  /** Waits for what was appended, makes it durable, and closes the files. Calling it again gives the same promise. */
+  /** Makes all appends durable and closes the files. Later calls return the same promise. */
   close(): Promise<void> {
     this.#closing ??= this.#close();
     return this.#closing;
@@ -336,7 +358,7 @@ export class CommitLog implements CommitLogReader, LogByPosition {
 
   async #close(): Promise<void> {
     await this.#writer.close();
-    await this.#compaction.catch(() => undefined); // Reported to whoever asked for it.
+    await this.#compaction.catch(() => undefined); // Already reported to the caller.
     for (let i = 0; i < this.#segments.count; i++) {
       const segment = this.#segments.at(i)!;
       await segment.sidecarWork;
@@ -364,7 +386,9 @@ export class CommitLog implements CommitLogReader, LogByPosition {
     }
   }
 
-  /** Splits the entries at segment ends and hands them to the writer; the last part settles the promise. */
+  /**
+   * Splits the entries at segment boundaries and queues them. The last part settles the promise.
+   */
   #enqueue(entries: readonly Entry[], resolve: () => void, reject: (error: MqError) => void): void {
     const { segmentSizeBytes } = this.#options.config;
     let from = 0;
@@ -423,7 +447,7 @@ export class CommitLog implements CommitLogReader, LogByPosition {
     return segment;
   }
 
-  /** Forgets entries from `index` on, and asks the writer to do the same on disk. */
+  /** Log truncation: drops entries from `index` on in memory, and queues the same for the disk. */
   #cutFrom(index: number): void {
     const keep = this.#segments.ofIndex(index);
     const position = keep.positionOf(index);
@@ -448,7 +472,7 @@ export class CommitLog implements CommitLogReader, LogByPosition {
     return storeTimestampOnDisk(this.#segments.ofIndex(index), index);
   }
 
-  /** Whether the writer has gone on to a later segment than the oldest. */
+  /** Whether the writer has moved past the oldest segment. */
   #oldestIsFinished(): boolean {
     const next = this.#segments.at(1);
     return next !== undefined && next.firstIndex <= this.#writtenThroughIndex;
@@ -460,7 +484,9 @@ export class CommitLog implements CommitLogReader, LogByPosition {
     return oldest;
   }
 
-  /** Removes files, oldest first, one directory sync each: what a crash leaves has no gap. */
+  /**
+   * Deletes files oldest first, with a directory fsync after each, so that a crash leaves no gap.
+   */
   #removeFiles(segments: readonly Segment[]): Promise<void> {
     if (segments.length === 0) return this.#compaction;
     const { disk, directory } = this.#options;
@@ -469,7 +495,7 @@ export class CommitLog implements CommitLogReader, LogByPosition {
       for (const segment of segments) {
         await segment.sidecarWork;
         await segment.retire();
-        // The index first: one without its segment tells the next start that a file was lost.
+        // Delete the sidecar first: at startup, a sidecar without its segment means data loss.
         if (await disk.exists(sidecarPath(segment.path)))
           await disk.unlink(sidecarPath(segment.path));
         await disk.unlink(segment.path);

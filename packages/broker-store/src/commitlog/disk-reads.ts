@@ -7,9 +7,9 @@ import { type Segment } from './segment.js';
 const READ_SIZE_BYTES_MAX = 16 * 1024 * 1024;
 
 /**
- * Reads entries of one segment into `entries`, in the calling tick: from `fromIndex` through at most `throughIndex`, as
- * many as fit in `bytesMax`, at least one when `entries` is empty.
- * @returns bytes of the entries read, 0 when the next one does not fit
+ * Synchronously reads entries of one segment into `entries`, from `fromIndex` up to `throughIndex`,
+ * while they fit in `bytesMax`. Reads at least one if `entries` is empty.
+ * @returns the bytes read; 0 if the next entry does not fit
  * @throws MqError LOG_CORRUPTED
  */
 export function readRun(
@@ -41,8 +41,8 @@ export function readRun(
 }
 
 /**
- * The entry at `index` as read into `bytes` at `at`.
- * @throws MqError LOG_CORRUPTED when the sums are wrong, or it is another entry
+ * Decodes and verifies the entry with `index`, which starts at `at` in `bytes`.
+ * @throws MqError LOG_CORRUPTED if a checksum, the index or the position is wrong
  */
 export function decodeAt(
   segment: Segment,

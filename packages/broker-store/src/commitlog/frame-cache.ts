@@ -3,27 +3,33 @@ import { ENTRY_HEADER_SIZE_BYTES, entryEnd, readEntry, type Entry } from '@raftm
 import { recordOf } from './disk-reads.js';
 import { LogPages } from './log-pages.js';
 
-/** What one entry costs at most beside its frame: the object, the Buffer's own object, the slot. */
+/**
+ * Upper bound on an entry's memory besides its frame: the entry, the Buffer object and the slot.
+ */
 const ENTRY_OVERHEAD_BYTES = 256;
-/** Enough for what is being replicated and applied; a busy leader makes about 25 between two minor collections. */
+/**
+ * Enough for the entries being replicated and applied. A busy leader creates about 25 entries
+ * between two minor garbage collections.
+ */
 const WHOLE_ENTRIES_MAX = 8;
 
 /**
- * The newest entries of the log, without gaps.
+ * The tail cache: the newest entries of the log, without gaps.
  *
- *   first                              written               last
- *     [ bytes in pages ... ][ as they came ... not on disk yet ... ]
+ *   first                                 written                   last
+ *     [ copied into pages ... ][ original Buffers ... not yet written ... ]
  *
- * Entries that are not written stay whatever the limit says: readers have no other place to find them.
+ * Entries that are not yet written are never evicted, because readers have no other source.
  *
- * Only the very newest are kept as they came. A Buffer that outlives two minor collections waits for a full one, and V8
- * makes one for every 64 MiB of those: a broker would go through all its topics and clients for every 64 MiB of log.
+ * Only the newest entries keep their original Buffers. A Buffer that survives two minor garbage
+ * collections is freed only by a full collection, and V8 runs one for every 64 MiB of such Buffers.
+ * The broker would then scan its whole heap for every 64 MiB of log.
  */
 export class FrameCache {
   readonly #bytesMax: number;
-  /** Of all entries held. */
+  /** The positions of all cached entries. */
   readonly #positions = new RingQueue<number>();
-  /** The last ones of them. */
+  /** The newest entries, in their original Buffers. */
   readonly #whole = new RingQueue<Entry>();
   readonly #pages = new LogPages();
   #firstIndex: number;
@@ -34,7 +40,7 @@ export class FrameCache {
     this.#firstIndex = nextIndex;
   }
 
-  /** Index of the oldest entry held; one behind the newest entry of the log when empty. */
+  /** Index of the oldest cached entry; the log's lastIndex + 1 if the cache is empty. */
   get firstIndex(): number {
     return this.#firstIndex;
   }
@@ -59,8 +65,8 @@ export class FrameCache {
   }
 
   /**
-   * The record at `position`, undefined when it is not held.
-   * @throws MqError LOG_CORRUPTED when it does not lie within the payload of one entry
+   * Returns the record at `position`, or undefined if it is not cached.
+   * @throws MqError LOG_CORRUPTED if the range is not within the payload of one entry
    */
   record(position: number, sizeBytes: number): Buffer | undefined {
     const i = this.#find(position);
@@ -73,7 +79,7 @@ export class FrameCache {
     return recordOf(this.#at(i), position, sizeBytes);
   }
 
-  /** Lets the oldest entries go while over the limit, none behind `writtenThroughIndex`. */
+  /** Evicts the oldest entries while over the limit, but none after `writtenThroughIndex`. */
   evict(writtenThroughIndex: number): void {
     const whole = this.#whole;
     while (this.#sizeBytes > this.#bytesMax && this.#firstIndex <= writtenThroughIndex) {
@@ -88,7 +94,7 @@ export class FrameCache {
     }
   }
 
-  /** Forgets entries behind `lastIndex`. */
+  /** Discards the entries after `lastIndex`. */
   truncateAfter(lastIndex: number): void {
     const positions = this.#positions;
     while (positions.size > 0 && this.#firstIndex + positions.size - 1 > lastIndex) {
@@ -110,7 +116,7 @@ export class FrameCache {
     return this.#positions.at(i) ?? this.#endPosition;
   }
 
-  /** Which of the entries holds `position`; -1 = none. */
+  /** Returns the cache slot of the entry that contains `position`, or -1. */
   #find(position: number): number {
     if (position < this.#positionOf(0) || position >= this.#endPosition) return -1;
     let low = 0;

@@ -2,7 +2,7 @@ import { type MqError } from '@raftmq/base';
 import { type Entry } from '@raftmq/raft';
 import { type Segment } from './segment.js';
 
-/** Entries for one segment, in order, at the end of what was handed over before. */
+/** Appends entries to one segment, directly after the previously queued entries. */
 export interface WriteOperation {
   readonly kind: 'write';
   readonly segment: Segment;
@@ -11,13 +11,15 @@ export interface WriteOperation {
   readonly end: number;
   readonly position: number;
   readonly sizeBytes: number;
-  /** Counts truncations of the log: tells late writes of a replaced tail from the present one. */
+  /** The number of truncations so far, which identifies late writes of a replaced tail. */
   readonly epoch: number;
   readonly resolve: (() => void) | null;
   readonly reject: ((error: MqError) => void) | null;
 }
 
-/** Cuts the log back to `position` in `keep`; the segments behind it, ascending, disappear. */
+/**
+ * Truncates the log to `position` in `keep` and deletes the later segments (`dropped`, in order).
+ */
 export interface CutOperation {
   readonly kind: 'cut';
   readonly keep: Segment;
@@ -25,19 +27,19 @@ export interface CutOperation {
   readonly dropped: readonly Segment[];
 }
 
-/** Brings the durable mark up to date after some idle time. */
+/** Updates the durable mark after the log has been idle. */
 interface MarkOperation {
   readonly kind: 'mark';
 }
 
-/** Makes everything that was handed over before durable. */
+/** Makes all previously queued writes durable. */
 export interface SyncOperation {
   readonly kind: 'sync';
   readonly resolve: () => void;
   readonly reject: (error: MqError) => void;
 }
 
-/** Everything the writer does, in the order it was asked for. */
+/** An operation of the writer. Operations run in the order they were queued. */
 export type Operation = WriteOperation | CutOperation | MarkOperation | SyncOperation;
 
 /** Appends the frames of an operation to `frames`. */

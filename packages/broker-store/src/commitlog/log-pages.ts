@@ -1,13 +1,13 @@
 const PAGE_SIZE_BYTES = 64 * 1024;
 const SPARE_PAGES_MAX = 32;
 
-/** A stretch of the log that moves on, in memory that is used again and again. Readers get copies. */
+/** A sliding window of log bytes in reusable memory pages. Readers get copies. */
 export class LogPages {
-  /** By position / size of a page. */
+  /** Keyed by position divided by the page size. */
   readonly #pages = new Map<number, Buffer>();
   readonly #spare: Buffer[] = [];
 
-  /** Puts bytes behind those that are held, or in the place of the last ones. */
+  /** Appends bytes, or overwrites the last bytes after a truncation. */
   write(position: number, bytes: Buffer): void {
     for (let done = 0; done < bytes.length;) {
       const number = pageNumber(position + done);
@@ -30,7 +30,7 @@ export class LogPages {
     return bytes;
   }
 
-  /** Nothing below `position` is read any more; Infinity = nothing at all. */
+  /** Releases the pages below `position`. Infinity releases all pages. */
   dropBelow(position: number): void {
     const first = pageNumber(position);
     for (const [number, page] of this.#pages) {

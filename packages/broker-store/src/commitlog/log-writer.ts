@@ -22,7 +22,7 @@ import { type CommitLogConfig } from './settings.js';
 import { sidecarPath } from './sidecar.js';
 import { type TermRanges } from './term-ranges.js';
 
-/** At most this much goes into one write and one fdatasync, beyond the first operation. */
+/** Maximum bytes per write and fdatasync. A single larger operation is written alone. */
 const BATCH_SIZE_BYTES_MAX = 16 * 1024 * 1024;
 
 /** What the writer needs from the log. */
@@ -33,33 +33,37 @@ export interface LogWriterOptions {
   readonly logger: Logger;
   readonly clock: Clock;
   readonly terms: TermRanges;
-  /** The segment that recovery left open: durable to its end. */
+  /** The segment that crash recovery left open, which is fully durable. */
   readonly active: Segment;
   /** Entries through `index` are in the page cache, or on disk. */
   readonly written: (epoch: number, index: number) => void;
   readonly failed: (error: MqError) => void;
 }
 
-/** Plain counters; a probe copies them when metrics are asked for. */
+/** Counters that are copied when metrics are scraped. */
 export interface LogWriterCounters {
   appendedBytes: number;
   batches: number;
   syncs: number;
-  /** Sum of the time that fdatasync took. */
+  /** Total time spent in fdatasync. */
   syncMs: number;
   pendingBytes: number;
 }
 
 /**
- * The only place that changes segment files. Operations run one after the other, in the order they were handed over:
- * appends that arrive while the disk is busy are gathered into one write and one fdatasync.
+ * The only writer of an open log's segment files. Operations run sequentially, in queue order.
+ * Appends that arrive while the disk is busy share one write and one fdatasync (group commit).
  *
- *   SYNC_FLUSH   mark + entries -> fdatasync -> resolve        (always one batch on its way)
- *   ASYNC_FLUSH  entries -> resolve, and beside it, every flushIntervalMs or flushBytes: mark -> fdatasync
- *   roll         old durable -> create, head, fdatasync, directory sync -> mark old as followed, fdatasync -> entries
- *   cut          newest segment first: mark, fdatasync, unlink, directory sync; then truncate -> fdatasync
+ *   SYNC_FLUSH   mark + entries -> fdatasync -> resolve (one batch in flight at a time)
+ *   ASYNC_FLUSH  entries -> resolve; in the background, every flushIntervalMs or flushBytes:
+ *                mark -> fdatasync
+ *   roll         old segment durable -> create, header, fdatasync, directory fsync
+ *                -> mark old segment as followed, fdatasync -> entries
+ *   truncate     for each dropped segment, newest first: mark, fdatasync, unlink, directory fsync;
+ *                then truncate -> fdatasync
  *
- * After the first failed write or sync no file is touched again (R25): all operations, now and later, are rejected.
+ * After the first failed write or fsync, no file is touched again and all operations are rejected
+ * (R25).
  */
 export class LogWriter {
   readonly counters: LogWriterCounters = {
@@ -73,14 +77,14 @@ export class LogWriter {
   readonly #strict: boolean;
   readonly #operations = new RingQueue<Operation>();
   #active: Segment;
-  /** Position up to which the active segment is written, and up to which it is durable. */
+  /** The positions up to which the active segment is written, and durable. */
   #writtenEnd: number;
   #durableEnd: number;
-  /** Cuts that are not done yet begin here; Infinity without one. */
+  /** The lowest position of a pending truncation; Infinity if there is none. */
   #cutFrom = Infinity;
   #busy = false;
   #run: Promise<void> = Promise.resolve();
-  /** A roll, a cut or a sync is on its way: no flush beside it. */
+  /** Set during a roll, truncation or explicit sync, to block background flushes. */
   #exclusive = false;
   #background: Promise<void> | null = null;
   #cancelTimer: CancelTimer | null = null;
@@ -99,7 +103,7 @@ export class LogWriter {
     return this.#failure;
   }
 
-  /** Everything below this position is durable, also of what replaces a tail whose cut is still under way. */
+  /** Everything below this position is durable. Never above a pending truncation. */
   get durableEnd(): number {
     return Math.min(this.#durableEnd, this.#cutFrom);
   }
@@ -112,7 +116,7 @@ export class LogWriter {
     this.#start();
   }
 
-  /** Finishes what was handed over, makes it durable, marks it, and stops. Never rejects. */
+  /** Finishes the queued operations, makes them durable and writes the mark. Never rejects. */
   async close(): Promise<void> {
     this.#closed = true;
     this.#cancelTimer?.();
@@ -228,7 +232,7 @@ export class LogWriter {
     this.counters.syncMs += clock.monotonicMs() - startedMs;
   }
 
-  /** Says on disk that everything written is durable, which a batch's own mark cannot. */
+  /** Persists that everything written is durable, which a batch's own mark cannot state. */
   async #markDurable(): Promise<void> {
     const end = this.#durableEnd;
     await writeMark(this.#active, {
@@ -258,7 +262,7 @@ export class LogWriter {
     resolve();
   }
 
-  /** Runs a roll, a cut or a sync after the flush in the background, and keeps the next one away meanwhile. */
+  /** Waits for the background flush, then runs `work` while blocking the next flush. */
   async #exclusively(work: () => Promise<void>): Promise<void> {
     this.#exclusive = true;
     try {
@@ -284,12 +288,13 @@ export class LogWriter {
       { file: first.segment.path, index: first.segment.firstIndex },
       'new commit log segment',
     );
-    // With a cut on its way the readers' view may be shorter than the file. Start-up makes a missing index again.
+    // A pending truncation can make the in-memory index shorter than the file, so skip the sidecar.
+    // Startup rebuilds a missing sidecar.
     if (this.#cutFrom === Infinity)
       old.sidecarWork = storeSidecar(disk, directory, old, terms, logger);
   }
 
-  /** Where the first of the cuts that wait begins; Infinity without one. */
+  /** Returns the lowest position of a queued truncation; Infinity if there is none. */
   #waitingCut(): number {
     let position = Infinity;
     for (let i = 0; i < this.#operations.size; i++) {
@@ -349,7 +354,7 @@ export class LogWriter {
     await disk.syncDirectory(directory);
   }
 
-  /** After some idle time: flush what is not durable, or note on disk that everything is. */
+  /** Sets the timer that flushes unsynced data or, if the log is idle, updates the durable mark. */
   #armTimer(): void {
     if (this.#cancelTimer !== null || this.#closed || this.#failure !== null) return;
     if (this.#active.mark.durableEnd === this.#writtenEnd) return;
@@ -392,7 +397,7 @@ export class LogWriter {
     this.#durableEnd = end;
   }
 
-  /** Remembers the first failure, and rejects `batch` and all that waits. */
+  /** Records the first failure, and rejects `batch` and all queued operations. */
   #fail(error: unknown, doing: string, batch: readonly WriteOperation[] = []): void {
     const first = this.#failure === null;
     const failure = this.#failure ?? this.#describe(error, doing);

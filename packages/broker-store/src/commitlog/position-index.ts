@@ -4,14 +4,14 @@ import { assert } from '@raftmq/base';
 export const BLOCK_ENTRIES = 4096;
 const BLOCK_SHIFT = 12;
 
-/** Gives block `block` of a sealed segment: its relative positions in order. */
+/** Loads one block of a sealed segment: its relative positions, in order. */
 export type BlockSource = (block: number) => Uint32Array;
 
 /**
- * Where each entry of one segment starts, relative to the segment, in blocks of 4096.
+ * The start position of each entry in one segment, relative to the segment, in blocks of 4096.
  *
- * While the segment grows all blocks are in memory. `seal` hands them over to a file; from then on only the first
- * position of each block stays, and blocks are loaded on demand through a shared {@link BlockCache}.
+ * While the segment grows, all blocks are in memory. After `seal`, only the first position of each
+ * block stays in memory, and blocks are loaded on demand through a shared {@link BlockCache}.
  */
 export class PositionIndex {
   readonly #cache: BlockCache;
@@ -25,7 +25,7 @@ export class PositionIndex {
     this.#cache = cache;
   }
 
-  /** An index whose blocks lie in a file; `firsts` holds the first relative position of each block. */
+  /** Creates an index whose blocks are in a file. `firsts` has the first position of each block. */
   static sealed(
     cache: BlockCache,
     count: number,
@@ -46,7 +46,7 @@ export class PositionIndex {
     return this.#count;
   }
 
-  /** How often `truncate` was called: tells whether the index is still the one that was written to a file. */
+  /** The number of `truncate` calls, which shows whether a written sidecar is still current. */
   get truncations(): number {
     return this.#truncations;
   }
@@ -110,13 +110,13 @@ export class PositionIndex {
     return loaded;
   }
 
-  /** The blocks now lie in a file: memory may forget them. */
+  /** Releases the in-memory blocks; `source` loads them from the file from now on. */
   seal(source: BlockSource): void {
     this.#source = source;
     this.#blocks.fill(null);
   }
 
-  /** Forgets entries from `count` on and makes the index growing again; its file may be deleted afterwards. */
+  /** Discards entries from `count` on and unseals the index. Its file may then be deleted. */
   truncate(count: number): void {
     assert(count <= this.#count, 'truncation only shortens');
     const blockCount = Math.ceil(count / BLOCK_ENTRIES);
@@ -144,7 +144,7 @@ interface Held {
   readonly block: number;
 }
 
-/** Bounds the blocks that sealed segments keep in memory: the one loaded first leaves first. */
+/** Bounds the cached blocks of sealed segments, with FIFO eviction. */
 export class BlockCache {
   readonly #blocksMax: number;
   #held: (Held | null)[] = [];
@@ -162,7 +162,7 @@ export class BlockCache {
     this.#next = (this.#next + 1) % this.#blocksMax;
   }
 
-  /** Removes all blocks of `index` from the books. */
+  /** Stops tracking the blocks of `index`. */
   forget(index: PositionIndex): void {
     for (let i = 0; i < this.#held.length; i++) {
       if (this.#held[i]?.index === index) this.#held[i] = null;

@@ -21,7 +21,9 @@ import { Segment } from './segment.js';
 import { readSidecarFile, sidecarPath, type Sidecar } from './sidecar.js';
 import { TermRanges } from './term-ranges.js';
 
-/** What start-up found: at least one segment, the last one ready for appends and durable. */
+/**
+ * The result of crash recovery: at least one segment. The last is durable and ready for appends.
+ */
 export interface RecoveredLog {
   readonly segments: Segment[];
   readonly terms: TermRanges;
@@ -30,11 +32,13 @@ export interface RecoveredLog {
 const COPY_SIZE_BYTES = 4 * 1024 * 1024;
 
 /**
- * Opens what is in the directory, or begins a new log there.
+ * Crash recovery: opens the log in the directory, or creates a new log.
  *
- * Finished segments are known by their sidecars and are not read. The last one is read whole, and a tail that no fdatasync
- * can have covered is cut off. After a failed fdatasync the page cache may hold bytes that the disk does not have, and that
- * no later one writes: so the header, the marks and what follows the durable one are written again.
+ * Finished segments are loaded from their sidecars without a scan. The last segment is scanned, and
+ * a torn write at its end is truncated unless an fdatasync is known to have covered it. After a
+ * failed fdatasync, the page cache may hold bytes that are not on disk and that no later fdatasync
+ * would write. The header, the mark and all entries after the durable position are therefore
+ * rewritten.
  * @throws MqError LOG_CORRUPTED naming file, byte and index; VERSION_UNSUPPORTED
  */
 export async function recoverLog(options: RecoveryOptions): Promise<RecoveredLog> {
@@ -94,7 +98,7 @@ async function beginLog({ disk, directory, blocks, strict }: RecoveryOptions): P
   return segment;
 }
 
-/** See `CommitLog.begin`. */
+/** See `CommitLog.reset`. */
 export async function beginLogBehind(
   disk: Disk,
   directory: string,
@@ -120,7 +124,7 @@ export async function beginLogBehind(
   await segment.file!.close();
 }
 
-/** A segment that has a successor: complete by construction, so its size and its sidecar are enough. */
+/** Opens a segment that has a successor. It is complete, so its size and its sidecar suffice. */
 async function openFinished(
   options: RecoveryOptions,
   found: FoundSegment,
@@ -164,7 +168,10 @@ async function openFinished(
   return segment;
 }
 
-/** A crash or a failed sync when the last segment was created may have left the one before without this note. */
+/**
+ * Sets the `followed` flag of the previous segment, in case a crash or a failed fsync interrupted
+ * the roll.
+ */
 async function noteSuccessor(segments: readonly Segment[], strict: boolean): Promise<void> {
   const before = segments.at(-2);
   if (before === undefined) return;
@@ -201,7 +208,7 @@ function segmentFromSidecar(
   return segment;
 }
 
-/** Reads a finished segment whole, because its sidecar is missing or damaged, and writes the sidecar again. */
+/** Scans a finished segment whose sidecar is missing or corrupted, and rebuilds the sidecar. */
 async function rebuildFinished(
   options: RecoveryOptions,
   found: FoundSegment,
@@ -313,7 +320,7 @@ async function openLast(
   return segment;
 }
 
-/** Makes the bytes of a range dirty again, so that the next sync has to write them. */
+/** Rewrites a range to make its pages dirty, so that the next fsync must write them. */
 async function writeAgain(file: DiskFile, fromOffset: number, endOffset: number): Promise<void> {
   for (let at = fromOffset; at < endOffset; at += COPY_SIZE_BYTES) {
     await file.write([await file.read(at, Math.min(COPY_SIZE_BYTES, endOffset - at))], at);

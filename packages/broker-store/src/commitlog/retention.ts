@@ -1,26 +1,29 @@
-/** After a start, a stop of hours looks like a clock that is not set yet. Time services need less than this. */
+/**
+ * How long after startup the wall clock is distrusted. An unset clock looks like hours of downtime,
+ * and NTP corrects it within this time.
+ */
 export const START_GUARD_MS = 5 * 60_000;
 
-/** When segments may go, and what the clocks say. */
+/** The retention limits and the current clock readings. */
 export interface RetentionRequest {
   readonly maxAgeMs: number;
   /** 0 = no limit. */
   readonly maxTotalBytes: number;
-  /** The time that the entries are stamped with. */
+  /** Group time, which the entries are stamped with. */
   readonly nowWallMs: number;
-  /** By the clock of this machine, which may be wrong, and be set right. */
+  /** This machine's wall clock, which may be wrong and may be corrected later. */
   readonly machineWallMs: number;
   readonly nowMonotonicMs: number;
   /** Entries from this index on are still needed: not yet applied, or a follower lacks them. */
   readonly keepFromIndex: number;
   /**
-   * Asked about a segment that is due: whether something below `endPosition` is needed all the same. `livedMs` is the time
-   * as this replica has lived it, by the stamps of the log: without the stop before its start.
+   * Called for a segment that is due for deletion: whether any data below `endPosition` is still
+   * needed. `activeTimeMs` is the log's time without the downtime before this process started.
    */
   readonly isNeeded: (endPosition: number, livedMs: number) => Promise<boolean>;
 }
 
-/** The segment that would go next. */
+/** The next candidate for deletion. */
 export interface OldestSegment {
   readonly lastIndex: number;
   readonly lastStoreTimestampMs: number;
@@ -29,16 +32,16 @@ export interface OldestSegment {
 export type RetentionReason = 'age' | 'size';
 
 /**
- * Decides whether the oldest segment may be deleted. Its age is counted from its last entry, by the stamps of the log,
- * but never as more than this process knows to have passed: the time since its start, what lay between the segment and the
- * end of the log then, and, when the machine's clock has had the time to be set, the stop between the two. So a start with a
- * wrong clock deletes nothing early, and keeps nothing that is written later for longer. The size limit does not depend on
- * clocks.
+ * Decides whether retention may delete the oldest segment. A segment's age comes from the timestamp
+ * of its last entry, but is capped at the time that is known to have passed. That cap is the sum of
+ * the uptime, the log time between the segment and the end of the log at startup, and, once the
+ * wall clock is trusted, the downtime. A start with a wrong clock therefore neither deletes data
+ * early nor extends the retention of later data. The size limit is independent of clocks.
  */
 export class RetentionGuard {
   readonly #startLogMs: number;
   readonly #startMonotonicMs: number;
-  /** Between the last entry and the start: the least that the machine's clock has said of it. */
+  /** The downtime between the last entry and startup: the lowest estimate by the wall clock. */
   #stopMs = Infinity;
 
   /** @param lastStoreTimestampMs of the last entry at start, 0 for an empty log */
@@ -53,7 +56,7 @@ export class RetentionGuard {
     return this.#startLogMs + nowMonotonicMs - this.#startMonotonicMs;
   }
 
-  /** Why the oldest segment may go now, null when it has to stay. */
+  /** Returns why the oldest segment may be deleted now, or null if it must be kept. */
   reasonToDelete(
     oldest: OldestSegment,
     totalBytes: number,

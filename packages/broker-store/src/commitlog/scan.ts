@@ -3,12 +3,12 @@ import { ENTRY_HEADER_SIZE_BYTES, readEntry, readEntryHeader, type Entry } from 
 import { fileOffsetOf, SEGMENT_HEAD_SIZE_BYTES, type SegmentOrigin } from './segment-head.js';
 
 const CHUNK_SIZE_BYTES = 4 * 1024 * 1024;
-/** Big-endian 0x524d5145, how every entry begins. */
+/** The magic number that starts every entry: 0x524d5145, big-endian. */
 const ENTRY_MAGIC_BYTES = Buffer.from('RMQE', 'latin1');
 
-/** How far a scan came. */
+/** Where a scan ended. */
 export interface ScanEnd {
-  /** Position behind the last good entry. */
+  /** Position after the last valid entry. */
   readonly end: number;
   readonly nextIndex: number;
   /** Whether the file ends exactly there. */
@@ -16,10 +16,10 @@ export interface ScanEnd {
 }
 
 /**
- * Reads all entries of a segment in order, header and payload sums included, until the first one that is damaged,
- * cut off, or not the one that has to follow.
- * @param visit gets each good entry; its frame is a view of the read buffer
- * @throws MqError VERSION_UNSUPPORTED when a newer version wrote an entry
+ * Reads a segment's entries in order and verifies their checksums. Stops at the first entry that is
+ * corrupted, incomplete or out of sequence.
+ * @param visit called for each valid entry; its frame is a view of the read buffer
+ * @throws MqError VERSION_UNSUPPORTED if a newer version wrote an entry
  */
 export async function scanEntries(
   file: DiskFile,
@@ -33,7 +33,7 @@ export async function scanEntries(
   }
 }
 
-/** As {@link scanEntries}, with a halt before each read of some MiB but the first. */
+/** Like {@link scanEntries}, but yields between reads of a few MiB. */
 export async function* scanInSteps(
   file: DiskFile,
   origin: SegmentOrigin,
@@ -77,8 +77,8 @@ export async function* scanInSteps(
 }
 
 /**
- * Whether any entry begins at or behind `fromPosition`, judged by a good header that names its own position.
- * Damage before such an entry cannot be a torn write when the writer syncs batch by batch.
+ * Whether an entry starts at or after `fromPosition`, as shown by a valid header that contains its
+ * own position. With an fsync per batch, damage before such an entry cannot be a torn write.
  */
 export async function hasEntryFrom(
   file: DiskFile,
@@ -104,11 +104,11 @@ function isEntryAt(chunk: Buffer, at: number, position: number): boolean {
   try {
     return readEntryHeader(chunk, at)?.position === position;
   } catch {
-    return true; // A header with a good sum that only a newer version can read.
+    return true; // A header with a valid checksum, written by a newer version.
   }
 }
 
-/** The error for damage in the log: names the file, the byte in it and the entry, and what to do. */
+/** Creates the error for a corrupted log, with the file, the byte offset, the entry and the fix. */
 export function logCorrupted(
   path: string,
   fileOffset: number,

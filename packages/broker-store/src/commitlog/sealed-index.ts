@@ -14,9 +14,9 @@ import {
 import { type TermRanges } from './term-ranges.js';
 
 /**
- * Blocks of a finished segment: from its sidecar, or, where the sidecar's bytes are damaged, by walking over the
- * headers of the block's entries in the segment itself.
- * @param segmentOf gives the segment, which may be made after its index
+ * Loads the index blocks of a finished segment from its sidecar. A corrupted block is rebuilt from
+ * the entry headers in the segment.
+ * @param segmentOf returns the segment, which may be created after its index
  */
 export function sealedBlocks(
   disk: Disk,
@@ -55,8 +55,8 @@ function walkBlock(segment: Segment, sidecar: Sidecar, block: number): Uint32Arr
 }
 
 /**
- * Writes the sidecar of a finished segment and lets its index use it. A failure is logged and costs a longer
- * start-up only: the index stays in memory.
+ * Writes the sidecar of a finished segment and seals its index. A failure is only logged: the index
+ * stays in memory, and the next startup takes longer.
  */
 export async function storeSidecar(
   disk: Disk,

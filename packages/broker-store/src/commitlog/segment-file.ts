@@ -9,8 +9,8 @@ import {
 import { type Segment } from './segment.js';
 
 /**
- * Creates the file of a segment: header and first mark, fdatasync, directory sync. Entries may follow when it resolves.
- * Bytes of an earlier file of that name are discarded.
+ * Creates a segment file: header, first mark, fdatasync, directory fsync. Entries may be written
+ * once it resolves. Overwrites any existing file of that name.
  */
 export async function createSegmentFile(
   disk: Disk,

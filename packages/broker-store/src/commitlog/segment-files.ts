@@ -14,13 +14,13 @@ export interface RecoveryOptions {
   readonly directory: string;
   readonly logger: Logger;
   readonly blocks: BlockCache;
-  /** SYNC_FLUSH: what the marks written here may claim. */
+  /** True for SYNC_FLUSH; stored in the durable marks that recovery writes. */
   readonly strict: boolean;
-  /** Refuse to begin an empty log. */
+  /** If true, an empty directory is an error. */
   readonly mustExist: boolean;
 }
 
-/** A segment file with what its first pages say. */
+/** A segment file with its decoded header and durable mark. */
 export interface FoundSegment {
   readonly path: string;
   readonly file: DiskFile;
@@ -29,8 +29,9 @@ export interface FoundSegment {
 }
 
 /**
- * Gives the names of segment files, ascending; removes leftovers and moves strangers to `quarantine/`.
- * @throws MqError LOG_CORRUPTED when the log has lost its beginning otherwise than by retention
+ * Lists the segment file names, ascending. Deletes leftover sidecars and moves unknown files to
+ * `quarantine/`.
+ * @throws MqError LOG_CORRUPTED if the oldest segment is missing and retention did not delete it
  */
 export async function sortOutFiles({
   disk,
@@ -69,7 +70,7 @@ export async function sortOutFiles({
   return segments;
 }
 
-/** Opens all segment files and reads their first pages; removes a last one that was never finished. */
+/** Opens all segment files and reads their headers. Deletes a last segment that is incomplete. */
 export async function openSegments(
   options: RecoveryOptions,
   names: readonly string[],
@@ -101,7 +102,7 @@ export async function openSegments(
         sizeBytes <= SEGMENT_HEAD_SIZE_BYTES &&
         mayBeUnfinished(name, found.at(-1))
       ) {
-        // A crash between creating the file and syncing its head: no entry can have been written behind it.
+        // A crash between creating the file and syncing its header. It cannot contain entries.
         await disk.unlink(path);
         await disk.syncDirectory(directory);
         options.logger.info({ file: path }, 'unfinished new commit log segment removed');
@@ -116,7 +117,7 @@ export async function openSegments(
   return found;
 }
 
-/** Whether a crash while the segment `name` was created explains a damaged head. */
+/** Whether a crash during the creation of segment `name` explains its invalid header. */
 function mayBeUnfinished(name: string, before: FoundSegment | undefined): boolean {
   if (before === undefined) return Number(name) === 0;
   const end = before.origin.start + before.file.sizeBytes() - SEGMENT_HEAD_SIZE_BYTES;

@@ -7,37 +7,37 @@ import {
 } from '@raftmq/raft';
 
 /**
- * The first three 4 KiB pages of a segment file; entries follow from byte 12288 on.
+ * The first three 4 KiB pages of a segment file. Entries start at byte 12288.
  *
- *   page 0, written once when the file is created
+ *   page 0, written when the file is created
  *   offset size field
  *        0    4 magic 0x524d5153 ("RMQS")
- *        4    4 format version: 1, or 2 with what follows the sum
- *        8    8 start: position in the log of the first entry here; equals the file's name
- *       16    8 firstIndex: index of the first entry here
- *       24    8 prevTerm: term of the entry before, 0 when there is none
- *       32    8 prevStoreTimestampMs: store timestamp of the entry before, 0 when there is none
+ *        4    4 format version: 1, or 2 with the membership fields after the checksum
+ *        8    8 start: log position of the first entry; equals the file name
+ *       16    8 firstIndex: index of the first entry
+ *       24    8 prevTerm: term of the previous entry, 0 if there is none
+ *       32    8 prevStoreTimestampMs: store timestamp of the previous entry, 0 if there is none
  *       40    4 CRC-32 of the 40 bytes above
- *       44    8 prevMembership: index of the last entry before that names the replicas of the group
+ *       44    8 prevMembership: index of the last membership entry before this segment
  *       52    4 size of its payload
- *       56    4 CRC-32 of the payload and the 12 bytes above
+ *       56    4 CRC-32 of the 12 bytes above and the payload
  *       60      payload
  *
- *   pages 1 and 2: one durable mark each, written in turns; the higher valid sequence counts
+ *   pages 1 and 2: one durable mark each, written alternately; the higher valid sequence wins
  *        0    4 magic 0x524d5144 ("RMQD")
  *        4    4 flags: 1 strict, 2 followed
  *        8    8 sequence, from 1
  *       16    8 durableEnd: every byte of the log below this position is durable
- *       24    8 batchEnd: end of the batch that was written beside this mark
+ *       24    8 batchEnd: end of the batch that was written together with this mark
  *       32    4 CRC-32 of the 32 bytes above
  *
- * A mark is written together with a batch and made durable by the batch's own fdatasync, so it always speaks of the
- * time before that batch. Pages of their own keep a torn mark from touching anything else.
+ * A mark becomes durable with the fdatasync of its batch, so `durableEnd` describes the state
+ * before that batch. Each mark has its own page, so that a torn write cannot damage anything else.
  */
 export const SEGMENT_HEAD_SIZE_BYTES = 3 * 4096;
 const SEGMENT_MAGIC = 0x524d5153;
 const SEGMENT_FORMAT_VERSION = 1;
-/** Where the log has named the replicas of the group: older versions do not know what to do with it. */
+/** Used once the log has a membership entry, so that older versions reject the segment. */
 const WITH_MEMBERSHIP_VERSION = 2;
 const HEADER_SIZE_BYTES = 44;
 const MEMBERSHIP_OFFSET = 60;
@@ -47,14 +47,14 @@ const FLAG_STRICT = 1;
 const FLAG_FOLLOWED = 2;
 const PAGE_SIZE_BYTES = 4096;
 
-/** What a segment knows about the log before it. */
+/** Where a segment starts, and the state of the log before it. */
 export interface SegmentOrigin {
   /** Position of the first entry. */
   readonly start: number;
   readonly firstIndex: number;
   readonly prevTerm: number;
   readonly prevStoreTimestampMs: number;
-  /** The replicas of the group as the log before names them; null = it does not. */
+  /** The membership before this segment; null if there was no membership entry. */
   readonly prevMembership: Membership | null;
 }
 
@@ -63,9 +63,9 @@ export interface DurableMark {
   readonly sequence: number;
   readonly durableEnd: number;
   readonly batchEnd: number;
-  /** Nothing at or behind `batchEnd` was written before everything below it was durable (SYNC_FLUSH). */
+  /** Nothing from `batchEnd` on was written until all earlier bytes were durable (SYNC_FLUSH). */
   readonly strict: boolean;
-  /** A next segment exists: its absence means that a file is missing. */
+  /** A next segment was created, so its absence means that a file is missing. */
   readonly followed: boolean;
 }
 
@@ -74,7 +74,7 @@ export function segmentFileName(start: number): string {
   return String(start).padStart(20, '0');
 }
 
-/** Where in its file the byte at `position` lies. */
+/** Converts a log position to a file offset. */
 export function fileOffsetOf(start: number, position: number): number {
   return SEGMENT_HEAD_SIZE_BYTES + position - start;
 }
@@ -103,7 +103,7 @@ function writeMembership(page: Buffer, membership: Membership): void {
   payload.copy(page, MEMBERSHIP_OFFSET);
 }
 
-/** @returns null when it is damaged */
+/** @returns null if the membership is corrupted */
 function readMembership(page: Buffer): Membership | null {
   const end = MEMBERSHIP_OFFSET + page.readUInt32BE(52);
   if (end > PAGE_SIZE_BYTES || page.length < end) return null;
@@ -113,8 +113,8 @@ function readMembership(page: Buffer): Membership | null {
 }
 
 /**
- * Reads page 0.
- * @returns null when the bytes are no segment header; `'newer'` when a newer version wrote it
+ * Decodes page 0.
+ * @returns null if the header is invalid; `'newer'` if a newer version wrote it
  */
 export function decodeSegmentHeader(page: Buffer): SegmentOrigin | 'newer' | null {
   if (page.length < HEADER_SIZE_BYTES || page.readUInt32BE(0) !== SEGMENT_MAGIC) return null;

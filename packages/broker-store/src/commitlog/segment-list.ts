@@ -4,7 +4,7 @@ import { type Segment } from './segment.js';
 export class SegmentList {
   readonly #segments: Segment[];
 
-  /** Takes over `segments`. */
+  /** Takes ownership of `segments`. */
   constructor(segments: Segment[]) {
     this.#segments = segments;
   }
@@ -43,7 +43,7 @@ export class SegmentList {
     return this.#segments.shift()!;
   }
 
-  /** Removes and gives the segments behind `keep`. */
+  /** Removes and returns the segments after `keep`. */
   cutBehind(keep: Segment): Segment[] {
     return this.#segments.splice(this.#segments.indexOf(keep) + 1);
   }

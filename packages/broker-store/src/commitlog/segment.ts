@@ -4,10 +4,10 @@ import { type PositionIndex } from './position-index.js';
 import { fileOffsetOf, type DurableMark, type SegmentOrigin } from './segment-head.js';
 
 /**
- * One segment as readers see it: which entries it holds and where.
+ * One segment as readers see it: its entries and their positions.
  *
- * `end`, the index and `lastStoreTimestampMs` follow `append` at once; `file` and `mark` follow the disk, and are
- * changed by the writer only.
+ * `append` updates `end`, the index and `lastStoreTimestampMs` immediately. `file` and `mark`
+ * reflect the disk, and only the writer changes them.
  */
 export class Segment implements SegmentOrigin {
   readonly start: number;
@@ -17,15 +17,15 @@ export class Segment implements SegmentOrigin {
   readonly prevMembership: Membership | null;
   readonly path: string;
   readonly positions: PositionIndex;
-  /** Position behind the last entry. */
+  /** Position after the last entry. */
   end: number;
   lastStoreTimestampMs: number;
-  /** The replicas of the group behind the last entry, as {@link SegmentOrigin.prevMembership}. */
+  /** The membership after the last entry; see {@link SegmentOrigin.prevMembership}. */
   membership: Membership | null;
   /** Null until the writer has created the file. */
   file: DiskFile | null = null;
   mark: DurableMark;
-  /** Settles when a sidecar file that is being written is there, or given up. Never rejects. */
+  /** Resolves when a pending sidecar write has succeeded or failed. Never rejects. */
   sidecarWork: Promise<void> = Promise.resolve();
   #readers = 0;
   #retired = false;
@@ -63,22 +63,22 @@ export class Segment implements SegmentOrigin {
     return this.start + this.positions.at(index - this.firstIndex);
   }
 
-  /** Of the entry that holds the byte at `position`. */
+  /** Returns the index of the entry that contains `position`. */
   indexAt(position: number): number {
     return this.firstIndex + this.positions.findAtOrBefore(position - this.start);
   }
 
-  /** Position behind the entry at `index`. */
+  /** Returns the position after the entry at `index`. */
   endOf(index: number): number {
     return index === this.lastIndex ? this.end : this.positionOf(index + 1);
   }
 
-  /** Where the byte at `position` lies in the file. */
+  /** Converts a log position to a file offset. */
   offsetOf(position: number): number {
     return fileOffsetOf(this.start, position);
   }
 
-  /** Takes one more entry. */
+  /** Adds an entry to the in-memory index. */
   append(entry: Entry): void {
     const { position, frame, storeTimestampMs } = entry;
     this.positions.append(position - this.start);
@@ -87,7 +87,7 @@ export class Segment implements SegmentOrigin {
     this.membership = membershipAfter(this.membership, entry);
   }
 
-  /** Reads from the file while holding it open, even when the segment is retired meanwhile. */
+  /** Reads from the file, and keeps it open even if the segment is closed during the read. */
   async readHeld(position: number, lengthBytes: number): Promise<Buffer | null> {
     if (this.#retired || this.file === null) return null;
     this.#readers++;
@@ -99,7 +99,7 @@ export class Segment implements SegmentOrigin {
     }
   }
 
-  /** Closes the file as soon as nobody reads it. */
+  /** Closes the file as soon as no read is in flight. */
   async retire(): Promise<void> {
     if (this.#retired) return;
     this.#retired = true;

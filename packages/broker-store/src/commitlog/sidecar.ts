@@ -4,14 +4,14 @@ import { type Segment } from './segment.js';
 import { type TermRanges } from './term-ranges.js';
 
 /**
- * `<start>.idx`: what start-up and readers need to know about a finished segment without reading it. Derived: when it
- * is missing or damaged it is made again from the segment.
+ * `<start>.idx`, the sidecar: the index of a finished segment, which saves scanning it at startup.
+ * A missing or corrupted sidecar is rebuilt from the segment.
  *
  *   offset size field
  *        0    4 magic 0x524d5149 ("RMQI")
  *        4    4 format version (1)
  *        8    8 start of the segment
- *       16    8 end: position behind its last entry
+ *       16    8 end: position after its last entry
  *       24    8 firstIndex
  *       32    8 lastStoreTimestampMs
  *       40    4 entryCount
@@ -157,8 +157,8 @@ function decodeTables(
 }
 
 /**
- * Loads blocks of a sidecar file on demand, in the calling tick.
- * @param whenDamaged gives a block whose bytes in the file do not match their sum
+ * Loads blocks of a sidecar file synchronously, on demand.
+ * @param whenDamaged supplies a block that cannot be read or fails its checksum
  */
 export function sidecarBlocks(
   disk: Disk,
@@ -179,7 +179,7 @@ export function sidecarBlocks(
       try {
         bytes = file.readSync(blocksAt + block * BLOCK_ENTRIES * 4, count * 4);
       } finally {
-        file.close().catch(() => undefined); // Nothing was written through it.
+        file.close().catch(() => undefined); // The file was only read.
       }
     } catch (error) {
       return whenDamaged(block, error);

@@ -20,7 +20,7 @@ export class TermRanges {
     return this.#terms[range]!;
   }
 
-  /** Says that the entry at `index` has `term`; indexes ascend. */
+  /** Records that the entry at `index` has `term`. Indexes must ascend. */
   append(index: number, term: number): void {
     const last = this.#terms.length - 1;
     if (last >= 0 && this.#terms[last] === term) return;
@@ -45,7 +45,7 @@ export class TermRanges {
     return low - 1;
   }
 
-  /** Forgets what begins behind `index`. */
+  /** Discards the ranges that start after `index`. */
   truncateAfter(index: number): void {
     let keep = this.#firsts.length;
     while (keep > 0 && this.#firsts[keep - 1]! > index) keep--;
@@ -53,7 +53,7 @@ export class TermRanges {
     this.#terms.length = keep;
   }
 
-  /** Forgets ranges that end before `index`. */
+  /** Discards the ranges that end before `index`. */
   dropBefore(index: number): void {
     const kept = this.rangeAt(index);
     this.#firsts.splice(0, kept);

@@ -1,3 +1,15 @@
+/*
+ * The ConsumeQueue: per topic and queue, an array that maps each queue offset to the message's
+ * CommitLog position, size and tag hash (`docs/formats/consume-queue.md`).
+ *
+ * Invariants: queue offsets are dense, and every entry read from disk is verified against its
+ * checksum. The files are derived from the CommitLog and are fsynced only by `flush`; crash
+ * recovery truncates them to the checkpoint and replays the log.
+ *
+ * The broker's state machine appends an entry for each applied message, consumers read them, and
+ * retention advances `minOffset`.
+ */
+
 import { assert, crc32, type Disk, type DiskFile, type Steps } from '@raftmq/base';
 import { type ConsumeQueueStore, type QueueSlice } from '../ports.js';
 import { Queue, scanQueueDirectory, type QueueFiles } from './queue.js';
@@ -5,13 +17,15 @@ import { ReadAhead } from './read-ahead.js';
 
 export interface FileConsumeQueueStoreOptions {
   readonly disk: Disk;
-  /** `<data>/queues`; one directory per topic, in it one per queue. */
+  /** `<data>/queues`: one directory per topic, with one subdirectory per queue. */
   readonly directory: string;
-  /** Entries in one file: 300,000 as in RocketMQ (6 MB); tests take less. */
+  /** Entries per file. Default: 300,000 as in RocketMQ (6 MB); tests use fewer. */
   readonly entriesPerFile?: number;
   /** Files kept open at a time. */
   readonly openFilesMax?: number;
-  /** A read is about to throw LOG_CORRUPTED. A file that is emptied here is not used at the next start. */
+  /**
+   * Called before a read throws LOG_CORRUPTED. If it empties the file, the next start ignores it.
+   */
   readonly onDamage?: QueueFiles['onDamage'];
 }
 
@@ -30,7 +44,7 @@ export class FileConsumeQueueStore implements ConsumeQueueStore {
   readonly #entriesPerFile: number;
   readonly #topics = new Map<string, Map<number, Queue>>();
   #last: { readonly topic: string; readonly queueId: number; readonly queue: Queue } | null = null;
-  /** Queues that have a tail in memory: a flush has nothing to do for others. */
+  /** The queues with a tail in memory; only these need a flush. */
   readonly #withTail = new Set<Queue>();
   #flushing: Promise<void> = Promise.resolve();
 
@@ -40,7 +54,7 @@ export class FileConsumeQueueStore implements ConsumeQueueStore {
     this.#entriesPerFile = options.entriesPerFile ?? 300_000;
   }
 
-  /** Finds the queues that are on disk. Files that are damaged, and what follows them in their queue, are not used. */
+  /** Loads the queues on disk. Ignores a corrupted file and all later files of its queue. */
   static async open(options: FileConsumeQueueStoreOptions): Promise<FileConsumeQueueStore> {
     const index = new FileConsumeQueueStore(options);
     await options.disk.makeDirectory(options.directory);
@@ -90,7 +104,8 @@ export class FileConsumeQueueStore implements ConsumeQueueStore {
 
   goOnAt(topic: string, queueId: number, offset: number): void {
     const queue = this.#queueOf(topic, queueId);
-    // The entry before holds the place in the file. It points in front of any log that has lost its beginning.
+    // A placeholder entry persists the start offset. Its position 0 is before the start of any
+    // compacted log.
     queue.startAt(offset - 1);
     this.#withTail.add(queue);
     queue.append(0, 0, 0);
@@ -113,7 +128,8 @@ export class FileConsumeQueueStore implements ConsumeQueueStore {
   }
 
   flush(): Promise<void> {
-    // As of this call: a topic that is made anew meanwhile comes after the removal of the files that it takes over.
+    // Capture the queues now: a topic recreated meanwhile must be flushed after its old files are
+    // deleted.
     const queues = [...this.#withTail];
     this.#flushing = this.#flushing.then(() => this.#flushAll(queues));
     return this.#flushing;
@@ -172,7 +188,7 @@ export class FileConsumeQueueStore implements ConsumeQueueStore {
     }
   }
 
-  /** Messages of a queue come in runs: it is looked up for the first one. */
+  /** Caches the last lookup, because messages of one queue arrive in batches. */
   #queueOf(topic: string, queueId: number): Queue {
     const last = this.#last;
     if (last !== null && last.queueId === queueId && last.topic === topic) return last.queue;

@@ -9,27 +9,27 @@ import {
 } from '@raftmq/base';
 
 /**
- * A queue file holds the index entries of a run of offsets of one queue:
+ * A ConsumeQueue file holds the entries for a contiguous range of offsets of one queue:
  *
  *   offset size field
  *        0    4 magic 0x524d5143 ("RMQC")
  *        4    4 format version (2)
  *        8    8 first queue offset in this file
  *       16    4 CRC-32 of the 16 bytes above
- *       20    4 so many entries at the beginning were never written: their messages were gone from the log
+ *       20    4 number of leading entries never written, because retention had deleted their messages
  *       24    8 reserved, 0
- *       32      entries, 20 bytes each, offset by offset
+ *       32      entries, 20 bytes each, in offset order
  *
  *   entry:  0    8 position of the message in the CommitLog
  *           8    4 size of the message in bytes
- *          12    4 sum of the other fields and the queue offset
+ *          12    4 checksum of the other fields and the queue offset
  *          16    4 hash of its tag (Java's String.hashCode), 0 without a tag
  */
 export const QUEUE_FILE_HEADER_SIZE_BYTES = 32;
 export const QUEUE_ENTRY_SIZE_BYTES = 20;
 const MAGIC = 0x524d5143;
 const FORMAT_VERSION = 2;
-/** Odd, so that a change of any one word changes the sum. */
+/** Odd, so that a change to any one word changes the checksum. */
 const CHECKSUM_FACTOR = 0x9e3779b1;
 
 function mixed(checksum: number, word: number): number {
@@ -48,9 +48,9 @@ function checksumOf(
 }
 
 /**
- * The first offset whose entry is not what was written; -1 = none.
- * @param bytes entries back to back, from `fromOffset` on
- * @param writtenFrom asked only where there are zeros: the first offset that was written to their file
+ * Returns the first offset whose entry fails its checksum, or -1.
+ * @param bytes contiguous entries, starting at `fromOffset`
+ * @param writtenFrom returns the first offset written to the file; called only for zeroed entries
  */
 export function firstDamaged(bytes: Buffer, fromOffset: number, writtenFrom: () => number): number {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
@@ -98,8 +98,9 @@ export function unwrittenEntries(header: Buffer): number {
 }
 
 /**
- * Whether the header belongs to a file that starts at `fromOffset`. One of an older format is made again.
- * @throws MqError VERSION_UNSUPPORTED when a newer version wrote it
+ * Whether this is a valid header for a file that starts at `fromOffset`. An older format is
+ * invalid, so that the file is rebuilt.
+ * @throws MqError VERSION_UNSUPPORTED if a newer version wrote it
  */
 export function isQueueFileHeader(header: Buffer, fromOffset: number): boolean {
   if (header.length < QUEUE_FILE_HEADER_SIZE_BYTES || readUInt32(header, 0) !== MAGIC) return false;
@@ -113,7 +114,7 @@ export function isQueueFileHeader(header: Buffer, fromOffset: number): boolean {
   return readUInt32(header, 4) === FORMAT_VERSION && readInt64(header, 8) === fromOffset;
 }
 
-/** Reads `count` entries that lie back to back in `bytes` into the arrays, from slot `slot` on. */
+/** Decodes `count` contiguous entries from `bytes` into the arrays, starting at `slot`. */
 export function readQueueEntries(
   bytes: Buffer,
   count: number,

@@ -18,23 +18,23 @@ export interface QueueFiles {
   readonly disk: Disk;
   readonly readAhead: ReadAhead;
   readonly onDamage: ((path: string, error: MqError) => void) | undefined;
-  /** The open file, to be used before the next call only. */
+  /** Returns the open file, which is valid only until the next call. */
   openSync(path: string): DiskFile;
   forget(path: string): Promise<void>;
 }
 
 const TAIL_ENTRIES_MIN = 64;
-/** So many entries are read from a file for who asks for fewer. */
+/** Smaller reads from a file are extended to this many entries (read-ahead). */
 const READ_AHEAD_ENTRIES = 256;
 
 /**
- * The index of one queue.
+ * The ConsumeQueue of one message queue.
  *
  *   offsets:  min ........ first file | next file | last file ][ tail in memory ) max
  *                                      on disk ---------------'
  *
- * The tail takes appends; `flush` moves it to the files. A tail that was flushed stays readable until the next flush
- * finds nothing new, so that fresh entries are read from memory.
+ * Appends go to the tail, and `flush` writes the tail to the files. Flushed entries stay in the
+ * tail until the next flush, so that recent entries are read from memory.
  */
 export class Queue {
   minOffset: number;
@@ -46,7 +46,7 @@ export class Queue {
   readonly #starts: number[];
   #tail: Buffer;
   #tailFrom: number;
-  /** Everything below is in the files. */
+  /** All offsets below this value are in the files. */
   #flushedEnd: number;
 
   constructor(
@@ -80,7 +80,7 @@ export class Queue {
     return this.maxOffset === this.minOffset;
   }
 
-  /** Lets an empty queue begin at `offset`: what came before is no longer in the log. */
+  /** Starts an empty queue at `offset`, because the log no longer has the earlier messages. */
   startAt(offset: number): void {
     assert(this.empty, 'only an empty queue can choose where it begins');
     this.#files.readAhead.forget(this);
@@ -128,7 +128,7 @@ export class Queue {
     return found;
   }
 
-  /** Entries from `offset` on, at most `countMax`: as many as lie back to back. */
+  /** Returns up to `countMax` entries from `offset`, as far as they are stored contiguously. */
   #entries(offset: number, countMax: number): Buffer {
     if (offset >= this.#tailFrom) {
       const at = (offset - this.#tailFrom) * ENTRY;
@@ -165,7 +165,7 @@ export class Queue {
     const end = this.maxOffset;
     let offset = this.#flushedEnd;
     if (offset === end) {
-      // Nothing new since the last flush: the files have it all, give the memory back.
+      // Nothing was appended since the last flush, so release the tail's memory.
       this.#tail = Buffer.alloc(0);
       this.#tailFrom = end;
       return;
@@ -209,7 +209,10 @@ export class Queue {
     this.minOffset = Math.min(this.minOffset, this.maxOffset);
   }
 
-  /** Moves `minOffset` to the first message at or behind `firstPosition`; gives the paths that are no longer needed. */
+  /**
+   * Moves `minOffset` to the first message at or after `firstPosition`. Returns the start offsets
+   * of the files that are no longer needed.
+   */
   dropBelow(firstPosition: number): number[] {
     let low = this.minOffset;
     let high = this.maxOffset;
@@ -220,7 +223,7 @@ export class Queue {
     }
     this.minOffset = low;
     const dropped: number[] = [];
-    // The entry before stays: by it the next start sees that no file is missing.
+    // Keep the entry before `minOffset`: it shows the next startup that no file is missing.
     while (this.#starts.length > 1 && this.#starts[1]! < low) dropped.push(this.#starts.shift()!);
     return dropped;
   }
@@ -258,8 +261,9 @@ function queueFileName(start: number): string {
 }
 
 /**
- * Reads what files of a queue directory can be trusted: names and headers right, files without a gap.
- * @returns first offsets of the good files, and the offset behind the last whole entry; what follows a bad file is not used
+ * Finds the usable files of a queue: valid names and headers, and no gaps. Files after an invalid
+ * file are ignored.
+ * @returns the first offset of each usable file, and the offset after the last complete entry
  */
 export async function scanQueueDirectory(
   directory: string,
@@ -275,7 +279,7 @@ export async function scanQueueDirectory(
     const path = `${directory}/${name}`;
     const file = files.openSync(path);
     if (!isQueueFileHeader(file.readSync(0, HEADER), start)) {
-      // Nobody may find it open later: another file may take its name.
+      // Close the cached handle, because a new file may reuse the name.
       await files.forget(path);
       break;
     }

@@ -1,19 +1,19 @@
-/** Readers, of all queues together, that are served without a read of their own each time. */
+/** Maximum read-ahead buffers, shared by all queues. */
 const STRETCHES_MAX = 64;
 
 interface Stretch {
   readonly queue: object;
-  /** Of its first byte, among the bytes of all entries of the queue. */
+  /** Position of the first byte, within the concatenated entries of the queue. */
   readonly position: number;
   readonly bytes: Buffer;
 }
 
-/** What was read from queue files lately, beyond what was asked for: a consumer with a backlog asks for that next. */
+/** Caches read-ahead from ConsumeQueue files, which a consumer with a backlog requests next. */
 export class ReadAhead {
   /** Oldest first. */
   #stretches: Stretch[] = [];
 
-  /** A view; null unless one stretch has all of these bytes. */
+  /** Returns a view of the range, or null unless one buffer contains all of it. */
   find(queue: object, position: number, sizeBytes: number): Buffer | null {
     for (let i = this.#stretches.length - 1; i >= 0; i--) {
       const stretch = this.#stretches[i]!;
@@ -29,7 +29,7 @@ export class ReadAhead {
     if (this.#stretches.push({ queue, position, bytes }) > STRETCHES_MAX) this.#stretches.shift();
   }
 
-  /** Its offsets will have other entries. */
+  /** Invalidates the buffers of a queue whose offsets will get different entries. */
   forget(queue: object): void {
     this.#stretches = this.#stretches.filter((stretch) => stretch.queue !== queue);
   }

@@ -1,3 +1,15 @@
+/*
+ * The storage side of InstallSnapshot (R14, `docs/adr/0011-install-snapshot.md`). SavedStateSource
+ * reads a snapshot on the sender, state-blocks.ts defines its format, and InstallInbox stages and
+ * installs it on the receiver.
+ *
+ * Invariant: a running replica only stages the snapshot. The next startup installs it in idempotent
+ * steps, so a crash leaves either the old state or an install that can be resumed.
+ *
+ * RaftDriver streams the blocks; the broker calls `openLog` and `install` at startup. Restoring a
+ * backup uses the same files.
+ */
+
 import {
   assert,
   errorText,
@@ -17,14 +29,14 @@ import {
   type StateHead,
 } from './state-blocks.js';
 
-/** Being written; worth nothing after a restart. */
+/** The snapshot being received. Discarded at startup. */
 const INCOMING = 'incoming';
-/** Complete and durable. */
+/** The complete, durable snapshot. */
 const RECEIVED = 'received';
-/** There from the moment when the old log counts no more until the state is taken over. */
+/** A marker that exists from when the old log is abandoned until the snapshot is installed. */
 const LOG_BEGINS = 'log-begins';
 
-/** Not for a state that comes: this replica still has votes, entries and checkpoints of its own to write. */
+/** Disk space that a snapshot must leave free for votes, log entries and checkpoints. */
 const KEPT_FREE_BYTES = 64 * 1024 ** 2;
 
 export interface InstallInboxOptions {
@@ -32,16 +44,15 @@ export interface InstallInboxOptions {
   /** `<data>/install`. */
   readonly directory: string;
   readonly logger: Logger;
-  /** A mistake on purpose, for the simulator: the log is replaced although it goes on where the other one begins. */
+  /** An injected bug for the simulator: resets the log even if it reaches the snapshot's base. */
   readonly testOnlyAlwaysRestart?: boolean;
 }
 
 /**
- * Where another replica's state waits to be taken over: `<data>/install`. A running replica only writes here. Its next
- * start opens log and state through {@link openLog} and {@link takeOver}; each step can be done again, so a crash at any
- * point leaves either the old replica or one that goes on with the new.
+ * Stages a snapshot in `<data>/install`. The next startup opens the log and the state through
+ * {@link openLog} and {@link install}, whose steps are all idempotent.
  *
- *   incoming ──all there, synced──► received ──► [log-begins, log removed, log begins anew] ──► rows replaced ──► nothing
+ *   incoming ──complete, fsynced──► received ──► [log-begins, log reset] ──► rows replaced ──► empty
  */
 export class InstallInbox implements StateInbox {
   readonly #options: InstallInboxOptions;
@@ -58,7 +69,7 @@ export class InstallInbox implements StateInbox {
     this.#logBegins = begins;
   }
 
-  /** Finds what a process before has received, and removes what it has not finished. */
+  /** Loads a snapshot that an earlier process received, and deletes an incomplete snapshot. */
   static async open(options: InstallInboxOptions): Promise<InstallInbox> {
     const { disk, directory } = options;
     await disk.makeDirectory(directory);
@@ -71,10 +82,10 @@ export class InstallInbox implements StateInbox {
   }
 
   /**
-   * Opens the commit log: as it is when it goes on where the received state's log begins, else anew from there. Nothing
-   * that this replica acknowledged is lost by that: entries up to there are in the state, and whatever its log holds
-   * instead of them can never be committed.
-   * @throws as `CommitLog.open`
+   * Opens the CommitLog. If the log does not reach the snapshot's base, it is first reset to that
+   * base. No committed entry is lost: the snapshot covers all entries up to the base, and
+   * conflicting local entries can never be committed.
+   * @throws the same errors as `CommitLog.open`
    */
   async openLog(options: CommitLogOptions): Promise<CommitLog> {
     const received = this.#received;
@@ -94,8 +105,9 @@ export class InstallInbox implements StateInbox {
   }
 
   /**
-   * Replaces the saved state, unless it goes on from `log` by itself, and forgets what was received.
-   * @param log as {@link openLog} gave it
+   * Replaces the saved state with the snapshot, unless `log` can catch that state up by itself, and
+   * deletes the snapshot.
+   * @param log the result of {@link openLog}
    */
   async takeOver(log: CommitLog, state: PortableState): Promise<void> {
     const received = this.#received;
@@ -111,7 +123,7 @@ export class InstallInbox implements StateInbox {
         await state.replace(appliedIndex, at, this.#rows());
         logger.info({ appliedIndex }, 'state of another replica taken over');
       } catch (error) {
-        // Nothing of it counts; the state is missing then, and asked for again.
+        // The partial install is void. The state is then missing, so a new snapshot is requested.
         if (!isMqError(error) || error.code !== 'BAD_REQUEST') throw error;
         logger.error({ reason: errorText(error) }, 'the received state cannot be read any more');
       }
@@ -173,7 +185,7 @@ export class InstallInbox implements StateInbox {
     this.#file = null;
   }
 
-  /** A disk without room costs what has come of the state, which nobody counts on yet, and not the process. */
+  /** On a full disk, discards the partial snapshot instead of stopping the process. */
   async #unlessFull(work: () => Promise<void>, nextBytes = 0): Promise<void> {
     try {
       await work();
@@ -184,7 +196,10 @@ export class InstallInbox implements StateInbox {
     }
   }
 
-  /** Removes what has come. @returns the reason */
+  /**
+   * Deletes the staged snapshot.
+   * @returns the DISK_FULL error to throw
+   */
   async #noSpace(nextBytes: number): Promise<MqError> {
     const { disk, directory } = this.#options;
     const neededBytes = this.#sizeBytes + nextBytes + KEPT_FREE_BYTES;
@@ -222,7 +237,7 @@ export class InstallInbox implements StateInbox {
     this.#logBegins = true;
   }
 
-  /** First the state, then the note: alone it means nothing. */
+  /** Deletes the snapshot before the marker, which has no meaning by itself. */
   async #clear(): Promise<void> {
     const { disk, directory } = this.#options;
     for (const name of [RECEIVED, LOG_BEGINS]) {
@@ -236,13 +251,16 @@ export class InstallInbox implements StateInbox {
   }
 }
 
-/** Whether `log` holds the entry that the received state's log begins behind, or begins later: then it is as good. */
+/** Whether `log` contains the snapshot's base entry, or starts after it. */
 function reaches(log: CommitLog, { base }: StateHead): boolean {
   if (base.index < log.firstIndex - 1) return true;
   return base.index <= log.lastIndex && log.termAt(base.index) === base.term;
 }
 
-/** The blocks of a state in a file, through the last one. @throws MqError BAD_REQUEST when one is damaged, or missing */
+/**
+ * Reads all blocks of a snapshot file.
+ * @throws MqError BAD_REQUEST if a block is corrupted or missing
+ */
 export async function* readBlocks(file: DiskFile): AsyncGenerator<StateBlock, void, void> {
   for (let at = 0; ;) {
     const bytes = await readBlock(file, at);
@@ -261,7 +279,7 @@ async function readBlock(file: DiskFile, at: number): Promise<Buffer> {
   return file.read(at, sizeBytes);
 }
 
-/** Null when it cannot be read: it is asked for again then. */
+/** Returns null if the head is unreadable; the snapshot is then requested again. */
 async function readReceivedHead(options: InstallInboxOptions): Promise<StateHead | null> {
   const { disk, directory, logger } = options;
   const file = await disk.open(`${directory}/${RECEIVED}`, { create: false });

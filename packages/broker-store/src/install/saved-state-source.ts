@@ -7,12 +7,15 @@ import {
 } from '../ports.js';
 import { encodeEnd, encodeHead, encodeRows } from './state-blocks.js';
 
-/** Rows in one block, unless one alone is larger. */
+/** Maximum row bytes per block. A single larger row gets its own block. */
 const BLOCK_ROWS_BYTES = 256 * 1024;
 
 type Log = Pick<CommitLogReader, 'base' | 'firstIndex' | 'lastIndex' | 'read'>;
 
-/** Gives the saved state of this replica, and where its log begins, to those that its log cannot bring up to date (R14). */
+/**
+ * Provides snapshots, which consist of the saved state and the log's base, to replicas that the log
+ * cannot catch up (R14).
+ */
 export class SavedStateSource implements StateSource {
   readonly #state: PortableState;
   readonly #log: Log;
@@ -20,8 +23,8 @@ export class SavedStateSource implements StateSource {
   readonly #open = new Set<SavedStateReader>();
 
   /**
-   * @param save brings the saved state up to date. An older one could end before the other replica's log begins, and
-   *   would be of no use to it
+   * @param save writes a new checkpoint. An older checkpoint could end before the receiver's log
+   *   starts, and would be useless
    */
   constructor(state: PortableState, log: Log, save: () => Promise<void>) {
     this.#state = state;
@@ -29,7 +32,7 @@ export class SavedStateSource implements StateSource {
     this.#save = save;
   }
 
-  /** Log entries from here on are what the replicas need next that are being given the state; Infinity without one. */
+  /** The first log index that current snapshot receivers need next; Infinity if there are none. */
   get keepFromIndex(): number {
     let index = Infinity;
     for (const { baseIndex } of this.#open) index = Math.min(index, baseIndex + 1);
@@ -52,7 +55,8 @@ export class SavedStateSource implements StateSource {
         return reader;
       }
       await snapshot.close();
-      // The rows are ahead of the log, which grows; or retention went on since, and newer ones are saved.
+      // Either the rows are ahead of a log that is still catching up, or retention has passed them
+      // and a new checkpoint is needed.
       if (appliedIndex > lastIndex) return null;
     }
   }

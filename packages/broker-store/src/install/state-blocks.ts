@@ -3,19 +3,20 @@ import { decodeMembership, encodeMembership } from '@raftmq/raft';
 import { type InstalledAt, type KvPair, type LogBase } from '../ports.js';
 
 /**
- * A replica's state on its way to another one, and in that one's `install/received`: blocks back to back.
+ * The snapshot format, on the wire and in `install/received`: a sequence of blocks.
  *
  *   offset size field
  *        0    4 sizeBytes of the whole block
- *        4    4 CRC-32 of what follows
+ *        4    4 CRC-32 checksum of the rest of the block
  *        8    1 kind: 1 head, 2 rows, 3 end
- *        9      head   format version 1 byte (1, or 2 with a membership), applied index 8, its term 8, its store timestamp 8;
- *                      of the log's base: index 8, term 8, end position 8, store timestamp 8;
- *                      then, when the log before it has named the group's replicas, the index of that entry 8, and its payload
+ *        9      head   format version 1 (value 1, or 2 with a membership);
+ *                      applied index 8, its term 8, its store timestamp 8;
+ *                      the log's base: index 8, term 8, end position 8, store timestamp 8;
+ *                      in version 2: index 8 and payload of the membership entry at the base
  *               rows   per row: key size 4, value size 4, key, value
  *               end    number of rows 8
  *
- * First one head, last one end. All numbers are big-endian.
+ * The first block is the head and the last is the end. All numbers are big-endian.
  */
 const blockKind = { head: 1, rows: 2, end: 3 } as const;
 
@@ -25,12 +26,12 @@ const WITH_MEMBERSHIP_VERSION = 2;
 const HEAD_SIZE_BYTES = BLOCK_HEADER_SIZE_BYTES + 57;
 const ROW_HEADER_SIZE_BYTES = 8;
 
-/** What the rows are, and where a log has to begin that goes with them. */
+/** The snapshot metadata: its applied index, and where the matching log starts. */
 export interface StateHead {
   readonly appliedIndex: number;
-  /** Of the entry at the applied index. */
+  /** Describes the entry at the applied index. */
   readonly at: InstalledAt;
-  /** The sender's log begins behind it: at or before the applied index. */
+  /** The sender's log starts after this entry, which is at or before the applied index. */
   readonly base: LogBase;
 }
 

@@ -57,7 +57,7 @@ export class MemoryKvEngine implements KvEngine {
     return undefined;
   }
 
-  /** What a power cut leaves: the rows as of the last flush. */
+  /** Simulates a power loss by reverting to the rows of the last flush. */
   loseUnflushed(): void {
     this.#rows = new Map(this.#flushed);
   }

@@ -1,3 +1,13 @@
+/*
+ * The RocksDB implementation of `KvEngine`, and the only file that uses the native binding (ADR
+ * 0002). memory-engine.ts is the equivalent for tests and the simulator.
+ *
+ * Invariants: a write batch is atomic, and is durable after `flush`. Detected corruption is
+ * recorded in a marker file, so that the next start does not reuse the directory.
+ *
+ * The broker opens the engine and passes it to KvStateStore.
+ */
+
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import type * as RocksDbNative from 'rocksdb-native';
 import { type RocksDb } from 'rocksdb-native';
@@ -8,13 +18,17 @@ import { type KvBatch, type KvEngine, type KvPair, type KvSnapshot } from '../po
 const WRITE_BUFFER_SIZE_BYTES = 4 * 1024 * 1024;
 const BACKGROUND_JOBS = 1;
 const OPEN_FILES_MAX = 64;
-/** What RocksDB says of files that are damaged, cut, or gone; its codes do not tell. */
+/**
+ * RocksDB's messages for corrupted, truncated or missing files. Its error codes do not show this.
+ */
 const DAMAGED =
   /corrupt|checksum mismatch|no such file|existing log file|CURRENT file|truncated block/i;
-/** Says what was found while the directory was open. RocksDB would open it again, and fail at the same block. */
+/**
+ * Records corruption found at run time. Otherwise RocksDB would reopen and fail at the same block.
+ */
 const MARKER_NAME = 'DAMAGED';
 
-/** Only when it is needed: the library may want something that the system lacks, and that has to be said. */
+/** Loads the binding lazily, so that a missing system library can be reported clearly. */
 function loadLibrary(): typeof RocksDbNative.default {
   try {
     // No `import()`: Jest, in which users run brokers, refuses those of installed packages.
@@ -31,9 +45,9 @@ function loadLibrary(): typeof RocksDbNative.default {
 }
 
 /**
- * Opens (or creates) a RocksDB directory.
- * @throws MqError LOG_CORRUPTED when its files are damaged, or some are missing; DISK_FAILED when it cannot be opened for
- * another reason
+ * Opens or creates a RocksDB directory.
+ * @throws MqError LOG_CORRUPTED if files are corrupted or missing; DISK_FAILED if it cannot be
+ *   opened for another reason
  */
 export async function openRocksDb(path: string): Promise<KvEngine> {
   const marker = `${path}/${MARKER_NAME}`;
@@ -64,7 +78,7 @@ function damaged(path: string, reason: string): MqError {
   );
 }
 
-/** The binding says only "Batch was not applied", and keeps what RocksDB said inside. */
+/** Unwraps RocksDB's message; the binding's own message is only "Batch was not applied". */
 function reasonOf(error: unknown): string {
   const { cause, errors } = error as { readonly cause?: unknown; readonly errors?: unknown[] };
   return errorText(cause ?? errors?.find(Boolean) ?? error);
@@ -158,13 +172,13 @@ class RocksDbEngine implements KvEngine {
     try {
       writeFileSync(`${this.#path}/${MARKER_NAME}`, reason);
     } catch {
-      // The next process meets the damage again.
+      // Without the marker, the next process detects the corruption again.
     }
     return damaged(this.#path, reason);
   }
 }
 
-/** The smallest key behind all keys with `prefix`; null when there is none (empty, or only 0xff). */
+/** Returns the smallest key after all keys with `prefix`; null for an empty or all-0xff prefix. */
 export function prefixEnd(prefix: Buffer): Buffer | null {
   for (let i = prefix.length - 1; i >= 0; i--) {
     if (prefix[i] === 0xff) continue;

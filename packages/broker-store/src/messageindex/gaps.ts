@@ -1,4 +1,4 @@
-/** Stretches of the log that are not indexed yet, ascending, disjoint, in bytes. */
+/** The byte ranges of the log that are not indexed yet; ascending and disjoint. */
 export class Gaps {
   #gaps: { from: number; end: number }[] = [];
 
@@ -6,7 +6,7 @@ export class Gaps {
     return this.missingBytes(0, Infinity);
   }
 
-  /** The stretch to be indexed next: the latest one, as recent messages are asked for most. */
+  /** The next range to index: the newest, because recent messages are queried most. */
   get latest(): { readonly from: number; readonly end: number } | null {
     return this.#gaps[this.#gaps.length - 1] ?? null;
   }
@@ -19,7 +19,7 @@ export class Gaps {
     return sum;
   }
 
-  /** Adds a stretch that overlaps no gap. */
+  /** Adds a range that overlaps no gap. */
   add(from: number, end: number): void {
     if (from >= end) return;
     this.#gaps.push({ from, end });
@@ -36,7 +36,7 @@ export class Gaps {
     this.#gaps = left;
   }
 
-  /** Forgets what lies below `position`. */
+  /** Discards the ranges below `position`. */
   dropBelow(position: number): void {
     for (const gap of this.#gaps) gap.from = Math.max(gap.from, position);
     this.#gaps = this.#gaps.filter((gap) => gap.from < gap.end);

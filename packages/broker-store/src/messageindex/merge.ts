@@ -4,18 +4,18 @@ import { type RunFile } from './run-file.js';
 import { blockCountOf, PAIR_SIZE_BYTES } from './run-layout.js';
 import { RunWriter } from './run-writer.js';
 
-/** Adjacent runs of so many become one. */
+/** The number of adjacent runs that triggers a merge (compaction). */
 const MERGE_RUNS_MIN = 16;
 /** Blocks of each run that are in memory at a time: 48 KiB. */
 const READ_BLOCKS = 8;
-/** A merged run holds at most so many pairs (48 MiB) … */
+/** Maximum pairs in a merged run (48 MiB). */
 const MERGED_PAIRS_MAX = 4 * 1024 * 1024;
-/** … and spans at most so much of the log, so that it goes away soon after its messages. */
+/** Maximum log bytes that a merged run spans, so that it is deleted soon after its messages. */
 const MERGED_SPAN_MAX = 1024 * 1024 * 1024;
 
 /**
- * Adjacent runs that are worth being merged, oldest first; [] when there are none. Runs that are half as large as a
- * merged one may become are left alone, so every pair is rewritten a few times at most.
+ * Returns adjacent runs to merge, oldest first, or an empty array. Runs above half the maximum size
+ * are skipped, so each pair is rewritten only a few times.
  * @param runs ascending
  */
 export function mergeCandidates(runs: readonly RunFile[]): readonly RunFile[] {
@@ -45,10 +45,10 @@ function isFinal(run: RunFile): boolean {
 }
 
 /**
- * Writes one run with the pairs of all `runs`, durable before it gets its name. Reads and writes in small pieces; other
- * work gets its turn in between.
- * @param wanted looked at between pieces; false ends the work, and null is given
- * @throws RunDamaged, and errors of the disk; nothing is left behind then
+ * Merges `runs` into one run, which is fsynced before it is renamed. Works in small pieces and
+ * yields to other work between them.
+ * @param wanted checked between pieces; false cancels the merge, which then returns null
+ * @throws RunDamaged or a disk error; the partial file is then deleted
  */
 export async function mergeRuns(
   disk: Disk,
@@ -104,7 +104,7 @@ class Source implements HeapItem {
     this.#cache = cache;
   }
 
-  /** Goes on within the blocks in memory; false when {@link next} is needed. */
+  /** Advances within the loaded blocks. Returns false if {@link next} is needed. */
   step(): boolean {
     if (this.#at === this.#bytes.length) return false;
     const at = this.#at;
@@ -115,7 +115,7 @@ class Source implements HeapItem {
     return true;
   }
 
-  /** Goes on to the first pair of the next blocks; false when there are none. */
+  /** Loads the next blocks and advances to their first pair. Returns false at the end. */
   async next(): Promise<boolean> {
     if (this.#block === blockCountOf(this.#run.pairCount)) return false;
     const block = this.#block;

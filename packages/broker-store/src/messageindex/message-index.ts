@@ -1,3 +1,16 @@
+/*
+ * The message index (RocketMQ's IndexFile): queries by message ID and by key, and lookup of the
+ * commands that affect a queue offset (`docs/formats/message-index.md`). It is a small LSM tree of
+ * (hash, position) pairs in sorted, immutable files called runs. Here a "term" is a search term,
+ * not a Raft term.
+ *
+ * Invariants: the index is derived from the CommitLog, and missing or corrupted runs are rebuilt in
+ * the background. Indexing never delays applying an entry. Hashes can collide, so callers must
+ * compare the actual record.
+ *
+ * The broker's state machine adds terms as it applies entries; message queries call `find`.
+ */
+
 import { type StoredView } from '@raftmq/protocol';
 import { type TermSink } from '../ports.js';
 import { PairBuffer } from './pair-buffer.js';
@@ -20,9 +33,13 @@ export interface FindRange {
 }
 
 export interface Found {
-  /** Entries or records that may be what was looked for: hashes were compared, not texts. In the order asked for. */
+  /**
+   * Candidate positions in the requested order. Only hashes were compared, so verify each record.
+   */
   readonly positions: readonly number[];
-  /** Bytes of log in the range that are not indexed yet, after files were lost: hits in them are missing. */
+  /**
+   * Bytes of the range that are not indexed yet, as after lost files. Matches there are missing.
+   */
   readonly missingBytes: number;
 }
 
@@ -33,23 +50,23 @@ const defaults: MessageIndexLimits = {
 };
 
 /**
- * Where messages lie, by id and by key, and where commands about a range of a queue lie: pairs of a 64-bit hash and a
- * position. Derived from the log, and rebuilt from it wherever a file is missing or damaged.
+ * Maps 64-bit hashes of message IDs, keys and queue offset ranges to log positions.
  *
  *   0 .. | run | run | run | waiting | waiting | open ) applied
  *            files, sorted      full, in memory   grows while entries are applied
  *
- * A full buffer is sorted and written as one immutable file; sixteen small files in a row become one. Nothing here ever
- * holds up an entry that is applied: a disk that is too slow leaves a gap, which is filled in the background.
+ * A full buffer is sorted and written as one immutable file, and 16 adjacent small files are merged
+ * into one. If the disk is too slow, a buffer is dropped and its gap is reindexed in the
+ * background.
  */
 export class MessageIndex implements TermSink {
   readonly #store: RunStore;
   readonly #collector: TermCollector;
   readonly #limits: MessageIndexLimits;
-  /** Everything below is in a file, a buffer or a gap. */
+  /** Every position below this value is covered by a file, a buffer or a gap. */
   #end: number;
 
-  /** Finds the files that fit the log; the stretches without one are indexed in the background. */
+  /** Loads the files that match the log. Uncovered ranges are indexed in the background. */
   static async open(options: MessageIndexOptions): Promise<MessageIndex> {
     const { disk, directory, log } = options;
     const appliedEnd = appliedEndOf(options);
@@ -137,7 +154,7 @@ export class MessageIndex implements TermSink {
     if (buffer.count >= runPairs || end - buffer.from >= runSpanBytes) this.#pushFull();
   }
 
-  /** Positions of a term. */
+  /** Returns the candidate positions for a term. */
   async find(term: Term, range: FindRange): Promise<Found> {
     const store = this.#store;
     store.counters.lookups++;
@@ -155,7 +172,7 @@ export class MessageIndex implements TermSink {
     }
   }
 
-  /** Messages below are gone: files that reach no further go away. */
+  /** Retention: deletes the files that end at or before `position`. */
   dropBelow(position: number): void {
     this.#store.dropBelow(position);
   }
@@ -165,7 +182,7 @@ export class MessageIndex implements TermSink {
     return this.#store.idle();
   }
 
-  /** Writes what is in memory, so that the next start finds it, and closes the files. Nothing may be applied any more. */
+  /** Writes the buffered pairs and closes the files. No entry may be applied afterward. */
   async close(): Promise<void> {
     await this.#store.stop();
     this.#pushFull();
@@ -180,7 +197,7 @@ export class MessageIndex implements TermSink {
   }
 }
 
-/** Position behind the last entry that the state machine has seen, as far as the log has it. */
+/** Returns the position after the last applied entry, limited to the end of the log. */
 function appliedEndOf({ log, appliedIndex }: MessageIndexOptions): number {
   if (appliedIndex >= log.lastIndex) return log.endPosition;
   const next = Math.max(appliedIndex + 1, log.firstIndex);
@@ -191,7 +208,7 @@ function isOurs(name: string): boolean {
   return parseRunFileName(name.replace(/\.tmp$/, '')) !== null;
 }
 
-/** By start, a merged run before the runs that it was made of. */
+/** Sorts by start position, with a merged run before the runs that it replaces. */
 function longestFirst(a: string, b: string): number {
   const [fromA, endA = ''] = a.split('-');
   const [fromB, endB = ''] = b.split('-');

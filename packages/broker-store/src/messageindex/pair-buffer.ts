@@ -3,7 +3,7 @@ import { assert, type Steps } from '@raftmq/base';
 const CAPACITY_MIN = 4_096;
 const RADIX_BITS = 11;
 const RADIX = 1 << RADIX_BITS;
-/** Larger groups of equal upper lanes are not sorted one by one. */
+/** Groups with equal upper lanes that exceed this size are radix sorted instead. */
 const GROUP_MAX = 64;
 const PAIRS_PER_STEP = 2_048;
 
@@ -12,7 +12,7 @@ const PAIRS_PER_STEP = 2_048;
  * than 4 GiB of log.
  */
 export class PairBuffer {
-  /** Position in the log from which on the pairs count. */
+  /** The log position that the stored positions are relative to. */
   readonly from: number;
   count = 0;
   #high: Uint32Array;
@@ -48,8 +48,8 @@ export class PairBuffer {
   }
 
   /**
-   * Positions of a hash within [fromPosition, endPosition), in the order in which they were added, or back to front.
-   * Looks at every pair: some hundred microseconds for a full buffer.
+   * Returns the positions of a hash within [fromPosition, endPosition), in insertion order or
+   * reversed. This is a linear scan, which takes a few hundred microseconds for a full buffer.
    */
   find(
     high: number,
@@ -73,9 +73,9 @@ export class PairBuffer {
   }
 
   /**
-   * The numbers of the pairs in the order of their hashes; equal hashes stay in the order in which they were added. Radix
-   * sort by the upper lane; the lower lane decides within the few groups of equal upper lanes, and by radix as well when
-   * they are not few. Nothing may be added meanwhile.
+   * Returns the pair numbers, stably sorted by hash. Radix sorts by the upper lane, then insertion
+   * sorts small groups of equal upper lanes by the lower lane; large groups fall back to a full
+   * radix sort. Nothing may be added during the sort.
    */
   *order(): Steps<Uint32Array> {
     const asAdded = new Uint32Array(this.count);

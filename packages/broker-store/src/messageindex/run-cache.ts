@@ -4,7 +4,7 @@ import { type RunFile } from './run-file.js';
 const OPEN_RUNS_MAX = 64;
 const FENCES_SIZE_BYTES_MAX = 8 * 1024 * 1024;
 
-/** Keeps the runs that were read most recently open; closes the others once nobody reads them. */
+/** An LRU cache of open run files. An evicted run is closed once it has no readers. */
 export class RunCache {
   /** Least recently used first. */
   readonly #loaded = new Set<RunFile>();
@@ -26,7 +26,7 @@ export class RunCache {
     }
   }
 
-  /** Closes a run that nobody reads. */
+  /** Closes a run that has no readers. */
   async drop(run: RunFile): Promise<void> {
     if (this.#loaded.delete(run)) this.#fencesSizeBytes -= run.fenceSizeBytes;
     await run.unload();

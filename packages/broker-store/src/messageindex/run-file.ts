@@ -13,7 +13,7 @@ import {
   type RunHeader,
 } from './run-layout.js';
 
-/** What is looked for: the positions of one hash within [fromPosition, endPosition). */
+/** A query for the positions of one hash within [fromPosition, endPosition). */
 export interface PairQuery {
   readonly high: number;
   readonly low: number;
@@ -23,7 +23,7 @@ export interface PairQuery {
   readonly ascending: boolean;
 }
 
-/** The file is not what was written: it goes away, and its stretch of the log is indexed again. */
+/** A run file is corrupted. The caller deletes it and reindexes its range of the log. */
 export class RunDamaged extends Error {
   override readonly name = 'RunDamaged';
   readonly run: RunFile;
@@ -34,7 +34,7 @@ export class RunDamaged extends Error {
   }
 }
 
-/** A run on disk. Its header is known; file and fence are opened by {@link RunCache} when they are needed. */
+/** A run on disk. {@link RunCache} opens the file and loads the fence (sparse index) on demand. */
 export class RunFile {
   readonly path: string;
   readonly from: number;
@@ -45,7 +45,7 @@ export class RunFile {
   #file: DiskFile | null = null;
   #fence: Buffer | null = null;
   #loading: Promise<void> | null = null;
-  /** Lookups and merges that read it now. */
+  /** Number of lookups and merges in progress on this run. */
   readers = 0;
 
   constructor(disk: Disk, path: string, header: RunHeader) {
@@ -57,7 +57,7 @@ export class RunFile {
     this.#fenceCrc = header.fenceCrc;
   }
 
-  /** Reads the header; null when the file cannot be what its name says. */
+  /** Reads the header. Returns null if the header or the size does not match the file name. */
   static async open(disk: Disk, directory: string, name: string): Promise<RunFile | null> {
     const stretch = parseRunFileName(name);
     if (stretch === null) return null;
@@ -79,7 +79,7 @@ export class RunFile {
   }
 
   /**
-   * Opens the file and reads the fence, once for all who ask meanwhile.
+   * Opens the file and reads the fence. Concurrent callers share one load.
    * @throws RunDamaged
    */
   load(): Promise<void> {
@@ -87,9 +87,9 @@ export class RunFile {
     return this.#loading;
   }
 
-  /** Gives up file and fence. Nobody may be reading. */
+  /** Closes the file and releases the fence. There must be no readers. */
   async unload(): Promise<void> {
-    await this.#loading?.catch(() => undefined); // Whoever asked for it was told.
+    await this.#loading?.catch(() => undefined); // Already reported to the caller of load.
     const file = this.#file;
     this.#file = null;
     this.#fence = null;

@@ -1,13 +1,14 @@
 import { crc32, readInt64, writeInt64 } from '@raftmq/base';
 
 /**
- * A run: the pairs of a stretch of log, sorted by hash, then by position. Drawn in `docs/formats/message-index.md`.
+ * A run: the pairs of one log range, sorted by hash and then by position. See
+ * `docs/formats/message-index.md`.
  *
  *   offset size field
  *        0    4 magic 0x524d5158 ("RMQX")
  *        4    4 format version (1)
- *        8    8 from: first position of the stretch
- *       16    8 end: position behind it
+ *        8    8 from: first position of the range
+ *       16    8 end: position after the range
  *       24    4 pairCount
  *       28    4 CRC-32 of the fence
  *       32    4 CRC-32 of the 32 bytes above
@@ -57,7 +58,7 @@ export function encodeRunHeader(header: RunHeader): Buffer {
   return bytes;
 }
 
-/** null for bytes that are no header of this version: the run is made again from the log. */
+/** Returns null for an invalid header or another version; the run is then rebuilt from the log. */
 export function decodeRunHeader(bytes: Buffer): RunHeader | null {
   if (bytes.length < RUN_HEADER_SIZE_BYTES || bytes.readUInt32BE(0) !== MAGIC) return null;
   if (bytes.readUInt32BE(32) !== crc32(bytes.subarray(0, 32))) return null;
@@ -74,7 +75,7 @@ export function runFileName(from: number, end: number): string {
   return `${digits(from)}-${digits(end)}`;
 }
 
-/** The stretch that a file name tells; null for a name that is none. */
+/** Returns the log range in a run's file name, or null for any other name. */
 export function parseRunFileName(name: string): { from: number; end: number } | null {
   const match = /^(\d{20})-(\d{20})$/.exec(name);
   if (match === null) return null;

@@ -15,22 +15,24 @@ export interface MessageIndexOptions {
   /** `<data>/index`. Created when missing. */
   readonly directory: string;
   readonly log: Pick<LogStorage, 'firstIndex' | 'lastIndex' | 'read'> & LogByPosition;
-  /** The driver will apply the entries behind this one. */
+  /** The driver will apply the entries after this index. */
   readonly appliedIndex: number;
-  /** Gives the terms of a whole entry: for stretches of the log that are indexed again. */
+  /** Extracts the terms of a whole entry; used for reindexing. */
   readonly collect: (entry: Entry, sink: TermSink) => void;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly limits?: Partial<MessageIndexLimits>;
 }
 
-/** Sizes; tests take smaller ones. */
+/** Size limits. Tests use smaller values. */
 export interface MessageIndexLimits {
-  /** A run is written when it has so many pairs (12 bytes each) … */
+  /** A run is written when it has this many pairs (12 bytes each). */
   readonly runPairs: number;
-  /** … or spans so many bytes of log: what a crash leaves to be indexed again. */
+  /**
+   * A run is also written when it spans this many log bytes, which bounds reindexing after a crash.
+   */
   readonly runSpanBytes: number;
-  /** Full runs that wait for the disk; one more is given up, and indexed again later. */
+  /** Maximum full buffers waiting for the disk. Further buffers are dropped and reindexed later. */
   readonly waitingRunsMax: number;
 }
 
@@ -46,20 +48,20 @@ export interface MessageIndexCounters {
   lookups: number;
 }
 
-/** A full buffer; its stretch of log ends where the next one begins. */
+/** A full buffer. Its log range ends where the next buffer's range starts. */
 interface WaitingRun {
   readonly buffer: PairBuffer;
   readonly end: number;
 }
 
 const REINDEX_READ_BYTES = 512 * 1024;
-/** Indexing again takes at most one part in so many of the time. */
+/** Reindexing uses at most 1/REINDEX_SHARE of the time. */
 const REINDEX_SHARE = 5;
 const RETRY_AFTER_MS = 30_000;
 
 /**
- * The runs of a message index, and the work behind them: full buffers are sorted and written, small files become larger
- * ones, files that are no longer needed go away, and stretches of log without a file are indexed again.
+ * Manages the runs of a message index and their background work: writing full buffers, merging
+ * small files, deleting obsolete files and reindexing gaps.
  */
 export class RunStore {
   readonly counters: MessageIndexCounters = {
@@ -79,7 +81,7 @@ export class RunStore {
   #runs: RunFile[];
   /** Ascending. */
   #waiting: WaitingRun[] = [];
-  /** Files to be removed once nobody reads them. */
+  /** Files to delete once they have no readers. */
   #doomed: RunFile[] = [];
   #work: Promise<void> | null = null;
   #wake: () => void = () => undefined;
@@ -95,7 +97,7 @@ export class RunStore {
     return this.#runs.length;
   }
 
-  /** Takes over a full buffer. */
+  /** Queues a full buffer for writing, and takes ownership of it. */
   push(buffer: PairBuffer, end: number): void {
     this.counters.pairs += buffer.count;
     if (this.#waiting.length >= this.#limits.waitingRunsMax) this.gaps.add(buffer.from, end);
@@ -104,13 +106,13 @@ export class RunStore {
   }
 
   /**
-   * Positions of a hash in the runs, in full buffers, and in `open`, the one that grows.
-   * @throws RunDamaged after which {@link discard} and another try are due
+   * Finds the positions of a hash in the runs, the full buffers and the growing buffer `open`.
+   * @throws RunDamaged; call {@link discard} and retry
    */
   async find(query: PairQuery, open: PairBuffer, countMax: number): Promise<number[]> {
     const found: number[] = [];
     const { high, low, fromPosition, endPosition, ascending } = query;
-    // Taken in one go: a buffer that becomes a file meanwhile is still here, and not looked at twice.
+    // Capture both lists together, so that a buffer written during the lookup is seen exactly once.
     const buffers = [...this.#waiting.map(({ buffer }) => buffer), open];
     const runs = [...this.#runs];
     const inBuffers = (): void => {
@@ -136,7 +138,7 @@ export class RunStore {
     return found;
   }
 
-  /** Takes a damaged file out; its stretch is indexed again. */
+  /** Removes a corrupted file and schedules its range for reindexing. */
   discard(run: RunFile, why: string): void {
     const at = this.#runs.indexOf(run);
     if (at < 0) return;
@@ -151,7 +153,7 @@ export class RunStore {
     this.kick();
   }
 
-  /** Messages below are gone: files that reach no further go away. */
+  /** Retention: deletes the files that end at or before `position`. */
   dropBelow(position: number): void {
     this.gaps.dropBelow(position);
     const keep = this.#runs.findIndex((run) => run.end > position);
@@ -161,7 +163,7 @@ export class RunStore {
     this.kick();
   }
 
-  /** Starts the background work, or lets it look again. */
+  /** Starts or wakes the background work. */
   kick(): void {
     this.#wake();
     if (this.#work !== null || this.#closing) return;
@@ -175,14 +177,14 @@ export class RunStore {
     while (this.#work !== null) await this.#work;
   }
 
-  /** Ends the background work; what it had begun and is not needed is given up. */
+  /** Stops the background work, and abandons an unfinished merge or reindex. */
   async stop(): Promise<void> {
     this.#closing = true;
     this.#wake();
     await this.#work;
   }
 
-  /** Behind {@link stop}: writes the buffers that wait, and closes the files. */
+  /** Writes the waiting buffers and closes the files. Call after {@link stop}. */
   async close(): Promise<void> {
     try {
       await this.#writeWaiting();
@@ -193,7 +195,7 @@ export class RunStore {
   }
 
   async #run(): Promise<void> {
-    // Not in the turn of the entry that is being applied.
+    // Do not run in the event loop turn that applies the entry.
     await nextTurn();
     while (!this.#closing) {
       try {
@@ -218,7 +220,7 @@ export class RunStore {
     if (removable >= 0) {
       const [run] = this.#doomed.splice(removable, 1);
       await this.#cache.drop(run!);
-      // A damaged file may have been made again meanwhile, under the same name.
+      // A corrupted file may have been rebuilt under the same name in the meantime.
       const replaced = this.#runs.some((other) => other.path === run!.path);
       if (!replaced && (await this.#options.disk.exists(run!.path)))
         await this.#options.disk.unlink(run!.path);
@@ -242,7 +244,7 @@ export class RunStore {
       try {
         run = await this.#write(next.buffer, next.end);
       } catch (error) {
-        // Memory is not for what the disk does not take.
+        // Drop the buffer, so that a failing disk does not exhaust memory.
         this.#waiting.shift();
         this.gaps.add(next.buffer.from, next.end);
         throw error;
@@ -286,7 +288,7 @@ export class RunStore {
     const merged = await this.#opened(path);
     const at = this.#runs.indexOf(group[0]!);
     if (at < 0 || this.#runs[at + group.length - 1] !== group[group.length - 1]) {
-      // Retention took the oldest of them meanwhile.
+      // Retention deleted the oldest input run during the merge.
       this.#doomed.push(merged);
       return;
     }
@@ -304,7 +306,7 @@ export class RunStore {
     while (at < end && at - from < runSpanBytes && collector.buffer.count < runPairs) {
       if (this.#closing) return;
       const startedMs = clock.monotonicMs();
-      if (at < log.firstPosition) return; // Retention took it, and the gap with it.
+      if (at < log.firstPosition) return; // Retention deleted this range.
       for (const entry of log.read(log.indexAt(at), log.lastIndex, REINDEX_READ_BYTES)) {
         if (entry.position >= end) break;
         collect(entry, collector);
@@ -344,7 +346,7 @@ export class RunStore {
     );
   }
 
-  /** Waits; less long when something happens meanwhile that cannot wait. */
+  /** Sleeps for `delayMs`, or until {@link kick} or {@link stop} is called. */
   async #pause(delayMs: number): Promise<void> {
     const { clock } = this.#options;
     await new Promise<void>((resolve) => {

@@ -9,10 +9,10 @@ import {
   runFileName,
 } from './run-layout.js';
 
-/** Pairs are written in chunks of so many blocks: 384 KiB. */
+/** Number of blocks per write. */
 const CHUNK_BLOCKS = 16;
 
-/** Writes one run, pair by pair in their order, under a temporary name until it is whole. */
+/** Writes one run from sorted pairs, under a temporary name until it is complete. */
 export class RunWriter {
   readonly #disk: Disk;
   readonly #directory: string;
@@ -58,7 +58,10 @@ export class RunWriter {
     this.#chunkAt = blocksStart(pairCount);
   }
 
-  /** Takes the next pair. @returns whether {@link flush} has to be called before the next one */
+  /**
+   * Adds the next pair.
+   * @returns whether {@link flush} must be called before the next pair
+   */
   add(high: number, low: number, relative: number): boolean {
     const chunk = this.#chunk;
     const at = this.#filled;
@@ -84,9 +87,9 @@ export class RunWriter {
   }
 
   /**
-   * Completes the file and gives it its name.
-   * @param durable sync it first: what it stands for is about to be deleted
-   * @returns its path
+   * Completes the file and renames it to its final name.
+   * @param durable whether to fsync it, because the runs that it replaces will be deleted
+   * @returns the final path
    */
   async finish(durable: boolean): Promise<string> {
     await this.flush();
@@ -107,7 +110,7 @@ export class RunWriter {
     return path;
   }
 
-  /** Gives up, after a failure or without one; what cannot be removed goes away at the next start. */
+  /** Deletes the partial file. If that fails, the next startup deletes it. */
   async abandon(): Promise<void> {
     await this.#file.close().catch(() => undefined);
     await this.#disk.unlink(this.#file.path).catch(() => undefined);

@@ -3,11 +3,11 @@ import { type TermSink } from '../ports.js';
 import { type PairBuffer } from './pair-buffer.js';
 import { TermHash, termKind } from './term-hash.js';
 
-/** Keys of one message that can be found again; RocketMQ users have a handful. */
+/** Maximum indexed keys per message; typical messages have only a few. */
 const KEYS_PER_MESSAGE_MAX = 64;
-/** Offsets of a queue that share a term. */
+/** Number of consecutive queue offsets that share one term. */
 const OFFSETS_PER_RANGE = 16;
-/** Commands about one range of offsets within so many bytes of log share a pair. */
+/** Commands for one offset range share one pair within each stripe of this many log bytes. */
 export const STRIPE_SIZE_BYTES = 256 * 1024;
 const RECENT_SLOTS = 4_096;
 
@@ -18,10 +18,12 @@ const EXACT_SEPARATOR = KEY_SEPARATOR.charCodeAt(0);
 export class TermCollector implements TermSink {
   #buffer: PairBuffer;
   readonly #hash = new TermHash();
-  /** Which queue ranges the latest stripes hold already: lower lane and stripe number, by slot. */
+  /**
+   * Deduplicates queue ranges within recent stripes: lower hash lane and stripe number per slot.
+   */
   readonly #recentLows = new Uint32Array(RECENT_SLOTS);
   readonly #recentStripes = new Float64Array(RECENT_SLOTS).fill(-1);
-  /** The range that was given last: acks of neighbours come in a row. */
+  /** The last range added, because acks of neighboring offsets arrive consecutively. */
   #lastTopic = '';
   #lastQueueId = 0;
   #lastRange = 0;
@@ -35,7 +37,7 @@ export class TermCollector implements TermSink {
     return this.#buffer;
   }
 
-  /** Goes on with another buffer. Each one stands for itself: it repeats the ranges that the one before may have. */
+  /** Switches to a new buffer. Deduplication restarts, so that each buffer is self-contained. */
   begin(buffer: PairBuffer): void {
     this.#buffer = buffer;
     this.#recentStripes.fill(-1);
@@ -112,23 +114,23 @@ export class TermCollector implements TermSink {
   }
 }
 
-/** A term as it is looked up. */
+/** The hash of a search term. */
 export interface Term {
   readonly high: number;
   readonly low: number;
 }
 
-/** Messages with this id, in any topic, and commands that name it. */
+/** Returns the term for messages with this ID in any topic, and for commands that refer to it. */
 export function messageIdTerm(messageId: string): Term {
   return termOf(termKind.messageId, Buffer.from(messageId));
 }
 
-/** Messages of a topic with this key. */
+/** Returns the term for the messages of a topic with this key. */
 export function keyTerm(topic: string, key: string): Term {
   return termOf(termKind.key, Buffer.from(topic, 'latin1'), Buffer.from(key));
 }
 
-/** Commands about an offset of a queue, and about its neighbours. */
+/** Returns the term for commands about a queue offset and its neighbors. */
 export function queueRangeTerm(topic: string, queueId: number, offset: number): Term {
   const hash = new TermHash();
   hashQueueRange(hash, topic, queueId, Math.floor(offset / OFFSETS_PER_RANGE));

@@ -1,13 +1,14 @@
-/** What a term of the message index says; part of its hash, so that equal bytes of different kinds stay apart. */
+/** The kind of a search term. It is hashed too, so that equal bytes of different kinds differ. */
 export const termKind = { messageId: 1, key: 2, queueRange: 3 } as const;
 export type TermKind = (typeof termKind)[keyof typeof termKind];
 
 /**
- * 64-bit hash of a term, as two 32-bit lanes. Fed piece by piece; nothing is allocated. Not keyed: equal on every
- * replica and across restarts, and part of the file format. Whoever looks something up compares the real bytes.
+ * An incremental, allocation-free 64-bit hash of a term, as two 32-bit lanes. It is unkeyed, so it
+ * is identical on every replica and across restarts, and it is part of the file format. Lookups
+ * must compare the actual bytes.
  *
- * Each lane takes four bytes at a time with MurmurHash3's block step, under its own constants, and ends with its
- * finalizer (source: Austin Appleby, public domain).
+ * Each lane mixes four bytes at a time with MurmurHash3's block step, using its own constants, and
+ * ends with the MurmurHash3 finalizer (source: Austin Appleby, public domain).
  */
 export class TermHash {
   high = 0;
@@ -38,7 +39,7 @@ export class TermHash {
     }
     this.high = high;
     this.low = low;
-    // Between pieces: "ab" + "c" is not "a" + "bc".
+    // Mix in the piece length, so that "ab" + "c" differs from "a" + "bc".
     this.#length = Math.imul(this.#length, 31) + (end - start);
   }
 
@@ -67,7 +68,7 @@ export class TermHash {
     this.low = mixLow(mixLow(this.low, value | 0), upper);
   }
 
-  /** The hash is in `high` and `low` then, both unsigned. */
+  /** Finalizes the hash into `high` and `low`, both unsigned. */
   finish(): void {
     this.high = avalanche(this.high ^ this.#length);
     this.low = avalanche(this.low ^ Math.imul(this.#length, 0x9e3779b1));

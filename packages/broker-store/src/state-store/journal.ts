@@ -2,12 +2,13 @@ import { type KvBatch, type KvEngine, type KvPair } from '../ports.js';
 
 const PREFIX = 'j/';
 const ROW_HEADER_SIZE_BYTES = 8;
-/** In the place of the size of a value. */
+/** The value size that marks a deleted key. */
 const DELETED = -1;
 
 /**
- * Batches that count all or none, and are too many to be written as one: each is noted first, as one value. Whoever finds
- * the notes complete can carry them out, also a second time. Drawn in `docs/formats/state.md`.
+ * A redo journal that makes many batches atomic when they are too large for one write. Each batch
+ * is first recorded as one value. A complete journal can be replayed any number of times. See
+ * `docs/formats/state.md`.
  */
 export class Journal {
   readonly #kv: KvEngine;
@@ -16,7 +17,7 @@ export class Journal {
     this.#kv = kv;
   }
 
-  /** Notes batches, in the place of what was noted before. */
+  /** Records the batches, replacing any earlier journal. */
   async note(batches: Iterable<KvBatch>): Promise<void> {
     const deletes: Buffer[] = [];
     for await (const { key } of this.#notes()) deletes.push(key);
@@ -28,7 +29,7 @@ export class Journal {
     }
   }
 
-  /** Writes what was noted; the notes go with the batch that puts `done`. */
+  /** Applies the recorded batches, then atomically deletes the journal and writes `done`. */
   async carryOut(done: KvPair): Promise<void> {
     const deletes: Buffer[] = [];
     for await (const { key, value } of this.#notes()) {

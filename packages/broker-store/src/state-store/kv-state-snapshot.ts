@@ -3,12 +3,12 @@ import { type KvPair, type KvSnapshot, type StateSnapshot } from '../ports.js';
 const ROWS_MAX = 1024;
 const BEHIND_ALL = Buffer.from([0xff]);
 
-/** Reads the rows of a saved state one after the other, by prefix of their keys. */
+/** Reads the rows of a saved state sequentially, one key prefix at a time. */
 export class KvStateSnapshot implements StateSnapshot {
   readonly appliedIndex: number;
   readonly #pairs: KvSnapshot;
   readonly #prefixes: string[];
-  /** Rows before are read; null = the next prefix begins. */
+  /** The next key to read; null at the start of a prefix. */
   #from: Buffer | null = null;
 
   constructor(pairs: KvSnapshot, appliedIndex: number, prefixes: readonly string[]) {
@@ -37,7 +37,7 @@ export class KvStateSnapshot implements StateSnapshot {
   }
 }
 
-/** The smallest key that is larger. */
+/** Returns the smallest key that is greater than `key`. */
 export function keyBehind(key: Buffer): Buffer {
   return Buffer.concat([key, Buffer.alloc(1)]);
 }

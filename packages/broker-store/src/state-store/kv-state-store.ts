@@ -1,3 +1,13 @@
+/*
+ * Checkpoints of the broker's state machine in a key-value engine (`docs/formats/state.md`).
+ *
+ * Invariant: the rows and the applied index change atomically, in one write batch or through a redo
+ * journal (R19). Crash recovery therefore loads the checkpoint and replays the log from the applied
+ * index. Cold rows may be ahead of that index, but never behind it.
+ *
+ * The broker saves checkpoints; InstallSnapshot and backups read them through `snapshot`.
+ */
+
 import { MqError, readInt64, writeInt64 } from '@raftmq/base';
 import {
   type Checkpoint,
@@ -15,33 +25,34 @@ import { Journal } from './journal.js';
 import { keyBehind, KvStateSnapshot } from './kv-state-snapshot.js';
 
 const FORMAT_VERSION = 1;
-/** While the rows of its applied index lie in the journal. */
+/** Marks a checkpoint whose rows are still in the journal. */
 const IN_JOURNAL_VERSION = 2;
 const META_KEY = Buffer.from('meta');
 const META_SIZE_BYTES = 9;
 const ROW_PREFIX = 'r/';
 const COLD_PREFIX = 'c/';
-/** The binding takes some microseconds a row before it lets the event loop go on, and the engine much memory. */
+/**
+ * Rows per batch. The binding blocks the event loop for microseconds per row, and large batches use
+ * much memory.
+ */
 const BATCH_ROWS = 512;
 const FIRST_KEY: Buffer = Buffer.alloc(0);
 const BEHIND_ALL_KEYS = Buffer.from([0xff]);
 
 /**
- * The state machine's rows in a key-value engine. `meta` holds a format version and the applied index and is written
- * with the rows, in one batch or by way of a journal, so rows and index never disagree (R19).
- * Cold rows may be ahead of the index, never behind it.
+ * Stores the state machine's rows in a key-value engine, under these keys:
  *
- *   meta:  0  1 format version (1; 2 = the journal has to be carried out first)
+ *   meta:  0  1 format version (1; 2 = the journal must be replayed first)
  *          1  8 applied index
  *          9  8 term of the entry at that index
- *         17  8 its store timestamp; these two only until the first save behind an installation (R14)
+ *         17  8 its store timestamp; both only until the first save after a snapshot install (R14)
  *   r/<table>/<name…>: a row, as the state machine wrote it
  *   c/<table>/<name…>: a cold row
  */
 export class KvStateStore implements StateStore, PortableState {
   readonly #kv: KvEngine;
   readonly #journal: Journal;
-  /** Until it settles the rows are partly old and partly new. */
+  /** The journal replay in progress. Until it settles, the rows are partly old and partly new. */
   #carryingOut: Promise<void> | null = null;
 
   constructor(kv: KvEngine) {
@@ -68,8 +79,8 @@ export class KvStateStore implements StateStore, PortableState {
   }
 
   async save(appliedIndex: number, rows: RowChanges, cold: RowChanges): Promise<void> {
-    // A crash behind these leaves rows that are ahead of the applied index; applying the log from there puts and deletes
-    // the very same ones again.
+    // A crash after these writes leaves cold rows ahead of the applied index. Replaying the log
+    // repeats exactly the same puts and deletes.
     for (const batch of batchesOf(cold, COLD_PREFIX)) await this.#kv.write(batch);
     if (rows.puts.size + rows.deletes.size < BATCH_ROWS) {
       const [{ puts, deletes } = { puts: [], deletes: [] }] = batchesOf(rows, ROW_PREFIX);
@@ -89,7 +100,7 @@ export class KvStateStore implements StateStore, PortableState {
     this.#carryingOut = null;
   }
 
-  /** Behind {@link load}, which finishes what a crash interrupted. */
+  /** Call after {@link load}, which completes a save that a crash interrupted. */
   async snapshot(): Promise<StateSnapshot | null> {
     while (this.#carryingOut !== null) await this.#carryingOut;
     const pairs = this.#kv.snapshot();
@@ -105,7 +116,7 @@ export class KvStateStore implements StateStore, PortableState {
     installed: InstalledAt,
     rows: AsyncIterable<readonly KvPair[]>,
   ): Promise<void> {
-    // Without it nothing here counts as a state.
+    // Delete `meta` first: without it, the rows do not count as a saved state.
     await this.#kv.write({ puts: [], deletes: [META_KEY] });
     for (let from = FIRST_KEY; ;) {
       const old = await this.#kv.range(from, BEHIND_ALL_KEYS, BATCH_ROWS);

@@ -8,26 +8,26 @@ import {
 } from './frame.js';
 
 /**
- * Takes in a whole frame. `control` is a view that is reused after the call; `body` belongs to the callee.
- * It may throw; the decoder must not be fed afterwards.
+ * Handles a complete frame. `control` is a view that is reused after the call; the callee owns
+ * `body`. If it throws, the decoder must not be used again.
  */
 export type TakeFrame = (kind: number, control: Buffer, body: Buffer) => void;
 
 const NO_BODY = Buffer.alloc(0);
 
 /**
- * Cuts a stream of chunks into frames, wherever the chunks begin and end:
+ * Splits a byte stream into frames, regardless of chunk boundaries:
  *
- *   prefix (16) ──► control part, sum checked ──► body ──► prefix …
+ *   prefix (16) ──► control part, checksum verified ──► body ──► prefix …
  *
- * The head is gathered in one small Buffer that lives as long as the decoder. The body gets a Buffer of its own, made
- * when its size is known and vouched for by the head's sum, and every byte is copied into it once, or read straight into it.
+ * The head is collected in one small, reused Buffer. Each body gets its own Buffer, allocated after
+ * the head's checksum has validated the size. Body bytes are copied at most once.
  */
 export class FrameDecoder {
   readonly #take: TakeFrame;
   readonly #head = Buffer.allocUnsafe(FRAME_PREFIX_SIZE_BYTES + CONTROL_SIZE_BYTES_MAX);
   #headFill = 0;
-  /** Bytes of prefix and control part; the control part's are known once the prefix is here. */
+  /** Size of the head; includes the control part once the prefix has been read. */
   #headSize = FRAME_PREFIX_SIZE_BYTES;
   #body: Buffer | null = null;
   #bodyFill = 0;
@@ -39,16 +39,15 @@ export class FrameDecoder {
     this.#take = take;
   }
 
-  /** Passes over everything from now on, also over what is left of the chunk being decoded. */
+  /** Discards all further input, including the rest of the current chunk. */
   end(): void {
     this.#ended = true;
     this.#body = null;
   }
 
   /**
-   * @param chunk is not kept
-   * @throws MqError BAD_REQUEST for bytes that are no frame or a frame over the limit; and whatever
-   *   taking a frame throws
+   * @param chunk is not retained
+   * @throws MqError BAD_REQUEST for a malformed or oversized frame, or any error of the handler
    */
   push(chunk: Buffer): void {
     let at = 0;
@@ -57,12 +56,15 @@ export class FrameDecoder {
     }
   }
 
-  /** What the body under way still lacks; null between bodies. Whoever reads into it tells {@link filled}. */
+  /** The unfilled rest of the current body, or null. After reading into it, call {@link filled}. */
   get room(): Buffer | null {
     return this.#body?.subarray(this.#bodyFill) ?? null;
   }
 
-  /** So many bytes were put at the beginning of {@link room}. @throws whatever taking a frame throws */
+  /**
+   * Records that `sizeBytes` were read into the start of {@link bodySpace}.
+   * @throws any error of the frame handler
+   */
   filled(sizeBytes: number): void {
     const body = this.#body;
     if (body === null) return;

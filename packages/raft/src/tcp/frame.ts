@@ -1,7 +1,7 @@
 import { crc32, MqError, readInt64 } from '@raftmq/base';
 
 /**
- * What travels between two replicas: frames, each a head and, for entries and blocks of state, a body.
+ * The wire format between replicas. A frame has a head and, for entries and snapshot data, a body.
  *
  *   offset size field
  *        0    2 magic 0x524d ("RM")
@@ -9,25 +9,25 @@ import { crc32, MqError, readInt64 } from '@raftmq/base';
  *        3    1 reserved, 0
  *        4    4 controlSizeBytes
  *        8    4 bodySizeBytes
- *       12    4 CRC-32 of the 12 bytes above and the control part
- *       16      control part: the fields of the kind; a newer version may add some behind the known ones
- *         .     body: entries back to back, as they lie on disk, or a block of state; both with sums of their own
+ *       12    4 CRC-32 checksum of the 12 bytes above and the control part
+ *       16      control part: the fields of the kind; a newer version may append fields
+ *        .      body: entries in their disk format, or snapshot data; both have own checksums
  *
- * All numbers are big-endian. `docs/formats/raft-wire.md` has the control parts.
+ * All numbers are big-endian. `docs/formats/raft-wire.md` describes the control parts.
  */
 export const FRAME_PREFIX_SIZE_BYTES = 16;
 export const FRAME_MAGIC = 0x524d;
-/** Bounds what a receiver gathers before it can check the sum. */
+/** Bounds the bytes that a receiver buffers before it can verify the checksum. */
 export const CONTROL_SIZE_BYTES_MAX = 4096;
 
 export const frameKind = {
   hello: 1,
   response: 2,
-  /** Why the connection is closed, in the last frame. */
+  /** The last frame; carries the reason for closing the connection. */
   goodbye: 3,
-  /** A sign of life. */
+  /** A keepalive. */
   alive: 4,
-  /** The sender was admitted: its hello would say so now. */
+  /** Updates the sender's hello after an admission or an address change. */
   replicaState: 5,
   'vote-request': 16,
   'vote-response': 17,
@@ -40,12 +40,12 @@ export const frameKind = {
   'append-part': 24,
 } as const;
 
-/** Bytes that follow a head as they are: the frame of an entry, or a block of state. */
+/** Bytes sent unchanged after a head: an entry frame, or snapshot data. */
 export interface BodyPart {
   readonly frame: Buffer;
 }
 
-/** A frame with room for its control part, which the caller fills in from offset 16 and then seals. */
+/** Allocates a frame head. The caller writes the control part from offset 16 and then seals it. */
 export function newFrame(kind: number, controlSizeBytes: number, bodySizeBytes: number): Buffer {
   const frame = Buffer.allocUnsafe(FRAME_PREFIX_SIZE_BYTES + controlSizeBytes);
   frame.writeUInt16BE(FRAME_MAGIC, 0);
@@ -56,21 +56,21 @@ export function newFrame(kind: number, controlSizeBytes: number, bodySizeBytes: 
   return frame;
 }
 
-/** Writes the sum; the head is then ready to be sent. */
+/** Writes the checksum, which makes the head ready to send. */
 export function sealFrame(frame: Buffer): Buffer {
   frame.writeUInt32BE(headChecksum(frame, frame.length), 12);
   return frame;
 }
 
-/** Sum of a head of `sizeBytes`, leaving out the field that holds it. */
+/** Computes the checksum of a head of `sizeBytes`, excluding the checksum field. */
 export function headChecksum(head: Buffer, sizeBytes: number): number {
   return crc32(head.subarray(FRAME_PREFIX_SIZE_BYTES, sizeBytes), crc32(head.subarray(0, 12)));
 }
 
 /**
- * Reads the fields of a control part one after the other. Every reader throws MqError BAD_REQUEST when the part is too
- * short, or a number is negative or beyond 2^53-1: nothing absurd may reach the core. What is left at the end was added
- * by a newer version.
+ * Reads the fields of a control part sequentially. Every method throws MqError BAD_REQUEST if the
+ * part is too short or a number is outside 0 to 2^53-1, so that no invalid value reaches the core.
+ * Trailing bytes come from a newer version and are ignored.
  */
 export class ControlReader {
   readonly #control: Buffer;
@@ -92,12 +92,12 @@ export class ControlReader {
     return this.#control.readUInt32BE(this.#advance(4));
   }
 
-  /** Whether all fields are read: what an older version does not write is left out at the end. */
+  /** Whether all bytes have been read. Older versions omit trailing fields. */
   get ended(): boolean {
     return this.#at === this.#control.length;
   }
 
-  /** A number of 8 bytes. */
+  /** Reads an 8-byte integer. */
   number(): number {
     const at = this.#advance(8);
     if (this.#control[at]! > 0 || this.#control[at + 1]! > 0x1f)
@@ -105,14 +105,14 @@ export class ControlReader {
     return readInt64(this.#control, at);
   }
 
-  /** A time: a double, finite. */
+  /** Reads a timestamp, which must be a finite double. */
   double(): number {
     const value = this.#control.readDoubleBE(this.#advance(8));
     if (!Number.isFinite(value)) throw malformed('a time that is not finite');
     return value;
   }
 
-  /** Text with its length in two bytes in front. */
+  /** Reads a string with a 2-byte length prefix. */
   text(): string {
     const size = this.uint16();
     const at = this.#advance(size);
@@ -127,19 +127,19 @@ export class ControlReader {
   }
 }
 
-/** Bytes of a text field. */
+/** Returns the encoded size of a text field. */
 export function textSizeBytes(text: string): number {
   return 2 + Buffer.byteLength(text);
 }
 
-/** Writes a text field; returns the offset behind it. */
+/** Writes a text field and returns the offset after it. */
 export function writeText(into: Buffer, text: string, at: number): number {
   const size = into.write(text, at + 2);
   into.writeUInt16BE(size, at);
   return at + 2 + size;
 }
 
-/** The error for bytes that are no frame of this protocol. */
+/** Creates the error for a malformed frame. */
 export function malformed(what: string): MqError {
   return new MqError('BAD_REQUEST', `not a raft frame: ${what}`);
 }

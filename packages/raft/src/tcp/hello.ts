@@ -15,27 +15,27 @@ import {
 const PROTOCOL_VERSION_MIN = 1;
 const PROTOCOL_VERSION_MAX = 1;
 
-/** Where a replica says that it is, and how recent the log is that says so (R13). */
+/** The address that a replica advertises, and how up to date the log that names it is (R13). */
 export interface Claim {
-  /** `host:port` of its raft port; '' = it does not say. */
+  /** `host:port` of the replica's Raft port; '' if not advertised. */
   readonly address: string;
   readonly lastTerm: number;
   readonly lastIndex: number;
-  /** Its log has an entry about members. */
+  /** Whether the replica's log has a membership entry. */
   readonly hasChanged: boolean;
 }
 
-/** That of an older version. */
+/** The claim assumed for an older version, which sends none. */
 export const NO_CLAIM: Claim = { address: '', lastTerm: 0, lastIndex: 0, hasChanged: false };
 
-/** Why a caller is not talked to. */
+/** Why a connecting peer is rejected. */
 export interface Refusal {
   readonly reason: string;
-  /** It was removed or replaced, and has to end. */
+  /** The peer was removed or replaced, and must shut down. */
   readonly forGood: boolean;
 }
 
-/** First frame of a connection: who calls, and whom it believes to call. */
+/** The handshake, sent as the first frame. Identifies the sender and the intended receiver. */
 export interface Hello extends PeerEpoch {
   readonly cluster: string;
   readonly group: string;
@@ -43,43 +43,48 @@ export interface Hello extends PeerEpoch {
   readonly to: NodeId;
   readonly versionMin: number;
   readonly versionMax: number;
-  /** `host:port` that clients reach the caller at; '' = it does not say. */
+  /** `host:port` at which clients reach the sender; '' if not advertised. */
   readonly clientAddress: string;
   readonly claim: Claim;
-  /** Of {@link helloWords}; '' = none. */
+  /** Signature of {@link helloSignedText}; '' if unsigned. */
   readonly signature: string;
 }
 
-/** Tells replicas from those who only say so. */
+/** Authenticates peers by signing and verifying the handshake. */
 export interface HelloGuard {
-  /** @returns '' when there is nothing to sign with */
+  /** @returns '' if no secret is configured */
   readonly sign: (words: string) => string;
-  /** @param address `host:port` of the caller @returns null = it may come in */
+  /**
+   * @param address `host:port` of the connecting peer
+   * @returns null if the peer is accepted
+   */
   readonly refusalOf: (address: string, signature: string, words: string) => Error | null;
 }
 
-/** What is signed: a signature is good for one run of one replica, at one other. */
+/** Returns the text to sign. A signature is valid for one run of one replica and one receiver. */
 export function helloWords(caller: Omit<Identity, 'nodeId'>, from: NodeId, to: NodeId): string {
   const { cluster, group, incarnation, session, clientAddress } = caller;
   return JSON.stringify([cluster, group, from, to, incarnation, session, clientAddress]);
 }
 
-/** The callee's only word. */
+/** The handshake response, which is the only message that the accepting side sends. */
 export interface HelloResponse {
-  /** '' = accepted; else why not, and what to do. */
+  /** '' if accepted; otherwise the reason and the fix. */
   readonly refused: string;
-  /** See {@link Refusal.forGood}. */
+  /** See {@link Refusal.permanent}. */
   readonly forGood: boolean;
   readonly incarnation: string;
   readonly session: string;
   readonly version: number;
-  /** Whether the callee knows the caller as what it is; else the caller has to recover (R22). */
+  /**
+   * Whether the sender's epoch was accepted. If not, the sender of the hello must recover (R22).
+   */
   readonly known: boolean;
-  /** Whether the callee has entries. */
+  /** Whether the responder has log entries. */
   readonly hasLog: boolean;
 }
 
-/** Who this replica is. */
+/** The identity of this replica. */
 export interface Identity extends PeerEpoch {
   readonly cluster: string;
   readonly group: string;
@@ -110,7 +115,7 @@ export function encodeHello(self: Identity, to: NodeId, claim = NO_CLAIM, signat
   return sealFrame(frame);
 }
 
-/** @throws MqError BAD_REQUEST when the frame is no hello */
+/** @throws MqError BAD_REQUEST if the frame is not a hello */
 export function decodeHello(kind: number, control: Buffer): Hello {
   if (kind !== frameKind.hello) throw new MqError('BAD_REQUEST', 'the first frame is no hello');
   const reader = new ControlReader(control);
@@ -142,7 +147,7 @@ export function decodeHello(kind: number, control: Buffer): Hello {
   };
 }
 
-/** Why a hello is refused by itself, whoever the members are; null = it is of this group. */
+/** Validates a hello regardless of membership. Returns the reason to reject it, or null. */
 export function refusalOf(hello: Hello, self: Identity): string | null {
   if (hello.cluster !== self.cluster)
     return `this is cluster "${self.cluster}", not "${hello.cluster}": check the cluster name and the peer addresses`;
@@ -153,7 +158,7 @@ export function refusalOf(hello: Hello, self: Identity): string | null {
   if (hello.from === self.nodeId)
     return `node ${hello.from} is this node: two processes have the same node id`;
   if (hello.session === '') return 'the session is empty';
-  // They are kept on disk with the peer, in a record of fixed size.
+  // Both are persisted in a record of fixed size.
   for (const text of [hello.incarnation, hello.session]) {
     if (Buffer.byteLength(text) > PEER_EPOCH_TEXT_SIZE_BYTES_MAX)
       return `an incarnation or a session is longer than ${PEER_EPOCH_TEXT_SIZE_BYTES_MAX} bytes`;
@@ -164,17 +169,17 @@ export function refusalOf(hello: Hello, self: Identity): string | null {
   return null;
 }
 
-/** @returns the highest version that both ends speak; only for hellos that were not refused */
+/** @returns the highest version that both ends support; valid only for an accepted hello */
 export function commonVersion(hello: Hello): number {
   return Math.min(hello.versionMax, PROTOCOL_VERSION_MAX);
 }
 
-/** Bits in the answer. */
+/** Flag bits of the handshake response. */
 const KNOWN = 1;
 const HAS_LOG = 2;
 const FOR_GOOD = 4;
 
-/** The callee's answer to a hello. */
+/** Encodes the response to a hello. */
 export function encodeResponse(response: HelloResponse): Buffer {
   const texts = [response.refused, response.incarnation, response.session];
   const frame = newFrame(frameKind.response, 3 + textsSizeBytes(texts), 0);
@@ -187,7 +192,7 @@ export function encodeResponse(response: HelloResponse): Buffer {
   return sealFrame(frame);
 }
 
-/** @throws MqError BAD_REQUEST when the frame is no answer */
+/** @throws MqError BAD_REQUEST if the frame is not a handshake response */
 export function decodeResponse(kind: number, control: Buffer): HelloResponse {
   if (kind !== frameKind.response) throw new MqError('BAD_REQUEST', 'the hello was not answered');
   const reader = new ControlReader(control);
@@ -201,7 +206,7 @@ export function decodeResponse(kind: number, control: Buffer): HelloResponse {
   return { refused, forGood, incarnation, session: reader.text(), version, known, hasLog };
 }
 
-/** Tells a peer over a standing connection that this replica was admitted, or is somewhere else than it said. */
+/** Encodes the notice, for an open connection, that this replica was admitted or has moved. */
 export function encodeReplicaState(admittedAt: number, claim = NO_CLAIM): Buffer {
   const frame = newFrame(frameKind.replicaState, 8 + claimSizeBytes(claim), 0);
   writeClaim(frame, claim, writeInt64(frame, admittedAt, FRAME_PREFIX_SIZE_BYTES));

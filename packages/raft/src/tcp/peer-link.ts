@@ -19,32 +19,32 @@ export interface PeerLinkOptions {
   readonly claim: () => Claim;
   readonly guard?: HelloGuard | undefined;
   readonly peer: NodeId;
-  /** Where the peer is now; null = not known yet. Asked before each attempt. */
+  /** Returns the peer's current address, or null if unknown. Called before each attempt. */
   readonly address: () => string | null;
   readonly dial: (address: string) => Connection;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly probe: PeerProbe;
-  /** Pauses between attempts, growing from the first to the second. */
+  /** Bounds of the exponential backoff between connection attempts. */
   readonly reconnectMinMs: number;
   readonly reconnectMaxMs: number;
-  /** The peer has to answer the hello within this time. */
+  /** The peer must respond to the hello within this time. */
   readonly helloTimeoutMs: number;
-  /** Bytes that may wait for the peer; more is dropped. */
+  /** Maximum bytes buffered for the peer; further messages are dropped. */
   readonly pendingBytesMax: number;
-  /** The hello was accepted: messages flow. */
+  /** Called when the peer accepts the hello. */
   readonly connected: (response: HelloResponse) => void;
-  /** A connection that was up is gone. */
+  /** Called when an established connection breaks. */
   readonly lost: () => void;
-  /** The peer says that this replica was removed or replaced. */
+  /** Called when the peer reports that this replica was removed or replaced. */
   readonly dismissed: (reason: string) => void;
 }
 
 const LOG_INTERVAL_MS = 10_000;
 
 /**
- * The connection that this replica makes to one peer, made again whenever it breaks. What it sends is at most once and
- * in order while one connection lasts; nothing is kept over a break.
+ * The outbound connection to one peer, with automatic reconnection. Delivery is at most once and in
+ * order within a connection; nothing is buffered across connections.
  */
 export class PeerLink {
   readonly #options: PeerLinkOptions;
@@ -52,9 +52,9 @@ export class PeerLink {
   #connection: Connection | null = null;
   #up = false;
   #session: string | null = null;
-  /** Of the last attempt. */
+  /** The address of the last attempt. */
   #address: string | null = null;
-  /** What the peer has heard of this replica on this connection. */
+  /** The replica state last announced on this connection. */
   #told = '';
   #pauseMs: number;
   #cancelTimer: CancelTimer = () => undefined;
@@ -96,12 +96,12 @@ export class PeerLink {
     connection.send(encodeHead(message), bodyOf(message));
   }
 
-  /** The peer is no longer where this link goes to. */
+  /** Whether the peer's address has changed since the last attempt. */
   get isAstray(): boolean {
     return this.#address !== this.#options.address();
   }
 
-  /** Tells of an admission or another address, if there is one. A peer that is not connected hears of it by the next hello. */
+  /** Announces an admission or a new address. A disconnected peer learns it from the next hello. */
   announce(): void {
     if (!this.#up || this.#told === this.#news()) return;
     const { self, claim } = this.#options;
@@ -114,7 +114,7 @@ export class PeerLink {
     return `${this.#options.self().admittedAt} ${hasChanged ? address : ''}`;
   }
 
-  /** The process at the other end is another one than we are connected to, as its own call told: do not wait. */
+  /** Closes the connection early, because an inbound hello showed that the peer has restarted. */
   peerRestarted(): void {
     if (this.#up) this.#connection?.close();
   }

@@ -1,4 +1,4 @@
-/** Counters of one peer; read at scrape. */
+/** The counters of one peer, read when metrics are scraped. */
 export interface PeerProbe {
   sentMessages: number;
   sentBytes: number;
@@ -8,9 +8,9 @@ export interface PeerProbe {
   droppedNotConnected: number;
   /** Messages dropped because the peer does not read fast enough. */
   droppedOverCap: number;
-  /** Connections made to the peer, the first one counted. */
+  /** Connections established to the peer, including the first. */
   connects: number;
-  /** Connections of this peer, or to it, that were closed because of what came over them, or refused at hello. */
+  /** Connections from or to this peer that failed the handshake or violated the protocol. */
   refused: number;
 }
 

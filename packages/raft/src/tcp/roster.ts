@@ -4,19 +4,20 @@ import { type PeerRegistry } from '../log/peer-registry.js';
 import { type GroupView } from '../ports.js';
 import { NO_CLAIM, type Claim, type Hello, type Refusal } from './hello.js';
 
-/** The members of an old log, and as many that it does not know. */
+/** Enough for the members in an outdated log, plus as many that it does not list. */
 const CALLERS_MAX = 2 * MEMBERS_MAX;
 
 export interface RosterOptions {
   readonly nodeId: NodeId;
-  /** `host:port` of the raft ports of members for which the log has no address. */
+  /** `host:port` of the Raft ports of members whose address is not in the log. */
   readonly peers: ReadonlyMap<NodeId, string>;
   readonly peerRegistry: Pick<PeerRegistry, 'takesPart' | 'isSucceeded'>;
 }
 
 /**
- * Whom a replica talks to, and where. Its log says so, but may be too old to know the leader that could bring it up to date. So
- * a caller whose log is more recent, as votes compare logs, is believed about itself until this log has come as far.
+ * Decides which peers to connect to, and at which addresses. The log is the primary source, but it
+ * may be too old to list the current leader. The address that a connecting peer claims is therefore
+ * trusted while that peer's log is more up to date, as compared in elections.
  */
 export class Roster {
   readonly #options: RosterOptions;
@@ -29,7 +30,7 @@ export class Roster {
 
   follow(group: GroupView): void {
     this.#group = group;
-    // One that is still learning has to be able to hear that it is not wanted any more.
+    // A recovering replica keeps its connections, so that it can learn of its own removal.
     if (!this.#options.peerRegistry.takesPart) return;
     for (const [id, claim] of this.#claims) {
       if (group.isRemoved(id) || !(this.isMember(id) || this.#isTrusted(claim)))
@@ -37,7 +38,10 @@ export class Roster {
     }
   }
 
-  /** What this replica says of itself. Until it takes part, its log may have the address of the one that it succeeds. */
+  /**
+   * This replica's claim. It omits the address during recovery, when the log may still have the
+   * address of the replaced replica.
+   */
   get claim(): Claim {
     const { nodeId, peerRegistry } = this.#options;
     if (this.#group === null) return NO_CLAIM;
@@ -46,7 +50,10 @@ export class Roster {
     return { address, lastTerm, lastIndex, hasChanged: membership !== null };
   }
 
-  /** Whom to call. One that recovers only calls back: its log may be at a time when others had these addresses. */
+  /**
+   * The peers to dial. A recovering replica whose log has a membership entry dials only peers that
+   * connected to it, because the logged addresses may now belong to other replicas.
+   */
   get wanted(): ReadonlySet<NodeId> {
     const { nodeId } = this.#options;
     const members = this.#mayBeOutdated ? [] : this.#memberIds;
@@ -57,7 +64,7 @@ export class Roster {
     return this.#memberIds.includes(id);
   }
 
-  /** `host:port` of a raft port; null = not known. */
+  /** Returns `host:port` of the peer's Raft port, or null if unknown. */
   addressOf(id: NodeId): string | null {
     const claim = this.#claims.get(id);
     if (claim !== undefined && this.#isTrusted(claim)) return claim.address;
@@ -65,7 +72,7 @@ export class Roster {
     return knowsNoBetter ? null : this.#loggedAddress(id);
   }
 
-  /** Why a caller of this group is not talked to; null = it is. */
+  /** Returns why a peer of this group is rejected, or null if it is accepted. */
   refusalOf(hello: Hello): Refusal | null {
     const { nodeId, peerRegistry } = this.#options;
     const { from, claim } = hello;
@@ -84,12 +91,12 @@ export class Roster {
     return { reason: `replica ${from} was replaced by the one at ${address}`, forGood: true };
   }
 
-  /** A caller that was not refused said this of itself. */
+  /** Records the claim of an accepted peer. */
   heard(id: NodeId, claim: Claim): void {
     this.#claims.set(id, claim);
   }
 
-  /** Addresses come from a log that is still being fetched, not from the configuration. */
+  /** Whether the addresses come from a log that is still being recovered. */
   get #mayBeOutdated(): boolean {
     return (
       !this.#options.peerRegistry.takesPart &&
@@ -107,11 +114,11 @@ export class Roster {
 
   #loggedAddress(id: NodeId): string | null {
     const address = this.#group?.members.find((member) => member.id === id)?.address ?? '';
-    // What follows an @ is for the application.
+    // The part after an @ belongs to the application.
     return address === '' ? (this.#options.peers.get(id) ?? null) : address.split('@')[0]!;
   }
 
-  /** Where members have never changed, the configuration alone counts. */
+  /** If the membership has never changed, only the configuration is trusted. */
   #isTrusted({ address, hasChanged, lastTerm, lastIndex }: Claim): boolean {
     const group = this.#group;
     if (group === null || address === '' || !(hasChanged || this.#hasChanged)) return false;

@@ -1,3 +1,19 @@
+/*
+ * The TCP transport between the replicas of a group (`docs/formats/raft-wire.md`).
+ *
+ *   peer-link.ts   outbound connections, with reconnect backoff and backpressure
+ *   acceptor.ts    inbound connections, peer authentication and message validation
+ *   hello.ts       the handshake, with protocol version negotiation
+ *   roster.ts      which peers to connect to, and their addresses
+ *   connection.ts  framing, keepalive and dead peer detection
+ *   codec.ts       the encoding of Raft messages
+ *
+ * Invariants: delivery is at most once, and in order within a connection. No message reaches the
+ * driver before the handshake and the checksums are validated, and `send` never blocks.
+ *
+ * The broker creates the transport; RaftDriver uses it through the `Transport` interface.
+ */
+
 import { createServer, type AddressInfo, type Server } from 'node:net';
 import { assert, errorText, MqError, systemClock, type Clock, type Logger } from '@raftmq/base';
 import { ENTRY_SIZE_BYTES_MAX } from '../core/entry.js';
@@ -16,24 +32,29 @@ export interface TcpTransportOptions {
   readonly cluster: string;
   readonly group: string;
   readonly nodeId: NodeId;
-  /** Who this replica is, and what it knows of its peers. Not closed by the transport. */
+  /** The epochs of this replica and its peers. The transport does not close the registry. */
   readonly peerRegistry: PeerRegistry;
-  /** Whether this replica has entries, beyond those that a peer of this incarnation began with as well. */
+  /**
+   * Whether the log has entries beyond a backup that the peer with this incarnation also restored.
+   */
   readonly hasLog: (incarnation: string) => boolean;
   readonly host: string;
   /** 0 = any free port; see `port`. */
   readonly port: number;
-  /** `host:port` of the raft ports that the log does not name. Read at each attempt to connect: the caller may change it. */
+  /**
+   * `host:port` of the Raft ports that are not in the log. Read on each connection attempt, so the
+   * caller may update it.
+   */
   readonly peers: ReadonlyMap<NodeId, string>;
-  /** `host:port` that clients reach this replica at, for its peers to know. */
+  /** `host:port` at which clients reach this replica; advertised to peers. */
   readonly clientAddress?: () => string;
-  /** A peer told where clients reach it; at each of its connections. */
+  /** Called with a peer's advertised client address each time the peer connects. */
   readonly clientAddressOf?: (peer: NodeId, address: string) => void;
-  /** Left out: every caller is believed. */
+  /** If omitted, peers are not authenticated. */
   readonly guard?: HelloGuard;
-  /** A group of one opens no port until `listen` is called. */
+  /** If true, the port stays closed until `listen` is called. For a single-member group. */
   readonly listensLater?: boolean;
-  /** Called once: this replica was removed or replaced, has noted that on disk, and talks to nobody any more. */
+  /** Called once, after this replica has persisted its removal or replacement and disconnected. */
   readonly onDismissed?: (reason: string) => void;
   readonly logger: Logger;
   readonly clock?: Clock;
@@ -41,15 +62,15 @@ export interface TcpTransportOptions {
 }
 
 export interface TcpTransportLimits {
-  /** Pauses between attempts to connect. */
+  /** Bounds of the exponential backoff between connection attempts. */
   readonly reconnectMinMs: number;
   readonly reconnectMaxMs: number;
   readonly helloTimeoutMs: number;
-  /** A peer without a sign of life for up to twice this long is given up. */
+  /** A peer that sends nothing, not even keepalives, is dropped within twice this time. */
   readonly keepaliveMs: number;
-  /** Bytes that may wait for one peer; more is dropped and counted. */
+  /** Maximum bytes buffered for one peer; further messages are dropped and counted. */
   readonly pendingBytesMax: number;
-  /** Entry bytes in one message; more closes its connection. Has to hold the largest entry. */
+  /** Maximum entry bytes in one message; more closes the connection. Must fit the largest entry. */
   readonly bodySizeBytesMax: number;
   /** A message with a term this far above that of this replica closes its connection. */
   readonly termJumpMax: number;
@@ -68,8 +89,9 @@ const tcpTransportLimits: TcpTransportLimits = {
 const CONNECTIONS_MAX = 64;
 
 /**
- * Carries raft messages between the replicas of a group: one TCP connection from each replica to each other one, on a
- * port of its own. A peer is connected once it has accepted our hello; a broken connection is reported at once and made anew.
+ * Carries Raft messages over one TCP connection from each replica to each other replica, on a
+ * dedicated port. A peer counts as connected once it accepts this replica's hello. A broken
+ * connection is reported immediately and reestablished.
  */
 export class TcpTransport implements Transport {
   readonly #options: TcpTransportOptions;
@@ -122,12 +144,12 @@ export class TcpTransport implements Transport {
     };
   }
 
-  /** The port that it listens on; only once it does. */
+  /** The listening port; valid only after listening has started. */
   get port(): number {
     return (this.#server.address() as AddressInfo).port;
   }
 
-  /** Random for this process; peers tell restarts by it. */
+  /** A random ID of this process, by which peers detect restarts. */
   get session(): string {
     return this.#options.peerRegistry.peerEpoch.session;
   }
@@ -143,12 +165,12 @@ export class TcpTransport implements Transport {
     return this.#probes;
   }
 
-  /** Connections refused before they could be told to belong to a peer. */
+  /** Connections rejected before they were identified as a peer. */
   get refusedUnknownPeers(): number {
     return this.#acceptor.refusedUnknownPeers;
   }
 
-  /** @throws MqError CONFIG_INVALID when the raft port is taken */
+  /** @throws MqError CONFIG_INVALID if the Raft port cannot be opened */
   async start(receiver: TransportReceiver): Promise<void> {
     assert(this.#receiver === null, 'a transport is started once');
     this.#receiver = receiver;
@@ -157,7 +179,10 @@ export class TcpTransport implements Transport {
     this.#relink();
   }
 
-  /** Opens the raft port, unless it is open. @throws MqError CONFIG_INVALID when it is taken */
+  /**
+   * Opens the Raft port, unless it is already open.
+   * @throws MqError CONFIG_INVALID if the port cannot be opened
+   */
   listen(): Promise<void> {
     if (this.#stopped)
       return Promise.reject(new MqError('HA_NOT_AVAILABLE', 'this replica is stopping'));
@@ -200,7 +225,8 @@ export class TcpTransport implements Transport {
       this.#server.once('error', refused);
       this.#server.listen({ host, port }, () => {
         this.#server.off('error', refused);
-        // What can fail later is one accept, for want of file handles; the peer dials again.
+        // Later errors are failed accepts, such as from a lack of file descriptors; the peer
+        // redials.
         this.#server.on('error', (error) =>
           this.#options.logger.warn({ reason: errorText(error) }, 'a raft connection was lost'),
         );
@@ -214,7 +240,7 @@ export class TcpTransport implements Transport {
     this.#relink();
   }
 
-  /** Makes the links what the roster says. */
+  /** Opens and closes links to match the roster. */
   #relink(): void {
     if (!this.#started || this.#stopped) return;
     const { wanted } = this.#roster;
@@ -235,7 +261,7 @@ export class TcpTransport implements Transport {
     if (this.#stopped) return;
     const { peerRegistry, onDismissed } = this.#options;
     void this.stop();
-    // The book reports its own failures.
+    // The registry reports its own failures.
     peerRegistry.dismiss().then(
       () => onDismissed?.(reason),
       () => undefined,
@@ -269,7 +295,7 @@ export class TcpTransport implements Transport {
     return link;
   }
 
-  /** What the answer means for this replica comes first: it may be why it must not say anything more as a leader. */
+  /** Apply the response to the replica state first: it may force this replica to step down. */
   #connected(peer: NodeId, { known, hasLog }: HelloResponse): void {
     if (this.#stopped) return;
     this.#options.peerRegistry.responded(peer, known, hasLog, (takesPart) => {
