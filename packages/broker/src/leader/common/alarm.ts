@@ -1,14 +1,15 @@
 import { type CancelTimer, type Clock } from '@raftmq/base';
 import { DueQueue, type DueItem } from '../../state/common/due-queue.js';
 
-/** Timers fire this much apart at least: everything that is due in between is handled together. */
+/** The minimum interval between two runs. Items that are due in between fire together. */
 const RING_INTERVAL_MS = 10;
-/** Items that fire in one go; the others follow when the event loop has turned. */
+/** The maximum number of items that fire before yielding to the event loop. */
 const ITEMS_PER_RING_MAX = 16;
 
 /**
- * One timer for many due times, on the monotonic clock. Items fire at their due time, or up to 10 ms later when others fired just before
- * (a crowd takes turns), never earlier; an item that fired is out until it is set again.
+ * Multiplexes many deadlines onto one timer, on the monotonic clock. Items never fire early. They
+ * may fire up to 10 ms late if others fired just before, and later if many are due at once. An item
+ * that has fired is removed until it is set again.
  */
 export class Alarm<T extends DueItem> {
   readonly #clock: Clock;
@@ -27,7 +28,7 @@ export class Alarm<T extends DueItem> {
     return this.#items.size;
   }
 
-  /** Sets or moves an item; Infinity takes it out. */
+  /** Schedules or reschedules an item; Infinity removes it. */
   set(item: T, dueMs: number): void {
     if (dueMs === Infinity) return this.#items.remove(item);
     this.#items.move(item, dueMs);
@@ -38,7 +39,7 @@ export class Alarm<T extends DueItem> {
     this.#items.remove(item);
   }
 
-  /** Takes everything out and ends the timer. */
+  /** Removes all items and cancels the timer. */
   stop(): void {
     this.#cancel();
     this.#armedForMs = Infinity;

@@ -1,26 +1,29 @@
 import { MqError } from '@raftmq/base';
 import { type RoleStatus } from '@raftmq/raft';
 
-/** Whether this replica answers clients: it leads, may write, and does not stop. */
+/** Tracks whether this replica serves clients: it is a writable leader and is not stopping. */
 export class Leadership {
   /** Changed by {@link become} alone. */
   role: RoleStatus = { role: 'follower', term: 0, leaderId: null, writable: false };
-  /** Whether clients are answered. */
+  /** Whether this replica serves clients. */
   serves = false;
   #stopped = false;
 
-  /** null while clients are answered; else what they are told. */
+  /** Returns null while this replica serves clients, otherwise the error for the client. */
   refusal(): MqError | null {
     return this.serves ? null : notLeading();
   }
 
-  /** @throws MqError HA_NOT_AVAILABLE */
+  /** @throws MqError HA_NOT_AVAILABLE unless this replica serves clients */
   need(): void {
     const refusal = this.refusal();
     if (refusal !== null) throw refusal;
   }
 
-  /** @returns what the new role means: a term began, or the last one ended */
+  /**
+   * Updates the role.
+   * @returns whether this replica's leadership began or ended, or null if neither
+   */
   become(status: RoleStatus): 'began' | 'ended' | null {
     const before = this.role;
     this.role = status;
@@ -29,14 +32,14 @@ export class Leadership {
     return before.writable ? 'ended' : null;
   }
 
-  /** For good. */
+  /** Stops serving permanently. */
   stop(): void {
     this.#stopped = true;
     this.serves = false;
   }
 }
 
-/** What a replica says that does not lead. */
+/** The error of a replica that is not the leader. */
 export function notLeading(): MqError {
   return new MqError('HA_NOT_AVAILABLE', 'this replica does not lead its group; ask the leader');
 }

@@ -1,37 +1,37 @@
-/** Counters of the messaging service; plain fields, copied when metrics are asked for. */
+/** Counters of the messaging service. Metrics copy these plain fields on demand. */
 export interface MessagingProbe {
   messagesSent: number;
   messageBytesSent: number;
   sendsFailed: number;
-  /** Sent again and stored before: answered, not stored. */
+  /** Duplicate sends, which were acknowledged but not stored again. */
   messagesRepeated: number;
   messagesDelivered: number;
-  /** Among the delivered ones: attempt 2 and later. */
+  /** Deliveries with attempt 2 or later; included in `messagesDelivered`. */
   messagesRedelivered: number;
-  /** Not handed out, as their time to live was over. */
+  /** Messages not delivered because their time to live had expired. */
   messagesExpired: number;
   /** Purged, or beyond the retention of their topic. */
   messagesTrimmed: number;
   messagesAcked: number;
   staleReceipts: number;
   deadLetters: number;
-  /** Dead letters sent again. */
+  /** Dead letters resent to their original topics. */
   deadLettersResent: number;
   invisibleChanges: number;
   leasesRenewed: number;
   leasesReleased: number;
-  /** Handed out, but the caller had gone: given back. */
+  /** Deliveries whose messages were returned because the client did not get the response. */
   deliveriesAborted: number;
-  /** Refused because too many polls wait, or too many messages are unacknowledged. */
+  /** Calls rejected because of too many long polls or too many unacknowledged messages. */
   receivesRefused: number;
   /** Read by pull calls, without a lease. */
   messagesPulled: number;
-  /** Times that a member of version 5 joined or left a group with classic members. */
+  /** Times that a gRPC consumer joined or left a group with remoting consumers. */
   sharesChanged: number;
-  /** Sent back by classic members, and handed to those of version 5. */
+  /** Messages sent back by remoting consumers and then delivered to gRPC consumers. */
   remotingRetriesReceived: number;
   offsetUpdates: number;
-  /** Times that a group was put somewhere else. */
+  /** Consumer offset resets. */
   offsetResets: number;
 }
 

@@ -1,3 +1,12 @@
+/*
+ * Building blocks for writing to the Raft log, shared by all leader services: proposals, the
+ * assignment of queue offsets, and the tracking of in-flight proposals.
+ *
+ * Invariants: queue offsets are assigned when an entry is sealed, in log order, so apply finds
+ * exactly the offsets it expects. HA_NOT_AVAILABLE means that a proposal will never take effect;
+ * REQUEST_TIMEOUT means that its outcome is unknown.
+ */
+
 import { isMqError, MqError, InFlightMap } from '@raftmq/base';
 import {
   fifoQueueIndex,
@@ -13,16 +22,16 @@ import { topicAfter, type PutTopic } from '../../state/commands/topics.js';
 import { type BrokerStateMachine } from '../../state/state-machine.js';
 import { type Tables } from '../../state/tables/tables.js';
 
-/** What takes proposals: the Raft driver, or a test's stand-in. */
+/** Accepts proposals: the Raft driver, or a test double. */
 export interface Proposer {
-  /** It calls {@link Proposal.storedByLeader}. */
+  /** Whether the proposer calls {@link Proposal.storedByLeader} (asynchronous replication). */
   readonly acknowledgesEarly?: boolean;
   propose(proposal: Proposal): void;
 }
 
-/** The proposal is in the log, and the group did not agree in time: it may still happen. */
+/** The proposal is in the leader's log but was not committed in time. It may still commit. */
 export class OutcomeUnknown extends MqError {
-  /** Of its entry. */
+  /** The log index of the proposal's entry. */
   readonly index: number;
 
   constructor(index: number) {
@@ -35,9 +44,9 @@ export class OutcomeUnknown extends MqError {
 }
 
 /**
- * The error of a refused proposal. HA_NOT_AVAILABLE says that it did not and will not happen, so that the caller may
- * try elsewhere; REQUEST_TIMEOUT that nobody knows.
- * @param sealedIndex of its entry
+ * The error for a rejected proposal. HA_NOT_AVAILABLE means that it did not and will not take
+ * effect, so the caller may retry elsewhere. REQUEST_TIMEOUT means that the outcome is unknown.
+ * @param sealedIndex the log index of the proposal's entry
  */
 export function rejectionError(reason: RejectReason, sealedIndex: number): MqError {
   switch (reason) {
@@ -61,17 +70,17 @@ export function rejectionError(reason: RejectReason, sealedIndex: number): MqErr
   }
 }
 
-/** Where a message belongs as far as is known when it is proposed; its topic may have other queues when it is sealed. */
+/** A message's queue at proposal time. The queue count may change before the entry is sealed. */
 interface ProposedPlace {
   readonly queueId: number;
-  /** Left out: none. */
+  /** Absent or null if the message has no message group. */
   readonly messageGroup?: string | null;
 }
 
-/** A message that was finished before, stored layout: it enters the log as it is, but for its place. */
+/** An already encoded message. It is copied into the log with a new placement. */
 interface ProposedCopy extends ProposedPlace {
   readonly copy: Buffer;
-  /** Its transaction bits from now on. */
+  /** The transaction bits of the copy's system flag. */
   readonly transactionFlag: number;
   readonly preparedTransactionOffset: number;
 }
@@ -90,7 +99,7 @@ interface EncodedCommand {
 
 type EncodedRecord = EncodedCommand | ProposedMessage | ProposedCopy;
 
-/** Commands, and the odd message among them, that enter the log together. Gives one result per record. */
+/** Commands and messages that are written to the log atomically, with one result per record. */
 export class RecordsProposal implements Proposal {
   readonly sizeBytes: number;
   readonly recordCount: number;
@@ -99,7 +108,7 @@ export class RecordsProposal implements Proposal {
   readonly #resolve: (results: readonly unknown[]) => void;
   readonly #reject: (error: MqError) => void;
   #sealedIndex = 0;
-  /** Present only when someone asked for it: the driver keeps nothing for others. */
+  /** Set only on request, so that the driver does not retain other timed-out proposals. */
   readonly committedLate?: (results: readonly unknown[], from: number) => void;
 
   constructor(
@@ -179,7 +188,8 @@ export class RecordsProposer {
   }
 
   /**
-   * @param late called with the results when they come after the promise was rejected with REQUEST_TIMEOUT
+   * @param late called with the results if the entry commits after the promise was rejected with
+   *   REQUEST_TIMEOUT
    * @throws MqError see {@link rejectionError}
    */
   propose(
@@ -191,7 +201,7 @@ export class RecordsProposer {
     });
   }
 
-  /** One command; an error that apply gave it is thrown. */
+  /** Proposes one command. Throws if applying it resulted in an error. */
   async command(command: Command): Promise<unknown> {
     const [result] = await this.propose([{ command }]);
     if (isMqError(result)) throw result;
@@ -199,23 +209,26 @@ export class RecordsProposer {
   }
 }
 
-/** A topic as far as this leader has sealed. */
+/** A topic's state after all entries that this leader has sealed. */
 interface SealedTopic {
-  /** Next offset by queue id; a hole = not asked for yet. */
+  /** The next offset by queue id; undefined for queues that have not been used yet. */
   readonly next: (number | undefined)[];
-  /** Not there, or made anew: queues begin at 0, whatever the tables still say. */
+  /**
+   * Whether the topic is missing or new, so that its queues start at 0 regardless of the tables.
+   */
   readonly fresh: boolean;
-  /** null = not there. */
+  /** null if the topic does not exist. */
   config: TopicConfig | null;
   /** Deletions that are sealed and not applied. */
   deletions: number;
-  /** It has other queues than before: a message that was on its way meanwhile may belong into another one now. */
+  /** Whether the queue count changed, so that in-flight messages may need another queue. */
   moved: boolean;
 }
 
 /**
- * The queue offsets that sealed messages get: on the leader, ahead of the applied tables by what is sealed and not yet
- * applied. It follows the log's order, changes of topics included, so that apply finds exactly the offset it expects.
+ * Assigns queue offsets to messages when the leader seals an entry. It is ahead of the tables by
+ * the entries that are sealed but not yet applied. It follows the log order, including topic
+ * changes, so apply finds exactly the offsets it expects.
  */
 export class NextOffsets {
   readonly #tables: Tables;
@@ -225,14 +238,14 @@ export class NextOffsets {
     this.#tables = tables;
   }
 
-  /** A new term: everything committed is applied and nothing of ours is sealed, so the tables are right. */
+  /** Called in a new term, when nothing is sealed but unapplied and the tables are current. */
   reset(): void {
     this.#topics.clear();
   }
 
   /**
-   * The queue of messages being sealed, which were proposed for `queueId`: the topic may have other queues since.
-   * @param messageGroup null = none
+   * The final queue of messages that were proposed for `queueId`. The topic's queue count may have
+   * changed since the proposal.
    */
   queueOf(name: string, queueId: number, messageGroup: string | null): number {
     const { config, moved } = this.#topic(name);
@@ -241,10 +254,10 @@ export class NextOffsets {
     return Math.min(queueId, config.queues - 1);
   }
 
-  /** Takes `count` offsets of a queue, see {@link queueOf}, for messages being sealed; returns the first. */
+  /** Reserves `count` offsets of a queue (see {@link queueOf}) and returns the first. */
   take(name: string, queueId: number, count: number): number {
     const { next, fresh, config } = this.#topic(name);
-    // Dropped when it is applied.
+    // The topic does not exist, so apply will drop the messages.
     if (config === null) return 0;
     const applied = (): number => this.#tables.topics.get(name)?.queues[queueId]?.endOffset ?? 0;
     const first = next[queueId] ?? (fresh ? 0 : applied());
@@ -274,7 +287,7 @@ export class NextOffsets {
     this.#topics.set(name, { next: [], fresh: true, config: null, deletions, moved: false });
   }
 
-  /** A topic was deleted, as far as is applied. When nothing of it comes behind that, the tables say all there is to know. */
+  /** Called when a topic deletion is applied. Drops the entry unless later changes are sealed. */
   forgetTopic(name: string): void {
     const topic = this.#topics.get(name);
     if (topic === undefined) return;
@@ -293,19 +306,21 @@ export class NextOffsets {
   }
 }
 
-/** How far the log of this replica is decided, and in which term. */
+/** This replica's applied index and current term. */
 export type LogProgress = Pick<BrokerStateMachine, 'appliedIndex'> & {
   readonly role: { readonly term: number };
 };
 
-/** What one proposal is about. */
+/** The keys that one proposal affects, each with a value. */
 type Subjects<K, V> = readonly (readonly [key: K, value: V])[];
 
 /**
- * What this leader has proposed and does not know the end of, by what it is about: whoever wants the same joins it, or waits,
- * instead of proposing it beside. A proposal that was answered "unknown" may still happen. It is decided when its entry is
- * applied, as the log of a leader is that of the group; or with the term: what an earlier one had under way is applied before
- * the next one serves, or never will be.
+ * This leader's undecided proposals, by key. A request for the same key joins or waits for the
+ * existing proposal instead of proposing a duplicate.
+ *
+ * A proposal with an unknown outcome may still commit. It stays here until its entry is applied or
+ * the term changes: the proposals of an earlier term are applied before the next leader serves
+ * clients, or never.
  */
 export class OpenProposals<K, V> {
   readonly #log: LogProgress;
@@ -322,7 +337,10 @@ export class OpenProposals<K, V> {
     return this.#open.size;
   }
 
-  /** Whoever read something before proposing compares: in another term the same may be under way without him. */
+  /**
+   * Callers that await before proposing compare this value: a new term tracks its proposals
+   * separately, so the same request may be in flight again.
+   */
   get term(): number {
     return this.#log.role.term;
   }
@@ -332,7 +350,7 @@ export class OpenProposals<K, V> {
     return this.#open.get(key);
   }
 
-  /** Whether those who waited for it were told that nobody knows. */
+  /** Whether the key's proposal timed out with an unknown outcome. */
   isUnknown(key: K): boolean {
     const value = this.get(key);
     if (value === undefined) return false;
@@ -347,7 +365,7 @@ export class OpenProposals<K, V> {
     for (const [key, value] of subjects) this.#open.set(key, value);
     const { term } = this;
     const ended = (error: unknown): void => {
-      // In a later term the same keys may stand for something else.
+      // In a later term, the same keys may belong to other proposals.
       if (term !== this.term) return;
       if (error instanceof OutcomeUnknown) this.#unknown.push({ subjects, index: error.index });
       else this.#forget(subjects);

@@ -12,7 +12,7 @@ export interface ReceiptSecretOptions {
   readonly randomBytes: (sizeBytes: number) => Buffer;
 }
 
-/** The secret that receipt and recall handles are made with: the first leader puts it into the log. */
+/** The secret that signs receipt and recall handles. The first leader writes it to the log. */
 export class ReceiptSecret {
   readonly #options: ReceiptSecretOptions;
   #proposed: Promise<unknown> | null = null;
@@ -22,12 +22,12 @@ export class ReceiptSecret {
     this.#options = options;
   }
 
-  /** Whether the log has one. */
+  /** Whether the log has the secret. */
   get ready(): boolean {
     return this.#options.tables.shared.secret !== null;
   }
 
-  /** Makes receipt handles; the log must have the secret. */
+  /** Creates and parses receipt handles. Requires {@link ready}. */
   get handles(): ReceiptHandles {
     const { tables, brokerGroup } = this.#options;
     const { secret } = tables.shared;
@@ -38,12 +38,12 @@ export class ReceiptSecret {
     return (this.#handles ??= new ReceiptHandles(secret, brokerGroup));
   }
 
-  /** Reads a receipt handle; null for anything that was not made here for this group and topic. */
+  /** Parses a receipt handle; null unless it was issued here for this group and topic. */
   parse(text: string, group: string, topic: string): ReceiptHandle | null {
     return this.ready ? this.handles.parse(text, group, topic) : null;
   }
 
-  /** Leadership begins: what an earlier one proposed is applied, or never will be. */
+  /** Called when leadership begins. Every earlier proposal is applied by now or never will be. */
   start(): void {
     this.#proposed = null;
     queueMicrotask(() => {
@@ -51,14 +51,17 @@ export class ReceiptSecret {
     });
   }
 
-  /** In front of every delivery. @throws MqError of the proposal */
+  /**
+   * Proposes a secret if the log has none. Must complete before the first delivery.
+   * @throws MqError if the proposal fails
+   */
   ensure(): Promise<unknown> {
     if (this.ready) return Promise.resolve();
     if (this.#proposed !== null) return this.#proposed;
     const secret = this.#options.randomBytes(RECEIPT_SECRET_SIZE_BYTES);
     const proposed = this.#options.proposer.command({ kind: 'set-cluster-secret', secret });
     this.#proposed = proposed;
-    // The next receive tries again, and tells its caller what is wrong.
+    // The next receive call tries again and reports any error to its client.
     proposed.catch(() => (this.#proposed = null));
     return proposed;
   }

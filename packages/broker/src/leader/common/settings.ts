@@ -1,7 +1,7 @@
 import { choice, count, flag, ms, type SettingsOf } from '@raftmq/base';
 import { consumeLimits, settingsDefaults } from '@raftmq/protocol';
 
-/** Settings of the service that answers clients on the leader. */
+/** Settings of the leader's messaging service. */
 export const messagingSettings = {
   autoCreateGroup: flag({
     default: true,

@@ -1,3 +1,13 @@
+/*
+ * The dead-letter queue (DLQ): moves messages that have used up their delivery attempts to
+ * `%DLQ%<group>`. resend.ts lists them and resends them to their original topics.
+ *
+ * Invariant: the copy and the acknowledgment of the original are one log entry, so a failover
+ * neither loses nor duplicates a dead letter.
+ *
+ * Callers: the receive path, when attempts are exhausted or a consumer forwards a message.
+ */
+
 import { isMqError, MqError, type Logger } from '@raftmq/base';
 import { type CommitLogReader } from '@raftmq/broker-store';
 import {
@@ -36,18 +46,18 @@ export interface DeadLettersOptions {
   readonly probe: MessagingProbe;
 }
 
-/** Why a consumer gives a message up, and after how many attempts by its own count. */
+/** Why a consumer gave up on a message, and its own count of attempts. */
 export interface DeadLetterCause {
   readonly reason: string;
   readonly attempts: number;
 }
 
 const USED_UP: DeadLetterCause = { reason: deadLetterReason.ATTEMPTS_USED_UP, attempts: 0 };
-/** Messages in one proposal, beyond the first one: it has to become one entry, and dozens of large ones do not fit. */
+/** The size limit per proposal, which must fit into one entry. The first message may exceed it. */
 const MOVE_SIZE_BYTES_MAX = 4 * 1024 * 1024;
 const addedNames: ReadonlySet<string> = new Set(Object.values(deadLetterProperty));
 
-/** User properties, name, value, name, value …, without those that the broker adds to dead letters. */
+/** Removes the broker's dead-letter properties from a flat list of names and values. */
 export function withoutDeadLetterProperties(userProperties: readonly string[]): string[] {
   return userProperties.filter((_, i) => !addedNames.has(userProperties[i - (i % 2)]!));
 }
@@ -58,10 +68,7 @@ interface Letter {
   readonly record: Buffer | null;
 }
 
-/**
- * Moves messages to `%DLQ%<group>`: the copy, the topic when it is missing, and the ack of the original enter the log in
- * one entry, so that a message is in one place at any time.
- */
+/** Moves messages to `%DLQ%<group>`, and creates that topic if it is missing. */
 export class DeadLetters {
   readonly #options: DeadLettersOptions;
   /** By queue and offset: a second request for the same message joins the first. */
@@ -73,8 +80,10 @@ export class DeadLetters {
   }
 
   /**
-   * Moves messages of one queue, in order, each in one entry, several of them together. A message that the log no longer holds is only acknowledged.
-   * @throws MqError of the proposal; REQUEST_TIMEOUT also while the outcome of an earlier one is not known
+   * Moves messages of one queue, in order and in batches. Each move is atomic. A message that the
+   * log no longer has is only acknowledged.
+   * @throws MqError if the proposal fails; REQUEST_TIMEOUT also while the outcome of an earlier
+   *   move is unknown
    */
   async move(
     from: DeliveryName,
@@ -132,7 +141,7 @@ export class DeadLetters {
     cause: DeadLetterCause,
   ): Promise<void> {
     const { proposer, probe } = this.#options;
-    // While they were read, they may have been acknowledged.
+    // The messages may have been acknowledged while they were being read.
     const letters = read.filter(({ offset }) => this.#isOut(from, offset));
     if (letters.length === 0) return;
     const topic = deadLetterTopic(from.group);
@@ -147,7 +156,7 @@ export class DeadLetters {
     ];
     let copies = 0;
     for (const { offset, record } of letters) {
-      // A letter that its own group reads and fails with is where it belongs: a copy would come back for ever.
+      // Do not copy a message that failed in the group's own dead-letter queue: it would loop.
       if (record !== null && from.topic !== topic) {
         records.push({ message: this.#copy(record, topic, from, offset, cause), queueId: 0 });
         copies++;
@@ -192,7 +201,7 @@ export class DeadLetters {
       return prepareStoredMessage(message, topic, options);
     } catch (error) {
       if (!isMqError(error) || error.code !== 'MESSAGE_PROPERTIES_TOO_LARGE') throw error;
-      // The body and the id matter more than properties that were at the limit before the origin was added.
+      // Adding the origin exceeded the property limit. Keep the body and the id.
       logger.warn(
         { topic, messageId: message.messageId },
         'dead letter stored without its user properties',
@@ -201,7 +210,7 @@ export class DeadLetters {
     }
   }
 
-  /** Where a dead letter comes from, and what was tried. */
+  /** The properties that record a dead letter's origin and delivery history. */
   #cardOf(
     message: StoredMessage,
     from: DeliveryName,

@@ -20,11 +20,11 @@ import { type RecordsProposer, OpenProposals, type LogProgress } from '../common
 
 /** A dead letter without its body. */
 export interface DeadLetter {
-  /** In the dead-letter queue. */
+  /** The offset in the dead-letter queue. */
   readonly queueOffset: number;
   readonly messageId: string;
   readonly originTopic: string;
-  /** -1 where the letter does not say. */
+  /** -1 if the dead letter does not record it. */
   readonly originQueueId: number;
   readonly originQueueOffset: number;
   readonly reason: string;
@@ -35,10 +35,10 @@ export interface DeadLetter {
   readonly storedMs: number;
   readonly tag: string | null;
   readonly keys: readonly string[];
-  /** The sender's own. */
+  /** The user properties set by the producer. */
   readonly properties: ReadonlyMap<string, string>;
   readonly bodySizeBytes: number;
-  /** It was sent again. */
+  /** Whether the dead letter has been resent. */
   readonly resent: boolean;
 }
 
@@ -49,10 +49,10 @@ export interface DeadLetterPage {
   readonly endOffset: number;
 }
 
-/** What became of one letter that was to be sent again. */
+/** The result of resending one dead letter. */
 export interface ResendOutcome {
   readonly queueOffset: number;
-  /** null = it was sent, now or before; `sent` says which. */
+  /** null on success. `sent` is then false if an earlier call had already resent the message. */
   readonly error: MqError | null;
   readonly sent: boolean;
 }
@@ -65,19 +65,19 @@ export interface DeadLetterResendOptions {
   readonly proposer: RecordsProposer;
   readonly storeHost: StoredHost;
   readonly probe: MessagingProbe;
-  /** null while this replica leads; else what calls are told. */
+  /** Returns null while this replica is the leader, otherwise the error for the client. */
   readonly refusal: () => MqError | null;
 }
 
-/** Letters of one page, and letters sent again by one call. */
+/** The maximum number of dead letters per page and per resend call. */
 export const deadLetterLimits = { pageMax: 256, resendMax: 64 } as const;
 
-/** Records read for one page, and sent again in one entry. */
+/** The size limit for the records read for one page. */
 const BYTES_MAX = 8 * 1024 * 1024;
 
 /**
- * Lists the dead letters of a group, and sends them again to where they came from. That a letter was sent again enters the
- * log in one entry with its copy: asked for a second time, it is not sent again.
+ * Lists a consumer group's dead letters and resends them to their original topics. Resending is
+ * idempotent: the copy and the "resent" mark are written in one entry.
  */
 export class DeadLetterResend {
   readonly #options: DeadLetterResendOptions;
@@ -90,8 +90,8 @@ export class DeadLetterResend {
   }
 
   /**
-   * Letters from an offset on, in the order in which they were buried.
-   * @throws MqError CONSUMER_GROUP_NOT_FOUND when there is neither the group nor a letter of it
+   * Lists dead letters from an offset, oldest first.
+   * @throws MqError CONSUMER_GROUP_NOT_FOUND if neither the group nor its dead-letter topic exists
    */
   async page(group: string, fromOffset: number, countMax: number): Promise<DeadLetterPage> {
     this.#needLeader();
@@ -115,7 +115,10 @@ export class DeadLetterResend {
     return { letters, nextOffset, endOffset };
   }
 
-  /** Sends letters again, each to the topic that it came from. @returns one outcome per offset, in order */
+  /**
+   * Resends dead letters to their original topics.
+   * @returns one outcome per offset, in order
+   */
   async resend(group: string, offsets: readonly number[]): Promise<readonly ResendOutcome[]> {
     this.#needLeader();
     if (offsets.length > deadLetterLimits.resendMax) {
@@ -132,7 +135,7 @@ export class DeadLetterResend {
         const sent = await this.#resendOne(group, row, queueOffset);
         outcomes.push({ queueOffset, error: null, sent });
       } catch (error) {
-        // Letters before it were sent: the caller hears of them, and of the reason for this one.
+        // Earlier dead letters were already resent, so report the error per message.
         if (!isMqError(error)) throw error;
         outcomes.push({ queueOffset, error, sent: false });
       }
@@ -168,7 +171,7 @@ export class DeadLetterResend {
     const topic = row.config.name;
     const record = await this.#read(topic, offset);
     if (term !== this.#sending.term) throw notLeading();
-    // The letters may be gone since.
+    // The dead-letter topic may have been deleted during the read.
     if (record === null || this.#topicOf(group) !== row) throw noLetter(group, offset);
     const again = this.#again(decodeStoredMessage(record));
     const toTopic = again.message.topic;
@@ -181,7 +184,7 @@ export class DeadLetterResend {
     probe.deadLettersResent++;
   }
 
-  /** The message as it was sent, for its own queue, or the one that its message group has now. */
+  /** Restores the original message, for its original queue or its message group's current queue. */
   #again(letter: StoredMessage): {
     readonly message: ReturnType<typeof prepareStoredMessage>;
     readonly queueId: number;

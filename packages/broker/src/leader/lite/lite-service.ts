@@ -1,3 +1,13 @@
+/*
+ * Lite topics on the leader: client subscriptions, and the expiry of silent clients and idle lite
+ * topics. A lite topic is a lightweight sub-topic stored in a queue of a topic of type LITE.
+ *
+ * Invariant: subscriptions are replicated, so a new leader knows them immediately. Only client
+ * activity times are local.
+ *
+ * Callers: receive/consumer-calls.ts. The replicated side is state/lite.
+ */
+
 import {
   errorText,
   runYielding,
@@ -31,24 +41,24 @@ export interface LiteServiceOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly settings: LiteSettings;
-  /** A client that was silent for so long is gone. */
+  /** A client that is silent for this long counts as disconnected. */
   readonly clientExpiryMs: number;
 }
 
 const SCAN_INTERVAL_MS = 30_000;
 const LOOKS_PER_STEP = 64;
-/** Lite topics forgotten by one command. */
+/** The maximum number of lite topics expired by one command. */
 const EXPIRE_BATCH = 1_000;
-/** Messages looked at to find the newest few of a lite topic. */
+/** The maximum number of messages scanned to find the newest messages of a lite topic. */
 const TAIL_SCAN_MAX = 100_000;
 
 /**
- * Subscriptions to lite topics, on the leader. What a client takes from is replicated, so that a new leader knows it at
- * once; clients repeat it every 30 s, which writes nothing as long as it is the same. Who stays silent is forgotten.
+ * Manages subscriptions to lite topics. Clients repeat their subscriptions every 30 s, which writes
+ * to the log only if they changed. The subscriptions of silent clients expire.
  */
 export class LiteService {
   readonly #options: LiteServiceOptions;
-  /** Last sign of life of clients with subscriptions, on the monotonic clock. */
+  /** The last activity of each client with subscriptions, on the monotonic clock. */
   readonly #seen = new Map<string, number>();
   #cancelScan: CancelTimer | null = null;
 
@@ -56,7 +66,7 @@ export class LiteService {
     this.#options = options;
   }
 
-  /** Leadership began. Every client gets its whole time again. */
+  /** Called when leadership begins. Restarts the expiry time of every client. */
   start(): void {
     const nowMs = this.#options.clock.monotonicMs();
     this.#seen.clear();
@@ -64,7 +74,7 @@ export class LiteService {
     this.#schedule();
   }
 
-  /** Clients whose signs of life are noted: those with subscriptions, and for a while those that had or wanted some. */
+  /** The number of tracked clients: current subscribers, and recent or attempted subscribers. */
   get notedClients(): number {
     return this.#seen.size;
   }
@@ -78,7 +88,7 @@ export class LiteService {
     if (this.#seen.has(clientId)) this.#seen.set(clientId, this.#options.clock.monotonicMs());
   }
 
-  /** The client said goodbye; of one group, or of all it was in. */
+  /** Removes a client's subscriptions in one consumer group, or (with null) in all groups. */
   clientGone(clientId: string, group: string | null): void {
     for (const client of this.#options.tables.lite.subscriptionsOf(clientId))
       if ((group ?? client.group) === client.group) this.#forget(client);
@@ -108,7 +118,7 @@ export class LiteService {
     });
   }
 
-  /** Whether the client has that already: what is repeated every 30 s writes nothing. */
+  /** Whether the change would have no effect, so that nothing needs to be written. */
   #isKnown(change: LiteSubscriptionChange, kind: LiteSubscribe['change']): boolean {
     const { lite } = this.#options.tables;
     const client = lite.client(change.topic, change.group, change.clientId);
@@ -124,7 +134,7 @@ export class LiteService {
     return has === names.length && client.ids.size === new Set(names).size;
   }
 
-  /** Turns what the client asked for into places in the parent's queue. */
+  /** Resolves the requested start position to an offset in the parent queue, per lite topic. */
   async #starts(change: LiteSubscriptionChange): Promise<readonly number[]> {
     const { start, names, topic } = change;
     if (start === null || !('offset' in start || 'count' in start || 'timestampMs' in start)) {
@@ -174,7 +184,7 @@ export class LiteService {
     });
   }
 
-  /** Ends with the term, and when the next one is due. */
+  /** One expiry scan. It stops when leadership ends or the next scan is due. */
   *#scan(): Steps<void> {
     const next = this.#cancelScan;
     for (const steps of [this.#forgetSilent(), this.#expireTopics()])

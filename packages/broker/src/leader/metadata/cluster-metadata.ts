@@ -1,3 +1,13 @@
+/*
+ * Topic and consumer group metadata on the leader. topics-and-groups.ts creates, reads and deletes
+ * them locally; this file reconciles them with the other broker groups of the cluster.
+ *
+ * Invariant: metadata records are versioned and merged through the log, and the newest version
+ * wins, so all broker groups converge (state/tables/metadata-table.ts).
+ *
+ * Callers: the metadata exchange in cluster/, the admin API and leader/reassignment.
+ */
+
 import { isMqError, MqError, type Logger } from '@raftmq/base';
 import { type GroupConfig, type TopicConfig } from '../../messaging.js';
 import { type Command } from '../../state/commands/index.js';
@@ -24,12 +34,12 @@ export interface ClusterMetadataOptions {
   readonly groupDeleted: (group: string) => void;
 }
 
-/** Names that are followed in one entry. */
+/** The maximum number of topics and consumer groups reconciled in one entry. */
 const NAMES_PER_ENTRY = 200;
 
 /**
- * What this broker group shares with the others of its cluster. It takes their records, and then makes, changes and deletes
- * its own topics and consumer groups until they are like these. At the leader only.
+ * The metadata shared with the other broker groups. Merges their records, and then creates, updates
+ * and deletes local topics and consumer groups to match ("follows" the records).
  */
 export class ClusterMetadata {
   readonly #options: ClusterMetadataOptions;
@@ -40,36 +50,41 @@ export class ClusterMetadata {
     this.#options = options;
   }
 
-  /** @param refusal why some replica could not follow when a topic gets fewer queues; null = all can */
+  /** @param refusal returns an error if any replica cannot apply a reduction of the queue count */
   askBeforeShrinking(refusal: () => Promise<MqError | null>): void {
     this.#shrinkRefusal = refusal;
   }
 
-  /** @throws MqError PRECONDITION_FAILED while no topic may get fewer queues */
+  /** @throws MqError PRECONDITION_FAILED while queue counts cannot be reduced */
   async needShrinking(): Promise<void> {
     const refusal = await this.#shrinkRefusal();
     if (refusal !== null) throw refusal;
   }
 
-  /** To read. */
+  /** The metadata table, for reading only. */
   get table(): MetadataTable {
     return this.#options.tables.metadata;
   }
 
-  /** Begins to share; only when all replicas of the group can read it. @param joined this broker group may serve */
+  /**
+   * Enables shared metadata. All replicas of the broker group must support it.
+   * @param joined whether this broker group may serve clients
+   */
   async open(brokerGroup: string, joined: boolean): Promise<void> {
     await this.#options.proposer.command({ kind: 'open-metadata', brokerGroup, joined });
   }
 
-  /** Takes records of another broker group, and follows them. */
+  /** Merges records from another broker group, and reconciles the local state with them. */
   async merge(records: readonly MetadataRecord[], forgotten: number): Promise<void> {
     await this.#options.proposer.command({ kind: 'merge-metadata', records, forgotten });
     await this.follow();
   }
 
   /**
-   * Writes a record that no broker group has to follow. @param value null = deleted
-   * @throws MqError PRECONDITION_FAILED before this broker group serves, and when another change came first
+   * Writes a record that needs no reconciliation.
+   * @param value null deletes the record
+   * @throws MqError PRECONDITION_FAILED if this broker group has not joined, or a concurrent write
+   *   won
    */
   async put(key: string, value: Buffer | null): Promise<void> {
     const { table } = this;
@@ -86,31 +101,32 @@ export class ClusterMetadata {
       );
   }
 
-  /** @param published is told when there are records that other broker groups wait for */
+  /** @param published called when there are new records that other broker groups wait for */
   watch(published: () => void): void {
     this.#published = published;
   }
 
-  /** Takes records that this leader made, and has them passed on at once. */
+  /** Commits records created by this leader, and triggers their immediate propagation. */
   async publish(records: readonly MetadataRecord[]): Promise<void> {
     if (records.length === 0) return;
     await this.merge(records, 0);
     this.#published();
   }
 
-  /** Resolves when all that was proposed before is applied. */
+  /** A write barrier: resolves when all earlier proposals are applied. */
   async settle(): Promise<void> {
     await this.#options.proposer.command({ kind: 'merge-metadata', records: [], forgotten: 0 });
   }
 
-  /** Does what is pending, as far as that is possible now. */
+  /** Reconciles local topics and consumer groups with the pending records, where possible. */
   async follow(): Promise<void> {
     const shrinks = (row: MetadataRow): boolean => this.#shrinks(row);
     const mayShrink =
       [...this.table.pending].some(shrinks) && (await this.#shrinkRefusal()) === null;
     const rows = [...this.table.pending];
     for (let at = 0; at < rows.length; at += NAMES_PER_ENTRY) {
-      // Decided and proposed in one go: what clients were told by then is part of it, what they do next comes behind it.
+      // Decide and propose without an await in between, so that the commands reflect every change
+      // acknowledged so far and precede every later change.
       const part = rows
         .slice(at, at + NAMES_PER_ENTRY)
         .filter((row) => this.table.pending.has(row) && (mayShrink || !shrinks(row)));
@@ -157,7 +173,7 @@ export class ClusterMetadata {
       ...putTopic({ ...topic, queues }),
       ...(queues < local.queues ? { mayShrink: true } : {}),
     };
-    // There are messages in queues that the others do not know of: they have to hear of them.
+    // The record omits this broker group, whose queues may hold messages, so add it.
     if (isHere) return [put];
     const records = [alsoAt(record, this.table.brokerGroup, put.topic)];
     return [{ kind: 'merge-metadata', records, forgotten: 0 }, put];
@@ -165,8 +181,9 @@ export class ClusterMetadata {
 }
 
 /**
- * The record of a topic with one more broker group in it: newer than that, and older than whatever somebody changed since.
- * @param topic left out: as the record has it
+ * Adds a broker group to a topic's record. The new version sorts directly after the record's
+ * version, so it loses against any later change.
+ * @param topic defaults to the configuration in the record
  */
 export function alsoAt(
   record: MetadataRecord,

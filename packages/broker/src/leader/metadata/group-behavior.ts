@@ -2,7 +2,7 @@ import { MqError } from '@raftmq/base';
 import { type GroupConfig } from '../../messaging.js';
 import { type MessagingSettings } from '../common/settings.js';
 
-/** A group as it is created when it is first used. */
+/** The configuration of a consumer group that is created on first use. */
 export function newGroup(
   name: string,
   settings: Pick<MessagingSettings, 'groupMaxAttempts' | 'groupConsumeFrom'>,
@@ -12,12 +12,12 @@ export function newGroup(
   return kind === 'first' ? group : { ...group, consumeFrom: { kind } };
 }
 
-/** Whether the group gets nothing for now. */
+/** Whether consumption is disabled for the group. */
 export function isPaused(group: GroupConfig): boolean {
   return group.consumeEnabled === false;
 }
 
-/** What a call is told whose group was deleted under it. */
+/** The error for a consumer group that does not exist or was deleted during the call. */
 export function groupGone(group: string): MqError {
   return new MqError(
     'CONSUMER_GROUP_NOT_FOUND',

@@ -1,14 +1,14 @@
 import { isNewer, type MetadataTable } from '../../state/tables/metadata-table.js';
 
-/** How classic push consumers read that let the broker share the queues out. */
+/** How remoting push consumers read when the broker assigns their queues. */
 export type RequestMode = 'PULL' | 'POP';
 
-/** Key and value of the metadata record that chooses it for a group in a topic. */
+/** The key and value of the metadata record that sets the mode for a group and topic. */
 export function modeRecord(group: string, topic: string, mode: RequestMode): [string, Buffer] {
   return [keyOf(group, topic), Buffer.from(mode)];
 }
 
-/** null = none was chosen, or only for an earlier topic or group of the name. */
+/** The configured mode; null if there is none, or it predates a deletion of the topic or group. */
 export function chosenMode(table: MetadataTable, group: string, topic: string): RequestMode | null {
   const record = table.row(keyOf(group, topic))?.record;
   if (!record?.value) return null;

@@ -30,11 +30,11 @@ export interface TopicsAndGroupsOptions {
   readonly groupDeleted: (group: string) => void;
 }
 
-/** Topics and consumer groups by name: reads, makes and deletes them. */
+/** Reads, creates, updates and deletes topics and consumer groups. */
 export class TopicsAndGroups implements Metadata {
   readonly #options: TopicsAndGroupsOptions;
   #refusal: () => MqError | null = () => null;
-  /** By their bytes: every send of an ordered message asks. */
+  /** Cache of decoded topic records, keyed by their value, because every FIFO send needs one. */
   readonly #clusterTopics = new WeakMap<Buffer, ClusterTopic>();
 
   constructor(options: TopicsAndGroupsOptions) {
@@ -116,7 +116,7 @@ export class TopicsAndGroups implements Metadata {
     await this.#options.proposer.command({ kind: 'merge-metadata', records, forgotten: 0 });
   }
 
-  /** @param refusal why this broker group makes and deletes nothing yet; null = it does */
+  /** @param refusal returns an error while this broker group may not change its metadata */
   holdBack(refusal: () => MqError | null): void {
     this.#refusal = refusal;
   }
@@ -133,7 +133,7 @@ export class TopicsAndGroups implements Metadata {
       topic: known?.topic ?? topic,
       ifMissing: onDemand,
       ...(shrinks ? { mayShrink: true } : {}),
-      // Until the metadata is open, some replica may not be able to read this.
+      // Until shared metadata is enabled, some replicas may not be able to decode `reach`.
       ...((here || known !== null) && tables.metadata.isOpen ? { reach: 'here' } : {}),
     };
     const move = placement.moveForPut(
@@ -166,7 +166,11 @@ export class TopicsAndGroups implements Metadata {
     this.#options.groupDeleted(name);
   }
 
-  /** Makes a group with defaults. @throws MqError CONSUMER_GROUP_NOT_FOUND when that is switched off, or there are too many */
+  /**
+   * Creates a consumer group with default settings on first use.
+   * @throws MqError CONSUMER_GROUP_NOT_FOUND if `autoCreateGroup` is off or there are too many
+   *   groups
+   */
   async createGroup(name: string): Promise<void> {
     const { settings, proposer, tables } = this.#options;
     this.#need();
@@ -185,7 +189,10 @@ export class TopicsAndGroups implements Metadata {
     await proposer.command({ kind: 'put-group', group: newGroup(name, settings), ifMissing: true });
   }
 
-  /** Whether nothing in the queue is wanted any more. What no consumer group has begun to read waits for the first one. */
+  /**
+   * Whether the queue is empty or all its readers have consumed it. Messages of a topic that no
+   * consumer group has read yet are kept for the first reader.
+   */
   #isFinished({ config: { name }, queues }: TopicRow, queueId: number): boolean {
     const { tables, consumeQueues } = this.#options;
     const end = queues[queueId]?.endOffset ?? 0;

@@ -1,3 +1,13 @@
+/*
+ * Consumer offsets on the leader: query, commit and reset, and the start position of a new consumer
+ * group.
+ *
+ * Invariants: every change is a command in the log. A commit only moves an offset forward; only a
+ * reset moves it back. Commands carry an epoch, so they do not apply to a recreated topic or group.
+ *
+ * Callers: receive/consumer-calls.ts and, for remoting consumers, kept-offsets.ts.
+ */
+
 import { MqError } from '@raftmq/base';
 import { type CommitLogReader } from '@raftmq/broker-store';
 import { topicNotFound } from '@raftmq/protocol';
@@ -23,11 +33,11 @@ export interface GroupOffsetsOptions {
   readonly log: Pick<CommitLogReader, 'cachedRecord' | 'readRecord'>;
   readonly proposer: RecordsProposer;
   readonly probe: MessagingProbe;
-  /** Hears of each queue in which a group was put somewhere else. */
+  /** Called for each queue whose consumer offset was reset. */
   readonly wasReset: (queue: GroupQueue) => void;
 }
 
-/** Offsets of groups by name: asks for them, moves them on, and puts a group somewhere else. */
+/** Queries, commits and resets consumer offsets. */
 export class GroupOffsets {
   readonly #options: GroupOffsetsOptions;
 
@@ -35,7 +45,10 @@ export class GroupOffsets {
     this.#options = options;
   }
 
-  /** The group must exist. @returns the committed offset, `offset` or a later one */
+  /**
+   * Commits a consumer offset. The group must exist.
+   * @returns the committed offset, which is at least `offset`
+   */
   async update(queue: GroupQueue, offset: number): Promise<number> {
     const { proposer, probe } = this.#options;
     const { group, topic, queueId } = queue;
@@ -59,7 +72,7 @@ export class GroupOffsets {
     return committed as number;
   }
 
-  /** A reset of one queue by the member that reads it. */
+  /** Resets the offset of one queue at the request of the consumer that reads it. */
   async goBack({ group, topic, queueId }: GroupQueue, offset: number): Promise<void> {
     const epoch = this.#epoch(group, this.queueRow(topic, queueId));
     await this.#options.proposer.command({
@@ -128,9 +141,12 @@ export class GroupOffsets {
   }
 
   /**
-   * Remembers that a group reads a topic: what waits for it is its lag from now on, also when it never comes back. One that
-   * does not begin at the first message begins now, in all queues at once: what is sent from here on is the group's, and a
-   * queue that is added later is read from its start, also when it is added on another broker group.
+   * Records that a consumer group reads a topic, so that its lag is reported even if it never
+   * connects again.
+   *
+   * A group that does not start at the first message gets its start offsets now, in all queues at
+   * once. It then receives everything sent from now on: a queue that is added later, here or on
+   * another broker group, is read from its beginning.
    */
   async open(group: string, topic: string): Promise<void> {
     const { tables, proposer } = this.#options;
@@ -145,7 +161,7 @@ export class GroupOffsets {
       : consumeFrom.kind === 'last'
         ? this.#startOf(group, row)
         : consumeFrom;
-    // A queue without a row is read from its first message: one row is enough to know of the group.
+    // A queue without a row is read from its first message, so one row is enough.
     const queues = beginsAtFirst ? 1 : row.readQueues;
     const places: QueuePlace[] = [];
     for (let queueId = 0; queueId < queues; queueId++) {
@@ -154,11 +170,14 @@ export class GroupOffsets {
     await proposer.command({ kind: 'open-queues', group, topic, epoch, places });
   }
 
-  /** Where a group that begins behind the last message does so, when it may have begun at another broker group. */
+  /**
+   * The start position of a group that consumes from the last offset, and that may already have
+   * started at another broker group.
+   */
   #startOf(group: string, { config, epoch }: TopicRow): OffsetQuery {
     const start = this.#options.tables.metadata.row(startKey(group, config.name));
     if (start === undefined || start.record.value === null) return { kind: 'end' };
-    // Clocks of two broker groups may differ: what can be told without them is.
+    // The clocks of two broker groups may differ, so prefer the log order where it decides.
     if (epoch > start.index) return { kind: 'beginning' };
     return { kind: 'timestamp', timestampMs: decodeStart(start.record.value) };
   }

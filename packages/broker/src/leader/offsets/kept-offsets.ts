@@ -8,12 +8,15 @@ export interface KeptOffsetsOptions {
   readonly leadership: Leadership;
 }
 
-/** Resets that no member has heard of; the oldest are forgotten. */
+/** The limit on unannounced resets. The oldest are dropped first. */
 const UNHEARD_MAX = 65_536;
 
 /**
- * For members that keep their offset themselves and commit it now and then, as classic consumers do. Such a commit would undo
- * a reset, so none counts until the member has heard of it. Only the leader that made the reset knows that it is unheard.
+ * Offset commits of consumers that track their own offsets, as remoting consumers do.
+ *
+ * Their periodic commits would undo an offset reset, so commits are ignored until the reset has
+ * been announced to the consumer. Only the leader that performed the reset knows that it is
+ * unannounced.
  */
 export class KeptOffsets {
   readonly #options: KeptOffsetsOptions;
@@ -29,21 +32,23 @@ export class KeptOffsets {
       this.#unheard.delete(this.#unheard.values().next().value!);
   }
 
-  /** Whether there was a reset that no member has heard of. */
+  /** Whether the queue has a reset that has not been announced to a consumer. */
   isUnheard(queue: GroupQueue): boolean {
     return this.#unheard.has(queueKey(queue));
   }
 
-  /** Where a reset has put the group, once; null when there was none. */
+  /**
+   * Returns the offset after an unannounced reset and marks it announced; null if there is none.
+   */
   hearReset(queue: GroupQueue): number | null {
     const wasReset = this.#unheard.size > 0 && this.#unheard.delete(queueKey(queue));
     return wasReset ? this.#options.groupOffsets.committed(queue) : null;
   }
 
   /**
-   * The same offset again costs no entry of the log.
-   * @param mayGoBack asked when the group is further already
-   * @throws MqError as `ConsumerMessaging.updateOffset`
+   * Commits an offset. Committing the current offset again writes no log entry.
+   * @param mayGoBack called if the committed offset is higher; true resets it to `offset`
+   * @throws MqError see `ConsumerMessaging.updateOffset`
    */
   async commit(
     queue: GroupQueue,
@@ -59,7 +64,7 @@ export class KeptOffsets {
       await groupOffsets.goBack(queue, offset);
   }
 
-  /** The term has ended. */
+  /** Called when leadership ends. */
   stop(): void {
     this.#unheard.clear();
   }

@@ -1,19 +1,19 @@
 import { type CommitLogReader, type ConsumeQueueStore } from '@raftmq/broker-store';
 import { storedStoreTimestampMs } from '@raftmq/protocol';
 
-/** What {@link offsetByTimestamp} reads: the queue index, and store timestamps out of the records it points to. */
+/** The sources of {@link offsetByTimestamp}: the ConsumeQueue and the records it points to. */
 export interface OffsetByTimeSource {
   readonly consumeQueues: Pick<ConsumeQueueStore, 'minOffset' | 'maxOffset' | 'read'>;
   readonly log: Pick<CommitLogReader, 'cachedRecord' | 'readRecord'>;
 }
 
 /**
- * Offset of the first message of a queue that was stored at or after `timestampMs`; the queue's end when all were
- * stored before it, or there are none. So a consumer set to it gets everything from that time on, and the messages of
- * a range of time lie from the offset of its first millisecond to (exclusive) that of the millisecond behind its last.
+ * Finds the offset of the first message stored at or after `timestampMs`, or the queue's end if
+ * there is none. A consumer reset to this offset gets everything from that time on.
  *
- * Store timestamps never go back in the log, hence not in a queue: a binary search, which reads about twenty records
- * of a queue of a million. Messages that retention takes away meanwhile count as stored before.
+ * Store timestamps never decrease in the log, so this is a binary search, which reads about twenty
+ * records in a queue of a million. Messages that retention deletes during the search count as
+ * stored earlier.
  */
 export async function offsetByTimestamp(
   { consumeQueues, log }: OffsetByTimeSource,
@@ -26,7 +26,7 @@ export async function offsetByTimestamp(
   while (low < high) {
     const middle = low + Math.floor((high - low) / 2);
     const slice = consumeQueues.read(topic, queueId, middle, 1);
-    // The queue shrank while a record was read: it begins later now, or went away with its topic.
+    // The queue shrank during a read: its start advanced, or its topic was deleted.
     if (slice.count === 0) return consumeQueues.maxOffset(topic, queueId);
     if (slice.fromOffset > middle) {
       low = Math.min(slice.fromOffset, high);

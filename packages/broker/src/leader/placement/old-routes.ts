@@ -1,13 +1,16 @@
 import { type Clock } from '@raftmq/base';
 import { type SentMessage } from '../../messaging.js';
 
-/** Classic clients ask for routes every 30 s. */
+/** Remoting clients refresh their routes every 30 s. */
 const GRACE_MS = 35_000;
 
 /**
- * A send to a queue that its sender chose cannot be passed on to another broker group, and one without an answer is lost when it is
- * refused. So a broker group that begins to retire takes such sends until their senders have new routes. Only in the memory of the
- * leader: the next one refuses them at once.
+ * The grace period for producers with stale routes when a broker group is decommissioned.
+ *
+ * A send to a queue chosen by the producer cannot be forwarded to another broker group, and a
+ * rejected one-way send is lost. The broker group therefore accepts such sends until their
+ * producers have refreshed their routes. The period is not replicated: a new leader rejects these
+ * sends immediately.
  */
 export class OldRoutes {
   readonly #clock: Clock;
@@ -18,22 +21,22 @@ export class OldRoutes {
     this.#clock = clock;
   }
 
-  /** How long they are still taken. */
+  /** Time left in the grace period. */
   get leftMs(): number {
     return Math.max(0, this.#untilMs - this.#clock.monotonicMs());
   }
 
-  /** Hears of every send. */
+  /** Called for every send, to learn whether any producer chooses its own queues. */
   note({ chosenQueueId }: SentMessage): void {
     this.#hasSenders ||= chosenQueueId !== undefined;
   }
 
-  /** Whether this is such a message, and in time. */
+  /** Whether the producer chose the message's queue and the grace period is still running. */
   lets({ chosenQueueId }: Pick<SentMessage, 'chosenQueueId'>): boolean {
     return chosenQueueId !== undefined && this.leftMs > 0;
   }
 
-  /** Routes are about to change. */
+  /** Starts the grace period, if any producer needs it. Call just before the routes change. */
   begin(): void {
     if (this.#hasSenders) this.#untilMs = this.#clock.monotonicMs() + GRACE_MS;
   }

@@ -6,38 +6,49 @@ import {
   type MetadataVersion,
 } from '../../state/tables/metadata-table.js';
 
-/** `homes/<topic>`: the broker groups that message groups are hashed over, ascending. Each version of it is a move. */
+/**
+ * The value of a topic's placement record (see {@link placementKey}): the broker groups that its
+ * message groups are hashed over, sorted by name. Each version of the record is one move.
+ */
 export interface PlacementLists {
-  /** Before the first move. */
+  /** The owners before the first move. */
   readonly first: readonly string[];
   readonly wanted: readonly string[];
 }
 
-/** The promise of a broker group: behind `ends` it stores nothing of message groups that this move gives to others. */
+/**
+ * A broker group's guarantee for one move: at or after the offsets in `ends`, it stores no message
+ * of a message group that the move assigns to another broker group.
+ */
 export interface Fence {
   readonly move: MetadataVersion;
   readonly owners: readonly string[];
-  /** By queue id; missing = 0. */
+  /** End offsets by queue id; a missing entry means 0. */
   readonly ends: readonly number[];
 }
 
-/** `fences/<topic>/<broker group>`, written by that broker group alone. */
+/** The value of `fences/<topic>/<broker group>`. Only that broker group writes the record. */
 export interface Fences {
-  /** Of the topic that the ends are about; 0 = it had none. */
+  /**
+   * The topic epoch that the end offsets refer to; 0 if the broker group did not have the topic.
+   */
   readonly topicEpoch: number;
-  /** Older ones were dropped. */
+  /** Whether older fences were dropped from the list. */
   readonly isCut: boolean;
   /** Oldest first. */
   readonly list: readonly Fence[];
 }
 
-/** In the place of a consumer group: nothing is left for any. */
+/** Replaces the consumer group name in {@link finishedKey}: the record applies to all groups. */
 export const EVERYBODY = '*';
 
 export const placementKey = (topic: string): string => `homes/${topic}`;
 export const fencesKey = (topic: string, brokerGroup: string): string =>
   `fences/${topic}/${brokerGroup}`;
-/** Its value is the newest move before whose fence the consumer group has finished everything at that broker group. */
+/**
+ * The key of the record that holds the newest move whose fence the consumer group has reached at
+ * the broker group, which means that it has consumed every message before the fence.
+ */
 export const finishedKey = (topic: string, brokerGroup: string, group: string): string =>
   `finished/${topic}/${brokerGroup}/${group}`;
 export const brokerGroupStateKey = (brokerGroup: string): string => `standing/${brokerGroup}`;
@@ -45,8 +56,9 @@ export const brokerGroupStateKey = (brokerGroup: string): string => `standing/${
 const brokerGroupStates: readonly BrokerGroupState[] = ['active', 'retiring', 'left'];
 
 /**
- * A record that is newer than all that the table has.
- * @param deletion that of the topic which it is about: it says nothing about a later one of that name
+ * Creates a record whose version is newer than every version in the table.
+ * @param deletion the last deletion of the topic that the record refers to, so that the record does
+ *   not apply to a topic that is recreated later
  */
 export function newRecord(
   table: MetadataTable,
@@ -113,12 +125,15 @@ export function encodeBrokerGroupState(brokerGroupState: BrokerGroupState): Buff
   return Buffer.of(brokerGroupStates.indexOf(brokerGroupState));
 }
 
-/** What the cluster knows of a broker group. */
+/** The replicated state of a broker group; `active` if it has no record. */
 export function brokerGroupStateIn(table: MetadataTable, brokerGroup: string): BrokerGroupState {
   return brokerGroupStates[table.value(brokerGroupStateKey(brokerGroup))?.[0] ?? 0] ?? 'active';
 }
 
-/** @throws MqError LOG_CORRUPTED for a record of one of these kinds that cannot be read */
+/**
+ * Validates a placement, fence or finished record. Other kinds are ignored.
+ * @throws MqError LOG_CORRUPTED if the value cannot be decoded
+ */
 export function checkPlacementRecord(key: string, value: Buffer): void {
   if (key.startsWith('homes/')) decodePlacement(value);
   else if (key.startsWith('fences/')) decodeFences(value);

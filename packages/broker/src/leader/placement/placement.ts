@@ -1,3 +1,15 @@
+/*
+ * Placement of FIFO message groups: which broker group owns a message group, and what this broker
+ * group may store and deliver while ownership changes. A "move" is one reassignment of a topic's
+ * message groups.
+ *
+ * Invariant: FIFO order survives a move (see the two rules in topic-moves.ts). All decisions are
+ * derived from replicated metadata records; this folder only reads and caches them, and
+ * leader/reassignment writes the fences.
+ *
+ * Callers: the send path (`refusal`), the receive planner (`openEnd`) and leader/reassignment.
+ */
+
 import { MqError, type Clock } from '@raftmq/base';
 import { fifoBrokerGroup, groupOfGroupTopic } from '@raftmq/protocol';
 import {
@@ -22,7 +34,7 @@ import {
 import { OldRoutes } from './old-routes.js';
 import { isGone, TopicMoves } from './topic-moves.js';
 
-/** Kinds of records whose changes {@link Homes} has to hear of. */
+/** The kinds of metadata records whose changes must be reported to {@link Placement.changed}. */
 export const KINDS_OF_MOVES = [
   'topic',
   'group',
@@ -33,20 +45,23 @@ export const KINDS_OF_MOVES = [
   'finished',
 ] as const;
 
-/** Whether its messages may have message groups. */
+/** Whether messages of the topic can have a message group. */
 export function hasPlacement({ type }: TopicConfig): boolean {
   return type === 'FIFO' || type === 'MIXED';
 }
 
-/** What this broker group may store and hand out while message groups move between broker groups; read from the records. */
+/** Decides what this broker group may store and deliver while message groups are reassigned. */
 export class Placement {
-  /** Homes of fences that are proposed, by topic: they bind from then on. */
+  /**
+   * By topic, the owners named in a fence that is proposed but not yet applied. Sends must respect
+   * them from the moment of the proposal.
+   */
   readonly promised = new Map<string, readonly string[]>();
   readonly oldRoutes: OldRoutes;
   readonly #table: MetadataTable;
-  /** By topic; null = its message groups never moved. */
+  /** Cache by topic; null if the topic's message groups never moved. */
   readonly #moves = new Map<string, TopicMoves | null>();
-  /** Broker groups that records of topics name. */
+  /** Cache of the broker groups listed in a topic record, keyed by the record's value. */
   readonly #named = new WeakMap<Buffer, readonly string[] | null>();
   #brokerGroupState: BrokerGroupState | null = null;
 
@@ -55,14 +70,17 @@ export class Placement {
     this.#table = table;
   }
 
-  /** A record of that kind changed. @param name what its key names first */
+  /**
+   * Invalidates the caches after a metadata record changed.
+   * @param name the first segment of the record's key after the kind
+   */
   changed(kind: string, name: string): void {
     this.#brokerGroupState = null;
     if (kind === 'broker' || kind === 'standing' || kind === 'group') this.#moves.clear();
     else this.#moves.delete(name);
   }
 
-  /** null = message groups of the topic never moved. */
+  /** The reassignment state of a topic; null if its message groups never moved. */
   of(topic: string): TopicMoves | null {
     let moves = this.#moves.get(topic);
     if (moves !== undefined) return moves;
@@ -79,7 +97,10 @@ export class Placement {
     return moves;
   }
 
-  /** The broker groups that message groups of a topic are hashed over; null = all that have it. */
+  /**
+   * The broker groups that the topic's message groups are hashed over; null means all broker groups
+   * that have the topic.
+   */
   wanted(topic: string): readonly string[] | null {
     const moves = this.of(topic);
     if (moves !== null) return moves.placement.wanted;
@@ -89,25 +110,25 @@ export class Placement {
     return this.#named.get(value)!;
   }
 
-  /** @param brokerGroup left out: this one */
+  /** @param brokerGroup defaults to this broker group */
   brokerGroupState(brokerGroup = this.#table.brokerGroup): BrokerGroupState {
     if (brokerGroup !== this.#table.brokerGroup)
       return brokerGroupStateIn(this.#table, brokerGroup);
     return (this.#brokerGroupState ??= brokerGroupStateIn(this.#table, brokerGroup));
   }
 
-  /** Whether a broker group may get message groups. */
+  /** Whether message groups may be assigned to a broker group. */
   isActive(brokerGroup: string): boolean {
     return this.brokerGroupState(brokerGroup) === 'active' && !isGone(this.#table, brokerGroup);
   }
 
-  /** Names of the broker groups of the cluster, ascending. */
+  /** The names of all broker groups in the cluster, sorted. */
   get brokerGroups(): readonly string[] {
     const records = [...this.#table.records('broker')].filter(({ value }) => value !== null);
     return records.map(({ key }) => key.slice('broker/'.length)).sort();
   }
 
-  /** Whether this broker group takes such a message, which has no message group. */
+  /** Whether this broker group accepts a message that has no message group. */
   takes(message: Pick<SentMessage, 'chosenQueueId'>): boolean {
     const brokerGroupState = this.brokerGroupState();
     return (
@@ -116,7 +137,11 @@ export class Placement {
     );
   }
 
-  /** Why the messages are not stored here now; null = they may be proposed, in this very turn. */
+  /**
+   * Checks whether this broker group may store the messages.
+   * @returns the error for the producer, or null if the messages may be proposed. The result is
+   *   valid only until the caller next yields to the event loop.
+   */
   refusal(topic: TopicConfig, messages: readonly SentMessage[]): MqError | null {
     const brokerGroupState = this.brokerGroupState();
     this.oldRoutes.note(messages[0]!);
@@ -135,7 +160,7 @@ export class Placement {
         );
       }
       if (wanted === null) continue;
-      // Also where no move is known: the sender may have heard of one sooner.
+      // Check the owner even if no move is known here: the producer may have newer metadata.
       const owner = fifoBrokerGroup(messageGroup, wanted);
       const isPromised =
         promised !== undefined && fifoBrokerGroup(messageGroup, promised) !== brokerGroup;
@@ -148,7 +173,10 @@ export class Placement {
     return null;
   }
 
-  /** The first offset of a queue that an ordered consumer group has to wait for other broker groups with; Infinity = none. */
+  /**
+   * The first offset of a queue that a FIFO consumer group may not receive until it has consumed
+   * the earlier messages at other broker groups; Infinity if there is no such limit.
+   */
   openEnd(topic: TopicRow, group: string, queueId: number): number {
     const moves = this.of(topic.config.name);
     const barrier = moves?.barrier(group) ?? null;
@@ -156,14 +184,14 @@ export class Placement {
     return moves!.own.topicEpoch === topic.epoch ? (barrier.ends[queueId] ?? 0) : 0;
   }
 
-  /** Whether somebody waits to hear that a consumer group is past this offset. */
+  /** Whether a reassignment or decommission waits for consumer groups to pass this offset. */
   isAwaited(topic: TopicRow, queueId: number, offset: number): boolean {
     if (this.brokerGroupState() !== 'active') return true;
     if (!hasPlacement(topic.config)) return false;
     return offset < (this.of(topic.config.name)?.own.list.at(-1)?.ends[queueId] ?? 0);
   }
 
-  /** The record that moves the message groups of a topic from the homes `now` to those `wanted`. */
+  /** Creates the record that moves a topic's message groups from the owners `now` to `wanted`. */
   move(topic: string, now: readonly string[], wanted: readonly string[]): MetadataRecord {
     const known = this.#table.row(`topic/${topic}`)?.record;
     const deletion = known?.value === null ? known.version : (known?.deletion ?? null);
@@ -172,9 +200,10 @@ export class Placement {
   }
 
   /**
-   * The move that has to go with a topic that is put, as that gives it queues on this broker group, or on all.
-   * @param known what the cluster knows of it so far
-   * @returns null = none
+   * Creates the move that must accompany a topic creation or update, because the update gives the
+   * topic queues on this broker group (`here`) or on all broker groups.
+   * @param known the topic's current definition in the cluster
+   * @returns null if no move is needed
    */
   moveForPut(topic: TopicConfig, known: ClusterTopic | null, here: boolean): MetadataRecord | null {
     if (!hasPlacement(topic) || !this.#table.isOpen) return null;

@@ -21,34 +21,44 @@ import {
 
 const NO_FENCES: Fences = { topicEpoch: 0, isCut: false, list: [] };
 
-/** A move that brought message groups here, and who may hold their earlier messages. */
+/** A move that brought message groups here, and the broker groups that may hold older messages. */
 interface Arrival {
   readonly fence: Fence;
   readonly from: readonly string[];
 }
 
 /**
- * What the records about one topic mean for this broker group; made anew when one of them changes. A move is *agreed* when
- * every broker group that ever was a home has its fence for it. Two rules keep the order (`docs/adr/0021-reassignment.md`):
+ * The reassignment state of one topic as this broker group sees it. It is rebuilt whenever one of
+ * the topic's records changes.
  *
- * 1. A message group is stored here only when it is at home here by the last agreed move, and by all since.
- * 2. Behind the fence of a move that brought message groups, an ordered consumer group gets nothing before it has finished
- *    what lies before the fences of the others.
+ * A move is *agreed* when every current or former owner has written its fence for the move. Two
+ * rules preserve FIFO order (`docs/adr/0021-reassignment.md`):
+ *
+ * 1. This broker group stores a message only if it owns the message group according to the last
+ * agreed move and every later move.
+ *
+ * 2. After the fence of a move that brought message groups here, a FIFO consumer group receives
+ * nothing until it has consumed everything before the fences of the other broker groups.
  */
 export class TopicMoves {
-  /** `homes/<topic>`; its version is the newest move. */
+  /** The topic's placement record. Its version identifies the newest move. */
   readonly record: MetadataRecord;
   readonly placement: PlacementLists;
   readonly own: Fences;
-  /** Broker groups whose fence for the newest move is missing, this one included. */
+  /**
+   * The broker groups, including this one, that have not written their fence for the newest move.
+   */
   readonly awaited: readonly string[];
   readonly #table: MetadataTable;
   readonly #topic: string;
   readonly #fences = new Map<string, Fences>();
-  /** Lists of homes from the last agreed move on; null = not known any more. */
+  /**
+   * The owner lists of the last agreed move and all later moves; null if they are no longer known
+   * because old fences were dropped.
+   */
   readonly #binding: readonly (readonly string[])[] | null;
   readonly #arrivals: Arrival[] = [];
-  /** By consumer group: every look at a queue asks. */
+  /** Cache by consumer group, because every scan of a queue needs the barrier. */
   readonly #barriers = new Map<string, Fence | null>();
 
   constructor(table: MetadataTable, topic: string, record: MetadataRecord) {
@@ -75,12 +85,12 @@ export class TopicMoves {
     this.#binding = binding;
   }
 
-  /** This broker group has its fence for the newest move. */
+  /** Whether this broker group has written its fence for the newest move. */
   get isFenced(): boolean {
     return this.#hasFence(this.#table.brokerGroup, this.record.version);
   }
 
-  /** Rule 1. */
+  /** Rule 1: whether this broker group may store messages of the message group. */
   takes(messageGroup: string): boolean {
     if (this.#binding === null) return false;
     for (const owners of this.#binding)
@@ -88,7 +98,7 @@ export class TopicMoves {
     return true;
   }
 
-  /** Rule 2. @returns the oldest fence that the consumer group may not pass yet; null = none */
+  /** Rule 2: the oldest fence that the consumer group may not pass yet, or null. */
   barrier(group: string): Fence | null {
     let barrier = this.#barriers.get(group);
     if (barrier !== undefined) return barrier;
@@ -101,17 +111,18 @@ export class TopicMoves {
     return barrier;
   }
 
-  /** The newest move before which a consumer group has finished everything at a broker group; null = none. */
+  /** The newest move whose fence the consumer group has reached at a broker group, or null. */
   finished(brokerGroup: string, group: string): MetadataVersion | null {
     const record = this.#recordOf(finishedKey(this.#topic, brokerGroup, group));
     const deletion = this.#table.row(`group/${group}`)?.record.deletion ?? null;
-    // What an earlier consumer group of that name did counts for nothing.
+    // Ignore the progress of a deleted consumer group with the same name.
     return record !== null && isNewer(record.version, deletion) ? decodeMove(record.value!) : null;
   }
 
   /**
-   * Who else was a home up to a move, and is still in the cluster. Their fences are followed: whoever made this move may not
-   * have known of the one before it.
+   * The other broker groups that were owners at any time up to `move` and are still in the cluster.
+   * The search follows their fences transitively, because the author of a move may not have known
+   * about the previous move.
    */
   #others(move: MetadataVersion): readonly string[] {
     const { brokerGroup } = this.#table;
@@ -143,7 +154,7 @@ export class TopicMoves {
   }
 }
 
-/** It has left the cluster, or was forgotten. */
+/** Whether the broker group has left the cluster or was removed from the metadata. */
 export function isGone(table: MetadataTable, brokerGroup: string): boolean {
   return (
     brokerGroupStateIn(table, brokerGroup) === 'left' ||
@@ -151,7 +162,10 @@ export function isGone(table: MetadataTable, brokerGroup: string): boolean {
   );
 }
 
-/** Rendezvous hashing moves message groups only into homes that are new, and out of those that are gone. */
+/**
+ * Whether a move can bring message groups to the broker group. Rendezvous hashing moves message
+ * groups only to added owners and away from removed owners.
+ */
 function gains(brokerGroup: string, before: readonly string[], after: readonly string[]): boolean {
   if (!after.includes(brokerGroup)) return false;
   return !before.includes(brokerGroup) || before.some((name) => !after.includes(name));

@@ -11,21 +11,21 @@ export interface TraceTarget {
 /** How a transaction ended. */
 export type TransactionEnd = 'COMMITTED' | 'ROLLED_BACK' | 'DISCARDED';
 
-/** What a command did to one message, as its bytes tell. */
+/** The effect of a command on one message, derived from the command alone. */
 export interface CommandNote {
   readonly what: 'DELIVERED' | 'ACKED' | 'INVISIBLE_CHANGED' | 'DEAD_LETTERED' | TransactionEnd;
   readonly group: string;
-  /** Who got it; '' for commands that do not say. */
+  /** The client that received the message; '' if the command does not name one. */
   readonly clientId: string;
-  /** The lease that the client showed; 0 for commands that show none. */
+  /** The lease that the client presented; 0 if the command has none. */
   readonly leaseId: number;
-  /** For how long it is hidden from its group from then on; 0 for commands that hide nothing. */
+  /** The invisible duration that the command sets; 0 if it sets none. */
   readonly invisibleMs: number;
   /** The next delivery does not count as one more attempt. */
   readonly suspended: boolean;
 }
 
-/** What `command` says about the target; null when it is about something else. */
+/** The effect of `command` on the target message; null if it does not affect that message. */
 export function noteOf(command: Command, target: TraceTarget): CommandNote | null {
   switch (command.kind) {
     case 'deliver': {

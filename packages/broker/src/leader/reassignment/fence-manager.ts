@@ -28,25 +28,28 @@ interface FenceManagerOptions {
   readonly cluster: Pick<ClusterMetadata, 'publish' | 'settle'>;
   readonly consumeQueues: Pick<ConsumeQueueStore, 'minOffset'>;
   readonly leadership: Leadership;
-  /** Those who wait for messages of the topic look again. */
+  /** Wakes the long polls that wait on the topic. */
   readonly wake: (topic: string) => void;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
-/** Beyond it the oldest fence of a topic is dropped. */
+/** Fences kept per topic. Beyond this limit the oldest fence is dropped. */
 const FENCES_MAX = 32;
 const TOPICS_PER_ENTRY = 32;
-/** Acknowledgements within it are looked at together; also the pause after a failure. */
+/** The batching delay for acknowledgments, and the retry delay after a failure. */
 const PAUSE_MS = 50;
 const RECORDS_PER_SWEEP = 500;
 
-/** The leader's part in moves of message groups: sets its fences, and tells the others which consumer groups have reached them. */
+/**
+ * The leader's part in reassigning message groups: writes this broker group's fences, and publishes
+ * which consumer groups have reached them.
+ */
 export class FenceManager {
   readonly #options: FenceManagerOptions;
-  /** Topics to look at. */
+  /** Topics that need to be checked. */
   readonly #due = new Set<string>();
-  /** Of these, where another broker group may have opened the way. */
+  /** The due topics in which another broker group may have lifted a barrier. */
   readonly #opened = new Set<string>();
   #cancelTimer: CancelTimer | null = null;
   #running = false;
@@ -57,7 +60,7 @@ export class FenceManager {
     this.#sweep = this.#records();
   }
 
-  /** A term begins: what was proposed before is applied, or never will be. */
+  /** Called when leadership begins. Every earlier proposal is applied by now or never will be. */
   start(): void {
     this.#options.placement.promised.clear();
     this.#lookAtAll();
@@ -79,11 +82,11 @@ export class FenceManager {
     this.#opened.clear();
   }
 
-  /** A record changed, while an entry is applied. */
+  /** Called during apply when a metadata record changed. */
   changed(kind: string, topic: string): void {
     const { leadership, placement } = this.#options;
     if (!leadership.serves) return;
-    // Who is gone is not waited for.
+    // A broker group that has left is no longer waited for, which can unblock any topic.
     if (kind === 'broker' || kind === 'standing') return this.#lookAtAll();
     if (placement.of(topic) === null) return;
     this.#opened.add(topic);
@@ -97,7 +100,10 @@ export class FenceManager {
     if (this.#cancelTimer === null) this.#arm(PAUSE_MS);
   }
 
-  /** Looks at the next few records: for what retention has finished, and for those of deleted topics and consumer groups. */
+  /**
+   * Checks the next batch of records. Detects fences that were reached because retention deleted
+   * messages, and deletes the records of deleted topics and consumer groups.
+   */
   async sweep(): Promise<void> {
     const dropped: MetadataRecord[] = [];
     for (let left = RECORDS_PER_SWEEP; left > 0; left--) {
@@ -108,7 +114,7 @@ export class FenceManager {
       }
       const { key, version, value } = next.value;
       if (value === null) continue;
-      // It replaces this version, and none that somebody wrote since.
+      // The tombstone sorts directly after this version, so that it cannot replace a newer write.
       const after = { ...version, brokerGroup: `${version.brokerGroup}+` };
       if (this.#isObsolete(next.value))
         dropped.push({ ...next.value, version: after, value: null });
@@ -166,13 +172,14 @@ export class FenceManager {
     const { placement, cluster } = this.#options;
     const before = topics.map((topic) => placement.of(topic));
     if (placement.promised.size > 0 || before.some((moves) => moves?.isFenced === false)) {
-      // Behind it every message is in its queue that was taken before the move was known.
+      // Wait until every send accepted before the move was known is applied, so that the fence
+      // covers it.
       await cluster.settle();
       placement.promised.clear();
     }
     const records = topics.flatMap((topic, i) => {
       const moves = placement.of(topic);
-      // One that has changed meanwhile is due again.
+      // A topic whose record changed during the wait is already due again.
       if (moves === null || moves.record !== before[i]?.record) return [];
       if (moves.isFenced)
         return [...this.#queuesHere(topic, moves), ...this.#finished(topic, moves)];
@@ -183,7 +190,7 @@ export class FenceManager {
     placement.promised.clear();
   }
 
-  /** Where the topic was made anew, nothing lies before them. */
+  /** This broker group's fences. If the topic was recreated, no message precedes them. */
   #ownFences(name: string, { own }: TopicMoves): readonly Fence[] {
     if (own.topicEpoch === this.#options.tables.topics.get(name)?.epoch) return own.list;
     return own.list.map((fence) => ({ ...fence, ends: [] }));
@@ -203,7 +210,10 @@ export class FenceManager {
     }
   }
 
-  /** A home has queues, also when the record that gave it some lost against another change of the topic. */
+  /**
+   * Adds this broker group to the topic's record if it is an owner without queues. That happens
+   * when the record that added the queues lost against a concurrent update of the topic.
+   */
   #queuesHere(name: string, { placement }: TopicMoves): readonly MetadataRecord[] {
     const { metadata } = this.#options.tables;
     const { brokerGroup } = metadata;
@@ -212,7 +222,7 @@ export class FenceManager {
     return lacks && placement.wanted.includes(brokerGroup) ? [alsoAt(record, brokerGroup)] : [];
   }
 
-  /** Records for the ordered consumer groups that have reached another fence, or were put back. */
+  /** Creates records for the FIFO consumer groups that reached a new fence or were reset. */
   #finished(name: string, moves: TopicMoves): readonly MetadataRecord[] {
     const { tables, consumeQueues } = this.#options;
     const { metadata } = tables;

@@ -1,3 +1,14 @@
+/*
+ * Reassignment: a broker group joins the cluster (scale out) or is decommissioned (scale in). This
+ * file moves the topics, fence-manager.ts writes the fences that preserve FIFO order, and
+ * remains.ts counts the data that still blocks a decommission.
+ *
+ * Invariant: all progress is in replicated metadata records, so every step is idempotent and
+ * continues after a failover.
+ *
+ * Callers: the admin API, through the messaging service.
+ */
+
 import { runYielding, MqError, pauseOn, type Clock, type Logger, type Steps } from '@raftmq/base';
 import { type ConsumeQueueStore } from '@raftmq/broker-store';
 import {
@@ -34,17 +45,18 @@ interface GroupMovesOptions {
 }
 
 type TopicsProgress = Pick<MoveProgress, 'topicsMoving' | 'awaited'>;
-/** The records that change a topic; none = it is as it should be. */
+/** Returns the records that update a topic; empty if the topic needs no change. */
 type Change = (topic: string) => readonly MetadataRecord[];
 
-/** Sends of message groups that move wait for the fences: few topics move at a time. */
+/** Sends to a moving message group must wait for the fences, so few topics move at a time. */
 const TOPICS_MOVING_MAX = 64;
 const TOPICS_PER_STEP = 16;
 const REMAINS_MAX = 100;
 
 /**
- * This broker group joins the cluster or retires from it. Each call does what can be done now, by what the records say, and is
- * repeated until nothing is left: any leader goes on where another one stopped, and either undoes the other.
+ * Joins this broker group to the cluster or decommissions it. Each call makes whatever progress the
+ * metadata records currently allow, and the caller repeats it until nothing is left. A new leader
+ * resumes where the previous leader stopped, and each operation reverses the other.
  */
 export class GroupMoves {
   readonly #options: GroupMovesOptions;
@@ -53,24 +65,30 @@ export class GroupMoves {
     this.#options = options;
   }
 
-  /** For a broker group that retires. */
+  /**
+   * The consumer groups that read each topic here; input for decommissioning another broker group.
+   */
   readers(): Promise<readonly TopicReader[]> {
     return this.#runYielding(readersOf(this.#options.tables));
   }
 
-  /** Takes its share of the message groups, and takes them from broker groups that were forgotten. Done when no topic moves. */
+  /**
+   * Takes over this broker group's share of the message groups, including those of removed broker
+   * groups. The join is complete when `topicsMoving` is 0.
+   */
   async join(): Promise<MoveProgress> {
     const { metadata } = this.#options.tables;
     const { brokerGroup } = metadata;
     this.#need();
     const heirs = this.#heirs();
-    // Who has not heard of its return takes message groups from it without asking. So it comes back as the home of none.
+    // A broker group that has not seen this one return takes over its message groups without
+    // waiting for a fence. This broker group must therefore own nothing when it becomes active.
     if (this.#options.placement.brokerGroupState() === 'left' && heirs.length > 0) {
       const progress = await this.#change((topic) => this.#handOver(topic, heirs));
       if (progress.topicsMoving > 0) return { brokerGroupState: 'left', ...progress, remains: [] };
     }
     await this.#become('active');
-    // Nobody would wait for its fences.
+    // While this broker group counts as removed, the others would not wait for its fences.
     if (isGone(metadata, brokerGroup))
       return { brokerGroupState: 'active', topicsMoving: 1, awaited: [brokerGroup], remains: [] };
     const progress = await this.#change((topic) =>
@@ -80,10 +98,11 @@ export class GroupMoves {
   }
 
   /**
-   * Gives its message groups away, takes no more sends, and leaves when nothing remains.
-   * @param readers of all other broker groups
-   * @param abandon what may be lost
-   * @throws MqError PRECONDITION_FAILED when no other broker group would take messages
+   * Moves all message groups away, stops accepting sends, and leaves the cluster once no data
+   * remains.
+   * @param readers the consumer groups and the topics they read at all other broker groups
+   * @param abandon the kinds of remaining data that may be lost
+   * @throws MqError PRECONDITION_FAILED if there is no other active broker group
    */
   async decommission(
     readers: readonly TopicReader[],
@@ -94,7 +113,7 @@ export class GroupMoves {
     this.#need();
     const heirs = this.#heirs();
     if (heirs.length === 0) {
-      // The last two may have begun at the same moment.
+      // The last two broker groups may have started to decommission at the same time.
       if (placement.brokerGroupState() === 'retiring') await this.#become('active');
       throw new MqError(
         'PRECONDITION_FAILED',
@@ -110,10 +129,11 @@ export class GroupMoves {
     }
     if (abandon.includes('old-routes')) placement.oldRoutes.end();
     const since = tables.metadata.row(brokerGroupStateKey(brokerGroup));
-    // Asked first: when it is 0, what they let in is applied before the remains are counted.
+    // Read the grace period before settling: if it is over, every send that it admitted is applied
+    // before the remaining data is counted.
     const seconds = Math.ceil(placement.oldRoutes.leftMs / 1_000);
     await cluster.settle();
-    // A topic may have been made just before it stopped being active.
+    // A topic may have been created just before this broker group stopped being active.
     const late = await this.#runYielding(this.#survey((topic) => this.#handOver(topic, heirs)));
     if (late.waiting.length > 0)
       return {
@@ -128,7 +148,7 @@ export class GroupMoves {
       .sort((a, b) => b.count - a.count);
     if (seconds > 0) remains.unshift({ kind: 'old-routes', topic: '', group: '', count: seconds });
     remains.splice(REMAINS_MAX);
-    // Unless somebody called it back meanwhile.
+    // Do not change the state if a concurrent join has canceled the decommission.
     if (
       since === tables.metadata.row(brokerGroupStateKey(brokerGroup)) &&
       placement.brokerGroupState() !== 'active'

@@ -16,7 +16,7 @@ interface Store {
 const DEAD_LETTER_PREFIX = deadLetterTopic('');
 const LETTERS_PER_STEP = 1_000;
 
-/** Which consumer groups have read which topics at this broker group. */
+/** Lists the topics that each consumer group has read at this broker group. */
 export function* readersOf(tables: Tables): Steps<TopicReader[]> {
   const readers: TopicReader[] = [];
   for (const [group, { deliveries }] of tables.groups) {
@@ -27,9 +27,11 @@ export function* readersOf(tables: Tables): Steps<TopicReader[]> {
 }
 
 /**
- * What would be lost if this broker group were gone. It looks in the order in which messages go on meanwhile: from timers and
- * transactions into queues, from there to the dead letters.
- * @param elsewhere those that read at other broker groups want what lies here, too
+ * Counts the data that would be lost if this broker group were removed now.
+ *
+ * Messages keep moving during the count, so it follows their direction: delayed and half messages
+ * first, then queues, then dead-letter queues.
+ * @param elsewhere consumer groups at other broker groups, which also need the messages stored here
  */
 export function* remainsOf(store: Store, elsewhere: readonly TopicReader[]): Steps<Remainder[]> {
   const { tables } = store;
@@ -45,7 +47,7 @@ export function* remainsOf(store: Store, elsewhere: readonly TopicReader[]): Ste
   for (const isDead of [false, true]) {
     for (const [topic, row] of tables.topics) {
       if (topic.startsWith(DEAD_LETTER_PREFIX) !== isDead || row.config.type === 'LITE') continue;
-      // Copies of what is counted as transactions.
+      // This topic holds copies of half messages that are already counted as transactions.
       if (topic === PARKED_TRANSACTIONS_TOPIC) continue;
       for (const group of readers.get(topic) ?? ['']) {
         const kind = isDead ? 'dead-letters' : group === '' ? 'unread' : 'backlog';
@@ -56,7 +58,7 @@ export function* remainsOf(store: Store, elsewhere: readonly TopicReader[]): Ste
   return remains.filter(({ count }) => count > 0);
 }
 
-/** Messages from the first one without an acknowledgement on; dead letters that were sent again do not count. */
+/** Counts the messages from the committed offset on, except dead letters that were resent. */
 function* unfinished(
   { tables, consumeQueues }: Store,
   topic: TopicRow,
@@ -79,7 +81,10 @@ function* unfinished(
   return count;
 }
 
-/** A lite topic is finished when somebody has read it, and all who began it or subscribe to it are at its end. */
+/**
+ * Counts the unfinished lite topics. A lite topic is finished when at least one consumer group has
+ * read it, and every group that has started it or subscribes to it has reached its end.
+ */
 function* addLiteTopics(
   { tables, consumeQueues }: Store,
   readers: ReadonlyMap<string, ReadonlySet<string>>,

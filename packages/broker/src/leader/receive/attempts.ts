@@ -11,20 +11,20 @@ export interface PlacedLease {
   readonly leaseId: number;
 }
 
-/** What one receive call was given. */
+/** The leases that one receive call was granted. */
 interface Response {
   readonly group: string;
   readonly topic: string;
   readonly firstQueueId: number;
-  /** See `ReceiveCall.madeAtMs`; -Infinity for an answer of an earlier leader. */
+  /** See `ReceiveCall.createdAtMs`; -Infinity for a response of an earlier leader. */
   readonly madeAtMs: number;
-  /** Answers with messages under this name, this one included. */
+  /** The number of non-empty responses for this attempt id, including this response. */
   readonly times: number;
-  /** Those that were not given back. */
+  /** The leases that have not been returned. */
   leases: PlacedLease[];
 }
 
-/** A call that waits, or of which something is on its way to the log; and who waits for its end. */
+/** A call that is long polling or has a proposal in flight, and the callbacks for its end. */
 interface OpenCall {
   readonly call: ReceiveCall;
   readonly over: (() => void)[];
@@ -36,30 +36,41 @@ export interface AttemptsOptions {
   readonly probe: MessagingProbe;
 }
 
-/** Calls made so close together count in the order in which they came: the way from replica to replica has no clock. */
+/**
+ * Calls created within this interval are ordered by arrival, because the time spent forwarding a
+ * call between replicas is not measured.
+ */
 const TOGETHER_MS = 100;
 
-/** So many answers in a row may be lost. After them it is more likely that the client cannot read a message in them. */
+/**
+ * Consecutive responses that are assumed to be lost in transit. Beyond this number, it is more
+ * likely that the client cannot decode one of the messages.
+ */
 const LOST_MAX = 2;
 
-/** Answers of one generation; two are kept. */
+/** Responses remembered per generation. Two generations are kept. */
 const RESPONSES_MAX = 32 * 1024;
 
 /**
- * What receive calls were given lately, by the name of the client's attempt. A client that waited for an answer in vain
- * makes the same attempt again: so nobody has the messages of the first answer. It was lost in the network, with a replica
- * that passed the call on, or with the leader that gave it; leases of earlier leaders are known from their rows.
+ * Makes receive calls idempotent by remembering recent responses by attempt id.
  *
- * Such messages become visible at once, their attempt does not count, and the repeated call is served like any other. But
- * an ordered queue repeats its batch by itself: the first one of the answer is only looked at first, on topics where a
- * call may look at any queue first. Where that brings nothing in time, the batch is given back too.
+ * A client that gets no response retries with the same attempt id, so a repeated id means that no
+ * consumer has the messages of the earlier response. That response was lost in the network, with a
+ * forwarding replica, or with the previous leader (whose leases are read from the delivery rows).
+ * The messages become visible immediately, the delivery attempt does not count, and the retry is
+ * served like any other call. A FIFO queue redelivers its batch by itself, so the first queue of
+ * the lost response is only scanned first, if the topic type allows that. If the scan finds nothing
+ * before the deadline, that batch is returned as well.
  *
- * A client that cannot read a message does the same: its SDK fails for the whole answer, and calls again under the same name.
- * So the third answer and those after it have one message each. When that one comes back, its attempt counts, and it waits
- * like any other that failed: the next call gets another message, and this one its dead-letter queue in the end.
+ * A client that cannot decode a message (a poison message) behaves the same way: its SDK fails the
+ * whole response and retries with the same id. The third and later responses therefore contain one
+ * message each. If that message comes back, the delivery attempt counts and retry backoff applies:
+ * the next call gets another message, and the poison message eventually goes to the dead-letter
+ * queue.
  *
- * A call whose first one still waits takes its place, and one whose first one is just being given messages waits for that:
- * to be told "nothing" under a name is the end of that name, and nobody would ask for those messages any more.
+ * A retry replaces an earlier call that is still long polling, and waits for an earlier call whose
+ * leases are being committed. An empty response ends an attempt id, so the client would never ask
+ * for those messages again.
  */
 export class Attempts {
   readonly #options: AttemptsOptions;
@@ -71,7 +82,7 @@ export class Attempts {
     this.#options = options;
   }
 
-  /** Leadership begins: auto-renewed leases that are out may have been answered by nobody. */
+  /** Called when leadership begins. Clients may never have received the auto-renewed leases. */
   start(): void {
     this.stop();
     this.#responses = new Map();
@@ -91,13 +102,15 @@ export class Attempts {
     }
   }
 
-  /** Leadership ended: what is on its way is seen by the next leader. */
+  /** Called when leadership ends. The next leader sees the proposals that were in flight. */
   stop(): void {
     for (const { over } of this.#open.values()) for (const resolve of over) resolve();
     this.#open.clear();
   }
 
-  /** See `ReceiveServer.over`. */
+  /**
+   * Called when a call has its response and no proposal in flight; see `ReceiveServer.attempts`.
+   */
   over(call: ReceiveCall): void {
     const key = call.attemptKey;
     if (key === null) return;
@@ -107,12 +120,12 @@ export class Attempts {
     for (const resolve of open.over) resolve();
   }
 
-  /** Whether a call of that name is open, or was given something. */
+  /** Whether a call with this attempt key is open or has received messages. */
   knows(key: string | null): boolean {
     return key !== null && (this.#open.has(key) || this.#find(key) !== null);
   }
 
-  /** The call gets these leases. */
+  /** Records the leases of the call's response. */
   responded(call: ReceiveCall, leases: PlacedLease[]): void {
     const { attemptKey: key, group, topic, madeAtMs } = call;
     const firstQueueId = leases[0]!.queueId;
@@ -122,9 +135,12 @@ export class Attempts {
   }
 
   /**
-   * The call begins, unless there is an earlier one of the same attempt: that one ends, and what it was given comes back.
-   * @returns null when the call has begun; else it is to be asked again afterwards, as another call may have begun
-   * @throws MqError REQUEST_TIMEOUT when this is the earlier call: nobody listens to it, and the later one keeps what it has
+   * Starts a call. An earlier call with the same attempt id is ended first, and its messages are
+   * returned.
+   * @returns null if the call has started; otherwise a promise after which `begin` must be called
+   *   again, because another call may have started meanwhile
+   * @throws MqError REQUEST_TIMEOUT if a newer call with the same attempt id exists, which then
+   *   keeps its messages
    */
   begin(call: ReceiveCall): Promise<void> | null {
     const { attemptKey: key, madeAtMs } = call;
@@ -138,7 +154,7 @@ export class Attempts {
     if (lastMadeAtMs > madeAtMs + TOGETHER_MS) throw madeAgain();
     if (open !== undefined) {
       open.call.replaced();
-      // One that waited has ended by that.
+      // If the earlier call was only long polling, `replaced` has already ended it.
       if (this.#open.get(key) === open)
         return new Promise<void>((resolve) => open.over.push(resolve));
     }
@@ -158,19 +174,19 @@ export class Attempts {
   }
 
   /**
-   * Gives back all that an answer of the same attempt still holds: the client will be told that there is nothing.
-   * @returns null when it holds nothing
+   * Returns the messages still leased to this attempt id before the client gets an empty response.
+   * @returns null if there are none
    */
   ended(call: ReceiveCall): Promise<void> | null {
     const response = this.#find(call.attemptKey);
     return response === null ? null : this.#giveBack(response, response.leases);
   }
 
-  /** Leases but for those of a queue that hands its batch out again by itself. */
+  /** The leases to return: all except those of a FIFO queue that redelivers its batch by itself. */
   #notRepeated({ group, topic, firstQueueId, leases }: Response): PlacedLease[] {
     const { tables } = this.#options;
     const type = tables.topics.get(topic)?.config.type;
-    // Where priorities or subscriptions say what is looked at, that may be another queue.
+    // Priorities or subscriptions fix the scan order, so the retry may read another queue first.
     if (type === 'LITE' || type === 'PRIORITY') return leases;
     const kindOf = (queueId: number): string | undefined =>
       tables.delivery(group, topic, queueId)?.state.kind;
@@ -180,8 +196,9 @@ export class Attempts {
   }
 
   /**
-   * @param failed it counts as an attempt, and they wait for the next one
-   * @returns null when nothing of the leases is open
+   * Returns leased messages to their queues.
+   * @param failed whether the delivery attempt counts and retry backoff applies
+   * @returns null if the leases have no unacknowledged message
    */
   #giveBack(
     response: Response,
@@ -229,8 +246,9 @@ export class Attempts {
 }
 
 /**
- * Gives back messages that nobody has.
- * @param waitMs to their next attempt, as this one has failed; null = they go to someone else at once, and it does not count
+ * Creates the command that returns messages which no consumer has received.
+ * @param waitMs the retry backoff after a failed attempt; null makes the messages visible
+ *   immediately without counting the attempt
  */
 export function returnRecord(
   name: DeliveryName,

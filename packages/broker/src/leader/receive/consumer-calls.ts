@@ -42,7 +42,7 @@ export interface ConsumerCallsOptions {
   readonly confirmLeading: () => Promise<unknown>;
 }
 
-/** Calls that read a topic for a group, and those that move the group in it; a group is made when it is first used. */
+/** Handles receive, pull and consumer offset calls. Creates a consumer group on first use. */
 export class ConsumerCalls implements ConsumerMessaging {
   readonly #options: ConsumerCallsOptions;
 
@@ -67,7 +67,7 @@ export class ConsumerCalls implements ConsumerMessaging {
     renewals.seen(request.clientId);
     lite.clientSeen(request.clientId);
     const group = tables.groups.get(request.group);
-    // Of lite topics the subscriptions say where the group is.
+    // For lite topics, the subscriptions hold the group's start position.
     const hasBegun =
       group !== undefined && (topic.type === 'LITE' || group.deliveries.has(request.topic));
     if (tables.shared.secret === null || !hasBegun) {
@@ -82,10 +82,10 @@ export class ConsumerCalls implements ConsumerMessaging {
     }
     if (hasBegun) return receiver.receive(request, sinceMs);
     const messages = await receiver.receive(request, sinceMs);
-    // What it got says that it reads the topic; where it found nothing, that has to be remembered.
+    // A delivery records that the group reads the topic. Without one, record it explicitly.
     if (messages.length === 0) {
       groupOffsets.open(request.group, request.topic).catch(() => {
-        // Its next call tries again.
+        // The next receive call tries again.
       });
     }
     return messages;
@@ -172,7 +172,7 @@ export class ConsumerCalls implements ConsumerMessaging {
     return groupOffsets.reset(group, topic, queueId, target, dryRun);
   }
 
-  /** Makes sure that the group is there, and knows where it begins in the topic. */
+  /** Creates the consumer group if necessary, and fixes its start offsets in the topic. */
   async #begin(name: string, topic: string): Promise<void> {
     const { names, leadership, groupOffsets } = this.#options;
     if (names.group(name) === null) await names.createGroup(name);

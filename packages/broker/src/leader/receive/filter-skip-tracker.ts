@@ -5,7 +5,7 @@ import { type PollRegistry } from './poll-registry.js';
 import { type QueueLock } from './queue-locks.js';
 
 const WRITE_INTERVAL_MS = 5_000;
-/** Queues in one proposal. */
+/** The maximum number of queues in one proposal. */
 const QUEUES_MAX = 256;
 
 interface Place {
@@ -21,8 +21,11 @@ export interface FilterSkipTrackerOptions {
 }
 
 /**
- * What a filter passed over counts as consumed. Where nothing was handed out behind it, only this leader knows: it is written
- * to the log every few seconds, so that the next leader goes on there, whatever filter it meets.
+ * Replicates the progress made by skipping filtered messages.
+ *
+ * A message that the filter skips counts as consumed, but only this leader knows that until a later
+ * message is delivered. The progress is written to the log every few seconds, so that the next
+ * leader continues from there even if the filter has changed.
  */
 export class FilterSkipTracker {
   readonly #options: FilterSkipTrackerOptions;
@@ -33,9 +36,9 @@ export class FilterSkipTracker {
     this.#options = options;
   }
 
-  /** `scanFrom` of the queue moved on. */
+  /** Called when the queue's `scanFrom` has advanced. */
   moved(lock: QueueLock, { group, topic }: Place): void {
-    // Of lite topics there are very many, and only their own subscribers ask.
+    // Lite topics are too numerous to track, and only their own subscribers scan them.
     if (lock.lite) return;
     this.#places.set(lock, { group, topic });
     if (this.#isArmed) return;
@@ -46,7 +49,7 @@ export class FilterSkipTracker {
     });
   }
 
-  /** Another leader knows nothing of these. */
+  /** Drops the unwritten progress when leadership changes. */
   clear(): void {
     this.#places.clear();
   }
@@ -65,12 +68,13 @@ export class FilterSkipTracker {
       }
     }
     if (records.length === 0) return;
-    // A delivery that is planned meanwhile might hand out what lies below.
+    // Lock the queues: a delivery planned meanwhile could include the skipped messages.
     for (const lock of locks) lock.locked = true;
     try {
       await proposer.propose(records);
     } catch {
-      // Should it take effect later all the same, a delivery may have been planned: they are looked at anew.
+      // Safe to ignore. If the proposal commits late, after a delivery was planned, the messages
+      // are scanned again.
     }
     for (const lock of locks) {
       lock.locked = false;
@@ -82,13 +86,13 @@ export class FilterSkipTracker {
   #isNews({ queueId, scanFrom }: QueueLock, { group, topic }: Place): boolean {
     const state = this.#options.tables.delivery(group, topic, queueId)?.state;
     if (state === undefined) return scanFrom > 0;
-    // An ordered queue begins anew at its first message without an ack.
+    // A FIFO queue restarts at its first unacknowledged message.
     if (state.kind === 'ordered' && !state.quiet) return false;
     return scanFrom > state.nextOffset;
   }
 }
 
-/** Hands out nothing, and counts all below as looked at. */
+/** Creates an empty delivery that marks all offsets below `scanFrom` as scanned. */
 function skipRecord(lock: QueueLock, place: Place): ProposedRecord {
   const { queueId, epoch, scanFrom: endOffset } = lock;
   const nobody = { clientId: '', autoRenew: false, invisibleMs: 0, attemptId: null };

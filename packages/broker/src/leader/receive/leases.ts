@@ -10,11 +10,11 @@ import { type Renewals } from './renewals.js';
 import { type LoadedRecords } from './selected-records.js';
 import { type ReceiveCall } from './waiting-calls.js';
 
-/** What a call takes from one queue, with its records: what will be asked of the log. */
+/** The messages that a call takes from one queue, with their records loaded. */
 export interface LoadedPlan
   extends Pick<QueuePlan, 'lock' | 'selection' | 'epoch'>, LoadedRecords {}
 
-/** A call with what it is to be given. */
+/** A receive call and the messages selected for it. */
 export interface LoadedCall {
   readonly call: ReceiveCall;
   readonly plans: readonly LoadedPlan[];
@@ -29,7 +29,10 @@ export interface LeasesOptions {
   readonly logger: Logger;
 }
 
-/** Asks the log for leases and gives their messages to the calls they are for. */
+/**
+ * Proposes leases, and responds to the receive calls when the leases are committed. A lease hides
+ * its messages from other consumers for the invisible duration.
+ */
 export class Leases {
   readonly #options: LeasesOptions;
 
@@ -38,9 +41,11 @@ export class Leases {
   }
 
   /**
-   * Proposes the leases of several calls as one, in their order: a later one may take messages behind those of an earlier
-   * one, and would pass over them for good if it took effect alone.
-   * @returns for each call whether it got messages, or had gone and gave them back; [] when there was nothing to ask for
+   * Proposes the leases of several calls atomically and in order. A later call may take messages
+   * after those of an earlier call, which would be skipped permanently if only the later lease took
+   * effect.
+   * @returns for each call, whether it was granted messages (even if it had ended and returned
+   *   them); an empty array if there was nothing to propose
    */
   async grant(calls: readonly LoadedCall[]): Promise<readonly boolean[]> {
     if (calls.every(({ plans }) => plans.length === 0)) return [];
@@ -57,7 +62,8 @@ export class Leases {
     try {
       const granted = await this.#options.proposer.propose(
         calls.flatMap(({ call, plans }) => plans.map((plan) => deliverRecord(call, plan))),
-        // Nobody got these messages: without this they would stay hidden for the whole invisible time.
+        // On a late commit no consumer gets the messages. Return them, or they would stay hidden
+        // for the whole invisible duration.
         (late) => this.#returnAll(calls, late as readonly DeliveryGrant[]),
       );
       return granted as readonly DeliveryGrant[];
@@ -87,7 +93,7 @@ export class Leases {
     return true;
   }
 
-  /** What the call gets, for the case that the answer is lost on its way. */
+  /** Remembers the call's leases in case the response is lost. */
   #remember(
     call: ReceiveCall,
     plans: readonly LoadedPlan[],
@@ -132,7 +138,10 @@ export class Leases {
     }
   }
 
-  /** The caller went away while its lease was being written: someone else gets the messages, without a lost attempt. */
+  /**
+   * Returns the messages of a call that was canceled while its leases were being committed. Another
+   * consumer gets them, and the delivery attempt does not count.
+   */
   #giveBack(
     call: ReceiveCall,
     plans: readonly LoadedPlan[],
@@ -178,7 +187,7 @@ function deliverRecord(call: ReceiveCall, plan: LoadedPlan): ProposedRecord {
     if (records.has(offset)) again.push({ offset, dropped: false });
   }
   const fresh = selection.fresh.filter(({ offset }) => records.has(offset));
-  // New offsets without a record lie below endOffset: they need no run.
+  // New offsets without a record are below endOffset, so they need no run.
   const freshOffsets = new Set(
     again.length === 0 ? [] : selection.fresh.map(({ offset }) => offset),
   );
@@ -203,7 +212,7 @@ function deliverRecord(call: ReceiveCall, plan: LoadedPlan): ProposedRecord {
   };
 }
 
-/** Runs of a delivery command: first what was handed out before, then new offsets, each ascending. */
+/** Builds the runs of a delivery command: redeliveries first, then new offsets, each ascending. */
 function runsOf(
   again: readonly { readonly offset: number; readonly dropped: boolean }[],
   fresh: readonly number[],

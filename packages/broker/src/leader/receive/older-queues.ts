@@ -10,14 +10,14 @@ export interface OlderQueuesRequest {
   readonly group: GroupRow;
   readonly consumeQueues: QueueReader;
   readonly filter: MessageFilter;
-  /** Of all queues, as the consumer group sees them. */
+  /** The consumer group's locks for all queues of the topic. */
   readonly locks: readonly QueueLock[];
 }
 
 /**
- * How far an ordered group may go in a queue. Where message groups came in from other queues, it ends until the group has
- * finished what these held then.
- * @returns the first offset that has to wait; Infinity = none
+ * Preserves FIFO order after a change of the queue count. If message groups moved into this queue,
+ * a FIFO consumer group must first consume what the other queues held at the time of the change.
+ * @returns the first offset that may not be delivered yet; Infinity if there is no limit
  */
 export function openEnd(request: OlderQueuesRequest, queueId: number): number {
   const { list } = request.topic.queueChanges;
@@ -26,9 +26,9 @@ export function openEnd(request: OlderQueuesRequest, queueId: number): number {
   for (let i = list.length - 1; i >= 0; i--) {
     const { kept, ends } = list[i]!;
     const from = ends[queueId] ?? 0;
-    // What came into a queue that was kept came out of those that were not.
+    // Message groups move into a retained queue only from removed queues.
     const first = queueId < kept ? kept : 0;
-    // A newer change asked for as much.
+    // A newer change already required at least as much.
     if (from === checked.from && first >= checked.first) continue;
     checked = { from, first };
     for (let other = first; other < ends.length && from < end; other++)
@@ -48,10 +48,10 @@ function isDone(request: OlderQueuesRequest, queueId: number, end: number): bool
   const { epoch, scanFrom } = request.locks[queueId]!;
   const isCurrent = epoch === deliveryEpoch(topic, group, row);
   const from = Math.max(committedOffset, isCurrent ? scanFrom : 0);
-  // The log may hold nothing of it any more.
+  // Retention may have deleted all of these messages.
   const first = consumeQueues.read(name, queueId, from, 1);
   if (first.count === 0 || first.fromOffset >= end) return true;
-  // What the filter refuses may lie behind the committed offset for long.
+  // Messages that the filter rejects can stay above the committed offset for a long time.
   const { candidates, endOffset } = scanQueue({
     consumeQueues,
     topic: name,

@@ -36,7 +36,7 @@ export interface PlannerOptions {
   readonly shares: QueueShares;
 }
 
-/** How far a look at several queues has come when it reaches the next one. */
+/** The running totals of a multi-queue scan when it reaches the next queue. */
 interface LookSoFar {
   readonly effort: Effort;
   readonly messages: number;
@@ -47,16 +47,19 @@ interface LookSoFar {
   readonly openEnd: number;
 }
 
-/** With more, a look at each of them begins to take time. */
+/** Above this number of queues, scanning every queue is expensive, so idle queues are skipped. */
 const QUEUES_OF_SMALL_TOPICS = 16;
-/** Calls whose deliveries become one proposal. */
+/** The maximum number of calls whose deliveries share one proposal. */
 const CALLS_TOGETHER_MAX = 32;
-/** Acknowledgements in other queues wake who waits for them; what a filter passes over there does not. */
+/**
+ * The recheck interval for a FIFO queue that waits for other queues. Acknowledgments in those
+ * queues wake the long polls, but messages skipped by a filter do not.
+ */
 const OTHER_QUEUES_LOOK_MS = 500;
-/** Lite topics that one receive call looks at. */
+/** The maximum number of lite topics that one receive call scans. */
 const LITE_TOPICS_MAX = 256;
 
-/** Finds out what a receive call may take, without taking it. */
+/** Selects the messages that a receive call may take. It does not lease them. */
 export class Planner {
   readonly #options: PlannerOptions;
 
@@ -65,8 +68,9 @@ export class Planner {
   }
 
   /**
-   * Looks through the queues of the topic.
-   * @returns what to take from each of some queues, or when to look again, wall clock
+   * Scans the queues of the topic.
+   * @returns the selection for each queue that has work, or else the wall-clock time of the next
+   *   scan
    */
   plan(
     call: ReceiveCall,
@@ -113,7 +117,7 @@ export class Planner {
       const plan = this.#planQueue(call, topic, group, lock, so);
       const { selection } = plan;
       if (behind !== null) {
-        // What is not taken now stays with those before: it is not known yet whether they get theirs.
+        // The earlier calls' proposal may still fail, so this call must scan again afterwards.
         call.sawLocked = true;
         if (!selection.hasWork) continue;
         together = behind.calls;
@@ -134,11 +138,11 @@ export class Planner {
     call.sawLimit = limitedQueues > 0 && limitedQueues === queues.length && plans.length === 0;
     if (plans.length > 0) return plans;
     if (unread !== null) return [unread];
-    // The filter passed over all that there was time for: others are served, then it goes on.
+    // If the filter used up the scan budget, serve other calls and then continue immediately.
     return effort.left <= 0 ? this.#options.clock.wallMs() : lookAgainAtMs;
   }
 
-  /** Looks at a locked queue once more: the filter has more records at hand now. */
+  /** Scans a locked queue again after more records were loaded for the filter. */
   planAgain(call: ReceiveCall, plan: QueuePlan, recordAtHand: RecordAtHand): void {
     const { lock, topic, group, openEnd: end } = plan;
     const so = {
@@ -155,7 +159,7 @@ export class Planner {
     if (!plan.selection.hasWork) this.#scanned(call, lock, plan.selection.endOffset);
   }
 
-  /** Nothing below fits the filter. */
+  /** Records that no message below `endOffset` matches the filter. */
   #scanned(call: ReceiveCall, lock: QueueLock, endOffset: number): void {
     if (endOffset <= lock.scanFrom) return;
     lock.scanFrom = endOffset;
@@ -163,8 +167,9 @@ export class Planner {
   }
 
   /**
-   * Of most queues of a large topic, most calls need to know no more than that there is nothing new.
-   * @returns when something may come back, wall clock; null = it is worth a look
+   * A cheap check for an idle queue, which spares most full scans in a topic with many queues.
+   * @returns the wall-clock time at which a message may become visible again; null if the queue
+   *   must be scanned
    */
   #restsUntil(topic: TopicRow, group: GroupRow, lock: QueueLock): number | null {
     const { clock, settings } = this.#options;
@@ -209,7 +214,7 @@ export class Planner {
     const { fifo } = group.config;
     const row = group.deliveries.get(call.topic, lock.queueId, fifo);
     const epoch = deliveryEpoch(topic, group, row);
-    // What was found out about the queue before the group was put somewhere else in it holds no more.
+    // A new epoch, as after an offset reset, invalidates the earlier scan position.
     if (epoch !== lock.epoch) lock.scanFrom = 0;
     lock.epoch = epoch;
     const state = row?.state ?? null;
@@ -229,7 +234,7 @@ export class Planner {
     const { tables, consumeQueues, clock, settings, placement } = this.#options;
     const { filter, attemptId } = call.request;
     const { committedOffset } = group.deliveries.progress(call.topic, lock.queueId);
-    // The index has no tags of lite topics: records are asked instead.
+    // The ConsumeQueue has no tag hashes for lite topics, so the filter reads the records.
     const askRecords = lock.lite && filter.tagHashes !== null;
     return {
       consumeQueues,
@@ -255,7 +260,7 @@ export class Planner {
     };
   }
 
-  /** The queues that the call may take from: to be looked at from `first` on, and round to the one before it. */
+  /** The queues that the call may read. The scan starts at index `first` and wraps around. */
   #inOrder(
     call: ReceiveCall,
     topic: TopicRow,
@@ -268,14 +273,14 @@ export class Planner {
     if (call.queueId !== null) {
       return { queues: queues.slice(call.queueId, call.queueId + 1), first: 0 };
     }
-    // A message's priority is its queue: what is in a higher one goes first.
+    // A message's priority is its queue id, and higher priorities are delivered first.
     if (type === 'PRIORITY') return { queues: queues.toReversed(), first: 0 };
     return { queues, first: call.firstQueueId ?? own.rotation++ % queues.length };
   }
 
   /**
-   * The lite topics of a client that have something new, or something handed out that may come back. What has neither
-   * leaves the client's list until a message arrives.
+   * The client's lite topics that have new or unacknowledged messages. Other lite topics are
+   * removed from the client's ready list until a message arrives.
    */
   #readyLiteTopics(call: ReceiveCall, group: GroupRow, own: GroupQueues): QueueLock[] {
     const { topic, request } = call;
@@ -285,7 +290,8 @@ export class Planner {
     const ready: QueueLock[] = [];
     for (const id of client.ready) {
       const lite = liteTopics.byId(topic, id);
-      // Not what was never out: a batch in order that is repeated may be smaller, and leaves out what was in it before.
+      // Start at the committed offset, not the first undelivered offset: a redelivered FIFO batch
+      // may be smaller than the original batch.
       const { committedOffset, open } = group.deliveries.progress(topic, id);
       const known = own.lite.get(id);
       const next = Math.max(committedOffset, known?.scanFrom ?? 0);
@@ -300,7 +306,7 @@ export class Planner {
       ready.push(lock);
       if (ready.length >= LITE_TOPICS_MAX) break;
     }
-    // The next call begins with others.
+    // Rotate the list, so that the next call starts with other lite topics.
     for (const { queueId } of ready) {
       client.ready.delete(queueId);
       client.ready.add(queueId);
@@ -309,12 +315,15 @@ export class Planner {
   }
 }
 
-/** A queue that its topic is to have no more goes when every group has said that it is done: what a filter refuses counts. */
+/**
+ * Whether the queue is being removed from its topic. Removal waits until every consumer group has
+ * committed the queue's end, so progress from skipped messages must be written immediately.
+ */
 function isLeaving({ config }: TopicRow, { queueId, lite }: QueueLock): boolean {
   return queueId >= config.queues && !lite;
 }
 
-/** Whether a call that goes with `own`, if with any, can go with these. */
+/** Whether a call that already shares the proposal `own` (or none) can join `calls`. */
 function admits(calls: readonly PlannedCall[], own: readonly PlannedCall[] | null): boolean {
   return (own === null || own === calls) && calls.length < CALLS_TOGETHER_MAX;
 }

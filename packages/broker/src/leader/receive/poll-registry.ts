@@ -3,30 +3,31 @@ import { type DueItem } from '../../state/common/due-queue.js';
 import { type StateNews } from '../../state/tables/tables.js';
 import { Alarm } from '../common/alarm.js';
 
-/** A receive call that waits for messages. */
+/** A long polling receive or pull call that waits for messages. */
 export interface Poll {
   readonly topic: string;
   readonly group: string;
-  /** A consumer of lite topics, which waits for messages of its own; null = what comes is for anybody in the group. */
+  /** The consumer of lite topics, which has its own subscriptions; null for all other consumers. */
   readonly clientId: string | null;
   /** One queue, or null for all. */
   readonly queueId: number | null;
   /** Equal for polls that can be served by the same messages. */
   readonly filterKey: string;
-  /** Kept by the registry. */
+  /** Maintained by the registry. */
   place: PollPlace | null;
   /**
    * Tries to serve the poll now.
-   * @returns null when it is being served and waits no longer; else when to look again by itself, on the wall clock
+   * @returns null if the poll is being served and no longer waits; otherwise the wall-clock time of
+   *   the next attempt
    */
   attempt(): number | null;
-  /** Its time is over without a message. */
+  /** Called when the long polling timeout expires without a message. */
   timedOut(): void;
-  /** It cannot wait any longer. */
+  /** Called when the poll must end with an error. */
   failed(error: MqError): void;
 }
 
-/** Where a waiting poll stands; made by the registry. */
+/** The position of a waiting poll in the registry. */
 export interface PollPlace extends DueItem {
   readonly poll: Poll;
   readonly line: Line;
@@ -52,25 +53,28 @@ interface Line extends DueItem {
   readonly polls: Set<Poll>;
 }
 
-/** All lines of one group, or of one consumer of lite topics, on one topic. */
+/** All wait queues on one topic of one consumer group, or of one consumer of lite topics. */
 interface Party {
   readonly topic: string;
   readonly group: string;
   readonly clientId: string | null;
   readonly lines: Map<string, Line>;
-  /** Waiting polls on all queues, then those on each queue. */
+  /** Counts of waiting polls: index 0 for polls on all queues, then one index per queue. */
   readonly counts: number[];
 }
 
-/** Who waits on one topic: groups by name, and consumers of lite topics by {@link clientKey}. */
+/** The waiters on one topic: groups by name, and consumers of lite topics by {@link clientKey}. */
 interface Parties {
   readonly groups: Map<string, Party>;
   readonly clients: Map<string, Party>;
 }
 
 /**
- * Receive calls that wait. Polls that can be served by the same messages stand in one line; a wake-up serves lines from
- * the front and stops at the first poll that finds nothing, so its cost is the polls served plus the lines there are.
+ * Long polling: holds receive and pull calls until messages arrive or their timeout expires.
+ *
+ * Polls that the same messages can serve share one wait queue. A wake-up serves each wait queue
+ * from the front and stops at the first poll that finds nothing, so its cost is the number of polls
+ * served plus the number of wait queues.
  */
 export class PollRegistry {
   readonly #clock: Clock;
@@ -79,9 +83,9 @@ export class PollRegistry {
   readonly #deadlines: Alarm<PollPlace>;
   readonly #lookAgain: Alarm<Line>;
   #size = 0;
-  /** Topics with news, and the groups that they concern; null = all of them. */
+  /** Changed topics and the affected consumer groups; null means all groups. */
   #news = new Map<string, Set<string> | null>();
-  /** Groups whose polls are to be looked at in all topics. */
+  /** Consumer groups whose polls must be retried in all topics. */
   #groupNews = new Set<string>();
   #clientNews: LiteClient[] = [];
 
@@ -95,16 +99,16 @@ export class PollRegistry {
     this.#lookAgain = new Alarm(clock, (line) => this.#serve(line));
   }
 
-  /** Polls that wait now. */
+  /** The number of waiting polls. */
   get size(): number {
     return this.#size;
   }
 
   /**
-   * Lets a poll wait.
-   * @param deadlineMs on the monotonic clock: then it times out
-   * @param lookAgainAtMs on the wall clock: what the poll's last attempt returned
-   * @throws MqError TOO_MANY_REQUESTS when too many wait
+   * Suspends a poll until it is woken or times out.
+   * @param deadlineMs the long polling timeout, on the monotonic clock
+   * @param lookAgainAtMs the wall-clock time that the poll's last attempt returned
+   * @throws MqError TOO_MANY_REQUESTS if too many polls are waiting
    */
   park(poll: Poll, deadlineMs: number, lookAgainAtMs: number): void {
     const party = this.#party(poll);
@@ -129,7 +133,7 @@ export class PollRegistry {
     if (line.heapIndex < 0 || dueMs < line.dueMs) this.#lookAgain.set(line, dueMs);
   }
 
-  /** Takes a poll out; does nothing when it does not wait. */
+  /** Removes a poll. Does nothing if the poll is not waiting. */
   remove(poll: Poll): void {
     const { place } = poll;
     if (place === null) return;
@@ -146,7 +150,10 @@ export class PollRegistry {
     this.#dropIfEmpty(party);
   }
 
-  /** Wakes whom the news concern once the running calls of the driver are over: each poll once, however many entries. */
+  /**
+   * Wakes the polls affected by applied entries. The wake-up runs in a microtask after the Raft
+   * driver returns, so each poll is retried once for any number of entries.
+   */
   applied({ arrivals, groupsChanged, touched }: StateNews): void {
     if (this.#size === 0) return;
     if (this.#news.size + this.#groupNews.size + this.#clientNews.length === 0)
@@ -164,7 +171,7 @@ export class PollRegistry {
     }
   }
 
-  /** Something may have become available on the topic: for one group, or null for all. */
+  /** Retries the polls on a topic, for one consumer group or (with null) for all. */
   wake(topic: string, group: string | null): void {
     const groups = this.#topics.get(topic)?.groups;
     if (groups === undefined) return;
@@ -172,12 +179,12 @@ export class PollRegistry {
     else this.#serveParty(groups.get(group));
   }
 
-  /** Something may have become available for a consumer of lite topics. */
+  /** Retries the polls of a consumer of lite topics. */
   wakeClient({ topic, group, clientId }: LiteClient): void {
     this.#serveParty(this.#topics.get(topic)?.clients.get(clientKey(group, clientId)));
   }
 
-  /** A group behaves differently now: looks at all of its polls. */
+  /** Retries all polls of a consumer group after its configuration changed. */
   wakeGroup(group: string): void {
     for (const { groups, clients } of [...this.#topics.values()]) {
       this.#serveParty(groups.get(group));
@@ -199,7 +206,7 @@ export class PollRegistry {
     }
   }
 
-  /** Ends all timers. Polls must have been failed before. */
+  /** Cancels all timers. Call {@link failAll} first. */
   stop(): void {
     this.#deadlines.stop();
     this.#lookAgain.stop();
@@ -236,7 +243,7 @@ export class PollRegistry {
     }
   }
 
-  /** When a wall-clock time comes, on the monotonic clock. */
+  /** Converts a wall-clock time to the monotonic clock. */
   #monotonic(atWallMs: number): number {
     return this.#clock.monotonicMs() + Math.max(0, atWallMs - this.#clock.wallMs());
   }

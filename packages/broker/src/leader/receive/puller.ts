@@ -18,16 +18,16 @@ export interface PullerOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly probe: MessagingProbe;
-  /** null while this replica leads; else what calls are told. */
+  /** Returns null while this replica is the leader, otherwise the error for the client. */
   readonly refusal: () => MqError | null;
 }
 
-/** Messages that a filter on properties looks into at a time. */
+/** The number of messages that an SQL filter evaluates per batch. */
 const LOOK_INTO_MAX = 1_024;
 
 /**
- * Serves pull calls: reads messages of one queue from an offset on. Nothing is leased and nothing is remembered, so a
- * pull costs no entry of the log; the caller keeps the group's progress with offset updates.
+ * Serves pull calls, which read one queue from a given offset. A pull takes no lease and writes no
+ * log entry; the consumer saves its progress by updating the consumer offset.
  */
 export class Puller {
   readonly #options: PullerOptions;
@@ -61,7 +61,7 @@ export class Puller {
       call.failed(groupGone(call.group));
       return null;
     }
-    // A change of the group wakes its polls.
+    // An update of the consumer group, such as resuming it, wakes its polls.
     if (isPaused(group.config)) return Infinity;
     const { topic, queueId, request } = call;
     const { filter } = request;
@@ -76,7 +76,7 @@ export class Puller {
     });
     if (found.candidates.length === 0) {
       call.nextOffset = found.endOffset;
-      // A scan is cut off after so many entries: the next one goes on, once others have had their turn.
+      // The scan has a budget. If it ran out, continue after other calls have been served.
       return found.more ? 0 : Infinity;
     }
     void this.#respond(call, found.candidates, found.endOffset);
@@ -116,7 +116,7 @@ export class Puller {
         probe.messagesPulled += wanted.length;
         call.found(wanted);
       } else if (call.deadlineMs <= clock.monotonicMs()) call.timedOut();
-      // A filter may refuse all there is for a long time: others have their turn in between.
+      // A filter may reject a long run of messages, so let other calls run in between.
       else if (!call.settled) polls.park(call, call.deadlineMs, 0);
     } catch (error) {
       if (!isMqError(error)) logger.error({ error: String(error) }, 'a pull failed');
@@ -125,7 +125,7 @@ export class Puller {
   }
 }
 
-/** The records to answer with; moves the call behind the last one that was looked at. */
+/** Selects the records for the response, and advances the call past the last scanned message. */
 function pick(
   call: PullCall,
   candidates: readonly Candidate[],
@@ -137,7 +137,7 @@ function pick(
   const wanted: Buffer[] = [];
   for (let i = 0; i < candidates.length; i++) {
     const record = records[i]!;
-    // null: retention took it between the index and the log.
+    // null means that retention deleted the record after the ConsumeQueue was read.
     if (record === null || !mayLeave(record)) continue;
     if (wanted.length === batchSize) {
       call.nextOffset = candidates[i]!.offset;
@@ -155,7 +155,7 @@ class PullCall extends WaitingCall<PullResult> {
   readonly clientId = null;
   readonly queueId: number;
   readonly filterKey: string;
-  /** Everything from the request's offset up to here was looked at. */
+  /** All messages from the request's offset up to this offset have been scanned. */
   nextOffset: number;
   readonly #puller: Puller;
 

@@ -2,24 +2,24 @@ import { type GroupRow, type TopicRow } from '../../state/tables/tables.js';
 import { type Selection, type TakenBefore } from './selection.js';
 import { type ReceiveCall } from './waiting-calls.js';
 
-/** Leader-side memory of one (group, topic, queue): never replicated, forgotten with the leadership. */
+/** The leader's scan state for one (group, topic, queue). It is not replicated. */
 export interface QueueLock {
   readonly queueId: number;
   /** The queue is a lite topic. */
   readonly lite: boolean;
-  /** A delivery of this queue is on its way. */
+  /** Whether a delivery from this queue is in flight. */
   locked: boolean;
-  /** That delivery is not proposed yet: calls that come now may take what lies behind, and go with it. */
+  /** The delivery, while it is not yet proposed. New calls can join it and take later messages. */
   open: OpenDelivery | null;
-  /** Delivery epoch of the last look; see `deliveryEpoch`. */
+  /** The delivery epoch of the last scan; see `deliveryEpoch`. */
   epoch: number;
-  /** New messages below were looked at, and none fits the group's filter. */
+  /** New messages below this offset were scanned, and none matches the group's filter. */
   scanFrom: number;
   /** Deliveries so far. */
   deliveries: number;
 }
 
-/** What the calls of a proposal in the making take from a queue. */
+/** The messages that the calls of a pending proposal take from a queue. */
 interface OpenDelivery extends TakenBefore {
   readonly calls: PlannedCall[];
   readonly again: Set<number>;
@@ -36,11 +36,11 @@ export interface QueuePlan {
   readonly lock: QueueLock;
   readonly topic: TopicRow;
   readonly group: GroupRow;
-  /** See `deliveryEpoch`: what the selection was made for. */
+  /** The delivery epoch for which the selection is valid; see `deliveryEpoch`. */
   readonly epoch: number;
-  /** Later calls may take what lies behind: not in order, nor from lite topics. */
+  /** Whether later calls may join this delivery. False for FIFO queues and lite topics. */
   readonly shareable: boolean;
-  /** New messages from here on have to wait; see `openEnd`. */
+  /** New messages at or after this offset may not be delivered yet; see `openEnd`. */
   readonly openEnd: number;
   selection: Selection;
 }
@@ -48,9 +48,9 @@ export interface QueuePlan {
 /** All queues of a topic as one group sees them. */
 export interface GroupQueues {
   readonly queues: QueueLock[];
-  /** Lite topics that are being looked at, by their queue id. */
+  /** The locks of the lite topics being scanned, by queue id. */
   readonly lite: Map<number, QueueLock>;
-  /** The queue at which the next receive starts to look. */
+  /** The queue at which the next receive call starts its scan. */
   rotation: number;
 }
 
@@ -70,7 +70,7 @@ export class QueueLocks {
     return own;
   }
 
-  /** A delivery that is still on its way keeps its own lock, which nobody looks at any more. */
+  /** An in-flight delivery keeps its own lock object, which is no longer referenced here. */
   forgetTopic(topic: string): void {
     for (const topics of this.#groups.values()) topics.delete(topic);
   }

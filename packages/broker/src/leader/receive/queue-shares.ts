@@ -17,47 +17,54 @@ export interface QueueSharesOptions {
   readonly probe: MessagingProbe;
 }
 
-/** A queue in the hands of classic members. All times in this file are on the monotonic clock. */
+/** A queue held by remoting consumers. All times in this file are on the monotonic clock. */
 interface Hold {
   sinceMs: number;
   untilMs: number;
   lockedUntilMs: number;
 }
 
-/** What is known of one topic of a group with classic members. */
+/** The state of one topic for a consumer group that has remoting consumers. */
 interface TopicShares {
   /** By queue id. */
   readonly holds: (Hold | undefined)[];
-  /** Members of version 5, and until when each counts. */
+  /** The gRPC consumers, and the time until which each counts as a member. */
   readonly receivers: Map<string, number>;
-  /** Until then, classic members may be behind what was consumed by lease. */
+  /** Until this time, the offsets of remoting consumers may lag behind consumption by lease. */
   sharedUntilMs: number;
 }
 
-/** Classic members stop consuming so long after they have locked a queue. */
+/** Remoting consumers stop consuming this long after they last locked a queue. */
 const LOCKED_MS = 30_000;
-/** What a classic member needs at most to hear of a rebalance, take its queues and commit there. */
+/**
+ * The longest time a remoting consumer needs to rebalance and commit offsets for its new queues.
+ */
 const CATCH_UP_MS = 60_000;
-/** A member of version 5 counts for so many hold times behind the end of its last poll. */
+/** A gRPC consumer counts as a member for this many hold times after its last poll ends. */
 const RECEIVER_HOLDS = 3;
-/** Of one group and topic. Further ones receive as well, but make the share of version 5 no larger. */
+/**
+ * The limit per group and topic. Further gRPC consumers still receive messages, but do not increase
+ * the gRPC share of the queues.
+ */
 const RECEIVERS_MAX = 1_024;
-/** A pull waits for a part of the hold time only: the next one says that its member still has the queue. */
+/** A pull waits for only a fraction of the hold time, so that the next pull renews the hold. */
 const PULLS_PER_HOLD = 3;
-/** A pull looks so often whether the leases of its new queue have ended. */
+/** The interval at which a pull checks whether the leases on its new queue have ended. */
 const HANDOVER_LOOK_MS = 100;
-/** Consumed messages that one pull passes over, in about 1 ms. */
+/** The maximum number of consumed messages that one pull skips, which takes about 1 ms. */
 const SKIP_MAX = 50_000;
 
 /**
- * Shares the queues of a topic out between the classic members of a group, which pull, and those that receive by lease. A queue
- * is the classic members' while they use it; leases are given from all others. See `docs/adr/0024-groups-of-both-protocols.md`.
+ * Divides a topic's queues within a mixed consumer group, between remoting consumers that pull and
+ * consumers that receive by lease. Remoting consumers hold a queue while they use it; leases are
+ * granted from all other queues. See `docs/adr/0024-groups-of-both-protocols.md`.
  *
- * All of it is memory of one replica. Where that is missing or wrong, messages come twice; none is lost.
+ * This state is not replicated. If it is missing or stale, messages may be delivered twice, but
+ * none is lost.
  */
 export class QueueShares {
   readonly #options: QueueSharesOptions;
-  /** Only groups with classic members that share queues out. */
+  /** Contains only consumer groups with remoting consumers that divide queues among themselves. */
   readonly #groups = new Map<string, Map<string, TopicShares>>();
   #changed: (group: string) => void = () => undefined;
 
@@ -65,12 +72,12 @@ export class QueueShares {
     this.#options = options;
   }
 
-  /** Who wants to know that {@link receivers} may be another number now. */
+  /** Sets the listener that is called when the result of {@link receivers} may have changed. */
   watch(changed: (group: string) => void): void {
     this.#changed = changed;
   }
 
-  /** Whether the group has classic members that share queues out. */
+  /** Records whether the group has remoting consumers that divide queues among themselves. */
   setRemoting(group: string, hasMembers: boolean): void {
     if (hasMembers === this.#groups.has(group)) return;
     if (hasMembers) this.#groups.set(group, new Map());
@@ -82,7 +89,7 @@ export class QueueShares {
     for (const topics of this.#groups.values()) topics.delete(topic);
   }
 
-  /** A member of version 5 has left a group, or with null all of them. */
+  /** Called when a gRPC consumer leaves a consumer group, or (with null) all groups. */
   receiverGone(clientId: string, group: string | null): void {
     for (const name of group === null ? this.#groups.keys() : [group]) {
       const topics = [...(this.#groups.get(name)?.values() ?? [])];
@@ -91,7 +98,7 @@ export class QueueShares {
     }
   }
 
-  /** How many members of version 5 receive from all of these topics, as far as this broker group has them. */
+  /** The number of gRPC consumers that receive from all the given topics that exist here. */
   receivers(group: string, topics: readonly string[]): number {
     const nowMs = this.#options.clock.monotonicMs();
     const [first, ...others] = topics.flatMap((topic) => this.#of(group, topic)?.receivers ?? []);
@@ -102,8 +109,9 @@ export class QueueShares {
   }
 
   /**
-   * A receive call looks for messages.
-   * @returns for a queue id, the milliseconds for which classic members have it, 0 or less = they have not; null without such members
+   * Registers a receive call, and reports which queues remoting consumers hold.
+   * @returns a function from queue id to the remaining hold time in milliseconds (0 or less if the
+   *   queue is free); null if the group has no remoting consumers
    */
   heldFor(call: ReceiveCall): ((queueId: number) => number) | null {
     const shares = this.#of(call.group, call.topic);
@@ -116,13 +124,13 @@ export class QueueShares {
     return (queueId) => endOf(shares.holds[queueId]) - nowMs;
   }
 
-  /** A classic member has shown that the queue is its own. */
+  /** Renews the hold on a queue that a remoting consumer has just used. */
   used(queue: GroupQueue): void {
     const shares = this.#of(queue.group, queue.topic);
     if (shares !== undefined) this.#hold(shares, queue);
   }
 
-  /** An orderly classic member has locked a queue, or given it up; every replica hears of that. */
+  /** Called on every replica when an orderly remoting consumer locks or unlocks a queue. */
   locked(queue: GroupQueue, isLocked: boolean): void {
     const shares = this.#of(queue.group, queue.topic);
     const hold = shares === undefined ? null : this.#hold(shares, queue);
@@ -131,7 +139,7 @@ export class QueueShares {
     if (!isLocked) this.#options.polls.wake(queue.topic, queue.group);
   }
 
-  /** Whether the group has classic members, and has lately consumed the topic by lease too. */
+  /** Whether the group has remoting consumers and also consumed the topic by lease recently. */
   isShared({ group, topic, queueId }: GroupQueue): boolean {
     const shares = this.#of(group, topic);
     if (shares === undefined) return false;
@@ -142,7 +150,7 @@ export class QueueShares {
     return nowMs < shares.sharedUntilMs;
   }
 
-  /** As `Puller.pull`. In a shared topic it leaves out what was consumed by lease. */
+  /** Like `Puller.pull`, but in a shared topic it omits messages that were consumed by lease. */
   pull(request: PullRequest, puller: Puller): Promise<PullResult> {
     const shares = this.#of(request.group, request.topic);
     const hold = shares === undefined ? null : this.#hold(shares, request);
@@ -207,7 +215,7 @@ export class QueueShares {
     this.#changed(group);
   }
 
-  /** undefined when the group has no classic members, or the topic does not exist. */
+  /** Returns undefined if the group has no remoting consumers or the topic does not exist. */
   #of(group: string, topic: string): TopicShares | undefined {
     const topics = this.#groups.get(group);
     if (topics === undefined) return undefined;
@@ -222,7 +230,10 @@ function endOf(hold: Hold | undefined): number {
   return hold === undefined ? -Infinity : Math.max(hold.untilMs, hold.lockedUntilMs);
 }
 
-/** Whether somebody may be working on a message of the queue. @param nowMs wall clock */
+/**
+ * Whether a consumer may still be processing a message of the queue.
+ * @param nowMs wall-clock time
+ */
 function isAnyOut(state: Delivery | undefined, nowMs: number): boolean {
   for (const { count } of state?.holdings(nowMs) ?? []) if (count > 0) return true;
   return false;

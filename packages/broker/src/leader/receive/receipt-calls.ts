@@ -19,7 +19,10 @@ export interface ReceiptCallsOptions {
   readonly probe: MessagingProbe;
 }
 
-/** Calls that name what was handed out by its receipt handle. */
+/**
+ * Handles the calls that take a receipt handle: acknowledge, change invisible duration, and forward
+ * to the dead-letter queue.
+ */
 export class ReceiptCalls implements ReceiptMessaging {
   readonly #options: ReceiptCallsOptions;
 
@@ -35,7 +38,7 @@ export class ReceiptCalls implements ReceiptMessaging {
     const { leadership, secret, proposer, probe } = this.#options;
     leadership.need();
     const responses: (MqError | null)[] = new Array<MqError | null>(targets.length).fill(null);
-    /** By queue id; those of the group's retry topic by its complement. */
+    /** Keyed by queue id, or by its bitwise complement for the group's retry topic. */
     const byQueue = new Map<number, { readonly at: number[]; readonly targets: LeasedOffset[] }>();
     for (let i = 0; i < targets.length; i++) {
       const { receiptHandle } = targets[i]!;
@@ -120,7 +123,7 @@ export class ReceiptCalls implements ReceiptMessaging {
     const { queueId, queueOffset, leaseId } = receipt;
     const delivery = tables.delivery(group, topic, queueId);
     const outcome = delivery?.state.check(queueOffset, leaseId) ?? 'stale';
-    // Moved before, or acknowledged: there is nothing left to do.
+    // The message was already moved or acknowledged.
     if (outcome === 'done' || outcome === 'ignored') return;
     const error = outcome === 'open' ? null : receiptError(outcome);
     if (error !== null) {
@@ -130,7 +133,10 @@ export class ReceiptCalls implements ReceiptMessaging {
     await deadLetters.move({ group, topic, queueId }, [queueOffset], cause);
   }
 
-  /** @returns also the topic of the lease: the one named, or the group's retry topic, see `RetryTopicDrainer` */
+  /**
+   * Parses a receipt handle. The returned topic is the topic of the lease: either the named topic
+   * or the group's retry topic (see `RetryTopicDrainer`).
+   */
   #parse(
     target: AckTarget,
     group: string,
@@ -145,7 +151,7 @@ export class ReceiptCalls implements ReceiptMessaging {
   }
 }
 
-/** The error of a handle that is no handle. */
+/** The error for a malformed or forged receipt handle. */
 function forgedReceipt(): MqError {
   return new MqError(
     'INVALID_RECEIPT_HANDLE',
@@ -153,7 +159,7 @@ function forgedReceipt(): MqError {
   );
 }
 
-/** What a client is told of an outcome: null = success. */
+/** The client's error for a delivery outcome; null on success. */
 function receiptError(outcome: DeliveryOutcome): MqError | null {
   if (outcome !== 'stale') return null;
   return new MqError(

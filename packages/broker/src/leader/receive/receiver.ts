@@ -1,3 +1,16 @@
+/*
+ * The consume path on the leader: receive (pop) with long polling, pull, acknowledgments, invisible
+ * duration, lease renewal, message filters and FIFO delivery.
+ *
+ * Invariants:
+ * - A receive call gets messages only after their lease is committed, so a new leader knows what is
+ *   in flight. The leases themselves are replicated state (state/deliveries).
+ * - At most one delivery proposal is in flight per (group, topic, queue).
+ * - A message that has used up its delivery attempts goes to the dead-letter queue.
+ *
+ * Callers: the messaging service, through consumer-calls.ts and receipt-calls.ts.
+ */
+
 import { isMqError, MqError, type Clock, type Logger } from '@raftmq/base';
 import { type QueueReader } from '../../state/lite/delivery-queues.js';
 import { type DeliveredMessage, type ReceiveRequest } from '../../messaging.js';
@@ -41,13 +54,15 @@ export interface ReceiverOptions {
   readonly probe: MessagingProbe;
 }
 
-/** Reads of one queue for a filter that has found nothing yet; then others are served. */
+/** Disk reads per queue for a filter without a match, before other calls are served. */
 const READ_ROUNDS_MAX = 16;
 
 /**
- * Serves receive calls in three steps: plans what a call may take, and locks its queues; proposes the leases; answers when
- * they are committed. At most one proposal is on its way per (group, topic, queue): calls that come before it is made go
- * with it; whoever finds a queue locked later, or nothing at all, waits in the poll registry.
+ * Serves a receive call in three steps: select messages and lock their queues, propose the leases,
+ * and respond when the leases are committed.
+ *
+ * Calls that arrive before the proposal is submitted join it. A call that finds a queue locked
+ * after that, or finds no message, long polls in the {@link PollRegistry}.
  */
 export class Receiver implements ReceiveServer {
   readonly attempts: Attempts;
@@ -67,7 +82,7 @@ export class Receiver implements ReceiveServer {
     this.#leases = new Leases(options);
   }
 
-  /** Leadership began or ended: nothing that was remembered about queues holds any more. */
+  /** Discards all per-queue state when leadership begins or ends. */
   reset(): void {
     this.#locks.clear();
     this.#skipped.clear();
@@ -82,8 +97,8 @@ export class Receiver implements ReceiveServer {
   }
 
   /**
-   * This replica must lead; topic and group must exist.
-   * @param sinceMs when the call came, on the monotonic clock: its polling time began then
+   * Requires that this replica is the leader, and that the topic and the group exist.
+   * @param sinceMs the call's arrival on the monotonic clock, which starts its long polling timeout
    * @throws MqError see `Messaging.receive`
    */
   async receive(request: ReceiveRequest, sinceMs: number): Promise<readonly DeliveredMessage[]> {
@@ -95,7 +110,7 @@ export class Receiver implements ReceiveServer {
       call = new ReceiveCall(request, sinceMs, lite, this, polls, { resolve, reject });
     });
     try {
-      // A call whose caller has gone must not end the one that came after it.
+      // A canceled call must not replace its own retry.
       while (!call.settled) {
         const before = this.attempts.begin(call);
         if (before === null) {
@@ -111,7 +126,7 @@ export class Receiver implements ReceiveServer {
     return response;
   }
 
-  /** What an answer under the call's name still holds is given back first: "nothing" is the end of that name. */
+  /** Sends an empty response. That ends the attempt id, so its leases are returned first. */
   foundNothing(call: ReceiveCall): void {
     const given = this.attempts.ended(call);
     if (given === null) return call.respond([]);
@@ -133,7 +148,7 @@ export class Receiver implements ReceiveServer {
     }
     call.sawLocked = false;
     call.sawLimit = false;
-    // A change of the group wakes its polls.
+    // An update of the consumer group, such as resuming it, wakes its polls.
     if (isPaused(group.config)) return Infinity;
     const queues = this.#locks.of(call.group, call.topic, topic.readQueues);
     const plans = this.#planner.plan(call, topic, group, queues, this.#cached);
@@ -142,7 +157,9 @@ export class Receiver implements ReceiveServer {
     return null;
   }
 
-  /** Locks the queues for the call; it goes with those that have one of them open, or is the first of a new proposal. */
+  /**
+   * Locks the call's queues. The call joins a pending proposal on one of them or starts a new one.
+   */
   #take(call: ReceiveCall, plans: readonly QueuePlan[]): void {
     let calls = plans.find(({ lock }) => lock.open !== null)?.lock.open?.calls;
     if (calls === undefined) {
@@ -171,7 +188,7 @@ export class Receiver implements ReceiveServer {
     }
   }
 
-  /** Tries at once; lets the call wait when there is nothing. */
+  /** Tries to serve the call now, and starts long polling if there is no message. */
   #serve(call: ReceiveCall): void {
     const { clock, polls, probe, settings } = this.#options;
     const lookAgainAtMs = this.attempt(call);
@@ -217,7 +234,7 @@ export class Receiver implements ReceiveServer {
       if (delivered[i] !== true) this.#goOn(call);
       call.landed();
     }
-    // Those who found the queues locked look again.
+    // Wake the calls that found the queues locked.
     const { topic, group, clientId } = calls[0]!.call;
     if (clientId === null) this.#options.polls.wake(topic, group);
     else this.#wakeLite(calls);
@@ -233,18 +250,18 @@ export class Receiver implements ReceiveServer {
     }
   }
 
-  /** The call got nothing: it looks again. */
+  /** Retries a call whose delivery contained no message. */
   #goOn(call: ReceiveCall): void {
     if (call.settled) return;
     const { clock, leadership } = this.#options;
-    // A filter may pass over messages for as long as there are some: what it passed is remembered for the next call.
+    // A filter can skip messages indefinitely, so stop here. The next call resumes the scan.
     if (clock.monotonicMs() >= call.workUntilMs) return call.timedOut();
     const refusal = leadership.refusal();
     if (refusal === null) this.#serve(call);
     else call.failed(refusal);
   }
 
-  /** Gets the records of what a call is to be given, after what has to go to the dead-letter queue. */
+  /** Moves exhausted messages to the dead-letter queue, then loads the call's records. */
   async #load({ call, plans }: PlannedCall): Promise<LoadedCall> {
     const { tables, log, clock, probe } = this.#options;
     await this.#moveExhausted(call, plans);
@@ -253,7 +270,7 @@ export class Receiver implements ReceiveServer {
     for (const plan of plans) {
       if (plan.selection.unread.length > 0) {
         await this.#readOn(call, plan, records);
-        // Only now it is known that the filter wants them.
+        // Only now is it known that these exhausted messages match the filter.
         await this.#moveExhausted(call, [plan]);
       }
       const { lock, selection } = plan;
@@ -270,7 +287,9 @@ export class Receiver implements ReceiveServer {
     return { call, plans: loaded };
   }
 
-  /** Reads messages from disk that a filter has to look into, until it finds some, all are read, or it was enough. */
+  /**
+   * Reads records from disk for the filter until one matches, all are read, or the limit is hit.
+   */
   async #readOn(call: ReceiveCall, plan: QueuePlan, records: SelectedRecords): Promise<void> {
     for (let round = 0; round < READ_ROUNDS_MAX; round++) {
       const { unread, hasWork } = plan.selection;

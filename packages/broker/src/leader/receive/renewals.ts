@@ -12,9 +12,9 @@ import { type DeliveryRow, type Tables } from '../../state/tables/tables.js';
 import { type MessagingProbe } from '../common/probe.js';
 import { type ProposedRecord, type RecordsProposer } from '../common/proposals.js';
 
-/** Records in one proposal. */
+/** The maximum number of records in one proposal. */
 const RECORDS_MAX = 256;
-/** Rows and leases looked at in one step. */
+/** Rows and leases scanned before yielding to the event loop. */
 const LOOKS_PER_STEP = 64;
 
 export interface RenewalsOptions {
@@ -24,49 +24,54 @@ export interface RenewalsOptions {
   readonly logger: Logger;
   readonly probe: MessagingProbe;
   readonly maxClients: number;
-  /** A client that was silent for so long is gone. */
+  /** A client that is silent for this long counts as disconnected. */
   readonly clientExpiryMs: number;
-  /** How long leases are prolonged of which nobody knows whether their client has the messages, from the grant on. */
+  /** How long after its grant a lease is renewed if the client may never have received it. */
   readonly unseenMs: number;
 }
 
 /**
- * Prolongs leases of clients that asked for it and live: looks when it begins to lead and every 5 s, renews what has less
- * than 10 s left, for 1, 3, 5, 10, 30, then 60 minutes, 3 hours in all; after that the message waits as its group's retry
- * policy says. What a dead client holds becomes visible after a second.
+ * Automatic lease renewal: extends the invisible duration of messages held by live clients that
+ * requested `autoRenew`.
  *
- * A lease is not yet a message in a client's hands: the leader may die between the two, and the client would live on
- * without knowing of it. So the first renewal comes as soon as the leader that gave the answer sees it 5 s later, and
- * says in the log that the client has it. An acknowledgement from the same lease says so too. What a later leader finds
- * without such a word it prolongs for a while only (setting `renewUnseenMs`). An answer that a dead connection swallowed is
- * not its affair: whoever watches over the answer gives the messages back, which ends their lease.
+ * A scan runs when leadership begins and then every 5 s. It renews leases with less than 10 s left,
+ * by 1, 3, 5, 10, 30 and then 60 minutes, up to 3 hours in total. After that, the group's retry
+ * backoff applies. The messages of a disconnected client become visible after one second.
+ *
+ * A committed lease does not prove that the client has the messages, because the leader may fail
+ * before it responds. The leader that responded therefore renews the lease early, in the first scan
+ * at least 5 s later, which confirms the delivery in the log. An acknowledgment from the same lease
+ * also confirms it. A later leader renews an unconfirmed lease only for `renewUnseenMs`.
+ *
+ * Responses lost on a dead connection are not handled here: the code that monitors the response
+ * returns its messages, which ends the lease.
  */
 export class Renewals {
   readonly #options: RenewalsOptions;
-  /** Last sign of life by client, on the monotonic clock; oldest first. */
+  /** The last activity of each client on the monotonic clock, oldest first. */
   readonly #seen = new Map<string, number>();
   #startedAtMs = 0;
-  /** Leases that this leader gave to their calls, and of which the log does not say so yet. */
+  /** Leases that this leader sent to clients and that are not yet confirmed in the log. */
   #responded = new Set<number>();
-  /** Goodbyes since the last look, by client. */
+  /** The clients that left since the last scan. */
   #goodbyes = new Map<string, Goodbye>();
   #cancel: CancelTimer = () => undefined;
   #busy = false;
-  /** Tells one term from the next. */
+  /** A local counter that changes with leadership, to cancel scans from an earlier term. */
   #term = 0;
 
   constructor(options: RenewalsOptions) {
     this.#options = options;
   }
 
-  /** This replica leads now. Clients it has not heard of yet count as alive for as long as a silent one would. */
+  /** Called when leadership begins. Unknown clients count as alive until the expiry time passes. */
   start(): void {
     this.stop();
     this.#responded = new Set();
     this.#goodbyes = new Map();
     this.#busy = false;
     this.#startedAtMs = this.#options.clock.monotonicMs();
-    // The one before may have died with leases close to their end.
+    // Scan immediately: the previous leader may have left leases that are about to expire.
     this.#arm(0);
   }
 
@@ -76,7 +81,7 @@ export class Renewals {
     this.#cancel = () => undefined;
   }
 
-  /** An auto-renewed lease went out to the call that asked for it. */
+  /** Called when an auto-renewed lease was sent to the client. */
   responded(leaseId: number): void {
     this.#responded.add(leaseId);
   }
@@ -91,16 +96,16 @@ export class Renewals {
     }
   }
 
-  /** What the client holds, in one group or in all, becomes visible soon. */
+  /** Releases the client's leases in one consumer group, or (with null) in all groups. */
   gone(clientId: string, group: string | null): void {
     if (group === null) this.#seen.delete(clientId);
     const groups = this.#goodbyes.get(clientId)?.groups ?? new Set();
     this.#goodbyes.set(clientId, { groups: groups.add(group), atMs: this.#options.clock.wallMs() });
-    // One look is enough for all who leave meanwhile.
+    // One scan handles all clients that leave in the meantime.
     if (!this.#busy) this.#arm(0);
   }
 
-  /** The connections of a client broke: it is gone if it has been silent here for so long, too. */
+  /** Called when a client's connections broke. It is gone if it was also silent here that long. */
   lost(clientId: string, silenceMs: number): void {
     const seenAtMs = this.#seen.get(clientId) ?? this.#startedAtMs;
     if (this.#options.clock.monotonicMs() - seenAtMs >= silenceMs) this.gone(clientId, null);
@@ -125,14 +130,14 @@ export class Renewals {
     if (this.#goodbyes.size > 0) this.#arm(0);
   }
 
-  /** Looks at all leases there are; some may come and go between the steps. */
+  /** Scans all renewable leases. Leases may be added or removed between the steps. */
   *#look(): Steps<RenewBatch> {
     const { clock, tables, unseenMs, clientExpiryMs } = this.#options;
     const nowWallMs = clock.wallMs();
     const nowMs = clock.monotonicMs();
     const batch = new RenewBatch();
     const responded = this.#responded;
-    // Only those that are still there, and not known yet, are kept for the next time.
+    // Carry over only the leases that still exist and are still unconfirmed.
     this.#responded = new Set();
     const goodbyes = this.#goodbyes;
     this.#goodbyes = new Map();
@@ -160,7 +165,7 @@ export class Renewals {
         else if (isGivenUp(lease, nowWallMs, totalMs)) {
           const policy = tables.groups.get(row.group)?.config.retryPolicy ?? defaultRetryPolicy;
           const leftMs = Math.max(0, lease.visibleAtMs - nowWallMs);
-          // Nobody failed with what nobody has seen.
+          // No retry backoff for messages that the client may never have received.
           const waitMs = has ? retryWaitMs(policy, lease.attempt) : 0;
           batch.add(row, lease.leaseId, leftMs + waitMs, 'release');
         }
@@ -178,7 +183,7 @@ export class Renewals {
       probe.leasesRenewed += batch.renewed;
       probe.leasesReleased += batch.released;
     } catch (error) {
-      // The next scan tries again; without a leader the new one does.
+      // The next scan, by this leader or the next, tries again.
       logger.debug({ error: String(error) }, 'leases could not be renewed');
     }
   }
@@ -186,26 +191,26 @@ export class Renewals {
 
 /** A client that left. */
 interface Goodbye {
-  /** null = all it was in. */
+  /** The consumer groups that the client left; a null entry means all groups. */
   readonly groups: Set<string | null>;
   /** On the wall clock. */
   readonly atMs: number;
 }
 
-/** Whether the client of a lease left the group, and not before it took the lease. */
+/** Whether the client left the consumer group after the lease was granted. */
 function saidGoodbye(goodbye: Goodbye | undefined, group: string, lease: RenewableLease): boolean {
   if (goodbye === undefined || lease.grantedAtMs > goodbye.atMs) return false;
   return goodbye.groups.has(null) || goodbye.groups.has(group);
 }
 
-/** How long to prolong the lease for from now on; null = leave it. */
+/** The lease's new invisible duration, counted from now; null if it is not renewed. */
 function renewForMs(lease: RenewableLease, nowWallMs: number, totalMs: number): number | null {
   if (lease.visibleAtMs - nowWallMs >= consumeLimits.renewAheadMs) return null;
   const endMs = Math.min(nowWallMs + stepMs(lease), lease.grantedAtMs + totalMs);
   return endMs > Math.max(nowWallMs, lease.visibleAtMs) ? endMs - nowWallMs : null;
 }
 
-/** The first renewal, ahead of time: it never shortens the lease. */
+/** The duration of the early first renewal, which never shortens the lease. */
 function confirmForMs(lease: RenewableLease, nowWallMs: number): number {
   return Math.max(stepMs(lease), lease.visibleAtMs - nowWallMs);
 }
@@ -215,7 +220,7 @@ function stepMs(lease: RenewableLease): number {
   return steps[Math.min(lease.renewals, steps.length - 1)]!;
 }
 
-/** Nobody prolongs the lease any more, though its client lives: the message counts as failed, and waits like one that did. */
+/** Whether the lease has reached its total renewal limit and is about to expire. */
 function isGivenUp(lease: RenewableLease, nowWallMs: number, totalMs: number): boolean {
   return (
     lease.visibleAtMs - nowWallMs < consumeLimits.renewAheadMs &&
@@ -223,10 +228,13 @@ function isGivenUp(lease: RenewableLease, nowWallMs: number, totalMs: number): b
   );
 }
 
-/** `confirm`: prolongs it, and says that its client has the messages. `release`: it is prolonged no more. */
+/**
+ * `confirm` renews a lease and records that the client has the messages. `release` ends its
+ * automatic renewal.
+ */
 type RenewKind = 'renew' | 'confirm' | 'release';
 
-/** Renew commands in the making: one per queue and duration. */
+/** Collects renew commands, one per queue, duration and kind. */
 class RenewBatch {
   readonly records: ProposedRecord[] = [];
   renewed = 0;

@@ -19,8 +19,11 @@ export interface RetryTopicDrainerOptions {
 }
 
 /**
- * What classic members sent back waits in `%RETRY%group`, which members of version 5 do not know of. While no classic member has
- * that queue, their calls take from it first. The leases are of the retry topic; `ReceiptCalls` finds that out from the handle.
+ * Delivers the retry topic of a mixed consumer group to its gRPC consumers.
+ *
+ * Messages that remoting consumers send back wait in `%RETRY%group`, to which gRPC consumers do not
+ * subscribe. While no remoting consumer holds that queue, receive calls read it first. The leases
+ * belong to the retry topic, which `ReceiptCalls` detects from the receipt handle.
  */
 export class RetryTopicDrainer {
   readonly #options: RetryTopicDrainerOptions;
@@ -29,7 +32,7 @@ export class RetryTopicDrainer {
     this.#options = options;
   }
 
-  /** Whether {@link receive} is worth it. */
+  /** Whether {@link receive} could return messages. */
   mayHaveSome(request: ReceiveRequest): boolean {
     const { tables, receiver } = this.#options;
     const topic = retryTopic(request.group);
@@ -42,19 +45,22 @@ export class RetryTopicDrainer {
       row.queues.some(
         (queue, id) => (queue?.endOffset ?? 0) > deliveries.progress(topic, id).committedOffset,
       ) &&
-      // A call that is made again has to get to its own topic, where the lost answer is given back.
+      // A retried call must reach its own topic, which returns the leases of the lost response.
       !receiver.attempts.knows(attemptKey(request))
     );
   }
 
-  /** Does not wait. They have passed the group's filter before, and their attempts go on from the classic count. */
+  /**
+   * Receives without long polling. The messages have already passed the group's filter, and their
+   * delivery attempt continues from the remoting reconsume count.
+   */
   async receive(request: ReceiveRequest, sinceMs: number): Promise<readonly DeliveredMessage[]> {
     const { tables, receiver, probe } = this.#options;
     const topic = retryTopic(request.group);
     const messages = await receiver
       .receive({ ...request, topic, queueId: null, pollingMs: 0, filter: ALL_MESSAGES }, sinceMs)
       .catch((error: unknown) => {
-        // Too many of them are out: the call's own topic has its turn.
+        // Too many retries are unacknowledged, so continue with the call's own topic.
         if (isMqError(error) && error.code === 'TOO_MANY_REQUESTS') return [];
         throw error;
       });

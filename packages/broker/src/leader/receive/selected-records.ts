@@ -15,24 +15,29 @@ export type RecordLog = Pick<CommitLogReader, 'cachedRecord' | 'readRecord'>;
 export interface LoadedRecords {
   /** By offset. */
   readonly records: ReadonlyMap<number, Buffer>;
-  /** Offsets that were handed out before and must not be: gone, over their time, or refused by the exact filter. */
+  /**
+   * Selected offsets that must not be delivered: deleted, expired, or rejected by the full filter.
+   */
   readonly dropped: readonly number[];
 }
 
-/** Which of the selected messages may leave. */
+/** The conditions that a selected message must meet to be delivered. */
 export interface WantedRecords {
   readonly topic: string;
-  /** Lite topics with equal hashes are told apart by their names. undefined = it is gone, null = of another type. */
+  /**
+   * The lite topic's name, which resolves hash collisions; undefined if the lite topic was deleted,
+   * null if the topic is not of type LITE.
+   */
   readonly lite: string | null | undefined;
   readonly filter: MessageFilter;
   readonly nowMs: number;
 }
 
-/** The records that one call looks at, from memory or disk. */
+/** Loads the records for one receive call, from the cache or from disk. */
 export class SelectedRecords {
   readonly #log: RecordLog;
   readonly #probe: MessagingProbe;
-  /** What was read from disk last, by position; null = the log no longer holds it. */
+  /** The result of the last disk read, by position; null if the log no longer has the record. */
   readonly #read = new Map<number, Buffer | null>();
 
   constructor(log: RecordLog, probe: MessagingProbe) {
@@ -45,14 +50,14 @@ export class SelectedRecords {
     return read === undefined ? (this.#log.cachedRecord(position, sizeBytes) ?? undefined) : read;
   };
 
-  /** Has these at hand from now on, and forgets those read before. */
+  /** Reads these records into memory, replacing the result of the previous read. */
   async read(candidates: readonly Candidate[]): Promise<void> {
     const read = await readRecords(this.#log, candidates);
     this.#read.clear();
     for (let i = 0; i < candidates.length; i++) this.#read.set(candidates[i]!.position, read[i]!);
   }
 
-  /** Reads the records of a selection, those not at hand all at once. */
+  /** Loads the records of a selection. All uncached records are read concurrently. */
   async load(selection: Selection, wanted: WantedRecords): Promise<LoadedRecords> {
     const { retries, fresh } = selection;
     const { filter } = wanted;
@@ -69,7 +74,7 @@ export class SelectedRecords {
       else dropped.push(offset);
     };
     for (const candidates of [retries, fresh]) {
-      // The scan for new messages has asked this filter already.
+      // The scan has already applied the SQL filter to new messages.
       const passes = filter.sql !== null && candidates === fresh;
       for (const candidate of candidates) {
         const record = this.atHand(candidate.position, candidate.sizeBytes);
@@ -92,9 +97,9 @@ export class SelectedRecords {
 }
 
 /**
- * The records of these candidates, in their order; null = the log no longer holds it. Those that lie back to back are of one
- * entry, and are read as one.
- * @returns a promise only when the disk is needed
+ * Reads the records of the candidates, in order; null for a record that the log no longer has.
+ * Adjacent records belong to one entry and are fetched in a single read.
+ * @returns a promise only if a disk read is needed
  */
 export function readRecords(
   log: RecordLog,
@@ -121,8 +126,9 @@ export function readRecords(
 }
 
 /**
- * Whether a stored message has outlived the time to live that its sender gave it; such are counted. In dead-letter and
- * retry topics nothing expires: what failed is kept for whoever has to look at it.
+ * Whether a message has exceeded the time to live (TTL) set by its producer; if so, it is counted
+ * in the metrics. Messages in dead-letter and retry topics never expire, so that failures can be
+ * inspected.
  */
 export function isExpired(
   record: Buffer,

@@ -6,40 +6,40 @@ import { type DeliveryPlan } from '../../state/deliveries/delivery.js';
 import { newDelivery, type Delivery } from '../../state/deliveries/rows.js';
 
 /**
- * A record as far as it can be had without waiting: null when the log no longer holds it, undefined when it would have
- * to be read from disk.
+ * Returns a record without I/O: null if the log no longer has it, undefined if it must be read from
+ * disk.
  */
 export type RecordAtHand = (position: number, sizeBytes: number) => Buffer | null | undefined;
 
-/** A message that may be handed out; its record is not read yet. */
+/** A message that may be delivered. Its record has not been read yet. */
 export interface Candidate {
   readonly offset: number;
   readonly position: number;
   readonly sizeBytes: number;
 }
 
-/** What one queue has for a receive call. */
+/** The messages selected from one queue for a receive call. */
 export interface Selection {
   readonly retries: readonly Candidate[];
   readonly fresh: readonly Candidate[];
-  /** Open offsets to be counted as consumed: the filter refuses them now, or the log no longer holds them. */
+  /** Unacknowledged offsets to count as consumed, because they are now filtered out or deleted. */
   readonly dropped: readonly number[];
-  /** For the dead-letter queue; nothing else is selected then. */
+  /** Offsets for the dead-letter queue. If there are any, nothing else is selected. */
   readonly exhausted: readonly number[];
-  /** New offsets below were looked at. */
+  /** New messages below this offset were scanned. */
   readonly endOffset: number;
-  /** There is something to hand out, to drop or to bury, or so much was passed over that it is worth a record. */
+  /** Whether there are messages to deliver, drop or dead-letter, or enough skipped ones to log. */
   readonly hasWork: boolean;
   readonly lookAgainAtMs: number;
   readonly limited: boolean;
   readonly sizeBytes: number;
-  /** The call takes from no other queue: it gets a doubtful message, or left one behind; see {@link isDoubtful}. */
+  /** Whether the call must not read more queues, because of a {@link isSuspectedPoison} message. */
   readonly isLast: boolean;
-  /** The filter needs to read these before it can go on; empty when it found what it was asked for, or all is read. */
+  /** Records that must be read from disk before the filter can continue. */
   readonly unread: readonly Candidate[];
 }
 
-/** What belongs to calls that go first. */
+/** The messages taken by earlier calls in the same proposal. */
 export interface TakenBefore {
   readonly endOffset: number;
   readonly freshCount: number;
@@ -51,52 +51,60 @@ export interface SelectRequest {
   readonly topic: string;
   readonly queueId: number;
   readonly group: GroupConfig;
-  /** What calls before this one take in the same proposal; null for the first one. Only without order. */
+  /** What earlier calls in the same proposal take; null for the first call and for FIFO queues. */
   readonly behind: TakenBefore | null;
   readonly filter: MessageFilter;
   readonly recordAtHand: RecordAtHand;
-  /** New messages from here on have to wait; Infinity = none. */
+  /**
+   * New messages at or after this offset may not be delivered yet; Infinity if there is no limit.
+   */
   readonly openEnd: number;
-  /** So many entries passed over are worth a record of their own. */
+  /** The number of skipped messages from which the progress is written to the log. */
   readonly skipRecordMin: number;
-  /** Shared by all queues that one call looks at. */
+  /** The scan budget, shared by all queues of one call. */
   readonly effort: Effort;
   readonly attemptId: string | null;
   readonly countMax: number;
-  /** Of all records together; one is always let through when `firstAlways`. */
+  /** The limit for all records together. With `firstAlways`, the first record may exceed it. */
   readonly bytesMax: number;
   readonly firstAlways: boolean;
   readonly openMax: number;
   readonly nowMs: number;
-  /** New messages come before retries in a batch of one: set now and then, so that failing ones cannot starve them. */
+  /** Puts new messages before retries. Set periodically, so that retries cannot starve them. */
   readonly preferFresh: boolean;
 }
 
-/** Index entries looked at in one go. */
+/** ConsumeQueue entries read at a time. */
 const SCAN_CHUNK = 256;
-/** What one look costs at most, about 1 ms: index entries, and so many for each record that a filter reads. */
+/**
+ * The budget of one scan, about 1 ms. A ConsumeQueue entry costs 1, and a record that the filter
+ * evaluates costs `RECORD_EFFORT`.
+ */
 export const EFFORT_MAX = 20_000;
 const RECORD_EFFORT = 10;
-/** Records that a filter asks for at a time when they are not in memory, and their size together, one always let in. */
+/** The count and size limits for one disk read by a filter. At least one record is read. */
 const READ_MAX = 64;
 const READ_BYTES_MAX = 2 * 1024 * 1024;
-/** So many entries passed over are worth a record of their own, where it does not matter how far the group is. */
+/** The default for {@link SelectRequest.skipRecordMin}, used when nothing awaits the progress. */
 export const SKIP_RECORD_MIN = 1_024;
 
-/** A message that came back so often without an ack goes out alone. */
+/** A message delivered this many times without an acknowledgment is delivered alone. */
 const ATTEMPTS_TOGETHER_MAX = 2;
 
-/** How much of its share of time a look has left; used up at 0 and below. */
+/** The remaining scan budget; exhausted at 0 or below. */
 export interface Effort {
   left: number;
 }
 
 /**
- * Picks what may go out from one queue: what failed before takes up to half of the batch, new messages the rest, and
- * what failed the remaining room; a doubtful message goes alone. Reads the queue index; a filter on properties also reads the records of new messages,
- * and stops where they are not at hand.
- * @param delivery null = the group was never here
- * @param scanFrom where an earlier scan of new messages ended without a match; 0 without one
+ * Selects the messages to deliver from one queue. Retries take up to half of the batch, new
+ * messages take the rest, and further retries fill any space left. A suspected poison message is
+ * delivered alone.
+ *
+ * Reads the ConsumeQueue. An SQL filter also reads the records of new messages, and stops at the
+ * first record that is not in memory.
+ * @param delivery null if the group has never consumed from this queue
+ * @param scanFrom where an earlier scan of new messages ended without a match, or 0
  */
 export function select(
   request: SelectRequest,
@@ -117,7 +125,7 @@ export function select(
   let again = plan.exhausted.length > 0 ? [] : lookUp(request, plan.retries, dropped);
   const goesAlone = ({ offset }: Candidate): boolean => isDoubtful(state, offset, maxAttempts);
   const doubtful = !ordered && again.some(goesAlone);
-  // Others go first now and then, and where the call has some already.
+  // Other messages go first periodically, and whenever the call already has messages.
   const onlyDoubtful = doubtful && request.firstAlways && !preferFresh;
   if (doubtful) again = again.filter((candidate) => goesAlone(candidate) === onlyDoubtful);
   const countMax = onlyDoubtful ? 1 : request.countMax;
@@ -133,7 +141,7 @@ export function select(
   const newMax = plan.exhausted.length > 0 ? 0 : Math.min(plan.newMax, countMax - retries.length);
   const fresh = newMax > 0 ? scan.run(newMax, budget) : [];
   takeRetries(countMax - fresh.length);
-  // An ordered batch that is handed out again ends behind its last message.
+  // A redelivered FIFO batch ends after its last message.
   const endOffset =
     ordered && newMax === 0 && retries.length > 0
       ? retries[retries.length - 1]!.offset + 1
@@ -145,9 +153,9 @@ export function select(
     nothing && scan.exhausted !== null ? [...plan.exhausted, scan.exhausted] : plan.exhausted;
   const skipped = (): boolean =>
     scan.end - state.nextOffset >= request.skipRecordMin ||
-    // An ordered queue has passed a dead letter behind its last batch: other queues may wait until it is finished.
+    // A FIFO queue skipped a dead letter after its last batch; other queues may wait for that.
     (state.openCount === 0 && !state.quiet && scan.end > state.committedOffset) ||
-    // The next scan would begin where this one did, and get no further.
+    // Without a record, the next scan would start at the same offset and make no progress.
     (!scan.remembers && scan.cut && scan.end > plan.newFromOffset);
   return {
     retries,
@@ -165,15 +173,16 @@ export function select(
 }
 
 /**
- * Whether a message may be one that its consumers cannot read: it came back several times, or has one attempt left. Clients
- * lose all messages of an answer that they cannot read, and with them those that they could.
+ * Whether a message may be a poison message that consumers cannot decode: it was redelivered
+ * several times, or has one attempt left. A client that fails to decode one message loses the whole
+ * response, so such a message is delivered alone.
  */
 function isDoubtful(state: Delivery, offset: number, maxAttempts: number): boolean {
   const attempts = state.history(offset)?.attempts ?? 0;
   return attempts > 0 && attempts >= Math.min(ATTEMPTS_TOGETHER_MAX, maxAttempts - 1);
 }
 
-/** What is left of a plan for a call behind others. What is exhausted is the business of the first one. */
+/** The part of a plan left for a call that joins others. The first call handles dead letters. */
 function planBehind(
   plan: DeliveryPlan,
   behind: TakenBefore,
@@ -190,7 +199,7 @@ function planBehind(
   };
 }
 
-/** How much of the answer's size is left. */
+/** Tracks the size of a response against its limit. */
 class Budget {
   usedBytes = 0;
   readonly #bytesMax: number;
@@ -217,7 +226,7 @@ function lookUp(
   const found: Candidate[] = [];
   for (const offset of offsets) {
     const slice = request.consumeQueues.read(request.topic, request.queueId, offset, 1);
-    // A filter on properties is asked when the record is read.
+    // An SQL filter is applied later, when the record is loaded.
     if (slice.count === 1 && slice.fromOffset === offset && hasTag(request.filter, slice, 0)) {
       found.push(candidateOf(slice, 0));
     } else dropped.push(offset);
@@ -225,18 +234,21 @@ function lookUp(
   return found;
 }
 
-/** Whether to look at the next message, at none behind this one, at none from this one on, or at none before it is read. */
+/**
+ * How the scan continues: with the next message, by ending after this message, by ending before it,
+ * or by reading its record first.
+ */
 type Step = 'next' | 'last' | 'stop' | 'unread';
 
-/** Looks at new messages, from where the group stands on. */
+/** Scans the new messages of a queue, starting at the consumer group's position. */
 class Scan {
-  /** Offset behind the last message looked at. */
+  /** The offset after the last scanned message. */
   end: number;
-  /** What has to be read before the scan can go on. */
+  /** Records that must be read from disk before the scan can continue. */
   unread: readonly Candidate[] = [];
-  /** The message that ends the scan as its attempts are used up; the delivery did not know whether the filter wants it. */
+  /** The offset of a message that matches the filter but has no attempts left. It ends the scan. */
   exhausted: number | null = null;
-  /** It ends with a doubtful message, or before one. */
+  /** Whether the scan ended at or just before a suspected poison message. */
   metDoubtful = false;
   /** The next scan may begin where this one ends. */
   readonly remembers: boolean;
@@ -250,7 +262,7 @@ class Scan {
     this.end = Math.max(fromOffset, this.remembers ? scanFrom : 0);
   }
 
-  /** There was more to look at. */
+  /** Whether the scan stopped early, for lack of budget or of records in memory. */
   get cut(): boolean {
     return this.#request.effort.left <= 0 || this.unread.length > 0;
   }
@@ -285,7 +297,7 @@ class Scan {
     return found;
   }
 
-  /** Looks at one message; it goes to `found` when it may be handed out. */
+  /** Examines one message, and adds it to `found` if it can be delivered. */
   #step(slice: QueueSlice, i: number, found: Candidate[], budget: Budget): Step {
     const { filter, group, openEnd } = this.#request;
     if (slice.fromOffset + i >= openEnd) return 'stop';
@@ -321,7 +333,7 @@ class Scan {
   }
 }
 
-/** The next messages that the filter has to look into. */
+/** The next batch of records that the SQL filter needs from disk. */
 function unreadFrom(request: SelectRequest, slice: QueueSlice, from: number): Candidate[] {
   const unread: Candidate[] = [];
   let sizeBytes = 0;
@@ -341,16 +353,16 @@ export interface ScanRequest {
   readonly filter: MessageFilter;
   readonly fromOffset: number;
   readonly countMax: number;
-  /** Of all records together; one is always let through. */
+  /** The limit for all records together. The first record may exceed it. */
   readonly bytesMax: number;
 }
 
-/** Picks messages of one queue without regard to any group. Reads the queue index only. */
+/** Selects messages from one queue regardless of delivery state. Reads only the ConsumeQueue. */
 export function scanQueue(request: ScanRequest): {
   readonly candidates: readonly Candidate[];
-  /** Behind the last message looked at. */
+  /** The offset after the last scanned message. */
   readonly endOffset: number;
-  /** Nothing was found so far, and there is more to look at. */
+  /** Whether the scan ran out of budget before it found a message. */
   readonly more: boolean;
 } {
   const { consumeQueues, topic, queueId, filter, countMax } = request;

@@ -2,24 +2,27 @@ import { MqError, type CancelSignal } from '@raftmq/base';
 import { type Poll, type PollPlace, type PollRegistry } from './poll-registry.js';
 import { type DeliveredMessage, type ReceiveRequest } from '../../messaging.js';
 
-/** A call without polling time goes on for so long when the first look moved messages, but found none to hand out. */
+/**
+ * How long a call without long polling keeps scanning if its scans make progress but find no
+ * message to deliver.
+ */
 const WORK_MS_MIN = 100;
 
-/** What a call asks for, as far as waiting is concerned. */
+/** The fields of a request that long polling needs. */
 export interface WaitingRequest {
   readonly topic: string;
   readonly group: string;
-  /** Aborted when the caller goes away. */
+  /** Aborted when the client cancels the call or disconnects. */
   readonly signal: CancelSignal;
 }
 
-/** Who made the call, and hears of its end once. */
+/** The callbacks that complete a call. Only one of them is called, once. */
 export interface WaitingCaller<T> {
   readonly resolve: (response: T) => void;
   readonly reject: (error: unknown) => void;
 }
 
-/** A call from its arrival to its one answer; it may wait in the poll registry meanwhile. */
+/** A call from its arrival to its response. In between, it may long poll in the poll registry. */
 export abstract class WaitingCall<T> implements Poll {
   readonly topic: string;
   readonly group: string;
@@ -29,7 +32,7 @@ export abstract class WaitingCall<T> implements Poll {
   /** On the monotonic clock. */
   readonly deadlineMs: number;
   place: PollPlace | null = null;
-  /** The answer was given. */
+  /** Whether the call has its response or error. */
   settled = false;
   readonly #signal: CancelSignal;
   readonly #polls: PollRegistry;
@@ -52,10 +55,10 @@ export abstract class WaitingCall<T> implements Poll {
 
   abstract attempt(): number | null;
 
-  /** Answers that there was nothing in time. */
+  /** Sends the empty response of a call that timed out. */
   abstract timedOut(): void;
 
-  /** The abort signal's event: the caller went away. */
+  /** Handles the abort signal. */
   handleEvent(): void {
     if (this.settled) return;
     this.leave();
@@ -70,14 +73,14 @@ export abstract class WaitingCall<T> implements Poll {
     if (this.#settle()) this.#caller.reject(error);
   }
 
-  /** Waits no longer. */
+  /** Removes the call from the poll registry. */
   protected leave(): void {
     this.#polls.remove(this);
   }
 
-  /** The answer was given. */
+  /** Called once when the call settles. */
   protected ended(): void {
-    // Most have nothing to do then.
+    // Subclasses may override this hook.
   }
 
   #settle(): boolean {
@@ -89,43 +92,45 @@ export abstract class WaitingCall<T> implements Poll {
   }
 }
 
-/** What a receive call asks of whoever serves it. */
+/** The operations that a receive call needs from the `Receiver`. */
 export interface ReceiveServer {
   /** See `Poll.attempt`. */
   attempt(call: ReceiveCall): number | null;
-  /** The call's time is over, and it got nothing. */
+  /** Called when the call times out without a message. */
   foundNothing(call: ReceiveCall): void;
-  /** Hears when the call was answered, and nothing of it is on its way to the log any more. */
+  /** Notified when the call has settled and has no proposal in flight. */
   readonly attempts: { over(call: ReceiveCall): void };
 }
 
-/** One receive call. A delivery that ends after it was answered gives its messages back. */
+/**
+ * One receive call. If a delivery commits after the call has settled, its messages are returned.
+ */
 export class ReceiveCall extends WaitingCall<readonly DeliveredMessage[]> {
   readonly request: ReceiveRequest;
-  /** When its client made it, as far as known, on the monotonic clock. */
+  /** The estimated time at which the client created the call, on the monotonic clock. */
   readonly madeAtMs: number;
   readonly clientId: string | null;
   readonly queueId: number | null;
   readonly filterKey: string;
   /** See {@link attemptKey}. */
   readonly attemptKey: string | null;
-  /** Until then the call looks on after a look without a message; a call that does not wait has a moment for it. */
+  /** Until this time, the call scans again after an empty delivery, even without long polling. */
   readonly workUntilMs: number;
-  /** The queue to look at first, because an answer of the same attempt took from it; null = any. */
+  /** The queue to scan first, because a lost response for the same attempt id came from it. */
   firstQueueId: number | null = null;
-  /** Messages that it gets at most: less than it asks for when its attempt is made over and over. */
+  /** The batch size limit. It is reduced when the same attempt id is retried repeatedly. */
   batchSizeMax: number;
   /** The last attempt found a queue that another delivery has locked. */
   sawLocked = false;
   /** The last attempt was held back by too many unacknowledged messages. */
   sawLimit = false;
-  /** Leases of the call that are being written or given back: counted up by who begins it. */
+  /** The number of in-flight proposals that grant or return this call's leases. */
   inFlight = 0;
   readonly #server: ReceiveServer;
 
   /**
-   * @param sinceMs when the call came, on the monotonic clock: its polling time began then
-   * @param lite the topic is of type LITE: the call takes from the lite topics of its client
+   * @param sinceMs the call's arrival on the monotonic clock, which starts its long polling timeout
+   * @param lite whether the topic is of type LITE; the call then reads its client's lite topics
    */
   constructor(
     request: ReceiveRequest,
@@ -155,19 +160,22 @@ export class ReceiveCall extends WaitingCall<readonly DeliveredMessage[]> {
     this.#server.foundNothing(this);
   }
 
-  /** Nobody listens any more: what an answer still holds is left to the call that comes after this one. */
+  /** The client is gone. The leases of an earlier response are left for the client's retry. */
   override handleEvent(): void {
     this.leave();
     this.respond([]);
   }
 
-  /** Its attempt is made again. Should someone listen all the same, "nothing" would be the end of the attempt's name. */
+  /**
+   * Ends this call because a retry with the same attempt id arrived. It fails with an error, since
+   * an empty response would end the attempt id for a client that is still listening.
+   */
   replaced(): void {
     this.leave();
     this.failed(madeAgain());
   }
 
-  /** One of {@link inFlight} has ended. */
+  /** Called when one of the {@link inFlight} proposals has settled. */
   landed(): void {
     this.inFlight--;
     this.ended();
@@ -178,12 +186,12 @@ export class ReceiveCall extends WaitingCall<readonly DeliveredMessage[]> {
   }
 }
 
-/** For a call that came before another one of its attempt. */
+/** The error for a call that was superseded by a retry with the same attempt id. */
 export function madeAgain(): MqError {
   return new MqError('REQUEST_TIMEOUT', 'the call was made again under the same attempt id');
 }
 
-/** What tells an attempt from others: names of different clients may be equal. null = it has no name. */
+/** The key of an attempt, or null without an attempt id. Ids are unique only per client. */
 export function attemptKey(
   attempt: Pick<ReceiveRequest, 'attemptId' | 'clientId' | 'group' | 'topic'>,
 ): string | null {

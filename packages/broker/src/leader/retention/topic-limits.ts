@@ -2,14 +2,17 @@ import { MqError } from '@raftmq/base';
 import { BinaryReader, BinaryWriter } from '../../state/common/binary.js';
 import { isNewer, type MetadataTable } from '../../state/tables/metadata-table.js';
 
-/** What a topic keeps; 0 = whatever the log keeps. */
+/** A topic's retention limits. 0 means that only the retention of the log applies. */
 export interface TopicLimits {
   readonly retentionMs: number;
-  /** On each broker group. */
+  /** The limit applies to each broker group separately. */
   readonly retentionBytes: number;
 }
 
-/** The value of a metadata record `retention/<topic>`; null = no limits. @throws MqError BAD_REQUEST */
+/**
+ * Encodes the value of the `retention/<topic>` metadata record; null if there are no limits.
+ * @throws MqError BAD_REQUEST if a limit is not a non-negative integer
+ */
 export function encodeLimits({ retentionMs, retentionBytes }: TopicLimits): Buffer | null {
   const writer = new BinaryWriter();
   for (const limit of [retentionMs, retentionBytes]) {
@@ -23,7 +26,7 @@ export function encodeLimits({ retentionMs, retentionBytes }: TopicLimits): Buff
   return retentionMs + retentionBytes === 0 ? null : writer.finish();
 }
 
-/** Those of an earlier topic of the name, which another broker group may still bring, do not count. */
+/** A topic's limits. Ignores those of a deleted topic with the same name, which may arrive late. */
 export function limitsOf(table: MetadataTable, topic: string): TopicLimits {
   const { value = null, version = null } = table.row(`retention/${topic}`)?.record ?? {};
   const deletion = table.row(`topic/${topic}`)?.record.deletion ?? null;

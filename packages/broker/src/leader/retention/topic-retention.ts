@@ -1,3 +1,13 @@
+/*
+ * Per-topic retention (by age and by size) and topic purge, on the leader.
+ *
+ * Invariant: both only advance the start offsets of queues, through a replicated `trim-topic`
+ * command. All topics share one log, so disk space is freed only by the retention of the log
+ * itself.
+ *
+ * Callers: the admin API, and the state machine's notifications of new messages.
+ */
+
 import {
   type Clock,
   errorText,
@@ -38,15 +48,15 @@ interface Watched extends DueItem {
   readonly name: string;
 }
 
-/** Between two looks at a topic, at least. */
+/** The minimum interval between two checks of a topic. */
 const INTERVAL_MS = 5_000;
-/** Timers do not reach as far as a retention may. */
+/** The longest sleep. A retention period can exceed the range of a timer. */
 const SLEEP_MAX_MS = 86_400_000;
 const QUEUES_PER_TURN = 4;
 
 /**
- * Purges topics, and keeps those with a retention of their own within it. On the leader. A topic is looked at when it got
- * messages, or its oldest one is due, and one topic at a time: one that rests costs nothing.
+ * Enforces per-topic retention and purges topics. A topic is checked when it receives messages or
+ * its oldest message expires, so idle topics cost nothing. One topic is checked at a time.
  */
 export class TopicRetention {
   readonly #options: TopicRetentionOptions;
@@ -58,7 +68,7 @@ export class TopicRetention {
   readonly #gate = new LogRateLimiter(60_000);
   #isWorking = false;
   #needReplicas = (): Promise<void> => Promise.resolve();
-  /** In which the replicas were found to know the command. */
+  /** The last term in which all replicas were found to support the `trim-topic` command. */
   #checkedTerm = -1;
 
   constructor(options: TopicRetentionOptions) {
@@ -72,12 +82,12 @@ export class TopicRetention {
     options.tables.metadata.watchKind('retention', (name) => this.#lookWithin(name, 0));
   }
 
-  /** @param need rejects while some replica could not read the command */
+  /** @param need rejects while any replica does not support the `trim-topic` command */
   askBeforeTrimming(need: () => Promise<void>): void {
     this.#needReplicas = need;
   }
 
-  /** This replica begins to lead. */
+  /** Called when leadership begins. */
   start(): void {
     void runYielding(this.#watchAll(), this.#pause);
   }
@@ -88,7 +98,7 @@ export class TopicRetention {
     this.#due.clear();
   }
 
-  /** From the state machine. */
+  /** Called by the state machine with the topics that received messages. */
   arrived(topics: readonly TopicRow[]): void {
     if (this.#watched.size === 0) return;
     for (const { config } of topics)
@@ -103,7 +113,10 @@ export class TopicRetention {
     return { ...size, ...limitsOf(this.#options.tables.metadata, name) };
   }
 
-  /** For the whole cluster. @throws MqError TOPIC_NOT_FOUND; BAD_REQUEST for longer than the log keeps anything */
+  /**
+   * Sets a topic's retention limits for the whole cluster.
+   * @throws MqError TOPIC_NOT_FOUND; BAD_REQUEST if the limit exceeds the retention of the log
+   */
   async limit(name: string, limits: TopicLimits, logRetentionMs: number): Promise<void> {
     this.#topic(name);
     if (limits.retentionMs > logRetentionMs)
@@ -115,9 +128,9 @@ export class TopicRetention {
   }
 
   /**
-   * Drops what was stored before a time; Infinity = everything.
-   * @returns how many messages
-   * @throws MqError TOPIC_NOT_FOUND, PRECONDITION_FAILED while a replica has an older version
+   * Deletes the messages stored before `beforeMs`; Infinity deletes all.
+   * @returns the number of messages
+   * @throws MqError TOPIC_NOT_FOUND; PRECONDITION_FAILED while a replica runs an older version
    */
   async purge(name: string, beforeMs: number, dryRun: boolean): Promise<number> {
     const topic = this.#topic(name);
@@ -189,7 +202,7 @@ export class TopicRetention {
             this.#sizes.startsWithin(topic, young.starts, retentionBytes),
             this.#pause,
           );
-    // The limits were changed meanwhile, which brings another look.
+    // The limits changed in the meantime, which has scheduled another check.
     if (tables.metadata.row(`retention/${name}`) !== record) return;
     await this.#trim(topic, starts);
     const leftMs = young.oldestMs + retentionMs - clock.wallMs();
@@ -197,7 +210,10 @@ export class TopicRetention {
       this.#lookWithin(name, Math.min(Math.max(leftMs + 1, INTERVAL_MS), SLEEP_MAX_MS));
   }
 
-  /** Where the messages from a time on begin, and when the oldest of all was stored; Infinity = there is none. */
+  /**
+   * Each queue's first offset at or after `timeMs`, and the store time of the topic's oldest
+   * message (Infinity if it has none).
+   */
   async #startsAt(
     topic: TopicRow,
     timeMs: number,
@@ -227,7 +243,8 @@ export class TopicRetention {
 
   async #trim(topic: TopicRow, startOffsets: readonly number[]): Promise<number> {
     const { proposer, probe, leadership } = this.#options;
-    // Also what this replica's log has lost already: that of another one may still have it.
+    // Also trim messages that this replica's log has already deleted: another replica may have
+    // them.
     if (startOffsets.every((offset, id) => offset <= (topic.queues[id]?.startOffset ?? 0)))
       return 0;
     const { term } = leadership.role;

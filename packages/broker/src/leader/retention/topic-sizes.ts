@@ -3,9 +3,9 @@ import { type QueueSlice } from '@raftmq/broker-store';
 import { type ReadableQueues } from '../../state/kept-queues.js';
 import { type TopicRow } from '../../state/tables/tables.js';
 
-/** Entries of the queue index that are read in one step. */
+/** ConsumeQueue entries read in one step. */
 const BLOCK = 512;
-/** Blocks that are read for a size that may be an estimate. */
+/** The maximum number of blocks sampled for a size estimate. */
 const SAMPLES_MAX = 4_096;
 
 /** The oldest message of a queue that is still to be kept. */
@@ -21,17 +21,17 @@ class OldestFirst extends Heap<Head> {
   }
 }
 
-/** How large topics are, by the queue index. The sum of a full block is read once, and remembered. */
+/** Computes topic sizes from the ConsumeQueue. The totals of full blocks are cached. */
 export class TopicSizes {
   readonly #queues: ReadableQueues;
-  /** Bytes by queue row and number of the block. */
+  /** Total bytes by queue row and block number. */
   readonly #sums = new WeakMap<object, Map<number, number>>();
 
   constructor(queues: ReadableQueues) {
     this.#queues = queues;
   }
 
-  /** Bytes of stored messages; beyond two million of them from samples. */
+  /** The size of a topic's messages. Above about two million messages, it is a sampled estimate. */
   *estimate(topic: TopicRow): Steps<{ sizeBytes: number; sizeEstimated: boolean }> {
     const starts = this.starts(topic);
     const messages = starts.reduce(
@@ -45,12 +45,12 @@ export class TopicSizes {
     return { sizeBytes, sizeEstimated: stride > 1 };
   }
 
-  /** Where its queues begin. */
+  /** The start offset of each queue. */
   starts({ config, readQueues }: TopicRow): number[] {
     return Array.from({ length: readQueues }, (_, id) => this.#queues.minOffset(config.name, id));
   }
 
-  /** Where queues have to begin, at `from` or later, so that the newest messages of all of them are `bytesMax` at most. */
+  /** Start offsets, at or after `from`, that keep at most `bytesMax` of the newest messages. */
   *startsWithin(
     topic: TopicRow,
     from: readonly number[],
@@ -61,7 +61,7 @@ export class TopicSizes {
     for (const [queueId, start] of starts.entries())
       excess += yield* this.#bytesFrom(topic, queueId, start, 1);
     const heads = new OldestFirst();
-    /** @returns false when messages went meanwhile that were counted: too many others would follow them */
+    /** Returns false if counted messages were deleted meanwhile; continuing would trim too many. */
     const load = (queueId: number): boolean => {
       const slice = this.#queues.read(topic.config.name, queueId, starts[queueId]!, BLOCK);
       if (slice.count > 0) heads.push({ heapIndex: -1, queueId, slice, at: 0 });
@@ -83,7 +83,7 @@ export class TopicSizes {
     return starts;
   }
 
-  /** @param stride one block of so many speaks for them all */
+  /** @param stride one block in every `stride` blocks is sampled */
   *#bytesFrom(topic: TopicRow, queueId: number, start: number, stride: number): Steps<number> {
     const queue = topic.queues[queueId];
     if (queue === undefined) return 0;

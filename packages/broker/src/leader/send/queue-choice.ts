@@ -8,7 +8,7 @@ export interface QueueChoiceOptions {
   readonly settings: { readonly maxLiteTopics: number };
 }
 
-/** Which queue of its topic a message goes to. */
+/** Selects the queue of a topic that a message is stored in. */
 export class QueueChoice {
   readonly #options: QueueChoiceOptions;
   /** Next queue of the round robin, by topic. */
@@ -23,8 +23,9 @@ export class QueueChoice {
   }
 
   /**
-   * The queue for all messages of one call.
-   * @throws MqError BAD_REQUEST for different message groups, LITE_TOPIC_QUOTA_EXCEEDED for one lite topic too many
+   * Selects one queue for all messages of a send call.
+   * @throws MqError BAD_REQUEST if the message groups differ, LITE_TOPIC_QUOTA_EXCEEDED if the
+   *   topic would have too many lite topics
    */
   forCall(topic: TopicConfig, messages: readonly SentMessage[]): number {
     const first = messages[0]!;
@@ -44,7 +45,7 @@ export class QueueChoice {
     return this.next(topic, messageGroup, first.chosenQueueId);
   }
 
-  /** As its sender chose, else by message group, else round robin. */
+  /** Uses the producer's choice, else the hash of the message group, else round robin. */
   next(topic: TopicConfig, messageGroup: string | null, chosen: number | null = null): number {
     if (chosen !== null) return Math.min(chosen, topic.queues - 1);
     if (messageGroup !== null) return fifoQueueIndex(messageGroup, topic.queues);

@@ -26,7 +26,7 @@ import {
 import { type Placement } from '../placement/placement.js';
 
 export interface SendDeduplicatorOptions {
-  /** What was stored lately; null = every send is stored as it comes. */
+  /** The deduplication window of recently stored messages; null disables deduplication. */
   readonly recent: RecentSends | null;
   readonly proposer: Proposer;
   readonly offsets: NextOffsets;
@@ -36,14 +36,14 @@ export interface SendDeduplicatorOptions {
   readonly probe: MessagingProbe;
   readonly state: LogProgress;
   readonly placement: Pick<Placement, 'refusal'>;
-  /** Why nothing can be stored now, null when it can. */
+  /** Returns the error if nothing can be stored now, otherwise null. */
   readonly refusal: () => MqError | null;
 }
 
 /** The messages of one send call. */
 export interface SendCall {
   readonly topic: TopicRow;
-  /** Of the topic. */
+  /** The queue of `topic` that the messages go to. */
   readonly queueId: number;
   readonly messages: readonly PublishMessage[];
   /** As many as `messages`, in the same order. */
@@ -51,42 +51,44 @@ export interface SendCall {
 }
 
 interface OpenCall extends SendCall {
-  /** Settles with the commit: until then the call is under way. */
+  /** Settles when the entry is committed. Until then the call is in flight. */
   readonly result: Promise<SendResult>;
-  /** What its sender waits for: the same, or earlier with asynchronous replication. */
+  /** What the producer waits for: `result`, or an earlier result with asynchronous replication. */
   readonly response: Promise<SendResult>;
 }
 
-/** A place that may hold a message: in a call under way, or in the log. */
+/** A possible original of a duplicate message, either in an in-flight call or in the log. */
 interface Candidate {
-  /** Number of the call, negative; or position in the log. */
+  /** The negated number of the in-flight call, or the position in the log. */
   readonly key: number;
   readonly open: OpenCall | null;
-  /** Place in the call. */
+  /** The message's index in the in-flight call. */
   readonly at: number;
   /** Size of the record in the log. */
   readonly sizeBytes: number;
 }
 
-/** Messages under way whose ids are remembered: room in the beginning, and at most. */
+/** The initial and the maximum capacity of the table of in-flight message ids. */
 const IN_FLIGHT_MIN = 4 * 1024;
 const IN_FLIGHT_MAX = 256 * 1024;
 
 /**
- * Stores what is sent, and what is sent again only once. A message is found by topic and message id, and is the same
- * when its sender and what it says are: then a repeated one gets the place of the first. The first may be
+ * Send deduplication: detects a duplicate send, which makes producer retries idempotent.
  *
- *   stored      it is in {@link RecentSends}, and the record is read and compared;
- *   under way   it was proposed by this leader and not applied so far: the repeated one waits for its outcome.
+ * A message is looked up by topic and message id. It is a duplicate if its producer and content
+ * also match; it is then not stored again, and the response has the offset of the original. The
+ * original is either:
+ * - stored: it is in {@link RecentSends}, and its record is read and compared; or
+ * - in flight: this leader has proposed but not applied it, and the duplicate waits for the result.
  */
 export class SendDeduplicator {
   readonly #options: SendDeduplicatorOptions;
-  /** Messages under way: hash to the number of their call and their place in it. */
+  /** Maps the id hash of an in-flight message to its call number and its index in the call. */
   #inFlight = new IdTable(IN_FLIGHT_MIN);
-  /** By their number. */
+  /** In-flight calls by call number. */
   readonly #open: OpenProposals<number, OpenCall>;
   #nextCall = 1;
-  /** Hashes of the call at hand: high, low, high, low … */
+  /** Scratch buffer for the id hashes of the current call: high, low, high, low, ... */
   #hashes = new Uint32Array(64);
 
   constructor(options: SendDeduplicatorOptions) {
@@ -94,12 +96,15 @@ export class SendDeduplicator {
     this.#open = new OpenProposals(options.state);
   }
 
-  /** Calls under way. */
+  /** The number of calls in flight. */
   get open(): number {
     return this.#open.size;
   }
 
-  /** @throws MqError of the proposal, which may be that of an earlier call with the same messages */
+  /**
+   * Stores the messages that are not duplicates.
+   * @throws MqError if the proposal fails, which may be the proposal of the original send
+   */
   send(call: SendCall): Promise<SendResult> {
     const { recent } = this.#options;
     if (recent === null) return this.#propose(call).response;
@@ -108,13 +113,13 @@ export class SendDeduplicator {
     return isKnown ? this.#sendAgain(call, recent) : this.#store(call, hashes);
   }
 
-  /** Some of the messages are known, or seem to be: stores the others, if any. */
+  /** The slow path, taken when an id hash matches: resolves the duplicates and stores the rest. */
   async #sendAgain(call: SendCall, recent: RecentSends): Promise<SendResult> {
     const { messages, prepared } = call;
     const offsets = new Array<number>(messages.length).fill(-1);
     const others = messages.map(() => new Set<number>());
-    // Over and over until nothing turns up any more. That last time there is no await, nor before the rest is proposed:
-    // of two calls that repeat the same message, the second one sees that of the first.
+    // Repeat until a pass finds no new candidate. There is no await between the start of that last
+    // pass and the proposal, so of two concurrent retries of a message, the second sees the first.
     for (let found = true; found;) {
       found = false;
       for (let i = 0; i < messages.length; i++) {
@@ -146,7 +151,7 @@ export class SendDeduplicator {
     return { queueId: call.queueId, firstQueueOffset: offsets[0]!, outcomes };
   }
 
-  /** Where message `i` may be, except for what was looked at before; null = nowhere. */
+  /** The next possible original of message `i` that is not in `others`, or null. */
   #candidate(
     call: SendCall,
     i: number,
@@ -158,7 +163,7 @@ export class SendDeduplicator {
     for (let found = table.newest(high, low); found !== 0; found = table.earlier(found)) {
       const number = table.stamp(found);
       const open = this.#open.get(number);
-      // No position is negative, and no call has the number 0.
+      // Keys cannot collide: positions are never negative, and call numbers start at 1.
       if (open === undefined || others.has(-number)) continue;
       return { key: -number, open, at: table.extra(found), sizeBytes: 0 };
     }
@@ -170,7 +175,7 @@ export class SendDeduplicator {
     return null;
   }
 
-  /** The queue offset of message `i` when it is the one at the candidate's place, else -1. */
+  /** The candidate's queue offset if message `i` is a duplicate of it, otherwise -1. */
   async #offsetIn(call: SendCall, i: number, candidate: Candidate): Promise<number> {
     const prepared = call.prepared[i]!;
     const { open, at } = candidate;
@@ -178,7 +183,7 @@ export class SendDeduplicator {
       const first = open.prepared[at]!;
       if (first.topic !== prepared.topic || !isSentAgain(first, prepared)) return -1;
       const { firstQueueOffset } = await open.result;
-      // Made anew since: where the first one is now, or that it is gone, is known from what was stored.
+      // If the topic was recreated, only the stored records show whether the original exists.
       return open.topic === call.topic ? firstQueueOffset + at : -1;
     }
     const { log, consumeQueues } = this.#options;
@@ -189,13 +194,13 @@ export class SendDeduplicator {
     const topic = storedTopic(record);
     const offset = storedQueueOffset(record);
     if (topic !== call.topic.config.name) return -1;
-    // A topic of that name that was deleted since had other messages.
+    // The record may belong to a deleted topic with the same name.
     const slice = consumeQueues.read(topic, storedQueueId(record), offset, 1);
     const isThere = slice.count === 1 && slice.fromOffset === offset;
     return isThere && slice.positions[0] === position ? offset : -1;
   }
 
-  /** Proposes messages that nobody knows, and remembers that they are under way. */
+  /** Proposes new messages and registers them as in flight. */
   #store(call: SendCall, hashes: Uint32Array): Promise<SendResult> {
     const open = this.#propose(call);
     const number = this.#nextCall;
@@ -258,7 +263,7 @@ export class SendDeduplicator {
   }
 }
 
-/** Messages of one send call, all for one queue. One promise for all of them. */
+/** Proposes the messages of one send call to one queue, with a single promise for all of them. */
 class SendProposal implements Proposal {
   readonly sizeBytes: number;
   readonly recordCount: number;
@@ -273,9 +278,10 @@ class SendProposal implements Proposal {
   #sealedIndex = 0;
 
   /**
-   * @param messages at least one, all of one topic
-   * @param queueId where they belong now
-   * @param messageGroup that of all, null = none: it goes where it belongs when the proposal is sealed
+   * @param messages at least one message, all of the same topic
+   * @param queueId the queue selected at the time of the call
+   * @param messageGroup the message group of all messages, or null. Its queue is selected again
+   *   when the proposal is sealed, because the number of queues may have changed.
    */
   constructor(
     messages: readonly PreparedMessage[],
@@ -328,7 +334,7 @@ class SendProposal implements Proposal {
     this.#resolve(this.#place());
   }
 
-  /** Resolves when the leader's own log has it; never, when its outcome comes first. */
+  /** Resolves when the leader's own log has the entry; never if the proposal settles first. */
   stored(): Promise<SendResult> {
     return new Promise((resolve) => {
       this.storedByLeader = () => resolve(this.#place());

@@ -1,3 +1,13 @@
+/*
+ * The send path on the leader: validates a send call, selects the queue, and routes each message to
+ * normal storage, the timer service (delayed messages) or the transaction service (half messages).
+ *
+ * Invariants: a duplicate send within the deduplication window is stored only once, so retries are
+ * idempotent (send-deduplicator.ts). HA_NOT_AVAILABLE means that nothing was stored.
+ *
+ * Callers: the gRPC and remoting APIs, through the messaging service.
+ */
+
 import { assert, isMqError, MqError } from '@raftmq/base';
 import {
   messageType,
@@ -32,7 +42,7 @@ export interface SendsOptions {
   readonly placement: Pick<Placement, 'refusal'>;
   readonly queueChoice: QueueChoice;
   readonly deduplicator: SendDeduplicator;
-  /** Stores what waits for its time; what is due goes to the queue at once. */
+  /** Stores delayed messages. A message that is already due goes directly to its queue. */
   readonly timers: {
     send(
       topic: TopicRow,
@@ -41,7 +51,7 @@ export interface SendsOptions {
       sender: number,
     ): Promise<readonly SendOutcome[]>;
   };
-  /** Stores what waits for a decision. */
+  /** Stores half messages until their transaction is committed or rolled back. */
   readonly transactions: {
     send(
       topic: TopicConfig,
@@ -54,10 +64,10 @@ export interface SendsOptions {
   readonly probe: MessagingProbe;
 }
 
-/** Messages of one send call together, as stored: they become part of one entry. */
+/** The maximum stored size of one send call, which must fit into a single log entry. */
 const SEND_SIZE_BYTES_MAX = protocolLimits.sendBodiesSizeBytesMax + 16 * 1024 * 1024;
 
-/** Send calls, whatever protocol they came by: finds out what becomes of each message, and has it stored. */
+/** Handles send calls from all protocols. */
 export class Sends implements SendMessaging {
   readonly #options: SendsOptions;
 
@@ -118,7 +128,7 @@ export class Sends implements SendMessaging {
     sender: number,
   ): Promise<SendResult> {
     const { tables, secret, queueChoice, timers, probe } = this.#options;
-    // The recall handles need it; the topic may have gone meanwhile.
+    // Recall handles are signed with the secret. The topic may be deleted during this await.
     if (!secret.ready) await secret.ensure();
     const topic = tables.topics.get(name);
     if (topic === undefined) throw topicNotFound(name);
@@ -154,14 +164,14 @@ export class Sends implements SendMessaging {
 
 const STORED: SendOutcome = { offset: 0, recallHandle: '', isNew: true, error: null };
 
-/** How many of the messages consumers get because of this call. */
+/** The number of messages that this call stored for delivery, which excludes duplicates. */
 function countNew(messages: readonly unknown[], outcomes: SendResult['outcomes']): number {
   return outcomes === null ? messages.length : outcomes.filter(({ isNew }) => isNew).length;
 }
 
 /**
- * What becomes of the messages of a call.
- * @throws MqError when the topic does not take them, or only some are transactional
+ * Validates a send call and decides how its messages are stored.
+ * @throws MqError if the topic does not accept the messages, or only some of them are transactional
  */
 export function wayOf(
   name: string,
@@ -192,20 +202,21 @@ function isTimed({ deliveryTimestampMs = null, delayMs = 0 }: SentMessage): bool
   return deliveryTimestampMs !== null || delayMs > 0;
 }
 
-/** Whether two messages belong into the same queue by what they say. */
+/** Whether two messages have the same message group, lite topic and priority. */
 function goTogether(a: SentMessage, b: SentMessage): boolean {
   return (
     a.messageGroup === b.messageGroup && a.liteTopic === b.liteTopic && a.priority === b.priority
   );
 }
 
-/** Key of the part of messages with a delivery time; those of the other parts have NULs. */
+/** The key of the part with the delayed messages. All other keys contain NUL characters. */
 const TIMED = 'timed';
 
 /**
- * Messages of several message groups in one call go to the queue of each group, and those with a delivery time wait, so
- * they are stored in parts, and each part has an outcome of its own.
- * @throws MqError when all failed for one reason; HA_NOT_AVAILABLE then means that nothing was stored
+ * Splits a send call into parts that are stored independently, each with its own outcome: one part
+ * per message group, lite topic and priority, and one part for all delayed messages.
+ * @throws MqError if all parts failed with the same code; HA_NOT_AVAILABLE then means that nothing
+ *   was stored
  */
 export async function sendInParts(
   messages: readonly SentMessage[],
@@ -245,8 +256,8 @@ export async function sendInParts(
 }
 
 /**
- * Adds up the messages of one send call.
- * @throws MqError PAYLOAD_TOO_LARGE when they do not fit into an entry
+ * Returns the total stored size of the messages of one send call.
+ * @throws MqError PAYLOAD_TOO_LARGE if they do not fit into one log entry
  */
 export function sendSizeBytes(messages: readonly PreparedMessage[]): number {
   let sizeBytes = 0;

@@ -1,28 +1,28 @@
 import { DurationHistogram, Meter } from '@raftmq/base';
 
-/** What the rates of timers are told for. */
+/** The window over which timer rates are measured. */
 export const TIMER_RATE_WINDOW = { spanMs: 10_000, stepMs: 1_000 };
 
-/** Counters of the timers of a leader; plain fields, copied when metrics are asked for. */
+/** The leader's counters for delayed messages. Metrics copy these plain fields on demand. */
 export interface TimerProbe {
-  /** Messages taken in to wait. */
+  /** Delayed messages accepted. */
   put: number;
   fired: number;
-  /** The same two over time. */
+  /** The rates of `put` and `fired`. */
   readonly putRate: Meter;
   readonly firedRate: Meter;
   recalled: number;
   recallsFailed: number;
-  /** Due, but their topic was deleted. */
+  /** Messages that were due after their topic had been deleted. */
   dropped: number;
-  /** Sends refused because too many messages wait. */
+  /** Messages rejected because too many delayed messages are pending. */
   refused: number;
-  /** Batches that the clock, jumping back between proposal and entry, made early: they fired again later. */
+  /** Batches postponed because the clock went back between the proposal and its log entry. */
   early: number;
-  /** Reads of waiting messages from disk. */
+  /** Disk reads of pending delayed messages. */
   loads: number;
   latenessMaxMs: number;
-  /** Of fired messages, from due time to commit. */
+  /** The time from a fired message's due time to its commit. */
   readonly lateness: DurationHistogram;
 }
 
@@ -43,7 +43,7 @@ export function createTimerProbe(): TimerProbe {
   };
 }
 
-/** Counts a message that was delivered `lateMs` after its time. */
+/** Counts a message that was delivered `lateMs` after its due time. */
 export function countFired(probe: TimerProbe, lateMs: number, nowMs: number): void {
   probe.fired++;
   probe.firedRate.add(nowMs, 1);

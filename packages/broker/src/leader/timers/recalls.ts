@@ -19,13 +19,13 @@ export interface RecallsOptions {
   readonly records: RecordsProposer;
   readonly probe: TimerProbe;
   readonly recallEnable: boolean;
-  /** Part of every handle. */
+  /** Part of every recall handle. */
   readonly brokerGroup: string;
-  /** A timer that was claimed waits again. */
+  /** Called when a claimed timer is pending again. */
   readonly released: () => void;
 }
 
-/** Takes waiting messages back, each once: a second recall of the same one joins the first. */
+/** Recalls (cancels) delayed messages. Concurrent recalls of one message share one proposal. */
 export class Recalls {
   readonly #options: RecallsOptions;
   /** By timer id. */
@@ -37,7 +37,7 @@ export class Recalls {
     this.#open = new OpenProposals(options.state);
   }
 
-  /** The handle of a waiting message; '' while nothing can be recalled. */
+  /** The recall handle of a delayed message; '' if recall is disabled or the secret is missing. */
   handle(topic: string, timer: RecallHandle): string {
     const handles = this.#options.recallEnable ? this.#makeHandles() : null;
     return handles === null ? '' : handles.make(topic, timer);
@@ -63,7 +63,7 @@ export class Recalls {
     return timer.messageId;
   }
 
-  /** null until the log has the secret that handles are made with. */
+  /** Returns null until the log has the secret that signs the handles. */
   #makeHandles(): RecallHandles | null {
     const { tables, brokerGroup } = this.#options;
     const { secret } = tables.shared;
@@ -71,7 +71,10 @@ export class Recalls {
     return (this.#handles ??= new RecallHandles(secret, brokerGroup));
   }
 
-  /** @throws MqError RECALL_FAILED when the message was delivered, or is on its way; else as the proposal */
+  /**
+   * @throws MqError RECALL_FAILED if the message was or is being delivered, or the error of the
+   *   proposal
+   */
   async recall(name: TimerName): Promise<void> {
     let recall = this.#open.isUnknown(name.id) ? undefined : this.#open.get(name.id);
     if (recall === undefined) {
@@ -97,7 +100,8 @@ export class Recalls {
       const row = await tables.cold.get(timerKey(name.dueMs, name.id));
       if (term !== this.#open.term) throw notLeading();
       if (row === null) {
-        // Never early: what is gone and due later than anything that fired was recalled before.
+        // Timers never fire early, so a missing timer that is due after the last fired timer was
+        // already recalled.
         if (name.dueMs > tables.timers.firedThroughMs) return;
         throw delivered('the message was delivered, or recalled, before');
       }
@@ -105,7 +109,8 @@ export class Recalls {
       decided = true;
       probe.recalled++;
     } catch (error) {
-      // It may still happen: nobody else may touch the timer until the log, or the end of the term, tells.
+      // The recall may still commit, so the timer stays claimed until the entry is applied or the
+      // term ends.
       decided = error instanceof OutcomeUnknown;
       throw error;
     } finally {

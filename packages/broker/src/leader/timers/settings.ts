@@ -3,7 +3,7 @@ import { DEFAULT_DELAY_LEVELS, protocolLimits } from '@raftmq/protocol';
 
 const MIB = 1024 * 1024;
 
-/** Settings of messages that wait for their delivery time. */
+/** Settings for delayed messages. */
 export const timerSettings = {
   maxTimerDelayMs: ms({
     default: protocolLimits.delayMsMax,
@@ -47,7 +47,7 @@ export const timerSettings = {
 
 export type TimerSettings = SettingsOf<typeof timerSettings>;
 
-/** The defaults of the table, with `overrides` laid over them. Values are not checked: the caller's loader did. */
+/** Merges `overrides` into the defaults. The caller must have validated the values. */
 export function timerConfig(overrides: Partial<TimerSettings> = {}): TimerSettings {
   const config: Record<string, unknown> = {};
   for (const [name, entry] of Object.entries(timerSettings)) config[name] = entry.default;

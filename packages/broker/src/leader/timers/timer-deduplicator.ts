@@ -17,56 +17,60 @@ import { type TopicRow } from '../../state/tables/tables.js';
 import { type TimedMessage } from './timer-proposals.js';
 
 export interface TimerDeduplicatorOptions {
-  /** What was stored lately; null = every send is stored as it comes. */
+  /** The deduplication window of recently stored messages; null disables deduplication. */
   readonly recent: RecentSends | null;
   readonly consumeQueues: Pick<ConsumeQueueStore, 'read'>;
   readonly log: Pick<CommitLogReader, 'cachedRecord' | 'readRecord'>;
   readonly clock: Clock;
   readonly state: LogProgress;
-  /** Why nothing can be stored now, null when it can. */
+  /** Returns the error if nothing can be stored now, otherwise null. */
   readonly refusal: () => MqError | null;
-  /** Asks the log to store messages. @returns an id or an offset for each */
+  /**
+   * Proposes the messages.
+   * @returns a timer id or a queue offset for each message
+   */
   readonly put: (call: TimedCall) => Promise<readonly number[]>;
 }
 
 /** The messages of one call. */
 export interface TimedCall {
   readonly topic: TopicRow;
-  /** Of those that do not wait. */
+  /** The queue for the messages that are already due. */
   readonly queueId: number;
   readonly messages: readonly SentMessage[];
   /** As many as `messages`, in the same order. */
   readonly timed: readonly TimedMessage[];
 }
 
-/** Where a message is. */
+/** Where a message of a call is stored. */
 export interface TimedPlace {
-  /** null = in its queue. */
+  /** null if the message is already in its queue. */
   readonly dueMs: number | null;
-  /** Timer id, or queue offset; null = a timer whose id is not known any more. */
+  /** The timer id or the queue offset; null for a timer whose id is no longer known. */
   readonly result: number | null;
-  /** False = an earlier call stored it. */
+  /** False for a duplicate of a message that an earlier call stored. */
   readonly isNew: boolean;
 }
 
-/** A message under way. */
+/** A message whose proposal is in flight. */
 interface Arriving {
   readonly topic: TopicRow;
-  /** Of its call. */
+  /** The results of the message's call. */
   readonly results: Promise<readonly number[]>;
-  /** Place in its call. */
+  /** The message's index in its call. */
   readonly at: number;
   readonly timed: TimedMessage;
 }
 
 /**
- * Stores messages with a delivery time, and what is sent again only once: what `SendDeduplicator` is for other messages. A message
- * is found by topic and message id, and is the same when its sender and what it says are. The first one is under way, or waits, or was recalled,
- * or is in its queue by now.
+ * Deduplication of delayed messages: the counterpart of `SendDeduplicator`.
+ *
+ * A message is looked up by topic and message id, and is a duplicate if its producer and content
+ * also match. The original may be in flight, pending, recalled, or already in its queue.
  */
 export class TimerDeduplicator {
   readonly #options: TimerDeduplicatorOptions;
-  /** By topic, sender, body and message id. */
+  /** Keyed by topic, producer, body checksum and message id. */
   readonly #arriving: OpenProposals<string, Arriving>;
 
   constructor(options: TimerDeduplicatorOptions) {
@@ -75,8 +79,9 @@ export class TimerDeduplicator {
   }
 
   /**
-   * @param checkCapacity throws when so many messages more cannot wait
-   * @throws MqError of the proposal, which may be that of an earlier call with the same messages
+   * Stores the messages that are not duplicates.
+   * @param checkCapacity throws if that many more delayed messages would exceed the limit
+   * @throws MqError if the proposal fails, which may be the proposal of the original send
    */
   async send(
     call: TimedCall,
@@ -90,7 +95,8 @@ export class TimerDeduplicator {
     const { messages } = call;
     const places: (TimedPlace | null)[] = messages.map(() => null);
     const others = messages.map(() => new Set<unknown>());
-    // Over and over until nothing turns up any more: then nothing is awaited before the rest is proposed.
+    // Repeat until a pass finds no new candidate, so that there is no await between the last pass
+    // and the proposal.
     for (let found = true; found;) {
       found = false;
       for (let i = 0; i < messages.length; i++) {
@@ -128,7 +134,11 @@ export class TimerDeduplicator {
     return results;
   }
 
-  /** How to look at the next place where message `i` may be; null = it is nowhere else. Gives null when it is another one. */
+  /**
+   * Finds the next possible original of message `i`.
+   * @returns null if there is none; otherwise a function that compares the candidate and resolves
+   *   to null if it is a different message
+   */
   #candidate(
     { topic, messages, timed }: TimedCall,
     i: number,
@@ -163,7 +173,7 @@ export class TimerDeduplicator {
     const { name } = topic.config;
     if (storedTopic(record) !== name) return null;
     const result = storedQueueOffset(record);
-    // A topic of that name that was deleted since had other messages.
+    // The record may belong to a deleted topic with the same name.
     const slice = this.#options.consumeQueues.read(name, storedQueueId(record), result, 1);
     const isThere = slice.count === 1 && slice.fromOffset === result;
     if (!isThere || slice.positions[0] !== place.position) return null;
@@ -196,7 +206,7 @@ interface Place {
   readonly sizeBytes: number;
 }
 
-/** The first place of a list of pairs that was not looked at before. */
+/** The first (position, size) pair that is not in `others`. Adds its position to `others`. */
 function nextPlace(pairs: readonly number[], others: Set<unknown>): Place | null {
   for (let i = 0; i < pairs.length; i += 2) {
     if (others.has(pairs[i])) continue;
@@ -213,7 +223,7 @@ async function placeInFlight(
 ): Promise<TimedPlace | null> {
   if (!isSentAgain(timed.prepared, prepared)) return null;
   const result = (await results)[at]!;
-  // Made anew since: where the first one is now, or that it is gone, is known from what was stored.
+  // If the topic was recreated, only the stored records show whether the original exists.
   return topic === firstTopic ? { dueMs: timed.dueMs, result, isNew: false } : null;
 }
 

@@ -14,13 +14,16 @@ import {
 } from '../../state/commands/index.js';
 import { type TimerName } from '../../state/tables/timers-row.js';
 
-/** A message of one send call, and when it is due; null = it goes to its queue at once. */
+/** A message of a send call and its due time; null if it goes directly to its queue. */
 export interface TimedMessage {
   readonly prepared: PreparedMessage;
   readonly dueMs: number | null;
 }
 
-/** The messages of one send call some of which wait; they enter the log together, each result is an id or an offset. */
+/**
+ * Proposes the messages of a send call with delayed messages, atomically. Each result is a timer id
+ * or a queue offset.
+ */
 export class PutTimersProposal implements Proposal {
   readonly sizeBytes: number;
   readonly recordCount: number;
@@ -31,7 +34,7 @@ export class PutTimersProposal implements Proposal {
   readonly #reject: (error: MqError) => void;
   #sealedIndex = 0;
 
-  /** @param queueId queue of the messages that do not wait */
+  /** @param queueId the queue for the messages that are already due */
   constructor(
     messages: readonly TimedMessage[],
     queueId: number,
@@ -99,23 +102,26 @@ function recordSize({ prepared, dueMs }: TimedMessage): number {
   );
 }
 
-/** A waiting message on its way into its queue. */
+/** A delayed message that is due and is being moved to its queue. */
 export interface FiredMessage {
   readonly topic: string;
   readonly queueId: number;
   readonly record: Buffer;
 }
 
-/** What becomes of a {@link FireProposal}: one of them is called; `fired` also after `rejected` with `unknown`. */
+/**
+ * The callbacks of a {@link FireProposal}. Exactly one is called, except that `fired` may follow
+ * `rejected('unknown')`.
+ */
 export interface FireOutcome {
   /** One result per message: its queue offset, or why it was dropped. */
   fired(results: readonly unknown[]): void;
-  /** The clock of the entry says that it is too early: nothing happened. */
+  /** The entry's timestamp was before a due time, so the entry has no effect. */
   early(): void;
   rejected(reason: RejectReason): void;
 }
 
-/** Timers that are due: their messages, then the command that ends them, in one entry. */
+/** Fires due timers: one entry holds their messages and the command that removes the timers. */
 export class FireProposal implements Proposal {
   readonly sizeBytes: number;
   readonly recordCount: number;
@@ -126,7 +132,7 @@ export class FireProposal implements Proposal {
   readonly #outcome: FireOutcome;
   #skipped = false;
 
-  /** @param timers all timers that end, those whose message has no topic any more included */
+  /** @param timers all timers to remove, including those whose topic was deleted */
   constructor(
     messages: readonly FiredMessage[],
     timers: readonly TimerName[],
@@ -147,7 +153,7 @@ export class FireProposal implements Proposal {
   }
 
   write(frame: Buffer, at: number, context: SealContext): number {
-    // The wall clock went back since the timers were found due, and the log's clock is not there yet.
+    // The wall clock went back after the timers were found due. Never deliver early.
     if (context.storeTimestampMs < this.#latestDueMs) return this.#skip(frame, at);
     const placement: StoredPlacement = {
       queueId: 0,
@@ -169,18 +175,18 @@ export class FireProposal implements Proposal {
     else this.#outcome.fired(results.slice(from, from + this.recordCount - 1));
   }
 
-  /** Only counted: the timers ended when the entry was applied. */
+  /** Only updates the metrics: applying the entry has already removed the timers. */
   committedLate(results: readonly unknown[], from: number): void {
     if (!this.#skipped) this.committed(results, from);
   }
 
   rejected(reason: RejectReason): void {
-    // Whatever becomes of records that do nothing, the timers still wait.
+    // Skip records have no effect, so the timers are pending whether or not the entry commits.
     if (this.#skipped) this.#outcome.early();
     else this.#outcome.rejected(reason);
   }
 
-  /** Fills the announced size with records that do nothing. */
+  /** Fills the proposal's reserved size with no-op records. */
   #skip(frame: Buffer, at: number): number {
     this.#skipped = true;
     for (const { record } of this.#messages) at = skipRecord(frame, at, record.length);

@@ -1,3 +1,15 @@
+/*
+ * Delayed messages (scheduled or timed messages) on the leader: storing them, firing them at their
+ * delivery time, and recalling them. Each pending message is one timer.
+ *
+ * Invariants: a message is never delivered before its delivery time, and each timer ends exactly
+ * once, by firing or by recall. The message enters its queue in the same log entry that removes its
+ * timer.
+ *
+ * Callers: the send path and the messaging service. The replicated side is
+ * state/commands/timers.ts.
+ */
+
 import { errorText, MqError, type CancelTimer, type Clock, type Logger } from '@raftmq/base';
 import {
   deliveryDelayMs,
@@ -41,23 +53,23 @@ export interface TimerServiceOptions extends Omit<TimerDeduplicatorOptions, 'put
   readonly settings: Omit<TimerSettings, 'maxTimerDelayMs' | 'messageDelayLevel'>;
   readonly brokerGroup: string;
   readonly storeHost: StoredHost;
-  /** The queue that a message of this message group goes to next. */
+  /** Selects the queue for a message; see `QueueSelector.next`. */
   readonly queueFor: (
     topic: TopicConfig,
     messageGroup: string | null,
     chosen: number | null,
   ) => number;
-  /** Of the last entry applied: the log's clock, which never goes back. */
+  /** The store timestamp of the last applied entry: the log's clock, which never goes back. */
   readonly lastStoreTimestampMs: () => number;
 }
 
-/** Messages and bytes of one proposal of due timers. */
+/** The limits for one proposal of due timers. */
 const BATCH_COUNT_MAX = 1_024;
 const BATCH_BYTES_MAX = 512 * 1024;
-/** No more is proposed while this much is on its way. */
+/** The limits for all in-flight proposals together. */
 const FLYING_COUNT_MAX = 8 * BATCH_COUNT_MAX;
 const FLYING_BYTES_MAX = 4 * BATCH_BYTES_MAX;
-/** The wall clock may jump: it is looked at this often while anything waits. */
+/** The longest sleep while timers are pending, because the wall clock may jump. */
 const SLEEP_MS_MAX = 1_000;
 const RETRY_MS = 100;
 const LOAD_RETRY_MS = 1_000;
@@ -66,16 +78,16 @@ const LOAD_RETRY_MS = 1_000;
 interface Flight {
   readonly timers: readonly WaitingTimer[];
   readonly sizeBytes: number;
-  /** Timers that have not ended so far. */
+  /** The number of these timers that have not ended yet. */
   left: number;
 }
 
 /**
- * Messages that wait for their delivery time. While this replica leads, it holds those due next in memory, and fires
- * them when the wall clock has reached their time: many in one proposal when many are due at once.
+ * Stores and fires delayed messages. The leader keeps the timers that are due next in memory and
+ * fires them, in batches, when the wall clock reaches their due time.
  *
- * A timer is claimed by the one who fires or recalls it, and stays so until the log says that it is over, or the
- * proposal is known to have failed, or the leadership ends: so it ends once.
+ * Firing or recalling a timer claims it. The claim lasts until the log ends the timer, the proposal
+ * is known to have failed, or leadership ends, so a timer ends only once.
  */
 export class TimerService {
   readonly probe: TimerProbe = createTimerProbe();
@@ -86,10 +98,10 @@ export class TimerService {
   /** By timer id. */
   readonly #flights = new Map<number, Flight>();
   #flyingBytes = 0;
-  /** Messages proposed to wait, not yet counted by the state. */
+  /** Delayed messages that are proposed but not yet counted in the state. */
   #putting = 0;
   #leading = false;
-  /** Tells one term from the next. */
+  /** A local counter that changes with leadership, to ignore callbacks from an earlier term. */
   #term = 0;
   #retryAtMs = 0;
   #loadAgainAtMs = 0;
@@ -118,22 +130,22 @@ export class TimerService {
     });
   }
 
-  /** Messages that wait for their time. */
+  /** The number of pending delayed messages. */
   get pending(): number {
     return this.#options.tables.timers.pending;
   }
 
-  /** Timers in memory: a gauge. */
+  /** Gauge: the number of timers in memory. */
   get loaded(): number {
     return this.#window.size;
   }
 
-  /** Bytes of their messages: a gauge. */
+  /** Gauge: the size of the messages in memory. */
   get loadedBytes(): number {
     return this.#window.bytes;
   }
 
-  /** This replica leads from now on: everything committed before is applied. */
+  /** Called when leadership begins, after all earlier committed entries are applied. */
   start(): void {
     this.stop();
     this.#leading = true;
@@ -150,7 +162,7 @@ export class TimerService {
     this.#retryAtMs = 0;
   }
 
-  /** From the state machine. Proposes nothing by itself: that happens when the driver is done with its own work. */
+  /** Called by the state machine. Any proposal is deferred until the Raft driver has returned. */
   applied(news: TimerNews): void {
     if (!this.#leading) return;
     for (const timer of news.put) this.#window.put(timer);
@@ -159,9 +171,10 @@ export class TimerService {
   }
 
   /**
-   * Stores messages of one call, each to be delivered at its time. Due ones go to `queueId` at once.
+   * Stores the delayed messages of one send call. Those already due go directly to `queueId`.
    * @param sender see `PrepareOptions.sender`
-   * @throws MqError TOO_MANY_REQUESTS when too many messages wait, else as the proposal
+   * @throws MqError TOO_MANY_REQUESTS if too many delayed messages are pending, or the error of the
+   *   proposal
    */
   async send(
     topic: TopicRow,
@@ -202,9 +215,9 @@ export class TimerService {
   }
 
   /**
-   * Takes a waiting message back.
+   * Recalls a pending delayed message.
    * @returns its message id
-   * @throws MqError RECALL_FAILED when the handle is none, or the message is not waiting any more
+   * @throws MqError RECALL_FAILED if the handle is invalid or the message is no longer pending
    */
   async recall(topic: string, handle: string): Promise<string> {
     const refusal = this.#options.refusal();
@@ -224,7 +237,8 @@ export class TimerService {
     const prepared = prepareStoredMessage(message, topic, { brokerProperties, ...options });
     const nowMs = clock.wallMs();
     const dueMs = nowMs + deliveryDelayMs(message, deliveryTimestampMs, nowMs);
-    // By the clock more may be due already, but the entry may get the time of the one before it.
+    // Compare with the log's clock, not the wall clock: the new entry may get the same timestamp as
+    // the previous entry.
     return { prepared, dueMs: dueMs > lastStoreTimestampMs() ? dueMs : null };
   }
 
@@ -250,7 +264,7 @@ export class TimerService {
     return { offset: 0, recallHandle, isNew, error: null };
   }
 
-  /** Looks for due timers once the running calls are over. */
+  /** Schedules a check for due timers in a microtask. */
   #look(): void {
     if (!this.#leading || this.#armedForMs === -Infinity) return;
     this.#disarm();
@@ -330,7 +344,8 @@ export class TimerService {
         this.probe.early++;
         if (term === this.#term) this.#giveBack(flight);
       },
-      // Nobody knows of an unknown one: it stays claimed until the log, or the end of the term, tells.
+      // With an unknown outcome, the timers stay claimed until the entry is applied or the term
+      // ends.
       rejected: (reason: RejectReason): void => {
         if (term !== this.#term || reason === 'unknown') return;
         this.#retryAtMs = clock.monotonicMs() + RETRY_MS;
@@ -340,7 +355,7 @@ export class TimerService {
     proposer.propose(new FireProposal(messages, timers, offsets, outcome));
   }
 
-  /** null when the topic of the message was deleted, even if there is one of the same name again. */
+  /** Returns null if the message's topic was deleted, even if it was recreated since. */
   #topicOf(record: Buffer): TopicRow | null {
     const topic = this.#options.tables.topics.get(storedTopic(record));
     return topic?.epoch === storedQueueOffset(record) ? topic : null;
@@ -379,7 +394,7 @@ export class TimerService {
     );
   }
 
-  /** When there is something to do next, wall clock; Infinity when only an event can bring it. */
+  /** The wall-clock time of the next firing or load; Infinity if only an event can cause work. */
   #nextLookMs(): number {
     const dueMs = this.#roomInFlight() ? this.#window.nextDueMs : Infinity;
     return Math.min(dueMs, this.#window.nextLoadMs);

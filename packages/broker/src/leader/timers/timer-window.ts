@@ -12,19 +12,19 @@ import {
 
 /** How far ahead timers are loaded. */
 const AHEAD_MS = 5_000;
-/** The next ones are loaded when the end of what is loaded is as near as this. */
+/** The next timers are prefetched when the end of the window is this close. */
 const PREFETCH_MS = 2_500;
-/** Timers of one read: they enter memory in one go. */
+/** The maximum number of timers per disk read. */
 const LOAD_COUNT_MAX = 1_024;
 const EMPTY = Buffer.alloc(0);
 
-/** A timer in memory. It is in no heap while it is being fired or recalled. */
+/** A timer in memory. It is not in the heap while it is being fired or recalled. */
 export interface WaitingTimer extends TimerName, HeapItem {
-  /** The waiting message; empty while only the name is known, for a recall. */
+  /** The delayed message; empty for a placeholder that a recall created. */
   record: Buffer;
 }
 
-/** Timers, the next one first. */
+/** Timers ordered by due time. */
 class TimerHeap extends Heap<WaitingTimer> {
   protected override isBefore(a: TimerName, b: TimerName): boolean {
     return isBefore(a, b);
@@ -39,29 +39,30 @@ export interface TimerWindowOptions {
 }
 
 /**
- * The timers that are due next, in memory on the leader; all others lie in cold rows only.
+ * The leader's in-memory window of the timers that are due next. All other timers are stored only
+ * in cold rows.
  *
- *   now                 end                                     40 days
- *   |  every timer here  |  only on disk                        |
+ * now |--- in memory ---| end |--- only on disk ---| maximum delay
  *
- * Timers before the end are in memory: waiting in a heap, or claimed by someone who fires or recalls them. The end moves
- * on by reading rows, and back whenever memory would hold too much: what is dropped is read again later.
+ * Every timer before the end is either in the heap or claimed for firing or recall. The end
+ * advances as rows are loaded, and moves back when the memory limit is exceeded; evicted timers are
+ * loaded again later.
  */
 export class TimerWindow {
   readonly #options: TimerWindowOptions;
   #heap = new TimerHeap();
   /** Timers in memory by id, claimed ones included. */
   readonly #known = new Map<number, WaitingTimer>();
-  /** Of the known ones, those that wait as rows, too; the others are only names that someone asked for. */
+  /** The number of known timers whose message is in memory, which excludes placeholders. */
   #held = 0;
   #bytes = 0;
   #end: TimerName = { dueMs: 0, id: 0 };
-  /** Changes with every reset: what was begun before it does not count. */
+  /** Incremented by every reset, to invalidate loads in progress. */
   #epoch = 0;
   #loading = false;
-  /** While loading: timers from here on were passed over, so what is loaded counts no further. */
+  /** During a load: the earliest timer that was not kept in memory. The window must end there. */
   #floor: TimerName | null = null;
-  /** While loading: timers that are over, though the rows may still show them. */
+  /** During a load: timers that have ended but may still appear in the rows being read. */
   readonly #over = new Set<number>();
 
   constructor(options: TimerWindowOptions) {
@@ -73,23 +74,23 @@ export class TimerWindow {
     return this.#known.size;
   }
 
-  /** Bytes of their messages. */
+  /** The total size of their messages. */
   get bytes(): number {
     return this.#bytes;
   }
 
-  /** Due time of the next timer that nobody has claimed; Infinity when none is in memory. */
+  /** The due time of the next unclaimed timer; Infinity if there is none in memory. */
   get nextDueMs(): number {
     return this.#heap.peek()?.dueMs ?? Infinity;
   }
 
-  /** When more has to be loaded; Infinity when nothing is on disk only, or there is no room now. */
+  /** When the next load is due; Infinity if all timers are in memory or the window is full. */
   get nextLoadMs(): number {
     if (this.#loading || this.#complete || !this.#roomy) return Infinity;
     return this.#end.dueMs - PREFETCH_MS;
   }
 
-  /** Forgets everything: it is read anew. */
+  /** Empties the window, so that it is loaded again from disk. */
   reset(): void {
     this.#epoch++;
     this.#heap = new TimerHeap();
@@ -102,7 +103,7 @@ export class TimerWindow {
     this.#floor = null;
   }
 
-  /** A timer was put. */
+  /** Called when a timer was stored. */
   put(news: PutTimerNews): void {
     if (isBefore(news, this.#end)) {
       this.#add({ dueMs: news.dueMs, id: news.id, record: news.record, heapIndex: -1 });
@@ -110,7 +111,7 @@ export class TimerWindow {
     } else if (this.#loading) this.#lowerFloor(news);
   }
 
-  /** A timer fired, or was recalled. */
+  /** Called when a timer has fired or was recalled. */
   over(id: number): void {
     if (this.#loading) this.#over.add(id);
     const timer = this.#known.get(id);
@@ -123,8 +124,9 @@ export class TimerWindow {
   }
 
   /**
-   * Claims a timer that may be in memory, on disk, or over: nobody else touches it until it is {@link release}d or over.
-   * @returns null when someone has claimed it already
+   * Claims a timer exclusively until it is {@link release}d or ends. The timer may be in memory, on
+   * disk only, or already gone.
+   * @returns null if the timer is already claimed
    */
   claim(name: TimerName): WaitingTimer | null {
     const known = this.#known.get(name.id);
@@ -138,7 +140,7 @@ export class TimerWindow {
     return known;
   }
 
-  /** Lets go of a claimed timer that still waits, or may do so. Nothing happens when it is over. */
+  /** Releases a claimed timer that may still be pending. Does nothing if the timer has ended. */
   release(timer: WaitingTimer): void {
     if (this.#known.get(timer.id) !== timer) return;
     if (timer.record !== EMPTY && isBefore(timer, this.#end)) this.#heap.push(timer);
@@ -146,8 +148,8 @@ export class TimerWindow {
   }
 
   /**
-   * Makes sure that what is due soon is in memory.
-   * @returns a promise when it had to read; several calls at once are one
+   * Loads the timers that are due soon.
+   * @returns a promise if a disk read was started, otherwise null
    */
   cover(nowMs: number): Promise<void> | null {
     if (this.#loading) return null;
@@ -159,7 +161,7 @@ export class TimerWindow {
     return this.#load(nowMs + AHEAD_MS);
   }
 
-  /** Nothing is on disk only. */
+  /** Whether all pending timers are in memory. */
   get #complete(): boolean {
     return this.#held === this.#options.timers.pending;
   }
@@ -177,7 +179,8 @@ export class TimerWindow {
     this.#over.clear();
     const countLeft = Math.min(countMax - this.#heap.size, LOAD_COUNT_MAX);
     let bytesLeft = bytesMax - this.#bytes;
-    // A store that has to watch the sizes reads only a few rows in each turn of the event loop.
+    // Omit the byte limit if it cannot be reached: with a limit, the store reads only a few rows
+    // per event loop turn.
     if (countLeft * timers.recordBytesMax <= bytesLeft) bytesLeft = Infinity;
     const from = timerKey(this.#end.dueMs, this.#end.id);
     try {
@@ -188,7 +191,7 @@ export class TimerWindow {
       const all = rows.length < countLeft && bytesLeft >= RECORD_SIZE_BYTES_MAX;
       let end =
         last === null || all ? { dueMs: beforeMs, id: 0 } : { dueMs: last.dueMs, id: last.id + 1 };
-      // Cast: what was called in the meantime may have set it.
+      // The cast undoes type narrowing: the field may have been set during the await.
       const floor = this.#floor as TimerName | null;
       if (floor !== null && isBefore(floor, end)) end = floor;
       this.#end = end;
@@ -231,7 +234,7 @@ export class TimerWindow {
     this.#bytes -= timer.record.length;
   }
 
-  /** Drops the later half when there is too much; one timer always stays. */
+  /** Evicts the later half of the timers if a limit is exceeded. At least one timer stays. */
   #shrink(): void {
     const { countMax, bytesMax } = this.#options;
     if (this.#heap.size < 2) return;
@@ -242,7 +245,7 @@ export class TimerWindow {
     this.#moveBack(dropped[0]!);
   }
 
-  /** The end moves back to `name`, unless it is there already. */
+  /** Moves the end of the window back to `name`, unless it is already there or earlier. */
   #moveBack(name: TimerName): void {
     if (this.#loading) this.#lowerFloor(name);
     if (!isBefore(name, this.#end)) return;
@@ -258,7 +261,7 @@ export class TimerWindow {
   }
 }
 
-/** Whether `a` is due before `b`; of equal times, the one that was sent first. */
+/** Orders timers by due time, then in the order in which they were sent. */
 function isBefore(a: TimerName, b: TimerName): boolean {
   return a.dueMs === b.dueMs ? a.id < b.id : a.dueMs < b.dueMs;
 }

@@ -39,31 +39,34 @@ export interface CheckerOptions {
   readonly storeHost: StoredHost;
 }
 
-/** Checks and parkings under way at once: a burst of due ones must not fill memory with messages. */
+/** The limit on concurrent checks and parkings, so that a burst cannot fill the memory. */
 const ACTIVE_MAX = 32;
-/** Checks counted by one command. */
+/** The maximum number of checks recorded by one command. */
 const COUNTED_MAX = 1_000;
-/** After something that may be better in a moment: no producer, a decision on its way, a refused proposal. */
+/** The retry delay for transient conditions: no producer, a pending decision, a failed proposal. */
 const RETRY_MS = 1_000;
 
-/** Who may be asked about a topic's transactions, as of some moment; and who waits for there to be anyone. */
+/** A cached list of the producers that can check a topic's transactions. */
 interface TopicProducers {
   list: readonly ReachableProducer[];
   foundAtMs: number;
   finding: Promise<void> | null;
-  /** Due, and nobody to ask. */
+  /** Half messages whose check is due while no producer is available. */
   readonly waiting: Set<HalfRow>;
   cancelRetry: CancelTimer | null;
 }
 
 /**
- * Asks producers about half messages that nobody decided, on the leader: each at its own time, one producer a time. The
- * first question goes to the client that sent the message, if it lives; later ones go round all producers of the topic.
- * Only questions that were written to a stream count. When all are used up the message is parked.
+ * The transaction check: the leader asks producers about undecided half messages, each at its own
+ * check time and one producer at a time.
  *
- * A row that is due is in exactly one place: the alarm, the list of due ones, under way, waiting for a producer, or
- * waiting to be counted; applying the count puts it back into the alarm. One that is being parked without an answer is in
- * none: the log, or the end of the term, tells.
+ * The first check goes to the client that sent the message, if it is connected; later checks go
+ * round robin to all producers of the topic. Only checks that were written to a connection count.
+ * After `transactionCheckMax` checks, the half message is parked for an operator.
+ *
+ * A pending row is in exactly one place: the alarm, the due list, in flight, waiting for a
+ * producer, or waiting for its check to be recorded, which puts it back into the alarm. A row whose
+ * parking has an unknown outcome is in none of them until the entry is applied or the term ends.
  */
 export class OrphanChecker {
   readonly #options: CheckerOptions;
@@ -76,10 +79,10 @@ export class OrphanChecker {
   #turn = 0;
   #sent: { readonly row: HalfRow; readonly checksBefore: number }[] = [];
   #counting = false;
-  /** A second parking would make a second copy. */
+  /** Parkings in flight. Parking a row twice would create a second copy. */
   readonly #parking: OpenProposals<HalfRow, true>;
   #leading = false;
-  /** Tells the work of this leadership from that of an earlier one. */
+  /** A local counter that changes with leadership, to ignore work from an earlier term. */
   #term = 0;
 
   constructor(options: CheckerOptions) {
@@ -88,12 +91,12 @@ export class OrphanChecker {
     this.#alarm = new Alarm(options.clock, (row) => this.#isDue(row));
   }
 
-  /** Where producers are reached; set once the front door is open. */
+  /** Sets the link to the producers, once the client listener is open. */
   connect(producers: ProducerLink): void {
     this.#producers = producers;
   }
 
-  /** This replica leads: all open transactions are its to ask about. */
+  /** Called when leadership begins. Schedules a check for every open transaction. */
   start(): void {
     this.stop();
     this.#leading = true;
@@ -113,14 +116,14 @@ export class OrphanChecker {
     this.#topics.clear();
   }
 
-  /** From the state machine: the row came, changed or went. */
+  /** Called by the state machine when a row was added, changed or removed. */
   changed(row: HalfRow): void {
     if (!this.#leading) return;
     if (row.removed || row.parked) return this.#alarm.clear(row);
     this.#setIn(row, row.nextCheckMs - this.#logTimeMs());
   }
 
-  /** The log's time stands still while the wall clock is behind it; times of rows are of the log. */
+  /** Row times use the log's clock, which pauses while the wall clock is behind it. */
   #logTimeMs(): number {
     const { clock, lastStoreTimestampMs } = this.#options;
     return Math.max(clock.wallMs(), lastStoreTimestampMs());
@@ -158,7 +161,7 @@ export class OrphanChecker {
           'transaction could not be checked',
         );
       }
-      // A proposal that may still be applied must not be made a second time soon.
+      // A proposal with an unknown outcome may still be applied, so do not repeat it soon.
       const unknown = isMqError(error) && error.code === 'REQUEST_TIMEOUT';
       this.#again(row, unknown ? this.#options.settings.transactionCheckIntervalMs : RETRY_MS);
     }
@@ -235,7 +238,7 @@ export class OrphanChecker {
     return entry;
   }
 
-  /** Nobody to ask: looks again in a second, for all rows of the topic together. */
+  /** Waits for a producer. All waiting rows of the topic are retried together after a second. */
   #wait(row: HalfRow, topic: TopicProducers): void {
     this.#options.probe.checksWithoutProducer++;
     topic.waiting.add(row);
@@ -244,7 +247,7 @@ export class OrphanChecker {
       const { waiting } = topic;
       const rows = [...waiting].filter((other) => !other.removed && !other.parked);
       waiting.clear();
-      // One goes ahead; when it finds a producer the others follow, when not it comes back here with them.
+      // One lookup serves all rows: they are all checked if it finds a producer, or all wait again.
       const [first, ...others] = rows;
       if (first === undefined) {
         this.#topics.delete(audienceOf(row));
@@ -270,7 +273,7 @@ export class OrphanChecker {
     this.#pump();
   }
 
-  /** Counts a question that was written; those of one turn together, one command at a time. */
+  /** Records a sent check in the log. Checks are batched, with one command in flight at a time. */
   #count(row: HalfRow, checksBefore: number): void {
     this.#options.probe.checksSent++;
     this.#sent.push({ row, checksBefore });
@@ -289,7 +292,7 @@ export class OrphanChecker {
       try {
         await proposer.command({ kind: 'count-checks', nextCheckAfterMs, checks });
       } catch {
-        // Not counted, or not known to be: the next question comes at its time all the same.
+        // The checks may not have been recorded. Schedule the next checks regardless.
         if (term !== this.#term) return;
         for (const { row } of sent) this.#again(row, nextCheckAfterMs);
       }
@@ -297,11 +300,14 @@ export class OrphanChecker {
     if (term === this.#term) this.#counting = false;
   }
 
-  /** One entry: the copy that operators can read, its topic when it is missing, and the row's new state. */
+  /**
+   * Parks a half message. One entry holds a copy for operators, the creation of the copy's topic if
+   * it is missing, and the row's new state.
+   */
   async #park(row: HalfRow, term: number): Promise<void> {
     const { tables, proposer, settings, probe, logger } = this.#options;
     const record = await tables.cold.get(halfKey(row.number));
-    // A later term looks after the row itself, and another leader may have parked it.
+    // A later term handles the row itself, and another leader may have parked it already.
     if (term !== this.#term || record === null || row.removed) return;
     const topic = {
       name: PARKED_TRANSACTIONS_TOPIC,
@@ -335,7 +341,7 @@ export class OrphanChecker {
       return prepareStoredMessage(message, PARKED_TRANSACTIONS_TOPIC, options);
     } catch (error) {
       if (!isMqError(error) || error.code !== 'MESSAGE_PROPERTIES_TOO_LARGE') throw error;
-      // The message itself stays whole beside this copy.
+      // Only the copy loses its properties; the half message is unchanged.
       const bare = { ...message, userProperties: [] };
       return prepareStoredMessage(bare, PARKED_TRANSACTIONS_TOPIC, options);
     }

@@ -31,27 +31,29 @@ export interface DecisionsOptions {
   readonly proposer: RecordsProposer;
   readonly clock: Clock;
   readonly probe: TransactionProbe;
-  /** The queue that a message of this message group goes to next. */
+  /** Selects the queue for a message; see `QueueSelector.next`. */
   readonly queueFor: (
     topic: TopicConfig,
     messageGroup: string | null,
     chosen: number | null,
   ) => number;
-  /** null while this replica leads; else what calls are told. */
+  /** Returns null while this replica is the leader, otherwise the error for the client. */
   readonly refusal: () => MqError | null;
 }
 
 /** A decision that was proposed and is not applied yet. */
 interface Deciding {
   readonly commit: boolean;
-  /** Bytes of body that became visible. */
+  /** Resolves to the number of body bytes that became visible to consumers. */
   readonly done: Promise<number>;
 }
 
 /**
- * Ends transactions, each of them once. A commit puts the message and the command that ends the transaction into one
- * entry; a message in the log cannot be taken back, so no second entry of that kind must ever be proposed while the
- * first may still be applied.
+ * Commits or rolls back each transaction exactly once.
+ *
+ * A commit writes the message and the command that ends the transaction in one entry. A message in
+ * the log cannot be withdrawn, so a second decision must never be proposed while the first may
+ * still be applied.
  */
 export class Decisions {
   readonly #options: DecisionsOptions;
@@ -63,7 +65,7 @@ export class Decisions {
     this.#running = new OpenProposals(options.state);
   }
 
-  /** Whether a decision is on its way. */
+  /** Whether a decision for the half message is in flight. */
   runningFor(row: HalfRow): boolean {
     return this.#running.get(row.number) !== undefined;
   }
@@ -82,12 +84,12 @@ export class Decisions {
         await first.done;
         return 0;
       }
-      // Whatever comes out, the next round answers by what is then true.
+      // Wait for the opposite decision to settle, then check the state again.
       await first.done.catch(() => undefined);
     }
   }
 
-  /** What is known of a transaction that is over; null when that is nothing. */
+  /** The outcome of an ended transaction; null if none is stored. */
   async outcome(topic: string, id: string): Promise<TransactionOutcome | null> {
     const row = await this.#options.tables.cold.get(outcomeKey(topic, id));
     return row === null ? null : decodeOutcome(row);
@@ -125,13 +127,14 @@ export class Decisions {
     return row.bodySizeBytes;
   }
 
-  /** The half message on its way to its queue. */
+  /** Creates the record that copies the half message to its queue. */
   async #message(row: HalfRow): Promise<ProposedRecord> {
     const { tables, queueFor, refusal } = this.#options;
     const { term } = this.#running;
     const copy = await tables.cold.get(halfKey(row.number));
     const topic = tables.topics.get(row.topic);
-    // Reading took a moment: the topic may be gone, or this replica lead no more, or again, and not know of this one.
+    // During the read, the topic may have been deleted or the term may have changed. A new term
+    // does not know about this decision.
     const refused = refusal();
     if (refused !== null) throw refused;
     if (term !== this.#running.term) throw otherTerm();
@@ -147,7 +150,10 @@ export class Decisions {
   }
 }
 
-/** How the text of the error begins for an id that a group does not know: another group may. */
+/**
+ * The prefix of the error text for an unknown transaction id. Callers match it to try another
+ * broker group.
+ */
 export const UNKNOWN_TRANSACTION = 'no transaction ';
 
 function unknownTransaction(id: string): MqError {

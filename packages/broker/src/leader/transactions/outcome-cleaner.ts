@@ -13,10 +13,10 @@ export interface OutcomeCleanerOptions {
 }
 
 const LOOK_MS = 10_000;
-/** Outcomes forgotten by one command. */
+/** The maximum number of outcomes deleted by one command. */
 const FORGET_MAX = 1_000;
 
-/** Forgets outcomes of transactions that are old, or too many, oldest first. On the leader. */
+/** Deletes transaction outcomes that exceed the age or count limit, oldest first. */
 export class OutcomeCleaner {
   readonly #options: OutcomeCleanerOptions;
   #cancel: CancelTimer = () => undefined;
@@ -48,7 +48,7 @@ export class OutcomeCleaner {
     try {
       while (await this.#forgetSome());
     } catch (error) {
-      // The next look tries again; without leadership the new leader does. A repeated command has no effect.
+      // The next run, on this leader or the next, tries again. The command is idempotent.
       this.#options.logger.debug({ error: String(error) }, 'outcomes could not be forgotten');
     } finally {
       this.#busy = false;

@@ -1,22 +1,22 @@
-/** Counters of transactions; they count on the leader. */
+/** The leader's counters for transactional messages. */
 export interface TransactionProbe {
   halvesStored: number;
-  /** Half messages that came again and were not stored. */
+  /** Duplicate half messages, which were not stored again. */
   halvesRepeated: number;
-  /** Refused because too many wait for a decision. */
+  /** Half messages rejected because too many transactions are pending. */
   halvesRefused: number;
   committed: number;
   rolledBack: number;
-  /** Among the two: decided in answer to a check. */
+  /** Commits and rollbacks that were responses to a transaction check. */
   decidedByCheck: number;
-  /** Decisions that came after the contrary one, or for nothing that is known. */
+  /** Decisions rejected because the transaction is unknown or ended differently. */
   decisionsRefused: number;
-  /** Checks handed to a producer. */
+  /** Transaction checks sent to a producer. */
   checksSent: number;
-  /** Times that a check was due and no producer was there. */
+  /** Times that a check was due and no producer was connected. */
   checksWithoutProducer: number;
   parked: number;
-  /** Parked ones given up at the limit. */
+  /** Parked half messages discarded at the limit. */
   discarded: number;
   resumed: number;
 }

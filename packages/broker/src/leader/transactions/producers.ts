@@ -1,29 +1,35 @@
-/** A producer that can be asked about transactions, and the replica that holds its stream. */
+/** A producer that can receive transaction checks, and the replica that it is connected to. */
 export interface ReachableProducer {
   readonly clientId: string;
   readonly nodeId: number;
-  /** Only of a classic one: its connection. */
+  /** The connection of a remoting producer; absent for gRPC producers. */
   readonly address?: string;
 }
 
-/** The way from the leader to producers, wherever in the group their Telemetry streams end. */
+/** Lets the leader reach producers that are connected to any replica of the broker group. */
 export interface ProducerLink {
-  /** Producers that are connected, see {@link audienceOf}; replicas that do not answer are left out. */
+  /** Lists connected producers (see {@link audienceOf}), omitting unresponsive replicas. */
   find(audience: string): Promise<readonly ReachableProducer[]>;
-  /** Writes an encoded TelemetryCommand, or a classic frame, to the producer. @returns whether it was written */
+  /**
+   * Writes an encoded TelemetryCommand or a remoting frame to the producer.
+   * @returns whether it was written
+   */
   hand(producer: ReachableProducer, command: Buffer): Promise<boolean>;
 }
 
-/** A group in which no producer can be reached: what the service begins with. */
+/** The initial link, which reaches no producer. */
 export const noProducers: ProducerLink = {
   find: () => Promise.resolve([]),
   hand: () => Promise.resolve(false),
 };
 
-/** No name of a topic begins so. */
+/** The prefix of remoting client ids, which are stored. No topic name can start with it. */
 const REMOTING = 'classic:';
 
-/** The client id that a classic send is stored with. @param request tells it from all others; without a space */
+/**
+ * The client id under which a remoting send is stored.
+ * @param request a unique id of the request, without spaces
+ */
 export function remotingSender(producerGroup: string, request = ''): string {
   return `${REMOTING}${producerGroup} ${request}`;
 }
@@ -35,7 +41,10 @@ export function producerGroupOf(sender: string): string | null {
     : null;
 }
 
-/** Who may be asked about a half message: the producers of its topic; if a classic one sent it, those of that one's group. */
+/**
+ * Identifies the producers that can check a half message: those of its topic, or those of the
+ * sender's producer group if it was sent with the remoting protocol.
+ */
 export function audienceOf(half: { readonly topic: string; readonly clientId: string }): string {
   const group = producerGroupOf(half.clientId);
   return group === null ? half.topic : remotingSender(group);

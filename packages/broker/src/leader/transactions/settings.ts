@@ -1,7 +1,7 @@
 import { count, ms, type SettingsOf } from '@raftmq/base';
 import { protocolLimits } from '@raftmq/protocol';
 
-/** Settings of transactions; the leader's count. */
+/** Settings for transactional messages. The leader's values apply. */
 export const transactionSettings = {
   transactionCheckFirstMs: ms({
     default: 6_000,

@@ -1,3 +1,15 @@
+/*
+ * Transactional messages on the leader: half messages, commit and rollback (decisions.ts), the
+ * transaction check (checker.ts), and parking of half messages that no producer decides.
+ *
+ * Invariants: consumers never see a half message before its commit. The first decision is final,
+ * and a committed message enters its queue exactly once. Repeated sends and decisions are
+ * idempotent while the outcome is retained.
+ *
+ * Callers: the send path and the client and admin APIs. The replicated side is
+ * state/commands/transactions.ts.
+ */
+
 import { assert, isMqError, MqError, type Clock, type Logger } from '@raftmq/base';
 import {
   encodeStoredMessage,
@@ -55,20 +67,20 @@ export interface TransactionsOptions {
   readonly logger: Logger;
   readonly settings: TransactionSettings;
   readonly storeHost: StoredHost;
-  /** The queue that a message of this message group goes to next. */
+  /** Selects the queue for a message; see `QueueSelector.next`. */
   readonly queueFor: (
     topic: TopicConfig,
     messageGroup: string | null,
     chosen: number | null,
   ) => number;
-  /** null while this replica leads; else what calls are told. */
+  /** Returns null while this replica is the leader, otherwise the error for the client. */
   readonly refusal: () => MqError | null;
 }
 
-/** What a half message got. */
+/** The identifiers assigned to a half message. */
 export interface StoredHalf {
   readonly transactionId: string;
-  /** 0 = its transaction is over. */
+  /** The half message's number; 0 if its transaction has already ended. */
   readonly number: number;
 }
 
@@ -76,7 +88,7 @@ const OUTCOMES_PER_ID_MAX = 100;
 /** Transactions resumed by one command. */
 const RESUME_MAX = 1_000;
 
-/** Transactional messages on the leader: half messages, decisions, questions to producers. */
+/** The entry point for transactional messages on the leader. */
 export class Transactions implements TransactionMessaging {
   readonly probe: TransactionProbe = createTransactionProbe();
   readonly #options: TransactionsOptions;
@@ -94,12 +106,12 @@ export class Transactions implements TransactionMessaging {
     this.#outcomes = new OutcomeCleaner(options);
   }
 
-  /** Where producers are reached. */
+  /** Sets the link through which transaction checks reach producers. */
   connect(producers: ProducerLink): void {
     this.#checker.connect(producers);
   }
 
-  /** This replica begins to lead. */
+  /** Called when leadership begins. */
   start(): void {
     this.#checker.start();
     this.#outcomes.start();
@@ -110,15 +122,15 @@ export class Transactions implements TransactionMessaging {
     this.#outcomes.stop();
   }
 
-  /** From the state machine. */
+  /** Called by the state machine with the half message rows that changed. */
   applied(rows: readonly HalfRow[]): void {
     for (const row of rows) this.#checker.changed(row);
   }
 
   /**
-   * Stores half messages, in one entry; one that is there already, or is decided, is not stored again.
-   * @returns what became of each, in order
-   * @throws MqError TOO_MANY_REQUESTS when too many wait for a decision
+   * Stores half messages in one entry. Duplicates of open or ended transactions are not stored.
+   * @returns the identifiers of each message, in order
+   * @throws MqError TOO_MANY_REQUESTS if too many transactions are pending
    */
   async send(
     topic: TopicConfig,
@@ -133,7 +145,8 @@ export class Transactions implements TransactionMessaging {
     });
     const keys = halves.map(({ transactionId }) => outcomeKey(topic.name, transactionId));
     let stored: Promise<void> = Promise.resolve();
-    // What is decided must not begin anew when its send is repeated: looked up and proposed in one turn.
+    // A duplicate send must not reopen an ended transaction, so the lookup and the proposal happen
+    // in the same event loop turn.
     await tables.cold.getNow(keys, (rows) => {
       const places: number[] = [];
       for (let i = 0; i < messages.length; i++) {
@@ -157,7 +170,7 @@ export class Transactions implements TransactionMessaging {
     return this.#decisions.end(topic, transactionId, commit, source);
   }
 
-  /** The open transaction whose half message got this number; null when it is over. */
+  /** The open transaction whose half message has this number; null if it has ended. */
   byNumber(number: number): TransactionStatus | null {
     this.#needLeader();
     const row = this.#options.tables.halves.get(number);
@@ -168,7 +181,7 @@ export class Transactions implements TransactionMessaging {
     this.#needLeader();
     const { cold, halves } = this.#options.tables;
     const prefix = outcomeKeyPrefix(id);
-    // First the open ones: whatever is decided during the search was one of them.
+    // List the open transactions first, so that none is missed if it ends during the search.
     const open = [...halves.rows()].filter((row) => isMeant(id, row));
     const over = await cold.range(prefix, `${prefix}~`, OUTCOMES_PER_ID_MAX);
     const found = over
@@ -229,7 +242,7 @@ export class Transactions implements TransactionMessaging {
     return resumed;
   }
 
-  /** Half messages without a decision, by topic: a gauge. */
+  /** Gauge: the number of pending half messages by topic. */
   pendingByTopic(): ReadonlyMap<string, number> {
     const counts = new Map<string, number>();
     for (const { topic, parked } of this.#options.tables.halves.rows()) {
@@ -242,7 +255,7 @@ export class Transactions implements TransactionMessaging {
     return this.#options.tables.halves.parkedCount;
   }
 
-  /** @param places of the messages to store; their numbers are filled in */
+  /** @param places the indexes of the messages to store; their numbers are written to `halves` */
   async #store(
     topic: TopicConfig,
     messages: readonly SentMessage[],
@@ -291,7 +304,7 @@ export class Transactions implements TransactionMessaging {
 
   #putHalf(prepared: PreparedMessage, message: SentMessage, clientId: string): ProposedRecord {
     const { settings } = this.#options;
-    // A duration of nothing asks for nothing.
+    // A duration of 0 means that the message does not specify one.
     const recoveryMs = message.transactionRecoveryMs ?? 0;
     return {
       command: {
@@ -318,7 +331,7 @@ export class Transactions implements TransactionMessaging {
   }
 }
 
-/** The broker's own `__transactionId__` wins over a user's. */
+/** Removes a user-supplied `__transactionId__` property, because the broker sets its own. */
 function withoutTransactionId(message: SentMessage): SentMessage {
   const { userProperties } = message;
   const kept: string[] = [];
@@ -329,7 +342,7 @@ function withoutTransactionId(message: SentMessage): SentMessage {
   return kept.length === userProperties.length ? message : { ...message, userProperties: kept };
 }
 
-/** Whether operators mean this transaction: they name its id, or that of its message. */
+/** Whether `id` is the transaction's id or the id of its message. */
 function isMeant(id: string, { transactionId }: HalfMessage): boolean {
   return transactionId === id || messageIdOf(transactionId) === id;
 }
