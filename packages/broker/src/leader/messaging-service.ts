@@ -1,3 +1,25 @@
+/*
+ * The services that run only on the leader of a broker group. They turn client calls into Raft
+ * proposals, and read the replicated state in ../state.
+ *
+ * - send/: the send path and deduplication
+ * - receive/: long polling, pull, acknowledgments, invisible duration, filters
+ * - timers/: delayed messages
+ * - transactions/: half messages and the transaction check
+ * - dead-letters/: the dead-letter queue
+ * - offsets/: consumer offsets
+ * - retention/: per-topic retention and purge
+ * - metadata/: topics and consumer groups
+ * - placement/, reassignment/: FIFO message groups across broker groups
+ * - lite/: lite topic subscriptions
+ * - query/: message queries and traces
+ *
+ * Invariant: these services change the replicated state only through proposals. Whatever they keep
+ * in memory may be lost in a failover.
+ *
+ * Callers: api/ and cluster/. node/ creates the service.
+ */
+
 import { randomBytes } from 'node:crypto';
 import { MqError, type Clock, type Logger } from '@raftmq/base';
 import { type CommitLogReader, type ConsumeQueueStore } from '@raftmq/broker-store';
@@ -41,7 +63,7 @@ import { TopicsAndGroups } from './metadata/topics-and-groups.js';
 import { Transactions } from './transactions/transactions.js';
 import { KeptOffsets } from './offsets/kept-offsets.js';
 
-/** What a messaging service works with. */
+/** The dependencies of the messaging service. */
 export interface MessagingServiceOptions {
   readonly state: BrokerStateMachine;
   readonly proposer: Proposer;
@@ -57,8 +79,8 @@ export interface MessagingServiceOptions {
   /** Address written into stored messages; unknown when left out. */
   readonly storeHost?: StoredHost;
   /**
-   * Resolves when a majority has confirmed that this replica leads, and everything committed before the call is applied.
-   * Left out where one replica is all there is.
+   * A Raft read barrier: resolves when a majority has confirmed this replica's leadership and all
+   * earlier commits are applied. May be omitted for a single replica.
    */
   readonly confirmLeading?: () => Promise<unknown>;
   /** For the secret of receipt handles; the system's generator when left out. */
@@ -66,8 +88,9 @@ export interface MessagingServiceOptions {
 }
 
 /**
- * {@link Messaging} on top of the state machine and whatever takes proposals. Knows nothing of the wire. It puts the parts
- * together and tells them when a term begins and ends, and what was applied; the calls themselves are theirs.
+ * Implements {@link Messaging} on top of the state machine and the Raft proposer, independently of
+ * any wire protocol. It creates the individual services and notifies them of leadership changes and
+ * applied entries; the services handle the calls.
  */
 export class MessagingService implements Messaging, StateListener {
   readonly probe: MessagingProbe = createMessagingProbe();
@@ -76,7 +99,7 @@ export class MessagingService implements Messaging, StateListener {
   readonly queues: KeptQueues;
   readonly retention: TopicRetention;
   readonly timers: TimerService;
-  /** What is shared with the other broker groups. */
+  /** The metadata shared with the other broker groups. */
   readonly cluster: ClusterMetadata;
   readonly placement: Placement;
   readonly fences: FenceManager;
@@ -86,7 +109,7 @@ export class MessagingService implements Messaging, StateListener {
   readonly receipts: ReceiptCalls;
   readonly keptOffsets: KeptOffsets;
   readonly shares: QueueShares;
-  /** Dead letters for those who look after them. */
+  /** Lists and resends dead letters for operators. */
   readonly deadLetterResend: DeadLetterResend;
   readonly #state: BrokerStateMachine;
   readonly #leadership = new Leadership();
@@ -100,7 +123,7 @@ export class MessagingService implements Messaging, StateListener {
   readonly #lite: LiteService;
   #groupsChanged: (groups: readonly string[]) => void = () => undefined;
 
-  /** Listens to the state machine from here on. */
+  /** Registers the service as the state machine's listener. */
   constructor(options: MessagingServiceOptions) {
     const { state, log, clock, logger, settings, brokerGroup } = options;
     const { tables } = state;
@@ -112,7 +135,7 @@ export class MessagingService implements Messaging, StateListener {
     const refusal = (): MqError | null => leadership.refusal();
     const lastStoreTimestampMs = (): number => tables.appliedAtMs;
     this.placement = new Placement(tables.metadata, clock);
-    /** What most parts need. */
+    /** The dependencies that most services share. */
     const shared = {
       state,
       tables,
@@ -169,7 +192,7 @@ export class MessagingService implements Messaging, StateListener {
     const stored = {
       ...shared,
       recent: state.recentSends,
-      // A send that is repeated must not bring back what was purged.
+      // Use the untrimmed ConsumeQueues, so that a duplicate send cannot restore a purged message.
       consumeQueues: options.consumeQueues,
       proposer: options.proposer,
       offsets,
@@ -240,18 +263,18 @@ export class MessagingService implements Messaging, StateListener {
     return this.#leadership.role;
   }
 
-  /** Message ids remembered to notice repeated sends, and the memory that takes: gauges. */
+  /** Gauges: the number of message ids in the deduplication window, and their memory use. */
   get rememberedSends(): { readonly count: number; readonly sizeBytes: number } {
     const recent = this.#state.recentSends;
     return { count: recent?.size ?? 0, sizeBytes: recent?.sizeBytes ?? 0 };
   }
 
-  /** Receive calls that wait: a gauge. */
+  /** Gauge: the number of waiting long polls. */
   get waitingPolls(): number {
     return this.#polls.size;
   }
 
-  /** Answers everyone who waits and ends all timers. What is proposed already is settled by the driver. */
+  /** Fails all long polls and cancels all timers. The Raft driver settles pending proposals. */
   stop(): void {
     this.#leadership.stop();
     this.#endTerm();
@@ -261,12 +284,12 @@ export class MessagingService implements Messaging, StateListener {
     this.#polls.stop();
   }
 
-  /** Who wants to know of groups with another configuration; on every replica, when the driver is done with its own work. */
+  /** Sets the listener for consumer group updates. It runs on every replica, in a microtask. */
   watchGroups(changed: (groups: readonly string[]) => void): void {
     this.#groupsChanged = changed;
   }
 
-  /** From the state machine. */
+  /** Called by the state machine. */
   roleChanged(status: RoleStatus): void {
     const change = this.#leadership.become(status);
     if (change === 'began') {
@@ -287,7 +310,7 @@ export class MessagingService implements Messaging, StateListener {
     }
   }
 
-  /** From the state machine: remembers whom to wake, and does it when the driver is done with its own work. */
+  /** Called by the state machine. Long polls are woken after the Raft driver has returned. */
   applied(news: StateNews): void {
     for (const topic of news.topicsDeleted) {
       this.#offsets.forgetTopic(topic);

@@ -3,7 +3,7 @@ import { messagingSettings } from './common/settings.js';
 import { liteSettings } from './lite/settings.js';
 import { transactionSettings } from './transactions/settings.js';
 
-/** Settings of everything that the service puts together. */
+/** The settings of all parts of the messaging service. */
 export const messagingServiceSettings = {
   ...messagingSettings,
   ...liteSettings,

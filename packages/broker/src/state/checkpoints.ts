@@ -21,27 +21,29 @@ export interface CheckpointsOptions {
     StateSettings,
     'sendDedupWindowMs' | 'maxSendDedupEntries' | 'sendDedupRebuildBytes'
   >;
-  /** What was applied until now is in the store. */
+  /** Called after each checkpoint is in the state store. */
   readonly saved?: () => void;
-  /** A save failed: the process has to stop. */
+  /** Called if a checkpoint fails. The process must then stop. */
   readonly onFatal: (error: unknown) => void;
 }
 
-/** Changed rows that are encoded in one go, about a millisecond of work. */
+/** The most changed rows that are encoded without yielding, about a millisecond of work. */
 const ROWS_AT_ONCE_MAX = 512;
-/** More are encoded ahead; those that change meanwhile are fewer each time, unless the broker does nothing else. */
+/** The maximum number of rounds that pre-encode rows. Each round normally leaves fewer changes. */
 const ROUNDS_AHEAD_MAX = 4;
 
 /**
- * Saves the changed rows together with the applied index: every now and then, early after much log or when many rows
- * have changed, and at a clean stop.
- * Order of a checkpoint: rows are taken as of one entry, log and queue index are synced, then rows and index are saved, all
- * or none. So the queue files always reach at least as far as the saved rows say, and so does the log: an entry may be
- * applied before it is on this replica's own disk, and rows that outlive it would count one that is gone.
+ * Writes checkpoints: the changed rows together with the applied index. A checkpoint is written
+ * periodically, earlier if much log was applied or many rows changed, and at a clean shutdown.
+ *
+ * The order matters: capture the rows as of one entry, sync the log and the ConsumeQueues, then
+ * save the rows and the index atomically. The ConsumeQueues and the log therefore always reach at
+ * least as far as the saved rows. The log needs the sync because an entry may be applied before it
+ * is on this replica's disk.
  */
 export class Checkpoints {
   readonly #options: CheckpointsOptions;
-  /** In the store, perhaps only in its buffers. */
+  /** The index of the last checkpoint in the store, which may not be durable yet. */
   #savedIndex: number;
   #durableIndex: number;
   /** The first checkpoint of a process is made durable, since retention waits for it. */
@@ -50,7 +52,7 @@ export class Checkpoints {
   #droppedBelow = 0;
   #running: Promise<void> | null = null;
   #cancelTimer: CancelTimer = () => undefined;
-  /** Ends a pause between steps: timers alone do not keep a process alive. */
+  /** Ends the current pause at shutdown, because timers do not keep the process alive. */
   #goOn: () => void = () => undefined;
   #stopped = false;
 
@@ -62,8 +64,8 @@ export class Checkpoints {
   }
 
   /**
-   * Entries through here are in rows that survive a power cut: the log before is not needed to start again. Follows the
-   * checkpoints at a distance, as making the store durable costs more than writing to it.
+   * The index of the last checkpoint that survives a power loss. A restart needs no log up to this
+   * index. It lags behind the checkpoints, because syncing the store costs more than writing to it.
    */
   get savedIndex(): number {
     return this.#durableIndex;
@@ -74,13 +76,13 @@ export class Checkpoints {
   }
 
   /**
-   * Saves what has changed. Calls while one is running wait for it, and for one more when there is something new.
-   * @throws what the store threw; `onFatal` was told then
+   * Writes a checkpoint if anything changed, after waiting for a checkpoint in progress.
+   * @throws the store's error, after passing it to `onFatal`
    */
   async save(): Promise<void> {
     const { state } = this.#options;
     while (this.#running !== null) await this.#running;
-    // The rows do not change, and the mark that queues are not complete has to stay with them.
+    // During a queue fill the rows do not change, and the store must keep its "incomplete" mark.
     if (state.filling) return;
     this.#running = this.#saveWhatIsDue();
     try {
@@ -93,13 +95,13 @@ export class Checkpoints {
     }
   }
 
-  /** Saves what has changed, and lets it survive a power cut, before its time. */
+  /** Writes a checkpoint and syncs it immediately, so that it survives a power loss. */
   async saveDurably(): Promise<void> {
     this.#flushedAtMs = -Infinity;
     await this.save();
   }
 
-  /** Ends the loop with a last checkpoint. Nothing may be applied any more. */
+  /** Writes a final checkpoint and stops. No entry may be applied afterwards. */
   async stop(): Promise<void> {
     this.#stopped = true;
     this.#cancelTimer();
@@ -107,7 +109,7 @@ export class Checkpoints {
     await this.save();
   }
 
-  /** Whatever comes in while rows are being saved is looked at again with the next entries. */
+  /** Skipped while a checkpoint is in progress; the next applied entries trigger it again. */
   #saveEarly(): void {
     if (this.#running !== null || this.#stopped) return;
     this.#options.state.probe.checkpointsEarly++;
@@ -116,7 +118,7 @@ export class Checkpoints {
 
   #armTimer(): void {
     const { clock, settings } = this.#options;
-    // The size of the log is looked at more often than the interval asks for: it may grow fast.
+    // Check the log's growth more often than the checkpoint interval, because it may grow fast.
     const delayMs = Math.min(settings.checkpointIntervalMs, 1_000);
     const startedAtMs = clock.monotonicMs();
     const check = (): void => {
@@ -195,7 +197,10 @@ export class Checkpoints {
     );
   }
 
-  /** Also when nothing is applied any more: a full disk that refuses sends waits for retention, and that for this. */
+  /**
+   * Syncs the store. This must also run while no entries are applied: with a full disk, sends wait
+   * for retention, and retention waits for a durable checkpoint.
+   */
   async #flush(): Promise<void> {
     const { stateStore, clock } = this.#options;
     await stateStore.flush();
@@ -203,7 +208,7 @@ export class Checkpoints {
     this.#durableIndex = this.#savedIndex;
   }
 
-  /** Entries are applied and peers answered meanwhile. In the end there is nobody to wait for. */
+  /** Yields to the event loop, so that Raft keeps running. Does not yield during shutdown. */
   async #pause(): Promise<void> {
     if (this.#stopped) return;
     await new Promise<void>((resolve) => {

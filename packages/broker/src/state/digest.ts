@@ -3,21 +3,25 @@ import { type Steps } from '@raftmq/base';
 import { encodeNow } from './deliveries/group-deliveries.js';
 import { type Tables } from './tables/tables.js';
 
-/** A sum over all rows as of one entry: equal indexes mean equal sums on all replicas. */
+/**
+ * The state digest: a hash of all rows as of one entry. Replicas at the same applied index must
+ * have the same digest, so a difference reveals divergence.
+ */
 export interface StateDigest {
   readonly appliedIndex: number;
   /** Lower-case hex. */
   readonly hex: string;
 }
 
-/** Rows hashed, and hashes added up, in one step. */
+/** The number of rows hashed, and of hashes added, per step. */
 const ROWS = 64;
 const SUMS = 4_096;
 const HASH_SIZE_BYTES = 32;
 
 /**
- * Hashes every row with SHA-256 and adds up the hashes, byte by byte: so rows can be looked at in any order. Entries may be
- * applied between the steps; what they change is looked at again in the end, all of it as of one moment.
+ * Computes the state digest. Hashes every row with SHA-256 and adds the hashes bytewise, so the
+ * order of the rows does not matter. Entries may be applied between the steps: the rows they change
+ * are hashed again at the end, all as of one entry.
  */
 export function* digestSteps(tables: Tables, appliedIndex: () => number): Steps<StateDigest> {
   const changes = tables.watch();

@@ -1,13 +1,13 @@
 import { type ConsumeQueueStore, type QueueSlice } from '@raftmq/broker-store';
 import { type Tables } from './tables/tables.js';
 
-/** What readers need of a queue index. */
+/** The read-only part of the ConsumeQueue store. */
 export type ReadableQueues = Pick<
   ConsumeQueueStore,
   'minOffset' | 'maxOffset' | 'read' | 'countTags'
 >;
 
-/** The queue index without what was trimmed off: to a reader that is gone as if the log had lost it. */
+/** A view of the ConsumeQueues that hides messages trimmed by purge or per-topic retention. */
 export class KeptQueues implements ReadableQueues {
   readonly #index: ReadableQueues;
   readonly #tables: Tables;

@@ -1,13 +1,13 @@
-/** Counters of the state machine; plain fields, copied when metrics are asked for. */
+/** Counters of the state machine. Metrics copy these plain fields on demand. */
 export interface StateProbe {
   /** Messages applied since the start, replayed ones included. */
   messagesApplied: number;
   messageBytesApplied: number;
   commandsApplied: number;
-  /** Messages to a topic that was deleted before them. */
+  /** Messages dropped because their topic was deleted before they were applied. */
   messagesDropped: number;
   checkpoints: number;
-  /** Of these, those that were due to the number of changed rows. */
+  /** Checkpoints triggered by the number of changed rows; included in `checkpoints`. */
   checkpointsEarly: number;
   checkpointRows: number;
   checkpointMsMax: number;

@@ -8,18 +8,19 @@ import { SendHistory } from './remember-sends.js';
 import { type Tables } from './tables/tables.js';
 
 export interface QueueFillOptions {
-  /** Holds the rows that another replica gave. */
+  /** The tables, loaded from another replica's snapshot. */
   readonly tables: Tables;
   readonly consumeQueues: ConsumeQueueStore;
   readonly recentSends: RecentSends | null;
-  /** Applied index of these rows. */
+  /** The applied index of the snapshot. */
   readonly throughIndex: number;
   readonly at: InstalledAt;
 }
 
 /**
- * The way of a replica to rows that it got from another one (R14): entries that are in the rows already bring their
- * messages into the queue index, and to those who remember sends; they change nothing else.
+ * Rebuilds the ConsumeQueues after a snapshot install (R14). Entries that the snapshot already
+ * covers only add their messages to the ConsumeQueues and the deduplication window; they do not
+ * change the tables.
  */
 export class QueueFill {
   readonly throughIndex: number;
@@ -33,7 +34,7 @@ export class QueueFill {
     this.#sends = recentSends === null ? null : new SendHistory(recentSends, tables);
   }
 
-  /** @throws MqError LOG_CORRUPTED when the rows are those of a log that the group no longer has */
+  /** @throws MqError LOG_CORRUPTED if the snapshot comes from a log that the group no longer has */
   take(entry: Entry): void {
     const { tables, consumeQueues, recentSends, at } = this.#options;
     assert(entry.index <= this.throughIndex, 'what is behind the rows is applied to them');
@@ -56,9 +57,9 @@ export class QueueFill {
 }
 
 /**
- * Appends the messages of one entry to the queues of topics that the tables have. What belongs to an earlier topic of
- * the same name is passed over.
- * @param only topics to be filled; all when left out
+ * Appends the messages of one entry to the ConsumeQueues of existing topics. Skips messages of a
+ * deleted topic with the same name.
+ * @param only the topics to fill; null means all
  */
 export function fillQueues(
   entry: Entry,
@@ -90,7 +91,7 @@ export function fillQueues(
   }
 }
 
-/** Queues whose messages are all gone from the log: the next one gets the offset that their rows say. */
+/** Moves each empty ConsumeQueue, whose messages the log has deleted, to its row's end offset. */
 export function goOnBehindGone(tables: Tables, consumeQueues: ConsumeQueueStore): void {
   for (const [name, topic] of tables.topics) {
     for (const queue of topic.queues) {
@@ -101,7 +102,7 @@ export function goOnBehindGone(tables: Tables, consumeQueues: ConsumeQueueStore)
   }
 }
 
-/** Where in an entry that created a topic its last creation lies. */
+/** The byte offset of the record that last created the topic within this entry. */
 function createdAt({ frame, recordCount }: Entry, topic: string): number {
   let created = Infinity;
   let at = ENTRY_HEADER_SIZE_BYTES;

@@ -2,11 +2,14 @@ import { type StoredView } from '@raftmq/protocol';
 import { IdHash, IdTable } from './tables/id-table.js';
 
 const TABLE_SIZE_MIN = 1024;
-/** Places of one id that are told, the newest: a classic producer that sends one message object in a loop never changes its id. */
+/**
+ * The maximum number of matches returned for one id. A remoting producer that sends one message
+ * object in a loop never changes its id.
+ */
 const NAMESAKES_MAX = 64;
 const GROWTH = 4;
 
-/** Tells the ids of timers from the places of the commands that put them. */
+/** Separates the entries that hold timer ids from those that hold command positions. */
 const TIMER_IDS = 0x54494d45;
 
 /** Hash of a message id. */
@@ -15,7 +18,7 @@ export interface SendHash {
   readonly low: number;
 }
 
-/** The topic of a message that waits. When it is deleted, its timers are void, and known to nobody any more. */
+/** The topic of a delayed message. The epoch keeps a recreated topic from matching old timers. */
 export interface TimerTopic {
   readonly idSalt: number;
   readonly epoch: number;
@@ -25,20 +28,22 @@ function timerSalt({ idSalt, epoch }: TimerTopic): number {
   return Math.imul(idSalt ^ 0x7feb352d, 0x9e3779b1) ^ Math.imul(epoch, 0x85ebca77);
 }
 
-/** How far back sends are remembered. */
+/** The size of the deduplication window. */
 export interface RecentSendsLimits {
   readonly sendDedupWindowMs: number;
   readonly maxSendDedupEntries: number;
 }
 
 /**
- * Where the messages of the last minutes lie, by topic and message id, so that a send that is repeated can be answered
- * with what became of the first one. Filled as messages are applied, so that every replica has it; never saved.
+ * The deduplication window: maps the topic and message id of recent messages to their log
+ * positions, so that a duplicate send gets the result of the original.
  *
- * It knows hashes only: who finds a place has to read the message there and compare.
+ * It is filled during apply, so every replica has it, and it is never saved. It stores only hashes,
+ * so the caller must read the message at a matching position and compare.
  *
- * Tables are never made larger in place, which would take long at a size: a full one whose oldest message still counts
- * is kept as it is until all of it is out of time, and the next one is four times as large.
+ * Tables are never resized in place, which would block for too long. A full table whose oldest
+ * entry is still within the window is kept until all its entries expire, and a new table four times
+ * as large takes the writes.
  */
 export class RecentSends {
   /** Newest first; the first one is written to. */
@@ -47,7 +52,7 @@ export class RecentSends {
   readonly #windowMs: number;
   readonly #hash: IdHash;
 
-  /** @param seed at least 8 random bytes, so that nobody can choose ids with equal hashes */
+  /** @param seed at least 8 random bytes, so that clients cannot choose colliding ids */
   constructor(limits: RecentSendsLimits, seed: Buffer) {
     this.#countMax = 2 ** Math.ceil(Math.log2(limits.maxSendDedupEntries));
     this.#tables = [new IdTable(Math.min(TABLE_SIZE_MIN, this.#countMax))];
@@ -55,7 +60,7 @@ export class RecentSends {
     this.#hash = new IdHash(seed);
   }
 
-  /** Messages remembered, some of them perhaps out of time. */
+  /** The number of entries, including some that may have expired. */
   get size(): number {
     return this.#tables.reduce((sum, table) => sum + table.size, 0);
   }
@@ -69,18 +74,18 @@ export class RecentSends {
   }
 
   /**
-   * Remembers a message. Those without an id are passed over.
-   * @param salt of its topic, see `nameSalt`
-   * @param position where the record begins in the log
+   * Adds a message, unless it has no id.
+   * @param salt the topic's salt; see `nameSalt`
+   * @param position the start of the record in the log
    */
   add(salt: number, message: StoredView, position: number, storeTimestampMs: number): void {
     if (this.#hashId(salt, message)) this.#put(storeTimestampMs, message.sizeBytes, position);
   }
 
   /**
-   * Remembers a message that waits for its delivery time, by the command that put it.
-   * @param timerId null = add it later, or never
-   * @returns its hash, to name it to {@link addTimerId}; null without a message id
+   * Adds a delayed message, at the position of its `put-timer` command.
+   * @param timerId null if the id is unknown or will be added later
+   * @returns the hash to pass to {@link addTimerId}; null if the message has no id
    */
   addTimer(
     topic: TimerTopic,
@@ -97,7 +102,10 @@ export class RecentSends {
     return { high, low };
   }
 
-  /** Remembers which timer a put-timer command made. `storeTimestampMs` is never before that of anything added earlier. */
+  /**
+   * Records the id of the timer that a `put-timer` command created. `storeTimestampMs` must not be
+   * earlier than that of any previous entry.
+   */
   addTimerId(
     { high, low }: SendHash,
     position: number,
@@ -110,12 +118,12 @@ export class RecentSends {
     this.#put(storeTimestampMs, position >>> 0, timerId);
   }
 
-  /** The hash under which a message that waits is known: valid until the next call of any method. */
+  /** The hash of a delayed message. The result is valid until the next call of any method. */
   hashOfTimer(topic: TimerTopic, messageId: string): IdHash {
     return this.hashOf(timerSalt(topic), messageId);
   }
 
-  /** The id of the timer that the command at `position` made; null when it is not known. */
+  /** The id of the timer that the command at `position` created; null if unknown. */
   timerId({ high, low }: SendHash, position: number, nowMs: number): number | null {
     const found = this.places((high ^ TIMER_IDS) >>> 0, low, nowMs);
     for (let i = 0; i < found.length; i += 2) {
@@ -140,7 +148,7 @@ export class RecentSends {
     return false;
   }
 
-  /** Position and size of the messages with this hash within the window, newest first: pairs in one list. */
+  /** The matches within the window, newest first, as a flat list of (position, size) pairs. */
   places(high: number, low: number, nowMs: number): number[] {
     const places: number[] = [];
     for (const table of this.#tables) {
@@ -153,7 +161,7 @@ export class RecentSends {
     return places;
   }
 
-  /** Gives the memory of what is out of time back. To be called now and then: without new sends nobody else does. */
+  /** Frees expired tables. Call it periodically, because otherwise only new sends free them. */
   forgetOld(nowMs: number): void {
     const [first] = this.#tables;
     const isOver = (table: IdTable): boolean =>
@@ -173,7 +181,7 @@ export class RecentSends {
     return true;
   }
 
-  /** Adds an entry under the last hash. */
+  /** Adds an entry under the most recently computed hash. */
   #put(storeTimestampMs: number, extra: number, value: number): void {
     const { high, low } = this.#hash;
     let table = this.#tables[0]!;
@@ -181,12 +189,12 @@ export class RecentSends {
     table.add(high, low, Math.floor(storeTimestampMs / 1000), extra, value);
   }
 
-  /** The first table is full: its oldest message can go, or there is another table from now on. */
+  /** Called when the first table is full: overwrites its oldest entry, or starts a larger table. */
   #tableWithRoom(nowMs: number): IdTable {
     const full = this.#tables[0]!;
     const isOver = this.#isOver(full.oldestStamp, nowMs);
     if (isOver || full.capacity >= this.#countMax) {
-      // At the maximum, or within the window, everything in older tables is older than what is overwritten now.
+      // Drop the older tables: all their entries are older than the entry overwritten now.
       if (this.#tables.length > 1) this.#tables = [full];
       return full;
     }

@@ -16,27 +16,30 @@ export interface RecoveryOptions {
   readonly consumeQueues: ConsumeQueueStore;
   readonly log: Pick<CommitLogReader, keyof LogStorage | 'firstPosition'>;
   readonly logger: Logger;
-  /** Empty; filled from the end of the log. Null, or left out = nothing is remembered. */
+  /** An empty deduplication window, to be filled from the end of the log; null disables it. */
   readonly recentSends?: RecentSends | null;
-  /** Most log read for it. */
+  /** The maximum number of log bytes read to fill `recentSends`. */
   readonly sendDedupRebuildBytes?: number;
-  /** Other replicas can give their state when this one's is missing. Default false. */
+  /** Whether missing state can be replaced by another replica's snapshot. Default false. */
   readonly mayBeMissing?: boolean;
-  /** The queue index failed while the state machine runs: the process has to stop. */
+  /** Called if a ConsumeQueue fails after recovery. The process must then stop. */
   readonly onFatal: (error: unknown) => void;
 }
 
 const REPAIR_READ_BYTES = 4 * 1024 * 1024;
 
 /**
- * Loads the saved rows and brings the queue index to exactly where they say; the driver applies the log from there.
- * Queues whose files are shorter than their row (lost, or removed with a topic that was deleted after the checkpoint)
- * are filled again from the log. Without rows everything is rebuilt from the log's first entry.
+ * Crash recovery: loads the last checkpoint and makes the ConsumeQueues match it exactly. The Raft
+ * driver then replays the log from there.
  *
- * Rows that another replica gave know of messages that this one's log has yet to bring: see {@link QueueFill}. And when
- * the log begins behind the entries that the rows lack, the state is *missing*: the tables stay empty at index 0, and
- * the driver asks the leader for its state.
- * @throws MqError LOG_CORRUPTED when the state is missing, and there is nobody to ask
+ * ConsumeQueues that are shorter than their row (lost, or removed with a topic deleted after the
+ * checkpoint) are refilled from the log. Without a checkpoint, everything is rebuilt from the first
+ * log entry.
+ *
+ * An installed snapshot covers messages that this replica's log has yet to receive; see {@link
+ * QueueFill}. If the log starts after the first entry that the checkpoint lacks, the state is
+ * *missing*: the tables stay empty at index 0, and the driver requests a snapshot from the leader.
+ * @throws MqError LOG_CORRUPTED if the state is missing and there is no other replica
  */
 export async function openBrokerState(options: RecoveryOptions): Promise<BrokerStateMachine> {
   const { stateStore, consumeQueues, log, logger, onFatal } = options;
@@ -82,7 +85,10 @@ function stateMissing(appliedIndex: number, firstIndex: number): MqError {
   );
 }
 
-/** Empties the queues. @returns what fills them from the log; null when the log begins behind all that is in the rows */
+/**
+ * Empties the ConsumeQueues after a snapshot install.
+ * @returns the fill that rebuilds them; null if the log starts after the snapshot
+ */
 async function beginFill(
   tables: Tables,
   { consumeQueues, log, logger, recentSends = null }: RecoveryOptions,
@@ -123,7 +129,7 @@ async function fillShortQueues(
     );
 }
 
-/** Cuts every queue back to its row; queues of unknown topics go away. */
+/** Truncates every ConsumeQueue to its row's end offset, and deletes those of unknown topics. */
 async function cutQueues(tables: Tables, consumeQueues: ConsumeQueueStore): Promise<void> {
   for (const [name, queueId] of [...consumeQueues.queues()]) {
     const topic = tables.topics.get(name);
@@ -143,7 +149,7 @@ function shortQueues(tables: Tables, consumeQueues: ConsumeQueueStore): Set<stri
   return short;
 }
 
-/** Those whose first file may be missing: nothing shows that the messages before their beginning are gone from the log. */
+/** ConsumeQueues whose first file may be lost: the log may still hold earlier messages. */
 function* headlessQueues(
   tables: Tables,
   consumeQueues: ConsumeQueueStore,

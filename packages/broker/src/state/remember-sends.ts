@@ -9,9 +9,9 @@ export interface RememberOptions {
   readonly tables: Tables;
   readonly log: LogTail;
   readonly logger: Logger;
-  /** Last entry to be read: what comes behind it will be applied. */
+  /** The last entry to read. Later entries are added when they are applied. */
   readonly throughIndex: number;
-  /** Most log to be read. */
+  /** The maximum number of log bytes to read. */
   readonly bytesMax: number;
 }
 
@@ -24,7 +24,7 @@ interface LogTail {
 
 const READ_BYTES = 4 * 1024 * 1024;
 
-/** Fills `recent` from the end of the log: as far back as its window and `bytesMax` reach. */
+/** Rebuilds the deduplication window from the end of the log, up to `bytesMax`. */
 export function rememberSends(recent: RecentSends, options: RememberOptions): void {
   const { logger } = options;
   try {
@@ -33,7 +33,8 @@ export function rememberSends(recent: RecentSends, options: RememberOptions): vo
     logger.info({ messageIds, entries }, 'ids of recent messages read from the log');
   } catch (error) {
     if (!isMqError(error)) throw error;
-    // What is applied already is not needed to serve: whoever reads it will hear of it.
+    // These entries are already applied, so the replica can serve without them. Any later read of
+    // the damaged part reports the error.
     logger.error(
       { error },
       'the end of the log cannot be read: sends from before this start that are repeated will be stored twice',
@@ -63,14 +64,14 @@ function readTail(recent: RecentSends, options: RememberOptions): number {
   return throughIndex + 1 - fromIndex;
 }
 
-/** Fills `recent` with entries that are applied already, one after the other. */
+/** Adds already applied entries to the deduplication window, in log order. */
 export class SendHistory {
   readonly #recent: RecentSends;
   readonly #tables: Tables;
   /** One for each put-timer command, null when it may have failed. */
   readonly #timers: (PutSeen | null)[] = [];
 
-  /** @param tables as they are behind the last entry that is to come */
+  /** @param tables the state after the last entry that will be added */
   constructor(recent: RecentSends, tables: Tables) {
     this.#recent = recent;
     this.#tables = tables;
@@ -80,9 +81,13 @@ export class SendHistory {
     rememberEntry(this.#recent, this.#tables, this.#timers, entry);
   }
 
-  /** @param storeTimestampMs of the last entry */
+  /**
+   * Completes the rebuild.
+   * @param storeTimestampMs the timestamp of the last entry
+   */
   end(storeTimestampMs: number): void {
-    // Ids are given in the order of the log, so the last ones are known; in front of a command that may have failed they are not.
+    // Timer ids are assigned in log order, so count back from the last id. Ids before a command
+    // that may have failed are unknown.
     let timerId = this.#tables.timers.lastId;
     for (const put of this.#timers.reverse()) {
       if (put === null) break;
@@ -93,7 +98,7 @@ export class SendHistory {
   }
 }
 
-/** A put-timer command that made a timer. */
+/** A `put-timer` command that created a timer. */
 interface PutSeen {
   /** null = the message has no id. */
   readonly hash: SendHash | null;
@@ -114,7 +119,7 @@ function rememberEntry(
     const sizeBytes = frame.readUInt32BE(at);
     if (isStoredMessage(frame, at)) {
       message.read(frame, at, sizeBytes);
-      // Of a topic that is deleted by now nothing is asked for.
+      // Messages of deleted topics are never looked up.
       const topic = tables.topics.get(message.topic());
       if (topic !== undefined) {
         recent.add(topic.idSalt, message, entry.position + at, storeTimestampMs);
@@ -140,7 +145,7 @@ function entryAt(log: LogTail, index: number): Entry {
   return log.read(index, index, 1)[0]!;
 }
 
-/** The first index of [from, end) for which `holds`, given that it holds for all behind it; `end` without one. */
+/** Binary search: the first index in [from, end) where the monotonic `holds` is true, or `end`. */
 function firstWhere(from: number, end: number, holds: (index: number) => boolean): number {
   while (from < end) {
     const middle = Math.floor((from + end) / 2);

@@ -1,3 +1,20 @@
+/*
+ * The replicated state machine of a broker group: everything that each replica computes from the
+ * Raft log.
+ *
+ * - commands/: the log's commands and how each is applied
+ * - tables/: topics, queues, consumer groups, timers, half messages, cluster metadata
+ * - deliveries/: consumer offsets, leases and delivery attempts
+ * - checkpoints.ts, recovery.ts: checkpoints and crash recovery
+ * - digest.ts: the state digest
+ * - recent-sends.ts: the deduplication window
+ *
+ * Invariant: apply is deterministic. It uses no randomness, and no clock except the entries' store
+ * timestamps, so replicas at the same applied index have the same state digest.
+ *
+ * Callers: the Raft driver applies entries; ../leader reads the tables and listens for changes.
+ */
+
 import { assert, atOnce, MqError, readUInt32, type Steps } from '@raftmq/base';
 import { type ConsumeQueueStore } from '@raftmq/broker-store';
 import { isStoredMessage, StoredView } from '@raftmq/protocol';
@@ -23,54 +40,57 @@ import { collectTerms, type AppliedTermSink } from './terms.js';
 import { TopicChanges } from './topic-changes.js';
 import { type ChangedRows, type StateNews, type Tables, type TopicRow } from './tables/tables.js';
 
-/** Who wants to know what changed: on the leader, those who serve clients. */
+/** Receives role changes and the effects of applied entries. */
 export interface StateListener {
   roleChanged(status: RoleStatus): void;
-  /** Once after each run of applied entries. The lists are the caller's to keep. */
+  /** Called once after each batch of applied entries. The listener may keep the lists. */
   applied(news: StateNews): void;
 }
 
-/** What a checkpoint holds: rows as of `appliedIndex`, and topics whose queue files can go once it is saved. */
+/**
+ * The content of a checkpoint: the rows as of `appliedIndex`, and the deleted topics whose
+ * ConsumeQueue files can be removed once it is saved.
+ */
 export interface StateCapture extends ChangedRows {
   readonly appliedIndex: number;
   readonly doomedTopics: readonly string[];
 }
 
 /**
- * The broker group's state machine: walks the records of committed entries; messages go into the queue index, commands
- * change the tables. It knows no clock but the entries' store timestamps and no chance, so that replicas stay equal.
+ * Applies committed entries: messages are appended to the ConsumeQueues, and commands change the
+ * tables.
  */
 export class BrokerStateMachine implements StateMachine {
   readonly tables: Tables;
   readonly probe: StateProbe = createStateProbe();
-  /** Follows the log like the tables, but is no part of the state: it is neither saved nor compared. Null = off. */
+  /** The deduplication window, or null if disabled. It is not part of checkpoints or the digest. */
   readonly recentSends: RecentSends | null;
   readonly #consumeQueues: ConsumeQueueStore;
   readonly #onFatal: (error: unknown) => void;
   readonly #context: { -readonly [K in keyof ApplyContext]: ApplyContext[K] };
   readonly #view = new StoredView();
-  /** Of the message applied last; null when topics changed since. */
+  /** The topic of the last applied message; null if any topic has changed since. */
   #lastTopic: TopicRow | null = null;
   #appliedIndex: number;
   #fill: QueueFill | null;
   #appliedBytes = 0;
   readonly topicChanges: TopicChanges;
   #toldVersion: number;
-  /** As last told by the driver; changed by {@link roleChanged} alone. */
+  /** The role last reported by the Raft driver. Only {@link roleChanged} sets it. */
   role: RoleStatus = { role: 'follower', term: 0, leaderId: null, writable: false };
   #listener: StateListener | null = null;
   #onRoute: () => void = () => undefined;
   #terms: AppliedTermSink | null = null;
-  /** Deleted topics whose queue files wait for the next checkpoint: a crash before it must still find them. */
+  /** Deleted topics whose ConsumeQueue files stay until the next checkpoint, for crash recovery. */
   #doomed = new Set<string>();
   #unsavedMax = Infinity;
   #onUnsaved: () => void = () => undefined;
   #digest: StateDigest | null = null;
 
   /**
-   * @param tables filled with the rows saved at `appliedIndex`; see `openBrokerState`
-   * @param onFatal called when the queue index fails outside of `apply`: the process has to stop
-   * @param fill the rows are ahead of `appliedIndex`, as another replica gave them
+   * @param tables the rows saved at `appliedIndex`; see `openBrokerState`
+   * @param onFatal called if a ConsumeQueue fails outside of `apply`; the process must then stop
+   * @param fill set if the tables come from a snapshot that is ahead of `appliedIndex`
    */
   constructor(
     tables: Tables,
@@ -103,12 +123,12 @@ export class BrokerStateMachine implements StateMachine {
     return this.#appliedIndex;
   }
 
-  /** The tables are those behind this entry: ahead of the applied index while queues are filled, else equal. */
+  /** The last entry that the tables reflect. Ahead of the applied index only during a fill. */
   get tablesIndex(): number {
     return this.#fill?.throughIndex ?? this.#appliedIndex;
   }
 
-  /** The rows came from another replica, and the log has yet to bring the messages that they know of. */
+  /** Whether the ConsumeQueues are being rebuilt after a snapshot install. */
   get filling(): boolean {
     return this.#fill !== null;
   }
@@ -118,31 +138,34 @@ export class BrokerStateMachine implements StateMachine {
     return this.#appliedBytes;
   }
 
-  /** There is one listener at most; it hears of what happens from now on, and of the present role at once. */
+  /** Sets the only listener, and immediately reports the current role to it. */
   setListener(listener: StateListener | null): void {
     this.#listener = listener;
     listener?.roleChanged(this.role);
   }
 
-  /** Calls `onRoute` when something changed that NameServers have to hear: role, term, leader or topics. */
+  /** Calls `onRoute` when the role, term, leader or topics change, which NameServers must learn. */
   setRouteWatch(onRoute: () => void): void {
     this.#onRoute = onRoute;
   }
 
-  /** Calls `onUnsaved` after each run of applied entries that leaves `unsavedMax` changed rows or more. */
+  /**
+   * Calls `onUnsaved` after each batch of entries that leaves at least `unsavedMax` changed rows.
+   */
   setUnsavedLimit(unsavedMax: number, onUnsaved: () => void): void {
     this.#unsavedMax = unsavedMax;
     this.#onUnsaved = onUnsaved;
   }
 
-  /** Hands the terms of every entry applied from now on to an index. */
+  /** Passes the index terms of every entry applied from now on to the message index. */
   setTermSink(sink: AppliedTermSink | null): void {
     this.#terms = sink;
   }
 
   /**
-   * @throws MqError VERSION_UNSUPPORTED for a record of a newer version, LOG_CORRUPTED for an impossible one: the
-   *   replica must stop
+   * Applies one committed entry. The replica must stop if this throws.
+   * @throws MqError VERSION_UNSUPPORTED for a record of a newer version, LOG_CORRUPTED for an
+   *   invalid record
    */
   apply(entry: Entry, results: unknown[] | null): void {
     assert(entry.index === this.#appliedIndex + 1, 'entries are applied one after the other');
@@ -173,26 +196,30 @@ export class BrokerStateMachine implements StateMachine {
   }
 
   /**
-   * The digest of all rows in lower-case hex. Equal {@link tablesIndex} means equal digests on all replicas, also after a
-   * restart, a rebuild or an installation. Encodes every row in one go: for tests and the simulator.
+   * The state digest in lower-case hex. Replicas with equal {@link tablesIndex} have equal digests,
+   * also after a restart, a rebuild or a snapshot install. Encodes all rows without yielding, so it
+   * is meant for tests and the simulator.
    */
   digest(): string {
     if (this.#digest?.appliedIndex !== this.tablesIndex) this.#digest = atOnce(this.digestSteps());
     return this.#digest.hex;
   }
 
-  /** The same in steps between which entries may be applied. */
+  /** Computes the state digest in steps, between which entries may be applied. */
   digestSteps(): Steps<StateDigest> {
     return digestSteps(this.tables, () => this.tablesIndex);
   }
 
-  /** Takes what changed since the last capture; the caller saves it or stops the process. */
+  /** Takes the changes since the last capture. The caller must save them or stop the process. */
   capture(): StateCapture {
     const doomedTopics = [...this.#doomed];
     return { appliedIndex: this.#appliedIndex, ...this.tables.takeChanged(), doomedTopics };
   }
 
-  /** The capture is saved: cold rows can be read from the store, queue files of topics that were deleted before it can go. */
+  /**
+   * Called when a capture is saved. Its cold rows are then read from the store, and the
+   * ConsumeQueue files of its deleted topics are removed.
+   */
   captureSaved(capture: StateCapture): void {
     this.tables.cold.saved();
     for (const topic of capture.doomedTopics) {
@@ -259,7 +286,7 @@ export class BrokerStateMachine implements StateMachine {
     if (topic === null) return this.#dropped(message.topic());
     const { name, type, queues } = topic.config;
     const { queueId, queueOffset, sizeBytes } = message;
-    // It was sent to an earlier topic of that name, with more queues: nobody would look there.
+    // The message was sent to an earlier topic with this name that had more queues.
     if (queueId >= queues) return this.#dropped(name);
     const queue = this.tables.queue(topic, queueId);
     assert(queueOffset === queue.endOffset, 'queue offsets are dense');
@@ -290,7 +317,7 @@ export class BrokerStateMachine implements StateMachine {
     recentSends.addTimer(topic, message, command, timerId, this.#context.nowMs);
   }
 
-  /** Messages of a topic come in runs: no name is read, nor looked up, twice in a row. */
+  /** Caches the last topic, because consecutive messages usually share their topic. */
   #topicOf(message: StoredView): TopicRow | null {
     const last = this.#lastTopic;
     if (last !== null && message.isOfTopic(last.config.name)) return last;
@@ -299,8 +326,9 @@ export class BrokerStateMachine implements StateMachine {
   }
 
   /**
-   * @returns false when all messages of the lite topic lie in another queue: this one was sent to an earlier topic of that
-   *   name, with other queues. Its place is taken, and nobody looks there.
+   * @returns false if the lite topic belongs to another queue, because the message was sent to an
+   *   earlier topic with this name and another queue count. The message then occupies its offset
+   *   but is never read.
    */
   #applyLite(topic: TopicRow, name: string, queueId: number, queueOffset: number): boolean {
     const { lite } = this.tables;

@@ -3,13 +3,16 @@ import { isStoredMessage, StoredView } from '@raftmq/protocol';
 import { ENTRY_HEADER_SIZE_BYTES, entryType, type Entry } from '@raftmq/raft';
 import { commandTerms, decodeCommand, isCommandMagic } from './commands/index.js';
 
-/** Where the terms of applied entries go; see {@link BrokerStateMachine.setTermSink}. */
+/**
+ * Receives the message index terms (not Raft terms) of applied entries; see {@link
+ * BrokerStateMachine.setTermSink}.
+ */
 export interface AppliedTermSink extends TermSink {
-  /** The entry that ends at `end` is applied, and its terms were given. */
+  /** Called after all terms of the applied entry that ends at position `end` were passed. */
   applied(end: number): void;
 }
 
-/** Gives `sink` the terms of an entry, the same ones as when it is applied. */
+/** Passes an entry's index terms to `sink`, exactly as applying the entry would. */
 export function collectTerms(entry: Entry, sink: TermSink): void {
   if (entry.type !== entryType.records) return;
   const { frame } = entry;

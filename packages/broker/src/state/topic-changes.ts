@@ -2,11 +2,11 @@ import { RingQueue } from '@raftmq/base';
 
 const CHANGES_MAX = 1_024;
 
-/** Which topics were made, changed or deleted lately: who knows an older list needs to hear of these alone. */
+/** Tracks recently created, updated and deleted topics, for incremental route updates. */
 export class TopicChanges {
   readonly #recent = new RingQueue<{ readonly index: number; readonly name: string }>();
   #version: number;
-  /** Every change behind this index is remembered. */
+  /** All changes after this index are known. */
   #knownAfter: number;
 
   constructor(appliedIndex: number) {
@@ -14,8 +14,8 @@ export class TopicChanges {
   }
 
   /**
-   * Index of the entry that changed a topic last, or with which this process began: of two replicas' lists of topics, the
-   * one with the higher version knows every change that the other one knows.
+   * The index of the last entry that changed a topic, or the applied index at startup. Of two
+   * replicas' topic lists, the list with the higher version includes every change of the other.
    */
   get version(): number {
     return this.#version;
@@ -30,7 +30,7 @@ export class TopicChanges {
       this.#knownAfter = Math.max(this.#knownAfter, this.#recent.shift()!.index);
   }
 
-  /** Topics that entries behind `index` changed; null = it may be any. */
+  /** The topics changed by entries after `index`; null if any topic may have changed. */
   since(index: number): Set<string> | null {
     if (index < this.#knownAfter) return null;
     const names = new Set<string>();

@@ -17,25 +17,29 @@ import { outcomeKey } from '../../state/tables/transaction-ids.js';
 import { type Tables } from '../../state/tables/tables.js';
 
 /**
- * How a message lies in the log: `VISIBLE` in its queue, `HIDDEN` when its queue does not lead to it (its topic was
- * deleted), `TIMER` when it waits for its delivery time, `HALF` when it waits for the end of its transaction. With
- * `_OVER` it did wait: one that was delivered or committed is found a second time, as visible.
+ * The state of a message found in the log.
+ * - `VISIBLE`: it is in its queue.
+ * - `HIDDEN`: its ConsumeQueue does not point to it, as after its topic was deleted.
+ * - `TIMER`: a pending delayed message.
+ * - `HALF`: a half message whose transaction is open.
+ * - `TIMER_OVER`, `HALF_OVER`: no longer pending. A message that was delivered or committed is also
+ *   found a second time, as `VISIBLE`.
  */
 type FoundState = 'VISIBLE' | 'HIDDEN' | 'TIMER' | 'TIMER_OVER' | 'HALF' | 'HALF_OVER';
 
 /** A stored message as queries find it. */
 export interface FoundMessage {
   readonly state: FoundState;
-  /** `body` is a view. Queue, offset and position mean nothing while the message waits. */
+  /** `body` is a view. Queue, offset and position are meaningless in delayed and half messages. */
   readonly message: StoredMessage;
-  /** Of its record, or of the command that brought it while it waits. */
+  /** The position of the record; for a delayed or half message, of the command that holds it. */
   readonly position: number;
   readonly sizeBytes: number;
-  /** Where it lies in RocketMQ's notation; '' for messages that wait, or waited. */
+  /** RocketMQ's offset message id; '' for delayed and half messages. */
   readonly offsetMessageId: string;
   /** Delivery time of a timer; 0 for other messages. */
   readonly dueMs: number;
-  /** How its transaction ended, as long as that is known; null for other messages. */
+  /** The transaction's outcome while it is retained; null for other messages. */
   readonly outcome: TransactionOutcome | null;
   readonly entry: Entry;
 }
@@ -46,10 +50,10 @@ export interface MessageSource {
   readonly log: LogByPosition;
 }
 
-/** Timers of one millisecond that are looked through for a message. */
+/** The maximum number of timers with the same due time that are searched for a message. */
 const TIMERS_LOOKED_MAX = 1_000;
 
-/** The message at exactly `position`; null when there is none, or no longer. */
+/** The message at exactly `position`; null if there is none or it was deleted. */
 export async function readFoundMessage(
   source: MessageSource,
   position: number,
@@ -61,12 +65,15 @@ export async function readFoundMessage(
   return null;
 }
 
-/** A visible message in the stored layout: a view of its entry. */
+/** A visible message in the stored layout, as a view of its entry. */
 export function recordOf({ entry, position, sizeBytes }: FoundMessage): Buffer {
   return entry.frame.subarray(position - entry.position, position - entry.position + sizeBytes);
 }
 
-/** What a pair of a message id leads to: a message, or those with that id that wait, in the entry that begins there. */
+/**
+ * Resolves a message index hit for a message id: the message at `position`, or the delayed and half
+ * messages with that id in the entry that starts at `position`.
+ */
 export async function readById(
   source: MessageSource,
   position: number,
@@ -141,7 +148,10 @@ async function isPending(
   return rows.some(({ value }) => storedMessageId(value) === messageId);
 }
 
-/** Where the records of an entry begin in its frame. Positions may come from strangers: walked from the start. */
+/**
+ * The start of each record in an entry's frame. Walks from the first record, because a position
+ * supplied by a client cannot be trusted to be a record boundary.
+ */
 function* recordsOf({ frame, type, recordCount }: Entry): Iterable<number> {
   if (type !== entryType.records) return;
   let at = ENTRY_HEADER_SIZE_BYTES;

@@ -1,3 +1,13 @@
+/*
+ * Message queries on the leader: by message id, by key, and by offset or time. message-trace.ts
+ * builds the message trace on top of them.
+ *
+ * Invariants: queries write nothing and move no consumer offset. Their number, scan length and
+ * response size are limited. Every hit of the message index is verified against the log.
+ *
+ * Callers: the admin and remoting APIs.
+ */
+
 import { setImmediate } from 'node:timers/promises';
 import { MqError } from '@raftmq/base';
 import {
@@ -28,14 +38,14 @@ export interface QuerySource {
 
 export interface QueryResponse {
   readonly messages: readonly FoundMessage[];
-  /** Where the query goes on; null when it has seen everything. */
+  /** Where the next page starts; null if the query is complete. */
   readonly nextPosition: number | null;
-  /** Bytes of log that could not be searched: the index is being made again, hits may be missing. */
+  /** Log bytes not searched because the index is being rebuilt. Results may be incomplete. */
   readonly missingBytes: number;
 }
 
 interface ListResponse extends QueryResponse {
-  /** Where the list goes on, for each of its queues. */
+  /** Where the next page starts in each queue. */
   readonly nextOffsets?: readonly number[];
 }
 
@@ -45,7 +55,7 @@ export interface KeyQuery {
   /** Store time, both inclusive. */
   readonly fromMs: number;
   readonly throughMs: number;
-  /** Only messages below this position: the `nextPosition` of an answer; null = from the newest on. */
+  /** Only messages below this position, which is the previous `nextPosition`; null at first. */
   readonly beforePosition: number | null;
   readonly countMax: number;
 }
@@ -54,7 +64,7 @@ export interface ListQuery {
   readonly topic: string;
   /** null = all queues. */
   readonly queueId: number | null;
-  /** Where to begin in every queue: at an offset, at a time, or so that the newest messages are given. */
+  /** Where to start in each queue: at an offset, at a time, or at the newest messages. */
   readonly start:
     | { readonly kind: 'offset'; readonly offset: number }
     | { readonly kind: 'offsets'; readonly offsets: readonly number[] }
@@ -63,28 +73,28 @@ export interface ListQuery {
   readonly countMax: number;
 }
 
-/** How one search goes. */
+/** The parameters of one index search. */
 interface Search {
-  /** The `nextPosition` of the answer before; null at first. */
+  /** The `nextPosition` of the previous page; null for the first page. */
   readonly continueAt: number | null;
   /** Oldest first. */
   readonly ascending: boolean;
   readonly countMax: number;
-  /** What a candidate's position leads to. */
+  /** Reads the messages at a candidate's position. */
   readonly read: (position: number) => Promise<readonly FoundMessage[]>;
   readonly matches: (found: FoundMessage) => boolean;
-  /** Nothing behind can match any more. */
+  /** Whether the search can stop, because no further candidate can match. */
   readonly over: (found: FoundMessage) => boolean;
 }
 
-/** Candidates taken from the index in one go. */
+/** Candidates fetched from the index at a time. */
 const PAGE = 64;
-/** Candidates that one query reads: hits outside of a time range, or of another topic, cost as much as others. */
+/** The maximum number of candidates that one query reads, including those that do not match. */
 const CANDIDATES_MAX = 4_096;
-/** Queues that a list looks into before others have their turn. */
+/** The number of queues that a listing reads before yielding to the event loop. */
 const QUEUES_PER_TURN = 16;
 
-/** Finds stored messages; changes nothing, and moves no consumer. For the group's leader. */
+/** Finds stored messages without consuming them. */
 export class MessageQueries {
   readonly #source: QuerySource;
   #running = 0;
@@ -96,9 +106,9 @@ export class MessageQueries {
   }
 
   /**
-   * Messages with an id, oldest first: the client's id, else RocketMQ's offset message id. Several when a message was
-   * sent twice, or copied to a dead-letter queue.
-   * @param topic only there; '' = anywhere
+   * Finds messages by the client's message id, or else by RocketMQ's offset message id, oldest
+   * first. There are several if a message was stored twice or copied to a dead-letter queue.
+   * @param topic restricts the search; '' searches all topics
    */
   byId(messageId: string, topic: string): Promise<QueryResponse> {
     return this.guarded(async () => {
@@ -153,7 +163,10 @@ export class MessageQueries {
     return this.guarded(() => this.#list(query));
   }
 
-  /** The message at a position of the log; null when its queue does not lead there. One at a time: each reads a whole entry. */
+  /**
+   * The record at a log position; null unless it is a visible message. Calls run sequentially,
+   * because each reads a whole entry.
+   */
   async at(position: number): Promise<Buffer | null> {
     const read = this.#reading.then(() => readFoundMessage(this.#source, position));
     this.#reading = read.then(
@@ -164,7 +177,7 @@ export class MessageQueries {
     return found?.state === 'VISIBLE' ? Buffer.from(recordOf(found)) : null;
   }
 
-  /** Where so many messages from an offset on lie in the log; fewer when the queue does not have them. */
+  /** The log positions of up to `count` messages starting at `offset`. */
   positionsOf(topic: string, queueId: number, offset: number, count: number): number[] {
     const slice = this.#source.consumeQueues.read(topic, queueId, offset, count);
     const positions: number[] = [];
@@ -182,7 +195,7 @@ export class MessageQueries {
     };
   }
 
-  /** Whether the queue has lost no message to retention, and has none but in the last `sizeBytes` of the log. */
+  /** Whether the queue still starts at offset 0, within the last `sizeBytes` of the log. */
   isYoung(topic: string, queueId: number, sizeBytes: number): boolean {
     const { consumeQueues, log } = this.#source;
     const first = this.positionsOf(topic, queueId, 0, 1)[0] ?? log.endPosition;
@@ -198,7 +211,7 @@ export class MessageQueries {
     return record === null ? 0 : storedStoreTimestampMs(record);
   }
 
-  /** The positions of the log, and when its first entry was stored, Unix milliseconds; null while it has none. */
+  /** The log's position range, and the store time of its first entry (null if it is empty). */
   async extent(): Promise<{ firstPosition: number; endPosition: number; firstMs: number | null }> {
     const { log } = this.#source;
     const { firstPosition, endPosition } = log;
@@ -209,7 +222,7 @@ export class MessageQueries {
     return { firstPosition, endPosition, firstMs: this.#first?.atMs ?? null };
   }
 
-  /** Runs a query; refuses it when too many run. */
+  /** Runs a query, or rejects it if too many are running. */
   async guarded<T>(query: () => Promise<T>): Promise<T> {
     const { maxQueries } = this.#source.settings;
     if (this.#running >= maxQueries) {
@@ -247,7 +260,7 @@ export class MessageQueries {
       missingBytes = Math.max(missingBytes, page.missingBytes);
       for (const position of page.positions) {
         looked++;
-        // A key that a message has twice comes twice.
+        // A message that repeats a key appears in the index twice.
         if (position === last) continue;
         last = position;
         for (const found of await read(position)) {
@@ -290,7 +303,7 @@ export class MessageQueries {
       nextOffsets.push(fromOffset + (isNewest ? count : 0));
       for (let i = 0; i < count; i++)
         wanted.push({ position: positions[i]!, at, offset: fromOffset + i });
-      // Positions follow the order of storing, over all queues of the group.
+      // Log positions give the storage order across all queues of the broker group.
       wanted.sort((a, b) => a.position - b.position);
       wanted = isNewest ? wanted.slice(-countMax) : wanted.slice(0, countMax + 1);
     }
@@ -315,7 +328,7 @@ export class MessageQueries {
     if (start.kind === 'offset') return start.offset;
     if (start.kind === 'offsets') {
       const offset = Math.max(0, start.offsets[queueId] ?? 0);
-      // Behind the end: the topic was made anew.
+      // An offset past the end means that the topic was recreated.
       return offset > this.#source.consumeQueues.maxOffset(topic, queueId) ? 0 : offset;
     }
     if (start.kind === 'newest')

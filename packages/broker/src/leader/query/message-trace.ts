@@ -23,7 +23,7 @@ export interface TraceEvent extends CommandNote {
 
 type ConsumeStatus = 'CONSUMED' | 'IN_FLIGHT' | 'NOT_CONSUMED';
 
-/** Where one consumer group stands with a message. */
+/** Whether one consumer group has consumed a message. */
 export interface GroupConsumeStatus {
   readonly group: string;
   readonly status: ConsumeStatus;
@@ -33,9 +33,9 @@ export interface TraceResponse {
   readonly found: FoundMessage;
   /** In the order of the log. */
   readonly events: readonly TraceEvent[];
-  /** Now, by the groups that read the topic; ascending by name. */
+  /** The current status in each consumer group that reads the topic, sorted by group name. */
   readonly groups: readonly GroupConsumeStatus[];
-  /** Where the trace goes on; null when it is complete. */
+  /** Where the next page starts; null if the trace is complete. */
   readonly nextPosition: number | null;
   readonly missingBytes: number;
 }
@@ -44,9 +44,9 @@ const PAGE = 64;
 const EVENTS_MAX = 1_000;
 
 /**
- * What happened to a message, out of the commands in the log behind it: no other record is kept for that, and nothing is
- * written for it. The message index knows which quarter megabytes of the log hold commands about the message or its
- * neighbours; those are read.
+ * The message trace: reconstructs a message's history from the commands that follow it in the log,
+ * so tracing needs no extra writes. The message index identifies the 256 KiB stripes of the log
+ * with commands about the message's offset range, and only those are read.
  */
 export class MessageTraces {
   readonly #source: QuerySource;
@@ -58,8 +58,8 @@ export class MessageTraces {
   }
 
   /**
-   * @param position of the message's record
-   * @param continueAt the `nextPosition` of the answer before; null at first
+   * @param position the position of the message's record
+   * @param continueAt the `nextPosition` of the previous page; null for the first page
    * @throws MqError MESSAGE_NOT_FOUND
    */
   trace(position: number, continueAt: number | null): Promise<TraceResponse> {
@@ -70,7 +70,7 @@ export class MessageTraces {
       }
       const { messageId, topic, queueOffset } = found.message;
       const target = { messageId, topic, queueId: this.#queueOf(found.message), queueOffset };
-      // An invisible message, of a deleted topic perhaps, shares its offset with another one.
+      // A hidden message, such as one of a deleted topic, may share its offset with another.
       const visible = found.state === 'VISIBLE';
       const scan = visible
         ? await this.#scan(target, Math.max(position, continueAt ?? 0))
@@ -80,8 +80,8 @@ export class MessageTraces {
   }
 
   /**
-   * The queue that commands name: messages of lite topics are handed out by the id of their lite topic. One that was
-   * forgotten since has none, and what was done with its messages is not found any more.
+   * The queue id that commands use for the message. For a lite topic that is the lite topic's id,
+   * so the history is lost once the lite topic has expired.
    */
   #queueOf({ topic, queueId, liteTopic }: FoundMessage['message']): number {
     const { lite } = this.#source.tables;
@@ -133,7 +133,7 @@ export class MessageTraces {
   }
 }
 
-/** How the transaction of a half message ended, as long as the broker remembers. */
+/** The outcome of a half message's transaction, while it is retained. */
 function outcomeEvents({ outcome, position }: FoundMessage): TraceEvent[] {
   if (outcome === null) return [];
   return [{ ...note(endOf(outcome), '', {}), timeMs: outcome.decidedAtMs, position }];
@@ -153,7 +153,7 @@ function statusOf(row: DeliveryRow | undefined, offset: number): ConsumeStatus {
   return state.check(offset, Number.MAX_SAFE_INTEGER) === 'done' ? 'CONSUMED' : 'IN_FLIGHT';
 }
 
-/** Pairs of a stripe point to the first entry in it that is about the range; the others follow behind. */
+/** The start of the stripe. The index points only to the first relevant entry in each stripe. */
 function stripeStart(position: number): number {
   return Math.floor(position / STRIPE_SIZE_BYTES) * STRIPE_SIZE_BYTES;
 }

@@ -1,6 +1,6 @@
 import { type CommandKind } from './command-kind.js';
 
-/** The key of receipt handles; the first one wins. */
+/** Sets the secret that signs receipt handles. Only the first such command takes effect. */
 export interface SetClusterSecret {
   readonly kind: 'set-cluster-secret';
   readonly secret: Buffer;

@@ -2,37 +2,38 @@ import { type TermSink } from '@raftmq/broker-store';
 import { type BinaryReader, type BinaryWriter } from '../common/binary.js';
 import { type Tables } from '../tables/tables.js';
 
-/** The entry that a command came in. */
+/** The tables, and the log entry that contains the command being applied. */
 export interface ApplyContext {
   readonly tables: Tables;
   readonly index: number;
-  /** The entry's store timestamp: the only clock there is. */
+  /** The entry's store timestamp, which is the only clock that a command may use. */
   readonly nowMs: number;
-  /** The record in front was a message, and is in its queue. */
+  /** Whether the previous record of the entry was a message that was stored in its queue. */
   readonly followsStored: boolean;
-  /** A topic came to be, changed or went away. */
+  /** Reports that a topic was created, updated or deleted. */
   topicChanged(name: string, deleted: boolean): void;
 }
 
 /**
- * One kind of command: its number in the log, its bytes, and what it does. Numbers are for ever: a kind that is no longer
- * written is still read.
+ * One kind of command: its number in the log, its encoding, and its effect. Numbers are never
+ * reused, and a kind that is no longer written must still be readable.
  */
 export interface CommandKind<C> {
   /** 1 .. 255, unique among all kinds. */
   readonly number: number;
   write(writer: BinaryWriter, command: C): void;
-  /** Copies what it keeps. */
+  /** Decodes the body. The result must not reference the reader's buffer. */
   read(reader: BinaryReader): C;
   /**
-   * Changes the tables. The same on every replica: it looks at the tables, the command, the entry's index and time, and
-   * at nothing else.
-   * @returns what the proposal that waits for the command gets
+   * Changes the tables. It must be deterministic, and may depend only on the tables, the command,
+   * and the entry's index and timestamp.
+   * @returns the result for the proposer of the command
    */
   apply(context: ApplyContext, command: C): unknown;
   /**
-   * Names the messages that the command is about, so that a message trace finds it; left out when it is about none.
-   * @param position of the command's entry
+   * Reports the affected messages to the message index, so that a message trace finds the command.
+   * Omitted for commands that affect no message.
+   * @param position the position of the command's entry
    */
   terms?(command: C, sink: TermSink, position: number): void;
 }

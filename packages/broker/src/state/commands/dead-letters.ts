@@ -1,14 +1,16 @@
 import { MqError } from '@raftmq/base';
 import { type CommandKind } from './command-kind.js';
 
-/** A dead letter was sent again: its copy is the record in front. Without effect when that one was not stored. */
+/**
+ * Marks a dead letter as resent. Has no effect unless its copy, the previous record, was stored.
+ */
 export interface MarkResent {
   readonly kind: 'mark-resent';
-  /** The dead-letter topic; its epoch tells it from a later one of the same name. */
+  /** The dead-letter topic. The epoch distinguishes it from a recreated topic. */
   readonly topic: string;
   readonly topicEpoch: number;
   readonly offset: number;
-  /** Where the copy went. */
+  /** The topic that the copy was sent to. */
   readonly toTopic: string;
 }
 

@@ -16,7 +16,7 @@ export interface DeliveryName {
   readonly queueId: number;
 }
 
-/** Hands messages out. `epoch` is the {@link deliveryEpoch} for which this was planned: without effect in any other. */
+/** Leases messages to a consumer. Has no effect unless `epoch` is the {@link deliveryEpoch}. */
 export type Deliver = {
   readonly kind: 'deliver';
   readonly epoch: number;
@@ -37,12 +37,12 @@ export type ChangeInvisible = {
   readonly kind: 'change-invisible';
   readonly offsets: readonly number[];
   readonly leaseId: number;
-  /** From the entry's store timestamp on. */
+  /** The new invisible duration, counted from the entry's store timestamp. */
   readonly invisibleMs: number;
   readonly suspend: boolean;
 } & DeliveryName;
 
-/** Outcome of a change-invisible command; `leaseId` belongs into the new receipt handle. */
+/** The result of a `change-invisible` command. `leaseId` goes into the new receipt handle. */
 export interface ChangeInvisibleResult {
   readonly outcome: DeliveryOutcome;
   readonly leaseId: number;
@@ -54,15 +54,15 @@ export type DeadLetter = { readonly kind: 'dead-letter'; readonly offset: number
 export type RenewLeases = {
   readonly kind: 'renew-leases';
   readonly leaseIds: readonly number[];
-  /** From the entry's store timestamp on. */
+  /** The new invisible duration, counted from the entry's store timestamp. */
   readonly invisibleMs: number;
-  /** The client is gone: auto-renew ends with this. */
+  /** Whether this is the last renewal, which ends automatic renewal. */
   readonly release: boolean;
-  /** The client has the messages: the leader that granted the lease says so. */
+  /** Whether the leader that granted the leases confirms that it sent the messages. */
   readonly known: boolean;
 } & DeliveryName;
 
-/** Below this many open messages no queue is at its limit, however low that is set. */
+/** The lowest value of `maxOpenMessages`. No queue with fewer open messages is at its limit. */
 const TOUCH_OPEN_MIN = 32;
 
 const NOTHING_GRANTED: DeliveryGrant = { leaseId: 0, offsets: [], attempts: [] };
@@ -212,7 +212,7 @@ function deliver(context: ApplyContext, command: Deliver): DeliveryGrant {
   const group = tables.groups.get(command.group);
   const topic = tables.topics.get(command.topic);
   if (group === undefined || topic === undefined) return NOTHING_GRANTED;
-  // Topic or group were deleted and made anew, or the group put somewhere else, since the command was planned.
+  // Since the command was planned, the topic or group was recreated or the offset was reset.
   const before = group.deliveries.get(command.topic, command.queueId, group.config.fifo);
   if (deliveryEpoch(topic, group, before) !== command.epoch) return NOTHING_GRANTED;
   if (command.endOffset > tables.endOffset(topic, command.queueId)) return NOTHING_GRANTED;
@@ -231,7 +231,7 @@ function ack(tables: Tables, command: Ack): readonly DeliveryOutcome[] {
   const openBefore = state.openCount;
   const outcomes = command.targets.map((target) => state.ack(target.offset, target.leaseId));
   tables.deliveryChanged(row);
-  // An ack unblocks an ordered queue, or makes room in one that may have reached its limit.
+  // An ack can unblock a FIFO queue, or free capacity in a queue that is at its limit.
   if (state.kind === 'ordered' || openBefore >= TOUCH_OPEN_MIN) tables.queueTouched(row);
   return outcomes;
 }

@@ -16,7 +16,7 @@ import {
 export interface PutGroup {
   readonly kind: 'put-group';
   readonly group: GroupConfig;
-  /** An existing group stays as it is. */
+  /** Leaves an existing group unchanged. */
   readonly ifMissing: boolean;
   readonly reach?: Reach;
 }
@@ -70,7 +70,7 @@ function putGroup(context: ApplyContext, command: PutGroup): MqError | null {
   if (row === undefined) {
     tables.putGroup(new GroupRow(config, index));
     note();
-    // Its members may be connected already, and were told of defaults.
+    // Consumers may already be connected and using the default settings.
     tables.groupChanged(config.name);
     return null;
   }

@@ -1,3 +1,13 @@
+/*
+ * Commands: every log record that is not a message. Each kind defines its encoding and how it
+ * changes the tables.
+ *
+ * Invariants: applying a command is deterministic. Kind numbers and encodings are a stable on-disk
+ * format (docs/formats/commands.md); a replica stops at a kind or version that it does not know.
+ *
+ * Callers: ../../leader encodes commands, and the state machine decodes and applies them.
+ */
+
 import { MqError } from '@raftmq/base';
 import { type TermSink } from '@raftmq/broker-store';
 import { BinaryReader, BinaryWriter } from '../common/binary.js';
@@ -78,7 +88,7 @@ const COMMAND_MAGIC = 0x524d5100;
 export const COMMAND_HEADER_SIZE_BYTES = 9;
 const COMMAND_VERSION = 1;
 
-/** A change of the replicated tables; the vocabulary of everything in the log that is not a message. */
+/** A change to the replicated tables. */
 export type Command =
   | PutTopic
   | DeleteTopic
@@ -115,7 +125,7 @@ type Kinds = {
   readonly [K in Command['kind']]: CommandKind<Extract<Command, { readonly kind: K }>>;
 };
 
-/** Every kind there is; `docs/formats/commands.md` lists their numbers and bodies. */
+/** All command kinds. `docs/formats/commands.md` lists their numbers and bodies. */
 const kinds: Kinds = {
   'put-topic': putTopicKind,
   'delete-topic': deleteTopicKind,
@@ -171,7 +181,8 @@ export function encodeCommand(command: Command): Buffer {
 }
 
 /**
- * Writes size, magic and version of a command record, for those who write its body in place.
+ * Writes the size, magic and version of a command record, for callers that encode the body in
+ * place.
  * @returns the offset of the body
  */
 export function writeCommandHeader(
@@ -191,7 +202,7 @@ export function isCommandMagic(magic: number): boolean {
   return (magic & 0xffffff00) >>> 0 === COMMAND_MAGIC;
 }
 
-/** Whether the command record at `at` is of one of these kinds; looks at its magic only. */
+/** Whether the command record at `at` is of one of these kinds. Reads only its magic. */
 export function isCommandOfKind(
   bytes: Buffer,
   at: number,
@@ -202,8 +213,9 @@ export function isCommandOfKind(
 }
 
 /**
- * Reads the command record that fills `bytes` from `at` for `sizeBytes`. Copies what it keeps.
- * @throws MqError VERSION_UNSUPPORTED for a kind or version of a newer RaftMQ, LOG_CORRUPTED for an impossible body
+ * Decodes the command record of `sizeBytes` at `at`. The result does not reference `bytes`.
+ * @throws MqError VERSION_UNSUPPORTED for a kind or version of a newer RaftMQ, LOG_CORRUPTED for an
+ *   invalid body
  */
 export function decodeCommand(bytes: Buffer, at: number, sizeBytes: number): Command {
   if (sizeBytes < COMMAND_HEADER_SIZE_BYTES || at + sizeBytes > bytes.length) {
@@ -238,7 +250,7 @@ export function decodeCommand(bytes: Buffer, at: number, sizeBytes: number): Com
   return command;
 }
 
-/** Applies one command to the tables, and tells `terms` what it can be found by; see {@link CommandKind}. */
+/** Applies one command to the tables, and passes its index terms to `terms`. */
 export function applyCommand(
   context: ApplyContext,
   command: Command,
@@ -250,7 +262,7 @@ export function applyCommand(
   return kind.apply(context, command);
 }
 
-/** Gives `sink` what the command can be found by; see {@link CommandKind.terms}. */
+/** Passes a command's index terms to `sink`; see {@link CommandKind.terms}. */
 export function commandTerms(command: Command, sink: TermSink, position: number): void {
   (kinds[command.kind] as CommandKind<Command>).terms?.(command, sink, position);
 }

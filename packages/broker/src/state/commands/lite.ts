@@ -5,12 +5,12 @@ import { type ApplyContext, type CommandKind } from './command-kind.js';
 
 /** A group that is new to the lite topic begins at its first message. */
 export const LITE_START_BEGINNING = 0;
-/** It begins behind the newest message. */
+/** A group that is new to the lite topic begins after its newest message. */
 export const LITE_START_END = 1;
-/** Added to an offset in the parent's queue to begin at. */
+/** Added to an explicit start offset in the parent queue. */
 export const LITE_START_OFFSET = 2;
 
-/** Changes which lite topics a client takes messages from. */
+/** Changes a client's subscriptions to lite topics. */
 export interface LiteSubscribe {
   readonly kind: 'lite-subscribe';
   readonly topic: string;
@@ -18,7 +18,7 @@ export interface LiteSubscribe {
   readonly clientId: string;
   readonly change: 'add' | 'remove' | 'replace';
   readonly names: readonly string[];
-  /** One of the constants above per name, or none at all. */
+  /** One `LITE_START_*` value per name, or empty. */
   readonly starts: readonly number[];
   /** Lite topics that one client may have. */
   readonly subscriptionsMax: number;
@@ -26,19 +26,19 @@ export interface LiteSubscribe {
   readonly maxLiteTopics: number;
 }
 
-/** Forgets clients that are gone. */
+/** Removes the subscriptions of disconnected clients. */
 export interface LiteForget {
   readonly kind: 'lite-forget';
   readonly topic: string;
   readonly clients: readonly { readonly group: string; readonly clientId: string }[];
 }
 
-/** Forgets lite topics that got no message for long, unless somebody subscribes to them. */
+/** Deletes idle lite topics that have no subscriber. */
 export interface LiteExpire {
   readonly kind: 'lite-expire';
   readonly topic: string;
   readonly ids: readonly number[];
-  /** Only those whose newest message is older. */
+  /** Only lite topics whose newest message is older than this time are deleted. */
   readonly beforeMs: number;
 }
 
@@ -186,7 +186,7 @@ function wantedNames(context: ApplyContext, command: LiteSubscribe): Set<string>
   return wanted;
 }
 
-/** A group that has never been at a lite topic begins where the client asks for. */
+/** Sets the requested start offsets for the lite topics that the group has never read. */
 function setStarts(context: ApplyContext, command: LiteSubscribe, topic: TopicRow): void {
   const { tables } = context;
   const group = tables.groups.get(command.group)!;

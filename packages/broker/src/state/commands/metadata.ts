@@ -25,20 +25,20 @@ import {
 import { type ApplyContext, type CommandKind } from './command-kind.js';
 
 /**
- * From here on this broker group knows which of its topics and consumer groups are newer than those of others. Written once
- * all its replicas can read it, and again when it has what the cluster has.
+ * Enables versioned metadata, which this broker group shares with the others. Written once all
+ * replicas support it, and again when the broker group has caught up with the cluster.
  */
 export interface OpenMetadata {
   readonly kind: 'open-metadata';
   readonly brokerGroup: string;
-  /** It may serve. */
+  /** Whether the broker group has caught up and may serve clients. */
   readonly joined: boolean;
 }
 
-/** Records of other broker groups; an older one than that which is here does nothing. */
+/** Merges metadata records. A record that is not newer than the local version has no effect. */
 export interface MergeMetadata {
   readonly kind: 'merge-metadata';
-  /** Deletions up to this counter are forgotten. */
+  /** Tombstones up to this counter are discarded. */
   readonly forgotten: number;
   readonly records: readonly MetadataRecord[];
 }
@@ -59,7 +59,7 @@ export const openMetadataKind: CommandKind<OpenMetadata> = {
     const { metadata } = tables;
     if (!metadata.isOpen) {
       metadata.open(brokerGroup);
-      // Of two that differ, from before there were versions, the one that was made on purpose wins.
+      // For conflicts that predate versioning, explicit creation wins over automatic creation.
       for (const { config } of byName(tables.topics))
         noteTopic(context, config, { onDemand: config.type === 'NORMAL', reach: 'here' });
       for (const { config } of byName(tables.groups))
@@ -71,8 +71,8 @@ export const openMetadataKind: CommandKind<OpenMetadata> = {
 };
 
 /**
- * Each gets a version of its own, the same on all replicas: one that started again has its rows in the order in which they
- * were loaded.
+ * Sorts rows by name, so that all replicas assign the same versions. Map order differs on a replica
+ * that has restarted.
  */
 function byName<T>(rows: ReadonlyMap<string, T>): readonly T[] {
   return [...rows.keys()].sort().map((name) => rows.get(name)!);
@@ -96,7 +96,7 @@ export const mergeMetadataKind: CommandKind<MergeMetadata> = {
     const { metadata } = tables;
     for (const record of records) {
       const isTaken = metadata.merge(record, index);
-      // The routes of all topics change with it.
+      // The state of this broker group affects the routes of all topics.
       if (isTaken && record.key === `standing/${metadata.brokerGroup}`)
         context.topicChanged('', false);
     }
@@ -106,14 +106,16 @@ export const mergeMetadataKind: CommandKind<MergeMetadata> = {
 };
 
 /**
- * What a change of a topic or group is for the cluster. `here`: its queues are on this broker group only; `followed`: another
- * broker group made it, and the metadata has it already. Left out: the cluster is to follow.
+ * The scope of a change to a topic or consumer group.
+ * - `here`: the topic's queues are on this broker group only.
+ * - `followed`: the change reconciles a record from another broker group.
+ * - absent: the change applies to the whole cluster.
  */
 export type Reach = 'here' | 'followed';
 
 const reaches: readonly (Reach | undefined)[] = [undefined, 'here', 'followed'];
 
-/** The last byte of a command; none when left out, as before there was one. */
+/** Writes the optional last byte of a command. Omitting it keeps the older encoding. */
 export function writeReach(writer: BinaryWriter, reach: Reach | undefined): void {
   if (reach !== undefined) writer.byte(reaches.indexOf(reach));
 }
@@ -123,17 +125,20 @@ export function readReach(reader: BinaryReader): { readonly reach?: Reach } {
   return { reach: reaches[reader.byte()] ?? reader.fail('has an unknown reach') };
 }
 
-/** How a topic or group came to be. */
+/** How a topic or consumer group was created or updated. */
 export interface Change {
-  /** By its first use, with defaults: another broker group may know better. */
+  /** Created on first use with defaults, so another broker group's definition takes precedence. */
   readonly onDemand: boolean;
   readonly reach?: Reach | undefined;
 }
 
-/** The order of their messages hangs on where their queues are: a new broker group gets some only when somebody says so. */
+/**
+ * Topic types whose message order depends on queue placement. A new broker group gets queues of
+ * these topics only on request.
+ */
 const orderedTypes: ReadonlySet<TopicType> = new Set(['FIFO', 'LITE', 'MIXED']);
 
-/** The cluster has to know of a topic that was made or changed here. */
+/** Records a local creation or update of a topic in the shared metadata. */
 export function noteTopic(
   { tables, index }: Pick<ApplyContext, 'tables' | 'index'>,
   topic: TopicConfig,
@@ -167,9 +172,9 @@ function namesOf(
 }
 
 /**
- * This broker group did what it had decided, to be like the others. Since then it may have heard of newer changes, or somebody
- * made one here: then there is more to do.
- * @param made what has the name here now; null = nothing
+ * Updates a record's pending work after a reconciliation step. Work remains if the record or the
+ * local state has changed since the step was planned.
+ * @param actual the current local topic or group; null if there is none
  */
 export function noteFollowed(
   metadata: MetadataTable,
@@ -179,7 +184,7 @@ export function noteFollowed(
   const row = metadata.row(key);
   if (row === undefined) return;
   const wanted = wantedHere(metadata, row.record);
-  // What was to be deleted first is still there, whatever its settings are now.
+  // The old topic or group must still be deleted first, whatever its configuration is now.
   if (made !== null && row.pending === pendingWork.REBUILD_ADVICE) return;
   metadata.follow(key, isSame(made, wanted) ? pendingWork.NONE : pendingWork.CHANGE);
 }
@@ -202,7 +207,7 @@ function isSame(
   if (!('type' in made))
     return encodeClusterGroup(made).equals(encodeClusterGroup(wanted as GroupConfig));
   const { type, permission, queues } = wanted as TopicConfig;
-  // Lite topics stay in the queues that they have.
+  // A topic of type LITE keeps its queue count.
   return (
     made.type === type &&
     made.permission === permission &&
@@ -210,7 +215,10 @@ function isSame(
   );
 }
 
-/** The cluster has to know when a group began in a topic: what comes to queues elsewhere from then on is for it, too. */
+/**
+ * Records when a consumer group started in a topic, so that other broker groups deliver the
+ * messages stored since then.
+ */
 export function noteStart(
   { tables, index, nowMs }: ApplyContext,
   { group, topic }: { readonly group: string; readonly topic: string },
@@ -220,7 +228,7 @@ export function noteStart(
   tables.metadata.put(key, encodeStart(nowMs), index);
 }
 
-/** The cluster has to know that a topic or group is gone, and where groups began in it. */
+/** Records the deletion of a topic or group, and removes its start and retention records. */
 export function noteDeletion(
   { tables, index }: Pick<ApplyContext, 'tables' | 'index'>,
   kind: 'topic' | 'group',
@@ -245,7 +253,7 @@ export function noteDeletion(
   }
 }
 
-/** The same for a consumer group. */
+/** Records a local creation or update of a consumer group in the shared metadata. */
 export function noteGroup(
   { tables, index }: Pick<ApplyContext, 'tables' | 'index'>,
   group: GroupConfig,

@@ -7,14 +7,14 @@ import { type ApplyContext, type CommandKind } from './command-kind.js';
 import { noteStart } from './metadata.js';
 import { readName, writeName, type DeliveryName } from './delivery.js';
 
-/** Everything of a queue below `offset` is consumed. For `epoch` see `namesEpoch`. */
+/** Commits a consumer offset: all messages below it are consumed. For `epoch` see `namesEpoch`. */
 export type CommitOffset = {
   readonly kind: 'commit-offset';
   readonly epoch: number;
   readonly offset: number;
 } & DeliveryName;
 
-/** Where a group is to stand in one queue. */
+/** A consumer offset in one queue. */
 export interface QueuePlace {
   readonly queueId: number;
   readonly offset: number;
@@ -27,13 +27,13 @@ interface TopicPlaces {
   readonly places: readonly QueuePlace[];
 }
 
-/** Puts a group somewhere else, also back: leases and attempt counts of these queues are dropped. */
+/** Resets consumer offsets in either direction, and drops the queues' leases and attempt counts. */
 export type ResetOffsets = { readonly kind: 'reset-offsets' } & TopicPlaces;
 
-/** Sets where a group begins in queues that it has never been in; others stay as they are. */
+/** Sets a group's start offsets in queues that it has never read. Other queues are unchanged. */
 export type OpenQueues = { readonly kind: 'open-queues' } & TopicPlaces;
 
-/** What a reset found in one queue: the committed offset before, 0 where the group had never been. */
+/** A queue's committed offset before a reset; 0 if the group had never read the queue. */
 export interface PlacedQueue {
   readonly queueId: number;
   readonly before: number;
@@ -72,7 +72,7 @@ export const openQueuesKind: CommandKind<OpenQueues> = {
   apply: openQueues,
 };
 
-/** @returns the committed offset after it */
+/** @returns the resulting committed offset */
 function commitOffset({ tables }: ApplyContext, command: CommitOffset): number | MqError {
   const found = find(tables, command);
   if (found instanceof MqError) return found;

@@ -4,8 +4,8 @@ import { type CommandKind } from './command-kind.js';
 import { timerKey, type TimerName } from '../tables/timers-row.js';
 
 /**
- * A message that waits for its delivery time. `record` is a stored message without a place: it gets queue, offset,
- * position and store time when it fires.
+ * Stores a delayed message. `record` is an encoded message that gets its queue, offset, position
+ * and store time when the timer fires.
  */
 export interface PutTimer {
   readonly kind: 'put-timer';
@@ -13,21 +13,24 @@ export interface PutTimer {
   readonly record: Buffer;
 }
 
-/** These timers are over: their messages are the records in front, in the same entry, where their topics still exist. */
+/**
+ * Removes fired timers. Their messages precede this command in the same entry, unless their topic
+ * was deleted.
+ */
 export interface FireTimers {
   readonly kind: 'fire-timers';
   readonly timers: readonly TimerName[];
 }
 
-/** A waiting message is never delivered. */
+/** Cancels a delayed message. */
 export interface RecallTimer extends TimerName {
   readonly kind: 'recall-timer';
 }
 
-/** Fills space that was asked for and is not needed after all. */
+/** A no-op that fills space which a proposal reserved but did not need. */
 export interface Skip {
   readonly kind: 'skip';
-  /** Without the command's header. */
+  /** The size without the command header. */
   readonly sizeBytes: number;
 }
 
@@ -38,7 +41,7 @@ export const putTimerKind: CommandKind<PutTimer> = {
     writer.bytes(command.record);
   },
   read: (reader) => ({ kind: 'put-timer', dueMs: reader.varint(), record: reader.bytes() }),
-  /** Gives the timer's id, or the error that the sender gets. */
+  /** Returns the timer's id, or the error for the producer. */
   apply: ({ tables }, { dueMs, record }) => {
     const name = storedTopic(record);
     const topic = tables.topics.get(name);
@@ -48,7 +51,8 @@ export const putTimerKind: CommandKind<PutTimer> = {
         `topic ${name} was deleted before the message was stored`,
       );
     }
-    // The field of the queue offset is free while the message waits: it tells this topic from a later one of its name.
+    // The queue offset field is unused while the message is pending. It holds the topic's epoch,
+    // which distinguishes the topic from a recreated one.
     writeInt64(record, topic.epoch, 20);
     const { timers } = tables;
     const id = ++timers.lastId;

@@ -15,9 +15,9 @@ import {
 export interface PutTopic {
   readonly kind: 'put-topic';
   readonly topic: TopicConfig;
-  /** An existing topic stays as it is. */
+  /** Leaves an existing topic unchanged. */
   readonly ifMissing: boolean;
-  /** It may have fewer queues than before. Older versions cannot read such a command. */
+  /** Allows reducing the queue count. Older versions cannot decode such a command. */
   readonly mayShrink?: boolean;
   readonly reach?: Reach;
 }
@@ -28,7 +28,7 @@ export interface DeleteTopic {
   readonly reach?: Reach;
 }
 
-/** In the place of the flag `ifMissing`. */
+/** Stored in the byte of the `ifMissing` flag. */
 const MAY_SHRINK = 2;
 
 export const putTopicKind: CommandKind<PutTopic> = {
@@ -91,7 +91,7 @@ function putTopic(context: ApplyContext, command: PutTopic): MqError | null {
   const { readQueues } = row;
   const ends = Array.from({ length: readQueues }, (_, id) => row.queues[id]?.endOffset ?? 0);
   row.queueChanges.note(row.config, config, ends);
-  // The last queue's row tells how many there were, also when it holds nothing.
+  // Save a row for the last queue even if it is empty: it records the previous queue count.
   if (config.queues < readQueues) tables.changed(tables.queue(row, readQueues - 1));
   note(config);
   row.config = config;
@@ -101,7 +101,7 @@ function putTopic(context: ApplyContext, command: PutTopic): MqError | null {
   return null;
 }
 
-/** What the command makes of a topic that is there; `before` itself when it leaves that as it is. */
+/** The configuration of an existing topic after the command; `before` itself if it is skipped. */
 export function topicAfter(
   before: TopicConfig,
   { topic, ifMissing, mayShrink }: Pick<PutTopic, 'topic' | 'ifMissing' | 'mayShrink'>,

@@ -17,22 +17,22 @@ import { type CommandKind } from './command-kind.js';
 export interface PutHalf {
   readonly kind: 'put-half';
   readonly clientId: string;
-  /** From the entry's store timestamp to the first check. */
+  /** The time from the entry's store timestamp to the first transaction check. */
   readonly firstCheckAfterMs: number;
-  /** As sent; 0 = not given. */
+  /** The recovery duration requested by the producer; 0 if none. */
   readonly recoveryMs: number;
-  /** The message, stored layout, without a place. */
+  /** The encoded message, without a queue, offset or position. */
   readonly message: Buffer;
 }
 
-/** What a stored half message gets; the one of its first storage when it came again. */
+/** The result of `put-half`. A duplicate gets the number of the original. */
 export interface PutHalfResult {
   readonly number: number;
-  /** It was there already. */
+  /** Whether the half message was a duplicate. */
   readonly again: boolean;
 }
 
-/** Ends a transaction. With a commit, the message itself is a record of the same entry, in front of this one. */
+/** Ends a transaction. For a commit, the message precedes this command in the same entry. */
 export interface EndTransaction {
   readonly kind: 'end-transaction';
   readonly number: number;
@@ -43,11 +43,11 @@ export interface EndTransaction {
 
 interface CountedCheck {
   readonly number: number;
-  /** Checks that were counted before this one: a check is counted once. */
+  /** The number of earlier checks, which makes the command idempotent. */
   readonly checksBefore: number;
 }
 
-/** Producers were asked about these transactions. */
+/** Records that transaction checks were sent for these half messages. */
 export interface CountChecks {
   readonly kind: 'count-checks';
   /** From the entry's store timestamp to the next check. */
@@ -55,15 +55,18 @@ export interface CountChecks {
   readonly checks: readonly CountedCheck[];
 }
 
-/** Asked often enough: an operator has to look. A copy for reading is a record of the same entry, in front of this one. */
+/**
+ * Parks a half message that has used up its checks, until an operator resumes it. A readable copy
+ * precedes this command in the same entry.
+ */
 export interface ParkHalf {
   readonly kind: 'park-half';
   readonly number: number;
-  /** Those parked first are given up beyond this. */
+  /** Beyond this limit, the oldest parked half messages are discarded. */
   readonly parkedMax: number;
 }
 
-/** Parked transactions are asked about again. */
+/** Resumes transaction checks for parked half messages. */
 export interface ResumeHalves {
   readonly kind: 'resume-halves';
   readonly firstCheckAfterMs: number;
@@ -73,12 +76,12 @@ export interface ResumeHalves {
 /** Drops the oldest outcomes. */
 export interface ForgetOutcomes {
   readonly kind: 'forget-outcomes';
-  /** Number of the first of them; the command does nothing when it is not the oldest one kept. */
+  /** The number of the first outcome. The command has no effect unless that is the oldest. */
   readonly firstOutcome: number;
   readonly keys: readonly string[];
 }
 
-/** Whether an end-transaction command found its transaction open; the first decision does. */
+/** `ended` if the command ended the transaction; `gone` if it was no longer open. */
 export type EndTransactionResult = 'ended' | 'gone';
 
 export const putHalfKind: CommandKind<PutHalf> = {
@@ -136,7 +139,7 @@ export const endTransactionKind: CommandKind<EndTransaction> = {
   }),
   apply: ({ tables, nowMs }, { number, commit, source }): EndTransactionResult => {
     const row = tables.halves.get(number);
-    // Gone with its topic while the decision was on its way.
+    // The topic was deleted while the decision was in flight.
     if (row === undefined) return 'gone';
     const outcome = commit ? outcomeCode.COMMITTED : outcomeCode.ROLLED_BACK;
     tables.halves.decide(row, outcome, source, nowMs);

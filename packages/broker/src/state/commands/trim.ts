@@ -1,7 +1,7 @@
 import { MqError } from '@raftmq/base';
 import { type ApplyContext, type CommandKind } from './command-kind.js';
 
-/** The queues of a topic begin later. A beginning never moves back, nor behind the end. */
+/** Advances the start offsets of a topic's queues, never backward or past a queue's end. */
 export interface TrimTopic {
   readonly kind: 'trim-topic';
   readonly topic: string;
@@ -34,7 +34,8 @@ function trimTopic(
   const row = tables.topics.get(topic);
   if (row?.epoch !== topicEpoch)
     return new MqError('TOPIC_NOT_FOUND', `topic ${topic} was deleted meanwhile`);
-  // Others may have thousands in flight; they drop what is gone when it is due, as they do with what the log has lost.
+  // Concurrent groups may have thousands of messages in flight. They drop trimmed messages lazily
+  // when the leases expire, as they do for messages that the log has deleted.
   const ordered = [...tables.groups.values()].filter(
     ({ config, deliveries }) => config.fifo && deliveries.has(topic),
   );
@@ -43,7 +44,7 @@ function trimTopic(
     if (queue === undefined || offset <= queue.startOffset) continue;
     queue.startOffset = Math.min(offset, queue.endOffset);
     tables.changed(queue);
-    // What is out, or waits for a retry, must not hold up an ordered group any longer.
+    // Trimmed messages that are in flight or await a retry must not block a FIFO group.
     for (const { config, deliveries } of ordered) {
       const delivery = deliveries.get(topic, queueId, config.fifo);
       if (delivery === undefined || delivery.state.committedOffset >= queue.startOffset) continue;

@@ -1,6 +1,14 @@
+/*
+ * The binary encoding of commands and state rows: bytes, varints and length-prefixed strings.
+ *
+ * Invariants: the encoding is a stable on-disk format, and every read is bounds-checked.
+ *
+ * Callers: state/commands, the row classes, and the metadata records of the leader.
+ */
+
 import { assertSafeInteger, MqError, writeVarint } from '@raftmq/base';
 
-/** Of 2^53-1. */
+/** The encoded size of 2^53-1. */
 const VARINT_SIZE_BYTES_MAX = 8;
 
 /** Appends small values to one growing Buffer. Numbers are varints: 0 .. 2^53-1. */
@@ -10,7 +18,7 @@ export class BinaryWriter {
 
   /** @param reservedBytes zeroed bytes left free at the start, for a header that is filled in later */
   constructor(reservedBytes = 0, capacityBytes = 128) {
-    // From the shared pool: a Buffer with memory of its own costs several times its bytes, and rows are many.
+    // Use the shared pool: a Buffer with its own memory costs several times the size of a row.
     this.#bytes = Buffer.allocUnsafe(Math.max(capacityBytes, reservedBytes));
     this.#bytes.fill(0, 0, reservedBytes);
     this.#size = reservedBytes;
@@ -110,7 +118,10 @@ export class BinaryReader {
     }
   }
 
-  /** A count of elements that need at least `sizeBytesMin` each: a damaged one cannot ask for more memory than there is. */
+  /**
+   * Reads a count of elements of at least `sizeBytesMin` each. Checking it against the remaining
+   * bytes keeps a corrupt count from causing a huge allocation.
+   */
   count(sizeBytesMin: number): number {
     const value = this.varint();
     if (value * sizeBytesMin > this.remainingBytes)
@@ -129,7 +140,7 @@ export class BinaryReader {
     return this.flag() ? this.text() : null;
   }
 
-  /** A copy. */
+  /** Reads length-prefixed bytes into a new Buffer. */
   bytes(): Buffer {
     const sizeBytes = this.count(1);
     const value = Buffer.from(this.#bytes.subarray(this.#at, this.#at + sizeBytes));
@@ -137,7 +148,7 @@ export class BinaryReader {
     return value;
   }
 
-  /** Passes over whatever is left. */
+  /** Skips the remaining bytes. */
   discard(): void {
     this.#at = this.#end;
   }

@@ -1,6 +1,6 @@
 import { Heap, type HeapItem } from '@raftmq/base';
 
-/** Something with a due time that a {@link DueQueue} can hold; one queue at a time. */
+/** An item of a {@link DueQueue}. It can be in only one queue at a time. */
 export interface DueItem extends HeapItem {
   /** Change it only through {@link DueQueue.move} while the item is in a queue. */
   dueMs: number;

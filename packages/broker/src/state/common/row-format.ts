@@ -5,8 +5,8 @@ import { BinaryReader } from './binary.js';
 export const rowVersion = 1;
 
 /**
- * A reader behind the version byte of a row.
- * @throws MqError VERSION_UNSUPPORTED when another version wrote it
+ * Checks a row's version byte, and returns a reader positioned after it.
+ * @throws MqError VERSION_UNSUPPORTED if the version is unknown
  */
 export function openRow(row: Buffer, key: string): BinaryReader {
   const reader = new BinaryReader(row, 0, row.length, `row ${key}`);

@@ -20,9 +20,9 @@ import {
 } from './delivery.js';
 import { DueQueue, type DueItem } from '../common/due-queue.js';
 
-/** Offsets handed out together, or moved together by a change of their invisible time. */
+/** Offsets that were delivered together, or whose invisible duration was changed together. */
 interface Lease extends SavedLease, DueItem {
-  /** Ends at `dueMs`. */
+  /** Its `visibleAtMs` equals `dueMs`. */
   tenure: Tenure;
   /** May name offsets that have left the lease since. */
   readonly offsets: number[];
@@ -33,7 +33,10 @@ interface Slot extends SavedSlot {
   readonly lease: Lease;
 }
 
-/** Shared by all queues in which nothing is open, and empty for ever: most are such, and their own would take 450 bytes each. */
+/**
+ * Shared, always empty containers for queues with no open message. Most queues are idle, and
+ * separate containers would take 450 bytes each.
+ */
 const NOTHING_OPEN = {
   slots: new Map<number, Slot>(),
   leases: new Map<number, Lease>(),
@@ -41,27 +44,27 @@ const NOTHING_OPEN = {
 };
 
 /**
- * Delivery without order.
+ * The delivery state of a concurrent (non-FIFO) consumer group in one queue.
  *
- *   0 ........ committed .......... next ............ end of queue
- *    consumed  |  open or consumed  |  never handed out
+ * 0 |-- consumed --| committed |-- open or consumed --| next |-- undelivered --| end
  *
- * Only *open* offsets take memory: handed out and not acknowledged, whether their time is over or not. An offset below
- * `next` that is not open is consumed. A lease whose time is over changes nothing by itself: its offsets may be handed
- * out again, and until that happens a late ack still counts.
+ * Only *open* offsets take memory: those delivered and not acknowledged, whether or not their
+ * invisible duration has expired. An offset below `next` that is not open is consumed. An expired
+ * lease changes nothing by itself: its offsets can be redelivered, and until then a late
+ * acknowledgment still counts.
  */
 export class ConcurrentDelivery implements DeliveryState {
   readonly kind = 'concurrent';
   readonly epoch: number;
   #nextOffset: number;
-  /** Ascending: new offsets only ever come at the end, and redelivery replaces a value in its place. */
+  /** In ascending order: new offsets are appended, and a redelivery replaces a value in place. */
   #open = NOTHING_OPEN.slots;
   #leases = NOTHING_OPEN.leases;
   #due = NOTHING_OPEN.due;
-  /** Walks over the keys of #open as the first ones go away, which makes the committed offset cheap. */
+  /** Advances over the keys of #open as they are removed, to find the committed offset cheaply. */
   #cursor: Iterator<number> | null = null;
   #firstOpen = -1;
-  /** One that has not made its copy yet. */
+  /** The copy-on-write snapshot that has not made its copy yet, if any. */
   #snapshot: DeliverySnapshot | null = null;
 
   constructor(nextOffset = 0, epoch = 0) {
@@ -143,7 +146,7 @@ export class ConcurrentDelivery implements DeliveryState {
           this.#nextOffset = offset + 1;
         } else {
           const before = this.#open.get(offset);
-          // Acknowledged, or handed out again, while this command was on its way.
+          // The message was acknowledged or redelivered while this command was in flight.
           if (before === undefined || before.lease.dueMs > nowMs) continue;
           if (!run.dropped && nextAttempt(before) > maxAttempts) continue;
           this.#leave(before.lease);
@@ -169,7 +172,7 @@ export class ConcurrentDelivery implements DeliveryState {
   ack(offset: number, leaseId: number): DeliveryOutcome {
     const slot = this.#open.get(offset);
     if (slot === undefined) return offset < this.#nextOffset ? 'done' : 'stale';
-    // Its handle is older than the delivery that holds it now.
+    // The receipt handle belongs to an earlier delivery of the message.
     if (leaseId < slot.lease.firstId) return 'stale';
     const { lease } = slot;
     this.#snapshot?.keepTenure(lease);
@@ -285,7 +288,7 @@ export class ConcurrentDelivery implements DeliveryState {
     return this.#due.peek()?.dueMs ?? Infinity;
   }
 
-  /** @param isLazy false = it is copied within this call */
+  /** @param isLazy true for copy-on-write; false copies the state during this call */
   snapshot(isLazy: boolean): DeliverySnapshot {
     const parts = [this.epoch, this.#nextOffset, this.#open] as const;
     if (isLazy) {

@@ -1,20 +1,20 @@
 import { type Steps } from '@raftmq/base';
 import { type BinaryWriter } from '../common/binary.js';
 
-/** How long a lease lasts, and who prolongs it. Replaced, never changed: a row that is being written keeps the old one. */
+/** The expiry and renewal state of a lease. It is immutable, so that snapshots can share it. */
 export interface Tenure {
   readonly visibleAtMs: number;
   readonly autoRenew: boolean;
   readonly renewals: number;
   readonly known: boolean;
-  /** Only while it is auto-renewed: others end soon. */
+  /** Kept only for auto-renewed leases, because other leases expire soon. */
   readonly attemptId: string | null;
 }
 
-/** What a row says of a lease. */
+/** The saved fields of a lease. */
 export interface SavedLease {
   readonly id: number;
-  /** Receipt handles from this id on belong to the same delivery: the first one, and those of later changes. */
+  /** Receipt handles from this id on are valid: the delivery's and those of later changes. */
   readonly firstId: number;
   readonly clientId: string;
   readonly grantedAtMs: number;
@@ -31,7 +31,7 @@ export interface SavedSlot {
   readonly firstAtMs: number;
 }
 
-/** A delivery without order at some moment; parallel lists over its open offsets, ascending. */
+/** A point-in-time copy of a concurrent delivery: parallel lists over its open offsets. */
 interface FrozenDelivery {
   readonly epoch: number;
   readonly nextOffset: number;
@@ -41,8 +41,8 @@ interface FrozenDelivery {
 }
 
 /**
- * A delivery as it is now, at no cost now: copy on write. Until the copy is made, the delivery tells of each slot and tenure
- * before it changes.
+ * A copy-on-write snapshot of a concurrent delivery. Until the copy is made, the delivery reports
+ * each slot and lease expiry before changing it.
  */
 export class DeliverySnapshot {
   readonly #epoch: number;
@@ -54,8 +54,8 @@ export class DeliverySnapshot {
   #frozen: FrozenDelivery | null = null;
 
   /**
-   * @param open ascending, and goes on changing
-   * @param copied called when it has to be told no more
+   * @param open the live map of open offsets, in ascending order
+   * @param copied called once the copy is made and changes no longer need to be reported
    */
   constructor(
     epoch: number,
@@ -123,7 +123,7 @@ export function* writeSnapshot(writer: BinaryWriter, snapshot: DeliverySnapshot)
   const frozen = snapshot.copy();
   const { offsets, slots, tenures } = frozen;
   const numbers = new Map<SavedLease, number>();
-  /** Where each lease is named first, and where each run begins: places in the lists. */
+  /** List indexes of the first use of each lease, and of the start of each run. */
   const named: number[] = [];
   const runs: number[] = [];
   for (let i = 0; i < slots.length; i++) {

@@ -1,24 +1,36 @@
+/*
+ * The replicated delivery state of one consumer group in one queue: its consumer offset, its leases
+ * with their invisible duration, and the delivery attempts that drive retry backoff and the
+ * dead-letter queue. concurrent-delivery.ts and ordered-delivery.ts (FIFO) implement it.
+ *
+ * Invariants: delivery is at least once. The state depends only on the applied commands and their
+ * entries' timestamps, so an expired lease changes nothing until a later command redelivers its
+ * messages.
+ *
+ * Callers: state/commands changes the state; leader/receive reads it to plan deliveries.
+ */
+
 /** Some consecutive offsets of a delivery command. */
 export interface DeliveryRun {
   readonly fromOffset: number;
   readonly count: number;
-  /** Not handed out but counted as consumed: the filter refused it, or the log no longer holds it. */
+  /** Counted as consumed without a delivery, because the messages are filtered out or deleted. */
   readonly dropped: boolean;
 }
 
-/** What a delivery command says about one (group, topic, queue), beside its name. */
+/** The content of a delivery command for one (group, topic, queue). */
 export interface DeliveryOrder {
   readonly runs: readonly DeliveryRun[];
-  /** New offsets below this one that are in no run were looked at and skipped: they count as consumed. */
+  /** New offsets below this offset that are in no run were skipped, and count as consumed. */
   readonly endOffset: number;
   readonly clientId: string;
   readonly autoRenew: boolean;
   readonly invisibleMs: number;
-  /** Name of the client's attempt: a call that repeats it says that the answer was lost. */
+  /** The client's attempt id. A call that repeats it indicates that the response was lost. */
   readonly attemptId: string | null;
 }
 
-/** What was really handed out; parallel lists, ascending by offset within retries and within new messages. */
+/** The messages actually leased, as parallel lists: retries, then new messages, each ascending. */
 export interface DeliveryGrant {
   readonly leaseId: number;
   readonly offsets: readonly number[];
@@ -26,28 +38,29 @@ export interface DeliveryGrant {
 }
 
 /**
- * How an ack, a change of invisible time or a dead-letter move ended.
- * `done`: it took effect, or had taken effect before. `ignored`: answered like success without effect, as the contract
- * of ordered groups asks. `stale`: the message was handed out again since, or never was.
+ * The result of an acknowledgment, a change of invisible duration or a dead-letter move.
+ * - `done`: it took effect, now or earlier.
+ * - `ignored`: no effect, but reported as success, as the contract for FIFO groups requires.
+ * - `stale`: the message has been redelivered since, or was never delivered.
  */
 export type DeliveryOutcome = 'done' | 'ignored' | 'stale';
 
-/** What may be handed out now. The caller looks up the messages and makes a {@link DeliveryOrder} of them. */
+/** What may be delivered now. The caller turns it into a {@link DeliveryOrder}. */
 export interface DeliveryPlan {
-  /** Offsets to hand out again, in this order. */
+  /** Offsets to redeliver, in this order. */
   readonly retries: readonly number[];
   /** Offsets whose attempts are used up: they go to the dead-letter queue first. */
   readonly exhausted: readonly number[];
-  /** New messages may follow from here on; `newMax` of them at most. */
+  /** Up to `newMax` new messages may be delivered, starting at this offset. */
   readonly newFromOffset: number;
   readonly newMax: number;
-  /** Wall clock at which the answer may change by itself; Infinity when only an event can change it. */
+  /** The wall-clock time at which the plan may change; Infinity if only an event can change it. */
   readonly lookAgainAtMs: number;
   /** New messages are held back because too many are unacknowledged. */
   readonly limited: boolean;
 }
 
-/** What is known about the deliveries of a message that is out. */
+/** The delivery history of an unacknowledged message. */
 export interface DeliveryHistory {
   /** Deliveries so far, the present one counted. */
   readonly attempts: number;
@@ -55,18 +68,18 @@ export interface DeliveryHistory {
   readonly lastAtMs: number;
 }
 
-/** A lease that auto-renew may prolong. */
+/** A lease that is renewed automatically. */
 export interface RenewableLease {
   readonly leaseId: number;
   readonly clientId: string;
   readonly grantedAtMs: number;
   readonly visibleAtMs: number;
   readonly renewals: number;
-  /** The client has the messages: it acknowledged some, or the leader that granted the lease lived to say so. */
+  /** Whether the client has the messages, as confirmed by an ack or by the granting leader. */
   readonly known: boolean;
-  /** Of the call that got it. */
+  /** The attempt id of the receive call that got the lease. */
   readonly attemptId: string | null;
-  /** Of its first message that is still out. */
+  /** The delivery attempt of the lease's first unacknowledged message. */
   readonly attempt: number;
 }
 
@@ -78,7 +91,7 @@ export interface Holding {
   readonly count: number;
 }
 
-/** Gives lease ids: growing, never reused, the same on every replica. */
+/** Generates lease ids, which increase, are never reused, and are equal on all replicas. */
 export interface LeaseSequence {
   take(): number;
 }
@@ -88,37 +101,38 @@ export interface PlanRequest {
   readonly batchSize: number;
   readonly attemptId: string | null;
   readonly maxAttempts: number;
-  /** Unacknowledged messages that one queue may have; at the limit no new ones go out. */
+  /** The limit on unacknowledged messages per queue. At the limit, no new message is delivered. */
   readonly openMax: number;
 }
 
 /**
- * Where one consumer group stands in one queue. A function of the commands applied to it and of their entry's time.
- * `nowMs` is always the store timestamp of the entry, except in {@link plan}.
+ * The delivery state of one consumer group in one queue. `nowMs` is always the store timestamp of
+ * the applied entry, except in {@link plan}.
  */
 export interface DeliveryState {
   readonly kind: 'concurrent' | 'ordered';
   /**
-   * Index of the entry that last put the group somewhere else in this queue; 0 = it only ever moved on. A delivery that
-   * was planned before must not be carried out after it.
+   * The index of the entry that last set or reset the offset in this queue, or 0. A delivery
+   * planned before that entry must not be applied after it.
    */
   readonly epoch: number;
-  /** Every message below is consumed. */
+  /** The consumer offset: every message below it is consumed. */
   readonly committedOffset: number;
-  /** Messages from here on were never handed out. */
+  /** Messages at or after this offset have never been delivered. */
   readonly nextOffset: number;
-  /** Whether the message is acknowledged, a dead letter, or passed over: it is not handed out any more. */
+  /** Whether the message is acknowledged, dead-lettered or skipped, and so is never redelivered. */
   isConsumed(offset: number): boolean;
-  /** Messages handed out and not yet acknowledged, due or not. */
+  /** The number of delivered but unacknowledged messages, including those with expired leases. */
   readonly openCount: number;
-  /** Nothing is in flight or counted: the state is its committed offset alone. */
+  /** Whether the state is just its committed offset, with no leases or attempt counts. */
   readonly quiet: boolean;
-  /** Changes nothing. */
+  /** Determines what may be delivered now, without changing the state. */
   plan(request: PlanRequest): DeliveryPlan;
   /**
-   * Hands out what the order names and is free. It may have been planned before other commands were applied: what has no
-   * attempt left by now stays behind, and in an ordered queue everything after it too.
-   * @param leaseId a new one
+   * Leases the available messages of the order. Other commands may have been applied since the
+   * order was planned: a message with no attempt left is omitted, and in a FIFO queue so are all
+   * later messages.
+   * @param leaseId an unused lease id
    */
   deliver(
     order: DeliveryOrder,
@@ -128,9 +142,9 @@ export interface DeliveryState {
   ): DeliveryGrant;
   ack(offset: number, leaseId: number): DeliveryOutcome;
   /**
-   * Makes offsets of one lease visible at another time; several offsets keep one lease together.
-   * @param suspend the next delivery does not count as one more attempt
-   * @returns one outcome for all, and the id for new receipt handles
+   * Changes the invisible duration of offsets of one lease. The offsets stay in one lease.
+   * @param suspend whether the next delivery does not count as another attempt
+   * @returns one outcome for all offsets, and the lease id for new receipt handles
    */
   changeInvisible(
     offsets: readonly number[],
@@ -139,29 +153,30 @@ export interface DeliveryState {
     suspend: boolean,
     sequence: LeaseSequence,
   ): { readonly outcome: DeliveryOutcome; readonly leaseId: number };
-  /** Marks a message as consumed whoever holds it: it lies in the dead-letter queue now. */
+  /** Marks a dead-lettered message as consumed, regardless of its lease. */
   complete(offset: number): DeliveryOutcome;
-  /** Everything below `offset` is consumed, whoever holds it. Never moves back. */
+  /** Marks all messages below `offset` as consumed, regardless of leases. Never moves back. */
   skipTo(offset: number): void;
-  /** Of a message that is out or waits to be handed out again; null of all others. */
+  /** The history of a message that is in flight or awaits redelivery; otherwise null. */
   history(offset: number): DeliveryHistory | null;
-  /**
-   * What an ack would answer now, without its effect: `open` when it would take effect.
-   */
+  /** The outcome that an ack would have now, or `open` if it would take effect. Changes nothing. */
   check(offset: number, leaseId: number): DeliveryOutcome | 'open';
   /**
-   * Moves the end of auto-renewed leases; ids that are gone are passed over.
-   * @param release this is the last move: nobody prolongs them any more
-   * @param known their client has the messages
+   * Sets the expiry of auto-renewed leases. Unknown lease ids are skipped.
+   * @param release whether this is the last renewal
+   * @param known whether the client is confirmed to have the messages
    */
   renew(leaseIds: readonly number[], visibleAtMs: number, release: boolean, known: boolean): void;
-  /** Messages of a lease that are out under it and not acknowledged. */
+  /** The unacknowledged offsets that the lease still holds. */
   openOffsets(leaseId: number): readonly number[];
-  /** Who has what at this time. */
+  /** The messages that each lease holds at this time. */
   holdings(nowMs: number): Iterable<Holding>;
-  /** Leases that auto-renew watches over. */
+  /** The leases that are renewed automatically. */
   renewable(): Iterable<RenewableLease>;
-  /** The first message that is out, or waits for its next attempt since `sinceMs` at the earliest; null = there is none. */
+  /**
+   * The first offset that is in flight, or has awaited redelivery only since `sinceMs` or later;
+   * null if there is none.
+   */
   firstWaiting(sinceMs: number): number | null;
   /** The earliest time at which something in flight becomes visible; Infinity when nothing is. */
   earliestVisibleAtMs(): number;

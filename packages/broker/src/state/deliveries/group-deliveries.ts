@@ -2,14 +2,14 @@ import { type Steps } from '@raftmq/base';
 import { isLiteQueueId } from '../lite/lite-queue-ids.js';
 import { deliveryRowSteps, newDelivery, writeDeliveryRow, type Delivery } from './rows.js';
 
-/** Where a group stands in one queue. */
+/** The row with a consumer group's delivery state in one queue. */
 export class DeliveryRow {
   readonly group: string;
   readonly topic: string;
   readonly queueId: number;
   readonly isLite: boolean;
   changed = false;
-  /** It changed in a way that those who wait should know of; see `Tables.touched`. */
+  /** Whether the row changed in a way that should wake long polls; see `Tables.touched`. */
   touched = false;
   state: Delivery;
 
@@ -39,18 +39,18 @@ function deliveryKey(group: string, topic: string, queueId: number): string {
   return `delivery/${group}/${topic}/${queueId}`;
 }
 
-/** A row on its way to the store. */
+/** A row that can be written to the state store. */
 export interface SavedRow {
   readonly key: string;
   encode(): Buffer;
 }
 
-/** A queue may have more in flight than the event loop can wait for. */
+/** Whether the row may hold too many in-flight messages to encode without yielding. */
 export function isLarge(row: SavedRow): row is DeliveryRow {
   return row instanceof DeliveryRow && !row.state.quiet;
 }
 
-/** A row as it is now; a large one is written in the steps. */
+/** Encodes a row as of this call. A large row is encoded in steps. */
 export function encodeNow(row: SavedRow): Steps<Buffer> {
   return isLarge(row) ? row.encodeSteps() : whole(row.encode());
 }
@@ -59,23 +59,25 @@ function* whole(bytes: Buffer): Steps<Buffer> {
   return bytes;
 }
 
-/** A group on one topic. */
+/** A consumer group's delivery state in one topic. */
 interface Places {
-  /** One string for all its rows. */
+  /** The topic name, shared by all rows to save memory. */
   readonly topic: string;
   readonly rows: Map<number, DeliveryRow>;
-  /** Committed offsets of lite topics in which nothing is in flight: a number each instead of a row. */
+  /** The committed offsets of resting lite topics, which take one number each instead of a row. */
   resting: Map<number, number>;
-  /** Lite topics whose row, awake or at rest, is not saved as it is now. */
+  /** Lite topics, active or resting, with unsaved changes. */
   unsaved: Set<number>;
 }
 
-/** Shared by all places without lite topics, and empty for ever. */
+/** Shared, always empty containers for topics without lite topics. */
 const NO_LITE = { resting: new Map<number, number>(), unsaved: new Set<number>() };
 
 /**
- * Where one consumer group stands, by topic and queue. Lite topics are many, and nothing happens in most of them: those
- * that are quiet are put to rest at once, and wake when they are asked for. Rest does not show in what is saved.
+ * The delivery rows of one consumer group, by topic and queue.
+ *
+ * Lite topics are numerous and mostly idle, so the row of a lite topic with nothing in flight is
+ * compacted to its offset ("rests") and is restored on access. This does not affect the saved rows.
  */
 export class GroupDeliveries {
   readonly #group: string;
@@ -85,7 +87,7 @@ export class GroupDeliveries {
     this.#group = group;
   }
 
-  /** @param fifo the group's kind of delivery, for one that wakes */
+  /** @param fifo whether the group is FIFO, which is needed to restore a resting row */
   get(topic: string, queueId: number, fifo: boolean): DeliveryRow | undefined {
     const places = this.#topics.get(topic);
     const row = places?.rows.get(queueId);
@@ -94,7 +96,7 @@ export class GroupDeliveries {
     return offset === undefined ? undefined : this.#wake(topic, places, queueId, fifo, offset);
   }
 
-  /** The row, and whether it was made for this call. */
+  /** Returns the row, creating it if necessary, and whether it was created. */
   open(
     topic: string,
     queueId: number,
@@ -116,7 +118,7 @@ export class GroupDeliveries {
     return { row, made: true };
   }
 
-  /** Without waking anything: where everything below is consumed, and how many messages are unacknowledged. */
+  /** The committed offset and the number of unacknowledged messages. Restores no resting row. */
   progress(
     topic: string,
     queueId: number,
@@ -129,9 +131,9 @@ export class GroupDeliveries {
   }
 
   /**
-   * Remembers that the row of a lite topic has to be saved, and puts it to rest when it is quiet: from here on it must
-   * not be changed, but asked for again.
-   * @returns whether it is one more
+   * Marks a lite topic's row as unsaved, and compacts it if nothing is in flight. The caller must
+   * look the row up again before changing it further.
+   * @returns whether the row was not marked already
    */
   liteChanged(row: DeliveryRow): boolean {
     const places = this.#topics.get(row.topic);
@@ -142,7 +144,7 @@ export class GroupDeliveries {
     return isNew;
   }
 
-  /** Rows that {@link liteChanged} was told of, each as it is when it is given; it is not given again before it changes. */
+  /** Yields the rows marked by {@link liteChanged} in their current state, and clears each mark. */
   *takeLiteChanged(isFifo: () => boolean): Iterable<SavedRow> {
     for (const [topic, { rows, resting, unsaved }] of this.#topics) {
       for (const queueId of unsaved) {
@@ -152,9 +154,9 @@ export class GroupDeliveries {
     }
   }
 
-  /** If it is a quiet one of a lite topic, only its offset is kept. */
+  /** Compacts a lite topic's row to its offset if nothing is in flight. */
   rest(row: DeliveryRow): void {
-    // One that was put somewhere remembers when: that does not fit into a number.
+    // A row with a nonzero epoch cannot be reduced to its offset.
     if (!row.isLite || !row.state.quiet || row.state.epoch !== 0) return;
     const places = this.#topics.get(row.topic);
     if (places?.rows.get(row.queueId) !== row) return;
@@ -162,22 +164,22 @@ export class GroupDeliveries {
     places.resting.set(row.queueId, row.state.committedOffset);
   }
 
-  /** Whether the group was ever at the topic. */
+  /** Whether the group has ever read the topic. */
   has(topic: string): boolean {
     return this.#topics.has(topic);
   }
 
-  /** Rows that are not at rest. */
+  /** The rows that are not resting. */
   *active(): Iterable<DeliveryRow> {
     for (const places of this.#topics.values()) yield* places.rows.values();
   }
 
-  /** Topics that the group has been at, with the rows that are not at rest. */
+  /** The topics that the group has read, each with its rows that are not resting. */
   *topics(): Iterable<readonly [topic: string, rows: Iterable<DeliveryRow>]> {
     for (const [topic, places] of this.#topics) yield [topic, places.rows.values()];
   }
 
-  /** Every row; those at rest wake with the new kind of delivery that the group has now. */
+  /** Yields every row, restoring resting rows with the given kind of delivery. */
   *wakeAll(fifo: boolean): Iterable<DeliveryRow> {
     for (const [topic, places] of this.#topics) {
       for (const [queueId, offset] of places.resting) {
@@ -187,7 +189,7 @@ export class GroupDeliveries {
     }
   }
 
-  /** Every row as it is saved. */
+  /** Yields every row in its saved form. */
   *saved(fifo: boolean): Iterable<SavedRow> {
     for (const [topic, places] of this.#topics) {
       yield* places.rows.values();
@@ -197,7 +199,10 @@ export class GroupDeliveries {
     }
   }
 
-  /** Forgets a queue, a topic, or everything. @returns the keys of the rows that are gone */
+  /**
+   * Removes the rows of a queue, of a topic, or of all topics.
+   * @returns the keys of the removed rows
+   */
   drop(topic?: string, queueId?: number): string[] {
     const keys: string[] = [];
     for (const [name, { rows, resting, unsaved }] of this.#topics) {
@@ -236,18 +241,18 @@ export class GroupDeliveries {
 
 /** A topic or a group. */
 interface Named {
-  /** Tells it from others that had its name before. */
+  /** Distinguishes it from earlier topics or groups with the same name. */
   readonly epoch: number;
 }
 
-/** Tells a topic and a group from later ones of the same names. */
+/** An epoch that increases when the topic or the group is recreated. */
 export function namesEpoch(topic: Named, group: Named): number {
   return Math.max(topic.epoch, group.epoch);
 }
 
 /**
- * What deliveries of one group in one queue are planned for: it grows when the topic or the group is made anew, and when
- * the group is put somewhere else in the queue.
+ * The epoch for which a delivery is planned. It increases when the topic or the group is recreated,
+ * and when the group's offset in the queue is reset.
  */
 export function deliveryEpoch(
   topic: Named,

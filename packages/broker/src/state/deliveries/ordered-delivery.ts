@@ -12,7 +12,7 @@ import {
   type RenewableLease,
 } from './delivery.js';
 
-/** One message of the batch that is out. */
+/** One message of the in-flight batch. */
 interface Item {
   readonly offset: number;
   readonly attempt: number;
@@ -20,15 +20,15 @@ interface Item {
   readonly firstAtMs: number;
   acked: boolean;
   visibleAtMs: number;
-  /** Its invisible time was changed by hand: auto-renew leaves it alone. */
+  /** Whether its invisible duration was changed explicitly, which excludes it from auto-renew. */
   changed: boolean;
   suspended: boolean;
 }
 
-/** The batch that is out, from its delivery until its last ack or its next delivery. */
+/** The in-flight batch, from its delivery until its last ack or the next delivery. */
 interface Batch {
   readonly leaseId: number;
-  /** Handles from here up to `leaseId` come from answers that were repeated under the same attempt id. */
+  /** Lease ids from here to below `leaseId` belong to earlier responses for the same attempt id. */
   readonly staleFromId: number;
   readonly attemptId: string | null;
   readonly clientId: string;
@@ -38,26 +38,33 @@ interface Batch {
   known: boolean;
   /** Ascending. */
   readonly items: readonly Item[];
-  /** Once all is acknowledged, the queue goes on here. */
+  /** The offset at which the queue continues once the whole batch is acknowledged. */
   readonly endOffset: number;
 }
 
 /**
- * Delivery in order: one batch of a queue is out at a time, and blocks the queue until every message of it is
- * acknowledged or its time is over. Then the queue starts again at the first message without an ack, and hands out
- * what lies behind it once more, acknowledged or not; only what lies in the dead-letter queue never comes again.
+ * FIFO delivery: one batch per queue is in flight at a time, and blocks the queue until all its
+ * messages are acknowledged or their invisible duration expires. The queue then restarts at the
+ * first unacknowledged message and redelivers the later messages too, even acknowledged ones. Only
+ * dead letters, and acknowledged messages with no attempt left, are never redelivered.
  *
- * Source: RocketMQ's ConsumerOrderInfoManager. We differ in that an attempt count outlives a smaller batch, and in
- * that a handle of an expired and repeated batch is refused instead of being ignored.
+ * Based on RocketMQ's ConsumerOrderInfoManager, with two differences: attempt counts survive a
+ * smaller batch, and a receipt handle of an expired and redelivered batch is rejected instead of
+ * ignored.
  */
 export class OrderedDelivery implements DeliveryState {
   readonly kind = 'ordered';
   readonly epoch: number;
   #committedOffset: number;
   #batch: Batch | null = null;
-  /** Of messages that were out before, are not consumed, and are not in the batch; ascending. */
+  /**
+   * The history of delivered, unconsumed messages outside the current batch, by ascending offset.
+   */
   #counts = new Map<number, DeliveryHistory>();
-  /** Messages from the committed offset on that never come again: dead letters, and acknowledged ones without an attempt left. */
+  /**
+   * Offsets from the committed offset on that are never redelivered: dead letters, and acknowledged
+   * messages with no attempt left.
+   */
   readonly #buried = new Set<number>();
 
   constructor(committedOffset = 0, epoch = 0) {
@@ -95,7 +102,7 @@ export class OrderedDelivery implements DeliveryState {
     const blockedUntilMs = this.#blockedUntilMs();
     const blocked = blockedUntilMs > request.nowMs;
     const plan = { newFromOffset: this.#committedOffset, lookAgainAtMs: Infinity, limited: false };
-    // What its consumer hid, or could not read, is not repeated: it waits.
+    // A batch whose invisible duration was changed is not repeated; it waits for its retry backoff.
     const isHidden = batch?.items.some((item) => item.changed && !item.acked) ?? false;
     if (blocked && (isHidden || !this.#repeats(request.attemptId))) {
       return { ...plan, retries: [], exhausted: [], newMax: 0, lookAgainAtMs: blockedUntilMs };
@@ -111,8 +118,8 @@ export class OrderedDelivery implements DeliveryState {
   }
 
   /**
-   * What a scan from the committed offset on does with `offset`: hand it out, pass over it because it is a dead letter,
-   * or was acknowledged and has no attempt left, or end the batch before it because it is due for the dead-letter queue.
+   * What a scan from the committed offset does with `offset`: deliver it, skip it (a dead letter,
+   * or acknowledged with no attempt left), or stop before it because it must be dead-lettered.
    */
   admission(offset: number, maxAttempts: number): 'deliver' | 'skip' | 'stop' {
     if (this.#buried.has(offset)) return 'skip';
@@ -131,12 +138,12 @@ export class OrderedDelivery implements DeliveryState {
     const repeats = blocked && this.#repeats(order.attemptId);
     if (blocked && !repeats) return { leaseId, offsets: [], attempts: [] };
     const items: Item[] = [];
-    /** The first message that has to become a dead letter before anything behind it goes out. */
+    /** The first message that must be dead-lettered before any later message is delivered. */
     let stopAt = Infinity;
     for (const run of order.runs) {
       if (run.dropped) continue;
       for (let offset = run.fromOffset; offset < run.fromOffset + run.count; offset++) {
-        // Acknowledged, or moved to the dead-letter queue, while this command was on its way.
+        // The message was acknowledged or dead-lettered while this command was in flight.
         if (this.isConsumed(offset) || offset >= stopAt) continue;
         const attempt = this.#nextAttempt(offset, repeats);
         if (attempt > maxAttempts) {
@@ -392,7 +399,7 @@ export class OrderedDelivery implements DeliveryState {
     return attemptId !== null && attemptId === this.#batch?.attemptId;
   }
 
-  /** The time at which the last message without an ack becomes visible; -1 when nothing is out. */
+  /** When the last unacknowledged message becomes visible; -1 if nothing is in flight. */
   #blockedUntilMs(): number {
     let untilMs = -1;
     for (const item of this.#batch?.items ?? []) {
@@ -413,7 +420,7 @@ export class OrderedDelivery implements DeliveryState {
     const batchEnd = this.#batch?.endOffset ?? 0;
     for (let offset = this.#committedOffset; exhausted.length < countMax; offset++) {
       const item = this.#item(offset);
-      // The filter passed over it when the batch was made.
+      // Skip dead letters, and messages that the filter skipped when the batch was selected.
       if (this.#buried.has(offset) || (item === undefined && offset < batchEnd)) continue;
       if (item === undefined && !this.#counts.has(offset)) break;
       if (this.#nextAttempt(offset, false) <= maxAttempts) break;
@@ -436,7 +443,7 @@ export class OrderedDelivery implements DeliveryState {
     return new Map([...counts].sort(([a], [b]) => a - b));
   }
 
-  /** Acknowledged messages that a new batch leaves out, as their attempts are used up. */
+  /** Marks acknowledged messages that the new batch omits as never to be redelivered. */
   #burySkipped(items: readonly Item[], endOffset: number): void {
     const again = new Set(items.map((item) => item.offset));
     for (const { acked, offset } of this.#batch?.items ?? []) {

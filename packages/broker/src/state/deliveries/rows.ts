@@ -4,7 +4,7 @@ import { ConcurrentDelivery } from './concurrent-delivery.js';
 import { writeSnapshot } from './concurrent-row.js';
 import { OrderedDelivery } from './ordered-delivery.js';
 
-/** Either way of delivery. */
+/** A concurrent or a FIFO delivery state. */
 export type Delivery = ConcurrentDelivery | OrderedDelivery;
 
 const ROW_VERSION = 1;
@@ -18,8 +18,9 @@ export function writeDeliveryRow(delivery: Delivery): Buffer {
 }
 
 /**
- * The same in steps: the row is of the moment of this call, whatever changes before the last one.
- * @param isLazy the call itself costs nothing, and changes cost more until the first step: for steps that are sure to run
+ * Encodes a row in steps. The result reflects the state at the time of this call.
+ * @param isLazy uses copy-on-write: the call is free, but changes cost more until the first step,
+ *   so use it only if the steps are certain to run
  */
 export function deliveryRowSteps(delivery: Delivery, isLazy = false): Steps<Buffer> {
   const writer = new BinaryWriter();
@@ -27,7 +28,7 @@ export function deliveryRowSteps(delivery: Delivery, isLazy = false): Steps<Buff
   writer.byte(delivery.kind === 'ordered' ? 1 : 0);
   if (delivery.kind === 'concurrent')
     return finished(writer, writeSnapshot(writer, delivery.snapshot(isLazy)));
-  // One batch at most is out.
+  // A FIFO state is small, because at most one batch is in flight.
   delivery.write(writer);
   return finished(writer);
 }
@@ -56,7 +57,7 @@ export function readDeliveryRow(row: Buffer, what: string): Delivery {
   return delivery;
 }
 
-/** A state with nothing in flight; at the beginning of the queue unless told otherwise. */
+/** Creates a state with nothing in flight, by default at the beginning of the queue. */
 export function newDelivery(ordered: boolean, committedOffset = 0, epoch = 0): Delivery {
   return ordered
     ? new OrderedDelivery(committedOffset, epoch)

@@ -4,10 +4,10 @@ import { type LiteTable } from './lite-table.js';
 import { isLiteQueueId } from './lite-queue-ids.js';
 import { type LiteTopicRow } from './lite-rows.js';
 
-/** The part of the queue index that delivery needs. */
+/** The part of the ConsumeQueue store that delivery needs. */
 export type QueueReader = Pick<ConsumeQueueStore, 'read' | 'maxOffset'>;
 
-/** Entries of the parent's queue looked at in one go, and in one call. */
+/** The number of parent queue entries scanned per read, and per call. */
 const CHUNK = 1_024;
 const SCAN_MAX = 65_536;
 
@@ -19,10 +19,12 @@ const nothing = {
 } as const;
 
 /**
- * Queues as delivery sees them: those of ordinary topics as they are, and each lite topic as a queue of its own whose
- * offsets are those of the parent's queue, with gaps where other lite topics' messages lie. On topics of type LITE the
- * index holds the hash of the lite topic in place of the tag's; a slice may hold a message of another lite topic with an
- * equal hash, which the reader of the record has to refuse.
+ * The ConsumeQueues as delivery sees them. Ordinary queues are unchanged. Each lite topic appears
+ * as a separate queue that uses the parent queue's offsets, with gaps for the messages of other
+ * lite topics.
+ *
+ * For topics of type LITE, the ConsumeQueue holds the hash of the lite topic instead of the tag
+ * hash. Hashes can collide, so the caller must check the lite topic in the record.
  */
 export class DeliveryQueues implements QueueReader {
   readonly #index: QueueReader;
@@ -38,7 +40,7 @@ export class DeliveryQueues implements QueueReader {
     return this.#lite.byId(topic, queueId)?.endOffset ?? 0;
   }
 
-  /** As {@link ConsumeQueueStore.read}; of a lite topic one message at most, the next one at or behind `fromOffset`. */
+  /** Like {@link ConsumeQueueStore.read}, but returns at most one message of a lite topic. */
   read(topic: string, queueId: number, fromOffset: number, countMax: number): QueueSlice {
     if (!isLiteQueueId(queueId)) return this.#index.read(topic, queueId, fromOffset, countMax);
     const lite = this.#lite.byId(topic, queueId);
@@ -55,7 +57,7 @@ export class DeliveryQueues implements QueueReader {
       const chunk = looked === 0 ? 1 : CHUNK;
       const slice = this.#index.read(lite.topic, lite.queueId, at, chunk);
       if (slice.count === 0) {
-        // Retention may have dropped what lay here.
+        // Retention may have deleted these entries.
         return { ...nothing, fromOffset: Math.min(Math.max(at, slice.fromOffset), lite.endOffset) };
       }
       for (let i = 0; i < slice.count; i++) {

@@ -1,6 +1,6 @@
 /**
- * Each lite topic is a queue of its own for delivery: leases, acks and receipt handles name it by an id from here on. Its
- * messages lie in one of the parent topic's queues, among those of other lite topics.
+ * The first queue id of lite topics. Leases, acks and receipt handles treat each lite topic as a
+ * separate queue, although its messages are stored in a shared queue of the parent topic.
  */
 export const LITE_QUEUE_ID_MIN = 0x10_0000;
 

@@ -1,15 +1,15 @@
 import { BinaryWriter } from '../common/binary.js';
 import { openRow, rowVersion } from '../common/row-format.js';
 
-/** Places of the newest messages that are remembered per lite topic. */
+/** The number of newest offsets remembered per lite topic. */
 const TAIL_MAX = 4;
 
 const NOBODY: readonly LiteClientRow[] = [];
 
-/** One lite topic: where its messages are to be looked for. */
+/** One lite topic, and the location of its messages. */
 export class LiteTopicRow {
   readonly topic: string;
-  /** Names it in delivery; see `lite-queue-ids.ts`. */
+  /** The lite topic's queue id in deliveries; see `lite-queue-ids.ts`. */
   readonly id: number;
   /** The parent's queue that holds all of its messages. */
   readonly queueId: number;
@@ -17,14 +17,14 @@ export class LiteTopicRow {
   name: string;
   /** Offset in the parent's queue of its first message, -1 before there is one. */
   firstOffset = -1;
-  /** Offset behind its newest message. */
+  /** The offset after its newest message. */
   endOffset = 0;
-  /** Store time of its newest message, or its own. */
+  /** The store time of its newest message, or its creation time. */
   lastMs: number;
   messages = 0;
-  /** Who takes from it. Never changed in place: lite topics of the same clients share the list. */
+  /** Never modified in place, because lite topics with the same subscriber share the list. */
   subscribers: readonly LiteClientRow[] = NOBODY;
-  /** See {@link tail}; null while the first offset says it all, as in most lite topics. */
+  /** See {@link tail}; null while there is at most one message, as in most lite topics. */
   #tail: number[] | null = null;
 
   constructor(topic: string, id: number, queueId: number, name: string, nowMs: number) {
@@ -59,8 +59,8 @@ export class LiteTopicRow {
   }
 
   /**
-   * Where the next message at or behind `offset` is: exactly, when it is one of the newest; else a place to look from.
-   * -1 when there is none.
+   * Locates the next message at or after `offset`: exactly if it is among the newest, otherwise as
+   * an offset to scan from. The offset is -1 if there is no such message.
    */
   nextFrom(offset: number): { readonly offset: number; readonly exact: boolean } {
     if (offset >= this.endOffset) return { offset: -1, exact: true };
@@ -85,7 +85,7 @@ export class LiteTopicRow {
     return writer.finish();
   }
 
-  /** @param key what {@link key} gave */
+  /** @param key the row's {@link key} */
   static decode(key: string, row: Buffer): LiteTopicRow {
     const [, topic = '', id = '', queueId = ''] = key.split('/');
     const reader = openRow(row, key);
@@ -103,7 +103,7 @@ export class LiteTopicRow {
   }
 }
 
-/** The lite topics that one client of a group takes messages from. */
+/** The subscriptions of one client in one consumer group and parent topic. */
 export class LiteClientRow {
   readonly topic: string;
   readonly group: string;
@@ -114,11 +114,11 @@ export class LiteClientRow {
   /** Ids of lite topics. */
   readonly ids = new Set<number>();
   /**
-   * Those of `ids` that may have something to hand out. Not replicated: it grows with arrivals and subscriptions on every
-   * replica, and the leader takes out what it finds empty.
+   * The subset of `ids` that may have messages to deliver. Not replicated: every replica adds to it
+   * on new messages and subscriptions, and the leader removes lite topics it finds empty.
    */
   readonly ready = new Set<number>();
-  /** This client alone, for lite topics that nobody else takes from. */
+  /** A list of only this client, shared by the lite topics that have no other subscriber. */
   readonly alone: readonly LiteClientRow[] = [this];
 
   constructor(topic: string, group: string, clientId: string) {
@@ -149,7 +149,7 @@ export class LiteClientRow {
   }
 }
 
-/** The next id of a topic's lite topics: ids are never used again. */
+/** Holds the next lite topic id of a parent topic. Ids are never reused. */
 export class LiteParentRow {
   readonly topic: string;
   changed = false;

@@ -1,22 +1,32 @@
+/*
+ * The replicated state of lite topics and their subscriptions. A lite topic is a lightweight
+ * sub-topic whose messages share one queue of a parent topic of type LITE.
+ *
+ * Invariants: a lite topic stays in one queue, and its id is never reused. The rows change only
+ * during apply.
+ *
+ * Callers: the state machine and state/commands/lite.ts; leader/lite and leader/receive read it.
+ */
+
 import { fifoQueueIndex } from '@raftmq/protocol';
 import { LITE_QUEUE_ID_MIN } from './lite-queue-ids.js';
 import { LiteClientRow, LiteParentRow, LiteTopicRow } from './lite-rows.js';
 
-/** How many there are. */
+/** The total numbers of lite topics and subscribed clients. */
 export interface LiteStats {
   readonly topics: number;
   readonly clients: number;
 }
 
-/** What the tables offer to one of their parts. */
+/** The callbacks through which a table reports its row changes to `Tables`. */
 export interface RowTracker {
   changed(row: { readonly key: string; changed: boolean; encode(): Buffer }): void;
   dropped(row: { readonly key: string }): void;
-  /** The client may find something that was not there before. */
+  /** Reports that the client may have new messages. */
   touched(row: LiteClientRow): void;
 }
 
-/** Everything below one topic of type LITE. */
+/** The lite topics and subscribers of one topic of type LITE. */
 interface LiteParent {
   readonly row: LiteParentRow;
   readonly byName: Map<string, LiteTopicRow>;
@@ -25,7 +35,7 @@ interface LiteParent {
   readonly clients: Map<string, LiteClientRow>;
 }
 
-/** The replicated tables of lite topics and of who subscribes to them. Changes only while an entry is applied. */
+/** All lite topics and their subscribers. */
 export class LiteTable {
   readonly #keeper: RowTracker;
   readonly #parents = new Map<string, LiteParent>();
@@ -47,7 +57,7 @@ export class LiteTable {
     return { topics, clients };
   }
 
-  /** Lite topics of a topic. */
+  /** The number of lite topics in a parent topic. */
   count(topic: string): number {
     return this.#parents.get(topic)?.byName.size ?? 0;
   }
@@ -64,7 +74,7 @@ export class LiteTable {
     return this.#parents.get(topic)?.clients.get(`${group}/${clientId}`);
   }
 
-  /** Of those that have subscriptions. */
+  /** The ids of all clients that have subscriptions. */
   clientIds(): Iterable<string> {
     return this.#ofClient.keys();
   }
@@ -81,7 +91,7 @@ export class LiteTable {
     return (this.byId(topic, id)?.subscribers.length ?? 0) > 0;
   }
 
-  /** Clients of one group that take from a lite topic. */
+  /** The clients of one consumer group that subscribe to a lite topic. */
   subscribers(queue: {
     readonly topic: string;
     readonly group: string;
@@ -91,7 +101,7 @@ export class LiteTable {
     return all.filter(({ group }) => group === queue.group);
   }
 
-  /** The lite topic, made when there is none. */
+  /** Returns the lite topic, creating it if necessary. */
   open(topic: string, queues: number, name: string, nowMs: number): LiteTopicRow {
     const parent = this.#open(topic);
     const known = parent.byName.get(name);
@@ -116,7 +126,7 @@ export class LiteTable {
     }
   }
 
-  /** Sets what a client takes messages from. */
+  /** Replaces a client's subscriptions. */
   subscribe(
     topic: string,
     group: string,
@@ -135,7 +145,7 @@ export class LiteTable {
     return client;
   }
 
-  /** The client is gone. */
+  /** Removes a client and its subscriptions. */
   dropClient(topic: string, group: string, clientId: string): void {
     const parent = this.#parents.get(topic);
     const client = parent?.clients.get(`${group}/${clientId}`);
@@ -145,7 +155,7 @@ export class LiteTable {
     this.#clientDropped(client);
   }
 
-  /** The lite topic is forgotten; nobody subscribes to it. */
+  /** Removes a lite topic, which must have no subscribers. */
   dropTopic(lite: LiteTopicRow): void {
     const parent = this.#parents.get(lite.topic);
     parent?.byName.delete(lite.name);
@@ -153,7 +163,7 @@ export class LiteTable {
     this.#keeper.dropped(lite);
   }
 
-  /** The parent topic is deleted, and everything below it. */
+  /** Removes all lite topics and subscriptions of a deleted parent topic. */
   dropParent(topic: string): void {
     const parent = this.#parents.get(topic);
     if (parent === undefined) return;
@@ -163,7 +173,7 @@ export class LiteTable {
     for (const client of parent.clients.values()) this.#clientDropped(client);
   }
 
-  /** A consumer group is deleted, with its subscriptions. */
+  /** Removes the subscriptions of a deleted consumer group. */
   dropGroup(group: string): void {
     for (const [topic, parent] of this.#parents) {
       for (const client of [...parent.clients.values()]) {
@@ -180,7 +190,7 @@ export class LiteTable {
     }
   }
 
-  /** Takes a saved row; false when it is of another table. Clients come after the lite topics they name. */
+  /** Loads a saved row; false if it belongs to another table. Load clients after lite topics. */
   load(key: string, row: Buffer): boolean {
     if (key.startsWith('lite-parent/')) {
       const saved = LiteParentRow.decode(key, row);
@@ -214,7 +224,7 @@ export class LiteTable {
     this.#keeper.dropped(client);
   }
 
-  /** The row is part of the state from its first use on, also when nothing else of it stays. */
+  /** Returns the parent. Its row is saved from first use on, even if it has no lite topics. */
   #open(topic: string): LiteParent {
     const isNew = !this.#parents.has(topic);
     const parent = this.#parent(topic);
@@ -255,6 +265,6 @@ function addSubscriber(parent: LiteParent, client: LiteClientRow, id: number): v
   const lite = parent.byId.get(id);
   if (lite === undefined) return;
   lite.subscribers = lite.subscribers.length === 0 ? client.alone : [...lite.subscribers, client];
-  // Without a message there is nothing to look for until one arrives.
+  // An empty lite topic becomes ready when its first message arrives.
   if (lite.messages > 0) client.ready.add(id);
 }

@@ -9,35 +9,35 @@ const ROWS_PER_STEP = 512;
 export type ColdStore = Pick<StateStore, 'coldGet' | 'coldRange'>;
 
 /**
- * Rows that are too many, or too large, to be kept in memory: pending timers, half messages. They are changed while an
- * entry is applied, without looking at what was there, and read by the leader, between entries. What is not saved yet is
- * kept here; the rest lies in the store. Keys are ASCII and begin with the name of their table.
+ * Cold rows: rows that are too numerous or too large for memory, such as delayed messages and half
+ * messages. Apply writes them without reading them; the leader reads them between entries. Unsaved
+ * changes are buffered here, and everything else is in the state store.
  *
- * A key must not be put twice, nor deleted unless it is there: the sums that stand for these rows in the digest of the
- * state count on it.
+ * Keys are ASCII and start with the name of their table. Never put a key twice or delete a missing
+ * key: the checksums that represent these rows in the state digest depend on that.
  */
 export class ColdRows {
   readonly key = 'shared/cold-rows';
-  /** Set by the tables; part of their list of changed rows. */
+  /** Set by the tables while this row is in their list of changed rows. */
   changed = false;
   readonly #store: ColdStore;
   readonly #onChange: () => void;
   /** null = deleted. */
   #unsaved = new Map<string, Buffer | null>();
-  /** Taken by a checkpoint that is not in the store yet. */
+  /** Changes captured by a checkpoint that is not in the store yet. */
   #saving = new Map<string, Buffer | null>();
   #saves = 0;
   #count = 0;
   #sumA = 0;
   #sumB = 0;
 
-  /** @param onChange called with each change: this row has to be saved too */
+  /** @param onChange called on each change, because the count and checksums must be saved too */
   constructor(store: ColdStore, onChange: () => void) {
     this.#store = store;
     this.#onChange = onChange;
   }
 
-  /** Rows there are. */
+  /** The total number of cold rows. */
   get count(): number {
     return this.#count;
   }
@@ -47,7 +47,7 @@ export class ColdRows {
     return this.#unsaved.size;
   }
 
-  /** Takes over `value`: it must not be changed, nor be a view of something larger. */
+  /** Takes ownership of `value`, which must not be modified or be a view of a larger buffer. */
   put(key: string, value: Buffer): void {
     this.#unsaved.set(key, value);
     this.#count++;
@@ -66,8 +66,8 @@ export class ColdRows {
   }
 
   /**
-   * Reads rows and says so at once, in the same turn as the caller's next line: nothing was applied to them in between.
-   * For callers that decide by what is there, and must not decide by what was.
+   * Reads rows and passes them to `decide` synchronously, so that no entry is applied between the
+   * read and the decision.
    */
   async getNow(
     keys: readonly string[],
@@ -76,7 +76,7 @@ export class ColdRows {
     for (;;) {
       const saves = this.#saves;
       const rows = await Promise.all(keys.map((key) => this.get(key)));
-      // Rows may have moved on to the store since: what it said before is not the last word then.
+      // A checkpoint moved rows to the store meanwhile, so the values read may be stale.
       if (saves !== this.#saves) continue;
       for (let i = 0; i < keys.length; i++) {
         const recent = this.#recent(keys[i]!);
@@ -87,8 +87,9 @@ export class ColdRows {
   }
 
   /**
-   * Rows with from <= key < before, ascending, as of some moment during the call; at most `countMax`, and after the
-   * first one no more than fit into `bytesMax`. Looks at all unsaved keys once, and sorts no more than it gives.
+   * Reads the rows with from <= key < before in ascending order, as of some moment during the call.
+   * Returns at most `countMax` rows and, except for the first row, at most `bytesMax`. Scans all
+   * unsaved keys once, but sorts only about as many as it returns.
    */
   async range(
     from: string,
@@ -96,7 +97,7 @@ export class ColdRows {
     countMax: number,
     bytesMax = Infinity,
   ): Promise<readonly ColdRow[]> {
-    // What a checkpoint takes away while we wait stays readable through these two.
+    // Keep references to both maps, because a checkpoint may replace them during an await.
     const unsaved = this.#unsaved;
     const saving = this.#saving;
     const recent = new SmallestKeys(countMax);
@@ -167,7 +168,7 @@ export class ColdRows {
     return unsaved === undefined ? this.#saving.get(key) : unsaved;
   }
 
-  /** Sums do not depend on the order of the rows: equal sums mean equal sets of keys. */
+  /** Updates two order-independent checksums over the set of keys. */
   #add(key: string, sign: number): void {
     let a = 0x811c9dc5;
     let b = 0x9e3779b9;
@@ -193,7 +194,7 @@ function* changesOf(rows: ReadonlyMap<string, Buffer | null>): Steps<RowChanges>
   return { puts, deletes };
 }
 
-/** Rows up to a count and a size. */
+/** A result page, limited by count and size. */
 class Page {
   readonly rows: ColdRow[] = [];
   readonly #countMax: number;
@@ -216,11 +217,11 @@ class Page {
   }
 }
 
-/** The smallest of many keys, without sorting all of them: what is too large is thrown away now and then. */
+/** Collects the smallest keys without sorting all of them, by pruning periodically. */
 class SmallestKeys {
   readonly #countMax: number;
   #keys: string[] = [];
-  /** Keys from here on are too many. */
+  /** Keys at or after this key cannot be among the smallest. */
   #end: string | null = null;
 
   constructor(countMax: number) {

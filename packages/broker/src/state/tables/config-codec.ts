@@ -43,7 +43,10 @@ export function encodeClusterTopic({ topic, brokerGroups }: ClusterTopic): Buffe
   return writer.finish();
 }
 
-/** Passes over what a newer RaftMQ put behind it. @throws MqError LOG_CORRUPTED */
+/**
+ * Ignores trailing fields added by a newer RaftMQ.
+ * @throws MqError LOG_CORRUPTED
+ */
 export function decodeClusterTopic(value: Buffer): ClusterTopic {
   const reader = new BinaryReader(value, 0, value.length, 'topic of the cluster');
   const topic = readTopic(reader);
@@ -59,24 +62,24 @@ export function encodeClusterGroup(group: GroupConfig): Buffer {
   return writer.finish();
 }
 
-/** As {@link decodeClusterTopic}. */
+/** Ignores trailing fields, like {@link decodeClusterTopic}. */
 export function decodeClusterGroup(value: Buffer): GroupConfig {
   return readGroup(new BinaryReader(value, 0, value.length, 'consumer group of the cluster'));
 }
 
-/** Key of the metadata record that says when a group, which begins at "last", began in a topic. */
+/** The key of the metadata record with the time at which a "last" group started in a topic. */
 export function startKey(group: string, topic: string): string {
   return `start/${group}/${topic}`;
 }
 
-/** Its value. */
+/** Encodes the value of a {@link startKey} record. */
 export function encodeStart(startedAtMs: number): Buffer {
   const writer = new BinaryWriter();
   writer.varint(startedAtMs);
   return writer.finish();
 }
 
-/** @returns Unix milliseconds. As {@link decodeClusterTopic}. */
+/** Decodes the start time in Unix milliseconds, and ignores trailing fields. */
 export function decodeStart(value: Buffer): number {
   return new BinaryReader(value, 0, value.length, 'start of a consumer group').varint();
 }
@@ -93,7 +96,7 @@ export function encodeBrokerGroup(replicas: readonly ReplicaAddress[]): Buffer {
   return writer.finish();
 }
 
-/** As {@link decodeClusterTopic}. */
+/** Ignores trailing fields, like {@link decodeClusterTopic}. */
 export function decodeBrokerGroup(value: Buffer): readonly ReplicaAddress[] {
   const reader = new BinaryReader(value, 0, value.length, 'broker group of the cluster');
   return Array.from({ length: reader.count(3) }, () => ({

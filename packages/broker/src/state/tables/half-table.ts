@@ -5,24 +5,24 @@ import { type ColdRows } from './cold-rows.js';
 import { openRow, rowVersion } from '../common/row-format.js';
 import { outcomeKey } from './transaction-ids.js';
 
-/** What is known of a half message when it is stored. */
+/** The attributes of a half message that are fixed when it is stored. */
 export interface HalfMessage {
   readonly topic: string;
   /** See `transactionIdOf`. */
   readonly transactionId: string;
-  /** Who sent it. */
+  /** The producer's client id. */
   readonly clientId: string;
   readonly bodySizeBytes: number;
-  /** Store timestamp of the entry that brought it. */
+  /** The store timestamp of its log entry. */
   readonly storedAtMs: number;
   /** Orphaned transaction recovery duration as sent; 0 = not given. */
   readonly recoveryMs: number;
 }
 
-/** How a transaction ended. Numbers are part of the rows. */
+/** How a transaction ended. The numbers are stored in rows. */
 export const outcomeCode = { COMMITTED: 1, ROLLED_BACK: 2, DISCARDED: 3 } as const;
 
-/** A transaction that is over; kept as a cold row for a while. */
+/** An ended transaction, retained as a cold row for a limited time. */
 export interface TransactionOutcome extends HalfMessage {
   readonly outcome: number;
   /** Wire number of TransactionSource: who decided. */
@@ -31,7 +31,7 @@ export interface TransactionOutcome extends HalfMessage {
   readonly decidedAtMs: number;
 }
 
-/** A half message without a decision: the small part of it that stays in memory. The message itself is a cold row. */
+/** The in-memory part of an undecided half message. The message itself is a cold row. */
 export class HalfRow implements DueItem, HalfMessage {
   readonly key: string;
   /** From 1, in the order of storage. */
@@ -44,15 +44,15 @@ export class HalfRow implements DueItem, HalfMessage {
   readonly recoveryMs: number;
   changed = false;
   touched = false;
-  /** Decided, or gone with its topic. */
+  /** Whether the transaction has ended or its topic was deleted. */
   removed = false;
-  /** Times that a producer was asked, since it was stored or resumed. */
+  /** The number of transaction checks since the message was stored or resumed. */
   checks = 0;
   nextCheckMs = 0;
   /** Place in the order of parking; 0 = not parked. */
   parkedNumber = 0;
   parkedAtMs = 0;
-  /** The leader's own: its timer. */
+  /** The leader's timer for the next check. Not replicated. */
   dueMs = 0;
   heapIndex = -1;
 
@@ -94,7 +94,10 @@ export class HalfRow implements DueItem, HalfMessage {
   }
 }
 
-/** Numbers that transactions share. Outcomes are numbered without gaps: those from `firstOutcome` on are kept. */
+/**
+ * The counters of all transactions. Outcomes are numbered without gaps, and those from
+ * `firstOutcome` on are retained.
+ */
 class TransactionNumbersRow {
   readonly key = 'shared/transactions';
   changed = false;
@@ -123,7 +126,7 @@ class TransactionNumbersRow {
   }
 }
 
-/** What the table needs of those that it is one of. */
+/** What the half message table needs from `Tables`. */
 export interface HalfTableOwner {
   readonly cold: ColdRows;
   changed(row: HalfRow | TransactionNumbersRow): void;
@@ -146,7 +149,7 @@ export class HalfTable {
   readonly #byId = new Map<string, HalfRow>();
   /** In the order of parking. */
   #parked = new Map<number, HalfRow>();
-  /** Half messages that came, changed or went since someone took the list away. */
+  /** The half messages added, changed or removed since the list was last taken. */
   touched: HalfRow[] = [];
 
   constructor(owner: HalfTableOwner) {
@@ -162,7 +165,7 @@ export class HalfTable {
     return this.#parked.size;
   }
 
-  /** Outcomes that can be asked for. */
+  /** The number of retained outcomes. */
   get outcomeCount(): number {
     return this.numbers.nextOutcome - this.numbers.firstOutcome;
   }
@@ -180,7 +183,7 @@ export class HalfTable {
     return this.#byId.get(`${topic}/${transactionId}`);
   }
 
-  /** @param message the stored message; taken over */
+  /** @param message the encoded message; the table takes ownership of it */
   add(half: HalfMessage, nextCheckMs: number, message: Buffer): HalfRow {
     const row = new HalfRow(++this.numbers.lastNumber, half);
     row.nextCheckMs = nextCheckMs;
@@ -191,7 +194,7 @@ export class HalfTable {
     return row;
   }
 
-  /** The transaction is over. */
+  /** Ends the transaction and stores its outcome. */
   decide(row: HalfRow, outcome: number, source: number, nowMs: number): void {
     this.#remove(row);
     const { numbers } = this;
@@ -204,7 +207,7 @@ export class HalfTable {
     this.#owner.changed(numbers);
   }
 
-  /** A producer was asked. */
+  /** Records a transaction check. */
   checked(row: HalfRow, nextCheckMs: number): void {
     row.checks++;
     row.nextCheckMs = nextCheckMs;
@@ -219,7 +222,7 @@ export class HalfTable {
     this.#touch(row);
   }
 
-  /** Back among those that are asked about, with all checks before it. */
+  /** Unparks a half message and resets its check count. */
   resume(row: HalfRow, nextCheckMs: number): void {
     this.#parked.delete(row.parkedNumber);
     row.parkedNumber = 0;
@@ -234,12 +237,15 @@ export class HalfTable {
     return this.#parked.values().next().value;
   }
 
-  /** The topic is gone, and with it everything that was meant for it. Outcomes stay. */
+  /** Removes the half messages of a deleted topic. Outcomes are retained. */
   removeTopic(topic: string): void {
     for (const row of [...this.#rows.values()]) if (row.topic === topic) this.#remove(row);
   }
 
-  /** @param keys of the outcomes from `firstOutcome` on, in order */
+  /**
+   * Deletes the oldest outcomes.
+   * @param keys the keys of the outcomes from `firstOutcome` on, in order
+   */
   forget(keys: readonly string[]): void {
     const { numbers } = this;
     for (const key of keys) {
@@ -249,12 +255,12 @@ export class HalfTable {
     this.#owner.changed(numbers);
   }
 
-  /** Takes in a saved row; {@link loaded} has to follow the last one. */
+  /** Loads a saved row. Call {@link loaded} after the last row. */
   load(key: string, number: number, row: Buffer): void {
     this.#insert(HalfRow.decode(key, number, row));
   }
 
-  /** All saved rows are in: brings them into order. */
+  /** Sorts the rows after all of them are loaded. */
   loaded(): void {
     const rows = [...this.#rows.values()].sort((a, b) => a.number - b.number);
     this.#rows.clear();
@@ -298,7 +304,7 @@ export function halfKey(number: number): string {
   return `half/${padded(number)}`;
 }
 
-/** Key of the cold row that knows the age of an outcome. */
+/** The key of the cold row that holds an outcome's key and time, for expiry in order. */
 export function ageKey(outcomeNumber: number): string {
   return `txn-age/${padded(outcomeNumber)}`;
 }
@@ -315,7 +321,7 @@ function encodeAge(key: string, decidedAtMs: number): Buffer {
   return Buffer.from(writer.finish());
 }
 
-/** Reads the row behind {@link ageKey}. */
+/** Decodes the row stored under {@link ageKey}. */
 export function decodeAge(row: Buffer): { readonly key: string; readonly decidedAtMs: number } {
   const reader = openRow(row, 'txn-age');
   const decidedAtMs = reader.varint();
@@ -335,7 +341,7 @@ function encodeOutcome(outcome: TransactionOutcome): Buffer {
   return Buffer.from(writer.finish());
 }
 
-/** Reads the row behind {@link outcomeKey}. */
+/** Decodes the row stored under {@link outcomeKey}. */
 export function decodeOutcome(row: Buffer): TransactionOutcome {
   const reader = openRow(row, 'txn');
   const half = readHalf(reader);

@@ -4,14 +4,14 @@ import { assert } from '@raftmq/base';
 const SLOT_WORDS = 8;
 const HIGH = 0;
 const LOW = 1;
-/** Number of the entry before it in the same chain. */
+/** The number of the previous entry in the same chain. */
 const EARLIER = 2;
 const STAMP = 3;
 const EXTRA = 4;
 const VALUE_LOW = 5;
 const VALUE_HIGH = 6;
 
-/** Entries of one chain that are looked at. Chains are hardly ever longer than five; only chosen hashes make longer ones. */
+/** The search limit per chain. Chains rarely exceed five entries unless hashes are crafted. */
 const CHAIN_MAX = 64;
 
 /**
@@ -38,7 +38,7 @@ export class IdTable {
   /** Number of the next entry, modulo 2^32; 0 is no number. */
   #next = 1;
   #size = 0;
-  /** The newest so many entries are in no chain yet. */
+  /** The number of newest entries that are not linked into a chain yet. */
   #unlinked = 0;
 
   /** @param capacity a power of two */
@@ -46,7 +46,7 @@ export class IdTable {
     assert(capacity > 0 && capacity <= 2 ** 26, 'the capacity of a table is in bounds');
     assert((capacity & (capacity - 1)) === 0, 'the capacity of a table is a power of two');
     this.#slots = new Uint32Array(capacity * SLOT_WORDS);
-    // Twice as many chains as entries: a lookup of something new meets few others.
+    // Twice as many chains as entries, so that a lookup of a new hash meets few collisions.
     this.#heads = new Uint32Array(capacity * 2);
     this.#marks = new Uint8Array(capacity * 2);
     this.#slotMask = capacity - 1;
@@ -81,7 +81,12 @@ export class IdTable {
     return this.#slots[this.#slotOf(this.#next - this.#size) + STAMP]!;
   }
 
-  /** @param stamp, extra unsigned 32-bit numbers; @param value a safe integer, not negative */
+  /**
+   * Adds an entry.
+   * @param stamp an unsigned 32-bit number
+   * @param extra an unsigned 32-bit number
+   * @param value a non-negative safe integer
+   */
   add(high: number, low: number, stamp: number, extra: number, value: number): void {
     const number = this.#next;
     const slots = this.#slots;
@@ -95,7 +100,7 @@ export class IdTable {
     this.#next = (number + 1) >>> 0;
     if (this.#size <= this.#slotMask) this.#size++;
     if (this.#unlinked < this.#size) this.#unlinked++;
-    // Once in 2^32 entries, 0 is passed over: its slot holds an entry that cannot be found.
+    // When the number wraps around, 0 is skipped: its slot holds an unreachable entry.
     if (this.#next !== 0) return;
     this.#link();
     this.#next = 1;
@@ -164,7 +169,7 @@ export class IdTable {
   #walk(number: number, high: number, low: number): number {
     const slots = this.#slots;
     for (let steps = 0; steps < CHAIN_MAX; steps++) {
-      // The newest entry has age 1; what is older than all that is held was overwritten.
+      // The newest entry has age 1. An entry older than the table's size was overwritten.
       const age = (this.#next - number) >>> 0;
       if (number === 0 || age > this.#size) return 0;
       const at = this.#slotOf(number);
@@ -180,10 +185,11 @@ function markOf(high: number): number {
 }
 
 /**
- * 64-bit hashes of short texts under a seed, without a copy or an object per text: two 32-bit lanes that take four bytes
- * at a time. Nothing that is stored depends on it; broker groups compare sums of such hashes, so it stays as it is.
+ * Seeded 64-bit hashes of short strings, without allocation: two 32-bit lanes that consume four
+ * bytes at a time. A string and its UTF-8 bytes have the same hash.
  *
- * A text and its UTF-8 bytes have the same hash.
+ * No stored data depends on this function, but broker groups compare checksums built from it, so it
+ * must not change.
  */
 export class IdHash {
   /** Upper half of the last hash, unsigned. */
@@ -199,7 +205,7 @@ export class IdHash {
     this.#seedB = seed.readInt32LE(4);
   }
 
-  /** @param salt tells equal texts of different places apart */
+  /** @param salt separates equal strings from different namespaces, such as topics */
   ofText(salt: number, text: string): void {
     const size = text.length;
     let a = this.#seedA ^ salt;
@@ -260,7 +266,7 @@ export class IdHash {
   }
 }
 
-/** A salt out of a name, for {@link IdHash}: the same in every process. */
+/** Derives a salt for {@link IdHash} from a name. The result is the same in every process. */
 export function nameSalt(name: string): number {
   let salt = 0x811c9dc5;
   for (let i = 0; i < name.length; i++) salt = Math.imul(salt ^ name.charCodeAt(i), 0x01000193);

@@ -3,46 +3,55 @@ import { openRow, rowVersion } from '../common/row-format.js';
 import { type RowTracker as LiteRowTracker } from '../lite/lite-table.js';
 import { IdHash, nameSalt } from './id-table.js';
 
-/** When a record was written: counters grow past all that their broker group has seen; equal ones go by its name. */
+/**
+ * The version of a metadata record: a Lamport clock, with the broker group's name as tiebreaker.
+ */
 export interface MetadataVersion {
   readonly counter: number;
   readonly brokerGroup: string;
 }
 
 /**
- * What a cluster knows under one name, the same in all its broker groups. Of two records with one key the newer one
- * stands, in whatever order they come: so broker groups need no leader among them, and agree when they have all records.
+ * One record of the cluster's shared metadata. Of two records with the same key, the newer version
+ * wins regardless of arrival order (last writer wins). Broker groups therefore need no common
+ * leader, and converge once they have exchanged all records.
  */
 export interface MetadataRecord {
   /** Kind and name: `topic/orders`. */
   readonly key: string;
   readonly version: MetadataVersion;
-  /** The last deletion that it came after: what had the name until then is another thing. Null = none is known. */
+  /**
+   * The last deletion of this key before this record, or null. A topic or group from before that
+   * deletion is a different object with the same name.
+   */
   readonly deletion: MetadataVersion | null;
-  /** Null = deleted. Bytes of their kind; what a newer RaftMQ put there is kept and passed on. */
+  /** null for a tombstone. Fields added by a newer RaftMQ are preserved and forwarded. */
   readonly value: Buffer | null;
 }
 
-/** What is left to do here about a record that came from another broker group. */
+/**
+ * The local work needed to match a record from another broker group: none, a create, update or
+ * delete, or a deletion followed by a creation.
+ */
 export const pendingWork = { NONE: 0, CHANGE: 1, REBUILD_ADVICE: 2 } as const;
 export type PendingWork = (typeof pendingWork)[keyof typeof pendingWork];
 
-/** Records are compared by sums over this many parts of them. */
+/** The number of buckets whose checksums broker groups compare to find differing records. */
 export const METADATA_BUCKETS = 256;
-/** Deletions that are remembered; beyond it the oldest quarter is forgotten, in all broker groups. */
+/** The limit on tombstones. Beyond it, all broker groups discard the oldest quarter. */
 export const DELETIONS_MAX = 20_000;
 
-/** Other broker groups take no larger record. */
+/** The largest value that other broker groups accept. */
 export const VALUE_BYTES_MAX = 64 * 1024;
 
-/** Kinds that want something done where they come: the topic or group is to be like its record. */
+/** Record kinds that need reconciliation: the local topic or group must match the record. */
 const followedKinds: ReadonlySet<string> = new Set(['topic', 'group']);
 
 function kindOf(key: string): string {
   return key.slice(0, key.indexOf('/'));
 }
 
-/** The same everywhere: broker groups compare the sums of their hashes. */
+/** The seed is fixed, because broker groups compare checksums of these hashes. */
 const recordHash = new IdHash(Buffer.from('metadata'));
 
 /** Whether `a` replaces `b`. */
@@ -55,7 +64,7 @@ export function isSameVersion(a: MetadataVersion | null, b: MetadataVersion | nu
   return a?.counter === b?.counter && a?.brokerGroup === b?.brokerGroup;
 }
 
-/** What the tables offer to it. */
+/** The callbacks through which the table reports its row changes. */
 export type RowTracker = Pick<LiteRowTracker, 'changed' | 'dropped'>;
 
 interface Row {
@@ -70,7 +79,7 @@ export class MetadataRow implements Row {
   changed = false;
   readonly record: MetadataRecord;
   readonly pending: PendingWork;
-  /** Index of the entry that it came with. */
+  /** The index of the entry that wrote the record. */
   readonly index: number;
 
   constructor(record: MetadataRecord, pending: PendingWork, index: number) {
@@ -91,8 +100,9 @@ export class MetadataRow implements Row {
 }
 
 /**
- * Topics, consumer groups and whatever else belongs to the cluster and not to a broker group. Closed, it knows nothing:
- * until all replicas of the group have a RaftMQ that reads it. Changes only while an entry is applied.
+ * The cluster-wide metadata: topics, consumer groups, and other records that belong to no single
+ * broker group. The table stays closed until all replicas of this broker group support it. It
+ * changes only during apply.
  */
 export class MetadataTable implements Row {
   readonly key = 'shared/metadata';
@@ -118,7 +128,7 @@ export class MetadataTable implements Row {
     return this.#brokerGroup !== '';
   }
 
-  /** It has what the cluster has: this broker group may serve. */
+  /** Whether this broker group has caught up with the cluster's metadata and may serve clients. */
   get joined(): boolean {
     return this.#joined;
   }
@@ -128,27 +138,27 @@ export class MetadataTable implements Row {
     return this.#brokerGroup;
   }
 
-  /** Deletions up to this counter are forgotten. */
+  /** Tombstones up to this counter have been discarded. */
   get forgotten(): number {
     return this.#forgotten;
   }
 
-  /** Deletions that are remembered. */
+  /** The number of tombstones. */
   get deletions(): number {
     return this.#deletions;
   }
 
-  /** Two numbers for each bucket; equal sums mean equal records. Live. */
+  /** A live view of the checksums, two numbers per bucket. Equal checksums imply equal records. */
   get sums(): Readonly<Uint32Array> {
     return this.#sums;
   }
 
-  /** Records that came from other broker groups, and that this one has yet to follow. */
+  /** Records from other broker groups that are not yet reconciled locally. */
   get pending(): ReadonlySet<MetadataRow> {
     return this.#pending;
   }
 
-  /** Grows past all records that are here or in a broker group that this one has heard of. */
+  /** The Lamport clock: the highest version counter that this broker group has seen. */
   get clock(): number {
     return this.#clock;
   }
@@ -170,7 +180,7 @@ export class MetadataTable implements Row {
     for (const { record } of this.#buckets[bucket]!) yield record;
   }
 
-  /** One for each kind. It is called while an entry is applied, and must neither throw nor change the tables. */
+  /** Sets the only watcher of a kind. It runs during apply, and must not throw or change tables. */
   watchKind(kind: string, changed: (name: string) => void): void {
     this.#watchers.set(kind, changed);
   }
@@ -187,8 +197,9 @@ export class MetadataTable implements Row {
   }
 
   /**
-   * Something was made or changed in this broker group.
-   * @param onDemand made with defaults because somebody used it: gives way to whatever another broker group has
+   * Records a local creation or update.
+   * @param onDemand whether it was created on first use with defaults, and so loses against any
+   *   explicit definition
    */
   put(key: string, value: Buffer, index: number, onDemand = false): void {
     if (!this.isOpen) return;
@@ -198,13 +209,13 @@ export class MetadataTable implements Row {
     if (same && (onDemand || before.version.counter > 0)) return;
     const version = this.#version(onDemand && before === undefined);
     const deletion = before?.value === null ? before.version : (before?.deletion ?? null);
-    // What has the name here may still be what was deleted elsewhere.
+    // The local topic or group may still be the instance that was deleted elsewhere.
     const isLeft = before?.value === null || row?.pending === pendingWork.REBUILD_ADVICE;
     const pending = isLeft ? leftover(row) : pendingWork.NONE;
     this.#set({ key, version, deletion, value }, pending, index);
   }
 
-  /** Something was deleted in this broker group. */
+  /** Records a local deletion as a tombstone. */
   remove(key: string, index: number): void {
     const before = this.row(key)?.record;
     if (!this.isOpen || before === undefined || before.value === null) return;
@@ -214,8 +225,8 @@ export class MetadataTable implements Row {
   }
 
   /**
-   * Takes a record of another broker group, unless this one has a newer one.
-   * @returns whether it did
+   * Merges a record from another broker group if it is newer than the local version.
+   * @returns whether the record was accepted
    */
   merge(record: MetadataRecord, index: number): boolean {
     const { key, version, deletion, value } = record;
@@ -236,14 +247,14 @@ export class MetadataTable implements Row {
     return true;
   }
 
-  /** This broker group did something to follow the record, after which this is left to do. */
+  /** Sets the work that remains for a record after a reconciliation step. */
   follow(key: string, left: PendingWork): void {
     const row = this.row(key);
     if (row === undefined || row.pending === left) return;
     this.#set(row.record, left, row.index);
   }
 
-  /** Forgets deletions up to a counter, as another broker group has done. */
+  /** Discards the tombstones up to a counter. */
   forget(throughCounter: number): void {
     if (throughCounter <= this.#forgotten) return;
     this.#forgotten = throughCounter;
@@ -271,7 +282,7 @@ export class MetadataTable implements Row {
     return writer.finish();
   }
 
-  /** @returns whether the key is one of its own */
+  /** @returns whether the row belongs to this table */
   load(key: string, bytes: Buffer): boolean {
     if (key === this.key) {
       const reader = openRow(bytes, key);
@@ -339,7 +350,10 @@ export class MetadataTable implements Row {
     this.#buckets[this.#sum(row.record, -1)]!.delete(row);
   }
 
-  /** Adds a record to the sums, or takes it out. @returns its bucket, the same for all its versions */
+  /**
+   * Adds a record to its bucket's checksum, or subtracts it.
+   * @returns the bucket, which depends only on the key
+   */
   #sum({ key, version }: MetadataRecord, sign: 1 | -1): number {
     const salt = nameSalt(key);
     const bucket = (salt >>> 0) % METADATA_BUCKETS;
@@ -360,7 +374,7 @@ export class MetadataTable implements Row {
   }
 }
 
-/** What a deletion that nobody followed here leaves to whoever takes the name again. */
+/** The pending work that a new record inherits from a deletion that is not yet reconciled. */
 function leftover(row: MetadataRow | undefined): PendingWork {
   return row === undefined || row.pending === pendingWork.NONE
     ? pendingWork.NONE

@@ -1,6 +1,6 @@
 import { type BinaryReader, type BinaryWriter } from '../common/binary.js';
 
-/** Gaps that one set may have. */
+/** The maximum number of ranges in one set. */
 const RANGES_MAX = 10_000;
 
 /** A set of offsets as ascending ranges that do not touch: small when offsets come in runs. */
@@ -18,7 +18,7 @@ export class OffsetRanges {
     return at >= 0 && offset < this.#ends[at]!;
   }
 
-  /** Whether the offset would need a range more than there may be. */
+  /** Whether adding the offset would exceed the limit on ranges. */
   full(offset: number): boolean {
     if (this.#froms.length < RANGES_MAX || this.has(offset)) return false;
     const at = this.#find(offset);

@@ -1,21 +1,22 @@
 import { type BinaryReader, type BinaryWriter } from '../common/binary.js';
 import { type TopicConfig } from '../../messaging.js';
 
-/** Beyond it the oldest change is forgotten: nothing waits any longer for what lay there before it. */
+/** The limit on remembered changes. Beyond it, FIFO groups no longer wait for the oldest change. */
 const CHANGES_MAX = 64;
 
 /**
- * A topic of ordered messages got more or fewer queues, and message groups moved: into those from `kept` on when they became
- * more, out of these when they became fewer. What they have from before lies below `ends`.
+ * A change of a FIFO topic's queue count, which moves message groups: into the queues from `kept`
+ * on if the count grew, and out of them if it shrank. The earlier messages of those message groups
+ * are below `ends`.
  */
 export interface QueueChange {
-  /** Queues that took messages before the change and after it. */
+  /** The number of queues that are writable both before and after the change. */
   readonly kept: number;
-  /** Where each queue ended that the topic had until then, those included that took nothing new any more. */
+  /** The end offset of each queue at the time of the change, including queues being removed. */
   readonly ends: readonly number[];
 }
 
-/** How a topic came to its queues. */
+/** The history of a topic's queue count, which FIFO delivery needs to preserve order. */
 export class QueueChanges {
   readonly #list: QueueChange[] = [];
 
@@ -36,8 +37,8 @@ export class QueueChanges {
   }
 
   /**
-   * Writes nothing for a topic that always had its queues: (queues, end*)*. Then, once it had fewer than before: kept*. Without
-   * them each change kept all queues that there were.
+   * Writes the change count, then (queues, end*) per change, then `kept` per change. The `kept`
+   * values are omitted if every change kept all queues. Writes nothing if there are no changes.
    */
   write(writer: BinaryWriter): void {
     const list = this.#list;

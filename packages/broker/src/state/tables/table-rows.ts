@@ -8,7 +8,7 @@ import { QueueChanges } from './queue-changes.js';
 import { nameSalt } from './id-table.js';
 import { OffsetRanges } from './offset-ranges.js';
 
-/** A row of the state, in memory; encoded when a checkpoint or a digest asks for it. */
+/** An in-memory row of the state. It is encoded for checkpoints and the state digest. */
 export interface Row {
   readonly key: string;
   /** Already in the list of changed rows. */
@@ -16,14 +16,14 @@ export interface Row {
   encode(): Buffer;
 }
 
-/** One queue of a topic: how far it goes, and a rolling sum over its messages. */
+/** One queue of a topic: its offset range, and a rolling checksum of its messages. */
 export class QueueRow implements Row {
   readonly key: string;
   readonly queueId: number;
   changed = false;
   /** Offset that the next message gets. */
   endOffset = 0;
-  /** Messages below were purged, or were beyond the retention of their topic. */
+  /** Messages below this offset were deleted by a purge or by per-topic retention. */
   startOffset = 0;
   #sumA = 0x811c9dc5;
   #sumB = 0x9e3779b9;
@@ -33,7 +33,7 @@ export class QueueRow implements Row {
     this.queueId = queueId;
   }
 
-  /** Counts a message in; equal sums on two replicas mean equal messages at equal places. */
+  /** Adds a message to the checksum, which covers its position, size, tag hash and offset. */
   append(position: number, sizeBytes: number, tagHash: number): void {
     const low = position | 0;
     const high = (position / 0x1_0000_0000) | 0;
@@ -71,17 +71,17 @@ export class TopicRow implements Row {
   readonly key: string;
   changed = false;
   config: TopicConfig;
-  /** Index of the entry that created the topic: tells it from an earlier one of the same name. */
+  /** The index of the entry that created the topic. It distinguishes recreated topics. */
   readonly epoch: number;
   /** By queue id; holes for queues without a message. */
   readonly queues: (QueueRow | undefined)[] = [];
-  /** Of a dead-letter topic: letters that were sent again. */
+  /** For a dead-letter topic, the offsets of the dead letters that were resent. */
   readonly resent = new OffsetRanges();
-  /** Of ordered messages: when it got more or fewer queues, and what was there then. */
+  /** For a FIFO or MIXED topic, the history of its queue count. */
   readonly queueChanges = new QueueChanges();
-  /** Messages came in since {@link Tables.takeNews}. */
+  /** Whether messages arrived since the last {@link Tables.takeChanges}. */
   arrived = false;
-  /** Tells its message ids from equal ones of other topics. */
+  /** Separates this topic's message ids from those of other topics in the deduplication window. */
   readonly idSalt: number;
 
   constructor(config: TopicConfig, epoch: number) {
@@ -92,8 +92,8 @@ export class TopicRow implements Row {
   }
 
   /**
-   * Queues that may hold messages. Those from `config.queues` on are on their way out: the topic had them before, and they take
-   * nothing new.
+   * The number of queues that may hold messages. Queues from `config.queues` on are being removed:
+   * they are still read, but accept no new messages.
    */
   get readQueues(): number {
     return Math.max(this.config.queues, this.queues.length);
@@ -115,7 +115,7 @@ export class GroupRow implements Row {
   readonly key: string;
   changed = false;
   config: GroupConfig;
-  /** Index of the entry that created the group: tells it from an earlier one of the same name. */
+  /** The index of the entry that created the group. It distinguishes recreated groups. */
   readonly epoch: number;
   readonly deliveries: GroupDeliveries;
 
@@ -135,7 +135,7 @@ export class GroupRow implements Row {
   }
 }
 
-/** Values that exist once: the next lease id and the key of receipt handles. */
+/** Singleton values: the last lease id and the secret that signs receipt handles. */
 export class SharedRow implements Row, LeaseSequence {
   readonly key = 'shared/values';
   changed = false;

@@ -1,3 +1,14 @@
+/*
+ * The tables of the replicated state: topics, queues, consumer groups with their offsets, timers,
+ * half messages and cluster metadata. Most rows are in memory; cold rows are on disk.
+ *
+ * Invariants: rows change only during apply, and every change is reported through `Tables.changed`,
+ * so that the next checkpoint saves it. Equal states encode to equal bytes, which the state digest
+ * relies on.
+ *
+ * Callers: the state machine and its commands write the tables; ../../leader reads them.
+ */
+
 import { type Steps } from '@raftmq/base';
 import { type RowChanges } from '@raftmq/broker-store';
 import { readDeliveryRow } from '../deliveries/rows.js';
@@ -15,34 +26,36 @@ import { UnsavedRows } from './unsaved-rows.js';
 export { type DeliveryRow } from '../deliveries/group-deliveries.js';
 export { GroupRow, TopicRow } from './table-rows.js';
 
-/** A row whose changes those who wait have to know of: what they look for on `topic` may be there now. */
+/** A row whose changes wake the long polls of `group` on `topic`. */
 export interface Touchable {
   readonly topic: string;
   readonly group: string;
-  /** Only this consumer of lite topics may find something; left out = anybody in the group. */
+  /** Wakes only this consumer of lite topics; if absent, wakes the whole group. */
   readonly clientId?: string;
-  /** Already among the news. */
+  /** Whether the row is already in the list of touched rows. */
   touched: boolean;
 }
 
-/** What those who wait, or who look after the rows, have to know. The lists are the taker's to keep. */
+/**
+ * The effects of a batch of applied entries, for the leader's services. They may keep the lists.
+ */
 export interface StateNews {
   /** Topics that got messages. */
   readonly arrivals: readonly TopicRow[];
-  /** Where something was handed out, unblocked or moved in time, or a client subscribed to lite topics. */
+  /** Queues whose leases changed or that were unblocked, and clients of changed lite topics. */
   readonly touched: readonly Touchable[];
   readonly topicsDeleted: readonly string[];
-  /** Groups that got another configuration. */
+  /** Consumer groups that were created or updated. */
   readonly groupsChanged: readonly string[];
-  /** null = nothing happened to any. */
+  /** null if no timer changed. */
   readonly timers: TimerNews | null;
-  /** Half messages that came, changed or went. */
+  /** Half messages that were added, changed or removed. */
   readonly halves: readonly HalfRow[];
 }
 
 /** Everything that changed since the last capture. */
 export interface ChangedRows {
-  /** As of the capture, whatever changes before the last step. */
+  /** The rows as of the capture, even if they change before the last step. */
   readonly rows: Steps<RowChanges>;
   readonly cold: Steps<RowChanges>;
 }
@@ -50,22 +63,19 @@ export interface ChangedRows {
 /** Changed rows by key, null = gone. */
 export type RowWatch = Map<string, SavedRow | null>;
 
-/**
- * The replicated tables of a broker group, in memory. They change only while an entry is applied; whoever changes a
- * row calls {@link changed} with it.
- */
+/** The replicated tables of a broker group. Code that changes a row must call {@link changed}. */
 export class Tables {
   readonly topics = new Map<string, TopicRow>();
-  /** Those with queues that take no more messages; see {@link queuesChanged}. */
+  /** Topics with queues that are being removed; see {@link queuesChanged}. */
   readonly shrunkTopics = new Set<TopicRow>();
   readonly groups = new Map<string, GroupRow>();
   readonly shared = new SharedRow();
   readonly timers = new TimersRow();
-  /** What the cluster knows of topics and consumer groups, those of other broker groups included. */
+  /** The cluster-wide metadata, including the topics of other broker groups. */
   readonly metadata: MetadataTable;
   /** Rows on disk only. */
   readonly cold: ColdRows;
-  /** Lite topics, and who subscribes to them. */
+  /** Lite topics and their subscribers. */
   readonly lite: LiteTable;
   /** Transactional messages that wait for a decision. */
   readonly halves: HalfTable;
@@ -76,7 +86,9 @@ export class Tables {
   #touched: Touchable[] = [];
   #topicsDeleted: string[] = [];
   #groupsChanged: string[] = [];
-  /** Where messages are out or wait for their next attempt; may name rows that are quiet again, or gone. */
+  /**
+   * Rows with messages in flight or awaiting a retry. May include rows that are idle or deleted.
+   */
   readonly #busy = new Set<DeliveryRow>();
   readonly #watches = new Set<RowWatch>();
 
@@ -103,9 +115,9 @@ export class Tables {
     this.unsaved.changed(row);
   }
 
-  /** The same for where a group stands; of a lite topic, `row` must be asked for again before the next change. */
+  /** Like {@link changed}, for a delivery row. Look a lite topic's row up again afterwards. */
   deliveryChanged(row: DeliveryRow): void {
-    // Those that are quiet again leave when somebody looks; of lite topics there are too many to wait for that.
+    // Idle rows are normally removed lazily by `deliveries`, but lite topics are too numerous.
     if (row.isLite && row.state.quiet) this.#busy.delete(row);
     else this.#busy.add(row);
     const group = row.isLite ? this.groups.get(row.group) : undefined;
@@ -125,37 +137,37 @@ export class Tables {
     this.#watches.delete(watch);
   }
 
-  /** Rows, cold ones included, that {@link takeChanged} would give, about. */
+  /** The approximate number of rows, including cold rows, that {@link takeChanged} would return. */
   get unsavedCount(): number {
     return this.unsaved.count + this.cold.unsavedCount;
   }
 
-  /** Remembers that a topic has news for those who wait. */
+  /** Records that a topic received messages. */
   arrived(topic: TopicRow): void {
     if (topic.arrived) return;
     topic.arrived = true;
     this.#arrived.push(topic);
   }
 
-  /** Remembers that the group may find something else in the queue now than it did before. */
+  /** Records that the queue may have new deliverable messages for the group. */
   queueTouched(row: DeliveryRow): void {
     if (!row.isLite) return this.touched(row);
     for (const client of this.lite.subscribers(row)) this.touched(client);
   }
 
-  /** Remembers that those who wait may find something else now than they did before. */
+  /** Records that the row's long polls must be woken. */
   touched(row: Touchable): void {
     if (row.touched) return;
     row.touched = true;
     this.#touched.push(row);
   }
 
-  /** Remembers that a group behaves differently now. */
+  /** Records that a consumer group's configuration changed. */
   groupChanged(name: string): void {
     this.#groupsChanged.push(name);
   }
 
-  /** What happened since the last call; null = nothing. */
+  /** Takes the effects collected since the last call; null if there are none. */
   takeNews(): StateNews | null {
     const arrivals = this.#arrived;
     const touched = this.#touched;
@@ -183,7 +195,7 @@ export class Tables {
     this.changed(row);
   }
 
-  /** Drops the topic, its queues, where groups stand in them, and half messages for it. */
+  /** Deletes the topic with its queues, consumer offsets, lite topics and half messages. */
   deleteTopic(row: TopicRow): void {
     this.topics.delete(row.config.name);
     this.shrunkTopics.delete(row);
@@ -203,7 +215,7 @@ export class Tables {
     this.changed(row);
   }
 
-  /** Drops the group and where it stands everywhere. */
+  /** Deletes the consumer group with its offsets and subscriptions. */
   deleteGroup(row: GroupRow): void {
     this.groups.delete(row.config.name);
     this.#drop(row);
@@ -211,14 +223,14 @@ export class Tables {
     this.lite.dropGroup(row.config.name);
   }
 
-  /** Drops where all groups stand in one queue. */
+  /** Deletes the delivery state of all consumer groups in one queue. */
   dropDeliveries(topic: string, queueId: number): void {
     for (const group of this.groups.values()) {
       for (const key of group.deliveries.drop(topic, queueId)) this.#drop({ key });
     }
   }
 
-  /** Offset behind the newest message of a queue, or of a lite topic. */
+  /** The offset after the newest message of a queue or lite topic. */
   endOffset(topic: TopicRow, queueId: number): number {
     const queue = topic.queues[queueId] ?? this.lite.byId(topic.config.name, queueId);
     return queue?.endOffset ?? 0;
@@ -245,14 +257,14 @@ export class Tables {
     return row?.deliveries.get(topic, queueId, row.config.fifo);
   }
 
-  /** The row, made when there is none. */
+  /** Returns the delivery row, creating it if necessary. */
   openDelivery(group: GroupRow, topic: string, queueId: number): DeliveryRow {
     const { row, made } = group.deliveries.open(topic, queueId, group.config.fifo);
     if (made) this.unsaved.made(row.key);
     return row;
   }
 
-  /** Where messages are out, or wait for their next attempt. */
+  /** The delivery rows with messages in flight or awaiting a retry. */
   *deliveries(): Iterable<DeliveryRow> {
     for (const row of this.#busy) {
       const isThere = this.delivery(row.group, row.topic, row.queueId) === row;
@@ -261,7 +273,7 @@ export class Tables {
     }
   }
 
-  /** Every row there is, in no particular order. */
+  /** All in-memory rows, in no particular order. */
   *rows(): Iterable<SavedRow> {
     yield this.shared;
     yield this.cold;
@@ -316,7 +328,7 @@ export class Tables {
     } else if (table === 'group') {
       const reader = openRow(row, key);
       const config = readGroup(reader);
-      // Rows of the first builds end here.
+      // Rows written by early versions have no epoch.
       const epoch = reader.remainingBytes > 0 ? reader.varint() : 0;
       this.groups.set(name, new GroupRow(config, epoch));
       reader.finish();
@@ -338,7 +350,7 @@ export class Tables {
   }
 }
 
-/** What others hang on comes first. */
+/** The load order: rows that other rows depend on come first. */
 function loadRank(key: string): number {
   if (key.startsWith('topic/') || key.startsWith('group/')) return 0;
   return key.startsWith('lite-client/') ? 2 : 1;

@@ -2,31 +2,31 @@ import { assert } from '@raftmq/base';
 import { BinaryWriter } from '../common/binary.js';
 import { openRow, rowVersion } from '../common/row-format.js';
 
-/** No waiting message is ever larger: a body, its properties and the fixed fields. */
+/** The largest possible delayed message: its body, its properties and the fixed fields. */
 export const RECORD_SIZE_BYTES_MAX = 4 * 1024 * 1024 + 64 * 1024;
 
-/** What a timer is known by. */
+/** Identifies a timer. */
 export interface TimerName {
-  /** Not delivered before; Unix milliseconds, from 0. */
+  /** The earliest delivery time, in Unix milliseconds. */
   readonly dueMs: number;
   /** Ascending in the order of the log, from 1. */
   readonly id: number;
 }
 
-/** A timer that was put. */
+/** A newly stored timer. */
 export interface PutTimerNews extends TimerName {
-  /** The waiting message; read only. */
+  /** The delayed message. Do not modify it. */
   readonly record: Buffer;
 }
 
 /** What happened to timers while entries were applied. */
 export interface TimerNews {
   readonly put: readonly PutTimerNews[];
-  /** Ids of those that fired or were recalled. */
+  /** The ids of the timers that fired or were recalled. */
   readonly over: readonly number[];
 }
 
-/** Key of the cold row that holds a waiting message: rows lie in the order of their due times, then of the log. */
+/** The key of a delayed message's cold row. Keys sort by due time, then by log order. */
 export function timerKey(dueMs: number, id: number): string {
   return `${timerKeyFrom(dueMs)}/${hex16(id)}`;
 }
@@ -45,29 +45,29 @@ function hex16(value: number): string {
   return value.toString(16).padStart(16, '0');
 }
 
-/** Numbers about all timers; the waiting messages themselves are cold rows. */
+/** The counters of all timers. The delayed messages themselves are cold rows. */
 export class TimersRow {
   readonly key = 'shared/timers';
   changed = false;
-  /** Timers that wait. */
+  /** The number of pending timers. */
   pending = 0;
   /** Id of the last timer that was put. */
   lastId = 0;
-  /** Latest due time of any timer that fired: one with a later due time that is gone was recalled. */
+  /** The latest due time of any fired timer. A missing timer with a later due time was recalled. */
   firedThroughMs = 0;
-  /** No waiting message is larger: so many of them can be read at once without looking at each. */
+  /** An upper bound on the size of pending messages, which bounds the size of a bulk read. */
   recordBytesMax = 0;
-  /** What happened since someone took it away; null = nothing. */
+  /** The changes since this field was last taken; null if there are none. */
   news: { readonly put: PutTimerNews[]; readonly over: number[] } | null = null;
 
-  /** A timer waits. */
+  /** Counts a new timer. */
   put(timer: PutTimerNews): void {
     this.pending++;
     this.recordBytesMax = Math.max(this.recordBytesMax, timer.record.length);
     (this.news ??= { put: [], over: [] }).put.push(timer);
   }
 
-  /** A timer does not wait any more. */
+  /** Counts a timer that fired or was recalled. */
   over(id: number): void {
     assert(this.pending > 0, 'there is a timer to end');
     if (--this.pending === 0) this.recordBytesMax = 0;

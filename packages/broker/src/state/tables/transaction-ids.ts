@@ -1,13 +1,14 @@
 import { hash } from 'node:crypto';
 import { type PublishMessage } from '../../messaging.js';
 
-/** Digits behind the message id. */
+/** The hash suffix that follows the message id in a transaction id. */
 const MARK = /~[0-9a-f]{8}$/;
 
 /**
- * The id of the transaction that a half message begins. Two producers may make equal message ids, and a decision names
- * nothing but the id, at whichever broker group: so what was sent, and by whom, are in it. A send that is repeated gets
- * the same id.
+ * The transaction id of a half message: its message id plus a hash of its producer and content.
+ *
+ * Two producers may generate the same message id, and a decision carries only the transaction id,
+ * so the hash keeps them apart. A duplicate send gets the same transaction id.
  */
 export function transactionIdOf(message: PublishMessage, clientId: string): string {
   const { messageId, body, tag, keys, messageGroup, userProperties } = message;
@@ -15,7 +16,7 @@ export function transactionIdOf(message: PublishMessage, clientId: string): stri
   return `${messageId}~${hash('md5', Buffer.concat([Buffer.from(said), body]), 'hex').slice(0, 8)}`;
 }
 
-/** The id of the message that began a transaction; a message id stays as it is. */
+/** The message id within a transaction id. A plain message id is returned unchanged. */
 export function messageIdOf(transactionId: string): string {
   return transactionId.replace(MARK, '');
 }
@@ -26,7 +27,7 @@ export function outcomeKey(topic: string, transactionId: string): string {
   return `${outcomeKeyPrefix(transactionId)}${hash('md5', topic + mark, 'hex').slice(0, 16)}`;
 }
 
-/** What the keys of all outcomes of this message id begin with, whatever their topics and senders. */
+/** The common key prefix of all outcomes for this message id, across topics and producers. */
 export function outcomeKeyPrefix(transactionId: string): string {
   return `txn/${hash('md5', messageIdOf(transactionId), 'hex')}/`;
 }

@@ -5,23 +5,23 @@ import { type GroupRow, type Row } from './table-rows.js';
 
 const ROWS_PER_STEP = 32;
 
-/** The rows that have changed or gone since the last checkpoint. */
+/** The rows that were changed or deleted since the last checkpoint. */
 export class UnsavedRows {
   readonly #changed = new RingQueue<Row>();
-  /** Groups with changed rows of lite topics, which they keep themselves, and the number of these, about. */
+  /** Consumer groups with unsaved lite topic rows. Each group tracks those rows itself. */
   readonly #liteGroups = new Set<GroupRow>();
   #liteChanged = 0;
   #deletes = new Set<string>();
   #puts = new Map<string, Buffer>();
-  /** Large rows as they were when they were taken, yet to be written. */
+  /** Snapshots of large rows that are not encoded yet. */
   #later = new Map<string, Steps<Buffer>>();
 
-  /** Rows that {@link take} would give, about. */
+  /** The approximate number of rows that {@link take} would return. */
   get count(): number {
     return this.unencodedCount + this.#deletes.size + this.#puts.size + this.#later.size;
   }
 
-  /** Rows that {@link take} would have to encode in one go, about. */
+  /** The approximate number of rows that {@link take} would encode without yielding. */
   get unencodedCount(): number {
     return this.#changed.size + this.#liteChanged;
   }
@@ -32,7 +32,7 @@ export class UnsavedRows {
     this.#changed.push(row);
   }
 
-  /** One more row of a lite topic; see `GroupDeliveries.liteChanged`. */
+  /** Counts an unsaved lite topic row; see `GroupDeliveries.liteChanged`. */
   liteChanged(group: GroupRow): void {
     this.#liteChanged++;
     this.#liteGroups.add(group);
@@ -44,12 +44,15 @@ export class UnsavedRows {
     this.#later.delete(key);
   }
 
-  /** There is a row of this key, whether or not one was dropped before. */
+  /** Records that a row with this key exists, which cancels a pending deletion. */
   made(key: string): void {
     this.#deletes.delete(key);
   }
 
-  /** Encodes as many rows as have changed by now. Entries may be applied between the steps: what they change is taken again. */
+  /**
+   * Pre-encodes the rows changed so far. Entries may be applied between the steps; rows that they
+   * change are encoded again later.
+   */
   *encodeAhead(): Steps<void> {
     let left = this.unencodedCount;
     for (const row of this.#unencoded()) {
@@ -59,7 +62,7 @@ export class UnsavedRows {
     }
   }
 
-  /** All of them as of this call, whatever changes before the last step; they count as saved from here on. */
+  /** Takes all changes as of this call. The rows count as saved from now on. */
   take(): Steps<RowChanges> {
     for (const row of this.#unencoded()) this.#encode(row, true);
     const steps = encodeLater({ puts: this.#puts, deletes: this.#deletes }, this.#later);
@@ -71,7 +74,7 @@ export class UnsavedRows {
     return steps;
   }
 
-  /** Takes each row out as it gives it. */
+  /** Yields the changed rows, removing each from the list. */
   *#unencoded(): Iterable<SavedRow> {
     for (let left = this.#changed.size; left > 0; left--) {
       const row = this.#changed.shift()!;
@@ -89,7 +92,7 @@ export class UnsavedRows {
   #encode(row: SavedRow, isLazy: boolean): void {
     const { key } = row;
     if (this.#deletes.has(key)) return;
-    // It may have been taken before; or a row that is gone was, in front of the one that was made anew under its key.
+    // Discard an earlier snapshot under this key, of this row or of a deleted predecessor.
     this.#later.delete(key);
     if (isLarge(row)) this.#later.set(key, row.encodeSteps(isLazy));
     else this.#puts.set(key, row.encode());
