@@ -112,12 +112,13 @@ export class DeliverySnapshot {
 const STEP = 128;
 
 /**
- * Writes the row: epoch, next offset, the leases in the order in which open offsets name them, then runs of open offsets.
+ * Writes the row: epoch, next offset, the leases in order of first use, then runs of open offsets.
  *
  *   epoch, nextOffset, leaseCount, lease*, runCount, run*
- *   lease: id, id - firstId, clientId, flags (1 autoRenew, 2 suspended, 4 known, 8 attemptId follows), [attemptId],
+ *   lease: id, id - firstId, clientId,
+ *          flags (1 autoRenew, 2 suspended, 4 known, 8 attemptId follows), [attemptId],
  *          grantedAtMs, visibleAtMs, renewals
- *   run:   gap to the end of the run before, count, number of its lease, attempt, grantedAtMs - firstAtMs
+ *   run:   gap after the previous run, count, index of its lease, attempt, grantedAtMs - firstAtMs
  */
 export function* writeSnapshot(writer: BinaryWriter, snapshot: DeliverySnapshot): Steps<void> {
   const frozen = snapshot.copy();

@@ -313,14 +313,14 @@ export class OrderedDelivery implements DeliveryState {
    * Writes the row.
    *
    *   epoch, committedOffset, hasBatch,
-   *   batch: leaseId, leaseId - staleFromId, attemptId, clientId, flags (1 autoRenew, 2 known), grantedAtMs, renewals,
-   *          endOffset, itemCount, item*
-   *   item:  offset - committedOffset, attempt, flags (1 acked, 2 changed, 4 suspended), visibleAtMs,
-   *          grantedAtMs - firstAtMs
+   *   batch: leaseId, leaseId - staleFromId, attemptId, clientId, flags (1 autoRenew, 2 known),
+   *          grantedAtMs, renewals, endOffset, itemCount, item*
+   *   item:  offset - committedOffset, attempt, flags (1 acked, 2 changed, 4 suspended),
+   *          visibleAtMs, grantedAtMs - firstAtMs
    *   countCount, (offset - committedOffset, attempts, firstAtMs, lastAtMs - firstAtMs)*
-   *   buriedCount, (offset - committedOffset)*, ascending
+   *   finishedCount, (offset - committedOffset)*, ascending
    *
-   * Acknowledged items below the committed offset are left out: nothing asks for them any more.
+   * Acknowledged items below the committed offset are omitted, because they are never read.
    */
   write(writer: BinaryWriter): void {
     writer.varint(this.epoch);

@@ -134,11 +134,11 @@ export interface HalfTableOwner {
 }
 
 /**
- * Half messages without a decision, and the outcomes of those that have one. Changed only while an entry is applied.
+ * The undecided half messages and the outcomes of ended transactions. Changes only during apply.
  *
  *   half/<number>                 cold: the message, stored layout
  *   txn/<hash of id>/<of topic>   cold: an outcome
- *   txn-age/<outcome number>      cold: key of that outcome, for forgetting in order
+ *   txn-age/<outcome number>      cold: the key of that outcome, for expiry in order
  */
 export class HalfTable {
   readonly numbers = new TransactionNumbersRow();

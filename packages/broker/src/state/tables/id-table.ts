@@ -15,18 +15,20 @@ const VALUE_HIGH = 6;
 const CHAIN_MAX = 64;
 
 /**
- * The most recent entries by 64-bit hash, in typed arrays: a ring of slots in the order of their numbers, and chains
- * through it by the low bits of the hash.
+ * A hash table of the most recent entries, in typed arrays: a ring buffer of numbered slots, with
+ * hash chains through it by the low bits of a 64-bit hash.
  *
  *   heads   hash -> number of the newest entry of its chain
  *   slots   number mod capacity -> high, low, number of the earlier one, stamp, extra, value
- *   marks   hash -> a bit of the hash for every entry of its chain: a lookup of something new ends there nearly always,
- *           in a twentieth of the memory, which the processor's cache holds
+ *   marks   hash -> an 8-bit Bloom filter of its chain. It ends nearly all lookups of new hashes,
+ *           and takes a twentieth of the memory, so it stays in the CPU cache.
  *
- * Nothing is ever taken out. A new entry overwrites the oldest, and a chain ends where it would lead to an entry that
- * was overwritten, which the numbers tell. So an insertion costs three writes, and a removal nothing.
- * Entries are put into their chains by the next lookup, all in one go: the processor then waits for many places in memory at
- * once, and a follower, which looks nothing up, never does.
+ * Entries are never removed. A new entry overwrites the oldest, and the entry numbers show where a
+ * chain reaches an overwritten slot. An insertion therefore costs three writes.
+ *
+ * The next lookup links new entries into their chains in one batch, so that the cache misses
+ * overlap. A follower performs no lookups and avoids that cost.
+ *
  * Source: the hash chains of LZ77 compressors, such as zlib's deflate.
  */
 export class IdTable {
