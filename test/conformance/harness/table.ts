@@ -21,7 +21,7 @@ change of the invisible duration (of "SimpleConsumer" it does ack, expiry and st
 the last run found no tools for this language. Rust is built and run only with \`RAFTMQ_TEST_RUST=1\`, as a first build takes
 three minutes of CPU time; without it the tests say that they skip it, and its column is of the last run with it. What a program
 does is written at its top in \`test/conformance/\`, and what its facts must be in \`test/conformance/harness/scenarios.ts\`. One
-SDK alone: \`npx jest test/conformance/java-sdk.test.ts --selectProjects conformance\`.
+SDK alone: \`npx jest test/compat/java-sdk.test.ts --selectProjects conformance\`.
 `;
 
 /** What the table says about one SDK: the cell of each scenario, by its id. */

@@ -8,7 +8,7 @@ import { afterEach, expect, test } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
 import { loopbackPortIsFree, PortAllocator } from '@raftmq/cli';
 import { Producer, SimpleConsumer } from '@raftmq/client';
-import { startBroker } from './local-group.js';
+import { startBroker } from '../integration/local-group.js';
 
 /* The settings in docs/load-balancers.md as they are written there, but for addresses and the number of connections, which
  * takes more file descriptors than a test has. A balancer that is not installed here is skipped. */

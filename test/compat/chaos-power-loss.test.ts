@@ -4,8 +4,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, test } from '@jest/globals';
 import { createPrng, type Prng } from '@raftmq/base';
-import { dropUnsynced } from './power-loss.js';
-import { buildShim, Switches } from './shim.js';
+import { dropUnsynced } from '../../chaos/src/machines/power-loss.js';
+import { buildShim, Switches } from '../../chaos/src/machines/shim.js';
 
 (process.platform === 'linux' ? describe : describe.skip)('a power cut', () => {
   const directory = mkdtempSync(join(tmpdir(), 'raftmq-power-'));

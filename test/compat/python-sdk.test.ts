@@ -1,0 +1,4 @@
+import { pythonSdk } from '../conformance/harness/python.js';
+import { conformanceSuite } from '../conformance/harness/suite.js';
+
+conformanceSuite(pythonSdk);

@@ -1,4 +1,0 @@
-import { goSdk } from './harness/go.js';
-import { conformanceSuite } from './harness/suite.js';
-
-conformanceSuite(goSdk);

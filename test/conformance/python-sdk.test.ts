@@ -1,4 +1,0 @@
-import { pythonSdk } from './harness/python.js';
-import { conformanceSuite } from './harness/suite.js';
-
-conformanceSuite(pythonSdk);

@@ -1,4 +1,0 @@
-import { rustSdk } from './harness/rust.js';
-import { conformanceSuite } from './harness/suite.js';
-
-conformanceSuite(rustSdk);

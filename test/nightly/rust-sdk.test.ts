@@ -1,0 +1,4 @@
+import { rustSdk } from '../conformance/harness/rust.js';
+import { conformanceSuite } from '../conformance/harness/suite.js';
+
+conformanceSuite(rustSdk);
