@@ -1,5 +1,5 @@
 # The chart with its defaults, for the namespace raftmq: docs/kubernetes.md. Made by
-#   REWRITE=1 npx jest test/integration/chart --selectProjects integration
+#   REWRITE=1 npm run test:compat -- chart
 ---
 # Source: raftmq/templates/brokers.yaml
 apiVersion: policy/v1

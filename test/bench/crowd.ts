@@ -3,7 +3,7 @@
  * waiting lite consumers, turn about, both on this machine. Prints the rates, the CPU per message and the longest pauses.
  * Ends with 1 when the full cluster is slower, or its leader pauses longer, than the budgets below allow.
  *
- *   npm run build && node .build/test/bench/crowd.js [--topics 20000] [--rows 100000] [--waiting 10000] [--rounds 9] [--together]
+ *   npm run bench -- crowd [--topics 20000] [--rows 100000] [--waiting 10000] [--rounds 9] [--together]
  *
  * The polls of the consumers end evenly spread over time; with `--together` all within two seconds, as after a new leader.
  */

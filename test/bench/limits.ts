@@ -1,7 +1,7 @@
 /**
  * RaftMQ beside what the machine allows, in one run of three minutes, on Linux; docs/performance.md explains the lines.
  *
- *   npm run build && node .build/test/bench/limits.js
+ *   npm run bench -- limits
  */
 import { mkdtemp, open, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';

@@ -6,7 +6,7 @@
  *              With --count 500000 --seconds 0 --no-kill --consumers 32: a burst, all due at the same instant
  *   memory     resident memory of the brokers with none, 10,000 and 1,000,000 waiting messages
  *
- *   npm run build && node .build/test/bench/timers.js [lateness|memory] [--count 100000] [--seconds 100] [--no-kill]
+ *   npm run bench -- timers [lateness|memory] [--count 100000] [--seconds 100] [--no-kill]
  *     [--consumers 4] [--pending 1000000]
  */
 import { availableParallelism, loadavg } from 'node:os';

@@ -6,11 +6,12 @@ import { afterAll, describe, expect, test } from '@jest/globals';
 import { createPrng, type Prng } from '@raftmq/base';
 import { dropUnsynced } from '../../chaos/src/machines/power-loss.js';
 import { buildShim, Switches } from '../../chaos/src/machines/shim.js';
+import { describeWith } from '../with-tools.js';
 
-(process.platform === 'linux' ? describe : describe.skip)('a power cut', () => {
-  const directory = mkdtempSync(join(tmpdir(), 'raftmq-power-'));
-  const shim = buildShim(directory);
-  afterAll(() => rmSync(directory, { recursive: true }));
+(process.platform === 'linux' ? describeWith('cc') : describe.skip)('a power cut', () => {
+  const home = mkdtempSync(join(tmpdir(), 'raftmq-power-'));
+  const shim = buildShim(home);
+  afterAll(() => rmSync(home, { recursive: true }));
 
   /** What is left of the file `fd` after these programs, each a process. */
   function left(programs: readonly string[], tear: Prng | null = null): string {

@@ -2,10 +2,11 @@ import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { only, type Event, type Stored } from '../../chaos/src/history/events.js';
 import { HistoryReader } from '../../chaos/src/history/files.js';
 import { check } from '../../chaos/src/checkers/check.js';
+import { describeWith } from '../with-tools.js';
 
 const LAUNCHER = join(__dirname, '../../packages/cli/bin/raftmq.js');
 const ANYWHERE = [
@@ -29,7 +30,7 @@ const ON_LINUX = [
 const chaos = (...args: string[]) =>
   spawnSync(process.execPath, [LAUNCHER, 'chaos', ...args], { encoding: 'utf8' });
 
-describe('a round of faults under all workloads', () => {
+describeWith('cc')('a round of faults under all workloads', () => {
   const out = mkdtempSync(join(tmpdir(), 'raftmq-chaos-'));
   let events: readonly Event[] = [];
 

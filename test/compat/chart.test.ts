@@ -1,17 +1,18 @@
-import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from '@jest/globals';
 import { environmentOf, parseManifests, podOf } from '../soak/kubernetes/manifests.js';
+import { runTool } from '../tools.js';
+import { testWith } from '../with-tools.js';
 
-/* The chart of docs/kubernetes.md. What needs `helm`, or `kubernetes-validate` from PyPI, is skipped without them. */
+/* Lints, renders and validates the Helm chart of docs/kubernetes.md. */
 
 const ROOT = join(__dirname, '..', '..');
 const CHART = 'deploy/helm/raftmq';
 const PLAIN = join(ROOT, 'deploy', 'kubernetes', 'raftmq.yaml');
 const HEAD = `# The chart with its defaults, for the namespace raftmq: docs/kubernetes.md. Made by
-#   REWRITE=1 npx jest test/integration/chart --selectProjects integration
+#   REWRITE=1 npm run test:compat -- chart
 `;
 
 const folder = mkdtempSync(join(tmpdir(), 'raftmq-chart-'));
@@ -38,15 +39,6 @@ const OTHER_VALUES = {
   },
 };
 
-const testWith = (...programs: string[]): typeof test.skip =>
-  programs.every((name) => spawnSync(name, ['--help']).error === undefined) ? test : test.skip;
-
-function run(command: string, args: readonly string[], env = process.env): string {
-  const { status, stdout, stderr } = spawnSync(command, args, { cwd: ROOT, env, encoding: 'utf8' });
-  if (status !== 0) throw new Error(`${command} failed: ${stderr}${stdout}`);
-  return stdout;
-}
-
 function fileWith(name: string, text: string): string {
   writeFileSync(join(folder, name), text);
   return join(folder, name);
@@ -54,7 +46,7 @@ function fileWith(name: string, text: string): string {
 
 function render(values: object, version = '1.30'): string {
   const file = fileWith('values.json', JSON.stringify(values));
-  return run('helm', [
+  return runTool('helm', [
     'template',
     'raftmq',
     CHART,
@@ -72,12 +64,12 @@ function settingsIn(manifests: string): unknown[] {
   return parseManifests(manifests).sets.map((set) => {
     const pod = podOf(set, set.spec.replicas - 1);
     const args = ['packages/cli/bin/raftmq.js', ...pod.container.args, '--print-config'];
-    return JSON.parse(run(process.execPath, args, environmentOf(pod))) as unknown;
+    return JSON.parse(runTool(process.execPath, args, { env: environmentOf(pod) })) as unknown;
   });
 }
 
 testWith('helm')('Helm finds no fault, and the plain manifests are what it renders', () => {
-  run('helm', ['lint', '--strict', CHART]);
+  runTool('helm', ['lint', '--strict', CHART]);
   // Versions of Helm differ in empty lines.
   const rendered = HEAD + render({}).replace(/\n+/g, '\n');
   if (process.env['REWRITE'] === '1') writeFileSync(PLAIN, rendered);
@@ -107,7 +99,7 @@ testWith('helm', 'kubernetes-validate').each(['1.30', '1.33', '1.36'])(
   'the schemas of Kubernetes %s allow it',
   (version) => {
     const validate = (text: string): string =>
-      run('kubernetes-validate', ['--strict', '-k', version, fileWith('all.yaml', text)]);
+      runTool('kubernetes-validate', ['--strict', '-k', version, fileWith('all.yaml', text)]);
     const other = render(OTHER_VALUES, version);
     expect(validate(render({}, version) + other)).not.toContain('WARN');
     expect(() => validate(other.replace('preStop:', 'beforeStop:'))).toThrow('beforeStop');

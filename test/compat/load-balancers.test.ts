@@ -1,6 +1,6 @@
-import { spawn, spawnSync } from 'node:child_process';
+import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { chmodSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -9,17 +9,21 @@ import { waitFor } from '@raftmq/base/testing';
 import { loopbackPortIsFree, PortAllocator } from '@raftmq/cli';
 import { Producer, SimpleConsumer } from '@raftmq/client';
 import { startBroker } from '../integration/local-group.js';
+import { toolEnv, type Tool } from '../tools.js';
+import { testWith } from '../with-tools.js';
 
-/* The settings in docs/load-balancers.md as they are written there, but for addresses and the number of connections, which
- * takes more file descriptors than a test has. A balancer that is not installed here is skipped. */
+/*
+ * Runs each load balancer with its configuration from docs/load-balancers.md. Only the addresses,
+ * the connection limit and nginx's file paths are changed, so that no root privileges are needed.
+ */
 
 const PAGE = readFileSync(join(__dirname, '..', '..', 'docs', 'load-balancers.md'), 'utf8');
 const BODY_BYTES_MAX = 4 * 1024 * 1024;
 const LONGEST_WAIT_MS = 20_000;
 
 interface Balancer {
-  readonly name: string;
-  /** Of its settings on the page, and of the file with them. */
+  readonly name: Tool;
+  /** The language of its code block on the page, and the extension of its file. */
   readonly language: string;
   readonly args: (file: string) => readonly string[];
 }
@@ -29,13 +33,10 @@ const balancers: readonly Balancer[] = [
   {
     name: 'nginx',
     language: 'nginx',
-    args: (file) => ['-c', file, '-g', `daemon off; pid ${file}.pid;`],
+    args: (file) => ['-e', 'stderr', '-c', file, '-g', `daemon off; pid ${file}.pid;`],
   },
   { name: 'envoy', language: 'yaml', args: (file) => ['-c', file, '--use-dynamic-base-id'] },
 ];
-
-const isInstalled = (name: string): boolean =>
-  spawnSync(name, [name === 'nginx' ? '-v' : '--version']).error === undefined;
 
 const ports = new PortAllocator(loopbackPortIsFree, Math.random);
 const closers: (() => Promise<unknown> | void)[] = [];
@@ -44,10 +45,19 @@ afterEach(async () => {
   for (const close of closers.splice(0).reverse()) await close();
 });
 
-/** A broker, and the balancer in front of it, which it advertises. @returns the address of the balancer */
+/** By default nginx writes to directories that belong to root. */
+function nginxPaths(directory: string): string {
+  const kinds = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'];
+  const paths = kinds.map((kind) => `${kind}_temp_path ${join(directory, kind)};`);
+  return ['access_log off;', ...paths].join(' ');
+}
+
+/** Starts a broker that advertises the balancer in front of it. Returns the balancer's address. */
 async function start({ name, language, args }: Balancer): Promise<string> {
   const directory = mkdtempSync(join(tmpdir(), 'raftmq-balancer-'));
   closers.push(() => rmSync(directory, { recursive: true, force: true }));
+  // The workers of nginx run as another user when root starts it.
+  chmodSync(directory, 0o755);
   const port = await ports.any();
   const broker = await startBroker({
     dataDir: join(directory, 'data'),
@@ -63,9 +73,10 @@ async function start({ name, language, args }: Balancer): Promise<string> {
     settings
       .replace(/10\.0\.0\.\d(:|, port_value: )8081/g, `127.0.0.1$1${broker.grpcPort}`)
       .replace(/8081/g, String(port))
-      .replace(/maxconn \d+/, 'maxconn 1000'),
+      .replace(/maxconn \d+/, 'maxconn 1000')
+      .replace(/^http \{/m, `http { ${nginxPaths(directory)}`),
   );
-  const balancer = spawn(name, args(file), { stdio: ['ignore', 'ignore', 'pipe'] });
+  const balancer = spawn(name, args(file), { env: toolEnv(), stdio: ['ignore', 'ignore', 'pipe'] });
   let said = '';
   balancer.stderr.on('data', (bytes) => (said += String(bytes)));
   const ended = once(balancer, 'exit');
@@ -90,9 +101,8 @@ function accepts(port: number): Promise<boolean> {
 }
 
 for (const balancer of balancers) {
-  const runs = isInstalled(balancer.name) ? test : test.skip;
-  runs(
-    `${balancer.name} passes on the largest message, and calls that wait for the next`,
+  testWith(balancer.name)(
+    `${balancer.name} forwards the largest message and a long poll`,
     async () => {
       const endpoints = await start(balancer);
       const producer = new Producer({ endpoints, topics: ['large'] });

@@ -2,7 +2,7 @@
  * A broker group joins under load, then the first one retires and is stopped. Each change begins with a backlog, so that newer
  * messages could overtake.
  *
- *   npm run build && node .build/test/soak/broker-groups.js [--rate 500] [--replicas 3]
+ *   npm run soak -- broker-groups [--rate 500] [--replicas 3]
  *
  * Ends with 0 when no send failed, nothing was lost or out of order, and the p99 of sends at most doubled. A change lasts from its
  * command until clients have new routes. Sends are not timed while processes start or stop, which share this machine with the load.

@@ -2,7 +2,7 @@
  * Runs `deploy/compose.yaml`. The official Node.js SDK sends on the host and in a container, while the leader of one broker
  * group is killed, and then that of the other is cut off from the network. Then each side receives what the other has sent.
  *
- *   npm run build && node .build/test/soak/compose.js [--fault-seconds 10] [--image NAME] [--no-dashboard]
+ *   npm run soak -- compose [--fault-seconds 10] [--image NAME] [--no-dashboard]
  *
  * Needs Linux, Docker with Compose, and the ports of that file. Without `--image` one is built. With `REWRITE=1` the dashboard
  * for Perses is made anew. Ends with 0 only when no acknowledged message is missing.

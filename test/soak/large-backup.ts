@@ -1,7 +1,7 @@
 /**
  * Fills a broker group, takes a backup, removes the group, and begins a new one of three replicas with the backup.
  *
- *   npm run build && node .build/test/soak/large-backup.js [--gb 10] [--size 16384]
+ *   npm run soak -- large-backup [--gb 10] [--size 16384]
  *
  * Needs Linux, and four times that room in TMPDIR. The speed of the disk is that of `dd`, which reads the backup once and writes
  * as much as the restore does; neither finds the backup in memory. Ends with 0 only when the restore has 60 % of that speed, the

@@ -2,7 +2,7 @@
  * Whether the memory of brokers stays flat: batches are sent as fast as they are answered, and a group consumes what it can, so
  * that its backlog grows to all that retention leaves. Needs Linux, and 20 GB of disk.
  *
- *   npm run build && node .build/test/soak/memory.js [--minutes 60]
+ *   npm run soak -- memory [--minutes 60]
  */
 import { parseArgs } from 'node:util';
 import { DevCluster } from '@raftmq/simulator';

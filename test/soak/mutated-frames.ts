@@ -1,7 +1,7 @@
 /**
  * Mutated frames of the classic protocol against three replicas and their NameServer.
  *
- *   npm run build && node .build/test/soak/mutated-frames.js [--frames 1000000] [--seed 1]
+ *   npm run soak -- mutated-frames [--frames 1000000] [--seed 1]
  *
  * Ends with exit code 0 only when no process ended, no failure was unforeseen, every connection was closed with a counted
  * reason, no bytes or polls are left, and the heaps have hardly grown: they are collected before each look.

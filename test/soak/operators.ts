@@ -4,7 +4,7 @@
  * It wants a quiet machine: on a starved one leaders change by themselves, and the doctor rightly says so.
  * With --crowd instead: the longest pause of a broker with 20,000 topics and 10,000 clients while it answers them.
  *
- *   npm run build && node .build/test/soak/operators.js [--crowd]
+ *   npm run soak -- operators [--crowd]
  */
 import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';

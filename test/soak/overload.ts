@@ -1,7 +1,7 @@
 /**
  * Three replicas in containers with little memory get twice the load that they can carry, from clients that do not slow down.
  *
- *   npm run build && node .build/test/soak/overload.js [--seconds 600] [--memory-mib 512] [--size 65536] [--image NAME]
+ *   npm run soak -- overload [--seconds 600] [--memory-mib 512] [--size 65536] [--image NAME]
  *
  * Needs what compose.ts needs. Ends with 0 only when no broker ended, refusals were counted, sends went on, and afterwards the group refuses
  * nothing and carries about what it did before.

@@ -2,7 +2,7 @@
  * A broker group goes from one replica to three, to five and back to three; then a follower is killed and gets
  * a successor at another address. Clients send and consume all the time, and no other broker is restarted.
  *
- *   npm run build && node .build/test/soak/replicas.js [--rate 500] [--seconds 30] [--flush SYNC_FLUSH] [--leader]
+ *   npm run soak -- replicas [--rate 500] [--seconds 30] [--flush SYNC_FLUSH] [--leader]
  *
  * With `--leader` the leader is one of the two that are removed, so that sends wait for a hand-over too.
  * Each change is timed from its beginning for `--seconds`, by default until all clients have new routes, and compared with the

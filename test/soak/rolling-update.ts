@@ -2,7 +2,7 @@
  * Runs the pods of the Kubernetes manifests as processes, each in a network namespace and under its name, and replaces all of
  * them as an update does, while the official Go, Java and Node.js SDKs send. Every tenth message is an ordered one.
  *
- *   npm run build && sudo node .build/test/soak/rolling-update.js [--rate 5000] [--manifests FILE] [--min-ready-seconds 30]
+ *   npm run soak -- rolling-update [--rate 5000] [--manifests FILE] [--min-ready-seconds 30]
  *
  * Needs Linux, `ip`, `iptables`, Go, Java and Maven. Other manifests: `helm template raftmq deploy/helm/raftmq -n raftmq …`.
  * Ends with 0 only when no send failed, the rate was kept, and all messages are there. Nothing outlives it but logs of a failure.
@@ -132,10 +132,7 @@ async function update(folder: string): Promise<void> {
 /** Builds the senders, and runs this program again where nothing of it touches the machine. */
 function isolate(): number {
   if (process.getuid?.() !== 0) throw new Error('network namespaces need root: run it with sudo');
-  for (const sdk of SHARES.keys()) {
-    const failure = sdk.prepare();
-    if (failure !== null) throw new Error(`${sdk.column}: ${failure}`);
-  }
+  for (const sdk of SHARES.keys()) sdk.prepare();
   const folder = mkdtempSync(join(tmpdir(), 'raftmq-pods-'));
   const namespaces = ['--net', '--mount', '--uts', '--pid', '--mount-proc', '--kill-child'];
   const { status } = spawnSync(

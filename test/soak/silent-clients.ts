@@ -2,7 +2,7 @@
  * Clients behind one address, a load balancer as a rule: each has a connection of its own with a Telemetry stream, on which
  * nothing is said, and a heartbeat now and then, as the SDKs do it. Tells how many streams stood until the end.
  *
- *   npm run build && node .build/test/soak/silent-clients.js --endpoint 127.0.0.1:8081 [--clients 10000] [--minutes 5]
+ *   npm run soak -- silent-clients --endpoint 127.0.0.1:8081 [--clients 10000] [--minutes 5]
  *
  * Ends with exit code 0 only when all of them stood. Each client takes a file descriptor here, and two at a balancer.
  */
@@ -27,7 +27,7 @@ const clients = Number(values.clients);
 const endsAt = Date.now() + Number(values.minutes) * 60_000;
 
 const failures = new Map<string, number>();
-let brokerGroupState = 0;
+let connected = 0;
 let heartbeats = 0;
 
 function failed(what: string, error: Error | null): void {
@@ -46,12 +46,12 @@ async function client(id: number): Promise<void> {
     let stands = false;
     telemetry.listen({
       message: () => {
-        if (!stands) brokerGroupState++;
+        if (!stands) connected++;
         stands = true;
         resolve();
       },
       closed: (error) => {
-        if (stands) brokerGroupState--;
+        if (stands) connected--;
         failed('stream', error);
         resolve();
       },
@@ -69,9 +69,7 @@ async function client(id: number): Promise<void> {
 }
 
 function print(): void {
-  process.stdout.write(
-    `${brokerGroupState} of ${clients} streams stand, ${heartbeats} heartbeats\n`,
-  );
+  process.stdout.write(`${connected} of ${clients} streams stand, ${heartbeats} heartbeats\n`);
   for (const [reason, count] of failures) process.stdout.write(`  ${count} times ${reason}\n`);
 }
 
@@ -84,7 +82,7 @@ async function main(): Promise<void> {
   print();
   while (Date.now() < endsAt) await new Promise((resolve) => setTimeout(resolve, 1_000));
   print();
-  process.exit(brokerGroupState === clients && failures.size === 0 ? 0 : 1);
+  process.exit(connected === clients && failures.size === 0 ? 0 : 1);
 }
 
 void main();

@@ -4,8 +4,15 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
-const RESULT_FILE = 'result.json';
-const NAMESPACES = ['--map-root-user', '--net', '--uts', '--pid', '--mount-proc', '--kill-child'];
+export const RESULT_FILE = 'result.json';
+export const NAMESPACES = [
+  '--map-root-user',
+  '--net',
+  '--uts',
+  '--pid',
+  '--mount-proc',
+  '--kill-child',
+];
 
 /**
  * Runs this program once more, with these further words, in Linux namespaces and a directory of its own: no port of it is open

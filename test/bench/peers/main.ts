@@ -1,7 +1,7 @@
 /**
  * RaftMQ and other brokers, one after the other under the same loads; docs/performance.md says how they are set up.
  *
- *   npm run build && node .build/test/bench/peers/main.js [--seconds 10] [--write] [SYSTEM …]
+ *   npm run bench -- peers [--seconds 10] [--write] [SYSTEM …]
  *
  * Needs Linux with `unshare` and `ip`, Java 17, Maven, Go and micromamba. `--write` puts table and picture into the docs.
  */

@@ -3,7 +3,7 @@
  * release, and against a bare server. A shared machine changes its speed within seconds, so all run at once and take
  * turns of half a second. Takes 25 minutes, and 16 GiB of memory.
  *
- *   npm run build && node .build/test/bench/peers/remoting.js [--rounds 3] [--only WORD] [--write]
+ *   npm run bench -- peers-remoting [--rounds 3] [--only WORD] [--write]
  *
  * Needs what main.ts needs. `--only` leaves out the loads whose names lack the word; `--write` puts the table into docs/performance.md.
  */
@@ -32,7 +32,7 @@ const COMPARED = [
     title: 'RocketMQ, heaps of 8 GiB',
     start: () => rocketMq(SYNC_GROUP, RELEASED_HEAP),
   },
-  { ...SYSTEMS['raftmq-classic']!, title: 'RaftMQ' },
+  { ...SYSTEMS['raftmq-remoting']!, title: 'RaftMQ' },
   { ...THEIRS, title: 'RocketMQ, heaps of 1 GiB' },
   { ...THEIRS, title: 'a bare server', start: serveBare },
 ];

@@ -5,7 +5,14 @@ import { openSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { RAFTMQ } from '../../soak/programs.js';
-import { classPath, HOME, JARS, type JavaClient, NATS_VERSION, RABBIT_VERSION } from './install.js';
+import {
+  classPath,
+  PEERS_DIR,
+  JARS,
+  type JavaClient,
+  NATS_VERSION,
+  RABBIT_VERSION,
+} from './install.js';
 
 export interface System {
   readonly title: string;
@@ -84,13 +91,13 @@ async function nats(id: number): Promise<void> {
     jetstream: `{ store_dir: nats-${id}, sync_interval: always }`,
     cluster: `{ name: peers, listen: ${HOST}:${6222 + id}, routes: ${routes} }`,
   });
-  await launch(`nats-${id}`, [join(HOME, 'nats-server'), '-c', file], /metadata leader/);
+  await launch(`nats-${id}`, [join(PEERS_DIR, 'nats-server'), '-c', file], /metadata leader/);
   // Until the leader knows how much room each has.
   await pause(3_000);
 }
 
 async function rabbit(): Promise<void> {
-  const PATH = `${HOME}/rabbitmq/bin:${HOME}/rabbitmq/lib/rabbitmq/sbin:${process.env['PATH']}`;
+  const PATH = `${PEERS_DIR}/rabbitmq/bin:${PEERS_DIR}/rabbitmq/lib/rabbitmq/sbin:${process.env['PATH']}`;
   for (const id of IDS) {
     const name = `rabbit-${id}`;
     const variables = {
@@ -166,7 +173,7 @@ export const SYSTEMS: Readonly<Record<string, System>> = {
     reads: ['consume', 'pull'],
     start: raftMq,
   },
-  'raftmq-classic': {
+  'raftmq-remoting': {
     title: 'RaftMQ, classic client',
     client: 'Remoting',
     address: `${HOST}:9876`,

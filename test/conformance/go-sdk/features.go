@@ -324,11 +324,11 @@ func refusals() facts {
 		"unknown topic":  func(made *rmq.Message) { made.Topic = *topic + "-unknown" },
 		"delay too long": func(made *rmq.Message) { made.SetDelayTimestamp(time.Now().AddDate(10, 0, 0)) },
 	}
-	answers := map[string]string{}
+	responses := map[string]string{}
 	try := func(what string, made *rmq.Message) {
-		answers[what] = "accepted"
+		responses[what] = "accepted"
 		if _, err := producer.Send(context.Background(), made); err != nil {
-			answers[what] = err.Error()
+			responses[what] = err.Error()
 		}
 	}
 	send(producer, func() *rmq.Message { return good(0) })
@@ -343,5 +343,5 @@ func refusals() facts {
 	came := numbers{}
 	receiveUntil(consumer, func() bool { return came.different() == 2 }, came.take, longest())
 	receiveUntil(consumer, func() bool { return false }, came.take, rest)
-	return facts{"answers": answers, "sent": 2, "received": len(came.all())}
+	return facts{"responses": responses, "sent": 2, "received": len(came.all())}
 }

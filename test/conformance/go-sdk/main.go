@@ -29,7 +29,7 @@ var (
 	group     = options.String("group", "conformance", "")
 	halt      = options.Bool("halt", false, "wait half way")
 	awaitMs   = options.Int("await", 1000, "longest wait of a receive")
-	patience  = options.Int("patience", 60000, "longest wait for what must come, in ms")
+	timeout   = options.Int("timeout", 60000, "longest wait for what must come, in ms")
 	lock      sync.Mutex
 	resent    = 0
 	wrong     = []string{}
@@ -52,7 +52,7 @@ func codeOf(err error) int32 {
 
 // persist does the operation until it succeeds, as an application would.
 func persist(operation func() error, failed func()) error {
-	endsAt := time.Now().Add(time.Duration(*patience) * time.Millisecond)
+	endsAt := time.Now().Add(time.Duration(*timeout) * time.Millisecond)
 	for {
 		err := operation()
 		if err == nil {
@@ -200,7 +200,7 @@ func receiveSome(consumer rmq.SimpleConsumer, done func() bool, take func(*rmq.M
 }
 
 func longest() time.Duration {
-	return time.Duration(*patience) * time.Millisecond
+	return time.Duration(*timeout) * time.Millisecond
 }
 
 func moreThanOnce(deliveries map[int]int) int {

@@ -1,7 +1,7 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { CHECKOUT } from '../../checkout.js';
-import { build } from './build.js';
+import { runTool } from '../../tools.js';
 import { type Sdk } from './sdk.js';
 
 const SOURCE = join(CHECKOUT, 'test', 'conformance', 'go-sdk');
@@ -10,9 +10,9 @@ const WORK = join(CHECKOUT, '.build', 'go-sdk');
 const PROGRAM = join(WORK, 'conform');
 
 /** Compiles the program with the official module. */
-function prepare(): string | null {
+function prepare(): void {
   mkdirSync(WORK, { recursive: true });
-  return build('go', ['build', '-mod=readonly', '-o', PROGRAM, '.'], { cwd: SOURCE });
+  runTool('go', ['build', '-mod=readonly', '-o', PROGRAM, '.'], { cwd: SOURCE });
 }
 
 /** The official Go module. */
@@ -33,6 +33,7 @@ export const goSdk: Sdk = {
   ],
   singleAddress: false,
   parallel: 10,
+  tools: ['go'],
   prepare,
   program: (scenario) => ({
     command: PROGRAM,

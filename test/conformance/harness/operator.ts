@@ -5,9 +5,9 @@ import { scenarios } from './scenarios.js';
 import { type OperatorResponses, type Sdk } from './sdk.js';
 import { type Target } from './target.js';
 
-const PROGRAM_TIMEOUT_MS = 60_000;
+const PROGRAM_TIMEOUT_MS = 300_000;
 
-/** What a push consumer of the SDK answers when an operator has it try a message, and asks for its stacks. */
+/** Asks a push consumer of the SDK to verify a message and to report its stack. */
 export async function responsesToOperator(sdk: Sdk, target: Target): Promise<OperatorResponses> {
   const scenario = scenarios.find(({ id }) => id === 'push')!;
   const topic = `${sdk.id}-operator`;

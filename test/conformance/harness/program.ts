@@ -1,4 +1,5 @@
 import { spawn, type ChildProcess } from 'node:child_process';
+import { toolEnv } from '../../tools.js';
 
 /** How a conformance program ended. */
 export interface ProgramResult {
@@ -36,7 +37,7 @@ export class Program {
     });
     this.#child = spawn(options.command, [...options.args], {
       stdio: ['pipe', 'pipe', 'pipe'],
-      env: { ...process.env, ...options.env },
+      env: toolEnv(options.env),
     });
     this.#child.stdin!.on('error', () => {
       // A program that has ended does not listen.

@@ -1,22 +1,25 @@
-import { existsSync, mkdirSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { build } from './build.js';
+import { CHECKOUT } from '../../checkout.js';
+import { runTool } from '../../tools.js';
 import { type Sdk } from './sdk.js';
 
-const SOURCE = join(__dirname, '..', 'python-sdk');
-/** Where the SDK is installed; also its home, as it writes log files there. */
-const WORK = join(__dirname, '..', '..', '..', '.build', 'python-sdk');
-const PYTHON = join(WORK, 'venv', 'bin', 'python');
+const SOURCE = join(CHECKOUT, 'test', 'conformance', 'python-sdk');
+/** Where the SDK is installed, and where it writes its log files. */
+const WORK = join(CHECKOUT, '.build', 'python-sdk');
+const VENV = join(WORK, 'venv');
+const PYTHON = join(VENV, 'bin', 'python');
+/** Keeps `__pycache__` out of the source directory. */
+const CACHE = { PYTHONPYCACHEPREFIX: join(WORK, 'pycache') };
 
-/** Installs the official SDK from its registry into an environment of its own. */
-function prepare(): string | null {
+/** Checks the syntax of every program, and installs the SDK into a virtual environment. */
+function prepare(): void {
   mkdirSync(WORK, { recursive: true });
-  if (!existsSync(PYTHON)) {
-    const failed = build('python3', ['-m', 'venv', join(WORK, 'venv')]);
-    if (failed !== null) return failed;
-  }
+  const programs = readdirSync(SOURCE).filter((file) => file.endsWith('.py'));
+  runTool('python3', ['-m', 'py_compile', ...programs], { cwd: SOURCE, env: CACHE });
+  if (!existsSync(join(VENV, 'bin', 'pip'))) runTool('python3', ['-m', 'venv', VENV]);
   const requirements = join(SOURCE, 'requirements.txt');
-  return build(PYTHON, ['-m', 'pip', 'install', '-q', '--no-input', '-r', requirements]);
+  runTool(PYTHON, ['-m', 'pip', 'install', '-q', '--no-input', '-r', requirements]);
 }
 
 /** The official PyPI package. */
@@ -38,10 +41,11 @@ export const pythonSdk: Sdk = {
   ],
   singleAddress: false,
   parallel: 11,
+  tools: ['python'],
   prepare,
   program: (scenario) => ({
     command: PYTHON,
-    args: [join(SOURCE, 'conform.py'), scenario],
+    args: ['-B', join(SOURCE, 'conform.py'), scenario],
     env: { HOME: WORK },
   }),
 };

@@ -48,7 +48,7 @@ async function runBatch(
     const options = [
       ...['--endpoints', target.endpoints(sdk.singleAddress, batch.indexOf(scenario))],
       ...['--topic', name(scenario), '--group', `group-${name(scenario)}`],
-      ...['--patience', String(TIMEOUT_MS)],
+      ...['--timeout', String(TIMEOUT_MS)],
       ...(kill ? ['--halt'] : []),
       ...EXTRA_OPTIONS,
     ];

@@ -1,20 +1,16 @@
-import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { build } from './build.js';
+import { CHECKOUT } from '../../checkout.js';
+import { runTool } from '../../tools.js';
 import { type Sdk } from './sdk.js';
 
-const SOURCE = join(__dirname, '..', 'rust-sdk');
-/** Where the programs are built. */
-const WORK = join(__dirname, '..', '..', '..', '.build', 'rust-sdk');
-const WANTED = 'RAFTMQ_TEST_RUST';
+const SOURCE = join(CHECKOUT, 'test', 'conformance', 'rust-sdk');
+/** Where the program is built. */
+const WORK = join(CHECKOUT, '.build', 'rust-sdk');
 
-/** Compiles the programs with the official crate: minutes of CPU time the first time, so only for those who ask. */
-function prepare(): string | null {
-  if (process.env[WANTED] !== '1')
-    return `${WANTED} is not 1, and its 250 crates take minutes to build`;
-  mkdirSync(WORK, { recursive: true });
+/** Compiles the program. The first build of its 250 crates takes minutes of CPU time. */
+function prepare(): void {
   const args = ['build', '--locked', '--quiet', '--target-dir', WORK];
-  return build('cargo', args, { cwd: SOURCE, timeoutMs: 1_200_000 });
+  runTool('cargo', args, { cwd: SOURCE, timeoutMs: 1_800_000 });
 }
 
 /** The official crate. */
@@ -35,6 +31,7 @@ export const rustSdk: Sdk = {
   ],
   singleAddress: false,
   parallel: 10,
+  tools: ['cargo'],
   prepare,
   program: (scenario) => ({ command: join(WORK, 'debug', 'conform'), args: [scenario] }),
 };

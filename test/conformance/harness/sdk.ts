@@ -1,6 +1,7 @@
+import { type Tool } from '../../tools.js';
 import { type Scenario, scenarios } from './scenarios.js';
 
-/** What runs the programs of one official SDK. */
+/** Builds and starts the test programs of one official SDK. */
 export interface Sdk {
   /** Short name: part of topic and group names. */
   readonly id: string;
@@ -10,23 +11,29 @@ export interface Sdk {
   readonly scenarios: readonly string[];
   /** Whether its `endpoints` option takes one address only. */
   readonly singleAddress: boolean;
-  /** Programs at the same time. */
+  /** How many programs run at the same time. */
   readonly parallel: number;
-  /** Builds the programs; gives the reason when this machine cannot. */
-  prepare(): string | null;
+  /** What has to be installed to build and run the programs. */
+  readonly tools: readonly Tool[];
+  /**
+   * Compiles or syntax-checks all programs, also those of scenarios that are expected to fail.
+   *
+   * @throws if the build fails or times out
+   */
+  prepare(): void;
   program(scenario: string): Launch;
-  /** What its push consumer answers to operators, in part; left out: not tested. */
+  /** Parts of its push consumer's responses to operator commands. If absent, not tested. */
   readonly operator?: OperatorResponses;
 }
 
-/** Answers to the two commands that operators have for consumers. */
+/** A consumer's responses to `message verify` and `consumer stack`. */
 export interface OperatorResponses {
-  /** `consumed`, `failed`, or the refusal. */
+  /** `consumed`, `failed`, or the error text. */
   readonly verify: string;
   readonly stack: string;
 }
 
-/** How a program is started; the options of the scenario go behind `args`. */
+/** How a program is started; the options of the scenario are appended to `args`. */
 interface Launch {
   readonly command: string;
   readonly args: readonly string[];
@@ -35,12 +42,12 @@ interface Launch {
 
 const ONLY = process.env['RAFTMQ_TEST_SCENARIOS']?.split(',');
 
-/** The scenarios that this run is about: those of the SDK, or of them what `RAFTMQ_TEST_SCENARIOS` names. */
+/** The scenarios of the SDK, limited to those in `RAFTMQ_TEST_SCENARIOS` if it is set. */
 export function scenariosOf(sdk: Sdk): readonly Scenario[] {
   return scenarios.filter(
     ({ id }) => sdk.scenarios.includes(id) && (ONLY === undefined || ONLY.includes(id)),
   );
 }
 
-/** Whether all scenarios run, against a cluster of ours: only then the table can be compared. */
+/** Whether all scenarios run against RaftMQ. Only then can the table be compared. */
 export const WHOLE_RUN = ONLY === undefined && process.env['RAFTMQ_TEST_ENDPOINTS'] === undefined;

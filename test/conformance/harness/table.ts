@@ -10,29 +10,27 @@ const RUN_ON = 'run on';
 
 const HEAD = `# Compatibility
 
-What works with which official SDK, unmodified, from its package registry. Written from test runs by
-\`REWRITE=1 npx jest test/conformance --selectProjects conformance --runInBand\`; do not edit the table. \`npm test\` runs the same
-programs and fails when the table says something else.
+What works with which official SDK, unmodified, from its package registry. The table is generated from test runs; do not edit it.
+The tests fail when a run differs from the table: \`npm test\` runs the Node.js SDK, \`npm run test:compat\` the Java, Python and Go SDKs,
+and \`npm run test:nightly\` the Rust SDK. To update a column, run its suite with \`REWRITE=1\`, for example
+\`REWRITE=1 npm run test:compat -- java-sdk\`.
 
-Each cell holds two runs against a cluster of three replicas: undisturbed, and with the leader killed (SIGKILL) half way.
-Python, Go and Rust have smaller programs: of "normal" and "several topics" with SimpleConsumer only, of "FIFO" the order only.
-A dash: there is no program for it, which says nothing about whether it works; the Rust SDK has no PushConsumer, no recall, no
-change of the invisible duration (of "SimpleConsumer" it does ack, expiry and stale handle) and no namespaces. "${NOT_RUN}":
-the last run found no tools for this language. Rust is built and run only with \`RAFTMQ_TEST_RUST=1\`, as a first build takes
-three minutes of CPU time; without it the tests say that they skip it, and its column is of the last run with it. What a program
-does is written at its top in \`test/conformance/\`, and what its facts must be in \`test/conformance/harness/scenarios.ts\`. One
-SDK alone: \`npx jest test/compat/java-sdk.test.ts --selectProjects conformance\`.
+Each cell holds two runs against a cluster of three replicas: undisturbed, and with the leader killed (SIGKILL) halfway.
+Python, Go and Rust have smaller programs: "normal" and "several topics" use only SimpleConsumer, and "FIFO" checks only the order.
+A dash means that there is no test program, not that the feature fails. The Rust SDK has no PushConsumer, no recall, no
+change of the invisible duration ("SimpleConsumer" covers ack, expiry and stale handle) and no namespaces. Each program in
+\`test/conformance/\` starts with a description, and \`test/conformance/harness/scenarios.ts\` has the expected results.
 `;
 
 /** What the table says about one SDK: the cell of each scenario, by its id. */
 export type Column = ReadonlyMap<string, string>;
 
-/** Whether the words above the table are those of this file. */
+/** Whether the text above the table equals `HEAD`. */
 export function headIsCurrent(): boolean {
   return existsSync(PAGE) && readFileSync(PAGE, 'utf8').startsWith(HEAD);
 }
 
-/** The column that the results of a run make. */
+/** The column for the results of a run. */
 export function columnOf(sdk: Sdk, calm: Results, killed: Results): Column {
   const word = (results: Results, id: string): string =>
     (results.get(id) ?? ['']).length === 0 ? 'yes' : 'no';
@@ -55,8 +53,12 @@ export function readColumn(sdk: Sdk): Column | null {
 }
 
 /** Puts the column of an SDK into the page; the other columns stay as they are. */
-export function writeColumn(sdk: Sdk, columns: readonly string[], column: Column): void {
+export function writeColumn(sdk: Sdk, column: Column): void {
   const old = readTable();
+  // A column is identified by its language, so that a new SDK version replaces the old one.
+  const isOwn = (name: string): boolean => name.split(' ')[0] === sdk.column.split(' ')[0];
+  const columns = (old[0] ?? []).slice(1).map((name) => (isOwn(name) ? sdk.column : name));
+  if (!columns.includes(sdk.column)) columns.push(sdk.column);
   const cell = (row: string, name: string): string => {
     const at = old[0]?.indexOf(name) ?? -1;
     return (at < 0 ? undefined : old.find(([first]) => first === row)?.[at]) ?? NOT_RUN;

@@ -27,9 +27,9 @@ public class Crossed {
       String[] words = input.nextLine().split(" ");
       new Thread(() -> {
         try {
-          System.out.println("ANSWER " + words[0] + " " + obey(words));
+          System.out.println("RESPONSE " + words[0] + " " + obey(words));
         } catch (Throwable failure) {
-          System.out.println("ANSWER " + words[0] + " FAILED " + failure + " " + failure.getCause());
+          System.out.println("RESPONSE " + words[0] + " FAILED " + failure + " " + failure.getCause());
         }
       }).start();
     }

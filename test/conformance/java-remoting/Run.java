@@ -18,7 +18,7 @@ public class Run {
   }
 
   static final int COUNT = 40;
-  static final long PATIENCE_MS = 150_000;
+  static final long TIMEOUT_MS = 150_000;
   static final AtomicLong longestMs = new AtomicLong();
   static final CountDownLatch goOn = new CountDownLatch(1);
   static CountDownLatch halfWay;
@@ -143,7 +143,7 @@ public class Run {
 
   static void until(String what, Callable<Boolean> isThere) throws Exception {
     Exception last = null;
-    for (long end = System.currentTimeMillis() + PATIENCE_MS; System.currentTimeMillis() < end; Thread.sleep(100)) {
+    for (long end = System.currentTimeMillis() + TIMEOUT_MS; System.currentTimeMillis() < end; Thread.sleep(100)) {
       try {
         if (isThere.call()) return;
       } catch (Exception failure) {

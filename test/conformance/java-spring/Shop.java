@@ -36,9 +36,9 @@ public class Shop {
 
   @Component
   @RocketMQMessageListener(topic = "questions", consumerGroup = "questions")
-  public static class Answers implements RocketMQReplyListener<String, String> {
+  public static class Replies implements RocketMQReplyListener<String, String> {
     public String onMessage(String text) {
-      return "answer to " + text;
+      return "reply to " + text;
     }
   }
 
@@ -80,15 +80,15 @@ public class Shop {
     expect("made", "paid", "shipped");
     // With a callback: rocketmq-client 5.3.2 ends a request that blocks as soon as it is sent.
     template.sendAndReceive("questions", "this", new RocketMQLocalRequestCallback<String>() {
-      public void onSuccess(String answer) {
-        got.add(answer);
+      public void onSuccess(String reply) {
+        got.add(reply);
       }
 
       public void onException(Throwable failure) {
         got.add(failure.toString());
       }
     }, 30_000);
-    expect("answer to this");
+    expect("reply to this");
     for (var state : RocketMQLocalTransactionState.values()) template.sendMessageInTransaction("news:A", new GenericMessage<>(state.name()), state);
     expect("COMMIT", "UNKNOWN");
     template.syncSend("shelf", "pulled");

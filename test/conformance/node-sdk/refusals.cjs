@@ -1,4 +1,4 @@
-// Messages that must be refused, by the SDK or by the broker: prints the answers, and whether the same client goes on.
+// Messages that must be refused, by the SDK or by the broker: prints the responses, and whether the same client goes on.
 const { topic, middle, receiveUntil, run, send, startProducer, startSimple } = require('./sdk.cjs');
 
 /** The topic is one for delayed messages. */
@@ -19,10 +19,10 @@ const bad = {
 run(async () => {
   const producer = await startProducer();
   const consumer = await startSimple();
-  const answers = {};
+  const responses = {};
   await send(producer, () => good(0));
   for (const [what, change] of Object.entries(bad))
-    answers[what] = await producer.send({ ...good(0), ...change }).then(
+    responses[what] = await producer.send({ ...good(0), ...change }).then(
       () => 'accepted',
       (error) => String(error.code ?? error.message),
     );
@@ -34,5 +34,5 @@ run(async () => {
   };
   await receiveUntil(consumer, () => received.size === 2, take);
   await receiveUntil(consumer, () => false, take, { timeoutMs: 1_000 });
-  return { answers, sent: 2, received: received.size };
+  return { responses, sent: 2, received: received.size };
 });

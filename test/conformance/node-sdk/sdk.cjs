@@ -25,7 +25,7 @@ const topic = argument('topic', 'Conformance');
 const group = argument('group', `conformance-${Date.now()}`);
 const halt = process.argv.includes('--halt');
 /** Longest wait for what must come, in ms. */
-const TIMEOUT_MS = Number(argument('patience', '60000'));
+const TIMEOUT_MS = Number(argument('timeout', '60000'));
 /** How long a receive waits for messages; Apache RocketMQ's proxy refuses less than 2 s with the default timeout of 3 s. */
 const AWAIT_MS = Number(argument('await', '1000'));
 const INVALID_RECEIPT_HANDLE = 40013;

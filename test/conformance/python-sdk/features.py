@@ -89,7 +89,7 @@ def push():
     consumer = start(lambda: PushConsumer(configuration(), options.group, Listener(), subscription))
 
     def wait_for(numbers, most):
-        ends_at = time.time() + options.patience / 1000
+        ends_at = time.time() + options.timeout / 1000
         while any(len(attempts[i]) < min(most, wanted[kind_of(i)]) for i in numbers) and time.time() < ends_at:
             time.sleep(0.02)
 
@@ -272,13 +272,13 @@ def refusals():
         "delay too long": lambda: good(0, delivery_timestamp=int(time.time()) + 10 * 365 * 86_400),
     }
     send_all(producer, [lambda: good(0)])
-    answers = {what: answer(lambda: producer.send(make())) for what, make in bad.items()}
+    responses = {what: answer(lambda: producer.send(make())) for what, make in bad.items()}
     middle()
     send_all(producer, [lambda: good(1)])
     received = []
     receive_until(consumer, lambda: len(received) == 2, lambda view: received.append(number_of(view)))
     receive_until(consumer, lambda: False, lambda view: received.append(number_of(view)), REST_SECONDS)
-    return {"answers": answers, "sent": 2, "received": len(received)}
+    return {"responses": responses, "sent": 2, "received": len(received)}
 
 
 PROGRAMS = {"recall": recall, "push": push, "tags": tags, "sql": sql, "topics": topics, "namespaces": namespaces,

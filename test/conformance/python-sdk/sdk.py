@@ -18,7 +18,7 @@ parser.add_argument("--topic", required=True)
 parser.add_argument("--group", required=True)
 parser.add_argument("--halt", action="store_true")
 parser.add_argument("--await", dest="await_ms", type=int, default=1000)
-parser.add_argument("--patience", type=int, default=60000)
+parser.add_argument("--timeout", type=int, default=60000)
 options = parser.parse_args()
 
 pool = ThreadPoolExecutor(max_workers=16)
@@ -28,7 +28,7 @@ resent = 0
 def persist(operation, count=False):
     """Does the operation until it succeeds, as an application would."""
     global resent
-    ends_at = time.time() + options.patience / 1000
+    ends_at = time.time() + options.timeout / 1000
     while True:
         try:
             return operation()
@@ -94,7 +94,7 @@ def ack(consumer, view):
 
 def receive_until(consumer, done, take, timeout_seconds=None):
     """Receives, hands each message to `take` and acknowledges it unless that returns False, until `done()` holds."""
-    ends_at = time.time() + (options.patience / 1000 if timeout_seconds is None else timeout_seconds)
+    ends_at = time.time() + (options.timeout / 1000 if timeout_seconds is None else timeout_seconds)
     while not done() and time.time() < ends_at:
         try:
             views = consumer.receive(32, 15)

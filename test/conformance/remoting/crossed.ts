@@ -1,20 +1,18 @@
-/**
- * RocketMQ's classic Java client on one side, and its v5 SDK for Node.js on the other, against three replicas. Needs Java 11
- * and Maven.
+/*
+ * Crosses the protocols: RocketMQ's Java remoting client and its Node.js gRPC SDK share topics and
+ * consumer groups on three replicas. `crossedSuite` starts it with the client version as argument.
  *
- *   npm run build && node .build/test/conformance/remoting/crossed.js [--version 5.5.0]...
- *
- * Each kind of message in both directions, with retries. Then a concurrent and an ordered group move from classic members to
- * those of version 5, and the leader is killed while they have both. Ends with exit code 0 only when everything worked.
+ * It sends each kind of message in both directions, with retries. Then a concurrent and an ordered
+ * group move from remoting to gRPC members, and the leader is killed while they have both. It prints
+ * `OK <topic>` for each topic that passed, and `DONE` at the end.
  */
 import assert from 'node:assert/strict';
-import { parseArgs } from 'node:util';
 import { gzipSync } from 'node:zlib';
 import { waitFor } from '@raftmq/base/testing';
 import { AdminClient, Producer } from '@raftmq/client';
 import { DevCluster } from '@raftmq/simulator';
 import { say } from '../../say.js';
-import { javaWith, type Java } from './java.js';
+import { remotingJava, type ClientVersion, type Java } from './java.js';
 import {
   remotingSide,
   contentOf,
@@ -100,7 +98,7 @@ async function oneWay(stream: Stream, from: Pick<Side, 'send'>, to: Side): Promi
     retried.every(({ attempt }) => attempt === 2),
     `${stream.name}: a retry is attempt 2`,
   );
-  say(`  ${stream.name}: ${got.length} came, ${retried.length} of them as a retry`);
+  say(`OK ${stream.name}`);
 }
 
 /** @param killLeader resolves when every group that moves has called it, and the leader was killed */
@@ -132,27 +130,23 @@ async function move(
   await round(COUNT);
   await settle();
 
-  // Another classic member, which fails with some messages and leaves before they come again.
+  // Another remoting member, which fails with some messages and leaves before they come again.
   await remoting.leave(name);
-  let left = '';
   if (kind === 'normal') {
     const from = stream.sentCount;
     await remoting.join(name, kind, from);
     const failed = await waitFor(async () => {
       await stream.send(remoting, 4);
       return stream.seen(from).find(({ ok }) => !ok);
-    }, 'the classic member fails');
+    }, 'the remoting member fails');
     await remoting.leave(name);
     const isRetry = ({ side, n, attempt }: Seen): boolean =>
       side === v5.name && n === failed.n && attempt === 2;
     await waitFor(() => stream.seen(from).some(isRetry), 'the retry comes to version 5');
-    left = ', a retry that was left behind too';
   }
   assert.equal(countAt(await round(COUNT), v5), COUNT, `${name}: version 5 has all queues`);
-  const twice = (await stream.consumed()).length - stream.sentCount;
-  say(
-    `  ${name}: all ${stream.sentCount} came${left}; ${twice} twice, none of the ${5 * COUNT} while nothing changed`,
-  );
+  await stream.consumed();
+  say(`OK ${name}`);
 }
 
 async function play(java: Java, cluster: DevCluster): Promise<boolean> {
@@ -160,10 +154,10 @@ async function play(java: Java, cluster: DevCluster): Promise<boolean> {
   const names = new Map<string, Kind>([
     ...KINDS.flatMap((kind) => [
       [`${kind}-to-v5`, kind] as const,
-      [`${kind}-to-classic`, kind] as const,
+      [`${kind}-to-remoting`, kind] as const,
     ]),
     ...MOVING.map((kind) => [`${kind}-moving`, kind] as const),
-    ['gzip-to-classic', 'normal'],
+    ['gzip-to-remoting', 'normal'],
   ]);
   for (const [name, kind] of names) {
     await admin.putTopic({ name, type: 'MIXED', queues: 4, permission: 6 }, true);
@@ -174,12 +168,12 @@ async function play(java: Java, cluster: DevCluster): Promise<boolean> {
   const program = java(cluster.ready().namesrv.join(';'), 'Crossed');
   const remoting = remotingSide(program);
   // The official SDK has no way to compress what it sends.
-  const packer = new Producer({ endpoints: cluster.endpoints });
+  const compressor = new Producer({ endpoints: cluster.endpoints });
   const sendCompressed: Side['send'] = async (topic, _, n) => {
     const { own, body, ...rest } = messageOf(n);
     const messageId = String(n).padStart(34, '0');
-    const original = { messageId, bornTimestampMs: Date.now(), bornHost: 'packer', gzip: true };
-    await packer.send({
+    const original = { messageId, bornTimestampMs: Date.now(), bornHost: 'compressor', gzip: true };
+    await compressor.send({
       ...rest,
       topic,
       body: gzipSync(body),
@@ -189,13 +183,13 @@ async function play(java: Java, cluster: DevCluster): Promise<boolean> {
     return messageId;
   };
   try {
-    await packer.start();
+    await compressor.start();
     const v5 = await v5Side(cluster.endpointOf((leader.id + 1) % 3), [...names.keys()]);
     const stream = (name: string): Stream => new Stream(name, names.get(name)!, [remoting, v5]);
     await Promise.all([
       ...KINDS.map((kind) => oneWay(stream(`${kind}-to-v5`), remoting, v5)),
-      ...KINDS.map((kind) => oneWay(stream(`${kind}-to-classic`), v5, remoting)),
-      oneWay(stream('gzip-to-classic'), { send: sendCompressed }, remoting),
+      ...KINDS.map((kind) => oneWay(stream(`${kind}-to-remoting`), v5, remoting)),
+      oneWay(stream('gzip-to-remoting'), { send: sendCompressed }, remoting),
     ]);
     let waiting = 0;
     let isKilled = false;
@@ -214,24 +208,18 @@ async function play(java: Java, cluster: DevCluster): Promise<boolean> {
     return false;
   } finally {
     program.kill();
-    await packer.close();
+    await compressor.close();
   }
 }
 
 async function main(): Promise<void> {
-  const { values } = parseArgs({
-    options: { version: { type: 'string', multiple: true, default: ['4.9.8', '5.5.0'] } },
+  const java = remotingJava(process.argv[2] as ClientVersion);
+  const cluster = await DevCluster.start({
+    set: ['transactionCheckFirstMs=3s', 'transactionCheckIntervalMs=3s'],
   });
-  let ok = true;
-  for (const version of values.version) {
-    const java = javaWith(version, ['Crossed.java']);
-    say(`Java ${version}`);
-    const cluster = await DevCluster.start({
-      set: ['transactionCheckFirstMs=3s', 'transactionCheckIntervalMs=3s'],
-    });
-    ok = (await play(java, cluster).finally(() => cluster.stop())) && ok;
-  }
-  // The SDK's clients would try for ever to reach a cluster that is gone.
+  const ok = await play(java, cluster).finally(() => cluster.stop());
+  if (ok) say('DONE');
+  // The SDK's clients would keep reconnecting to the stopped cluster.
   process.exit(ok ? 0 : 1);
 }
 

@@ -1,74 +1,97 @@
-import { accessSync, cpSync, mkdirSync } from 'node:fs';
-import { createInterface } from 'node:readline';
+/*
+ * Builds and starts the programs that use RocketMQ's remoting clients (the 4.x protocol).
+ * The suites in test/compat and test/nightly call this module and check what the programs print.
+ */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { join } from 'node:path';
-import { build } from '../harness/build.js';
+import { accessSync, mkdirSync } from 'node:fs';
+import { delimiter, join } from 'node:path';
+import { createInterface } from 'node:readline';
+import { CHECKOUT } from '../../checkout.js';
+import { toolEnv } from '../../tools.js';
+import { buildJava, QUICK_JVM } from '../harness/maven.js';
 
-/** These programs run from `.build/test/conformance/remoting`. */
-export const CHECKOUT = join(__dirname, '..', '..', '..', '..');
-const RUN_MS_MAX = 400_000;
+const SOURCES = join(CHECKOUT, 'test', 'conformance');
+/** A program is killed after this time. Its own timeouts are shorter and give better errors. */
+const MAX_RUN_MS = 1_200_000;
+/** The Jest timeout for building and running a program. */
+export const SUITE_TIMEOUT_MS = 2 * MAX_RUN_MS;
 
-/** A program that runs. */
+/** A running program. */
 export interface Running {
-  /** What it has printed so far, errors included. */
+  /** Its standard output and standard error so far. */
   readonly lines: readonly string[];
-  readonly ended: Promise<unknown>;
-  say(line: string): void;
+  /** Resolves with its exit code, which is null after a signal. */
+  readonly ended: Promise<number | null>;
+  writeLine(line: string): void;
   kill(): void;
 }
 
 /** Starts a program that finds the NameServers in `NAMESRV_ADDR`. */
-export function launch(command: string, args: readonly string[], namesrv: string): Running {
+export function launch(
+  command: string,
+  args: readonly string[],
+  namesrv = '',
+  cwd = CHECKOUT,
+): Running {
   const child = spawn(command, args, {
-    env: { ...process.env, NAMESRV_ADDR: namesrv },
-    timeout: RUN_MS_MAX,
+    cwd,
+    env: toolEnv({ NAMESRV_ADDR: namesrv }),
+    timeout: MAX_RUN_MS,
     killSignal: 'SIGKILL',
   });
   const lines: string[] = [];
   for (const input of [child.stdout, child.stderr])
     createInterface({ input }).on('line', (line) => lines.push(line));
+  child.stdin.on('error', (error) => lines.push(`cannot write to the program: ${error.message}`));
   return {
     lines,
-    ended: once(child, 'close'),
-    say: (line) => child.stdin.write(`${line}\n`),
+    ended: once(child, 'close').then(([code]) => code as number | null),
+    writeLine: (line) => child.stdin.write(`${line}\n`),
     kill: () => child.kill('SIGKILL'),
   };
 }
 
-/** Runs `java` with these words behind its class path. */
-export type Java = (namesrv: string, ...words: string[]) => Running;
-
-/** Fetches the jars of a RocketMQ release, and compiles our scenarios with them. */
-export function javaWith(
-  version: string,
-  sources = [`Version${version[0]}.java`],
-  folder = 'java-remoting',
-): Java {
-  const cwd = join(CHECKOUT, '.build', `${folder}-${version}`);
-  mkdirSync(cwd, { recursive: true });
-  cpSync(join(CHECKOUT, 'test', 'conformance', folder), cwd, { recursive: true });
-  const path = `${cwd}:${cwd}/lib/*`;
-  const goal = 'org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies';
-  const failure =
-    build('mvn', ['-q', '-B', goal, `-Drocketmq.version=${version}`, '-DoutputDirectory=lib'], {
-      cwd,
-    }) ?? build('javac', ['-proc:none', '-cp', path, ...sources], { cwd });
-  if (failure !== null) throw new Error(failure);
-  return builtJava(version, folder);
+/** Throws, with the end of a program's output, unless the output has this line. */
+export function expectLine(lines: readonly string[], expected: string): void {
+  if (lines.includes(expected)) return;
+  const failures = lines.filter((line) => line.startsWith('FAILED'));
+  const shown = [...failures, '...', ...lines.slice(-60)];
+  throw new Error(`the program did not print "${expected}":\n${shown.join('\n')}`);
 }
 
-/** As {@link javaWith} has left it. @param jar its classes go before all others */
-export function builtJava(version: string, folder = 'java-remoting', jar?: string): Java {
-  const cwd = join(CHECKOUT, '.build', `${folder}-${version}`);
-  const path = `${jar === undefined ? '' : `${jar}:`}${cwd}:${cwd}/lib/*`;
+/** Starts `java` with these arguments after the class path. */
+export type Java = (namesrv: string, ...args: string[]) => Running;
+
+function javaWith(classPath: string, name: string): Java {
+  const work = join(CHECKOUT, '.build', name);
+  mkdirSync(work, { recursive: true });
+  const options = ['-Xmx512m', ...QUICK_JVM, `-Duser.home=${work}`, `-Drocketmq.home.dir=${work}`];
+  return (namesrv, ...args) => launch('java', [...options, '-cp', classPath, ...args], namesrv);
+}
+
+export type ClientVersion = '4.9.8' | '5.5.0';
+
+/**
+ * Builds the programs in `java-remoting/` with a release of the Java client from Maven Central.
+ *
+ * @param jar a jar whose classes take precedence over all others
+ */
+export function remotingJava(version: ClientVersion, jar?: string): Java {
   if (jar !== undefined) accessSync(jar);
-  const options = [
-    '-Xmx512m',
-    '-XX:+UseSerialGC',
-    '-XX:TieredStopAtLevel=1',
-    `-Duser.home=${cwd}`,
-    `-Drocketmq.home.dir=${cwd}`,
-  ];
-  return (namesrv, ...words) => launch('java', [...options, '-cp', path, ...words], namesrv);
+  const classPath = buildJava({
+    directory: join(SOURCES, 'java-remoting'),
+    mavenArgs: [`-Drocketmq.version=${version}`],
+    // The other programs use APIs of release 5.
+    ...(version === '4.9.8' ? { classes: ['Run', 'Version4', 'Crossed'] } : {}),
+  });
+  const first = jar === undefined ? '' : jar + delimiter;
+  return javaWith(first + classPath, `java-remoting-${version}`);
+}
+
+/** Builds the program in `java-spring/` with a release of rocketmq-spring. */
+export function springJava(version: string): Java {
+  const directory = join(SOURCES, 'java-spring');
+  const classPath = buildJava({ directory, mavenArgs: [`-Drocketmq.version=${version}`] });
+  return javaWith(classPath, 'java-spring');
 }

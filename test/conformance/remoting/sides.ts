@@ -4,7 +4,7 @@ import { type Running } from './java.js';
 
 export type Kind = 'normal' | 'ordered' | 'delayed' | 'transactional';
 
-/** That of the classic delay level 2. */
+/** That of the remoting delay level 2. */
 export const DELAY_MS = 5_000;
 
 /** A message as a listener got it. */
@@ -15,7 +15,7 @@ export interface Seen {
   readonly id: string;
   /** From 1. */
   readonly attempt: number;
-  /** What the listener answered. */
+  /** Whether the listener reported success. */
   readonly ok: boolean;
   /** Unix milliseconds. */
   readonly atMs: number;
@@ -34,7 +34,7 @@ export interface Side {
   seen(): readonly Seen[];
 }
 
-/** Every fifth body is so large that classic producers compress it. */
+/** Every fifth body is so large that remoting producers compress it. */
 const repeatsOf = (n: number): number => (n % 5 === 0 ? 1_000 : 1);
 
 /** All that a producer says of message `n`. */
@@ -51,8 +51,8 @@ export function contentOf({ tag, keys, own, body }: ReturnType<typeof messageOf>
 export function remotingSide(program: Running): Side {
   let orders = 0;
   const order = async (...words: readonly (string | number)[]): Promise<string> => {
-    const start = `ANSWER ${++orders} `;
-    program.say([orders, ...words].join(' '));
+    const start = `RESPONSE ${++orders} `;
+    program.writeLine([orders, ...words].join(' '));
     const line = await waitFor(
       () => program.lines.findLast((one) => one.startsWith(start)),
       words.join(' '),
@@ -63,7 +63,7 @@ export function remotingSide(program: Running): Side {
   const seen: Seen[] = [];
   let read = 0;
   return {
-    name: 'classic',
+    name: 'remoting',
     send: (topic, kind, n) => order('send', topic, kind, n, repeatsOf(n)),
     join: async (name, kind, failsFrom) => void (await order('join', name, kind, failsFrom)),
     leave: async (name) => void (await order('leave', name)),
@@ -73,7 +73,7 @@ export function remotingSide(program: Running): Side {
           program.lines[read]!.split(' ');
         if (word !== 'GOT') continue;
         seen.push({
-          side: 'classic',
+          side: 'remoting',
           topic,
           n: Number(n),
           id,

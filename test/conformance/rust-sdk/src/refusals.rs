@@ -45,7 +45,7 @@ fn word<T>(answer: Result<T, Failure>) -> String {
     }
 }
 
-/// Does all that must be refused, and prints the answers by case.
+/// Does all that must be refused, and prints the responses by case.
 async fn provoke(
     producer: &Arc<Producer>,
     consumer: &Arc<SimpleConsumer>,
@@ -61,24 +61,24 @@ async fn provoke(
             Draft { delivery_seconds: Some(now_seconds() + 10 * 365 * 86_400), ..good(0) },
         ),
     ];
-    let mut answers = BTreeMap::new();
+    let mut responses = BTreeMap::new();
     for (case, draft) in sends {
-        answers.insert(case, word(persist(|| try_send(producer, draft.clone()), || {}).await));
+        responses.insert(case, word(persist(|| try_send(producer, draft.clone()), || {}).await));
     }
     let forge = || {
         let (consumer, forged) = (consumer.clone(), Forged(view.clone()));
         call(async move { consumer.ack(&forged).await })
     };
-    answers.insert("no receipt handle", word(persist(forge, || {}).await));
+    responses.insert("no receipt handle", word(persist(forge, || {}).await));
     let short = Reading { invisible: Duration::from_secs(1), ..Reading::all(&topic()) };
     let received = persist(|| try_receive(consumer, &short), || {}).await;
-    answers.insert("invisible for too short", word(received));
+    responses.insert("invisible for too short", word(received));
     let unknown = Reading::all(&format!("{}-unknown", topic()));
-    answers.insert(
+    responses.insert(
         "receive of an unknown topic",
         word(persist(|| try_receive(consumer, &unknown), || {}).await),
     );
-    answers
+    responses
 }
 
 /// The same client goes on after all refusals, also after the leader was killed.
@@ -97,14 +97,14 @@ pub async fn refusals() -> Value {
     send(&producer, good(0)).await;
     receive_until(&consumer, &reading, Until::Done(&|| came(1)), take).await;
     let view = received.lock().unwrap()[0].clone();
-    let mut answers = provoke(&producer, &consumer, &view).await;
+    let mut responses = provoke(&producer, &consumer, &view).await;
     middle();
     for (case, answer) in provoke(&producer, &consumer, &view).await {
-        if answers.insert(case, answer.clone()) != Some(answer.clone()) {
+        if responses.insert(case, answer.clone()) != Some(answer.clone()) {
             complain(format!("second answer to {case}: {answer}"));
         }
     }
     send(&producer, good(1)).await;
     receive_until(&consumer, &reading, Until::Done(&|| came(2)), take).await;
-    json!({ "answers": answers, "sent": 2, "received": received.lock().unwrap().len() })
+    json!({ "responses": responses, "sent": 2, "received": received.lock().unwrap().len() })
 }

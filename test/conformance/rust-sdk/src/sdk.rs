@@ -135,7 +135,7 @@ pub async fn persist<T, F>(
 where
     F: Future<Output = Result<T, Failure>>,
 {
-    let ends_at = Instant::now() + patience();
+    let ends_at = Instant::now() + wait_timeout();
     loop {
         match operation().await {
             Ok(value) => return Ok(value),
@@ -151,8 +151,8 @@ where
     }
 }
 
-pub fn patience() -> Duration {
-    Duration::from_millis(option("patience").parse().unwrap_or(60_000))
+pub fn wait_timeout() -> Duration {
+    Duration::from_millis(option("timeout").parse().unwrap_or(60_000))
 }
 
 fn client_option() -> ClientOption {
@@ -332,7 +332,7 @@ pub async fn ack(consumer: &Arc<SimpleConsumer>, view: &Arc<MessageView>) -> Res
 
 /// Until when a program receives.
 pub enum Until<'a> {
-    /// Until it has what it waits for, or patience ends.
+    /// Until it has what it waits for, or the timeout expires.
     Done(&'a (dyn Fn() -> bool + Sync)),
     /// All that comes within this time.
     Passed(Duration),
@@ -347,7 +347,7 @@ pub async fn receive_until(
 ) {
     let ends_at = Instant::now()
         + match until {
-            Until::Done(_) => patience(),
+            Until::Done(_) => wait_timeout(),
             Until::Passed(time) => time,
         };
     let done = || matches!(until, Until::Done(done) if done());

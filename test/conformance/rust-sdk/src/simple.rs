@@ -35,7 +35,7 @@ pub async fn simple() -> Value {
     middle();
     let mut again = Vec::<Value>::new();
     let mut stale = String::new();
-    let ends_at = now_ms() + patience().as_millis() as i64;
+    let ends_at = now_ms() + wait_timeout().as_millis() as i64;
     while again.len() < PER_KIND && now_ms() < ends_at {
         for view in persist(|| try_receive(&consumer, &reading), || {}).await.expect("messages") {
             let (i, view) = (number_of(&view), Arc::new(view));

@@ -31,9 +31,9 @@ fn resolution(i: usize) -> TransactionResolution {
 pub async fn transaction() -> Value {
     const COUNT: usize = 8;
     let decided = Arc::new(Mutex::new(HashMap::<String, usize>::new()));
-    let answers = decided.clone();
+    let responses = decided.clone();
     let checker: Checker = Arc::new(move |_, view: MessageView| {
-        let decided = answers.lock().unwrap();
+        let decided = responses.lock().unwrap();
         decided.get(view.message_id()).map_or(TransactionResolution::UNKNOWN, |i| resolution(*i))
     });
     let producer = start_producer_with(&[topic()], Some(checker.clone())).await;

@@ -10,7 +10,7 @@ import org.apache.rocketmq.client.apis.message.MessageBuilder;
 import org.apache.rocketmq.client.apis.message.MessageView;
 import org.apache.rocketmq.client.apis.producer.Producer;
 
-/** Messages that must be refused, by the SDK or by the broker: prints the answers, and whether the same client goes on. */
+/** Messages that must be refused, by the SDK or by the broker: prints the responses, and whether the same client goes on. */
 public final class Refusals {
   /** The topic is one for delayed messages. */
   private static MessageBuilder good(int n) {
@@ -28,13 +28,13 @@ public final class Refusals {
       bad.put("wrong message type", () -> Sdk.message(Sdk.topic(), "good 0").build());
       bad.put("delay too long", () -> good(0).setDeliveryTimestamp(System.currentTimeMillis() + 10L * 365 * 86_400_000).build());
       Sdk.send(producer, () -> good(0).build(), () -> {});
-      Map<String, Object> answers = new LinkedHashMap<>();
+      Map<String, Object> responses = new LinkedHashMap<>();
       for (String what : bad.keySet()) {
         try {
           producer.send(bad.get(what).call());
-          answers.put(what, "accepted");
+          responses.put(what, "accepted");
         } catch (Exception error) {
-          answers.put(what, error);
+          responses.put(what, error);
         }
       }
       Sdk.middle();
@@ -43,7 +43,7 @@ public final class Refusals {
       Predicate<MessageView> take = view -> received.add(Sdk.text(view)) || true;
       Sdk.receiveUntil(consumer, () -> received.size() == 2, take);
       Sdk.receiveUntil(consumer, () -> false, take, 1_000);
-      return Map.of("answers", answers, "sent", 2, "received", received.size());
+      return Map.of("responses", responses, "sent", 2, "received", received.size());
     });
   }
 }

@@ -97,8 +97,8 @@ final class Sdk {
   }
 
   /** Longest wait for what must come. */
-  static long patienceMs() {
-    return number("patience", 60_000);
+  static long timeoutMs() {
+    return number("timeout", 60_000);
   }
 
   static List<Integer> range(int from, int end) {
@@ -139,7 +139,7 @@ final class Sdk {
 
   /** Waits until the condition holds; says whether it did. */
   static boolean until(BooleanSupplier done) throws InterruptedException {
-    long endsAt = System.currentTimeMillis() + patienceMs();
+    long endsAt = System.currentTimeMillis() + timeoutMs();
     while (!done.getAsBoolean()) {
       if (System.currentTimeMillis() > endsAt) return false;
       Thread.sleep(20);
@@ -149,7 +149,7 @@ final class Sdk {
 
   /** Does the operation until it succeeds, as an application would; "failed" hears of each failure. */
   static <T> T persist(Callable<T> operation, Runnable failed) throws Exception {
-    long endsAt = System.currentTimeMillis() + patienceMs();
+    long endsAt = System.currentTimeMillis() + timeoutMs();
     while (true) {
       try {
         return operation.call();
@@ -272,7 +272,7 @@ final class Sdk {
   }
 
   static void receiveUntil(SimpleConsumer consumer, BooleanSupplier done, Predicate<MessageView> take) throws Exception {
-    receiveUntil(consumer, done, take, patienceMs());
+    receiveUntil(consumer, done, take, timeoutMs());
   }
 
   /** Receives once, successfully: what is left. */

@@ -1,30 +1,25 @@
-/**
- * The official Dashboard 2.1.0 in a browser, against three replicas. Needs Java 17, Maven, Chromium and the port 8082.
- *
- *   npm run build && node .build/test/conformance/remoting/dashboard.js CLASSPATH [--browser /usr/bin/chromium]
- *
- * Maven Central has no Dashboard: CLASSPATH names its classes and jars, built from its sources, with its pages in `public/`.
- */
+/* Drives the official Dashboard 2.1.0 in Chromium, against three replicas. Needs port 8082. */
 import { join } from 'node:path';
-import { parseArgs } from 'node:util';
 import { chromium, type Page } from 'playwright-core';
 import { waitFor } from '@raftmq/base/testing';
 import { DevCluster } from '@raftmq/simulator';
-import { say } from '../../say.js';
-import { CHECKOUT, javaWith, launch, type Running } from './java.js';
+import { CHECKOUT } from '../checkout.js';
+import { launch, remotingJava, type Running } from '../conformance/remoting/java.js';
+import { say } from '../say.js';
+import { runTool } from '../tools.js';
 
-/** Its pages ask this address, wherever they came from. */
-const HOME = 'http://localhost:8082/#/';
+/** The Dashboard's pages send their requests to this fixed address. */
+const BASE_URL = 'http://localhost:8082/#/';
 const TIMEOUT_MS = 60_000;
 
-function hear({ lines }: Running, text: string): Promise<unknown> {
+function waitForLine({ lines }: Running, text: string): Promise<unknown> {
   return waitFor(() => lines.some((line) => line.includes(text)), text, 5 * TIMEOUT_MS);
 }
 
 async function visit(page: Page, application: Running): Promise<void> {
   const open = async (name: string): Promise<void> => {
     await page.goto('about:blank');
-    await page.goto(HOME + name);
+    await page.goto(BASE_URL + name);
   };
   const sees = async (what: string, hasText: RegExp): Promise<void> => {
     await page.locator('tr', { hasText }).first().waitFor();
@@ -51,7 +46,8 @@ async function visit(page: Page, application: Running): Promise<void> {
     .getByRole('button', { name: /detail/i })
     .click();
   await sees('progress of a group', /^broker-a\d.*@/);
-  // Its searches go back some hours, and cut both ends down to their midnight. Just after the next one, that is today.
+  // A search covers the last hours, with both ends rounded down to midnight. Just after the next
+  // midnight, that range is today.
   await page.clock.setSystemTime(new Date().setHours(24, 30));
   await search('message');
   await sees('messages', /key0/);
@@ -60,53 +56,52 @@ async function visit(page: Page, application: Running): Promise<void> {
   // The button of the row sends a request that the Dashboard's own server refuses.
   await page.getByRole('checkbox').last().check();
   await press(/batchResend/i);
-  await hear(application, 'AGAIN');
+  await waitForLine(application, 'AGAIN');
   say('OK a dead letter is sent again');
-  // What its chart of topics is drawn from: messages handed out today, which it collects once a minute.
+  // The topic chart shows the messages delivered today, which the Dashboard collects once a minute.
   const charted = async (): Promise<boolean> => {
     await page.waitForTimeout(1_000);
-    const response = await page.request.get(new URL('/dashboard/topicCurrent.query', HOME).href);
+    const response = await page.request.get(
+      new URL('/dashboard/topicCurrent.query', BASE_URL).href,
+    );
     return /"shop,[1-9]/.test(await response.text());
   };
   await waitFor(charted, 'figures for the chart of topics', 2 * TIMEOUT_MS);
   say('OK figures for the chart of topics');
 }
 
-async function main(): Promise<void> {
-  const { values, positionals } = parseArgs({
-    allowPositionals: true,
-    options: { browser: { type: 'string', default: '/usr/bin/chromium' } },
-  });
-  if (positionals.length !== 1) throw new Error('name the class path of the Dashboard');
-  const java = javaWith('5.5.0', ['Watched.java']);
-  const browser = await chromium.launch({ executablePath: values.browser });
+/** @param classPath the Dashboard's classes and jars, built from source, with its pages in `public/` */
+export async function checkDashboard(classPath: string): Promise<void> {
+  const java = remotingJava('5.5.0');
+  const executablePath = runTool('sh', ['-c', 'command -v chromium']).trim();
+  const browser = await chromium.launch({ executablePath });
   const page = await browser.newPage();
   page.setDefaultTimeout(TIMEOUT_MS);
   const cluster = await DevCluster.start();
   const namesrv = cluster.ready().namesrv.join(';');
-  const home = join(CHECKOUT, '.build', 'dashboard');
+  const work = join(CHECKOUT, '.build', 'dashboard');
   const application = java(namesrv, 'Watched');
   const dashboard = launch(
     'java',
     [
       ...[
         '-XX:TieredStopAtLevel=1',
-        `-Duser.home=${home}`,
+        `-Duser.home=${work}`,
         '-cp',
-        positionals[0]!,
+        classPath,
         'org.apache.rocketmq.dashboard.App',
       ],
       ...[
         '--server.address=127.0.0.1',
         `--rocketmq.config.namesrvAddrs=${namesrv}`,
-        `--rocketmq.config.dataPath=${home}`,
+        `--rocketmq.config.dataPath=${work}`,
       ],
     ],
     namesrv,
   );
   try {
-    await hear(application, 'READY');
-    await hear(dashboard, 'Started App');
+    await waitForLine(application, 'READY');
+    await waitForLine(dashboard, 'Started App');
     await visit(page, application);
   } catch (error) {
     say(
@@ -122,5 +117,3 @@ async function main(): Promise<void> {
     await Promise.all([browser.close(), cluster.stop()]);
   }
 }
-
-void main();

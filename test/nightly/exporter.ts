@@ -1,18 +1,13 @@
-/**
- * The official rocketmq-exporter against three replicas. Needs Java 17 and Maven.
- *
- *   npm run build && node .build/test/conformance/remoting/exporter.js CLASSPATH
- *
- * CLASSPATH names its classes and jars, built from its sources. Ends with exit code 0 only when it exports what a producer and a
- * consumer have done, and has logged no error.
- */
+/* Runs the official rocketmq-exporter against three replicas. */
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
+import { expect } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
 import { loopbackPortIsFree, PortAllocator } from '@raftmq/cli';
 import { DevCluster } from '@raftmq/simulator';
-import { say } from '../../say.js';
-import { CHECKOUT, javaWith, launch } from './java.js';
+import { CHECKOUT } from '../checkout.js';
+import { launch, remotingJava } from '../conformance/remoting/java.js';
+import { say } from '../say.js';
 
 const TIMEOUT_MS = 300_000;
 const TASKS = [
@@ -48,10 +43,13 @@ const EXPECTED: Readonly<Record<string, number | null>> = {
   brokeruntime_putmessage_entire_time_max: null,
 };
 
-async function main(): Promise<void> {
-  const classPath = process.argv[2];
-  if (classPath === undefined) throw new Error('name the class path of the exporter');
-  const java = javaWith('5.5.0', ['Watched.java']);
+/**
+ * Checks that the exporter reports what a producer and a consumer did, and logs no error.
+ *
+ * @param classPath the exporter's classes and jars, built from source
+ */
+export async function checkExporter(classPath: string): Promise<void> {
+  const java = remotingJava('5.5.0');
   const cluster = await DevCluster.start();
   const namesrv = cluster.ready().namesrv.join(';');
   const ports = new PortAllocator(loopbackPortIsFree, Math.random);
@@ -87,13 +85,10 @@ async function main(): Promise<void> {
     await waitFor(scrape, 'all figures are exported', TIMEOUT_MS / 2);
     say(`${new Set(page.match(/^rocketmq_\w+/gm)).size} metrics have values`);
   } finally {
-    // At first there is no topic, which it takes for an error.
-    const errors = exporter.lines.filter((line) => /ERROR(?!.*topic list is empty)/.test(line));
-    for (const line of [...errors, ...[...missing].map((name) => `FAILED ${name}`)]) say(line);
-    process.exitCode = errors.length + missing.size === 0 ? 0 : 1;
+    for (const name of missing) say(`FAILED ${name}`);
     for (const one of running) one.kill();
     await cluster.stop();
   }
+  // The exporter logs an error while the cluster has no topic yet.
+  expect(exporter.lines.filter((line) => /ERROR(?!.*topic list is empty)/.test(line))).toEqual([]);
 }
-
-void main();

@@ -1,22 +1,25 @@
-/**
- * RocketMQ's benchmark programs against three replicas, for what they do and not for how fast. Needs Java 11 and Maven.
+/*
+ * RocketMQ's benchmark programs against three replicas, as a functional test.
  *
- *   npm run build && node .build/test/conformance/remoting/benchmarks.js [--example-jar FILE] [ROW]...
- *
- * Those of release 5.5.0; with `--example-jar`, `lib/rocketmq-example-4.9.8.jar` of release 4.9.8, with its client. In each row a
- * producer and the consumer run until both report a rate. Then the leader is killed and comes back: the topic has to grow on, and
- * the group to come to its end. Ends with exit code 0 only when every row did.
+ * In each row, a producer and the consumer run until both report a rate. Then the leader is killed
+ * and restarts: the topic must keep growing, and the consumer group must reach its end. The programs
+ * are those of release 5.5.0, and also those of 4.9.8 if RAFTMQ_TEST_EXAMPLE_JAR names their jar.
  */
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { parseArgs } from 'node:util';
 import { waitFor } from '@raftmq/base/testing';
 import { AdminClient } from '@raftmq/client';
 import { DevCluster } from '@raftmq/simulator';
-import { say } from '../../say.js';
-import { builtJava, javaWith, type Java, type Running } from './java.js';
+import { EXAMPLE_JAR } from '../conformance/remoting/client-suite.js';
+import {
+  remotingJava,
+  SUITE_TIMEOUT_MS,
+  type Java,
+  type Running,
+} from '../conformance/remoting/java.js';
+import { testWith } from '../with-tools.js';
 
 const PACKAGE = 'org.apache.rocketmq.example.benchmark';
 const [TOPIC, GROUP] = ['BenchmarkTest', 'benchmark_consumer'];
@@ -32,11 +35,11 @@ interface Row {
   readonly fills?: readonly string[];
   /** The programs of 4.9.8 do not have these options. */
   readonly needs5?: true;
-  /** Why the programs of 5.5.0 run it only when it is named. */
+  /** Why the row does not run with the programs of 5.5.0. */
   readonly notWith5?: string;
 }
 
-const packed = (type: string): Row => ({
+const compressed = (type: string): Row => ({
   producer: `Producer -w 2 -s 8192 -c true -ct ${type}`,
   needs5: true,
 });
@@ -49,7 +52,7 @@ const ROWS: Readonly<Record<string, Row>> = {
   },
   async: {
     producer: 'Producer -w 1 -y true',
-    notWith5: 'on two cores its client never gets to read an answer, whatever the broker',
+    notWith5: 'on two cores its client never reads a response, with any broker',
   },
   delayed: { producer: 'Producer -w 2 -d true -e 1' },
   batch: {
@@ -58,25 +61,25 @@ const ROWS: Readonly<Record<string, Row>> = {
     expression: "TAGS = 'tag1'",
   },
   transaction: { producer: 'TransactionProducer -w 2 -sr 0.1 -su 0.1 -cr 0.5' },
-  zlib: packed('ZLIB'),
-  lz4: packed('LZ4'),
-  zstd: packed('ZSTD'),
+  zlib: compressed('ZLIB'),
+  lz4: compressed('LZ4'),
+  zstd: compressed('ZSTD'),
 };
 
-/** @returns what happened, in words. @throws when that is not what should */
+/** Runs one row, and adds the programs that it starts to `programs`. */
 async function play(
   java: Java,
   cluster: DevCluster,
   admin: AdminClient,
   row: Row,
   programs: Running[],
-): Promise<string> {
+): Promise<void> {
   const namesrv = cluster.ready().namesrv.join(';');
   const start = (words: string): Running => {
     programs.push(java(namesrv, ...`${PACKAGE}.${words} -n ${namesrv}`.split(/ +/)));
     return programs.at(-1)!;
   };
-  /** Asks seldom, and again when a leader is missing. */
+  /** Polls twice a second, and retries while there is no leader. */
   const until = <T>(read: () => Promise<T | false>, what: string): Promise<T> =>
     waitFor(
       () =>
@@ -92,8 +95,8 @@ async function play(
       .reduce((sum, one) => sum + one.maxOffset, 0);
 
   const producer = start(row.producer);
-  // Only classic clients may name this topic.
-  await until(async () => (await stored()) > 0, 'the first message makes the topic');
+  // Only remoting clients may use this topic name.
+  await until(async () => (await stored()) > 0, 'the first message creates the topic');
   const file = join(cluster.directory, 'expression');
   writeFileSync(file, row.expression ?? '');
   const consumer = start(
@@ -110,49 +113,40 @@ async function play(
   for (const topic of row.fills ?? [])
     await until(async () => (await stored(topic)) > 0, `${topic} gets messages`);
   producer.kill();
-  const all = await until(async () => {
+  await until(async () => {
     const progress = (await admin.consumerGroups(GROUP))[0]!.progress.filter(
       ({ topic }) => topic === TOPIC,
     );
     const consumed = progress.reduce((sum, { committedOffset }) => sum + committedOffset, 0);
     return consumed === (await stored()) && consumed;
   }, 'the group has come to the end');
-  return `${before} messages before the kill, ${all} in the end, all consumed`;
 }
 
-async function main(): Promise<void> {
-  const { values, positionals } = parseArgs({
-    allowPositionals: true,
-    options: { 'example-jar': { type: 'string' } },
-  });
-  if (positionals.some((name) => !(name in ROWS)))
-    throw new Error(`the rows are ${Object.keys(ROWS).join(', ')}`);
-  const jar = values['example-jar'];
-  const version = jar === undefined ? '5.5.0' : '4.9.8';
-  javaWith(version, ['Run.java']);
-  const java = builtJava(version, 'java-remoting', jar);
-  for (const name of positionals.length > 0 ? positionals : Object.keys(ROWS)) {
-    const row = ROWS[name]!;
-    if (row.needs5 === true && jar !== undefined) continue;
-    if (row.notWith5 !== undefined && jar === undefined && positionals.length === 0) {
-      say(`Java ${version}, ${name}: NOT RUN, ${row.notWith5}`);
-      continue;
-    }
-    const cluster = await DevCluster.start({ set: ['transactionCheckFirstMs=3s'] });
-    const admin = new AdminClient({ endpoints: cluster.endpoints });
-    const programs: Running[] = [];
-    try {
-      say(`Java ${version}, ${name}: ${await play(java, cluster, admin, row, programs)}`);
-    } catch (error) {
-      process.exitCode = 1;
-      const output = programs.flatMap(({ lines }) => [...lines.slice(0, 10), ...lines.slice(-5)]);
-      say([`FAILED ${name}: ${String(error)}`, ...output].join('\n'));
-    } finally {
-      for (const program of programs) program.kill();
-      admin.close();
-      await cluster.stop();
-    }
-  }
+for (const version of EXAMPLE_JAR === undefined
+  ? ['5.5.0' as const]
+  : (['5.5.0', '4.9.8'] as const)) {
+  const is5 = version === '5.5.0';
+  const rows = Object.entries(ROWS).filter(
+    ([, row]) => (is5 ? row.notWith5 : row.needs5) === undefined,
+  );
+  testWith('jdk', 'maven').each(rows)(
+    `benchmark programs of RocketMQ ${version}: %s`,
+    async (_, row) => {
+      const java = remotingJava(version, is5 ? undefined : EXAMPLE_JAR);
+      const cluster = await DevCluster.start({ set: ['transactionCheckFirstMs=3s'] });
+      const admin = new AdminClient({ endpoints: cluster.endpoints });
+      const programs: Running[] = [];
+      try {
+        await play(java, cluster, admin, row, programs);
+      } catch (cause) {
+        const output = programs.flatMap(({ lines }) => [...lines.slice(0, 10), ...lines.slice(-5)]);
+        throw new Error([String(cause), ...output].join('\n'), { cause });
+      } finally {
+        for (const program of programs) program.kill();
+        admin.close();
+        await cluster.stop();
+      }
+    },
+    SUITE_TIMEOUT_MS,
+  );
 }
-
-void main();

@@ -1,0 +1,54 @@
+import { expect, test } from '@jest/globals';
+import { isRunByATier, programsNotRun, readRepository } from './tiers.js';
+
+const repository = readRepository();
+const notRunWith = (changes: Record<string, string>): string[] =>
+  programsNotRun(new Map([...repository, ...Object.entries(changes)]));
+
+test('a tier runs every test program', () => {
+  // Soak and benchmark programs belong in test/nightly/programs.ts. Start others from a test file.
+  expect(programsNotRun(repository)).toEqual([]);
+});
+
+test('finds a new program in any language, and a test file that no Jest project matches', () => {
+  const added = [
+    'test/soak/unused.ts',
+    'test/conformance/node-sdk/unused.cjs',
+    'test/conformance/java-sdk/src/main/java/Unused.java',
+    'test/conformance/java-remoting/Unused.java',
+    'test/conformance/python-sdk/unused.py',
+    'test/conformance/rust-sdk/src/unused.rs',
+    'test/conformance/go-unused/main.go',
+    'test/unused.sh',
+    'deploy/prometheus/unused.test.yml',
+    'test/elsewhere/unused.test.ts',
+    'packages/base/unused.test.ts',
+  ];
+  expect(notRunWith(Object.fromEntries(added.map((path) => [path, ''])))).toEqual(added);
+});
+
+test.each([
+  ['test/nightly/alerts.test.ts', 'deploy/prometheus/alerts.test.yml'],
+  ['test/nightly/chaos.test.ts', 'chaos/porcupine/main.go'],
+  ['test/nightly/programs.test.ts', 'test/soak/fifo-order.ts'],
+  ['test/nightly/rust-sdk.test.ts', 'test/conformance/rust-sdk/src/main.rs'],
+  ['test/compat/python-sdk.test.ts', 'test/conformance/python-sdk/conform.py'],
+  ['test/compat/mqadmin.test.ts', 'test/conformance/java-remoting/Tools.java'],
+  ['test/compat/spring.test.ts', 'test/conformance/java-spring/Shop.java'],
+])('without %s, nothing runs %s', (testFile, program) => {
+  expect(notRunWith({ [testFile]: '' })).toContain(program);
+});
+
+test('a mention in a comment does not count', () => {
+  const [program, testFile] = ['test/soak/unused.ts', 'test/nightly/unused.test.ts'];
+  const call = "compiled('soak/unused.ts');";
+  expect(notRunWith({ [program]: '', [testFile]: `// ${call}` })).toEqual([program]);
+  expect(notRunWith({ [program]: '', [testFile]: call })).toEqual([]);
+});
+
+test('a file that exists but is not run does not count as run', () => {
+  const files = new Map([...repository, ['test/soak/unused.ts', '']]);
+  expect(isRunByATier('test/soak/unused.ts', files)).toBe(false);
+  expect(isRunByATier('test/soak/missing.ts', files)).toBe(false);
+  expect(isRunByATier('test/soak/fifo-order.ts', files)).toBe(true);
+});

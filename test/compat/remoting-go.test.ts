@@ -1,0 +1,23 @@
+/* RocketMQ's Go remoting client against three replicas. */
+import { join } from 'node:path';
+import { expect } from '@jest/globals';
+import { DevCluster } from '@raftmq/simulator';
+import { CHECKOUT } from '../checkout.js';
+import { expectLine, launch, SUITE_TIMEOUT_MS } from '../conformance/remoting/java.js';
+import { runTool } from '../tools.js';
+import { testWith } from '../with-tools.js';
+
+testWith('go')(
+  'Go remoting client: sends, a batch, compression, a delay, a retry and transactions',
+  async () => {
+    const program = join(CHECKOUT, '.build', 'go-remoting');
+    const cwd = join(CHECKOUT, 'test', 'conformance', 'go-remoting');
+    runTool('go', ['build', '-mod=readonly', '-o', program, '.'], { cwd });
+    const cluster = await DevCluster.start({ set: ['transactionCheckFirstMs=3s'] });
+    const { lines, ended } = launch(program, [], cluster.ready().namesrv.join(';'));
+    const code = await ended.finally(() => cluster.stop());
+    expectLine(lines, 'OK 106 messages came, each once');
+    expect(code).toBe(0);
+  },
+  SUITE_TIMEOUT_MS,
+);

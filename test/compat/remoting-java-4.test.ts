@@ -1,0 +1,3 @@
+import { scenarioSuite } from '../conformance/remoting/client-suite.js';
+
+scenarioSuite('4.9.8', 'calm');

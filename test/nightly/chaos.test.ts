@@ -1,0 +1,39 @@
+/* A chaos run with all faults, whose history Porcupine then checks for linearizability. */
+import { rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from '@jest/globals';
+import { RAFTMQ } from '@raftmq/simulator';
+import { CHECKOUT } from '../checkout.js';
+import { runTool } from '../tools.js';
+import { describeWith, testWith } from '../with-tools.js';
+
+const PORCUPINE = join(CHECKOUT, 'chaos/porcupine');
+/** The report, the logs and the history stay here. */
+const OUT = join(CHECKOUT, '.build', 'nightly', 'chaos');
+const TIME = process.env['RAFTMQ_TEST_CHAOS_TIME'] ?? '10m';
+const timeoutMs = 3 * 3_600_000;
+
+testWith('go')('the Porcupine model passes its unit tests', () => {
+  runTool('go', ['test', '-count=1', '.'], { cwd: PORCUPINE });
+});
+
+describeWith('cc', 'go')(`${TIME} of all faults, with a new seed`, () => {
+  test(
+    'no guarantee is violated',
+    () => {
+      rmSync(OUT, { recursive: true, force: true });
+      const flags = ['--time', TIME, '--durability', 'SYNC_FLUSH', '--out', OUT];
+      runTool(process.execPath, [RAFTMQ, 'chaos', ...flags], { timeoutMs });
+    },
+    timeoutMs,
+  );
+
+  test(
+    'Porcupine finds the history linearizable',
+    () => {
+      const history = join(OUT, 'SYNC_FLUSH', 'history');
+      runTool('go', ['run', '.', history], { cwd: PORCUPINE, timeoutMs });
+    },
+    timeoutMs,
+  );
+});

@@ -1,0 +1,125 @@
+/*
+ * The table of all soak and benchmark programs. `npm run soak -- NAME [ARGS]` and
+ * `npm run bench -- NAME [ARGS]` run one of them; the nightly tier runs all of them.
+ * Each program describes its arguments at the top of its file, and exits with code 1 if it fails.
+ */
+import { compiled } from '../checkout.js';
+import { type Tool } from '../tools.js';
+
+export interface Program {
+  /** Its source file, below `test/`. */
+  readonly source: string;
+  readonly summary: string;
+  /** Its arguments in the nightly tier, where it has to fit on a machine with two cores. */
+  readonly nightlyArgs?: string;
+  readonly tools?: readonly Tool[];
+  readonly needsRoot?: true;
+  /** It starts no cluster itself, and takes the address of a broker in `--endpoint`. */
+  readonly needsEndpoint?: true;
+}
+
+const SOAK: Readonly<Record<string, Program>> = {
+  'broker-groups': {
+    source: 'soak/broker-groups.ts',
+    summary: 'add a broker group and decommission another under load',
+  },
+  compose: {
+    source: 'soak/compose.ts',
+    summary: 'the Compose cluster through a leader kill and a partition',
+    nightlyArgs: '--no-dashboard',
+    tools: ['docker'],
+  },
+  'fifo-order': {
+    source: 'soak/fifo-order.ts',
+    summary: 'FIFO order while leaders and consumers are killed',
+    nightlyArgs: '--messages 200000',
+  },
+  'large-backup': {
+    source: 'soak/large-backup.ts',
+    summary: 'back up and restore gigabytes of messages',
+    nightlyArgs: '--gb 2',
+  },
+  memory: {
+    source: 'soak/memory.ts',
+    summary: 'broker memory under sustained load',
+    nightlyArgs: '--minutes 10',
+  },
+  'mutated-frames': {
+    source: 'soak/mutated-frames.ts',
+    summary: 'fuzz the remoting protocol',
+  },
+  operators: {
+    source: 'soak/operators.ts',
+    summary: 'operator commands while leaders are killed and paused',
+  },
+  overload: {
+    source: 'soak/overload.ts',
+    summary: 'backpressure in containers with little memory',
+    nightlyArgs: '--seconds 120',
+    tools: ['docker'],
+  },
+  replicas: {
+    source: 'soak/replicas.ts',
+    summary: 'add, remove and replace replicas under load',
+  },
+  'rolling-update': {
+    source: 'soak/rolling-update.ts',
+    summary: 'a rolling update of the Kubernetes pods under three SDKs',
+    nightlyArgs: '--rate 500',
+    tools: ['go', 'jdk', 'maven', 'iptables'],
+    needsRoot: true,
+  },
+  'silent-clients': {
+    source: 'soak/silent-clients.ts',
+    summary: 'thousands of idle Telemetry streams stay open',
+    nightlyArgs: '--clients 2000',
+    needsEndpoint: true,
+  },
+};
+
+const BENCH: Readonly<Record<string, Program>> = {
+  crowd: {
+    source: 'bench/crowd.ts',
+    summary: 'send rate and pauses with many topics and consumers',
+  },
+  limits: {
+    source: 'bench/limits.ts',
+    summary: 'throughput compared with the limits of the disk and of Node.js',
+  },
+  'lite-topics': {
+    source: 'bench/lite-topics.ts',
+    summary: 'memory and send latency with many lite topics',
+  },
+  peers: {
+    source: 'bench/peers/main.ts',
+    summary: 'comparison with RocketMQ, Kafka, NATS and RabbitMQ',
+    tools: ['jdk', 'maven', 'go', 'micromamba', 'namespaces'],
+  },
+  'peers-remoting': {
+    source: 'bench/peers/remoting.ts',
+    summary: "comparison with RocketMQ, using RocketMQ's benchmark programs",
+    nightlyArgs: '--rounds 1',
+    tools: ['jdk', 'maven', 'namespaces'],
+  },
+  'raft-transport': {
+    source: 'bench/raft-transport.ts',
+    summary: 'CPU cost of the Raft transport',
+  },
+  redelivery: {
+    source: 'bench/redelivery.ts',
+    summary: 'accuracy of redelivery and of long-poll timeouts',
+  },
+  timers: {
+    source: 'bench/timers.ts',
+    summary: 'accuracy and memory of delayed messages',
+  },
+};
+
+export const PROGRAMS = { soak: SOAK, bench: BENCH };
+
+/** The command line that runs a program, with `sudo` if the program needs it. */
+export function commandOf(program: Program, args: readonly string[]): [string, string[]] {
+  const words = [compiled(program.source), ...args];
+  if (program.needsRoot !== true || process.getuid?.() === 0) return [process.execPath, words];
+  return ['sudo', ['-E', 'env', `PATH=${process.env['PATH']}`, process.execPath, ...words]];
+}
