@@ -1,13 +1,14 @@
-import { existsSync } from 'node:fs';
-import { join } from 'node:path';
 import { expect, test } from '@jest/globals';
 import { firstExamples, obstacleOf, WHAT_A_PAGE_NEEDS } from './first-examples.js';
+import { isRunByATier, readRepository } from './tiers.js';
 
-/* What reading tells. `test/integration/packages.slow.test.ts` runs them. */
+/* Static checks only. `test/integration/packages.slow.test.ts` runs the examples. */
+
+const repository = readRepository();
 
 test.each(firstExamples())('the first example of $page can be run', (example) => {
   if (example.triedBy !== undefined) {
-    expect(existsSync(join(__dirname, '..', '..', example.triedBy))).toBe(true);
+    expect(isRunByATier(example.triedBy, repository)).toBe(true);
     return;
   }
   const obstacle = obstacleOf(example);
