@@ -9,9 +9,9 @@ import { buildShim, Switches } from '../../chaos/src/machines/shim.js';
 import { describeWith } from '../with-tools.js';
 
 (process.platform === 'linux' ? describeWith('cc') : describe.skip)('a power cut', () => {
-  const home = mkdtempSync(join(tmpdir(), 'raftmq-power-'));
-  const shim = buildShim(home);
-  afterAll(() => rmSync(home, { recursive: true }));
+  const directory = mkdtempSync(join(tmpdir(), 'raftmq-power-'));
+  const shim = buildShim(directory);
+  afterAll(() => rmSync(directory, { recursive: true }));
 
   /** What is left of the file `fd` after these programs, each a process. */
   function left(programs: readonly string[], tear: Prng | null = null): string {

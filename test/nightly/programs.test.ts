@@ -6,9 +6,9 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { closeSync, mkdirSync, openSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { describe } from '@jest/globals';
-import { DevCluster } from '@raftmq/simulator';
-import { CHECKOUT } from '../checkout.js';
+import { describe, expect, test } from '@jest/globals';
+import { DevCluster, runNode } from '@raftmq/simulator';
+import { CHECKOUT, compiled } from '../checkout.js';
 import { toolEnv } from '../tools.js';
 import { testWith } from '../with-tools.js';
 import { commandOf, PROGRAMS, type Program } from './programs.js';
@@ -36,6 +36,16 @@ async function run(program: Program, log: string): Promise<void> {
     await cluster?.stop();
   }
 }
+
+test('`npm run bench` lists the programs, rejects an unknown name, and forwards arguments', async () => {
+  const bench = (...args: string[]) => runNode([compiled('nightly/run.ts'), 'bench', ...args]);
+  expect(await bench()).toMatchObject({ code: 0, stdout: expect.stringContaining('redelivery') });
+  expect(await bench('unknown')).toMatchObject({ code: 2 });
+  expect(await bench('timers', '--wrong')).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining('--wrong'),
+  });
+});
 
 describe.each(Object.entries(PROGRAMS))('%s', (kind, programs) => {
   for (const [name, program] of Object.entries(programs)) {
