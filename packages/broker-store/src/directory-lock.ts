@@ -5,7 +5,7 @@ import { errorText, makeDirectories, MqError } from '@raftmq/base';
 const SOCKET_NAME = 'lock.sock';
 /** The longest Unix socket path that all systems accept. */
 const SOCKET_PATH_BYTES_MAX = 100;
-const ASK_TIMEOUT_MS = 1000;
+const QUERY_TIMEOUT_MS = 1000;
 
 /** Locks a data directory against other processes until it is released or the process exits. */
 export interface DirectoryLock {
@@ -91,7 +91,11 @@ function socketPath(dataDirectory: string, directoryFd: number): string {
   );
 }
 
-async function listen(address: string, dataDirectory: string, askAt: string): Promise<Server> {
+async function listen(
+  address: string,
+  dataDirectory: string,
+  holderAddress: string,
+): Promise<Server> {
   const server = createServer((socket) => {
     socket.on('error', () => undefined); // The client disconnected.
     socket.end(String(process.pid));
@@ -102,7 +106,7 @@ async function listen(address: string, dataDirectory: string, askAt: string): Pr
     server.listen(address, () => resolve(null));
   });
   if (code === null) return server;
-  if (code === 'EADDRINUSE') throw locked(dataDirectory, (await ask(askAt)).holder);
+  if (code === 'EADDRINUSE') throw locked(dataDirectory, (await queryHolder(holderAddress)).holder);
   throw new MqError(
     'DATA_DIRECTORY_LOCKED',
     `cannot lock the data directory ${dataDirectory}, which must be on a writable disk: ${code}`,
@@ -111,7 +115,7 @@ async function listen(address: string, dataDirectory: string, askAt: string): Pr
 
 /** Returns the process that listens on the socket file. Removes the file if none does. */
 async function holderOf(path: string): Promise<string | null> {
-  const { code, holder } = await ask(path);
+  const { code, holder } = await queryHolder(path);
   if (code === 'ENOENT') return null;
   if (code !== 'ECONNREFUSED') return holder;
   unlinkSync(path);
@@ -119,7 +123,9 @@ async function holderOf(path: string): Promise<string | null> {
 }
 
 /** Queries the lock holder for its pid. */
-function ask(address: string): Promise<{ readonly code: string | null; readonly holder: string }> {
+function queryHolder(
+  address: string,
+): Promise<{ readonly code: string | null; readonly holder: string }> {
   return new Promise((resolve) => {
     let holder = '';
     const socket = connect(address);
@@ -130,7 +136,7 @@ function ask(address: string): Promise<{ readonly code: string | null; readonly 
         holder: /^\d+$/.test(holder) ? `process ${holder}` : 'a process that does not answer',
       });
     };
-    socket.setTimeout(ASK_TIMEOUT_MS, () => done(null));
+    socket.setTimeout(QUERY_TIMEOUT_MS, () => done(null));
     socket.on('data', (data) => (holder += data.toString('latin1')));
     socket.on('end', () => done(null));
     socket.on('error', (error: NodeJS.ErrnoException) => done(error.code ?? error.message));

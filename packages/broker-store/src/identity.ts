@@ -96,7 +96,7 @@ export async function createIdentity(
  * Returns the last index of the backup that both incarnations were restored from, or 0 if they
  * share none. Entries after that index were written by the running group.
  */
-export function commonBeginning(incarnation: string, other: string): number {
+export function sharedBackupIndex(incarnation: string, other: string): number {
   const [, beginning = ''] = incarnation.split('/');
   return beginning === (other.split('/')[1] ?? '') ? Number(beginning.split('.')[0]) : 0;
 }

@@ -114,7 +114,7 @@ export interface ConsumeQueueStore {
     tagHash: number,
   ): void;
   /** Starts an unknown queue at `offset`, also across restarts. The log has no earlier messages. */
-  goOnAt(topic: string, queueId: number, offset: number): void;
+  startAt(topic: string, queueId: number, offset: number): void;
   /** At most `countMax` entries from `fromOffset` on; fewer at the end of the queue. */
   read(topic: string, queueId: number, fromOffset: number, countMax: number): QueueSlice;
   /** Counts the retained messages in [fromOffset, endOffset) whose tag has one of the hashes. */

@@ -63,7 +63,7 @@ export { type RaftStatus } from './driver/raft-driver-options.js';
 export { raftDriverSettings, type RaftDriverConfig } from './driver/settings.js';
 export { type RaftProbe } from './driver/probe.js';
 export { BootManifest } from './log/boot-manifest.js';
-export { imposeMembers, leaveOthers } from './log/impose-members.js';
+export { forceMembership, forceSingleMember } from './log/force-membership.js';
 export { PeerRegistry, type PeerRegistryOptions } from './log/peer-registry.js';
 export { FileHardStateStore } from './log/file-hard-state-store.js';
 export { messageSizeBytes } from './tcp/codec.js';

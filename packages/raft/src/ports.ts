@@ -77,7 +77,7 @@ export interface TransportReceiver {
   peerConnected(peer: NodeId): void;
   peerLost(peer: NodeId): void;
   /** The peers changed their verdict on whether this replica may vote and count (R22). */
-  replicaState(takesPart: boolean): void;
+  replicaState(participates: boolean): void;
 }
 
 /**
@@ -180,18 +180,18 @@ export interface Proposal {
 }
 
 /** Persists whether this replica may have lost the end of its log (R23). */
-export interface MemoryStore {
+export interface LogVerificationStore {
   readonly logUnverified: boolean;
   /**
    * Records that a leader caught this replica up, or that it was elected. Resolves when durable.
    * Callers need not wait: losing this write only repeats the recovery.
    */
-  remembers(): Promise<void>;
+  markLogVerified(): Promise<void>;
 }
 
 /** Persists whether this replica may vote and count toward quorums (R22). */
 export interface ReplicaStateStore {
-  readonly takesPart: boolean;
+  readonly participates: boolean;
   /**
    * A leader admitted this replica with the entry at `index`. Resolves when that is durable.
    */

@@ -5,7 +5,7 @@ import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { defaultsOf, nodeDisk, silentLogger, systemClock } from '@raftmq/base';
 import { FileHardStateStore, type Entry } from '@raftmq/raft';
 import { commitLogSettings } from '../commitlog/settings.js';
-import { commonBeginning } from '../identity.js';
+import { sharedBackupIndex } from '../identity.js';
 import { InstallInbox } from '../install/install-inbox.js';
 import { encodeEnd, encodeHead, encodeRows } from '../install/state-blocks.js';
 import { MemoryKvEngine } from '../kv/memory-engine.js';
@@ -14,7 +14,7 @@ import { makeEntries, makeEntriesBehind } from '../testing/entries.js';
 import { checkBackup } from './check-backup.js';
 import { readManifest, type BackupManifest } from './manifest.js';
 import { restoreBackup } from './restore-backup.js';
-import { readBeginning } from './restored.js';
+import { readRestoredBackupId } from './restored.js';
 import { takeBackup, type CopiedReplica } from './take-backup.js';
 
 const SEGMENT_BYTES = 64 * 1024;
@@ -95,7 +95,7 @@ async function opened(name: string) {
     config: { ...defaultsOf(commitLogSettings), segmentSizeBytes: SEGMENT_BYTES },
   });
   const store = new KvStateStore(new MemoryKvEngine());
-  await inbox.takeOver(log, store);
+  await inbox.install(log, store);
   await inbox.close();
   const votes = new FileHardStateStore({
     ...{ disk: nodeDisk, directory: `${dataDir}/raft`, logger: silentLogger },
@@ -126,13 +126,13 @@ test('a replica that begins with a backup has the log and the state as of the cu
     expect(state.rows.get('topic/T')!.toString()).toBe('as of 2010');
   }
   const [a, b] = await Promise.all(
-    ['a', 'b'].map((name) => readBeginning(nodeDisk, join(root, name), ME)),
+    ['a', 'b'].map((name) => readRestoredBackupId(nodeDisk, join(root, name), ME)),
   );
-  expect(commonBeginning(`0123/${a}`, `4567/${b}`)).toBe(2_010);
-  expect(commonBeginning(`0123/${a}`, '4567')).toBe(0);
-  expect(commonBeginning('0123', '4567')).toBe(0);
+  expect(sharedBackupIndex(`0123/${a}`, `4567/${b}`)).toBe(2_010);
+  expect(sharedBackupIndex(`0123/${a}`, '4567')).toBe(0);
+  expect(sharedBackupIndex('0123', '4567')).toBe(0);
   const other = { ...ME, group: 'h' };
-  await expect(readBeginning(nodeDisk, join(root, 'a'), other)).rejects.toThrow(/group "g"/);
+  await expect(readRestoredBackupId(nodeDisk, join(root, 'a'), other)).rejects.toThrow(/group "g"/);
 });
 
 test('an interrupted backup is incomplete, and goes on where it was', async () => {
@@ -212,7 +212,7 @@ test('a restore needs empty directories, and one that was interrupted is done ag
   await restore('a');
   await expect(restore('a')).rejects.toThrow(/is not empty/);
   writeFileSync(join(root, 'a', 'restoring'), '');
-  await expect(readBeginning(nodeDisk, join(root, 'a'), ME)).rejects.toThrow(/run the same/);
+  await expect(readRestoredBackupId(nodeDisk, join(root, 'a'), ME)).rejects.toThrow(/run the same/);
   await restore('a');
   expect((await opened('a')).frames.length).toBe(2_000);
 });

@@ -11,7 +11,7 @@ import { sidecarPath } from '../commitlog/sidecar.js';
 import { lockDataDirectory } from '../directory-lock.js';
 import { type BackupSegment } from './check-backup.js';
 import { stateFileOf, type BackupManifest } from './manifest.js';
-import { noteRestored, RESTORING } from './restored.js';
+import { markRestored, RESTORING } from './restored.js';
 
 const COPY_SIZE_BYTES = 8 * 1024 ** 2;
 /** A new file system contains this directory, so it does not count as content. */
@@ -39,7 +39,7 @@ export interface RestoreOptions {
  */
 export async function restoreBackup(options: RestoreOptions): Promise<void> {
   const { disk, directory, manifest, segments, dataDirectories, logger } = options;
-  for (const one of dataDirectories) await needEmpty(disk, one);
+  for (const one of dataDirectories) await requireEmpty(disk, one);
   await requireSpace(options);
   const locks = [];
   try {
@@ -57,14 +57,14 @@ export async function restoreBackup(options: RestoreOptions): Promise<void> {
       await votes.save({ term: manifest.term, votedFor: null });
       await votes.close();
       for (const name of ['commitlog', 'install']) await disk.syncDirectory(`${one}/${name}`);
-      await noteRestored(disk, one, manifest);
+      await markRestored(disk, one, manifest);
     }
   } finally {
     for (const lock of locks) await lock.release();
   }
 }
 
-async function needEmpty(disk: Disk, dataDirectory: string): Promise<void> {
+async function requireEmpty(disk: Disk, dataDirectory: string): Promise<void> {
   const names = (await disk.list(dataDirectory)).filter((name) => name !== NOT_OURS);
   if (names.length === 0 || names.includes(RESTORING)) return;
   throw new MqError(

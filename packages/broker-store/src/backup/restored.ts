@@ -13,7 +13,7 @@ interface Restored extends Omit<ExpectedIdentity, 'nodeId'> {
 }
 
 /** Completes a restore by recording which backup the directory contains. */
-export async function noteRestored(
+export async function markRestored(
   disk: Disk,
   dataDirectory: string,
   { cluster, group, index, term, stateSha256, endPosition }: BackupManifest,
@@ -33,7 +33,7 @@ export async function noteRestored(
  * @throws MqError DATA_DIRECTORY_MISMATCH if a restore was interrupted, or the backup belongs to
  *   another group
  */
-export async function readBeginning(
+export async function readRestoredBackupId(
   disk: Disk,
   dataDirectory: string,
   expected: ExpectedIdentity,

@@ -75,7 +75,7 @@ export async function takeBackup(options: TakeBackupOptions): Promise<BackupMani
   const log = new BackupLog(options, before !== null);
   await log.open();
   try {
-    if (log.lastIndex > committedIndex) await log.beginAgain(null);
+    if (log.lastIndex > committedIndex) await log.restart(null);
     const { head, stateSha256 } = await takeState(options, Math.max(committedIndex, log.lastIndex));
     await log.follow(head);
     const path = stateFileOf(directory, head.appliedIndex);
@@ -165,7 +165,7 @@ class BackupLog {
    * Discards the log and restarts it after `base`.
    * @param base null if not yet known
    */
-  async beginAgain(base: StateHead['base'] | null): Promise<CommitLog | null> {
+  async restart(base: StateHead['base'] | null): Promise<CommitLog | null> {
     if (this.#isNeeded)
       throw new MqError(
         'DATA_DIRECTORY_MISMATCH',
@@ -175,7 +175,7 @@ class BackupLog {
     await this.close();
     this.#log = null;
     if (base === null) return null;
-    await CommitLog.begin(this.#logOptions, base);
+    await CommitLog.reset(this.#logOptions, base);
     this.#log = await CommitLog.open(this.#logOptions);
     return this.#log;
   }
@@ -183,7 +183,7 @@ class BackupLog {
   /** Fetches the missing entries up to the snapshot's applied index. */
   async follow({ appliedIndex, base }: StateHead): Promise<void> {
     const { from, progress } = this.#options;
-    let log = this.#log ?? (await this.beginAgain(base))!;
+    let log = this.#log ?? (await this.restart(base))!;
     const hadIndex = log.lastIndex;
     let written = Promise.resolve();
     while (log.lastIndex < appliedIndex) {
@@ -196,7 +196,7 @@ class BackupLog {
           'the group has deleted log files that the backup needs next: run the command again',
         );
       if (bytes === null) {
-        log = (await this.beginAgain(base))!;
+        log = (await this.restart(base))!;
         continue;
       }
       // Fetch the next entries while these are written.

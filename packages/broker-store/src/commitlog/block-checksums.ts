@@ -24,7 +24,7 @@ export class BlockChecksums {
    * Computes the block checksums.
    * @returns the CRC-32 of the whole payload
    */
-  take(payload: Buffer): number {
+  compute(payload: Buffer): number {
     const checksums = this.#checksums;
     for (let block = 1, at = 0; block < checksums.length; block++)
       checksums[block] = crc32(
@@ -38,7 +38,7 @@ export class BlockChecksums {
    * Expands a range of the payload to block boundaries. Returns null if it is out of bounds.
    * @param aheadBytes read-ahead to include, up to the end of the payload
    */
-  around(
+  alignRange(
     at: number,
     sizeBytes: number,
     aheadBytes = 0,
@@ -49,7 +49,7 @@ export class BlockChecksums {
   }
 
   /** Verifies `bytes` against a range returned by {@link alignRange}. */
-  match(bytes: Buffer, from: number, end: number): boolean {
+  verify(bytes: Buffer, from: number, end: number): boolean {
     const checksum = crc32(bytes, this.#checksums[from / BLOCK_SIZE_BYTES]);
     return (
       bytes.length === end - from && checksum === this.#checksums[Math.ceil(end / BLOCK_SIZE_BYTES)]

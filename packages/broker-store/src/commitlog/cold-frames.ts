@@ -6,7 +6,7 @@ export interface LogBytes {
 
 /** With more frames, the linear search costs more than a read from the page cache. */
 const FRAMES_MAX = 64;
-const FACTS = 3;
+const SLOT_FIELDS = 3;
 
 /**
  * An LRU cache of entries, or parts of entries, read from disk. Holds at most 64, within a byte
@@ -16,7 +16,7 @@ export class ColdFrames<T extends LogBytes> {
   readonly #bytesMax: number;
   readonly #frames: T[] = [];
   /** Position, end and last use of each frame, stored contiguously for a fast search. */
-  readonly #facts = new Float64Array(FACTS * FRAMES_MAX);
+  readonly #slots = new Float64Array(SLOT_FIELDS * FRAMES_MAX);
   #bytes = 0;
   #uses = 0;
 
@@ -26,10 +26,10 @@ export class ColdFrames<T extends LogBytes> {
 
   /** Returns the cached frame that contains the whole range, or undefined. */
   holding(position: number, sizeBytes = 1): T | undefined {
-    const facts = this.#facts;
-    for (let i = 0, at = 0; i < this.#frames.length; i++, at += FACTS) {
-      if (position < facts[at]! || position + sizeBytes > facts[at + 1]!) continue;
-      facts[at + 2] = ++this.#uses;
+    const slots = this.#slots;
+    for (let i = 0, at = 0; i < this.#frames.length; i++, at += SLOT_FIELDS) {
+      if (position < slots[at]! || position + sizeBytes > slots[at + 1]!) continue;
+      slots[at + 2] = ++this.#uses;
       return this.#frames[i];
     }
     return undefined;
@@ -41,7 +41,10 @@ export class ColdFrames<T extends LogBytes> {
     if (frame.length > this.#bytesMax || this.holding(position, frame.length) !== undefined) return;
     this.#bytes += frame.length;
     while (this.#bytes > this.#bytesMax || this.#frames.length === FRAMES_MAX) this.#dropOne();
-    this.#facts.set([position, position + frame.length, ++this.#uses], FACTS * this.#frames.length);
+    this.#slots.set(
+      [position, position + frame.length, ++this.#uses],
+      SLOT_FIELDS * this.#frames.length,
+    );
     this.#frames.push(entry);
   }
 
@@ -51,11 +54,11 @@ export class ColdFrames<T extends LogBytes> {
   }
 
   #dropOne(): void {
-    const facts = this.#facts;
+    const slots = this.#slots;
     let oldest = 0;
     for (let i = 1; i < this.#frames.length; i++)
-      if (facts[FACTS * i + 2]! < facts[FACTS * oldest + 2]!) oldest = i;
+      if (slots[SLOT_FIELDS * i + 2]! < slots[SLOT_FIELDS * oldest + 2]!) oldest = i;
     this.#bytes -= this.#frames.splice(oldest, 1)[0]!.frame.length;
-    facts.copyWithin(FACTS * oldest, FACTS * (oldest + 1));
+    slots.copyWithin(SLOT_FIELDS * oldest, SLOT_FIELDS * (oldest + 1));
   }
 }

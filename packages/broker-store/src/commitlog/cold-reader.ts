@@ -10,10 +10,10 @@ import { type SegmentList } from './segment-list.js';
 /**
  * Only entries in this size range are read partially. By default, a larger entry is one request.
  */
-const PARTED_BYTES_MIN = 16 * BLOCK_SIZE_BYTES;
-const PARTED_BYTES_MAX = 512 * BLOCK_SIZE_BYTES;
+const PARTIAL_READ_BYTES_MIN = 16 * BLOCK_SIZE_BYTES;
+const PARTIAL_READ_BYTES_MAX = 512 * BLOCK_SIZE_BYTES;
 /** Maximum entries with cached block checksums, which take at most 2 KiB each. */
-const PARTED_ENTRIES_MAX = 4_096;
+const PARTIAL_READ_ENTRIES_MAX = 4_096;
 /** Read-ahead for reads smaller than a block, because the reader usually continues. */
 const READ_AHEAD_BYTES = 4 * BLOCK_SIZE_BYTES;
 /**
@@ -21,8 +21,8 @@ const READ_AHEAD_BYTES = 4 * BLOCK_SIZE_BYTES;
  * pool. To bound the cost of misses, synchronous reads get this share of the event loop's time and
  * this maximum burst. Further reads use the thread pool.
  */
-const IN_PLACE_SHARE = 1 / 3;
-const IN_PLACE_STRETCH_MS = 10;
+const SYNC_READ_SHARE = 1 / 3;
+const SYNC_READ_BURST_MS = 10;
 
 /**
  * Reads records that are no longer in the tail cache (cold reads), and verifies their checksums.
@@ -58,7 +58,7 @@ export class ColdReader {
    */
   cached(position: number, sizeBytes: number): Buffer | null {
     const part = this.#parts.holding(position, sizeBytes);
-    if (part !== undefined) return cut(part, position, sizeBytes);
+    if (part !== undefined) return slice(part, position, sizeBytes);
     const entry = this.#frames.holding(position);
     return entry === undefined ? null : recordOf(entry, position, sizeBytes);
   }
@@ -86,24 +86,24 @@ export class ColdReader {
     const checksums = this.#checksums.get(index);
     const payloadAt = segment.positionOf(index) + ENTRY_HEADER_SIZE_BYTES;
     const isSmall = sizeBytes < BLOCK_SIZE_BYTES;
-    const range = checksums?.around(
+    const range = checksums?.alignRange(
       position - payloadAt,
       sizeBytes,
       isSmall ? READ_AHEAD_BYTES : 0,
     );
-    const isInPlace = this.#clock.monotonicMs() >= this.#usedUntilMs && segment.file !== null;
+    const isSyncRead = this.#clock.monotonicMs() >= this.#usedUntilMs && segment.file !== null;
     // A request may need many small records of one entry; they share one thread pool read.
-    if (range === undefined || range === null || (isSmall && !isInPlace)) {
+    if (range === undefined || range === null || (isSmall && !isSyncRead)) {
       const entry = await this.load(position);
       return entry === null ? null : recordOf(entry, position, sizeBytes);
     }
     const loads = this.#loads;
     const from = payloadAt + range.from;
-    const frame = isInPlace
-      ? this.#readInPlace(segment, from, range.end - range.from)
+    const frame = isSyncRead
+      ? this.#readSynchronously(segment, from, range.end - range.from)
       : await segment.readHeld(from, range.end - range.from);
     if (frame === null || loads !== this.#loads) return null;
-    if (!checksums!.match(frame, range.from, range.end))
+    if (!checksums!.verify(frame, range.from, range.end))
       throw logCorrupted(
         segment.path,
         segment.offsetOf(from),
@@ -112,7 +112,7 @@ export class ColdReader {
       );
     const part = { position: from, frame };
     if (isSmall) this.#parts.admit(part);
-    return cut(part, position, sizeBytes);
+    return slice(part, position, sizeBytes);
   }
 
   /** Discards all cached data and in-flight reads after a log truncation. */
@@ -123,11 +123,11 @@ export class ColdReader {
     this.#loads = new Map();
   }
 
-  #readInPlace(segment: Segment, position: number, lengthBytes: number): Buffer {
+  #readSynchronously(segment: Segment, position: number, lengthBytes: number): Buffer {
     const startedMs = this.#clock.monotonicMs();
     const bytes = segment.file!.readSync(segment.offsetOf(position), lengthBytes);
-    const fromMs = Math.max(this.#usedUntilMs, startedMs - IN_PLACE_STRETCH_MS / IN_PLACE_SHARE);
-    this.#usedUntilMs = fromMs + (this.#clock.monotonicMs() - startedMs) / IN_PLACE_SHARE;
+    const fromMs = Math.max(this.#usedUntilMs, startedMs - SYNC_READ_BURST_MS / SYNC_READ_SHARE);
+    this.#usedUntilMs = fromMs + (this.#clock.monotonicMs() - startedMs) / SYNC_READ_SHARE;
     return bytes;
   }
 
@@ -136,16 +136,19 @@ export class ColdReader {
     const position = segment.positionOf(index);
     const bytes = await segment.readHeld(position, segment.endOf(index) - position);
     if (bytes === null || loads !== this.#loads) return null;
-    const isParted = bytes.length >= PARTED_BYTES_MIN && bytes.length <= PARTED_BYTES_MAX;
-    const checksums = isParted ? new BlockChecksums(bytes.length - ENTRY_HEADER_SIZE_BYTES) : null;
-    const entry = decodeAt(segment, index, bytes, 0, position, checksums?.take.bind(checksums));
+    const allowsPartialReads =
+      bytes.length >= PARTIAL_READ_BYTES_MIN && bytes.length <= PARTIAL_READ_BYTES_MAX;
+    const checksums = allowsPartialReads
+      ? new BlockChecksums(bytes.length - ENTRY_HEADER_SIZE_BYTES)
+      : null;
+    const entry = decodeAt(segment, index, bytes, 0, position, checksums?.compute.bind(checksums));
     this.#frames.admit(entry);
-    if (checksums !== null && this.#checksums.set(index, checksums).size > PARTED_ENTRIES_MAX)
+    if (checksums !== null && this.#checksums.set(index, checksums).size > PARTIAL_READ_ENTRIES_MAX)
       this.#checksums.delete(this.#checksums.keys().next().value!);
     return entry;
   }
 }
 
-function cut(part: LogBytes, position: number, sizeBytes: number): Buffer {
+function slice(part: LogBytes, position: number, sizeBytes: number): Buffer {
   return part.frame.subarray(position - part.position, position - part.position + sizeBytes);
 }

@@ -5,7 +5,7 @@ import { waitFor } from '@raftmq/base/testing';
 import { ENTRY_HEADER_SIZE_BYTES, entryEnd } from '@raftmq/raft';
 import { makeEntries, makeEntriesBehind } from '../testing/entries.js';
 import { frames, LogFixture, readAll } from './testing/log-fixture.js';
-import { NotingDisk } from './testing/noting-disk.js';
+import { RecordingDisk } from './testing/recording-disk.js';
 
 let fixture: LogFixture;
 beforeEach(() => {
@@ -58,7 +58,7 @@ describe('CommitLog', () => {
   });
 
   it('gathers appends that arrive during a sync into one write and one sync', async () => {
-    const disk = new NotingDisk();
+    const disk = new RecordingDisk();
     const log = await fixture.open({}, disk);
     const entries = makeEntries({ count: 100 });
     disk.notes.length = 0;
@@ -74,7 +74,7 @@ describe('CommitLog', () => {
   });
 
   it('resolves an append only after its sync, and shows it before', async () => {
-    const disk = new NotingDisk();
+    const disk = new RecordingDisk();
     const log = await fixture.open({}, disk);
     const entries = makeEntries({ count: 3 });
     disk.holdSyncs();
@@ -95,7 +95,7 @@ describe('CommitLog', () => {
   });
 
   it('rolls at the size limit, creating and syncing the next file before its first entry', async () => {
-    const disk = new NotingDisk();
+    const disk = new RecordingDisk();
     const log = await fixture.open({}, disk);
     const first = makeEntries({ count: 1, payloadBytes: 60_000 });
     const second = makeEntriesBehind(first[0]!, { count: 1, payloadBytes: 65_536 - 56 });
@@ -185,7 +185,7 @@ describe('CommitLog', () => {
 
   it('leaves the reading of parts to threads for a while after the disk was slow', async () => {
     const entries = makeEntries({ count: 6, payloadBytes: 200_001 });
-    const disk = new NotingDisk();
+    const disk = new RecordingDisk();
     const log = await fixture.open({ cacheBytes: '65536', segmentSizeBytes: '4000000' }, disk);
     await log.append(entries);
     const { position, frame } = entries[0]!;
@@ -256,7 +256,7 @@ describe('CommitLog', () => {
   });
 
   it('forgets nothing that is not written yet', async () => {
-    const disk = new NotingDisk();
+    const disk = new RecordingDisk();
     const log = await fixture.open({ cacheBytes: '65536' }, disk);
     disk.holdSyncs();
     const entries = makeEntries({ count: 2000, payloadBytes: 200 });
@@ -284,7 +284,7 @@ describe('ASYNC_FLUSH', () => {
   const flags = { flushDiskType: 'ASYNC_FLUSH', flushIntervalMs: '200', flushBytes: '8192' };
 
   it('answers after the write, and syncs after the interval', async () => {
-    const disk = new NotingDisk();
+    const disk = new RecordingDisk();
     const log = await fixture.open(flags, disk);
     disk.notes.length = 0;
     await log.append(makeEntries({ count: 1 }));
@@ -299,7 +299,7 @@ describe('ASYNC_FLUSH', () => {
   });
 
   it('syncs earlier once enough bytes wait, and goes on writing meanwhile', async () => {
-    const disk = new NotingDisk();
+    const disk = new RecordingDisk();
     const log = await fixture.open(flags, disk);
     disk.notes.length = 0;
     disk.holdSyncs();
@@ -315,7 +315,7 @@ describe('ASYNC_FLUSH', () => {
   });
 
   it('reports a failed sync in the background at once, and touches no file afterwards', async () => {
-    const disk = new NotingDisk();
+    const disk = new RecordingDisk();
     const log = await fixture.open(flags, disk);
     disk.failAt = (note) => note === 'sync 0';
     const entries = makeEntries({ count: 2 });
@@ -331,7 +331,7 @@ describe('ASYNC_FLUSH', () => {
   });
 
   it('makes durable what was appended so far when asked to, without waiting for the interval', async () => {
-    const disk = new NotingDisk();
+    const disk = new RecordingDisk();
     const log = await fixture.open(flags, disk);
     const entries = makeEntries({ count: 2 });
     const append = log.append(entries.slice(0, 1));
@@ -354,7 +354,7 @@ describe('ASYNC_FLUSH', () => {
   });
 
   it('tells those who asked for a sync that it failed, and those who ask later', async () => {
-    const disk = new NotingDisk();
+    const disk = new RecordingDisk();
     const log = await fixture.open(flags, disk);
     disk.failAt = (note) => note === 'sync 0';
     await log.append(makeEntries({ count: 1 }));

@@ -25,7 +25,7 @@ import { readRun, storeTimestampOnDisk } from './disk-reads.js';
 import { FrameCache } from './frame-cache.js';
 import { LogWriter, type LogWriterCounters } from './log-writer.js';
 import { BlockCache, PositionIndex } from './position-index.js';
-import { beginLogBehind, recoverLog } from './recovery.js';
+import { resetLog, recoverLog } from './recovery.js';
 import { RetentionGuard, type RetentionReason, type RetentionRequest } from './retention.js';
 import { Segment } from './segment.js';
 import { segmentFileName } from './segment-head.js';
@@ -112,9 +112,9 @@ export class CommitLog implements CommitLogReader, LogByPosition {
    * Deletes the log, which must not be open, and creates an empty log that continues after the
    * committed entry `base`. If interrupted, call it again before opening the log.
    */
-  static begin(options: CommitLogOptions, base: LogBase): Promise<void> {
+  static reset(options: CommitLogOptions, base: LogBase): Promise<void> {
     const { disk, directory, config } = options;
-    return beginLogBehind(disk, directory, base, config.flushDiskType === 'SYNC_FLUSH');
+    return resetLog(disk, directory, base, config.flushDiskType === 'SYNC_FLUSH');
   }
 
   private constructor(
@@ -244,7 +244,7 @@ export class CommitLog implements CommitLogReader, LogByPosition {
     if (this.#writer.failure !== null) return Promise.reject(this.#writer.failure);
     this.#checkAppend(entries);
     const { membership } = this;
-    if (entries[0]!.index <= this.lastIndex) this.#cutFrom(entries[0]!.index);
+    if (entries[0]!.index <= this.lastIndex) this.#truncateFrom(entries[0]!.index);
     for (let i = 0; i < entries.length; i++) this.#hot.push(entries[i]!);
     const written = new Promise<void>((resolve, reject) => this.#enqueue(entries, resolve, reject));
     if (this.membership === membership) return written;
@@ -327,7 +327,7 @@ export class CommitLog implements CommitLogReader, LogByPosition {
       request,
     );
     if (reason === null) return null;
-    this.#holdsOldFiles = await request.isNeeded(oldest.end, this.#guard.livedMs(request));
+    this.#holdsOldFiles = await request.isNeeded(oldest.end, this.#guard.activeTimeMs(request));
     if (this.#holdsOldFiles || this.#segments.oldest !== oldest) return null;
     const { logger } = this.#options;
     logger.info(
@@ -362,7 +362,7 @@ export class CommitLog implements CommitLogReader, LogByPosition {
     for (let i = 0; i < this.#segments.count; i++) {
       const segment = this.#segments.at(i)!;
       await segment.sidecarWork;
-      await segment.retire();
+      await segment.close();
     }
   }
 
@@ -448,12 +448,12 @@ export class CommitLog implements CommitLogReader, LogByPosition {
   }
 
   /** Log truncation: drops entries from `index` on in memory, and queues the same for the disk. */
-  #cutFrom(index: number): void {
+  #truncateFrom(index: number): void {
     const keep = this.#segments.ofIndex(index);
     const position = keep.positionOf(index);
     const lastStoreTimestampMs =
       index === keep.firstIndex ? keep.prevStoreTimestampMs : this.#storeTimestampAt(index - 1);
-    const dropped = this.#segments.cutBehind(keep);
+    const dropped = this.#segments.removeAfter(keep);
     keep.positions.truncate(index - keep.firstIndex);
     keep.end = position;
     keep.lastStoreTimestampMs = lastStoreTimestampMs;
@@ -463,7 +463,7 @@ export class CommitLog implements CommitLogReader, LogByPosition {
     this.#cold.clear();
     this.#epoch++;
     this.#writtenThroughIndex = Math.min(this.#writtenThroughIndex, index - 1);
-    this.#writer.enqueue({ kind: 'cut', keep, position, dropped });
+    this.#writer.enqueue({ kind: 'truncate', keep, position, dropped });
   }
 
   #storeTimestampAt(index: number): number {
@@ -494,7 +494,7 @@ export class CommitLog implements CommitLogReader, LogByPosition {
     this.#compaction = before.then(async () => {
       for (const segment of segments) {
         await segment.sidecarWork;
-        await segment.retire();
+        await segment.close();
         // Delete the sidecar first: at startup, a sidecar without its segment means data loss.
         if (await disk.exists(sidecarPath(segment.path)))
           await disk.unlink(sidecarPath(segment.path));

@@ -20,8 +20,8 @@ export interface WriteOperation {
 /**
  * Truncates the log to `position` in `keep` and deletes the later segments (`dropped`, in order).
  */
-export interface CutOperation {
-  readonly kind: 'cut';
+export interface TruncateOperation {
+  readonly kind: 'truncate';
   readonly keep: Segment;
   readonly position: number;
   readonly dropped: readonly Segment[];
@@ -40,7 +40,7 @@ export interface SyncOperation {
 }
 
 /** An operation of the writer. Operations run in the order they were queued. */
-export type Operation = WriteOperation | CutOperation | MarkOperation | SyncOperation;
+export type Operation = WriteOperation | TruncateOperation | MarkOperation | SyncOperation;
 
 /** Appends the frames of an operation to `frames`. */
 export function pushFrames(frames: Buffer[], operation: WriteOperation): void {

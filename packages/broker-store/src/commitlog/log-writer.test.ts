@@ -2,13 +2,13 @@ import { afterEach, beforeEach, describe, expect, it } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
 import { makeEntries, makeEntriesBehind } from '../testing/entries.js';
 import { frames, LogFixture, readAll } from './testing/log-fixture.js';
-import { NotingDisk } from './testing/noting-disk.js';
+import { RecordingDisk } from './testing/recording-disk.js';
 
 let fixture: LogFixture;
-let disk: NotingDisk;
+let disk: RecordingDisk;
 beforeEach(() => {
   fixture = new LogFixture();
-  disk = new NotingDisk();
+  disk = new RecordingDisk();
 });
 afterEach(() => fixture.remove());
 

@@ -10,7 +10,7 @@ import {
 } from '@raftmq/base';
 import {
   pushFrames,
-  type CutOperation,
+  type TruncateOperation,
   type Operation,
   type SyncOperation,
   type WriteOperation,
@@ -81,7 +81,7 @@ export class LogWriter {
   #writtenEnd: number;
   #durableEnd: number;
   /** The lowest position of a pending truncation; Infinity if there is none. */
-  #cutFrom = Infinity;
+  #truncateFrom = Infinity;
   #busy = false;
   #run: Promise<void> = Promise.resolve();
   /** Set during a roll, truncation or explicit sync, to block background flushes. */
@@ -105,13 +105,14 @@ export class LogWriter {
 
   /** Everything below this position is durable. Never above a pending truncation. */
   get durableEnd(): number {
-    return Math.min(this.#durableEnd, this.#cutFrom);
+    return Math.min(this.#durableEnd, this.#truncateFrom);
   }
 
-  enqueue(operation: WriteOperation | CutOperation | SyncOperation): void {
+  enqueue(operation: WriteOperation | TruncateOperation | SyncOperation): void {
     assert(this.#failure === null && !this.#closed, 'a failed or closed log takes no operations');
     if (operation.kind === 'write') this.counters.pendingBytes += operation.sizeBytes;
-    else if (operation.kind === 'cut') this.#cutFrom = Math.min(this.#cutFrom, operation.position);
+    else if (operation.kind === 'truncate')
+      this.#truncateFrom = Math.min(this.#truncateFrom, operation.position);
     this.#operations.push(operation);
     this.#start();
   }
@@ -148,7 +149,7 @@ export class LogWriter {
         next = this.#operations.shift()
       ) {
         if (next.kind === 'write') await this.#write(next);
-        else if (next.kind === 'cut') await this.#exclusively(() => this.#cut(next));
+        else if (next.kind === 'truncate') await this.#exclusively(() => this.#truncate(next));
         else if (next.kind === 'sync') await this.#syncAll(next);
         else if (this.#durableEnd === this.#writtenEnd) await this.#markDurable();
       }
@@ -290,21 +291,21 @@ export class LogWriter {
     );
     // A pending truncation can make the in-memory index shorter than the file, so skip the sidecar.
     // Startup rebuilds a missing sidecar.
-    if (this.#cutFrom === Infinity)
+    if (this.#truncateFrom === Infinity)
       old.sidecarWork = storeSidecar(disk, directory, old, terms, logger);
   }
 
   /** Returns the lowest position of a queued truncation; Infinity if there is none. */
-  #waitingCut(): number {
+  #lowestQueuedTruncation(): number {
     let position = Infinity;
     for (let i = 0; i < this.#operations.size; i++) {
       const operation = this.#operations.at(i);
-      if (operation?.kind === 'cut') position = Math.min(position, operation.position);
+      if (operation?.kind === 'truncate') position = Math.min(position, operation.position);
     }
     return position;
   }
 
-  async #cut({ keep, position, dropped }: CutOperation): Promise<void> {
+  async #truncate({ keep, position, dropped }: TruncateOperation): Promise<void> {
     const { disk, directory, logger } = this.#options;
     for (let i = dropped.length - 1; i >= 0; i--) {
       const before = i === 0 ? keep : dropped[i - 1]!;
@@ -338,7 +339,7 @@ export class LogWriter {
     this.#active = keep;
     this.#writtenEnd = position;
     this.#durableEnd = position;
-    this.#cutFrom = this.#waitingCut();
+    this.#truncateFrom = this.#lowestQueuedTruncation();
     logger.info(
       { file: keep.path, position, segmentsRemoved: dropped.length },
       'conflicting tail of the commit log cut off',
@@ -348,7 +349,7 @@ export class LogWriter {
   async #removeFiles(segment: Segment): Promise<void> {
     const { disk, directory } = this.#options;
     await segment.sidecarWork;
-    await segment.retire();
+    await segment.close();
     if (await disk.exists(sidecarPath(segment.path))) await disk.unlink(sidecarPath(segment.path));
     await disk.unlink(segment.path);
     await disk.syncDirectory(directory);

@@ -6,7 +6,7 @@ import { entryEnd, type Entry } from '@raftmq/raft';
 import { SEGMENT_HEAD_SIZE_BYTES } from './segment-head.js';
 import { makeEntries, makeEntriesBehind } from '../testing/entries.js';
 import { frames, LogFixture, readAll } from './testing/log-fixture.js';
-import { NotingDisk } from './testing/noting-disk.js';
+import { RecordingDisk } from './testing/recording-disk.js';
 
 let fixture: LogFixture;
 beforeEach(() => {
@@ -95,7 +95,7 @@ describe('a torn tail', () => {
     const last = makeEntriesBehind(old[2]!, { count: 2 });
     const bytes = await interrupted(old, last);
     fs.writeFileSync(fixture.segment(0), bytes.subarray(0, bytes.length - 1));
-    const disk = new NotingDisk();
+    const disk = new RecordingDisk();
     const log = await fixture.open({}, disk);
     expect(disk.notes).toEqual([
       'truncate 0',

@@ -6,7 +6,7 @@ import { sealedBlocks, storeSidecar } from './sealed-index.js';
 import { createSegmentFile, writeMark } from './segment-file.js';
 import {
   openSegments,
-  sortOutFiles,
+  listSegmentFiles,
   type FoundSegment,
   type RecoveryOptions,
 } from './segment-files.js';
@@ -44,7 +44,7 @@ const COPY_SIZE_BYTES = 4 * 1024 * 1024;
 export async function recoverLog(options: RecoveryOptions): Promise<RecoveredLog> {
   const { disk, directory } = options;
   await disk.makeDirectory(directory);
-  const names = await sortOutFiles(options);
+  const names = await listSegmentFiles(options);
   const found = await openSegments(options, names);
   if (found.length === 0) {
     if (options.mustExist) {
@@ -55,7 +55,7 @@ export async function recoverLog(options: RecoveryOptions): Promise<RecoveredLog
       );
     }
     return {
-      segments: [await beginLog(options)],
+      segments: [await createLog(options)],
       terms: seededTerms({ firstIndex: 1, prevTerm: 0 }),
     };
   }
@@ -67,7 +67,7 @@ export async function recoverLog(options: RecoveryOptions): Promise<RecoveredLog
     }
     segments.push(await openLast(options, found[found.length - 1]!, terms));
     await disk.syncDirectory(directory);
-    await noteSuccessor(segments, options.strict);
+    await markPreviousFollowed(segments, options.strict);
   } catch (error) {
     for (const { file } of found) await file.close().catch(() => undefined);
     throw error;
@@ -84,7 +84,7 @@ function seededTerms(origin: {
   return terms;
 }
 
-async function beginLog({ disk, directory, blocks, strict }: RecoveryOptions): Promise<Segment> {
+async function createLog({ disk, directory, blocks, strict }: RecoveryOptions): Promise<Segment> {
   const origin = {
     start: 0,
     firstIndex: 1,
@@ -99,7 +99,7 @@ async function beginLog({ disk, directory, blocks, strict }: RecoveryOptions): P
 }
 
 /** See `CommitLog.reset`. */
-export async function beginLogBehind(
+export async function resetLog(
   disk: Disk,
   directory: string,
   base: LogBase,
@@ -172,7 +172,7 @@ async function openFinished(
  * Sets the `followed` flag of the previous segment, in case a crash or a failed fsync interrupted
  * the roll.
  */
-async function noteSuccessor(segments: readonly Segment[], strict: boolean): Promise<void> {
+async function markPreviousFollowed(segments: readonly Segment[], strict: boolean): Promise<void> {
   const before = segments.at(-2);
   if (before === undefined) return;
   await writeMark(before, { durableEnd: before.end, batchEnd: before.end, strict, followed: true });
@@ -308,7 +308,7 @@ async function openLast(
   }
   if (!scanned.atFileEnd) await file.truncate(damagedAt);
   await file.write([encodeSegmentHeader(segment)], 0);
-  await writeAgain(file, fileOffsetOf(segment.start, mark.durableEnd), damagedAt);
+  await rewrite(file, fileOffsetOf(segment.start, mark.durableEnd), damagedAt);
   await file.sync();
   await writeMark(segment, {
     durableEnd: segment.end,
@@ -321,7 +321,7 @@ async function openLast(
 }
 
 /** Rewrites a range to make its pages dirty, so that the next fsync must write them. */
-async function writeAgain(file: DiskFile, fromOffset: number, endOffset: number): Promise<void> {
+async function rewrite(file: DiskFile, fromOffset: number, endOffset: number): Promise<void> {
   for (let at = fromOffset; at < endOffset; at += COPY_SIZE_BYTES) {
     await file.write([await file.read(at, Math.min(COPY_SIZE_BYTES, endOffset - at))], at);
   }

@@ -49,8 +49,8 @@ describe('RetentionGuard', () => {
 
   it('tells the time that this replica has lived, without the stop before its start', () => {
     const asked = request(DAY, WALL + 9 * DAY);
-    expect(new RetentionGuard(WALL, 0).livedMs(asked)).toBe(WALL + DAY);
-    expect(new RetentionGuard(0, 0).livedMs(asked)).toBe(WALL + 9 * DAY);
+    expect(new RetentionGuard(WALL, 0).activeTimeMs(asked)).toBe(WALL + DAY);
+    expect(new RetentionGuard(0, 0).activeTimeMs(asked)).toBe(WALL + 9 * DAY);
   });
 
   it('counts only time that the process has seen pass since the last entry, whatever clock it starts with', () => {

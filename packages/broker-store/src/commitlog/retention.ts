@@ -20,7 +20,7 @@ export interface RetentionRequest {
    * Called for a segment that is due for deletion: whether any data below `endPosition` is still
    * needed. `activeTimeMs` is the log's time without the downtime before this process started.
    */
-  readonly isNeeded: (endPosition: number, livedMs: number) => Promise<boolean>;
+  readonly isNeeded: (endPosition: number, activeTimeMs: number) => Promise<boolean>;
 }
 
 /** The next candidate for deletion. */
@@ -42,7 +42,7 @@ export class RetentionGuard {
   readonly #startLogMs: number;
   readonly #startMonotonicMs: number;
   /** The downtime between the last entry and startup: the lowest estimate by the wall clock. */
-  #stopMs = Infinity;
+  #downtimeMs = Infinity;
 
   /** @param lastStoreTimestampMs of the last entry at start, 0 for an empty log */
   constructor(lastStoreTimestampMs: number, monotonicMs: number) {
@@ -51,7 +51,7 @@ export class RetentionGuard {
   }
 
   /** See {@link RetentionRequest.isNeeded}. */
-  livedMs({ nowMonotonicMs, nowWallMs }: RetentionRequest): number {
+  activeTimeMs({ nowMonotonicMs, nowWallMs }: RetentionRequest): number {
     if (this.#startLogMs === 0) return nowWallMs;
     return this.#startLogMs + nowMonotonicMs - this.#startMonotonicMs;
   }
@@ -64,18 +64,18 @@ export class RetentionGuard {
   ): RetentionReason | null {
     const { maxAgeMs, maxTotalBytes, nowWallMs, nowMonotonicMs, keepFromIndex } = request;
     const uptimeMs = nowMonotonicMs - this.#startMonotonicMs;
-    const stopMs = this.#stopBefore(request.machineWallMs - uptimeMs, uptimeMs);
+    const downtimeMs = this.#downtimeBeforeStart(request.machineWallMs - uptimeMs, uptimeMs);
     if (oldest.lastIndex >= keepFromIndex) return null;
     if (maxTotalBytes > 0 && totalBytes > maxTotalBytes) return 'size';
     const lastMs = oldest.lastStoreTimestampMs;
-    const beforeMs = lastMs > this.#startLogMs ? 0 : this.#startLogMs - lastMs + stopMs;
+    const beforeMs = lastMs > this.#startLogMs ? 0 : this.#startLogMs - lastMs + downtimeMs;
     return Math.min(nowWallMs - lastMs, uptimeMs + beforeMs) > maxAgeMs ? 'age' : null;
   }
 
-  #stopBefore(startWallMs: number, uptimeMs: number): number {
-    const isYoung = uptimeMs < START_GUARD_MS;
-    if (isYoung || this.#stopMs === Infinity)
-      this.#stopMs = Math.min(this.#stopMs, Math.max(0, startWallMs - this.#startLogMs));
-    return isYoung ? 0 : this.#stopMs;
+  #downtimeBeforeStart(startWallMs: number, uptimeMs: number): number {
+    const isWithinStartGuard = uptimeMs < START_GUARD_MS;
+    if (isWithinStartGuard || this.#downtimeMs === Infinity)
+      this.#downtimeMs = Math.min(this.#downtimeMs, Math.max(0, startWallMs - this.#startLogMs));
+    return isWithinStartGuard ? 0 : this.#downtimeMs;
   }
 }

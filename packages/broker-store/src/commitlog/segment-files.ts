@@ -33,7 +33,7 @@ export interface FoundSegment {
  * `quarantine/`.
  * @throws MqError LOG_CORRUPTED if the oldest segment is missing and retention did not delete it
  */
-export async function sortOutFiles({
+export async function listSegmentFiles({
   disk,
   directory,
   logger,

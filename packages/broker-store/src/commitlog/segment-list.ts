@@ -44,7 +44,7 @@ export class SegmentList {
   }
 
   /** Removes and returns the segments after `keep`. */
-  cutBehind(keep: Segment): Segment[] {
+  removeAfter(keep: Segment): Segment[] {
     return this.#segments.splice(this.#segments.indexOf(keep) + 1);
   }
 

@@ -28,7 +28,7 @@ export class Segment implements SegmentOrigin {
   /** Resolves when a pending sidecar write has succeeded or failed. Never rejects. */
   sidecarWork: Promise<void> = Promise.resolve();
   #readers = 0;
-  #retired = false;
+  #isClosed = false;
 
   constructor(path: string, origin: SegmentOrigin, positions: PositionIndex) {
     this.path = path;
@@ -89,20 +89,20 @@ export class Segment implements SegmentOrigin {
 
   /** Reads from the file, and keeps it open even if the segment is closed during the read. */
   async readHeld(position: number, lengthBytes: number): Promise<Buffer | null> {
-    if (this.#retired || this.file === null) return null;
+    if (this.#isClosed || this.file === null) return null;
     this.#readers++;
     try {
       return await this.file.read(this.offsetOf(position), lengthBytes);
     } finally {
       this.#readers--;
-      if (this.#retired && this.#readers === 0) await this.#close();
+      if (this.#isClosed && this.#readers === 0) await this.#close();
     }
   }
 
   /** Closes the file as soon as no read is in flight. */
-  async retire(): Promise<void> {
-    if (this.#retired) return;
-    this.#retired = true;
+  async close(): Promise<void> {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
     if (this.#readers === 0) await this.#close();
   }
 

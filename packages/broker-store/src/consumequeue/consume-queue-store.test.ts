@@ -25,7 +25,7 @@ const open = (entriesPerFile = 8, openFilesMax = 2): Promise<FileConsumeQueueSto
 test('a queue whose messages are all gone keeps its place over restarts', async () => {
   for (const offset of [1, 8, 9, 20]) {
     const index = await open();
-    index.goOnAt(`T${offset}`, 0, offset);
+    index.startAt(`T${offset}`, 0, offset);
     expect([index.minOffset(`T${offset}`, 0), index.maxOffset(`T${offset}`, 0)]).toEqual([
       offset,
       offset,

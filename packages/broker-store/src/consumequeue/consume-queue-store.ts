@@ -102,7 +102,7 @@ export class FileConsumeQueueStore implements ConsumeQueueStore {
     queue.append(position, sizeBytes, tagHash);
   }
 
-  goOnAt(topic: string, queueId: number, offset: number): void {
+  startAt(topic: string, queueId: number, offset: number): void {
     const queue = this.#queueOf(topic, queueId);
     // A placeholder entry persists the start offset. Its position 0 is before the start of any
     // compacted log.
@@ -170,9 +170,9 @@ export class FileConsumeQueueStore implements ConsumeQueueStore {
 
   /** Memory held by tails, in bytes: a gauge. */
   tailSizeBytes(): number {
-    let checksum = 0;
-    for (const queue of this.#withTail) checksum += queue.tailSizeBytes;
-    return checksum;
+    let totalBytes = 0;
+    for (const queue of this.#withTail) totalBytes += queue.tailSizeBytes;
+    return totalBytes;
   }
 
   async close(): Promise<void> {

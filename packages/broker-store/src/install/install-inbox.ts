@@ -94,13 +94,13 @@ export class InstallInbox implements StateInbox {
       const log = await CommitLog.open(options);
       if (reaches(log, received) && this.#options.testOnlyAlwaysRestart !== true) return log;
       await log.close();
-      await this.#noteLogBegins();
+      await this.#markLogReset();
     }
     this.#options.logger.warn(
       { ...received.base },
       'the commit log begins anew, where the leader has it',
     );
-    await CommitLog.begin(options, received.base);
+    await CommitLog.reset(options, received.base);
     return CommitLog.open(options);
   }
 
@@ -109,7 +109,7 @@ export class InstallInbox implements StateInbox {
    * deletes the snapshot.
    * @param log the result of {@link openLog}
    */
-  async takeOver(log: CommitLog, state: PortableState): Promise<void> {
+  async install(log: CommitLog, state: PortableState): Promise<void> {
     const received = this.#received;
     if (received === null) return;
     const { logger } = this.#options;
@@ -229,7 +229,7 @@ export class InstallInbox implements StateInbox {
     }
   }
 
-  async #noteLogBegins(): Promise<void> {
+  async #markLogReset(): Promise<void> {
     const { disk, directory } = this.#options;
     const file = await disk.open(`${directory}/${LOG_BEGINS}`, { create: true });
     await file.close();

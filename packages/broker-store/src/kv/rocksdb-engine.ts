@@ -139,7 +139,7 @@ class RocksDbEngine implements KvEngine {
       await writes.flush();
     } catch (error) {
       throw (
-        this.#noteDamage(error) ??
+        this.#recordDamage(error) ??
         new MqError('DISK_FAILED', `RocksDB refused a write to ${this.#path}: ${reasonOf(error)}`, {
           cause: error,
         })
@@ -162,11 +162,11 @@ class RocksDbEngine implements KvEngine {
   }
 
   #fail(error: unknown): never {
-    throw this.#noteDamage(error) ?? error;
+    throw this.#recordDamage(error) ?? error;
   }
 
   /** @returns null for other failures */
-  #noteDamage(error: unknown): MqError | null {
+  #recordDamage(error: unknown): MqError | null {
     const reason = reasonOf(error);
     if (!DAMAGED.test(reason)) return null;
     try {

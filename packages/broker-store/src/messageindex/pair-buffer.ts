@@ -79,12 +79,12 @@ export class PairBuffer {
    */
   *order(): Steps<Uint32Array> {
     const asAdded = new Uint32Array(this.count);
-    yield* inStretches(this.count, (from, end) => {
+    yield* inChunks(this.count, (from, end) => {
       for (let i = from; i < end; i++) asAdded[i] = i;
     });
     const order = yield* radixSorted(asAdded, this.#high);
     let isSorted = true;
-    yield* inStretches(this.count, (from, end) => {
+    yield* inChunks(this.count, (from, end) => {
       isSorted &&= this.#sortGroups(order, from, end);
     });
     return isSorted ? order : yield* radixSorted(yield* radixSorted(order, this.#low), this.#high);
@@ -116,7 +116,7 @@ export class PairBuffer {
   }
 }
 
-function* inStretches(count: number, work: (from: number, end: number) => void): Steps<void> {
+function* inChunks(count: number, work: (from: number, end: number) => void): Steps<void> {
   for (let from = 0; from < count; from += PAIRS_PER_STEP) {
     work(from, Math.min(count, from + PAIRS_PER_STEP));
     yield;
@@ -140,11 +140,11 @@ function* sortByDigit(
   shift: number,
 ): Steps<void> {
   const places = new Uint32Array(RADIX + 1);
-  yield* inStretches(source.length, (from, end) => {
+  yield* inChunks(source.length, (from, end) => {
     for (let i = from; i < end; i++) places[((lane[i]! >>> shift) & (RADIX - 1)) + 1]!++;
   });
   for (let digit = 1; digit < RADIX; digit++) places[digit]! += places[digit - 1]!;
-  yield* inStretches(source.length, (from, end) => {
+  yield* inChunks(source.length, (from, end) => {
     for (let i = from; i < end; i++) {
       const pair = source[i]!;
       target[places[(lane[pair]! >>> shift) & (RADIX - 1)]!++] = pair;

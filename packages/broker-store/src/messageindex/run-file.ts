@@ -59,13 +59,13 @@ export class RunFile {
 
   /** Reads the header. Returns null if the header or the size does not match the file name. */
   static async open(disk: Disk, directory: string, name: string): Promise<RunFile | null> {
-    const stretch = parseRunFileName(name);
-    if (stretch === null) return null;
+    const range = parseRunFileName(name);
+    if (range === null) return null;
     const path = `${directory}/${name}`;
     const file = await disk.open(path, { create: false });
     try {
       const header = decodeRunHeader(await file.read(0, RUN_HEADER_SIZE_BYTES));
-      if (header?.from !== stretch.from || header.end !== stretch.end) return null;
+      if (header?.from !== range.from || header.end !== range.end) return null;
       if (file.sizeBytes() !== runSizeBytes(header.pairCount)) return null;
       return new RunFile(disk, path, header);
     } finally {

@@ -82,7 +82,7 @@ export class RunStore {
   /** Ascending. */
   #waiting: WaitingRun[] = [];
   /** Files to delete once they have no readers. */
-  #doomed: RunFile[] = [];
+  #pendingDeletion: RunFile[] = [];
   #work: Promise<void> | null = null;
   #wake: () => void = () => undefined;
   #closing = false;
@@ -133,7 +133,7 @@ export class RunStore {
       if (ascending) inBuffers();
     } finally {
       for (const run of runs) run.readers--;
-      if (this.#doomed.length > 0) this.kick();
+      if (this.#pendingDeletion.length > 0) this.kick();
     }
     return found;
   }
@@ -148,7 +148,7 @@ export class RunStore {
       'a file of the message index is damaged; its part of the log is indexed again',
     );
     this.#runs.splice(at, 1);
-    this.#doomed.push(run);
+    this.#pendingDeletion.push(run);
     this.gaps.add(Math.max(run.from, this.#options.log.firstPosition), run.end);
     this.kick();
   }
@@ -159,7 +159,7 @@ export class RunStore {
     const keep = this.#runs.findIndex((run) => run.end > position);
     const dropped = this.#runs.splice(0, keep === -1 ? this.#runs.length : keep);
     if (dropped.length === 0) return;
-    this.#doomed.push(...dropped);
+    this.#pendingDeletion.push(...dropped);
     this.kick();
   }
 
@@ -216,9 +216,9 @@ export class RunStore {
       await this.#writeWaiting();
       return true;
     }
-    const removable = this.#doomed.findIndex((run) => run.readers === 0);
+    const removable = this.#pendingDeletion.findIndex((run) => run.readers === 0);
     if (removable >= 0) {
-      const [run] = this.#doomed.splice(removable, 1);
+      const [run] = this.#pendingDeletion.splice(removable, 1);
       await this.#cache.drop(run!);
       // A corrupted file may have been rebuilt under the same name in the meantime.
       const replaced = this.#runs.some((other) => other.path === run!.path);
@@ -289,11 +289,11 @@ export class RunStore {
     const at = this.#runs.indexOf(group[0]!);
     if (at < 0 || this.#runs[at + group.length - 1] !== group[group.length - 1]) {
       // Retention deleted the oldest input run during the merge.
-      this.#doomed.push(merged);
+      this.#pendingDeletion.push(merged);
       return;
     }
     this.#runs.splice(at, group.length, merged);
-    this.#doomed.push(...group);
+    this.#pendingDeletion.push(...group);
     this.counters.runsMerged += group.length;
   }
 
@@ -321,7 +321,7 @@ export class RunStore {
     this.counters.pairs += collector.buffer.count;
     this.gaps.fill(from, at);
     if (run.end > log.firstPosition) this.#insert(run);
-    else this.#doomed.push(run);
+    else this.#pendingDeletion.push(run);
     if (this.gaps.sizeBytes === 0)
       this.#options.logger.info({}, 'the message index is complete again');
   }

@@ -20,31 +20,31 @@ export class Journal {
   /** Records the batches, replacing any earlier journal. */
   async note(batches: Iterable<KvBatch>): Promise<void> {
     const deletes: Buffer[] = [];
-    for await (const { key } of this.#notes()) deletes.push(key);
+    for await (const { key } of this.#records()) deletes.push(key);
     if (deletes.length > 0) await this.#kv.write({ puts: [], deletes });
     let number = 0;
     for (const batch of batches) {
       const key = Buffer.from(PREFIX + String(number++).padStart(8, '0'));
-      await this.#kv.write({ puts: [{ key, value: pack(batch) }], deletes: [] });
+      await this.#kv.write({ puts: [{ key, value: encodeBatch(batch) }], deletes: [] });
     }
   }
 
   /** Applies the recorded batches, then atomically deletes the journal and writes `done`. */
-  async carryOut(done: KvPair): Promise<void> {
+  async replay(done: KvPair): Promise<void> {
     const deletes: Buffer[] = [];
-    for await (const { key, value } of this.#notes()) {
-      await this.#kv.write(decompress(value));
+    for await (const { key, value } of this.#records()) {
+      await this.#kv.write(decodeBatch(value));
       deletes.push(key);
     }
     await this.#kv.write({ puts: [done], deletes });
   }
 
-  #notes(): AsyncIterable<KvPair> {
+  #records(): AsyncIterable<KvPair> {
     return this.#kv.scan(Buffer.from(PREFIX));
   }
 }
 
-function pack({ puts, deletes }: KvBatch): Buffer {
+function encodeBatch({ puts, deletes }: KvBatch): Buffer {
   const rows = [...puts, ...deletes.map((key) => ({ key, value: null }))];
   let sizeBytes = rows.length * ROW_HEADER_SIZE_BYTES;
   for (const { key, value } of rows) sizeBytes += key.length + (value?.length ?? 0);
@@ -58,7 +58,7 @@ function pack({ puts, deletes }: KvBatch): Buffer {
   return note;
 }
 
-function decompress(note: Buffer): KvBatch {
+function decodeBatch(note: Buffer): KvBatch {
   const puts: KvPair[] = [];
   const deletes: Buffer[] = [];
   for (let at = 0; at < note.length;) {

@@ -1,7 +1,7 @@
 import { type KvPair, type KvSnapshot, type StateSnapshot } from '../ports.js';
 
 const ROWS_MAX = 1024;
-const BEHIND_ALL = Buffer.from([0xff]);
+const AFTER_ALL = Buffer.from([0xff]);
 
 /** Reads the rows of a saved state sequentially, one key prefix at a time. */
 export class KvStateSnapshot implements StateSnapshot {
@@ -20,10 +20,10 @@ export class KvStateSnapshot implements StateSnapshot {
   async next(bytesMax: number): Promise<readonly KvPair[]> {
     for (let prefix = this.#prefixes[0]; prefix !== undefined; prefix = this.#prefixes[0]) {
       const from = this.#from ?? Buffer.from(prefix);
-      const before = Buffer.concat([Buffer.from(prefix), BEHIND_ALL]);
+      const before = Buffer.concat([Buffer.from(prefix), AFTER_ALL]);
       const rows = await this.#pairs.range(from, before, ROWS_MAX, bytesMax);
       if (rows.length > 0) {
-        this.#from = keyBehind(rows[rows.length - 1]!.key);
+        this.#from = keyAfter(rows[rows.length - 1]!.key);
         return rows;
       }
       this.#prefixes.shift();
@@ -38,6 +38,6 @@ export class KvStateSnapshot implements StateSnapshot {
 }
 
 /** Returns the smallest key that is greater than `key`. */
-export function keyBehind(key: Buffer): Buffer {
+export function keyAfter(key: Buffer): Buffer {
   return Buffer.concat([key, Buffer.alloc(1)]);
 }

@@ -22,7 +22,7 @@ import {
   type StateStore,
 } from '../ports.js';
 import { Journal } from './journal.js';
-import { keyBehind, KvStateSnapshot } from './kv-state-snapshot.js';
+import { keyAfter, KvStateSnapshot } from './kv-state-snapshot.js';
 
 const FORMAT_VERSION = 1;
 /** Marks a checkpoint whose rows are still in the journal. */
@@ -37,7 +37,7 @@ const COLD_PREFIX = 'c/';
  */
 const BATCH_ROWS = 512;
 const FIRST_KEY: Buffer = Buffer.alloc(0);
-const BEHIND_ALL_KEYS = Buffer.from([0xff]);
+const AFTER_ALL_KEYS = Buffer.from([0xff]);
 
 /**
  * Stores the state machine's rows in a key-value engine, under these keys:
@@ -53,7 +53,7 @@ export class KvStateStore implements StateStore, PortableState {
   readonly #kv: KvEngine;
   readonly #journal: Journal;
   /** The journal replay in progress. Until it settles, the rows are partly old and partly new. */
-  #carryingOut: Promise<void> | null = null;
+  #replaying: Promise<void> | null = null;
 
   constructor(kv: KvEngine) {
     this.#kv = kv;
@@ -65,7 +65,7 @@ export class KvStateStore implements StateStore, PortableState {
     const appliedIndex = appliedIndexOf(meta);
     const rows = new Map<string, Buffer>();
     if (meta === null) return { appliedIndex, rows };
-    if (meta[0] === IN_JOURNAL_VERSION) await this.#carryOutJournal(appliedIndex);
+    if (meta[0] === IN_JOURNAL_VERSION) await this.#replayJournal(appliedIndex);
     for await (const { key, value } of this.#kv.scan(Buffer.from(ROW_PREFIX))) {
       rows.set(key.toString('utf8', ROW_PREFIX.length), value);
     }
@@ -88,21 +88,21 @@ export class KvStateStore implements StateStore, PortableState {
       return this.#kv.write({ puts: [meta, ...puts], deletes });
     }
     await this.#journal.note(batchesOf(rows, ROW_PREFIX));
-    await this.#carryOutJournal(appliedIndex);
+    await this.#replayJournal(appliedIndex);
   }
 
-  async #carryOutJournal(appliedIndex: number): Promise<void> {
+  async #replayJournal(appliedIndex: number): Promise<void> {
     const value = metaOf(appliedIndex, IN_JOURNAL_VERSION);
-    this.#carryingOut = this.#kv
+    this.#replaying = this.#kv
       .write({ puts: [{ key: META_KEY, value }], deletes: [] })
-      .then(() => this.#journal.carryOut({ key: META_KEY, value: metaOf(appliedIndex) }));
-    await this.#carryingOut;
-    this.#carryingOut = null;
+      .then(() => this.#journal.replay({ key: META_KEY, value: metaOf(appliedIndex) }));
+    await this.#replaying;
+    this.#replaying = null;
   }
 
   /** Call after {@link load}, which completes a save that a crash interrupted. */
   async snapshot(): Promise<StateSnapshot | null> {
-    while (this.#carryingOut !== null) await this.#carryingOut;
+    while (this.#replaying !== null) await this.#replaying;
     const pairs = this.#kv.snapshot();
     const appliedIndex = appliedIndexOf(await pairs.get(META_KEY));
     if (appliedIndex > 0)
@@ -119,10 +119,10 @@ export class KvStateStore implements StateStore, PortableState {
     // Delete `meta` first: without it, the rows do not count as a saved state.
     await this.#kv.write({ puts: [], deletes: [META_KEY] });
     for (let from = FIRST_KEY; ;) {
-      const old = await this.#kv.range(from, BEHIND_ALL_KEYS, BATCH_ROWS);
+      const old = await this.#kv.range(from, AFTER_ALL_KEYS, BATCH_ROWS);
       if (old.length === 0) break;
       await this.#kv.write({ puts: [], deletes: old.map(({ key }) => key) });
-      from = keyBehind(old[old.length - 1]!.key);
+      from = keyAfter(old[old.length - 1]!.key);
     }
     for await (const puts of rows) await this.#kv.write({ puts, deletes: [] });
     const mark = Buffer.alloc(16);

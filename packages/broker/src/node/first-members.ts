@@ -1,8 +1,8 @@
 import { errorText, MqError, type Logger } from '@raftmq/base';
 import { NameserverClient } from '@raftmq/protocol';
 import {
-  imposeMembers,
-  leaveOthers,
+  forceMembership,
+  forceSingleMember,
   namedMembers,
   type LogStorage,
   type PeerRegistry,
@@ -25,7 +25,7 @@ interface Start {
  */
 export async function leaveBackedUpGroup(log: LogStorage, beginning: string): Promise<string> {
   if (namedMembers(log.membership) !== null)
-    await imposeMembers(log, 0, { members: [], removed: [] });
+    await forceMembership(log, 0, { members: [], removed: [] });
   return beginning.replace(/^\d+/, String(log.lastIndex));
 }
 
@@ -85,7 +85,7 @@ export async function goOnAlone(
   term: number,
 ): Promise<void> {
   if (!settings.forgetPeers || !peerRegistry.isAlone) return;
-  const lost = await leaveOthers(log, term, settings.nodeId, peerRegistry.forgotten);
+  const lost = await forceSingleMember(log, term, settings.nodeId, peerRegistry.forgotten);
   if (lost.length === 0) return;
   logger.warn(
     { lost },

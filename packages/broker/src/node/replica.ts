@@ -14,7 +14,7 @@ import {
 } from '@raftmq/base';
 import {
   type CommitLog,
-  commonBeginning,
+  sharedBackupIndex,
   createIdentity,
   FileConsumeQueueStore,
   InstallInbox,
@@ -22,7 +22,7 @@ import {
   lockDataDirectory,
   MessageIndex,
   openRocksDb,
-  readBeginning,
+  readRestoredBackupId,
   readIdentity,
   SavedStateSource,
   type Identity,
@@ -95,7 +95,7 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
   const expected = { cluster, group, nodeId };
   const known = await readIdentity(nodeDisk, dataDir, expected);
   const mustExist = known !== null;
-  const backup = mustExist ? '' : await readBeginning(nodeDisk, dataDir, expected);
+  const backup = mustExist ? '' : await readRestoredBackupId(nodeDisk, dataDir, expected);
   if (backup !== '' && settings.join) {
     const message = `${dataDir} has a backup, with which a group begins: take "join" away, and name its replicas in "peers"`;
     throw new MqError('CONFIG_INVALID', message);
@@ -106,7 +106,7 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
     given.onFatal(error);
   };
   const options: ReplicaOptions = { ...given, onFatal };
-  lifecycle.opened('lag of the clock', clock.keepLag(manifest, onFatal));
+  lifecycle.opened('lag of the clock', clock.persistLag(manifest, onFatal));
 
   const installDirectory = `${dataDir}/install`;
   const inbox = await InstallInbox.open({ disk: nodeDisk, directory: installDirectory, logger });
@@ -154,7 +154,7 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
   const hasPeers = !peerRegistry.isAlone;
   const stateStore = await openStateStore({ disk: nodeDisk, dataDir, hasPeers, logger });
   lifecycle.opened('state store', () => stateStore.close());
-  await inbox.takeOver(log, stateStore);
+  await inbox.install(log, stateStore);
   const { sendDedupWindowMs, maxSendDedupEntries, sendDedupRebuildBytes } = settings;
   const isOff = sendDedupWindowMs === 0 || maxSendDedupEntries === 0;
   const state = await openBrokerState({
@@ -187,7 +187,7 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
     clock,
     logger,
     settings,
-    saved: () => peerRegistry.goneOn(),
+    saved: () => peerRegistry.advanceCopyMarker(),
     onFatal,
   });
   lifecycle.opened('checkpoints', () => checkpoints.stop());
@@ -195,7 +195,7 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
   const transport = openTransport(
     options,
     peerRegistry,
-    (caller) => log.lastIndex > commonBeginning(identity.incarnation, caller),
+    (caller) => log.lastIndex > sharedBackupIndex(identity.incarnation, caller),
   );
   state.setRouteWatch(options.changed);
   const stateSource = new SavedStateSource(stateStore, log, () => checkpoints.save());
@@ -210,7 +210,7 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
     log,
     hardState,
     replicaState: peerRegistry,
-    memory: manifest,
+    logVerification: manifest,
     installSnapshot: { source: stateSource, inbox, received: options.installed },
     transport,
     stateMachine: state,

@@ -97,7 +97,7 @@ export function goOnBehindGone(tables: Tables, consumeQueues: ConsumeQueueStore)
     for (const queue of topic.queues) {
       if (queue === undefined || queue.endOffset === 0) continue;
       if (consumeQueues.maxOffset(name, queue.queueId) === 0)
-        consumeQueues.goOnAt(name, queue.queueId, queue.endOffset);
+        consumeQueues.startAt(name, queue.queueId, queue.endOffset);
     }
   }
 }

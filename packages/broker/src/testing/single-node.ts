@@ -105,7 +105,7 @@ export class MemoryConsumeQueueStore implements ConsumeQueueStore {
     entries.push({ position, sizeBytes, tagHash });
   }
 
-  goOnAt(topic: string, queueId: number, offset: number): void {
+  startAt(topic: string, queueId: number, offset: number): void {
     this.entries.set(`${topic}/${queueId}`, []);
     this.starts.set(`${topic}/${queueId}`, offset);
   }

@@ -11,7 +11,7 @@ export function preCampaign(replica: Replica): void {
   replica.setRole('pre-candidate', null);
   replica.resetElectionTimer();
   replica.votes.clear();
-  count(replica, replica.id, ownVote(replica));
+  recordVote(replica, replica.id, ownVote(replica));
   if (replica.role !== 'pre-candidate') return;
   for (const peer of replica.voters) {
     if (peer === replica.id) continue;
@@ -30,7 +30,7 @@ export function campaign(replica: Replica, transfer: boolean): void {
   replica.vote(replica.id);
   replica.resetElectionTimer(true);
   replica.votes.clear();
-  count(replica, replica.id, ownVote(replica));
+  recordVote(replica, replica.id, ownVote(replica));
   if (replica.role !== 'candidate') return;
   for (const peer of replica.voters) {
     if (peer === replica.id) continue;
@@ -43,12 +43,12 @@ export function campaign(replica: Replica, transfer: boolean): void {
  * responses from the other phase.
  */
 export function onVoteResponse(replica: Replica, response: VoteResponse): void {
-  const asked = replica.role === 'pre-candidate' || replica.role === 'candidate';
-  if (!asked || response.pre !== (replica.role === 'pre-candidate')) return;
+  const isCampaigning = replica.role === 'pre-candidate' || replica.role === 'candidate';
+  if (!isCampaigning || response.pre !== (replica.role === 'pre-candidate')) return;
   if (response.pre && response.granted && response.term !== replica.term + 1) return;
   if (replica.votes.has(response.from) || !replica.voters.includes(response.from)) return;
   const yes = response.logUnverified ? 'log-unverified-yes' : 'yes';
-  count(replica, response.from, response.granted ? yes : 'no');
+  recordVote(replica, response.from, response.granted ? yes : 'no');
 }
 
 function ownVote(replica: Replica): Vote {
@@ -56,7 +56,7 @@ function ownVote(replica: Replica): Vote {
 }
 
 /** Records a vote and changes role if the vote decides the election. */
-function count(replica: Replica, from: NodeId, vote: Vote): void {
+function recordVote(replica: Replica, from: NodeId, vote: Vote): void {
   replica.votes.set(from, vote);
   const result = voteResult(replica.votes.values(), replica.voters.length);
   if (result === 'pending') return;

@@ -15,7 +15,7 @@ export type ChangeRefusal =
    */
   | 'not-ready'
   /** An earlier change is uncommitted, or a learner has not caught up. */
-  | 'change-under-way'
+  | 'change-in-progress'
   | 'unknown-id'
   | 'known-id'
   /** The ID belonged to a removed replica. */
@@ -37,7 +37,7 @@ export type ChangeRefusal =
  * A leader must therefore commit an entry of its own term first. After that, no uncommitted change
  * from an earlier term that its log lacks can be committed.
  */
-function isSettled(replica: Replica, leader: LeaderState): boolean {
+function mayChangeMembers(replica: Replica, leader: LeaderState): boolean {
   const { commitIndex, membership } = replica;
   return hasCommitted(replica, leader) && (membership?.index ?? 0) <= commitIndex;
 }
@@ -54,7 +54,7 @@ export function refusalOf(
 ): ChangeRefusal | null {
   if (leader === null || leader.transferTarget !== null) return 'not-ready';
   if (!hasCommitted(replica, leader)) return 'not-ready';
-  if (!isSettled(replica, leader)) return 'change-under-way';
+  if (!mayChangeMembers(replica, leader)) return 'change-in-progress';
   const { members, voters } = replica;
   const { id } = change;
   if (change.kind !== 'remove' && change.address.length > ADDRESS_LENGTH_MAX)
@@ -63,18 +63,20 @@ export function refusalOf(
   if (change.kind === 'add') {
     if (member !== undefined) return 'known-id';
     if (replica.isRemoved(id)) return 'id-used-before';
-    if (members.some(({ voter }) => !voter)) return 'change-under-way';
+    if (members.some(({ voter }) => !voter)) return 'change-in-progress';
     return members.length >= MEMBERS_MAX ? 'too-many' : null;
   }
   if (member === undefined) return 'unknown-id';
   if (id === replica.id) return 'leads';
   // A learner can always be removed, even if it never connected.
-  if (member.voter && members.some(({ voter }) => !voter)) return 'change-under-way';
-  if (change.kind === 'replace') return responses(replica, leader, id) ? 'still-there' : null;
+  if (member.voter && members.some(({ voter }) => !voter)) return 'change-in-progress';
+  if (change.kind === 'replace') return isResponsive(replica, leader, id) ? 'still-there' : null;
   const left = voters.filter((voter) => voter !== id);
-  if (!isMajority(replica, left, (voter) => responses(replica, leader, voter)))
+  if (!isMajority(replica, left, (voter) => isResponsive(replica, leader, voter)))
     return 'no-majority';
-  return isMajority(replica, left, (voter) => follows(replica, leader, voter)) ? null : 'not-ready';
+  return isMajority(replica, left, (voter) => isReplicating(replica, leader, voter))
+    ? null
+    : 'not-ready';
 }
 
 /**
@@ -105,11 +107,15 @@ export function changeMembers(
  * Promotes a learner to voter once a catch-up round takes less than an election timeout, so that
  * the new voter does not delay commits (Raft thesis, section 4.2.1).
  */
-export function continueJoining(replica: Replica, leader: LeaderState, progress: Progress): void {
+export function maybePromoteLearner(
+  replica: Replica,
+  leader: LeaderState,
+  progress: Progress,
+): void {
   const { id } = progress;
   const learner = replica.members.find((member) => member.id === id && !member.voter);
   if (learner === undefined || progress.recovery !== 0) return;
-  if (leader.transferTarget !== null || !isSettled(replica, leader)) return;
+  if (leader.transferTarget !== null || !mayChangeMembers(replica, leader)) return;
   if (progress.matchIndex < progress.roundEndIndex) return;
   const tookMs = replica.nowMs - progress.roundBeganMs;
   if (tookMs >= replica.config.minElectionTimeoutMs) {
@@ -118,7 +124,7 @@ export function continueJoining(replica: Replica, leader: LeaderState, progress:
     return;
   }
   const voters = [...replica.voters, id];
-  if (!isMajority(replica, voters, (voter) => follows(replica, leader, voter))) return;
+  if (!isMajority(replica, voters, (voter) => isReplicating(replica, leader, voter))) return;
   const members = replica.members.map((each) =>
     each === learner ? { ...each, voter: true } : each,
   );
@@ -146,23 +152,25 @@ function append(
 function isMajority(
   replica: Replica,
   voters: readonly NodeId[],
-  isThere: (id: NodeId) => boolean,
+  isAvailable: (id: NodeId) => boolean,
 ): boolean {
-  const there = voters.filter((id) => id === replica.id || isThere(id));
-  return there.length >= majority(voters.length);
+  const available = voters.filter((id) => id === replica.id || isAvailable(id));
+  return available.length >= majority(voters.length);
 }
 
-function responses(replica: Replica, leader: LeaderState, id: NodeId): boolean {
-  const { counts, contactMs } = leader.progressOf(id)!;
-  return counts && contactMs + replica.config.leaseMs > replica.nowMs;
+function isResponsive(replica: Replica, leader: LeaderState, id: NodeId): boolean {
+  const { countsTowardQuorum, contactMs } = leader.progressOf(id)!;
+  return countsTowardQuorum && contactMs + replica.config.leaseMs > replica.nowMs;
 }
 
 /**
  * Whether the follower has acknowledged an entry of this term. Responsiveness is not enough: during
  * its first lease, a new leader assumes that every follower is responsive.
  */
-function follows(replica: Replica, leader: LeaderState, id: NodeId): boolean {
+function isReplicating(replica: Replica, leader: LeaderState, id: NodeId): boolean {
   const { state, matchIndex } = leader.progressOf(id)!;
   const isProven = state === 'replicate' && matchIndex >= leader.noopIndex;
-  return responses(replica, leader, id) && (isProven || replica.bugs.changesMembersEarly === true);
+  return (
+    isResponsive(replica, leader, id) && (isProven || replica.bugs.changesMembersEarly === true)
+  );
 }

@@ -128,10 +128,13 @@ export function readEntryHeader(bytes: Buffer, at = 0): EntryHeader | null {
  * @param checksumOf computes the CRC-32 of the payload
  * @returns null if the frame is torn or corrupted
  */
-export function readEntry(frame: Buffer, sumOf: (payload: Buffer) => number = crc32): Entry | null {
+export function readEntry(
+  frame: Buffer,
+  checksumOf: (payload: Buffer) => number = crc32,
+): Entry | null {
   const header = readEntryHeader(frame);
   if (header === null || frame.length < header.sizeBytes) return null;
   const whole = frame.length === header.sizeBytes ? frame : frame.subarray(0, header.sizeBytes);
-  if (sumOf(whole.subarray(ENTRY_HEADER_SIZE_BYTES)) !== header.payloadCrc) return null;
+  if (checksumOf(whole.subarray(ENTRY_HEADER_SIZE_BYTES)) !== header.payloadCrc) return null;
   return entryOf(header, whole);
 }

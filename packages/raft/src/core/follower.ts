@@ -43,12 +43,12 @@ export function onAppendRequest(replica: Replica, request: AppendRequest): void 
   replica.heardLeader(request.from);
   replica.effects.needsInstall = request.needsInstall;
   const { entries, prevIndex } = request;
-  if (!hasPrevious(replica, request)) return refuse(replica, request);
+  if (!matchesPreviousEntry(replica, request)) return reject(replica, request);
 
-  const fresh = firstFresh(replica, request);
-  if (fresh < entries.length) {
+  const firstNew = firstNewEntryOffset(replica, request);
+  if (firstNew < entries.length) {
     checkChain(request);
-    for (let i = fresh; i < entries.length; i++) replica.append(entries[i]!);
+    for (let i = firstNew; i < entries.length; i++) replica.append(entries[i]!);
   }
   // Commit only entries that this request verified: a stale tail may follow them (R04).
   const provenIndex = prevIndex + entries.length;
@@ -70,8 +70,8 @@ export function onAppendPart(replica: Replica, request: AppendPart): void {
   const { partial } = replica;
   let entry: Entry | null = null;
   if (partial?.has(index, term, part) === true) {
-    partial.take(part);
-    if (partial.isWhole) {
+    partial.add(part);
+    if (partial.isComplete) {
       replica.partial = null;
       entry = partial.read();
     }
@@ -81,7 +81,7 @@ export function onAppendPart(replica: Replica, request: AppendPart): void {
 }
 
 /** The consistency check: whether the log has an entry that matches prevIndex and prevTerm. */
-function hasPrevious(replica: Replica, request: AppendRequest): boolean {
+function matchesPreviousEntry(replica: Replica, request: AppendRequest): boolean {
   const { prevIndex, prevTerm } = request;
   const { log, commitIndex } = replica;
   if (prevIndex > log.lastIndex) return false;
@@ -92,7 +92,7 @@ function hasPrevious(replica: Replica, request: AppendRequest): boolean {
 }
 
 /** Returns the offset in the request of the first entry that is missing or conflicts. */
-function firstFresh(replica: Replica, request: AppendRequest): number {
+function firstNewEntryOffset(replica: Replica, request: AppendRequest): number {
   const { log, commitIndex } = replica;
   const { entries, prevIndex } = request;
   for (let i = 0; i < entries.length; i++) {
@@ -142,7 +142,7 @@ function accept(replica: Replica, request: AppendRequest, knownIndex: number): v
   else replica.send(response);
 }
 
-function refuse(replica: Replica, request: AppendRequest): void {
+function reject(replica: Replica, request: AppendRequest): void {
   const { log, commitIndex } = replica;
   const hintIndex = Math.min(request.prevIndex, log.lastIndex);
   assert(hintIndex >= commitIndex, 'a request is refused only above the commit index');
@@ -171,7 +171,7 @@ function refuse(replica: Replica, request: AppendRequest): void {
 }
 
 /** Rejects a request from an earlier term. The term in the response makes its sender step down. */
-export function refuseOldLeader(replica: Replica, request: AppendRequest | AppendPart): void {
+export function rejectStaleLeader(replica: Replica, request: AppendRequest | AppendPart): void {
   replica.send({
     kind: 'append-response',
     from: replica.id,

@@ -50,13 +50,13 @@ export class LeaderState {
     this.#committedIndex = noopIndex - 1;
     this.#committedEnd = noopPosition;
     this.#end = noopPosition;
-    this.follow(members, ownId, noopIndex, nowMs);
+    this.trackMembers(members, ownId, noopIndex, nowMs);
   }
 
   /**
    * Updates the tracked peers. New members start at `nextIndex`; the others keep their progress.
    */
-  follow(members: readonly Member[], ownId: NodeId, nextIndex: number, nowMs: number): void {
+  trackMembers(members: readonly Member[], ownId: NodeId, nextIndex: number, nowMs: number): void {
     const before = this.progress;
     this.progress = members
       .filter(({ id }) => id !== ownId)

@@ -3,9 +3,9 @@ import { type Entry } from './entry.js';
 import { LeaderState } from './leader-state.js';
 import { majority, quorumValue } from './quorum.js';
 import { continueAdmission } from './recovery.js';
-import { changeMembers, continueJoining, refusalOf } from './changes.js';
+import { changeMembers, maybePromoteLearner, refusalOf } from './changes.js';
 import { appendNoop, appendOwn } from './own-entries.js';
-import { nextAfterRefusal, replicateTo, sendHeartbeat } from './replication.js';
+import { nextIndexAfterRejection, replicateTo, sendHeartbeat } from './replication.js';
 import { type Replica } from './replica.js';
 import { abortTransfer, continueTransfer } from './transfer.js';
 import { type AppendResponse, type MemberChange, type NodeId } from './types.js';
@@ -69,7 +69,7 @@ export function quorumContactMs(replica: Replica, leader: LeaderState, nowMs: nu
   let at = 0;
   for (let i = 0; i < progress.length; i++) {
     if (!progress[i]!.isVoter) continue;
-    scratch[at++] = progress[i]!.counts ? progress[i]!.contactMs : -Infinity;
+    scratch[at++] = progress[i]!.countsTowardQuorum ? progress[i]!.contactMs : -Infinity;
   }
   scratch[at] = nowMs;
   return quorumValue(scratch);
@@ -93,26 +93,26 @@ export function onAppendResponse(
 ): void {
   const progress = leader.progressOf(response.from);
   if (progress === undefined) return;
-  progress.standsAt(response.recovery, response.recovery === 0 || response.logUnverified);
+  progress.updateRecovery(response.recovery, response.recovery === 0 || response.logUnverified);
   progress.responded(Math.min(response.sentAtMs, replica.nowMs), response.readRound);
   progress.link.responded(response.sentBytes, replica.nowMs);
   if (response.success) {
     assert(response.matchIndex <= replica.log.lastIndex, 'nobody acknowledges what was not sent');
     if (progress.accepted(response.matchIndex, replica.log.firstIndex))
-      advanceCommit(replica, leader);
-  } else if (!progress.isStaleRefusal(response.matchIndex)) {
-    progress.refused(response.matchIndex, nextAfterRefusal(replica, response));
+      advanceCommitIndex(replica, leader);
+  } else if (!progress.isStaleRejection(response.matchIndex)) {
+    progress.rejected(response.matchIndex, nextIndexAfterRejection(replica, response));
   }
   replicateTo(replica, leader, progress);
   continueAdmission(replica, leader, progress);
-  continueJoining(replica, leader, progress);
+  maybePromoteLearner(replica, leader, progress);
   continueTransfer(replica, leader);
   confirmReads(replica, leader);
 }
 
 /** Handles the leader's own fsync. Only now does its copy count toward the quorum (R18). */
 export function onOwnSync(replica: Replica, leader: LeaderState): void {
-  advanceCommit(replica, leader);
+  advanceCommitIndex(replica, leader);
   confirmReads(replica, leader);
 }
 
@@ -134,7 +134,7 @@ export function onChange(
   if (refusalOf(replica, leader, change) !== null) return;
   changeMembers(replica, leader, change, addresses);
   // Removing a slow voter can complete a quorum.
-  advanceCommit(replica, leader);
+  advanceCommitIndex(replica, leader);
 }
 
 /**
@@ -158,12 +158,12 @@ export function onFollowerConnected(replica: Replica, leader: LeaderState, peer:
  * Advances the commit index to the highest index that a majority has stored. Only entries of this
  * term are committed by counting replicas; earlier entries commit with them (R06).
  */
-function advanceCommit(replica: Replica, leader: LeaderState): void {
+function advanceCommitIndex(replica: Replica, leader: LeaderState): void {
   const { scratch, progress } = leader;
   let at = 0;
   for (let i = 0; i < progress.length; i++) {
     if (!progress[i]!.isVoter) continue;
-    scratch[at++] = progress[i]!.counts ? progress[i]!.matchIndex : 0;
+    scratch[at++] = progress[i]!.countsTowardQuorum ? progress[i]!.matchIndex : 0;
   }
   scratch[at] = replica.durableIndex;
   const index =
@@ -195,8 +195,8 @@ function confirmReads(replica: Replica, leader: LeaderState): void {
       heartbeatAll(replica, leader);
     }
     let responded = 1;
-    for (const { counts, isVoter, readRound } of leader.progress)
-      if (counts && isVoter && readRound >= reads.round) responded++;
+    for (const { countsTowardQuorum, isVoter, readRound } of leader.progress)
+      if (countsTowardQuorum && isVoter && readRound >= reads.round) responded++;
     if (responded < majority(leader.scratch.length)) return;
     reads.confirm(replica.effects.reads);
   }

@@ -7,12 +7,12 @@ const options = { minBytes: 64 * KiB, maxBytes: 16 * 1024 * KiB, targetMs: 200 }
 /** Fills the window again and again over a link with this speed and way; returns where the limit settles. */
 function settle(window: LinkWindow, bytesPerMs: number, wayMs: number, rounds = 30): number {
   let nowMs = wayMs;
-  window.asked(0);
+  window.startMeasurement(0);
   window.responded(window.sentBytes, nowMs);
   for (let i = 0; i < rounds; i++) {
     const sizeBytes = window.limitBytes;
     window.sent(sizeBytes);
-    window.asked(nowMs);
+    window.startMeasurement(nowMs);
     nowMs += wayMs + sizeBytes / bytesPerMs;
     window.responded(window.sentBytes, nowMs);
   }

@@ -30,14 +30,14 @@ export class LinkWindow {
   #sentBytes = 0;
   #arrivedBytes = 0;
   /** The timed empty request: the bytes sent before it, and how many of them were in transit. */
-  #asked = false;
-  #askedBytes = 0;
-  #askedAheadBytes = 0;
-  #askedAtMs = 0;
+  #measuring = false;
+  #measuredSentBytes = 0;
+  #measuredAheadBytes = 0;
+  #measurementStartMs = 0;
   /** The lowest round-trip time seen on this connection. */
-  #wayMs = Infinity;
+  #minRoundTripMs = Infinity;
   /** Assumed until the follower responds; nothing large is sent before then. */
-  #takesParts = true;
+  #acceptsParts = true;
 
   constructor(options: LinkWindowOptions) {
     assert(options.minBytes > 0, 'something may always be sent');
@@ -56,17 +56,17 @@ export class LinkWindow {
   }
 
   get hasCapacity(): boolean {
-    return !this.#takesParts || this.#sentBytes - this.#arrivedBytes < this.#limitBytes;
+    return !this.#acceptsParts || this.#sentBytes - this.#arrivedBytes < this.#limitBytes;
   }
 
   /** Larger entries are split into parts. Infinity if the follower cannot reassemble parts. */
   get requestBytesMax(): number {
-    return this.#takesParts ? Math.ceil(this.#limitBytes / REQUESTS) : Infinity;
+    return this.#acceptsParts ? Math.ceil(this.#limitBytes / REQUESTS) : Infinity;
   }
 
   /** Whether a measurement is in flight. A second measurement would add no information. */
-  get isAsked(): boolean {
-    return this.#asked;
+  get isMeasuring(): boolean {
+    return this.#measuring;
   }
 
   sent(sizeBytes: number): void {
@@ -74,12 +74,12 @@ export class LinkWindow {
   }
 
   /** Starts timing an empty request that is being sent. */
-  asked(nowMs: number): void {
-    if (this.#asked) return;
-    this.#asked = true;
-    this.#askedBytes = this.#sentBytes;
-    this.#askedAheadBytes = this.#sentBytes - this.#arrivedBytes;
-    this.#askedAtMs = nowMs;
+  startMeasurement(nowMs: number): void {
+    if (this.#measuring) return;
+    this.#measuring = true;
+    this.#measuredSentBytes = this.#sentBytes;
+    this.#measuredAheadBytes = this.#sentBytes - this.#arrivedBytes;
+    this.#measurementStartMs = nowMs;
   }
 
   /**
@@ -88,13 +88,13 @@ export class LinkWindow {
    *   parts
    */
   responded(sentBytes: number | null, nowMs: number): void {
-    this.#takesParts = sentBytes !== null;
+    this.#acceptsParts = sentBytes !== null;
     if (sentBytes === null) return;
     // The response may belong to a request sent on an earlier connection.
     this.#arrivedBytes = Math.max(this.#arrivedBytes, Math.min(sentBytes, this.#sentBytes));
-    if (!this.#asked || sentBytes < this.#askedBytes) return;
-    this.#asked = false;
-    this.#learn(this.#askedAheadBytes, Math.max(1, nowMs - this.#askedAtMs));
+    if (!this.#measuring || sentBytes < this.#measuredSentBytes) return;
+    this.#measuring = false;
+    this.#adjustLimit(this.#measuredAheadBytes, Math.max(1, nowMs - this.#measurementStartMs));
   }
 
   /**
@@ -103,15 +103,15 @@ export class LinkWindow {
   reset(): void {
     this.#arrivedBytes = this.#sentBytes;
     this.#limitBytes = this.#options.minBytes;
-    this.#wayMs = Infinity;
-    this.#asked = false;
-    this.#takesParts = true;
+    this.#minRoundTripMs = Infinity;
+    this.#measuring = false;
+    this.#acceptsParts = true;
   }
 
-  #learn(aheadBytes: number, tookMs: number): void {
+  #adjustLimit(aheadBytes: number, tookMs: number): void {
     const { minBytes, maxBytes, targetMs } = this.#options;
-    this.#wayMs = Math.min(this.#wayMs, tookMs);
-    const allowedMs = this.#wayMs + targetMs;
+    this.#minRoundTripMs = Math.min(this.#minRoundTripMs, tookMs);
+    const allowedMs = this.#minRoundTripMs + targetMs;
     const carriesBytes = (aheadBytes * allowedMs) / tookMs;
     // A fast response with few bytes ahead gives only a lower bound on the capacity.
     if (tookMs <= allowedMs && carriesBytes <= this.#limitBytes) return;

@@ -16,7 +16,7 @@ export class PartialEntry {
     this.#frame = Buffer.allocUnsafeSlow(sizeBytes);
   }
 
-  get isWhole(): boolean {
+  get isComplete(): boolean {
     return this.#fill === this.#frame.length;
   }
 
@@ -28,7 +28,7 @@ export class PartialEntry {
   }
 
   /** Copies a part. Skips it if an earlier part is missing; duplicates are harmless. */
-  take({ offset, frame }: EntryPart): void {
+  add({ offset, frame }: EntryPart): void {
     if (offset > this.#fill) return;
     const end = offset + frame.copy(this.#frame, offset);
     this.#fill = Math.max(this.#fill, end);
@@ -36,9 +36,9 @@ export class PartialEntry {
 
   /** @returns null if the bytes are not the announced entry, which the leader must then resend */
   read(): Entry | null {
-    assert(this.isWhole, 'an entry is read when all of it is here');
+    assert(this.isComplete, 'an entry is read when all of it is here');
     const entry = readEntry(this.#frame);
-    const isSound = entry?.frame.length === this.#frame.length && entry.index === this.#index;
-    return isSound && entry.term <= this.#term ? entry : null;
+    const isValid = entry?.frame.length === this.#frame.length && entry.index === this.#index;
+    return isValid && entry.term <= this.#term ? entry : null;
   }
 }

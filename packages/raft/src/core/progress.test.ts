@@ -32,23 +32,23 @@ describe('probe', () => {
 
   test('a refusal moves down and allows the next one', () => {
     progress.sent(10, 0);
-    progress.refused(10, 7);
+    progress.rejected(10, 7);
     expect(progress.nextIndex).toBe(7);
     expect(progress.hasCapacity).toBe(true);
   });
 
   test('a refusal of another probe is late, and so is one behind what is durable there', () => {
-    expect(progress.isStaleRefusal(9)).toBe(true);
-    expect(progress.isStaleRefusal(10)).toBe(false);
-    expect(() => progress.refused(9, 3)).toThrow('late refusal');
+    expect(progress.isStaleRejection(9)).toBe(true);
+    expect(progress.isStaleRejection(10)).toBe(false);
+    expect(() => progress.rejected(9, 3)).toThrow('late refusal');
     progress.accepted(10, 1);
     progress.connectionLost();
     expect(progress.nextIndex).toBe(11);
-    expect(progress.isStaleRefusal(10)).toBe(true);
+    expect(progress.isStaleRejection(10)).toBe(true);
   });
 
   test('never asks above what was refused, whatever the hint', () => {
-    progress.refused(10, 99);
+    progress.rejected(10, 99);
     expect(progress.nextIndex).toBe(10);
   });
 
@@ -115,9 +115,9 @@ describe('replicate', () => {
   test('a refusal empties the window and probes, never at or below the match', () => {
     progress.sent(11, 10);
     progress.sent(12, 10);
-    expect(progress.isStaleRefusal(10)).toBe(true);
-    expect(progress.isStaleRefusal(13)).toBe(true);
-    progress.refused(12, 3);
+    expect(progress.isStaleRejection(10)).toBe(true);
+    expect(progress.isStaleRejection(13)).toBe(true);
+    progress.rejected(12, 3);
     expect(progress.state).toBe('probe');
     expect(progress.nextIndex).toBe(11);
     expect(progress.inflightAppends).toBe(0);
@@ -144,7 +144,7 @@ describe('needs-install', () => {
   test('sends nothing until the follower has what comes before the log', () => {
     progress.needsInstall();
     expect(progress.hasCapacity).toBe(false);
-    expect(progress.isStaleRefusal(10)).toBe(true);
+    expect(progress.isStaleRejection(10)).toBe(true);
     progress.accepted(4, 6);
     expect(progress.state).toBe('needs-install');
     progress.connectionLost();

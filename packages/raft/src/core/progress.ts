@@ -21,7 +21,7 @@ export interface WindowLimits {
 }
 
 /** An entry that is being sent in parts, and the number of its bytes sent so far. */
-export interface CutEntry {
+export interface SplitEntry {
   readonly entry: Entry;
   offset: number;
 }
@@ -50,7 +50,7 @@ export class Progress {
    * Whether the follower's responses count toward quorums, provided that it is a voter. False while
    * it recovers from a lost disk (R22).
    */
-  counts = true;
+  countsTowardQuorum = true;
   /** Index of the entry that the follower must store before admission; 0 if not yet chosen. */
   admissionIndex = 0;
   /** False for a learner, which never counts toward quorums. */
@@ -62,11 +62,11 @@ export class Progress {
   roundEndIndex = 0;
   roundBeganMs = -Infinity;
   /** A throttled follower that has not responded is sent more once the log reaches this index. */
-  feedAtIndex = 0;
+  resumeAtIndex = 0;
   /** Limits the bytes in transit to the follower. */
   readonly link: LinkWindow;
   /** The entry at `nextIndex` while it is being sent in parts; otherwise null. */
-  cut: CutEntry | null = null;
+  splitEntry: SplitEntry | null = null;
   readonly #limits: WindowLimits;
   readonly #throughIndexes: Float64Array;
   readonly #sizes: Float64Array;
@@ -129,11 +129,11 @@ export class Progress {
 
   /** Whether a request with entries may be sent now. */
   get hasCapacity(): boolean {
-    return this.#mayWait && (this.#state !== 'replicate' || this.link.hasCapacity);
+    return this.#hasInflightCapacity && (this.#state !== 'replicate' || this.link.hasCapacity);
   }
 
   /** Whether the in-flight window allows another unacknowledged request. */
-  get #mayWait(): boolean {
+  get #hasInflightCapacity(): boolean {
     if (this.#state === 'needs-install') return false;
     if (this.#state === 'probe') return !this.#probeSent;
     return (
@@ -150,16 +150,16 @@ export class Progress {
   }
 
   /** Records the recovery state that a response reports. A new recovery restarts admission. */
-  standsAt(recovery: number, counts: boolean): void {
+  updateRecovery(recovery: number, countsTowardQuorum: boolean): void {
     if (recovery === this.recovery) return;
-    this.counts = counts;
+    this.countsTowardQuorum = countsTowardQuorum;
     this.recovery = recovery;
     this.admissionIndex = 0;
   }
 
   /** Records a request with entries up to `throughIndex`. A probe may be empty (`sizeBytes` 0). */
   sent(throughIndex: number, sizeBytes: number): void {
-    assert(this.#mayWait, 'a request is sent only when the window has room');
+    assert(this.#hasInflightCapacity, 'a request is sent only when the window has room');
     if (this.#state === 'probe') {
       this.#probeSent = true;
       return;
@@ -184,7 +184,7 @@ export class Progress {
     if (moved) this.#matchIndex = matchIndex;
     if (this.#nextIndex <= this.#matchIndex) {
       this.#nextIndex = this.#matchIndex + 1;
-      this.cut = null;
+      this.splitEntry = null;
     }
     while (this.#count > 0 && this.#throughIndexes[this.#head]! <= this.#matchIndex) {
       this.#bytes -= this.#sizes[this.#head]!;
@@ -200,15 +200,15 @@ export class Progress {
   }
 
   /** Whether the rejection of the request with this `prevIndex` is outdated or a duplicate. */
-  isStaleRefusal(prevIndex: number): boolean {
+  isStaleRejection(prevIndex: number): boolean {
     if (prevIndex <= this.#matchIndex) return true;
     if (this.#state === 'probe') return prevIndex !== this.#nextIndex - 1;
     return this.#state === 'needs-install' || prevIndex >= this.#nextIndex;
   }
 
   /** Handles a current rejection by probing backward from `nextIndex` for a matching entry. */
-  refused(prevIndex: number, nextIndex: number): void {
-    assert(!this.isStaleRefusal(prevIndex), 'a late refusal moves nothing');
+  rejected(prevIndex: number, nextIndex: number): void {
+    assert(!this.isStaleRejection(prevIndex), 'a late refusal moves nothing');
     this.#nextIndex = Math.max(this.#matchIndex + 1, Math.min(nextIndex, prevIndex));
     this.#enter('probe');
   }
@@ -241,7 +241,7 @@ export class Progress {
   #enter(state: ProgressState): void {
     this.#state = state;
     this.#probeSent = false;
-    this.cut = null;
+    this.splitEntry = null;
     this.#head = 0;
     this.#count = 0;
     this.#bytes = 0;

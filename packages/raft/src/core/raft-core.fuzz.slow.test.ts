@@ -14,7 +14,7 @@ interface Coverage {
   crashes: number;
   transfers: number;
   wipes: number;
-  powerCuts: number;
+  powerLosses: number;
   compactions: number;
   installs: number;
   changes: number;
@@ -112,7 +112,7 @@ function install(cluster: Cluster, id: NodeId, coverage: Coverage): void {
 }
 
 function isSound({ disk }: TestNode): boolean {
-  return disk.takesPart && !disk.logUnverified;
+  return disk.participates && !disk.logUnverified;
 }
 
 /** A machine loses power, and the end of its log with it, unless that could hit a majority at once. */
@@ -123,7 +123,7 @@ function losePower(cluster: Cluster, id: NodeId, random: Prng, coverage: Coverag
   if (others.filter(isSound).length <= cluster.nodes.size / 2) return;
   const { log } = cluster.node(id).disk;
   cluster.losePower(id, random.integer(log.firstIndex - 1, log.lastIndex));
-  coverage.powerCuts++;
+  coverage.powerLosses++;
 }
 
 /** A disk is lost, unless a majority could be without its memory then. */
@@ -217,7 +217,7 @@ describe('random schedules', () => {
       crashes: 0,
       transfers: 0,
       wipes: 0,
-      powerCuts: 0,
+      powerLosses: 0,
       compactions: 0,
       installs: 0,
       changes: 0,
@@ -237,7 +237,7 @@ describe('random schedules', () => {
     expect(coverage.crashes).toBeGreaterThan(5 * seedCount);
     expect(coverage.transfers).toBeGreaterThan(5 * seedCount);
     expect(coverage.wipes).toBeGreaterThan(seedCount / 4);
-    expect(coverage.powerCuts).toBeGreaterThan(seedCount / 2);
+    expect(coverage.powerLosses).toBeGreaterThan(seedCount / 2);
     expect(coverage.compactions).toBeGreaterThan(seedCount);
     expect(coverage.installs).toBeGreaterThan(seedCount / 4);
     expect(coverage.changes).toBeGreaterThan(seedCount / 8);

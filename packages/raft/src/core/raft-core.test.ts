@@ -152,7 +152,7 @@ describe('the deadline', () => {
     core.step({ kind: 'tick' }, 1000, 0);
     expect(core.deadlineMs).toBeGreaterThanOrEqual(1150);
     expect(core.deadlineMs).toBeLessThanOrEqual(1450);
-    core.step({ kind: 'standing', takesPart: false }, 1001, 0);
+    core.step({ kind: 'replica-state', participates: false }, 1001, 0);
     expect(core.deadlineMs).toBe(Infinity);
     expect(core.step({ kind: 'tick' }, 9000, 0).sendNow).toEqual([]);
   });
@@ -261,7 +261,7 @@ describe('effects', () => {
     expect(later.sendAfterSync).not.toBe(sendAfterSync);
   });
 
-  test('a repeated vote waits for its own sync again, as the first may still be under way', () => {
+  test('a repeated vote waits for its own sync again, as the first may still be in flight', () => {
     const core = newCore([], 0);
     const message: Message = {
       kind: 'vote-request',

@@ -27,7 +27,7 @@ import {
   onAppendRequest,
   onLeaderLost,
   onTimeoutNow,
-  refuseOldLeader,
+  rejectStaleLeader,
   tickFollower,
 } from './follower.js';
 import {
@@ -254,7 +254,7 @@ export class RaftCore {
       inflightBytes: peer.inflightBytes,
       linkWindowBytes: peer.link.limitBytes,
       contactMs: peer.contactMs,
-      recovery: recoveryKind(peer.recovery, !peer.counts),
+      recovery: recoveryKind(peer.recovery, !peer.countsTowardQuorum),
     }));
   }
 
@@ -291,8 +291,8 @@ export class RaftCore {
       case 'peer-connected':
         if (leader === null) return;
         return onFollowerConnected(replica, leader, input.peer);
-      case 'standing':
-        return onReplicaState(replica, input.takesPart);
+      case 'replica-state':
+        return onReplicaState(replica, input.participates);
       case 'read':
         if (leader !== null) return onRead(replica, leader, input.id);
         replica.effects.reads.push({ id: input.id, index: null });
@@ -318,7 +318,7 @@ export class RaftCore {
     if (message.kind === 'vote-request') return onVoteRequest(replica, message);
     if (message.term < replica.term) {
       if (message.kind === 'append-request' || message.kind === 'append-part')
-        refuseOldLeader(replica, message);
+        rejectStaleLeader(replica, message);
       return;
     }
     // A granted pre-vote carries the proposed term, which has not started yet.

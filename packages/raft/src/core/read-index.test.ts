@@ -35,7 +35,7 @@ test('a read that comes during a round waits for the next, with a newer index', 
 test('nobody waits: no round', () => {
   expect(reads.startRound(7)).toBe(false);
   expect(reads.round).toBe(0);
-  expect(() => reads.confirm(results)).toThrow('under way');
+  expect(() => reads.confirm(results)).toThrow('in flight');
 });
 
 test('takes no more than its limit, in the round and behind it together', () => {

@@ -64,9 +64,9 @@ export function onAdmission(replica: Replica, admission: Admission): void {
  * Handles a verdict from the peer handshakes: either a peer rejected this replica's epoch and
  * recovery starts, or all founding members of a new group have accepted the epoch.
  */
-export function onReplicaState(replica: Replica, takesPart: boolean): void {
-  if (takesPart === !replica.lostDisk) return;
-  if (takesPart) return endRecovery(replica);
+export function onReplicaState(replica: Replica, participates: boolean): void {
+  if (participates === !replica.lostDisk) return;
+  if (participates) return endRecovery(replica);
   if (replica.role !== 'follower') replica.becomeFollower(replica.term, null);
   replica.startRecovery(true);
 }

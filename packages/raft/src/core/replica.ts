@@ -30,7 +30,7 @@ export interface RaftCoreOptions {
   /** The last applied index, which is the initial commit index. Default: 0. */
   readonly appliedIndex?: number;
   /** False starts a recovery: the disk was lost, or is new to the group (R22). Default: true. */
-  readonly takesPart?: boolean;
+  readonly participates?: boolean;
   /** True if acknowledged entries may be missing but the vote is intact (R23). Default: false. */
   readonly logUnverified?: boolean;
   /** Injected bugs that tests must detect. Never set in production. */
@@ -61,7 +61,7 @@ export class Replica {
   readonly log: LogView;
   readonly effects: Effects;
   readonly bugs: TestOnlyBugs;
-  readonly #firstVoters: readonly NodeId[];
+  readonly #initialVoters: readonly NodeId[];
   readonly #random: Prng;
 
   /** From the last membership entry in the log, committed or not; null if there is none (R13). */
@@ -100,22 +100,22 @@ export class Replica {
    */
   leaderContactMs = -Infinity;
   /** Short election timeouts apply until this time: after startup, or a lost leader connection. */
-  #hurryUntilMs = -Infinity;
-  #hurry: 'none' | 'start' | 'peer-lost' = 'none';
+  #fastElectionUntilMs = -Infinity;
+  #fastElection: 'none' | 'start' | 'peer-lost' = 'none';
 
   constructor(options: RaftCoreOptions) {
     checkRaftCoreConfig(options.config);
     assert(new Set(options.voters).size === options.voters.length, 'no voter is listed twice');
     assert(options.hardState.term >= 0, 'terms are not negative');
     this.id = options.id;
-    this.#firstVoters = options.voters;
+    this.#initialVoters = options.voters;
     this.config = options.config;
     this.log = new LogView(options.log);
     this.#random = options.random;
     this.bugs = options.testOnlyBugs ?? {};
     this.membership = options.log.membership ?? null;
-    this.#nameMembers();
-    if (options.takesPart === false) this.startRecovery(true);
+    this.#updateMembers();
+    if (options.participates === false) this.startRecovery(true);
     else if (options.logUnverified === true) this.startRecovery(false);
     // A step writes its appends and its term in parallel. If only the appends survived a power
     // loss, that term had a leader and this replica sent no vote in it, so taking the term from the
@@ -134,7 +134,7 @@ export class Replica {
       committedThrough: this.commitIndex,
       reads: [],
       admittedAt: null,
-      remembers: false,
+      logVerified: false,
       needsInstall: false,
       roleChanged: false,
     };
@@ -149,7 +149,7 @@ export class Replica {
     effects.hardState = null;
     effects.roleChanged = false;
     effects.admittedAt = null;
-    effects.remembers = false;
+    effects.logVerified = false;
     effects.needsInstall = false;
     effects.appends = [];
     effects.sendNow = [];
@@ -205,7 +205,7 @@ export class Replica {
   }
 
   /** Whether this term's leader was heard so recently that vote requests are ignored (R09). */
-  get inContact(): boolean {
+  get hasRecentLeaderContact(): boolean {
     if (this.role === 'leader') return true;
     return this.nowMs - this.leaderContactMs < this.config.minElectionTimeoutMs;
   }
@@ -238,17 +238,19 @@ export class Replica {
     const membership = membershipAfter(this.membership, entry);
     if (membership === this.membership) return;
     this.membership = membership;
-    this.#nameMembers();
+    this.#updateMembers();
   }
 
   /** A membership takes effect when it is appended, and is reverted if it is truncated (R13). */
-  #nameMembers(): void {
+  #updateMembers(): void {
     this.members =
       namedMembers(this.membership) ??
-      this.#firstVoters.map((id) => ({ id, voter: true, address: '' })).sort((a, b) => a.id - b.id);
+      this.#initialVoters
+        .map((id) => ({ id, voter: true, address: '' }))
+        .sort((a, b) => a.id - b.id);
     this.voters = this.members.filter(({ voter }) => voter).map(({ id }) => id);
     this.peers = this.members.map(({ id }) => id).filter((id) => id !== this.id);
-    this.leader?.follow(this.members, this.id, this.log.lastIndex, this.nowMs);
+    this.leader?.trackMembers(this.members, this.id, this.log.lastIndex, this.nowMs);
   }
 
   commitThrough(index: number): void {
@@ -311,7 +313,7 @@ export class Replica {
   endRecovery(): void {
     this.recovery = 0;
     this.lostDisk = false;
-    this.effects.remembers = true;
+    this.effects.logVerified = true;
   }
 
   /** Records a message from the leader of this term and resets the election timer. */
@@ -320,7 +322,7 @@ export class Replica {
     assert(this.leaderId === null || this.leaderId === leaderId, 'a term has one leader only');
     if (this.role !== 'follower' || this.leaderId !== leaderId) this.setRole('follower', leaderId);
     this.leaderContactMs = this.nowMs;
-    this.#hurry = 'none';
+    this.#fastElection = 'none';
     this.resetElectionTimer();
   }
 
@@ -330,8 +332,8 @@ export class Replica {
   lostLeader(): void {
     this.leaderContactMs = -Infinity;
     this.setRole('follower', null);
-    this.#hurry = 'peer-lost';
-    this.#hurryUntilMs = this.nowMs + this.config.preVoteRetryWindowMs;
+    this.#fastElection = 'peer-lost';
+    this.#fastElectionUntilMs = this.nowMs + this.config.preVoteRetryWindowMs;
     this.electionDeadlineMs = this.nowMs + this.#random.integer(0, this.config.maxPeerLostJitterMs);
   }
 
@@ -342,7 +344,7 @@ export class Replica {
     this.leaderId = leaderId;
     this.knowsTime ||= leaderId !== null;
     if (role === 'follower' || role === 'leader') this.votes.clear();
-    if (role === 'leader') this.#hurry = 'none';
+    if (role === 'leader') this.#fastElection = 'none';
   }
 
   /**
@@ -356,10 +358,10 @@ export class Replica {
 
   #drawTimeoutMs(electionInFlight: boolean): number {
     const config = this.config;
-    if (this.#hurry === 'none' || this.nowMs >= this.#hurryUntilMs) {
+    if (this.#fastElection === 'none' || this.nowMs >= this.#fastElectionUntilMs) {
       return this.#random.integer(config.minElectionTimeoutMs, config.maxElectionTimeoutMs);
     }
-    if (this.#hurry === 'peer-lost' && !electionInFlight) {
+    if (this.#fastElection === 'peer-lost' && !electionInFlight) {
       return this.#drawRetryMs();
     }
     return this.#random.integer(config.minFirstElectionTimeoutMs, config.maxFirstElectionTimeoutMs);
@@ -370,8 +372,8 @@ export class Replica {
   }
 
   #beginFirst(): void {
-    this.#hurry = 'start';
-    this.#hurryUntilMs = this.nowMs + this.config.startWindowMs;
+    this.#fastElection = 'start';
+    this.#fastElectionUntilMs = this.nowMs + this.config.startWindowMs;
     this.electionDeadlineMs = this.nowMs;
     if (this.peers.length > 0) this.resetElectionTimer();
   }

@@ -1,7 +1,7 @@
 import { assert } from '@raftmq/base';
 import { type Entry } from './entry.js';
 import { type LeaderState } from './leader-state.js';
-import { type CutEntry, type Progress } from './progress.js';
+import { type SplitEntry, type Progress } from './progress.js';
 import { type Replica } from './replica.js';
 import { type AppendRequest, type AppendResponse } from './types.js';
 
@@ -21,24 +21,25 @@ export function replicateTo(replica: Replica, leader: LeaderState, progress: Pro
   const { log } = replica;
   noticeCompaction(replica, progress);
   if (progress.state === 'probe') return probe(replica, leader, progress);
-  if (waitsItsTurn(progress, log.lastIndex)) return;
+  if (isCatchUpThrottled(progress, log.lastIndex)) return;
   const fromIndex = progress.nextIndex;
   const lastIndex = Math.min(log.lastIndex, fromIndex + STEP_ENTRIES_MAX - 1);
   const endBytes = progress.link.sentBytes + STEP_BYTES_MAX;
   while (progress.nextIndex <= lastIndex && progress.hasCapacity) {
-    if (progress.cut !== null) {
-      sendPart(replica, leader, progress, progress.cut);
+    if (progress.splitEntry !== null) {
+      sendPart(replica, leader, progress, progress.splitEntry);
       continue;
     }
     if (progress.link.sentBytes >= endBytes) break;
     const entries = readFrom(replica, progress);
     const sizeBytes = sizeBytesOf(entries);
-    if (sizeBytes > progress.link.requestBytesMax) progress.cut = { entry: entries[0]!, offset: 0 };
+    if (sizeBytes > progress.link.requestBytesMax)
+      progress.splitEntry = { entry: entries[0]!, offset: 0 };
     else sendEntries(replica, leader, progress, entries, sizeBytes);
   }
-  progress.feedAtIndex = log.lastIndex + (progress.nextIndex - fromIndex) / CATCH_UP_FACTOR;
+  progress.resumeAtIndex = log.lastIndex + (progress.nextIndex - fromIndex) / CATCH_UP_FACTOR;
   // The heartbeat's response reopens the link window without waiting for the follower's disk.
-  if (!progress.link.hasCapacity && !progress.link.isAsked)
+  if (!progress.link.hasCapacity && !progress.link.isMeasuring)
     sendHeartbeat(replica, leader, progress);
 }
 
@@ -46,10 +47,10 @@ export function replicateTo(replica: Replica, leader: LeaderState, progress: Pro
  * Commits do not wait for a learner or a replica with a lost disk. While it is far behind, it is
  * sent one batch at a time, which leaves time for client requests.
  */
-function waitsItsTurn(progress: Progress, lastIndex: number): boolean {
-  if (progress.isVoter && progress.counts) return false;
+function isCatchUpThrottled(progress: Progress, lastIndex: number): boolean {
+  if (progress.isVoter && progress.countsTowardQuorum) return false;
   const isFarBehind = lastIndex - progress.nextIndex >= STEP_ENTRIES_MAX;
-  return isFarBehind && progress.inflightAppends > 0 && lastIndex < progress.feedAtIndex;
+  return isFarBehind && progress.inflightAppends > 0 && lastIndex < progress.resumeAtIndex;
 }
 
 /** Replicates a newly appended entry. Followers that are up to date share one entry array. */
@@ -57,7 +58,7 @@ export function replicateNew(replica: Replica, leader: LeaderState, entry: Entry
   const entries: readonly Entry[] = [entry];
   const sizeBytes = entry.frame.length;
   for (const progress of leader.progress) {
-    const isNext = progress.nextIndex === entry.index && progress.cut === null;
+    const isNext = progress.nextIndex === entry.index && progress.splitEntry === null;
     const fits = sizeBytes <= progress.link.requestBytesMax;
     if (isNext && fits && progress.state === 'replicate' && progress.hasCapacity) {
       sendEntries(replica, leader, progress, entries, sizeBytes);
@@ -73,7 +74,7 @@ export function replicateNew(replica: Replica, leader: LeaderState, entry: Entry
  */
 export function sendHeartbeat(replica: Replica, leader: LeaderState, progress: Progress): void {
   noticeCompaction(replica, progress);
-  progress.link.asked(replica.nowMs);
+  progress.link.startMeasurement(replica.nowMs);
   replica.send(requestTo(replica, leader, progress, NO_ENTRIES));
 }
 
@@ -81,10 +82,10 @@ export function sendHeartbeat(replica: Replica, leader: LeaderState, progress: P
  * Returns the next index to probe after a rejection (fast log backtracking, R16). The search never
  * moves above the rejected index, and needs at most one rejection per conflicting term.
  */
-export function nextAfterRefusal(replica: Replica, refusal: AppendResponse): number {
+export function nextIndexAfterRejection(replica: Replica, rejection: AppendResponse): number {
   const { log } = replica;
-  const { conflictTerm, conflictFirstIndex } = refusal;
-  const hintIndex = Math.min(refusal.matchIndex, refusal.lastIndex, log.lastIndex);
+  const { conflictTerm, conflictFirstIndex } = rejection;
+  const hintIndex = Math.min(rejection.matchIndex, rejection.lastIndex, log.lastIndex);
   if (hintIndex < log.firstIndex - 1) return hintIndex + 1;
   // Find the last local entry, up to the hint, whose term is not above the follower's.
   let index = hintIndex;
@@ -113,7 +114,7 @@ function probe(replica: Replica, leader: LeaderState, progress: Progress): void 
   const carries = nextIndex >= leader.noopIndex && nextIndex <= log.lastIndex;
   const entries = carries ? readFrom(replica, progress) : NO_ENTRIES;
   const sizeBytes = sizeBytesOf(entries);
-  progress.link.asked(replica.nowMs);
+  progress.link.startMeasurement(replica.nowMs);
   if (sizeBytes <= progress.link.requestBytesMax) {
     sendEntries(replica, leader, progress, entries, sizeBytes);
   } else {
@@ -127,17 +128,22 @@ function readFrom({ log, config }: Replica, { nextIndex, link }: Progress): read
 }
 
 /** Sends the next part of an entry. The entry counts as sent with its last part. */
-function sendPart(replica: Replica, leader: LeaderState, progress: Progress, cut: CutEntry): void {
-  const { frame } = cut.entry;
-  const { offset } = cut;
+function sendPart(
+  replica: Replica,
+  leader: LeaderState,
+  progress: Progress,
+  split: SplitEntry,
+): void {
+  const { frame } = split.entry;
+  const { offset } = split;
   const end = Math.min(frame.length, offset + progress.link.requestBytesMax);
   const part = { offset, entrySizeBytes: frame.length, frame: frame.subarray(offset, end) };
   progress.link.sent(end - offset);
   const request = requestTo(replica, leader, progress, NO_ENTRIES);
   replica.send({ ...request, kind: 'append-part', entries: [part] });
-  cut.offset = end;
+  split.offset = end;
   if (end < frame.length) return;
-  progress.cut = null;
+  progress.splitEntry = null;
   progress.sent(progress.nextIndex, frame.length);
 }
 

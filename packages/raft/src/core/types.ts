@@ -200,7 +200,7 @@ export type Input =
   /** A peer connected. It may have restarted, so its earlier progress is discarded. */
   | { readonly kind: 'peer-connected'; readonly peer: NodeId }
   /** Whether the peers allow this replica to vote and count (R22). False starts a recovery. */
-  | { readonly kind: 'standing'; readonly takesPart: boolean }
+  | { readonly kind: 'replica-state'; readonly participates: boolean }
   /** A linearizable read. The result appears in `Effects.reads` with the same `id` (R10). */
   | { readonly kind: 'read'; readonly id: number }
   /** A membership change; ignored if `RaftCore.refusalOf` rejects it (R13). */
@@ -242,7 +242,7 @@ export interface Effects {
    */
   admittedAt: number | null;
   /** Recovery has ended. Persist this, or the replica recovers again after a restart (R23). */
-  remembers: boolean;
+  logVerified: boolean;
   /** The leader reported that this replica must install a snapshot (R14). */
   needsInstall: boolean;
   /** Role, term or leader changed in this step. */

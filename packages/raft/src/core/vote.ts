@@ -14,21 +14,25 @@ import { type VoteRequest } from './types.js';
  *   sent only after fsync (R01).
  */
 export function onVoteRequest(replica: Replica, request: VoteRequest): void {
-  if (request.term < replica.term || replica.lostDisk) return refuse(replica, request);
+  if (request.term < replica.term || replica.lostDisk) return reject(replica, request);
   if (request.pre) {
-    if (request.term === replica.term || replica.inContact || !isLogRecent(replica, request)) {
-      return refuse(replica, request);
+    if (
+      request.term === replica.term ||
+      replica.hasRecentLeaderContact ||
+      !isLogUpToDate(replica, request)
+    ) {
+      return reject(replica, request);
     }
     respond(replica, request, request.term, true);
     return;
   }
   if (request.term > replica.term) {
-    if (replica.inContact && !request.transfer) return;
+    if (replica.hasRecentLeaderContact && !request.transfer) return;
     replica.becomeFollower(request.term, null);
   }
   const free = replica.votedFor === null || replica.votedFor === request.from;
-  if (!free || replica.leaderId !== null || !isLogRecent(replica, request)) {
-    return refuse(replica, request);
+  if (!free || replica.leaderId !== null || !isLogUpToDate(replica, request)) {
+    return reject(replica, request);
   }
   if (replica.role !== 'follower') replica.setRole('follower', null);
   replica.vote(request.from);
@@ -37,13 +41,13 @@ export function onVoteRequest(replica: Replica, request: VoteRequest): void {
 }
 
 /** The election restriction (Raft paper, 5.4.1): the higher last term wins, then the longer log. */
-function isLogRecent(replica: Replica, request: VoteRequest): boolean {
+function isLogUpToDate(replica: Replica, request: VoteRequest): boolean {
   const { lastTerm, lastIndex } = replica.log;
   if (request.lastTerm !== lastTerm) return request.lastTerm > lastTerm;
   return request.lastIndex >= lastIndex;
 }
 
-function refuse(replica: Replica, request: VoteRequest): void {
+function reject(replica: Replica, request: VoteRequest): void {
   respond(replica, request, replica.term, false);
 }
 

@@ -2,7 +2,7 @@ import { MqError, type Clock } from '@raftmq/base';
 import { type Entry } from '../core/entry.js';
 import { type Effects, type HardState, type Message } from '../core/types.js';
 import { type HardStateStore, type LogStorage } from '../ports.js';
-import { DiskGate, type GatedStep } from './disk-gate.js';
+import { SyncBarrier, type HeldStep } from './sync-barrier.js';
 import { type RaftProbe } from './probe.js';
 
 export interface DiskWorkOptions {
@@ -26,7 +26,7 @@ export interface DiskWorkOptions {
 /** Executes the disk writes in the core's effects and reports when they are durable. */
 export class DiskWork {
   readonly #options: DiskWorkOptions;
-  readonly #gate = new DiskGate((step) => this.#release(step));
+  readonly #barrier = new SyncBarrier((step) => this.#release(step));
   #hardStateSaves: Promise<void> = Promise.resolve();
   #appendsInFlight = 0;
   #writesInFlight = 0;
@@ -47,17 +47,17 @@ export class DiskWork {
    * immediately if no write is new or in flight.
    * @param term the core's term right after the step
    */
-  carryOut(effects: Effects, term: number): void {
+  execute(effects: Effects, term: number): void {
     const { hardState, appends, sendAfterSync } = effects;
     const writes = (hardState === null ? 0 : 1) + (appends.length === 0 ? 0 : 1);
     if (writes === 0 && sendAfterSync.length === 0) return;
-    const step: GatedStep = {
+    const step: HeldStep = {
       pending: writes,
       messages: sendAfterSync,
       appendedThrough: appends.length === 0 ? 0 : appends[appends.length - 1]!.index,
       term,
     };
-    this.#gate.enter(step);
+    this.#barrier.enter(step);
     if (hardState !== null) this.#save(hardState, step);
     if (appends.length > 0) this.#append(appends, step);
   }
@@ -65,7 +65,7 @@ export class DiskWork {
   /** Nothing is released from now on. */
   halt(): void {
     this.#halted = true;
-    this.#gate.clear();
+    this.#barrier.clear();
   }
 
   /** Resolves when no write is in flight. */
@@ -73,7 +73,7 @@ export class DiskWork {
     if (this.#writesInFlight > 0) await new Promise<void>((resolve) => (this.#idle = resolve));
   }
 
-  #save(hardState: HardState, step: GatedStep): void {
+  #save(hardState: HardState, step: HeldStep): void {
     this.#options.probe.hardStateSaves++;
     this.#writesInFlight++;
     // Save sequentially: an older record must never overwrite a newer record.
@@ -85,7 +85,7 @@ export class DiskWork {
       );
   }
 
-  #append(entries: readonly Entry[], step: GatedStep): void {
+  #append(entries: readonly Entry[], step: HeldStep): void {
     const { log, clock } = this.#options;
     const startedAtMs = clock.monotonicMs();
     this.#appendsInFlight++;
@@ -118,17 +118,17 @@ export class DiskWork {
     if (latencyMs > probe.appendLatencyMaxMs) probe.appendLatencyMaxMs = latencyMs;
   }
 
-  #wrote(step: GatedStep): void {
+  #wrote(step: HeldStep): void {
     this.#writeEnded();
     if (this.#halted) return;
     try {
-      this.#gate.done(step);
+      this.#barrier.done(step);
     } catch (error) {
       this.#options.failed(error);
     }
   }
 
-  #release(step: GatedStep): void {
+  #release(step: HeldStep): void {
     if (this.#halted) return;
     if (step.messages.length > 0) this.#options.send(step.messages, step.term);
     if (step.appendedThrough > 0) this.#options.synced(step.appendedThrough, step.term);

@@ -3,10 +3,10 @@ import { type RaftDriverConfig } from './settings.js';
 import { Group, TestProposal } from './testing/group.js';
 
 class EarlyProposal extends TestProposal {
-  told = 0;
+  ackedCount = 0;
 
   storedByLeader(): void {
-    this.told++;
+    this.ackedCount++;
   }
 }
 
@@ -33,19 +33,19 @@ async function ahead(config: Partial<RaftDriverConfig> = { brokerRole: 'ASYNC' }
 }
 
 test('by default nobody is told before the commit', async () => {
-  expect(await (await ahead({})).propose()).toMatchObject({ told: 0, outcome: 'open' });
+  expect(await (await ahead({})).propose()).toMatchObject({ ackedCount: 0, outcome: 'open' });
 });
 
 test('a proposal is told once, when the disk of the leader has it, and applied when a majority has', async () => {
   const { group, leader, propose, catchUp } = await ahead();
   leader.log.disk.open = false;
   const proposal = await propose();
-  expect(proposal.told).toBe(0);
+  expect(proposal.ackedCount).toBe(0);
   leader.log.disk.finish();
   await group.settle();
-  expect(proposal).toMatchObject({ told: 1, outcome: 'open' });
+  expect(proposal).toMatchObject({ ackedCount: 1, outcome: 'open' });
   await catchUp();
-  expect(proposal).toMatchObject({ told: 1, outcome: 'committed' });
+  expect(proposal).toMatchObject({ ackedCount: 1, outcome: 'committed' });
   expect(leader.driver.probe).toMatchObject({ earlyRecords: 1, earlyRecordsLost: 0 });
 });
 
@@ -53,10 +53,10 @@ test('proposals wait while the majority is too far behind', async () => {
   const { group, propose, catchUp } = await ahead({ brokerRole: 'ASYNC', maxAsyncLagMs: 300 });
   await propose();
   await group.pass(299);
-  expect((await propose()).told).toBe(1);
+  expect((await propose()).ackedCount).toBe(1);
   await group.pass(2);
   const late = await propose();
-  expect(late.told).toBe(0);
+  expect(late.ackedCount).toBe(0);
   await catchUp();
   expect(late.outcome).toBe('committed');
 });

@@ -12,7 +12,7 @@ interface Uncommitted {
   readonly sealedAtMs: number;
   /** Emptied once they are acknowledged. */
   proposals: readonly Proposal[];
-  toldRecords: number;
+  ackedRecords: number;
 }
 
 type Parts = Pick<RaftDriverOptions, 'log' | 'clock' | 'logger'>;
@@ -29,7 +29,7 @@ export class EarlyAcks {
   /** Entries of one term, oldest first; at most `maxUncommittedEntries`. */
   readonly #entries = new RingQueue<Uncommitted>();
   /** How many of `#entries` have been acknowledged. */
-  #told = 0;
+  #ackedCount = 0;
 
   constructor(parts: Parts, config: RaftDriverConfig, probe: RaftProbe) {
     this.#parts = parts;
@@ -39,26 +39,26 @@ export class EarlyAcks {
   }
 
   sealed({ index, term }: Entry, proposals: readonly Proposal[], sealedAtMs: number): void {
-    this.#entries.push({ index, term, sealedAtMs, proposals, toldRecords: 0 });
+    this.#entries.push({ index, term, sealedAtMs, proposals, ackedRecords: 0 });
   }
 
   /** Call after each step of the core. */
   stepped(core: RaftCore): void {
     this.#dropDecided(core.commitIndex);
     for (;;) {
-      const next = this.#entries.at(this.#told);
+      const next = this.#entries.at(this.#ackedCount);
       if (next?.term !== core.term || next.index > core.durableIndex) return;
       const nowMs = this.#parts.clock.monotonicMs();
       if (!core.leaseValid(nowMs)) return;
       if (nowMs - this.#entries.peek()!.sealedAtMs >= this.#lagMaxMs) return;
-      this.#told++;
+      this.#ackedCount++;
       for (const proposal of next.proposals) {
         if (proposal.storedByLeader === undefined) continue;
-        next.toldRecords += proposal.recordCount;
+        next.ackedRecords += proposal.recordCount;
         proposal.storedByLeader();
       }
       next.proposals = [];
-      this.#probe.earlyRecords += next.toldRecords;
+      this.#probe.earlyRecords += next.ackedRecords;
     }
   }
 
@@ -69,9 +69,9 @@ export class EarlyAcks {
     for (let head = this.#entries.peek(); head !== undefined; head = this.#entries.peek()) {
       const term = log.termAt(Math.min(head.index, commitIndex));
       if (head.index > commitIndex && term <= head.term) break;
-      if (term !== head.term) messages += head.toldRecords;
+      if (term !== head.term) messages += head.ackedRecords;
       this.#entries.shift();
-      if (this.#told > 0) this.#told--;
+      if (this.#ackedCount > 0) this.#ackedCount--;
     }
     if (messages === 0) return;
     this.#probe.earlyRecordsLost += messages;

@@ -105,10 +105,10 @@ test('the first word of a leader counts in full: the time may have begun anew wi
 });
 
 test('is never behind the log, and does not wait there', () => {
-  clock.passed(START_MS + HOUR_MS);
+  clock.advanceTo(START_MS + HOUR_MS);
   pass(1_000);
   expect(clock.wallMs()).toBeGreaterThanOrEqual(START_MS + HOUR_MS + 1_000 * (1 - SLEW_MAX) - 1);
-  clock.passed(START_MS);
+  clock.advanceTo(START_MS);
   expect(clock.wallMs()).toBeGreaterThan(START_MS + HOUR_MS);
 });
 
@@ -125,11 +125,11 @@ test.each([
       return Promise.resolve();
     },
   };
-  clock.keepLag(store, () => undefined);
+  clock.persistLag(store, () => undefined);
   clock.heard(START_MS - beforeMs, 1);
   timer();
   passedMs += 3_000;
   const next = new GroupClock(machine, silentLogger);
-  next.keepLag(store, () => undefined);
+  next.persistLag(store, () => undefined);
   expect(next.differenceMs).toBe(afterMs);
 });

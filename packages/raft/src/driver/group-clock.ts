@@ -37,7 +37,7 @@ export interface LagStore {
 export class GroupClock implements Clock {
   readonly #machine: Clock;
   readonly #logger: Logger;
-  readonly #gate = new LogRateLimiter(LOG_INTERVAL_MS);
+  readonly #logLimiter = new LogRateLimiter(LOG_INTERVAL_MS);
   #timeMs: number;
   #atMs: number;
   /** When another replica last reported group time. */
@@ -108,23 +108,23 @@ export class GroupClock implements Clock {
    * a wrong clock and is not saved. Call once, at startup.
    * @returns a function that stops the saving
    */
-  keepLag(store: LagStore, onFailure: (error: unknown) => void): CancelTimer {
+  persistLag(store: LagStore, onFailure: (error: unknown) => void): CancelTimer {
     this.#timeMs -= store.lagMs;
     let isSaving = false;
-    const look = (): void => {
-      cancel = this.setTimer(LAG_INTERVAL_MS, look);
+    const saveIfChanged = (): void => {
+      cancel = this.setTimer(LAG_INTERVAL_MS, saveIfChanged);
       const behindMs = Math.round(this.differenceMs);
       const lagMs = behindMs >= LAG_STEP_MS && behindMs < LATE_MAX_MS ? behindMs : 0;
       if (isSaving || Math.abs(lagMs - store.lagMs) < LAG_STEP_MS) return;
       isSaving = true;
       store.saveLag(lagMs).then(() => (isSaving = false), onFailure);
     };
-    let cancel = this.setTimer(LAG_INTERVAL_MS, look);
+    let cancel = this.setTimer(LAG_INTERVAL_MS, saveIfChanged);
     return () => cancel();
   }
 
   /** Advances to a timestamp found in the log, so that store timestamps do not stall. */
-  passed(timeMs: number): void {
+  advanceTo(timeMs: number): void {
     if (this.wallMs() < timeMs) this.#timeMs = timeMs;
   }
 
@@ -133,7 +133,7 @@ export class GroupClock implements Clock {
     this.#wallLeadMs = wallLeadMs;
     if (Math.abs(jumpMs) < JUMP_MS || this.#hasSlept(jumpMs)) return;
     this.jumps++;
-    const suppressed = this.#gate.pass(nowMs);
+    const suppressed = this.#logLimiter.pass(nowMs);
     if (suppressed === null) return;
     this.#logger.warn(
       { jumpMs: Math.round(jumpMs), suppressed },

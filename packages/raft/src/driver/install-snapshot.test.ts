@@ -256,12 +256,12 @@ describe('a state on its way', () => {
     taker.stepped({ id: 1, leaderId: 1 }, { needsInstall: false });
     taker.stepped({ id: 1, leaderId: null }, { needsInstall: false });
     expect(taker.receivedBytes).toBeNull();
-    expect(taker.mustHandOver({ noopIndex: null, commitIndex: 7 }, 0)).toBe(false);
-    expect(taker.mustHandOver({ noopIndex: 8, commitIndex: 7 }, 0)).toBe(false);
-    expect(taker.mustHandOver({ noopIndex: 8, commitIndex: 8 }, 0)).toBe(true);
-    expect(taker.mustHandOver({ noopIndex: 8, commitIndex: 8 }, 10)).toBe(false);
-    expect(taker.mustHandOver({ noopIndex: 8, commitIndex: 8 }, RETRY_MS)).toBe(true);
-    expect(giver.mustHandOver({ noopIndex: 8, commitIndex: 8 }, 0)).toBe(false);
+    expect(taker.mustTransferLeadership({ noopIndex: null, commitIndex: 7 }, 0)).toBe(false);
+    expect(taker.mustTransferLeadership({ noopIndex: 8, commitIndex: 7 }, 0)).toBe(false);
+    expect(taker.mustTransferLeadership({ noopIndex: 8, commitIndex: 8 }, 0)).toBe(true);
+    expect(taker.mustTransferLeadership({ noopIndex: 8, commitIndex: 8 }, 10)).toBe(false);
+    expect(taker.mustTransferLeadership({ noopIndex: 8, commitIndex: 8 }, RETRY_MS)).toBe(true);
+    expect(giver.mustTransferLeadership({ noopIndex: 8, commitIndex: 8 }, 0)).toBe(false);
     taker.stepped({ id: 1, leaderId: 2 }, { needsInstall: false });
     expect(taker.receivedBytes).toBe(0);
   });

@@ -33,7 +33,7 @@ export interface InstallSnapshotOptions extends StateTransferOptions {
  */
 export class InstallSnapshot {
   readonly #options: InstallSnapshotOptions;
-  #handsOverAtMs = -Infinity;
+  #nextTransferAtMs = -Infinity;
   readonly #receiver: SnapshotReceiver;
   readonly #sender: SnapshotSender;
 
@@ -44,7 +44,7 @@ export class InstallSnapshot {
     this.#receiver = new SnapshotReceiver({
       ...options,
       inbox: parts.inbox,
-      drawNumber: () => random.integer(1, 2 ** 32 - 1),
+      randomTransferId: () => random.integer(1, 2 ** 32 - 1),
       received: parts.received,
     });
   }
@@ -72,11 +72,14 @@ export class InstallSnapshot {
    * Whether this replica leads without usable state and must transfer leadership now. Returns true
    * at most once per `retryMs`.
    */
-  mustHandOver(core: Pick<RaftCore, 'noopIndex' | 'commitIndex'>, nowMs: number): boolean {
+  mustTransferLeadership(
+    core: Pick<RaftCore, 'noopIndex' | 'commitIndex'>,
+    nowMs: number,
+  ): boolean {
     const { stateMissing, retryMs, logger } = this.#options;
     if (!stateMissing || core.noopIndex === null || core.commitIndex < core.noopIndex) return false;
-    if (nowMs < this.#handsOverAtMs) return false;
-    this.#handsOverAtMs = nowMs + retryMs;
+    if (nowMs < this.#nextTransferAtMs) return false;
+    this.#nextTransferAtMs = nowMs + retryMs;
     logger.warn({}, 'elected without a state: handing over to a replica that has one');
     return true;
   }

@@ -17,13 +17,13 @@ export class MemberWatch {
   }
 
   /** Call at startup, and after each step before its messages are sent. */
-  look(core: RaftCore, roleChanged: boolean): void {
+  update(core: RaftCore, roleChanged: boolean): void {
     const { members, membersCommitted, recovery } = core;
-    const areOthers = members !== this.#members;
+    const membersChanged = members !== this.#members;
     const isSame = membersCommitted === this.#committed && recovery === this.#recovery;
-    if (!areOthers && isSame && !roleChanged) return;
+    if (!membersChanged && isSame && !roleChanged) return;
     const { transport, logger, onMembers } = this.#options;
-    if (areOthers && this.#members !== null)
+    if (membersChanged && this.#members !== null)
       logger.info(
         { index: core.membership?.index ?? 0, members },
         'the replicas of the group changed',

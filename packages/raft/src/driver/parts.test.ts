@@ -1,7 +1,7 @@
 import { describe, expect, it } from '@jest/globals';
 import { isMqError } from '@raftmq/base';
 import { entryType, sealEntry, type Entry } from '../core/entry.js';
-import { DiskGate, type GatedStep } from './disk-gate.js';
+import { SyncBarrier, type HeldStep } from './sync-barrier.js';
 import { ProposalQueue, type ProposalQueueLimits } from './proposal-queue.js';
 import { ReadRequests } from './read-requests.js';
 import { raftDriverConfig, raftDriverSettings } from './settings.js';
@@ -28,8 +28,8 @@ function entry(index: number, term: number, recordCount = 1): Entry {
   });
 }
 
-describe('DiskGate', () => {
-  const step = (pending: number, term: number): GatedStep => ({
+describe('SyncBarrier', () => {
+  const step = (pending: number, term: number): HeldStep => ({
     pending,
     messages: [],
     appendedThrough: 0,
@@ -38,26 +38,26 @@ describe('DiskGate', () => {
 
   it('releases a step only when it and all before it are durable, in order', () => {
     const released: number[] = [];
-    const gate = new DiskGate(({ term }) => released.push(term));
+    const logLimiter = new SyncBarrier(({ term }) => released.push(term));
     const [a, b, c] = [step(2, 1), step(1, 2), step(0, 3)];
-    for (const each of [a, b, c]) gate.enter(each);
-    gate.done(b);
-    gate.done(a);
+    for (const each of [a, b, c]) logLimiter.enter(each);
+    logLimiter.done(b);
+    logLimiter.done(a);
     expect(released).toEqual([]);
-    gate.done(a);
+    logLimiter.done(a);
     expect(released).toEqual([1, 2, 3]);
-    gate.enter(step(0, 4));
+    logLimiter.enter(step(0, 4));
     expect(released).toEqual([1, 2, 3, 4]);
-    expect(gate.size).toBe(0);
+    expect(logLimiter.size).toBe(0);
   });
 
   it('releases nothing after it was cleared', () => {
     const released: number[] = [];
-    const gate = new DiskGate(({ term }) => released.push(term));
+    const logLimiter = new SyncBarrier(({ term }) => released.push(term));
     const a = step(1, 1);
-    gate.enter(a);
-    gate.clear();
-    gate.done(a);
+    logLimiter.enter(a);
+    logLimiter.clear();
+    logLimiter.done(a);
     expect(released).toEqual([]);
   });
 });
@@ -203,10 +203,10 @@ describe('ReadRequests', () => {
   it('shares a round within a turn, and serves it when the index is applied', async () => {
     const reads = new ReadRequests(10, 100);
     const [a, b] = [reads.add(), reads.add()];
-    const first = reads.ask(0)!;
+    const first = reads.startRound(0)!;
     const late = reads.add();
-    const second = reads.ask(0)!;
-    expect(reads.ask(0)).toBeNull();
+    const second = reads.startRound(0)!;
+    expect(reads.startRound(0)).toBeNull();
     reads.responded({ id: second, index: 9 });
     reads.responded({ id: first, index: 7 });
     reads.applied(7);
@@ -224,9 +224,9 @@ describe('ReadRequests', () => {
         (error: unknown) => (isMqError(error) ? error.code : error),
       );
     const refused = code(reads.add());
-    reads.responded({ id: reads.ask(0)!, index: null });
+    reads.responded({ id: reads.startRound(0)!, index: null });
     const late = code(reads.add());
-    reads.ask(0);
+    reads.startRound(0);
     reads.expire(100);
     expect(reads.waiting).toBe(1);
     reads.expire(101);

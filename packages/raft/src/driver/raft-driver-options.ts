@@ -7,7 +7,7 @@ import { type NodeId, type RecoveryKind } from '../core/types.js';
 import {
   type HardStateStore,
   type LogStorage,
-  type MemoryStore,
+  type LogVerificationStore,
   type RoleStatus,
   type ReplicaStateStore,
   type StateMachine,
@@ -35,7 +35,7 @@ export interface RaftDriverOptions {
   /** If omitted, this replica always participates and must never lose its disk (R22). */
   readonly replicaState?: ReplicaStateStore;
   /** If omitted, acknowledged entries are assumed to survive power loss (R23). */
-  readonly memory?: MemoryStore;
+  readonly logVerification?: LogVerificationStore;
   /**
    * If omitted, snapshots are disabled, and a replica that falls behind compaction stays so (R14).
    */
@@ -44,7 +44,7 @@ export interface RaftDriverOptions {
   readonly stateMachine: StateMachine;
   readonly clock: Clock;
   /** Receives group time, for a `clock` that follows it. If omitted, the machine's time is used. */
-  readonly time?: Pick<GroupClock, 'heard' | 'passed'>;
+  readonly time?: Pick<GroupClock, 'heard' | 'advanceTo'>;
   readonly random: Prng;
   readonly logger: Logger;
   /**

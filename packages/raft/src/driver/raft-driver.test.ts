@@ -1,7 +1,7 @@
 import { describe, expect, it } from '@jest/globals';
 import { isMqError, MqError } from '@raftmq/base';
 import { ENTRY_HEADER_SIZE_BYTES, entryType } from '../core/entry.js';
-import { type MemoryStore } from '../ports.js';
+import { type LogVerificationStore } from '../ports.js';
 import { Group, TestProposal, type Member } from './testing/group.js';
 
 const codeOf = (promise: Promise<unknown>): Promise<string> =>
@@ -79,7 +79,7 @@ describe('RaftDriver: proposals', () => {
     await group.settle();
     expect(first.outcome).toBe('committed');
     expect(log.lastIndex).toBe(3);
-    expect(log.memory.at(3).recordCount).toBe(2);
+    expect(log.logVerification.at(3).recordCount).toBe(2);
     log.disk.finish();
     await group.settle();
     expect(later.map((proposal) => proposal.outcome)).toEqual(['committed', 'committed']);
@@ -272,7 +272,7 @@ describe('RaftDriver: the disk', () => {
           message.matchIndex >= index,
       ),
     ).toEqual([]);
-    expect(slow.log.memory.termAt(index)).toBe(term);
+    expect(slow.log.logVerification.termAt(index)).toBe(term);
   });
 
   it('commits on the followers alone while its own disk is stuck', async () => {
@@ -342,15 +342,15 @@ describe('RaftDriver: the disk', () => {
       leader.driver.propose(new TestProposal());
       await source.settle();
     }
-    const { entries } = leader.log.memory;
+    const { entries } = leader.log.logVerification;
     expect(entries).toHaveLength(5);
     const saved = { term: 1, votedFor: null };
     // The first one has all and has applied it; the others lost the end, and elect without the first one.
     const group = new Group(3, {}, saved, [5, 5, 0]);
     const [first, second, third] = group.members as [Member, Member, Member];
-    first.log.memory.append(entries);
-    second.log.memory.append(entries.slice(0, 3));
-    third.log.memory.append(entries);
+    first.log.logVerification.append(entries);
+    second.log.logVerification.append(entries.slice(0, 3));
+    third.log.logVerification.append(entries);
     group.cut.add(0);
     await group.start();
     await group.until(() => third.driver.role.writable);
@@ -360,15 +360,15 @@ describe('RaftDriver: the disk', () => {
 
     const logUnverified = new Group(3, {}, saved, [5]);
     const members = logUnverified.members;
-    members[0]!.log.memory.append(entries);
-    for (const other of members.slice(1)) other.log.memory.append(entries.slice(0, 3));
+    members[0]!.log.logVerification.append(entries);
+    for (const other of members.slice(1)) other.log.logVerification.append(entries.slice(0, 3));
     logUnverified.cut.add(0);
     await logUnverified.start();
     await logUnverified.until(() => members.slice(1).some(({ driver }) => driver.role.writable));
     logUnverified.cut.clear();
     await logUnverified.pass(3000);
     expect(members[0]!.fatals).toMatchObject([{ code: 'LOG_CORRUPTED' }]);
-    expect(members[0]!.log.memory.entries).toHaveLength(5);
+    expect(members[0]!.log.logVerification.entries).toHaveLength(5);
   });
 
   it('starts in the term of its log when the saved one is older', async () => {
@@ -376,7 +376,7 @@ describe('RaftDriver: the disk', () => {
     const source = new Group(1, {}, { term: 6, votedFor: null });
     await source.startAndElect();
     const [member] = group.members;
-    member!.log.memory.append(source.members[0]!.log.memory.entries);
+    member!.log.logVerification.append(source.members[0]!.log.logVerification.entries);
     await group.startAndElect();
     expect(source.members[0]!.driver.role.term).toBe(7);
     expect(member!.driver.role.term).toBe(8);
@@ -504,7 +504,7 @@ describe('RaftDriver: roles, reads and time', () => {
       await group.settle();
     }
     const late = new Group(1, { applySliceBytes: 4096 });
-    late.members[0]!.log.memory.append(group.members[0]!.log.memory.entries);
+    late.members[0]!.log.logVerification.append(group.members[0]!.log.logVerification.entries);
     await late.startAndElect();
     expect(late.members[0]!.machine.appliedIndex).toBe(machine.appliedIndex + 1);
     expect(late.members[0]!.machine.runs).toBeGreaterThanOrEqual(20); // Two entries of 4 KiB fill a slice.
@@ -534,7 +534,7 @@ describe('RaftDriver: roles, reads and time', () => {
 });
 
 describe('RaftDriver: after a power cut', () => {
-  class TestMemory implements MemoryStore {
+  class TestMemory implements LogVerificationStore {
     logUnverified: boolean;
     fails = false;
 
@@ -542,7 +542,7 @@ describe('RaftDriver: after a power cut', () => {
       this.logUnverified = logUnverified;
     }
 
-    async remembers(): Promise<void> {
+    async markLogVerified(): Promise<void> {
       if (this.fails) throw new Error('EIO');
       this.logUnverified = false;
     }
@@ -582,9 +582,9 @@ describe('RaftDriver: after a power cut', () => {
   });
 
   it('stops when it cannot note that it takes part again', async () => {
-    const memory = new TestMemory(true);
-    memory.fails = true;
-    const group = new Group(1, {}, undefined, [], [memory]);
+    const logVerification = new TestMemory(true);
+    logVerification.fails = true;
+    const group = new Group(1, {}, undefined, [], [logVerification]);
     await group.members[0]!.driver.start();
     await group.pass(1000);
     expect(group.members[0]!.fatals).toHaveLength(1);

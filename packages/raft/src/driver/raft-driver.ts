@@ -128,7 +128,7 @@ export class RaftDriver {
     });
     this.#recovery = new Recovery({
       replicaState: options.replicaState,
-      memory: options.memory,
+      logVerification: options.logVerification,
       logger: options.logger,
       probe,
       send: (messages) =>
@@ -160,9 +160,10 @@ export class RaftDriver {
    */
   async start(): Promise<void> {
     assert(this.#state === 'new', 'a driver is started once');
-    const { id, voters, random, config, replicaState, memory, testOnlyBugs } = this.#options;
+    const { id, voters, random, config, replicaState, logVerification, testOnlyBugs } =
+      this.#options;
     const log = this.#log;
-    const hardState = raised(await this.#options.hardState.load(), log);
+    const hardState = withLogTerm(await this.#options.hardState.load(), log);
     // Do not pass the applied index: after a power loss, the log may end before it until a leader
     // resends the entries.
     this.#core = new RaftCore({
@@ -172,14 +173,14 @@ export class RaftDriver {
       log,
       hardState,
       random,
-      takesPart: replicaState?.takesPart ?? true,
-      logUnverified: memory?.logUnverified ?? false,
+      participates: replicaState?.participates ?? true,
+      logUnverified: logVerification?.logUnverified ?? false,
       ...(testOnlyBugs === undefined ? {} : { testOnlyBugs }),
     });
-    this.#options.time?.passed(log.lastStoreTimestampMs);
+    this.#options.time?.advanceTo(log.lastStoreTimestampMs);
     this.#lastTurnAtMs = this.#clock.monotonicMs();
     this.#state = 'running';
-    this.#members.look(this.#core, false);
+    this.#members.update(this.#core, false);
     this.#publishRole(this.#core);
     try {
       await this.#transport.start({
@@ -187,7 +188,7 @@ export class RaftDriver {
         received: (message) => this.#received(message),
         peerConnected: (peer) => this.#input({ kind: 'peer-connected', peer }),
         peerLost: (peer) => this.#input({ kind: 'peer-lost', peer }),
-        replicaState: (takesPart) => this.#input({ kind: 'standing', takesPart }),
+        replicaState: (participates) => this.#input({ kind: 'replica-state', participates }),
       });
     } catch (error) {
       await this.stop();
@@ -399,7 +400,7 @@ export class RaftDriver {
 
   #step(input: Input, nowMs: number): void {
     const core = this.#core!;
-    if (input.kind === 'message') this.#hearTime(core, input.message);
+    if (input.kind === 'message') this.#adoptGroupTime(core, input.message);
     const effects: Effects = core.step(input, nowMs, this.#clock.wallMs());
     this.#history.stepped(input, core, nowMs);
     this.#committedThrough = effects.committedThrough;
@@ -407,8 +408,8 @@ export class RaftDriver {
     if (appends.length > 0) this.#checkApplied(appends[0]!.index, core.role === 'leader');
     this.#recovery.stepped(effects);
     if (effects.roleChanged) this.#publishRole(core);
-    this.#disk.carryOut(effects, core.term);
-    this.#members.look(core, effects.roleChanged);
+    this.#disk.execute(effects, core.term);
+    this.#members.update(core, effects.roleChanged);
     if (sendNow.length > 0) this.#send(sendNow);
     for (const result of reads) this.#reads.responded(result);
     this.#apply();
@@ -420,7 +421,7 @@ export class RaftDriver {
   /**
    * Adopts group time from the leader or, on a candidate that has not heard one, from voters (R29).
    */
-  #hearTime(core: RaftCore, message: Message): void {
+  #adoptGroupTime(core: RaftCore, message: Message): void {
     let known: boolean;
     if (message.kind === 'vote-response') known = core.knowsTime;
     else if (message.kind === 'append-request' || message.kind === 'append-part')
@@ -490,7 +491,7 @@ export class RaftDriver {
   readonly #turnEnd = (): void => {
     this.#turnEndScheduled = false;
     const nowMs = this.#clock.monotonicMs();
-    const readId = this.#reads.ask(nowMs);
+    const readId = this.#reads.startRound(nowMs);
     if (readId !== null) this.#input({ kind: 'read', id: readId }, nowMs);
     this.#guarded(() => {
       this.#noticeStall(nowMs);
@@ -557,7 +558,7 @@ export class RaftDriver {
     const now: RoleStatus = { role, term, leaderId, writable };
     this.#role = now;
     countRole(this.probe, before, now);
-    if (role === 'leader') this.#options.time?.passed(this.#log.lastStoreTimestampMs);
+    if (role === 'leader') this.#options.time?.advanceTo(this.#log.lastStoreTimestampMs);
     if (role !== before.role) this.#recovery.roleChanged(core, this.#clock.monotonicMs());
     this.#options.logger.info({ ...now }, 'role changed');
     if (before.role === 'leader' && (role !== 'leader' || term !== before.term)) {
@@ -583,8 +584,8 @@ export class RaftDriver {
       this.#reads.waiting > 0 ||
       this.#transfer.waiting;
     // Wake often enough that an idle event loop is not mistaken for a blocked one.
-    const lookAtMs = nowMs + (waits ? tickMs : stallMs / 2);
-    const dueMs = Math.min(lookAtMs, this.#core!.deadlineMs);
+    const checkAtMs = nowMs + (waits ? tickMs : stallMs / 2);
+    const dueMs = Math.min(checkAtMs, this.#core!.deadlineMs);
     if (dueMs >= this.#tickAtMs) return;
     this.#cancelTick();
     this.#tickAtMs = dueMs;
@@ -596,7 +597,10 @@ export class RaftDriver {
     this.#tickAtMs = Infinity;
     this.#input({ kind: 'tick' });
     const nowMs = this.#clock.monotonicMs();
-    if (this.#running() && this.#installSnapshot?.mustHandOver(this.#core!, nowMs) === true)
+    if (
+      this.#running() &&
+      this.#installSnapshot?.mustTransferLeadership(this.#core!, nowMs) === true
+    )
       this.#input({ kind: 'transfer', target: null });
     this.#guarded(() => this.#expire(nowMs));
     this.#scheduleTurnEnd();
@@ -632,7 +636,7 @@ export class RaftDriver {
  * If the log has a higher term than the hard state, the entry reached the disk and the hard state
  * did not. No vote of that term can have been sent, so starting in it without a vote is safe.
  */
-function raised(saved: HardState, log: LogStorage): HardState {
+function withLogTerm(saved: HardState, log: LogStorage): HardState {
   const lastTerm = log.termAt(log.lastIndex);
   return lastTerm > saved.term ? { term: lastTerm, votedFor: null } : saved;
 }

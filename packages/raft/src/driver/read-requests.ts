@@ -8,7 +8,7 @@ interface Waiter {
 
 interface Round {
   readonly id: number;
-  readonly askedAtMs: number;
+  readonly requestedAtMs: number;
   readonly waiters: readonly Waiter[];
   /** Set by the core's result. The waiters are resolved when this index is applied. */
   index: number | null;
@@ -61,10 +61,10 @@ export class ReadRequests {
   }
 
   /** Starts a round for the gathered reads. Returns its ID for the core, or null without reads. */
-  ask(nowMs: number): number | null {
+  startRound(nowMs: number): number | null {
     if (this.#gathering.length === 0) return null;
     const id = this.#nextId++;
-    this.#rounds.set(id, { id, askedAtMs: nowMs, waiters: this.#gathering, index: null });
+    this.#rounds.set(id, { id, requestedAtMs: nowMs, waiters: this.#gathering, index: null });
     this.#gathering = [];
     return id;
   }
@@ -94,14 +94,14 @@ export class ReadRequests {
   /** Fails the rounds that have waited too long. */
   expire(nowMs: number): void {
     for (const round of this.#rounds.values()) {
-      if (nowMs - round.askedAtMs <= this.#timeoutMs) return;
+      if (nowMs - round.requestedAtMs <= this.#timeoutMs) return;
       this.#fail(round, 'REQUEST_TIMEOUT', 'no majority confirmed the leader in time; try again');
     }
   }
 
   /** Rejects all reads when the driver stops. */
   rejectAll(): void {
-    this.ask(0);
+    this.startRound(0);
     for (const round of this.#rounds.values())
       this.#fail(round, 'HA_NOT_AVAILABLE', 'this replica is stopping; ask the leader');
   }

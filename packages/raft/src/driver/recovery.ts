@@ -1,7 +1,7 @@
 import { LogRateLimiter, type Logger } from '@raftmq/base';
 import { type RaftCore } from '../core/raft-core.js';
 import { type Effects, type Message, type NodeId } from '../core/types.js';
-import { type MemoryStore, type ReplicaStateStore } from '../ports.js';
+import { type LogVerificationStore, type ReplicaStateStore } from '../ports.js';
 import { type RaftProbe } from './probe.js';
 
 /** How often a replica logs that it is waiting for other replicas. */
@@ -11,7 +11,7 @@ const HELD_MAX = 1_024;
 
 export interface RecoveryOptions {
   readonly replicaState: ReplicaStateStore | undefined;
-  readonly memory: MemoryStore | undefined;
+  readonly logVerification: LogVerificationStore | undefined;
   readonly logger: Logger;
   readonly probe: RaftProbe;
   readonly isConnected: (peer: NodeId) => boolean;
@@ -24,7 +24,7 @@ export interface RecoveryOptions {
 /** Persists the end of a recovery (R22, R23), and logs its progress and any risk of data loss. */
 export class Recovery {
   readonly #options: RecoveryOptions;
-  readonly #gate = new LogRateLimiter(WAIT_LOG_INTERVAL_MS);
+  readonly #logLimiter = new LogRateLimiter(WAIT_LOG_INTERVAL_MS);
   /** Non-null while an admission is being persisted. */
   #held: Message[] | null = null;
 
@@ -32,9 +32,9 @@ export class Recovery {
     this.#options = options;
   }
 
-  stepped({ admittedAt, remembers }: Effects): void {
+  stepped({ admittedAt, logVerified }: Effects): void {
     if (admittedAt !== null) this.#admitted(admittedAt);
-    if (remembers) this.#remembers();
+    if (logVerified) this.#markLogVerified();
   }
 
   /**
@@ -69,11 +69,11 @@ export class Recovery {
     replicaState.admitted(index).then(release).catch(failed);
   }
 
-  #remembers(): void {
-    const { memory, logger, failed } = this.#options;
-    if (memory?.logUnverified !== true) return;
+  #markLogVerified(): void {
+    const { logVerification, logger, failed } = this.#options;
+    if (logVerification?.logUnverified !== true) return;
     logger.info({}, 'the log has again what this replica acknowledged: it takes part');
-    memory.remembers().catch(failed);
+    logVerification.markLogVerified().catch(failed);
   }
 
   #electedByAll(core: RaftCore): void {
@@ -89,7 +89,7 @@ export class Recovery {
     const { logger, isConnected } = this.#options;
     const missing = voters.filter((peer) => peer !== id && !isConnected(peer));
     if (missing.length === 0) return;
-    const suppressed = this.#gate.pass(nowMs);
+    const suppressed = this.#logLimiter.pass(nowMs);
     if (suppressed === null) return;
     logger.warn(
       { missing, suppressed },

@@ -22,7 +22,7 @@ interface Transfer {
   /** The pieces of that block received so far. */
   pieces: Buffer[];
   pieceBytes: number;
-  askedAtMs: number;
+  requestedAtMs: number;
   /** Whether the inbox is writing or being cleared. Nothing is requested meanwhile. */
   busy: boolean;
 }
@@ -38,7 +38,7 @@ export interface SnapshotReceiverOptions extends StateTransferOptions {
   readonly inbox: StateInbox;
   readonly logger: Logger;
   /** Returns a random transfer ID. */
-  readonly drawNumber: () => number;
+  readonly randomTransferId: () => number;
   /** Called once, when the whole snapshot is durable in the inbox. */
   readonly received: () => void;
 }
@@ -79,17 +79,17 @@ export class SnapshotReceiver {
   /** Starts fetching a snapshot from `peer`, unless a transfer is running or complete. */
   needed(peer: NodeId): void {
     if (this.#transfer !== null || this.#complete || this.#stopped) return;
-    const { clock, drawNumber, inbox, logger } = this.#options;
+    const { clock, randomTransferId, inbox, logger } = this.#options;
     if (this.#noSpace !== null && clock.monotonicMs() < this.#noSpace.retryAtMs) return;
-    const nothing = { block: 0, outstanding: 0, pieces: [], pieceBytes: 0, askedAtMs: 0 };
-    const transfer = { number: drawNumber(), peer, ...nothing, busy: true };
+    const nothing = { block: 0, outstanding: 0, pieces: [], pieceBytes: 0, requestedAtMs: 0 };
+    const transfer = { number: randomTransferId(), peer, ...nothing, busy: true };
     this.#transfer = transfer;
     this.#receivedBytes = 0;
     if (this.#noSpace === null) {
       const message = 'the log cannot bring this replica up to date: it takes over the state';
       logger.warn({ peer }, message);
     }
-    this.#busyWith(transfer, () => inbox.begin(), 0);
+    this.#runInboxWork(transfer, () => inbox.begin(), 0);
   }
 
   received(message: StateBlock): void {
@@ -101,23 +101,27 @@ export class SnapshotReceiver {
     transfer.outstanding = 0;
     switch (message.outcome) {
       case 'unknown':
-        return this.#giveUp('the other replica does not know the transfer any more');
+        return this.#abort('the other replica does not know the transfer any more');
       case 'end':
-        return this.#busyWith(transfer, () => inbox.finish(), null);
+        return this.#runInboxWork(transfer, () => inbox.finish(), null);
       case 'more':
         this.#receivedBytes += message.body.length;
-        this.#learn(message.body.length, transfer);
+        this.#adjustPieceSize(message.body.length, transfer);
         transfer.pieces.push(message.body);
         transfer.pieceBytes += message.body.length;
-        if (transfer.pieceBytes < message.blockSizeBytes) return this.#ask(transfer);
-        return this.#busyWith(transfer, () => inbox.write(blockOf(transfer)), transfer.block + 1);
+        if (transfer.pieceBytes < message.blockSizeBytes) return this.#requestPiece(transfer);
+        return this.#runInboxWork(
+          transfer,
+          () => inbox.write(blockOf(transfer)),
+          transfer.block + 1,
+        );
     }
   }
 
   /** Shrinks the piece size after a slow piece, and at most doubles it after a fast, full piece. */
-  #learn(sizeBytes: number, { askedAtMs }: Transfer): void {
+  #adjustPieceSize(sizeBytes: number, { requestedAtMs }: Transfer): void {
     const { clock, retryMs, pieceBytesMin } = this.#options;
-    const tookMs = Math.max(1, clock.monotonicMs() - askedAtMs);
+    const tookMs = Math.max(1, clock.monotonicMs() - requestedAtMs);
     const inTimeBytes = Math.floor((sizeBytes * retryMs * PIECE_TIME_SHARE) / tookMs);
     if (inTimeBytes >= sizeBytes && sizeBytes < this.#pieceBytesMax) return;
     const mostBytes = Math.min(inTimeBytes, 2 * sizeBytes, PIECE_BYTES_MAX);
@@ -131,7 +135,7 @@ export class SnapshotReceiver {
   }
 
   /** @param nextBlock the block to request after `work`; null if the transfer is then complete */
-  #busyWith(transfer: Transfer, work: () => Promise<void>, nextBlock: number | null): void {
+  #runInboxWork(transfer: Transfer, work: () => Promise<void>, nextBlock: number | null): void {
     this.#cancelTimer();
     transfer.busy = true;
     work().then(
@@ -142,12 +146,12 @@ export class SnapshotReceiver {
         transfer.block = nextBlock;
         transfer.pieces = [];
         transfer.pieceBytes = 0;
-        this.#ask(transfer);
+        this.#requestPiece(transfer);
       },
       (error: unknown) => {
         if (this.#transfer !== transfer) return;
         const code = isMqError(error) ? error.code : null;
-        if (code === 'BAD_REQUEST') this.#giveUp(errorText(error));
+        if (code === 'BAD_REQUEST') this.#abort(errorText(error));
         else if (code === 'DISK_FULL') this.#waitForSpace(errorText(error));
         else this.#options.failed(error);
       },
@@ -171,12 +175,12 @@ export class SnapshotReceiver {
     if (before === null) logger.error({ peer, reason }, 'no room for the state of another replica');
   }
 
-  #ask(transfer: Transfer): void {
-    transfer.askedAtMs = this.#options.clock.monotonicMs();
-    this.#askAgain(transfer);
+  #requestPiece(transfer: Transfer): void {
+    transfer.requestedAtMs = this.#options.clock.monotonicMs();
+    this.#sendRequest(transfer);
   }
 
-  #askAgain(transfer: Transfer): void {
+  #sendRequest(transfer: Transfer): void {
     const { id: from, term, send, clock, retryMs } = this.#options;
     assert(!transfer.busy, 'a block is asked for when there is room for it');
     const { peer: to, number, block, pieceBytes: offset } = transfer;
@@ -185,12 +189,12 @@ export class SnapshotReceiver {
     send({ kind: 'state-request', from, to, term: term(), ...what });
     this.#cancelTimer = clock.setTimer(retryMs, () => {
       transfer.outstanding++;
-      if (transfer.outstanding < OUTSTANDING_MAX) this.#askAgain(transfer);
-      else this.#giveUp('the other replica does not answer');
+      if (transfer.outstanding < OUTSTANDING_MAX) this.#sendRequest(transfer);
+      else this.#abort('the other replica does not answer');
     });
   }
 
-  #giveUp(reason: string): void {
+  #abort(reason: string): void {
     this.#cancelTimer();
     const { peer, block } = this.#transfer!;
     this.#transfer = null;

@@ -7,7 +7,7 @@ import { type StateTransferOptions } from './state-transfer-options.js';
 const IDLE_RETRIES = 30;
 const EMPTY = Buffer.alloc(0);
 
-interface GivenBlock {
+interface CachedBlock {
   readonly block: number;
   readonly outcome: StateBlock['outcome'];
   readonly body: Buffer;
@@ -17,7 +17,7 @@ interface Transfer {
   readonly number: number;
   reader: StateReader | null;
   /** The last block read, kept for further pieces and retries; null before the first. */
-  last: GivenBlock | null;
+  last: CachedBlock | null;
   busy: boolean;
   cancelTimer: CancelTimer;
 }
@@ -56,7 +56,7 @@ export class SnapshotSender {
     if (transfer.last?.block === block) return this.#respond(request, transfer.last);
     if (block !== (transfer.last?.block ?? -1) + 1) return;
     transfer.busy = true;
-    this.#track(this.#give(transfer, request));
+    this.#track(this.#sendNextBlock(transfer, request));
   }
 
   /** Resolves when all readers are closed. */
@@ -66,7 +66,7 @@ export class SnapshotSender {
     await Promise.all(this.#work);
   }
 
-  async #give(transfer: Transfer, request: StateRequest): Promise<void> {
+  async #sendNextBlock(transfer: Transfer, request: StateRequest): Promise<void> {
     transfer.reader ??= await this.#options.source.open();
     const { reader } = transfer;
     const body = reader === null ? null : await reader.next();
@@ -79,7 +79,7 @@ export class SnapshotSender {
     this.#respond(request, transfer.last);
   }
 
-  #respond(request: StateRequest, { block, outcome, body }: GivenBlock): void {
+  #respond(request: StateRequest, { block, outcome, body }: CachedBlock): void {
     const { id, term, send } = this.#options;
     const { from: to, transfer, sizeBytesMax } = request;
     const offset = Math.min(request.offset, body.length);

@@ -102,14 +102,14 @@ export class WaitingEntries {
   }
 
   #remember({ index, term, proposals }: Waiting): void {
-    const curious: { proposal: Proposal; from: number }[] = [];
+    const lateListeners: { proposal: Proposal; from: number }[] = [];
     let from = 0;
     for (const proposal of proposals) {
-      if (proposal.committedLate !== undefined) curious.push({ proposal, from });
+      if (proposal.committedLate !== undefined) lateListeners.push({ proposal, from });
       from += proposal.recordCount;
     }
-    if (curious.length === 0) return;
-    this.#expired.push({ index, term, proposals: curious });
+    if (lateListeners.length === 0) return;
+    this.#expired.push({ index, term, proposals: lateListeners });
   }
 
   #appliedLate(entry: Entry, results: readonly unknown[] | null): void {

@@ -51,10 +51,10 @@ describe('the last run', () => {
   ][] = [
     ['a clean stop', {}, 'clean', { bootId: 'boot-2' }, 'clean', false],
     ['a killed process', {}, 'kill', {}, 'same-boot', false],
-    ['a power cut', {}, 'kill', { bootId: 'boot-2' }, 'power-cut', true],
-    ['no boot id now', {}, 'kill', { bootId: null }, 'power-cut', true],
-    ['no boot id then', { bootId: null }, 'kill', {}, 'power-cut', true],
-    ['no boot id at all', { bootId: null }, 'kill', { bootId: null }, 'power-cut', true],
+    ['a power cut', {}, 'kill', { bootId: 'boot-2' }, 'power-loss', true],
+    ['no boot id now', {}, 'kill', { bootId: null }, 'power-loss', true],
+    ['no boot id then', { bootId: null }, 'kill', {}, 'power-loss', true],
+    ['no boot id at all', { bootId: null }, 'kill', { bootId: null }, 'power-loss', true],
     ['a failed disk', {}, 'disk-failed', {}, 'disk-failed', true],
     ['a failed disk and a clean end', {}, 'clean after disk-failed', {}, 'disk-failed', true],
     [
@@ -71,7 +71,7 @@ describe('the last run', () => {
       {},
       'kill',
       { bootId: 'boot-2', unsynced: false },
-      'power-cut',
+      'power-loss',
       true,
     ],
   ];
@@ -83,7 +83,7 @@ describe('the last run', () => {
   it('is judged by what a run before had left in memory, whatever the next one did', async () => {
     await run({ isKnown: false }, 'kill');
     await run({ unsynced: false }, 'kill');
-    expect(await run({ unsynced: false, bootId: 'boot-2' }, 'clean')).toEqual(['power-cut', true]);
+    expect(await run({ unsynced: false, bootId: 'boot-2' }, 'clean')).toEqual(['power-loss', true]);
     await run({ unsynced: false, bootId: 'boot-2' }, 'kill');
     expect(await run({ bootId: 'boot-3' }, 'kill')).toEqual(['synced', true]);
   });
@@ -108,7 +108,7 @@ describe('the last run', () => {
       throw new Error('ENOSPC');
     };
     await run({ isKnown: false, mark: full }, 'clean after disk-failed');
-    expect(await run({ bootId: 'boot-2' }, 'kill')).toEqual(['power-cut', true]);
+    expect(await run({ bootId: 'boot-2' }, 'kill')).toEqual(['power-loss', true]);
   });
 });
 
@@ -118,7 +118,7 @@ describe('what was forgotten', () => {
     await run({ bootId: 'boot-2' }, 'clean');
     expect(await run({ bootId: 'boot-2' }, 'clean')).toEqual(['clean', true]);
     const manifest = await open({ bootId: 'boot-2' });
-    await manifest.remembers();
+    await manifest.markLogVerified();
     expect(manifest.logUnverified).toBe(false);
     await manifest.close();
     expect(await run({ bootId: 'boot-2' }, 'kill')).toEqual(['same-boot', false]);
@@ -126,7 +126,7 @@ describe('what was forgotten', () => {
 
   it('is not asked for when the operator trusts the log', async () => {
     await run({ isKnown: false }, 'kill');
-    expect(await run({ bootId: 'boot-2', trustLog: true }, 'kill')).toEqual(['power-cut', false]);
+    expect(await run({ bootId: 'boot-2', trustLog: true }, 'kill')).toEqual(['power-loss', false]);
     expect(await run({ bootId: 'boot-2' }, 'kill')).toEqual(['same-boot', false]);
   });
 

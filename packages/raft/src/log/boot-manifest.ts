@@ -1,5 +1,5 @@
 import { assert, errorText, type Disk, type Logger } from '@raftmq/base';
-import { type MemoryStore } from '../ports.js';
+import { type LogVerificationStore } from '../ports.js';
 import { TwoSlotFile, type TwoSlotFormat } from './two-slot-file.js';
 
 /**
@@ -45,7 +45,7 @@ const MARKER_NAME = 'disk-failed';
  *   unknown      the data directory has no boot manifest: it predates the format, or lost the files
  */
 export type LastRun =
-  'none' | 'clean' | 'synced' | 'same-boot' | 'power-cut' | 'disk-failed' | 'unknown';
+  'none' | 'clean' | 'synced' | 'same-boot' | 'power-loss' | 'disk-failed' | 'unknown';
 
 interface Run {
   readonly clean: boolean;
@@ -77,7 +77,7 @@ export interface BootManifestOptions {
  * whether a power loss may have dropped acknowledged entries (R23). See
  * `docs/adr/0010-power-loss.md`.
  */
-export class BootManifest implements MemoryStore {
+export class BootManifest implements LogVerificationStore {
   readonly #options: BootManifestOptions;
   readonly #slots: TwoSlotFile;
   #lastRun: LastRun = 'none';
@@ -117,7 +117,7 @@ export class BootManifest implements MemoryStore {
     return this.#logUnverified;
   }
 
-  remembers(): Promise<void> {
+  markLogVerified(): Promise<void> {
     this.#logUnverified = false;
     return this.#save(false);
   }
@@ -163,13 +163,13 @@ export class BootManifest implements MemoryStore {
     const { disk, directory, unsynced, trustLog } = this.#options;
     const marker = `${directory}/${MARKER_NAME}`;
     const hasMarker = await disk.exists(marker);
-    this.#lastRun = check(last, hasMarker, this.#options);
+    this.#lastRun = classifyLastRun(last, hasMarker, this.#options);
     this.#lagMs = last?.lagMs ?? 0;
-    const forgets =
-      this.#lastRun === 'power-cut' ||
+    const mayHaveLostWrites =
+      this.#lastRun === 'power-loss' ||
       this.#lastRun === 'disk-failed' ||
       (this.#lastRun === 'unknown' && unsynced);
-    const suspect = forgets || last?.logUnverified === true;
+    const suspect = mayHaveLostWrites || last?.logUnverified === true;
     this.#logUnverified = suspect && !trustLog;
     // After a crash, the previous run's writes may still be only in the page cache. The flag is
     // therefore inherited until the next clean shutdown.
@@ -206,7 +206,7 @@ export class BootManifest implements MemoryStore {
   }
 }
 
-function check(
+function classifyLastRun(
   last: Run | null,
   diskFailed: boolean,
   { isKnown, bootId }: BootManifestOptions,
@@ -215,7 +215,7 @@ function check(
   if (!last.unsynced) return last.clean ? 'clean' : 'synced';
   if (diskFailed) return 'disk-failed';
   if (last.clean) return 'clean';
-  return last.bootId !== '' && last.bootId === bootId ? 'same-boot' : 'power-cut';
+  return last.bootId !== '' && last.bootId === bootId ? 'same-boot' : 'power-loss';
 }
 
 function encode({ clean, unsynced, logUnverified, bootId, lagMs }: Run): Buffer {

@@ -20,7 +20,7 @@ export class CopyMarker {
   }
 
   /** @returns whether the directory has several markers, and so mixes files of different ages */
-  async isMixed(): Promise<boolean> {
+  async hasMultipleMarkers(): Promise<boolean> {
     const names = await this.#disk.list(this.#directory);
     const steps = names.flatMap((name) => NAME.exec(name)?.[1] ?? []).map(Number);
     this.#steps = steps.sort((a, b) => a - b);
@@ -31,7 +31,7 @@ export class CopyMarker {
    * Deletes all marker files but the newest, or creates the first. Persist the "directory was
    * copied" state first: the extra markers are its only evidence.
    */
-  async begin(): Promise<void> {
+  async keepNewest(): Promise<void> {
     if (this.#steps.length === 1) return;
     const step = this.#steps.at(-1) ?? 1;
     for (const before of this.#steps.slice(0, -1)) await this.#disk.unlink(this.#path(before));
@@ -41,7 +41,7 @@ export class CopyMarker {
   }
 
   /** Renames the marker in the background. If the rename fails, the next call retries it. */
-  goOn(): void {
+  advance(): void {
     if (this.#moving !== null) return;
     const step = this.#steps[0]!;
     const moved = (): void => void (this.#steps = [step + 1]);

@@ -29,7 +29,7 @@ async function saved(...states: { term: number; votedFor: number | null }[]): Pr
 }
 
 /** The real disk, with every call that changes something noted, and writes or syncs that fail on demand. */
-function notingDisk(notes: string[], failAt = (): string | null => null): Disk {
+function recordingDisk(notes: string[], failAt = (): string | null => null): Disk {
   const note = (text: string): void => {
     notes.push(text);
     if (text === failAt()) throw Object.assign(new Error('EIO: injected'), { code: 'EIO' });
@@ -71,17 +71,17 @@ describe('FileHardStateStore', () => {
 
   it('syncs each slot before it touches the other, and the directory before load resolves', async () => {
     const notes: string[] = [];
-    const noting = store(notingDisk(notes));
-    await noting.load();
+    const recording = store(recordingDisk(notes));
+    await recording.load();
     const once = ['write vote-a', 'sync vote-a', 'write vote-b', 'sync vote-b'];
     expect(notes).toEqual(['sync directory', ...once]);
     notes.length = 0;
     await Promise.all([
-      noting.save({ term: 1, votedFor: null }),
-      noting.save({ term: 2, votedFor: 1 }),
+      recording.save({ term: 1, votedFor: null }),
+      recording.save({ term: 2, votedFor: 1 }),
     ]);
     expect(notes).toEqual([...once, ...once]);
-    await noting.close();
+    await recording.close();
   });
 
   it('reads the newest state whatever single byte of one slot is damaged', async () => {
@@ -169,7 +169,7 @@ describe('FileHardStateStore', () => {
       await saved({ term: 1, votedFor: 0 });
       const notes: string[] = [];
       let isLoaded = false;
-      const failing = store(notingDisk(notes, () => (isLoaded ? failAt : null)));
+      const failing = store(recordingDisk(notes, () => (isLoaded ? failAt : null)));
       await failing.load();
       isLoaded = true;
       const failed = failing.save({ term: 2, votedFor: 1 });

@@ -47,7 +47,7 @@ export const FORMAT: TwoSlotFormat = {
 const REPLICA_STATES = ['new', 'takes-part', 'recovering', 'dismissed'] as const;
 const KNOWS_US = 1;
 const KNOWN = 2;
-const LATER = 4;
+const NOT_FOUNDER = 4;
 const JOINED = 128;
 /** Maximum size of an incarnation or session ID, in UTF-8 bytes. */
 export const PEER_EPOCH_TEXT_SIZE_BYTES_MAX = 64;
@@ -56,9 +56,9 @@ const PEER_SIZE_BYTES_MAX = 23 + 2 * PEER_EPOCH_TEXT_SIZE_BYTES_MAX;
 export type ReplicaState = (typeof REPLICA_STATES)[number];
 
 /** 24-bit checksums of file metadata that changes when the two files are copied; 0 = unknown. */
-export interface Place {
+export interface FileFingerprint {
   readonly inodes: number;
-  readonly made: number;
+  readonly creationTimes: number;
 }
 
 export interface Peer {
@@ -74,7 +74,7 @@ export interface PeerRecord {
   readonly replicaState: ReplicaState;
   /** Whether this replica joined an existing group instead of being a founding member. */
   readonly joined: boolean;
-  readonly place: Place;
+  readonly fingerprint: FileFingerprint;
   readonly admittedAt: number;
   readonly starts: number;
   readonly peers: ReadonlyMap<NodeId, Peer>;
@@ -87,8 +87,8 @@ export interface PeerRecord {
 export function encodePeerRecord(record: PeerRecord): Buffer {
   const payload = Buffer.alloc(FORMAT.payloadSizeBytes);
   payload[0] = REPLICA_STATES.indexOf(record.replicaState) | (record.joined ? JOINED : 0);
-  payload.writeUIntBE(record.place.inodes, 2, 3);
-  payload.writeUIntBE(record.place.made, 5, 3);
+  payload.writeUIntBE(record.fingerprint.inodes, 2, 3);
+  payload.writeUIntBE(record.fingerprint.creationTimes, 5, 3);
   let at = writeInt64(payload, record.admittedAt, 8);
   at = writeInt64(payload, record.starts, at);
   for (const [id, { peerEpoch, knowsUs, isFounder }] of record.peers) {
@@ -96,7 +96,7 @@ export function encodePeerRecord(record: PeerRecord): Buffer {
     payload[1]!++;
     at = payload.writeUInt32BE(id, at);
     payload[at++] =
-      (knowsUs ? KNOWS_US : 0) | (peerEpoch === null ? 0 : KNOWN) | (isFounder ? 0 : LATER);
+      (knowsUs ? KNOWS_US : 0) | (peerEpoch === null ? 0 : KNOWN) | (isFounder ? 0 : NOT_FOUNDER);
     at = writeInt64(payload, peerEpoch?.admittedAt ?? 0, at);
     at = writeInt64(payload, peerEpoch?.starts ?? 0, at);
     for (const text of [peerEpoch?.incarnation ?? '', peerEpoch?.session ?? '']) {
@@ -128,13 +128,13 @@ export function decodePeerRecord(payload: Buffer): PeerRecord {
     peers.set(id, {
       peerEpoch: (flags & KNOWN) === 0 ? null : peerEpoch,
       knowsUs: (flags & KNOWS_US) !== 0,
-      isFounder: (flags & LATER) === 0,
+      isFounder: (flags & NOT_FOUNDER) === 0,
     });
   }
   return {
     replicaState: REPLICA_STATES[payload[0]! & ~JOINED]!,
     joined: (payload[0]! & JOINED) !== 0,
-    place: { inodes: payload.readUIntBE(2, 3), made: payload.readUIntBE(5, 3) },
+    fingerprint: { inodes: payload.readUIntBE(2, 3), creationTimes: payload.readUIntBE(5, 3) },
     admittedAt: readInt64(payload, 8),
     starts: readInt64(payload, 16),
     peers,

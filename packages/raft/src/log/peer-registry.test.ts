@@ -51,7 +51,7 @@ async function meets(
   id: number,
   peerEpoch: PeerEpoch,
 ): Promise<boolean> {
-  const met = peerRegistry.meet(id, peerEpoch);
+  const met = peerRegistry.registerPeer(id, peerEpoch);
   await met;
   return met !== null;
 }
@@ -67,7 +67,7 @@ async function told(
 ): Promise<boolean[]> {
   const heard: boolean[] = [];
   for (const { id, known = true, hasLog = false } of responses)
-    peerRegistry.responded(id, known, hasLog, (takesPart) => heard.push(takesPart));
+    peerRegistry.responded(id, known, hasLog, (participates) => heard.push(participates));
   await peerRegistry.close();
   return heard;
 }
@@ -156,13 +156,13 @@ describe('a peer is known as', () => {
 describe('this replica', () => {
   test('takes part when all peers know it, over a restart too; some are not enough', async () => {
     const peerRegistry = await open();
-    expect(peerRegistry.takesPart).toBe(false);
+    expect(peerRegistry.participates).toBe(false);
     expect(await told(peerRegistry, [{ id: 1 }, { id: 1 }])).toEqual([]);
     const second = await open({ mustExist: true });
-    expect(second.takesPart).toBe(false);
+    expect(second.participates).toBe(false);
     expect(await told(second, [{ id: 2 }])).toEqual([true]);
     const third = await open({ mustExist: true });
-    expect(third.takesPart).toBe(true);
+    expect(third.participates).toBe(true);
     await third.close();
   });
 
@@ -172,7 +172,7 @@ describe('this replica', () => {
   ])('recovers when it is new and %s, whatever comes later', async (_name, response) => {
     expect(await told(await open(), [{ id: 1 }, response, { id: 2 }, { id: 1 }])).toEqual([]);
     const peerRegistry = await open({ mustExist: true });
-    expect(peerRegistry.takesPart).toBe(false);
+    expect(peerRegistry.participates).toBe(false);
     expect(await told(peerRegistry, [{ id: 1 }, { id: 2 }])).toEqual([]);
   });
 
@@ -186,14 +186,14 @@ describe('this replica', () => {
       ]),
     ).toEqual([false]);
     const peerRegistry = await open({ mustExist: true });
-    expect(peerRegistry.takesPart).toBe(false);
+    expect(peerRegistry.participates).toBe(false);
     let announced = 0;
     peerRegistry.onAdmitted = () => void announced++;
     await peerRegistry.admitted(17);
     expect(announced).toBe(1);
-    expect(peerRegistry.takesPart).toBe(true);
+    expect(peerRegistry.participates).toBe(true);
     const next = await again(peerRegistry);
-    expect(next.takesPart).toBe(true);
+    expect(next.participates).toBe(true);
     expect(next.peerEpoch).toEqual({
       incarnation: 'me',
       session: 'now',
@@ -208,7 +208,7 @@ describe('this replica', () => {
 
   test('takes part from the beginning when it has no peers', async () => {
     const peerRegistry = await open({ peers: [] });
-    expect(peerRegistry.takesPart).toBe(true);
+    expect(peerRegistry.participates).toBe(true);
     await peerRegistry.close();
   });
 });
@@ -220,7 +220,7 @@ describe('while the disk is busy', () => {
     held.hold();
     const known: string[] = [];
     const calls = ['first', 'again'].map(async (call) => {
-      await peerRegistry.meet(1, peerEpoch);
+      await peerRegistry.registerPeer(1, peerEpoch);
       known.push(call);
     });
     await aMoment();
@@ -235,14 +235,14 @@ describe('while the disk is busy', () => {
     const held = new HeldDisk();
     const peerRegistry = await open({ disk: held.disk });
     const heard: boolean[] = [];
-    const tell = (takesPart: boolean): void => void heard.push(takesPart);
-    peerRegistry.responded(1, true, false, tell);
+    const notify = (participates: boolean): void => void heard.push(participates);
+    peerRegistry.responded(1, true, false, notify);
     held.hold();
-    peerRegistry.responded(2, true, false, tell);
-    peerRegistry.responded(1, false, false, tell);
+    peerRegistry.responded(2, true, false, notify);
+    peerRegistry.responded(1, false, false, notify);
     held.release();
     await peerRegistry.close();
-    expect(peerRegistry.takesPart).toBe(false);
+    expect(peerRegistry.participates).toBe(false);
     expect(heard).not.toContain(true);
   });
 });
@@ -282,27 +282,27 @@ describe('a copy of the data directory', () => {
     let peerRegistry = await open();
     await told(peerRegistry, all);
     peerRegistry = await open({ mustExist: true });
-    expect(peerRegistry.takesPart).toBe(true);
+    expect(peerRegistry.participates).toBe(true);
     await peerRegistry.close();
     peerRegistry = await openCopy();
-    expect(peerRegistry.takesPart).toBe(false);
+    expect(peerRegistry.participates).toBe(false);
     peerRegistry = await again(peerRegistry);
-    expect(peerRegistry.takesPart).toBe(false);
+    expect(peerRegistry.participates).toBe(false);
     await peerRegistry.admitted(7);
     peerRegistry = await again(peerRegistry);
-    expect(peerRegistry.takesPart).toBe(true);
+    expect(peerRegistry.participates).toBe(true);
     await peerRegistry.close();
   });
 
   test('takes part when an operator says that nothing is missing, and in a group of one', async () => {
     await told(await open(), all);
     let peerRegistry = await openCopy({ trustCopy: true });
-    expect(peerRegistry.takesPart).toBe(true);
+    expect(peerRegistry.participates).toBe(true);
     peerRegistry = await again(peerRegistry);
-    expect(peerRegistry.takesPart).toBe(true);
+    expect(peerRegistry.participates).toBe(true);
     await peerRegistry.close();
     peerRegistry = await openCopy({ peers: [], forgetPeers: true });
-    expect(peerRegistry.takesPart).toBe(true);
+    expect(peerRegistry.participates).toBe(true);
     await peerRegistry.close();
   });
 
@@ -312,19 +312,19 @@ describe('a copy of the data directory', () => {
     await told(await open(), all);
     let peerRegistry = await open({ mustExist: true });
     cpSync(directory, copy, { recursive: true, preserveTimestamps: true });
-    peerRegistry.goneOn();
+    peerRegistry.advanceCopyMarker();
     peerRegistry = await again(peerRegistry);
-    expect(peerRegistry.takesPart).toBe(true);
+    expect(peerRegistry.participates).toBe(true);
     await peerRegistry.close();
     for (const name of readdirSync(copy))
       writeFileSync(join(directory, name), readFileSync(join(copy, name)));
     peerRegistry = await open({ mustExist: true });
-    expect(peerRegistry.takesPart).toBe(false);
+    expect(peerRegistry.participates).toBe(false);
     peerRegistry = await again(peerRegistry);
-    expect(peerRegistry.takesPart).toBe(false);
+    expect(peerRegistry.participates).toBe(false);
     await peerRegistry.admitted(7);
     peerRegistry = await again(peerRegistry);
-    expect(peerRegistry.takesPart).toBe(true);
+    expect(peerRegistry.participates).toBe(true);
     await peerRegistry.close();
   });
 
@@ -334,13 +334,13 @@ describe('a copy of the data directory', () => {
     let peerRegistry = await open({ mustExist: true });
     const copy = readFileSync(file);
     utimesSync(file, 1, 1);
-    peerRegistry.goneOn();
+    peerRegistry.advanceCopyMarker();
     await peerRegistry.close();
     expect(statSync(file).mtimeMs).toBeGreaterThan(1_000);
     writeFileSync(`${file}.new`, copy);
     renameSync(`${file}.new`, file);
     peerRegistry = await open({ mustExist: true });
-    expect(peerRegistry.takesPart).toBe(false);
+    expect(peerRegistry.participates).toBe(false);
     await peerRegistry.close();
   });
 
@@ -352,7 +352,7 @@ describe('a copy of the data directory', () => {
       createdAtMs: 5,
     });
     const elsewhere = await open({ mustExist: true, disk: { ...nodeDisk, origin } });
-    expect(elsewhere.takesPart).toBe(false);
+    expect(elsewhere.participates).toBe(false);
     await elsewhere.close();
   });
 });

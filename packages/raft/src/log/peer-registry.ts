@@ -8,7 +8,7 @@ import {
   type PeerEpoch,
   type Peer,
   type PeerRecord,
-  type Place,
+  type FileFingerprint,
   type ReplicaState,
 } from './peer-record.js';
 import { CopyMarker } from './copy-marker.js';
@@ -69,7 +69,7 @@ export class PeerRegistry implements ReplicaStateStore {
   #forgotten: readonly NodeId[] = [];
   #admittedAt = 0;
   #starts = 0;
-  #place: Place = { inodes: 0, made: 0 };
+  #fingerprint: FileFingerprint = { inodes: 0, creationTimes: 0 };
   /** The latest save. Saves complete in order, so it covers all current state. */
   #saved: Promise<void> = Promise.resolve();
   /** Called when this replica is admitted, after `peerEpoch` has changed. */
@@ -92,16 +92,16 @@ export class PeerRegistry implements ReplicaStateStore {
     const peerRegistry = new PeerRegistry(options);
     const payload = await peerRegistry.#slots.load();
     try {
-      if (payload !== null) peerRegistry.#take(decodePeerRecord(payload));
+      if (payload !== null) peerRegistry.#restore(decodePeerRecord(payload));
       else if (options.joins === true) {
         peerRegistry.#joined = true;
         peerRegistry.#replicaState = 'recovering';
       }
-      await peerRegistry.#findPlace();
+      await peerRegistry.#detectCopy();
       peerRegistry.#starts++;
       if (peerRegistry.isAlone) peerRegistry.#replicaState = 'takes-part';
       await peerRegistry.#slots.save(peerRegistry.#encode());
-      await peerRegistry.#copyMarker.begin();
+      await peerRegistry.#copyMarker.keepNewest();
     } catch (error) {
       await peerRegistry.close();
       throw error;
@@ -120,7 +120,7 @@ export class PeerRegistry implements ReplicaStateStore {
     };
   }
 
-  get takesPart(): boolean {
+  get participates(): boolean {
     return this.#replicaState === 'takes-part';
   }
 
@@ -143,11 +143,11 @@ export class PeerRegistry implements ReplicaStateStore {
     const { named, peers, forgetPeers } = this.#options;
     if (forgetPeers && peers.length === 0 && !this.#joined) return true;
     if (named === undefined) return this.founders?.length === 0;
-    return named.length === 0 && this.takesPart;
+    return named.length === 0 && this.participates;
   }
 
   /** Whether the peer with this epoch has been replaced by one that was admitted later. */
-  isSucceeded(id: NodeId, peerEpoch: PeerEpoch): boolean {
+  isReplaced(id: NodeId, peerEpoch: PeerEpoch): boolean {
     const known = this.#peers.get(id)?.peerEpoch ?? null;
     return (
       known !== null &&
@@ -173,11 +173,11 @@ export class PeerRegistry implements ReplicaStateStore {
    * @returns null if the epoch is stale and the peer must recover; otherwise a promise that
    *   resolves when the epoch is persisted
    */
-  meet(id: NodeId, peerEpoch: PeerEpoch): Promise<void> | null {
+  registerPeer(id: NodeId, peerEpoch: PeerEpoch): Promise<void> | null {
     const peer = this.#peerOf(id);
-    if (peer.peerEpoch !== null && isAnother(peerEpoch, peer.peerEpoch)) return null;
+    if (peer.peerEpoch !== null && isStaleEpoch(peerEpoch, peer.peerEpoch)) return null;
     // The save for an earlier handshake with the same epoch may still be in flight.
-    if (peer.peerEpoch !== null && isSame(peerEpoch, peer.peerEpoch)) return this.#saved;
+    if (peer.peerEpoch !== null && isSameEpoch(peerEpoch, peer.peerEpoch)) return this.#saved;
     peer.peerEpoch = peerEpoch;
     return this.#save();
   }
@@ -189,11 +189,16 @@ export class PeerRegistry implements ReplicaStateStore {
    * @param notify called if participation changes: immediately when recovery starts, and only after
    *   the save when participation starts
    */
-  responded(id: NodeId, known: boolean, hasLog: boolean, tell: (takesPart: boolean) => void): void {
+  responded(
+    id: NodeId,
+    known: boolean,
+    hasLog: boolean,
+    notify: (participates: boolean) => void,
+  ): void {
     const peer = this.#peerOf(id);
     const replicaState = this.#replicaStateAfter(peer, known, hasLog);
     if (replicaState === this.#replicaState && known === peer.knowsUs) return;
-    const before = this.takesPart;
+    const before = this.participates;
     peer.knowsUs = known;
     this.#replicaState = replicaState;
     if (replicaState === 'recovering') {
@@ -201,14 +206,14 @@ export class PeerRegistry implements ReplicaStateStore {
       logger.warn({ peer: id, known }, 'this replica takes no part until a leader admits it');
     }
     // Starting recovery before the save is safe: after a restart, the peer responds the same way.
-    if (before && !this.takesPart) tell(false);
+    if (before && !this.participates) notify(false);
     const saved = this.#save();
-    if (before || !this.takesPart) return;
-    const takePart = (): void => {
+    if (before || !this.participates) return;
+    const participate = (): void => {
       // Another peer may have rejected this replica's epoch during the save.
-      if (this.takesPart) tell(true);
+      if (this.participates) notify(true);
     };
-    saved.then(takePart, () => undefined);
+    saved.then(participate, () => undefined);
   }
 
   #replicaStateAfter(peer: Peer, known: boolean, hasLog: boolean): ReplicaState {
@@ -235,8 +240,8 @@ export class PeerRegistry implements ReplicaStateStore {
    * exposes a copy made over the directory, and touches a slot file, so that tools that copy only
    * modified files replace that file too.
    */
-  goneOn(): void {
-    this.#copyMarker.goOn();
+  advanceCopyMarker(): void {
+    this.#copyMarker.advance();
     this.#slots.touch().catch((error: unknown) => this.#options.onFailure(error));
   }
 
@@ -246,17 +251,17 @@ export class PeerRegistry implements ReplicaStateStore {
   }
 
   /** Detects a copied directory by changed inodes or creation times, or by several copy markers. */
-  async #findPlace(): Promise<void> {
+  async #detectCopy(): Promise<void> {
     const { directory, logger, trustCopy } = this.#options;
-    const before = this.#place;
-    let now = await this.#lookAtFiles();
-    if (now.made === 0) {
+    const before = this.#fingerprint;
+    let now = await this.#readFingerprint();
+    if (now.creationTimes === 0) {
       // The creation time of a new file is reported only after another write to the file.
       await this.#slots.save(this.#encode());
-      now = await this.#lookAtFiles();
+      now = await this.#readFingerprint();
     }
-    this.#place = now;
-    const isCopy = (await this.#copyMarker.isMixed()) || isElsewhere(before, now);
+    this.#fingerprint = now;
+    const isCopy = (await this.#copyMarker.hasMultipleMarkers()) || fingerprintChanged(before, now);
     if (!isCopy || this.isAlone) return;
     if (trustCopy) {
       logger.error(
@@ -273,11 +278,11 @@ export class PeerRegistry implements ReplicaStateStore {
     }
   }
 
-  async #lookAtFiles(): Promise<Place> {
+  async #readFingerprint(): Promise<FileFingerprint> {
     const { disk, directory } = this.#options;
     const origins = [];
     for (const name of FORMAT.names) origins.push(await disk.origin(`${directory}/${name}`));
-    return placeOf(origins);
+    return fingerprintOf(origins);
   }
 
   #peerOf(id: NodeId): Peer {
@@ -297,7 +302,7 @@ export class PeerRegistry implements ReplicaStateStore {
     return encodePeerRecord({
       replicaState: this.#replicaState,
       joined: this.#joined,
-      place: this.#place,
+      fingerprint: this.#fingerprint,
       admittedAt: this.#admittedAt,
       starts: this.#starts,
       peers: this.#peers,
@@ -305,11 +310,11 @@ export class PeerRegistry implements ReplicaStateStore {
   }
 
   /** @throws MqError DATA_DIRECTORY_MISMATCH if the record contradicts the configuration */
-  #take(record: PeerRecord): void {
+  #restore(record: PeerRecord): void {
     const { peers, named, forgetPeers } = this.#options;
     this.#replicaState = record.replicaState;
     this.#joined = record.joined && !forgetPeers;
-    this.#place = record.place;
+    this.#fingerprint = record.fingerprint;
     this.#admittedAt = record.admittedAt;
     this.#starts = record.starts;
     this.#peers.clear();
@@ -347,32 +352,32 @@ export class PeerRegistry implements ReplicaStateStore {
   }
 }
 
-function placeOf(origins: readonly FileOrigin[]): Place {
+function fingerprintOf(origins: readonly FileOrigin[]): FileFingerprint {
   const checksum = (values: readonly number[]): number =>
     values.includes(0) ? 0 : 1 + (crc32(Buffer.from(values.join())) % 0xff_ffff);
   return {
     inodes: checksum(origins.map(({ inode }) => inode)),
-    made: checksum(origins.map(({ createdAtMs }) => createdAtMs)),
+    creationTimes: checksum(origins.map(({ createdAtMs }) => createdAtMs)),
   };
 }
 
-function isElsewhere(before: Place, now: Place): boolean {
+function fingerprintChanged(before: FileFingerprint, now: FileFingerprint): boolean {
   const differs = (a: number, b: number): boolean => a !== 0 && b !== 0 && a !== b;
-  return differs(before.inodes, now.inodes) || differs(before.made, now.made);
+  return differs(before.inodes, now.inodes) || differs(before.creationTimes, now.creationTimes);
 }
 
 /**
  * Whether `peerEpoch` cannot be a successor of `known`, because it comes from a different data
  * directory or from an older copy.
  */
-function isAnother(peerEpoch: PeerEpoch, known: PeerEpoch): boolean {
+function isStaleEpoch(peerEpoch: PeerEpoch, known: PeerEpoch): boolean {
   if (peerEpoch.admittedAt !== known.admittedAt) return peerEpoch.admittedAt < known.admittedAt;
   if (peerEpoch.incarnation !== known.incarnation) return true;
   if (peerEpoch.starts !== known.starts) return peerEpoch.starts < known.starts;
   return peerEpoch.session !== known.session;
 }
 
-function isSame(peerEpoch: PeerEpoch, known: PeerEpoch): boolean {
+function isSameEpoch(peerEpoch: PeerEpoch, known: PeerEpoch): boolean {
   return (
     peerEpoch.incarnation === known.incarnation &&
     peerEpoch.admittedAt === known.admittedAt &&

@@ -8,7 +8,7 @@ import {
   decodeHello,
   decodeReplicaState,
   encodeResponse,
-  helloWords,
+  helloSignedText,
   refusalOf,
   type Hello,
   type HelloResponse,
@@ -53,7 +53,7 @@ const LOG_INTERVAL_MS = 10_000;
  */
 export class Acceptor {
   readonly #options: AcceptorOptions;
-  readonly #gate = new LogRateLimiter(LOG_INTERVAL_MS);
+  readonly #logLimiter = new LogRateLimiter(LOG_INTERVAL_MS);
   readonly #open = new Set<Connection>();
   readonly #live = new Map<NodeId, { readonly session: string; readonly connection: Connection }>();
   /** Connections rejected before they were identified as a peer. */
@@ -73,7 +73,7 @@ export class Acceptor {
     connection.listen({
       frame: (kind, control, body) => {
         if (hello === null) {
-          hello = this.#greet(connection, peerAddress, decodeHello(kind, control));
+          hello = this.#handleHello(connection, peerAddress, decodeHello(kind, control));
           cancelTimer();
         } else {
           this.#message(connection, hello, kind, control, body);
@@ -93,19 +93,19 @@ export class Acceptor {
   }
 
   /** Closes a former member's connection. It learns the reason when it reconnects. */
-  hangUp(peer: NodeId): void {
+  disconnect(peer: NodeId): void {
     this.#live.get(peer)?.connection.close();
     this.#live.delete(peer);
   }
 
-  #greet(connection: Connection, peerAddress: string, hello: Hello): Hello {
+  #handleHello(connection: Connection, peerAddress: string, hello: Hello): Hello {
     const { roster, guard, probeOf } = this.#options;
     const self = this.#options.self();
-    const words = helloWords(hello, hello.from, hello.to);
+    const signedText = helloSignedText(hello, hello.from, hello.to);
     let refused =
-      guard?.refusalOf(peerAddress, hello.signature, words)?.message ?? refusalOf(hello, self);
-    const unwanted = refused === null ? roster.refusalOf(hello) : null;
-    refused ??= unwanted?.reason ?? null;
+      guard?.refusalOf(peerAddress, hello.signature, signedText)?.message ?? refusalOf(hello, self);
+    const rosterRefusal = refused === null ? roster.refusalOf(hello) : null;
+    refused ??= rosterRefusal?.reason ?? null;
     const live = this.#live.get(hello.from);
     if (refused === null && live !== undefined && live.session !== hello.session) {
       refused = `another process with node id ${hello.from} is connected: stop one of them, or wait until its connection is given up`;
@@ -113,13 +113,19 @@ export class Acceptor {
     const { incarnation, session } = self;
     const version = refused === null ? commonVersion(hello) : 0;
     const respond = (known: boolean, hasLog: boolean): void => {
-      const told = { refused: refused ?? '', incarnation, session, version, known, hasLog };
-      connection.send(encodeResponse({ ...told, forGood: unwanted?.forGood ?? false }), []);
+      const fields = { refused: refused ?? '', incarnation, session, version, known, hasLog };
+      connection.send(
+        encodeResponse({ ...fields, permanent: rosterRefusal?.permanent ?? false }),
+        [],
+      );
     };
     if (refused !== null) {
       respond(false, false);
       if (hello.from !== self.nodeId && roster.isMember(hello.from)) probeOf(hello.from).refused++;
-      throw new MqError(unwanted?.forGood === true ? 'FORBIDDEN' : 'PRECONDITION_FAILED', refused);
+      throw new MqError(
+        rosterRefusal?.permanent === true ? 'FORBIDDEN' : 'PRECONDITION_FAILED',
+        refused,
+      );
     }
     this.#options.accepted(hello).then(
       ({ known, hasLog }) => respond(known, hasLog),
@@ -175,7 +181,7 @@ export class Acceptor {
     if (!isMqError(failure)) return;
     if (hello === null) this.refusedUnknownPeers++;
     else this.#options.probeOf(hello.from).refused++;
-    const suppressed = this.#gate.pass(this.#options.clock.monotonicMs());
+    const suppressed = this.#logLimiter.pass(this.#options.clock.monotonicMs());
     if (suppressed === null) return;
     const fields = {
       peerAddress,

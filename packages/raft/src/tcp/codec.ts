@@ -319,7 +319,7 @@ function readEntries(
   let at = 0;
   for (let i = 1; i <= entryCount; i++) {
     const index = prevIndex + i;
-    const entry = readSoundEntry(body.subarray(at), index);
+    const entry = readValidEntry(body.subarray(at), index);
     if (entry.index !== index)
       throw new MqError('BAD_REQUEST', `entry ${entry.index} where ${index} belongs`);
     if (entry.term < lastTerm || entry.term > term)
@@ -336,7 +336,7 @@ function readEntries(
 }
 
 /** Reports any decoding failure as the sender's error, so a bad frame cannot crash this process. */
-function readSoundEntry(bytes: Buffer, index: number): Entry {
+function readValidEntry(bytes: Buffer, index: number): Entry {
   let entry: Entry | null;
   try {
     entry = readEntry(bytes);

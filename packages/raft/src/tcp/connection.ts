@@ -149,7 +149,7 @@ export class Connection {
   #adopt(accepted: Socket): Socket | null {
     const adopted = adoptSocket(
       accepted,
-      () => (this.#target = this.#decoder.room ?? CHUNK),
+      () => (this.#target = this.#decoder.bodySpace ?? CHUNK),
       (sizeBytes) => (this.#read(this.#target === CHUNK ? CHUNK : null, sizeBytes), true),
     );
     // The server counts connections by the original socket, so destroy that too.

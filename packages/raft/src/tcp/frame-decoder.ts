@@ -57,7 +57,7 @@ export class FrameDecoder {
   }
 
   /** The unfilled rest of the current body, or null. After reading into it, call {@link filled}. */
-  get room(): Buffer | null {
+  get bodySpace(): Buffer | null {
     return this.#body?.subarray(this.#bodyFill) ?? null;
   }
 

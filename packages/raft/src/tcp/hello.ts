@@ -22,17 +22,22 @@ export interface Claim {
   readonly lastTerm: number;
   readonly lastIndex: number;
   /** Whether the replica's log has a membership entry. */
-  readonly hasChanged: boolean;
+  readonly hasMembershipEntry: boolean;
 }
 
 /** The claim assumed for an older version, which sends none. */
-export const NO_CLAIM: Claim = { address: '', lastTerm: 0, lastIndex: 0, hasChanged: false };
+export const NO_CLAIM: Claim = {
+  address: '',
+  lastTerm: 0,
+  lastIndex: 0,
+  hasMembershipEntry: false,
+};
 
 /** Why a connecting peer is rejected. */
 export interface Refusal {
   readonly reason: string;
   /** The peer was removed or replaced, and must shut down. */
-  readonly forGood: boolean;
+  readonly permanent: boolean;
 }
 
 /** The handshake, sent as the first frame. Identifies the sender and the intended receiver. */
@@ -53,16 +58,20 @@ export interface Hello extends PeerEpoch {
 /** Authenticates peers by signing and verifying the handshake. */
 export interface HelloGuard {
   /** @returns '' if no secret is configured */
-  readonly sign: (words: string) => string;
+  readonly sign: (signedText: string) => string;
   /**
    * @param address `host:port` of the connecting peer
    * @returns null if the peer is accepted
    */
-  readonly refusalOf: (address: string, signature: string, words: string) => Error | null;
+  readonly refusalOf: (address: string, signature: string, signedText: string) => Error | null;
 }
 
 /** Returns the text to sign. A signature is valid for one run of one replica and one receiver. */
-export function helloWords(caller: Omit<Identity, 'nodeId'>, from: NodeId, to: NodeId): string {
+export function helloSignedText(
+  caller: Omit<Identity, 'nodeId'>,
+  from: NodeId,
+  to: NodeId,
+): string {
   const { cluster, group, incarnation, session, clientAddress } = caller;
   return JSON.stringify([cluster, group, from, to, incarnation, session, clientAddress]);
 }
@@ -72,7 +81,7 @@ export interface HelloResponse {
   /** '' if accepted; otherwise the reason and the fix. */
   readonly refused: string;
   /** See {@link Refusal.permanent}. */
-  readonly forGood: boolean;
+  readonly permanent: boolean;
   readonly incarnation: string;
   readonly session: string;
   readonly version: number;
@@ -187,7 +196,7 @@ export function encodeResponse(response: HelloResponse): Buffer {
   frame[at++] =
     (response.known ? KNOWN : 0) |
     (response.hasLog ? HAS_LOG : 0) |
-    (response.forGood ? FOR_GOOD : 0);
+    (response.permanent ? FOR_GOOD : 0);
   for (const text of texts) at = writeText(frame, text, at);
   return sealFrame(frame);
 }
@@ -200,10 +209,10 @@ export function decodeResponse(kind: number, control: Buffer): HelloResponse {
   const flags = reader.byte();
   const known = (flags & KNOWN) !== 0;
   const hasLog = (flags & HAS_LOG) !== 0;
-  const forGood = (flags & FOR_GOOD) !== 0;
+  const permanent = (flags & FOR_GOOD) !== 0;
   const refused = reader.text();
   const incarnation = reader.text();
-  return { refused, forGood, incarnation, session: reader.text(), version, known, hasLog };
+  return { refused, permanent, incarnation, session: reader.text(), version, known, hasLog };
 }
 
 /** Encodes the notice, for an open connection, that this replica was admitted or has moved. */
@@ -226,7 +235,7 @@ function claimSizeBytes({ address }: Claim): number {
 function writeClaim(frame: Buffer, claim: Claim, from: number): number {
   let at = writeInt64(frame, claim.lastTerm, from);
   at = writeInt64(frame, claim.lastIndex, at);
-  frame[at++] = claim.hasChanged ? 1 : 0;
+  frame[at++] = claim.hasMembershipEntry ? 1 : 0;
   return writeText(frame, claim.address, at);
 }
 
@@ -234,12 +243,12 @@ function readClaim(reader: ControlReader): Claim {
   if (reader.ended) return NO_CLAIM;
   const lastTerm = reader.number();
   const lastIndex = reader.number();
-  const hasChanged = reader.byte() !== 0;
+  const hasMembershipEntry = reader.byte() !== 0;
   const address = reader.text();
   // This node may dial the address later.
   if (address !== '' && tryParseHostPort(address) === null)
     throw new MqError('BAD_REQUEST', 'the address of the caller is no host:port');
-  return { address, lastTerm, lastIndex, hasChanged };
+  return { address, lastTerm, lastIndex, hasMembershipEntry };
 }
 
 function textsSizeBytes(texts: readonly string[]): number {

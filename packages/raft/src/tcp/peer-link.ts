@@ -6,7 +6,7 @@ import {
   decodeResponse,
   encodeHello,
   encodeReplicaState,
-  helloWords,
+  helloSignedText,
   type Claim,
   type HelloResponse,
   type HelloGuard,
@@ -48,14 +48,14 @@ const LOG_INTERVAL_MS = 10_000;
  */
 export class PeerLink {
   readonly #options: PeerLinkOptions;
-  readonly #gate = new LogRateLimiter(LOG_INTERVAL_MS);
+  readonly #logLimiter = new LogRateLimiter(LOG_INTERVAL_MS);
   #connection: Connection | null = null;
   #up = false;
   #session: string | null = null;
   /** The address of the last attempt. */
   #address: string | null = null;
   /** The replica state last announced on this connection. */
-  #told = '';
+  #lastAnnouncement = '';
   #pauseMs: number;
   #cancelTimer: CancelTimer = () => undefined;
   #stopped = false;
@@ -97,21 +97,21 @@ export class PeerLink {
   }
 
   /** Whether the peer's address has changed since the last attempt. */
-  get isAstray(): boolean {
+  get hasStaleAddress(): boolean {
     return this.#address !== this.#options.address();
   }
 
   /** Announces an admission or a new address. A disconnected peer learns it from the next hello. */
   announce(): void {
-    if (!this.#up || this.#told === this.#news()) return;
+    if (!this.#up || this.#lastAnnouncement === this.#currentAnnouncement()) return;
     const { self, claim } = this.#options;
-    this.#told = this.#news();
+    this.#lastAnnouncement = this.#currentAnnouncement();
     this.#connection?.send(encodeReplicaState(self().admittedAt, claim()), []);
   }
 
-  #news(): string {
-    const { address, hasChanged } = this.#options.claim();
-    return `${this.#options.self().admittedAt} ${hasChanged ? address : ''}`;
+  #currentAnnouncement(): string {
+    const { address, hasMembershipEntry } = this.#options.claim();
+    return `${this.#options.self().admittedAt} ${hasMembershipEntry ? address : ''}`;
   }
 
   /** Closes the connection early, because an inbound hello showed that the peer has restarted. */
@@ -141,9 +141,9 @@ export class PeerLink {
       frame: (kind, control) => this.#responded(connection, kind, control),
       closed: (failure) => this.#closed(connection, failure),
     });
-    this.#told = this.#news();
+    this.#lastAnnouncement = this.#currentAnnouncement();
     const caller = self();
-    const signature = guard?.sign(helloWords(caller, caller.nodeId, peer));
+    const signature = guard?.sign(helloSignedText(caller, caller.nodeId, peer));
     connection.send(encodeHello(caller, peer, claim(), signature), []);
   }
 
@@ -151,10 +151,10 @@ export class PeerLink {
     if (this.#up || this.#stopped || connection !== this.#connection) return;
     const { logger, peer, probe } = this.#options;
     const response = decodeResponse(kind, control);
-    if (response.forGood) return this.#options.dismissed(response.refused);
+    if (response.permanent) return this.#options.dismissed(response.refused);
     if (response.refused !== '') {
       probe.refused++;
-      const suppressed = this.#gate.pass(this.#options.clock.monotonicMs());
+      const suppressed = this.#logLimiter.pass(this.#options.clock.monotonicMs());
       if (suppressed !== null)
         logger.error({ peer, reason: response.refused, suppressed }, 'peer refused our connection');
       connection.close();

@@ -11,7 +11,7 @@ export interface RosterOptions {
   readonly nodeId: NodeId;
   /** `host:port` of the Raft ports of members whose address is not in the log. */
   readonly peers: ReadonlyMap<NodeId, string>;
-  readonly peerRegistry: Pick<PeerRegistry, 'takesPart' | 'isSucceeded'>;
+  readonly peerRegistry: Pick<PeerRegistry, 'participates' | 'isReplaced'>;
 }
 
 /**
@@ -31,7 +31,7 @@ export class Roster {
   follow(group: GroupView): void {
     this.#group = group;
     // A recovering replica keeps its connections, so that it can learn of its own removal.
-    if (!this.#options.peerRegistry.takesPart) return;
+    if (!this.#options.peerRegistry.participates) return;
     for (const [id, claim] of this.#claims) {
       if (group.isRemoved(id) || !(this.isMember(id) || this.#isTrusted(claim)))
         this.#claims.delete(id);
@@ -46,8 +46,8 @@ export class Roster {
     const { nodeId, peerRegistry } = this.#options;
     if (this.#group === null) return NO_CLAIM;
     const { lastTerm, lastIndex, membership } = this.#group;
-    const address = peerRegistry.takesPart ? (this.#loggedAddress(nodeId) ?? '') : '';
-    return { address, lastTerm, lastIndex, hasChanged: membership !== null };
+    const address = peerRegistry.participates ? (this.#loggedAddress(nodeId) ?? '') : '';
+    return { address, lastTerm, lastIndex, hasMembershipEntry: membership !== null };
   }
 
   /**
@@ -68,8 +68,8 @@ export class Roster {
   addressOf(id: NodeId): string | null {
     const claim = this.#claims.get(id);
     if (claim !== undefined && this.#isTrusted(claim)) return claim.address;
-    const knowsNoBetter = claim?.address === '' && this.#mayBeOutdated;
-    return knowsNoBetter ? null : this.#loggedAddress(id);
+    const isAddressUnreliable = claim?.address === '' && this.#mayBeOutdated;
+    return isAddressUnreliable ? null : this.#loggedAddress(id);
   }
 
   /** Returns why a peer of this group is rejected, or null if it is accepted. */
@@ -77,18 +77,19 @@ export class Roster {
     const { nodeId, peerRegistry } = this.#options;
     const { from, claim } = hello;
     if (this.#group?.isRemoved(from) === true)
-      return { reason: `replica ${from} was removed from its group`, forGood: true };
+      return { reason: `replica ${from} was removed from its group`, permanent: true };
     if (this.#isTrusted(claim) && (this.#claims.has(from) || this.#claims.size < CALLERS_MAX))
       return null;
     if (!this.isMember(from)) {
       const reason = `node ${from} is not in the peers list of node ${nodeId}: a new replica needs "raftmq raft add"`;
-      return { reason, forGood: false };
+      return { reason, permanent: false };
     }
     const address = this.#loggedAddress(from);
-    const isElsewhere = this.#hasChanged && claim.address !== '' && claim.address !== address;
-    if (!isElsewhere || !peerRegistry.takesPart || !peerRegistry.isSucceeded(from, hello))
+    const isElsewhere =
+      this.#hasMembershipEntry && claim.address !== '' && claim.address !== address;
+    if (!isElsewhere || !peerRegistry.participates || !peerRegistry.isReplaced(from, hello))
       return null;
-    return { reason: `replica ${from} was replaced by the one at ${address}`, forGood: true };
+    return { reason: `replica ${from} was replaced by the one at ${address}`, permanent: true };
   }
 
   /** Records the claim of an accepted peer. */
@@ -99,12 +100,12 @@ export class Roster {
   /** Whether the addresses come from a log that is still being recovered. */
   get #mayBeOutdated(): boolean {
     return (
-      !this.#options.peerRegistry.takesPart &&
+      !this.#options.peerRegistry.participates &&
       namedMembers(this.#group?.membership ?? null) !== null
     );
   }
 
-  get #hasChanged(): boolean {
+  get #hasMembershipEntry(): boolean {
     return (this.#group?.membership ?? null) !== null;
   }
 
@@ -119,9 +120,10 @@ export class Roster {
   }
 
   /** If the membership has never changed, only the configuration is trusted. */
-  #isTrusted({ address, hasChanged, lastTerm, lastIndex }: Claim): boolean {
+  #isTrusted({ address, hasMembershipEntry, lastTerm, lastIndex }: Claim): boolean {
     const group = this.#group;
-    if (group === null || address === '' || !(hasChanged || this.#hasChanged)) return false;
+    if (group === null || address === '' || !(hasMembershipEntry || this.#hasMembershipEntry))
+      return false;
     return lastTerm === group.lastTerm ? lastIndex > group.lastIndex : lastTerm > group.lastTerm;
   }
 }

@@ -88,7 +88,7 @@ async function startNode(
     received: (message) => void node.received.push(message),
     peerConnected: (peer) => void node.events.push(`+${peer}`),
     peerLost: (peer) => void node.events.push(`-${peer}`),
-    replicaState: (takesPart) => void node.replicaStates.push(takesPart),
+    replicaState: (participates) => void node.replicaStates.push(participates),
   });
   closers.push(() => transport.stop());
   return node;
@@ -215,7 +215,7 @@ describe('two replicas', () => {
 
 const accepted: HelloResponse = {
   refused: '',
-  forGood: false,
+  permanent: false,
   incarnation: 'disk-1',
   session: 's',
   version: 1,

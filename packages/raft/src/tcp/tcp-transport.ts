@@ -128,7 +128,7 @@ export class TcpTransport implements Transport {
       term: () => this.#receiver?.term() ?? 0,
       accepted: (hello) => this.#accepted(hello),
       amended: (hello) => {
-        void peerRegistry.meet(hello.from, peerEpochOf(hello));
+        void peerRegistry.registerPeer(hello.from, peerEpochOf(hello));
         this.#heard(hello);
       },
       received: (message) => this.#received(message),
@@ -245,10 +245,10 @@ export class TcpTransport implements Transport {
     if (!this.#started || this.#stopped) return;
     const { wanted } = this.#roster;
     for (const [peer, link] of this.#links) {
-      if (wanted.has(peer) && !link.isAstray) continue;
+      if (wanted.has(peer) && !link.hasStaleAddress) continue;
       link.stop();
       this.#links.delete(peer);
-      if (!wanted.has(peer)) this.#acceptor.hangUp(peer);
+      if (!wanted.has(peer)) this.#acceptor.disconnect(peer);
     }
     for (const peer of wanted) {
       const link = this.#links.get(peer);
@@ -298,8 +298,8 @@ export class TcpTransport implements Transport {
   /** Apply the response to the replica state first: it may force this replica to step down. */
   #connected(peer: NodeId, { known, hasLog }: HelloResponse): void {
     if (this.#stopped) return;
-    this.#options.peerRegistry.responded(peer, known, hasLog, (takesPart) => {
-      if (!this.#stopped) this.#receiver?.replicaState(takesPart);
+    this.#options.peerRegistry.responded(peer, known, hasLog, (participates) => {
+      if (!this.#stopped) this.#receiver?.replicaState(participates);
     });
     this.#receiver?.peerConnected(peer);
   }
@@ -310,13 +310,13 @@ export class TcpTransport implements Transport {
     this.#heard(hello);
     const link = this.#links.get(hello.from);
     if (link?.session !== null && link?.session !== hello.session) link?.peerRestarted();
-    const met = peerRegistry.meet(hello.from, peerEpochOf(hello));
-    if (met === null) {
+    const registered = peerRegistry.registerPeer(hello.from, peerEpochOf(hello));
+    if (registered === null) {
       const { from, incarnation, starts } = hello;
       logger.warn({ peer: from, incarnation, starts }, 'a peer came back without what it had');
     }
-    await met;
-    return { known: met !== null, hasLog: hasLog(hello.incarnation) };
+    await registered;
+    return { known: registered !== null, hasLog: hasLog(hello.incarnation) };
   }
 
   #received(message: PeerMessage): void {

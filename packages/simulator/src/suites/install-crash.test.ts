@@ -41,7 +41,7 @@ class Machine {
     const place = { disk: this.disk, directory: '/data/install', logger: silentLogger };
     this.inbox = await InstallInbox.open(place);
     this.log = await this.inbox.openLog(this.#options);
-    await this.inbox.takeOver(this.log, this.state);
+    await this.inbox.install(this.log, this.state);
   }
 
   async save(appliedIndex: number, rows: number): Promise<void> {

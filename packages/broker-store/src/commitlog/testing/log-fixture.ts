@@ -74,7 +74,7 @@ export class LogFixture {
 
   /** Puts a log in place of this one that begins behind `base`. */
   begin(base: LogBase): Promise<void> {
-    return CommitLog.begin(this.#options(), base);
+    return CommitLog.reset(this.#options(), base);
   }
 
   /** Path of the segment that starts at `start`. */

@@ -130,7 +130,7 @@ export class ReplicaChanges {
     const { membersCommitted, peersConnected } = driver.status();
     const passes =
       refusal === 'not-ready' ||
-      (refusal === 'change-under-way' && !membersCommitted) ||
+      (refusal === 'change-in-progress' && !membersCommitted) ||
       (refusal === 'still-there' && !peersConnected.includes(change.id));
     if (passes) return this.#at('waiting');
     throw this.#refusal(refusal, change.id);
@@ -228,7 +228,7 @@ export class ReplicaChanges {
     const learner = members.find(({ voter }) => !voter)?.id;
     const stillThere = `replica ${id} still answers: stop it first; or add the new machine with a new id, and then remove this one`;
     const reasons = {
-      'change-under-way': `replica ${learner} is still being added: wait for it, or take it back with "raftmq raft remove"`,
+      'change-in-progress': `replica ${learner} is still being added: wait for it, or take it back with "raftmq raft remove"`,
       'unknown-id': `replica ${id} is not in this group; its replicas are ${ids}`,
       'known-id': `the group has a replica ${id}: give the new one another id, or use "raftmq raft replace" if it succeeds a lost machine`,
       'id-used-before': `replica ${id} was removed, and its id does not come again: take none of ${[...this.#options.removed(), ids].join(', ')}`,

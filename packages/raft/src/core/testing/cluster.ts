@@ -24,7 +24,7 @@ interface DiskWork {
 /** One replica: what is on its disk, and, while it runs, the core with its log. */
 export interface TestNode {
   readonly id: NodeId;
-  disk: { hardState: HardState; log: MemoryLog; takesPart: boolean; logUnverified: boolean };
+  disk: { hardState: HardState; log: MemoryLog; participates: boolean; logUnverified: boolean };
   log: MemoryLog;
   /** What was on the disk that it lost, until it is admitted: its acknowledgements may still have been counted. */
   lost: MemoryLog | null;
@@ -87,7 +87,7 @@ export class Cluster {
     const log = new MemoryLog(entriesOfTerms(setup.terms));
     const term = setup.term ?? setup.terms.at(-1) ?? 0;
     const hardState = { term, votedFor: setup.votedFor ?? null };
-    const disk = { hardState, log, takesPart: true, logUnverified: false };
+    const disk = { hardState, log, participates: true, logUnverified: false };
     this.nodes.set(id, { id, disk, log, lost: null, core: null, work: [], outrun: false });
   }
 
@@ -122,13 +122,13 @@ export class Cluster {
       hardState: node.disk.hardState,
       random: createPrng(this.seed).fork(`node ${id} start ${this.#starts++}`),
       appliedIndex,
-      takesPart: node.disk.takesPart,
+      participates: node.disk.participates,
       logUnverified: node.disk.logUnverified,
     });
   }
 
   /**
-   * Kills a node: work that is not synced, and messages from it that are under way, are gone.
+   * Kills a node: work that is not synced, and messages from it that are in flight, are gone.
    * @param keepsAppends the entries of unfinished work reached the disk all the same, but its terms and votes did not
    */
   crash(id: NodeId, keepsAppends = false): void {
@@ -164,7 +164,7 @@ export class Cluster {
     assert(node.core === null, 'a disk is lost while its node is down');
     const hardState = { term: 0, votedFor: null };
     node.lost ??= node.disk.log;
-    node.disk = { hardState, log: new MemoryLog(), takesPart: false, logUnverified: false };
+    node.disk = { hardState, log: new MemoryLog(), participates: false, logUnverified: false };
   }
 
   /** The machine of a dead node lost power: its term and vote are there, its log ends behind `throughIndex`. */
@@ -173,7 +173,7 @@ export class Cluster {
     assert(node.core === null, 'power is lost while its node is down');
     // While it is down, power can be lost again: it still had what was there before the first time.
     const { lost, disk } = node;
-    if (lost === null || (disk.takesPart && disk.log.lastIndex > lost.lastIndex))
+    if (lost === null || (disk.participates && disk.log.lastIndex > lost.lastIndex))
       node.lost = disk.log.clone();
     node.disk.log.cutBehind(throughIndex);
     node.disk.logUnverified = true;
@@ -281,11 +281,11 @@ export class Cluster {
       this.trace(`n${id}: needs an installation`, 'event');
     }
     if (effects.admittedAt !== null) {
-      node.disk.takesPart = true;
+      node.disk.participates = true;
       node.lost = null;
       this.trace(`n${id}: admitted at ${effects.admittedAt}`, 'event');
     }
-    if (effects.remembers && node.disk.logUnverified) {
+    if (effects.logVerified && node.disk.logUnverified) {
       node.disk.logUnverified = false;
       node.lost = null;
       this.trace(`n${id}: takes part again`, 'event');

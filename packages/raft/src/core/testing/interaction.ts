@@ -16,7 +16,7 @@ import { Cluster, describeEntries, type NodeSetup } from './cluster.js';
  *   elect 1 [voters=2,3]      as timeout, then only votes travel until it leads; voters = all others
  *   vote-request from=3 to=2 term=9 last=9 last-term=8 [transfer=1]      arrives out of the blue
  *   settle                    syncs and delivers until nothing is left
- *   deliver [from=1] [to=2] [kind=append-request] [count=1]    delivers what is under way now
+ *   deliver [from=1] [to=2] [kind=append-request] [count=1]    delivers what is in flight now
  *   drop    [from=1] [to=2] [kind=…]
  *   sync 1 [count=1]          oldest disk work of a node becomes durable
  *   propose 1 [count=1] [size=8]
@@ -25,7 +25,7 @@ import { Cluster, describeEntries, type NodeSetup } from './cluster.js';
  *   crash 1                   restart 1
  *   install 3 from=1          a node starts anew with the state of another one
  *   wipe 1                    of a node that is down: restarts with an empty disk, recovering
- *   power-cut 1 through=5     of a node that is down: restarts without the entries behind 5, log-unverified
+ *   power-loss 1 through=5     of a node that is down: restarts without the entries behind 5, log-unverified
  *   join 4                    a new node, which is no member yet
  *   add 1 id=4                remove 1 id=4               replace 1 id=3         asked of a leader
  *   isolate 1                 cut 1>2 2>1                 heal
@@ -135,7 +135,7 @@ class Interaction {
     crash: (plain) => this.#eachNode(plain, (id) => this.#group.crash(id)),
     restart: (plain) => this.#eachNode(plain, (id) => this.#group.start(id)),
     install: (plain, options) => this.#group.install(Number(plain[0]), Number(options.get('from'))),
-    'power-cut': (plain, options) =>
+    'power-loss': (plain, options) =>
       this.#eachNode(plain, (id) => {
         this.#group.losePower(id, Number(options.get('through')));
         this.#group.start(id);
@@ -173,7 +173,7 @@ class Interaction {
       }),
     status: (plain) => this.#eachNode(plain, (id) => this.#status(id)),
     network: () => {
-      this.#lines.push(`${this.#group.network.length} under way`);
+      this.#lines.push(`${this.#group.network.length} in flight`);
     },
   };
 

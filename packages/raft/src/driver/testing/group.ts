@@ -6,7 +6,7 @@ import { type HardState, type NodeId, type PeerMessage } from '../../core/types.
 import {
   type HardStateStore,
   type LogStorage,
-  type MemoryStore,
+  type LogVerificationStore,
   type Proposal,
   type RejectReason,
   type RoleStatus,
@@ -51,7 +51,7 @@ class HeldDisk {
 
 /** A log in memory whose appends become durable when its disk says so. */
 class HeldLog implements LogStorage {
-  readonly memory = new MemoryLog();
+  readonly logVerification = new MemoryLog();
   readonly disk: HeldDisk;
   /** Refuses appends without effect, as a log does that failed in the background. */
   refuses = false;
@@ -61,40 +61,40 @@ class HeldLog implements LogStorage {
   }
 
   get firstIndex(): number {
-    return this.memory.firstIndex;
+    return this.logVerification.firstIndex;
   }
 
   get lastIndex(): number {
-    return this.memory.lastIndex;
+    return this.logVerification.lastIndex;
   }
 
   get endPosition(): number {
-    return this.memory.endPosition;
+    return this.logVerification.endPosition;
   }
 
   get lastStoreTimestampMs(): number {
-    return this.memory.lastStoreTimestampMs;
+    return this.logVerification.lastStoreTimestampMs;
   }
 
   get membership(): Membership | null {
-    return this.memory.membership;
+    return this.logVerification.membership;
   }
 
   termAt(index: number): number {
-    return this.memory.termAt(index);
+    return this.logVerification.termAt(index);
   }
 
   firstIndexOfTermAt(index: number): number {
-    return this.memory.firstIndexOfTermAt(index);
+    return this.logVerification.firstIndexOfTermAt(index);
   }
 
   read(fromIndex: number, throughIndex: number, bytesMax: number): readonly Entry[] {
-    return this.memory.read(fromIndex, throughIndex, bytesMax);
+    return this.logVerification.read(fromIndex, throughIndex, bytesMax);
   }
 
   append(entries: readonly Entry[]): Promise<void> {
     if (this.refuses) return Promise.reject(new Error('the log failed before'));
-    this.memory.append(entries);
+    this.logVerification.append(entries);
     return this.disk.job();
   }
 
@@ -224,7 +224,7 @@ export class Group {
     /** Last index that the state of each member has seen; the others begin at 0. */
     applied: readonly number[] = [],
     /** What each member knows of power cuts; the others never had any. */
-    memories: readonly MemoryStore[] = [],
+    logVerifications: readonly LogVerificationStore[] = [],
     /** What the wall clock of each member is ahead of the right time at its start. */
     wallErrorsMs: readonly number[] = [],
   ) {
@@ -232,7 +232,7 @@ export class Group {
     const voters = Array.from({ length: size }, (_, id) => id);
     for (const id of voters)
       this.members.push(
-        this.#member(id, voters, config, saved, applied[id] ?? 0, memories[id] ?? null),
+        this.#member(id, voters, config, saved, applied[id] ?? 0, logVerifications[id] ?? null),
       );
   }
 
@@ -314,7 +314,7 @@ export class Group {
     config: Partial<RaftDriverConfig>,
     saved: HardState,
     applied: number,
-    memory: MemoryStore | null,
+    logVerification: LogVerificationStore | null,
   ): Member {
     const log = new HeldLog(new HeldDisk());
     const votes = new HeldDisk();
@@ -350,7 +350,7 @@ export class Group {
       config,
       log,
       hardState,
-      ...(memory === null ? {} : { memory }),
+      ...(logVerification === null ? {} : { logVerification }),
       transport,
       stateMachine: machine,
       clock,

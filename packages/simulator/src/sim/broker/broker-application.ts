@@ -148,7 +148,7 @@ export class BrokerApplication implements Application {
       openFilesMax: setup.openQueueFilesMax,
     });
     const portableState = new KvStateStore(kv.attach(simProcess));
-    await inbox.takeOver(log, portableState);
+    await inbox.install(log, portableState);
     const stateStore = mutateStore(host.mutation, portableState);
     const randomBytes = (sizeBytes: number): Buffer =>
       Buffer.from(Array.from({ length: sizeBytes }, () => secrets.integer(0, 255)));

@@ -155,7 +155,7 @@ export const sourceMutations = {
   ]),
   'tail-not-rewritten': mutation(
     'after a failed sync, the next process believes the log that the kernel shows',
-    [log('recovery'), 'await writeAgain(...;', ''],
+    [log('recovery'), 'await rewrite(...;', ''],
   ),
   'header-not-rewritten': mutation(
     'after a failed sync, the next process believes the header of a log file',

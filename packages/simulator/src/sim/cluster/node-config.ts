@@ -1,7 +1,7 @@
 import { silentLogger, type Disk } from '@raftmq/base';
 import {
   FileHardStateStore,
-  leaveOthers,
+  forceSingleMember,
   namedMembers,
   PeerRegistry,
   type LogStorage,
@@ -70,13 +70,13 @@ export class NodeConfig {
       incarnation: () => 'same',
       session: 'same',
     });
-    const tookPart = peerRegistry.takesPart;
+    const tookPart = peerRegistry.participates;
     for (const peer of peers)
       peerRegistry.responded(peer, true, hasBegun(), () => (this.isReplicaStateSaved = true));
-    this.isReplicaStateSaved = peerRegistry.takesPart === tookPart;
+    this.isReplicaStateSaved = peerRegistry.participates === tookPart;
     if (forgetPeers) {
       const { term } = await new FileHardStateStore({ ...place, logger: silentLogger }).load();
-      await leaveOthers(log, term, this.#id, peerRegistry.forgotten);
+      await forceSingleMember(log, term, this.#id, peerRegistry.forgotten);
     }
     return peerRegistry;
   }
@@ -85,7 +85,7 @@ export class NodeConfig {
   replicaState(peerRegistry: PeerRegistry): ReplicaStateStore {
     if (this.#mutation !== 'admission-not-synced') return peerRegistry;
     return {
-      takesPart: peerRegistry.takesPart,
+      participates: peerRegistry.participates,
       admitted: async (index) => void peerRegistry.admitted(index),
     };
   }

@@ -210,7 +210,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
   /** It votes, and is counted; as of the end of the last process while none runs. */
   get takesPart(): boolean {
     return (
-      this.nodeConfig.isReplicaStateSaved && (this.#peerRegistry?.takesPart ?? this.#takesPart)
+      this.nodeConfig.isReplicaStateSaved && (this.#peerRegistry?.participates ?? this.#takesPart)
     );
   }
 
@@ -457,7 +457,9 @@ export class SimNode<A extends Application = Application> implements WatchedNode
       ...(peerRegistry === null
         ? {}
         : { replicaState: this.nodeConfig.replicaState(peerRegistry) }),
-      ...(manifest === null || mutation === 'power-cuts-forgotten' ? {} : { memory: manifest }),
+      ...(manifest === null || mutation === 'power-cuts-forgotten'
+        ? {}
+        : { logVerification: manifest }),
       installSnapshot: { source: this.#source, inbox, received: () => this.#restartProcess() },
       transport: network.transport(simProcess),
       stateMachine: machine,
@@ -504,7 +506,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
   }
 
   #applied(entry: Entry, results: readonly unknown[], digest: string): void {
-    this.#peerRegistry?.goneOn();
+    this.#peerRegistry?.advanceCopyMarker();
     const first = entry.index === this.#shared.committed.lastIndex + 1;
     for (const invariant of this.invariants) invariant.applied?.(this, entry, digest);
     if (first) this.#shared.onCommitted(entry, results);

@@ -160,7 +160,7 @@ export class HashHost implements ApplicationHost<HashStateMachine>, PortableStat
   }
 
   async open({ log, inbox }: ApplicationContext): Promise<HashStateMachine> {
-    await inbox.takeOver(log, this);
+    await inbox.install(log, this);
     this.#log = log;
     this.#next = null;
     this.#latest = null;

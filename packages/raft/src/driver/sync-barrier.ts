@@ -2,7 +2,7 @@ import { RingQueue } from '@raftmq/base';
 import { type Message } from '../core/types.js';
 
 /** A step with disk writes, and what to release when they are durable. */
-export interface GatedStep {
+export interface HeldStep {
   /** Number of this step's writes still in flight. */
   pending: number;
   readonly messages: readonly Message[];
@@ -20,12 +20,12 @@ export interface GatedStep {
  *   disk:    writing  durable  durable
  *   held:     ack      vote      ack      all three are sent, in order, once 41 is durable
  */
-export class DiskGate {
-  readonly #steps = new RingQueue<GatedStep>();
-  readonly #release: (step: GatedStep) => void;
+export class SyncBarrier {
+  readonly #steps = new RingQueue<HeldStep>();
+  readonly #release: (step: HeldStep) => void;
 
   /** @param release called once per step, in order; may call `enter` */
-  constructor(release: (step: GatedStep) => void) {
+  constructor(release: (step: HeldStep) => void) {
     this.#release = release;
   }
 
@@ -35,13 +35,13 @@ export class DiskGate {
   }
 
   /** Adds a step that has started `pending` writes. Report each write with {@link done}. */
-  enter(step: GatedStep): void {
+  enter(step: HeldStep): void {
     if (step.pending === 0 && this.#steps.size === 0) this.#release(step);
     else this.#steps.push(step);
   }
 
   /** One write of `step` is durable. */
-  done(step: GatedStep): void {
+  done(step: HeldStep): void {
     step.pending--;
     for (
       let head = this.#steps.peek();

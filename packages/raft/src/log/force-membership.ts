@@ -9,7 +9,7 @@ import { type LogStorage } from '../ports.js';
  * whose log lacks this entry no longer belongs to the same group.
  * @param savedTerm the replica's current term; the entry gets a higher term
  */
-export function imposeMembers(
+export function forceMembership(
   log: LogStorage,
   savedTerm: number,
   { members, removed }: Pick<Membership, 'members' | 'removed'>,
@@ -31,7 +31,7 @@ export function imposeMembers(
  * @param founders the other founding members; used if the log has no membership entry
  * @returns the members that were removed
  */
-export async function leaveOthers(
+export async function forceSingleMember(
   log: LogStorage,
   savedTerm: number,
   self: NodeId,
@@ -41,6 +41,6 @@ export async function leaveOthers(
   const lost = (namedMembers(log.membership)?.map(({ id }) => id) ?? founders).filter(isOther);
   const removed = [...(log.membership?.removed ?? []).filter(isOther), ...lost];
   const members = [{ id: self, voter: true, address: '' }];
-  if (lost.length > 0) await imposeMembers(log, savedTerm, { members, removed });
+  if (lost.length > 0) await forceMembership(log, savedTerm, { members, removed });
   return lost;
 }

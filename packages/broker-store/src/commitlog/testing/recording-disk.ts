@@ -5,7 +5,7 @@ import { nodeDisk, type Disk, type DiskFile } from '@raftmq/base';
  * The real disk with every change noted in order, as `write name`, `sync name`, `truncate name`, `unlink name`. A call
  * for which `failAt` is true rejects instead, and a gate can hold syncs back.
  */
-export class NotingDisk implements Disk {
+export class RecordingDisk implements Disk {
   readonly notes: string[] = [];
   failAt: (note: string) => boolean = () => false;
   /** Error code of the failures. */
