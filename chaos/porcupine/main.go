@@ -1,8 +1,10 @@
-// A second opinion on the history of a chaos run (docs/chaos.md): Porcupine searches for an order of the calls that explains every answer.
+// An independent linearizability checker for the history of a chaos run (docs/chaos.md).
+// Porcupine searches for an order of the calls that explains every response.
 //
 //	go run -C chaos/porcupine . "$PWD"/raftmq-chaos/*/SYNC_FLUSH/history
 //
-// It knows of no promise that allows a loss. Exit code 0: all is linearizable. 1: not so, or not decided in time. 2: wrong usage.
+// No message loss is allowed. Exit codes: 0 = linearizable, 1 = not linearizable or timed out,
+// 2 = usage error.
 package main
 
 import (
@@ -17,10 +19,10 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// For one queue, or the offset.
+// The time limit for one queue, or for the consumer offset.
 const searchTimeMax = 2 * time.Minute
 
-// As docs/formats/chaos-history.md has it.
+// A history event; see docs/formats/chaos-history.md.
 type event struct {
 	Op, ID, Workload, Queue, Outcome string
 	FromMs, ToMs                     float64
@@ -61,7 +63,7 @@ func main() {
 func read(directory string) ([]event, error) {
 	paths, _ := filepath.Glob(filepath.Join(directory, "*.jsonl"))
 	if len(paths) == 0 {
-		return nil, fmt.Errorf("%s has no *.jsonl: name the directory history/ of a run, by its whole path", directory)
+		return nil, fmt.Errorf("%s has no *.jsonl files; specify the absolute path of a run's history directory", directory)
 	}
 	var events []event
 	for _, path := range paths {

@@ -22,7 +22,7 @@ var model = porcupine.Model{
 	},
 }
 
-// A call without an answer may take effect at any later time.
+// A call without a response may take effect at any later time.
 func operation(call event, offset int, isOver bool) porcupine.Operation {
 	end := int64(math.MaxInt64)
 	if isOver {
@@ -31,9 +31,9 @@ func operation(call event, offset int, isOver bool) porcupine.Operation {
 	return porcupine.Operation{Input: call.Op, Output: offset, Call: int64(call.FromMs * 1000), Return: end}
 }
 
-// The calls of each queue, and those of the offset.
+// Groups the calls by object: one per queue, and one for the consumer offset.
 func objectsOf(events []event) map[string][]porcupine.Operation {
-	// Receipts do not name the queue: the last reading does.
+	// Receipts do not name the queue: the final read does.
 	places := map[string][]event{}
 	wasRead := map[int]bool{}
 	for _, one := range events {
@@ -54,15 +54,16 @@ func objectsOf(events []event) map[string][]porcupine.Operation {
 		case call.Op == "send" && call.DueMs == nil && call.Outcome != "refused":
 			found := places[call.ID]
 			if isOk && !slices.ContainsFunc(found, func(place event) bool { return place.Offset == call.Offset }) {
-				add("sends that are not where their receipts say", call, -1, true)
+				add("sends missing at the offset in their receipt", call, -1, true)
 			}
-			// Each copy is an attempt of the SDK, and nobody knows which one was answered.
+			// Each copy is one attempt of the SDK. Which attempt got the response is unknown.
 			for _, place := range found {
 				add(place.Workload+" "+place.Queue, call, place.Offset, isOk && len(found) == 1)
 			}
 		case call.Op == "read-offset" && isOk:
 			add("offset", call, call.Offset, true)
-		// Without an answer only the first commit of a value that was read can explain anything; each other doubles the search.
+		// A commit without a response matters only if it is the first of a value that was read.
+		// Each additional one would double the search.
 		case call.Op == "commit-offset" && (isOk || wasRead[call.Offset]):
 			delete(wasRead, call.Offset)
 			add("offset", call, call.Offset, isOk)

@@ -8,12 +8,12 @@ import { dropUnsynced } from '../../chaos/src/machines/power-loss.js';
 import { buildShim, Switches } from '../../chaos/src/machines/shim.js';
 import { describeWith } from '../with-tools.js';
 
-(process.platform === 'linux' ? describeWith('cc') : describe.skip)('a power cut', () => {
+(process.platform === 'linux' ? describeWith('cc') : describe.skip)('a power loss', () => {
   const directory = mkdtempSync(join(tmpdir(), 'raftmq-power-'));
   const shim = buildShim(directory);
   afterAll(() => rmSync(directory, { recursive: true }));
 
-  /** What is left of the file `fd` after these programs, each a process. */
+  /** Runs each program as a process, simulates a power loss, and returns the file's content. */
   function left(programs: readonly string[], tear: Prng | null = null): string {
     if (typeof shim !== 'string') throw shim;
     const cwd = mkdtempSync(join(directory, 'disk-'));
@@ -36,7 +36,7 @@ import { describeWith } from '../with-tools.js';
   }
   const synced = "fs.writeSync(fd, 'kept'); fs.fdatasyncSync(fd);";
 
-  test('takes back what was added or overwritten since the last sync', () => {
+  test('undoes appends and overwrites since the last sync', () => {
     expect(
       left([
         `${synced} fs.writeSync(fd, 'gone'); fs.writev(fd, [Buffer.from('a'), Buffer.from('b')], 1, () => {})`,
@@ -44,7 +44,7 @@ import { describeWith } from '../with-tools.js';
     ).toBe('kept');
   });
 
-  test('takes what an earlier process wrote, unless a later one synced it', () => {
+  test('drops the writes of an earlier process, unless a later process synced them', () => {
     expect(left(["fs.writeSync(fd, 'old')", ''])).toBe('');
     expect(left(["fs.writeSync(fd, 'old')", 'fs.fsyncSync(fd)'])).toBe('old');
   });

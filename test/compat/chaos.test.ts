@@ -110,6 +110,6 @@ test('brokers that do not start end the run with their last words', () => {
   rmSync(out, { recursive: true });
   expect({ status, stderr }).toEqual({
     status: 1,
-    stderr: expect.stringMatching(/broker-\d ended with 2: /),
+    stderr: expect.stringMatching(/broker-\d exited with 2: /),
   });
 });

@@ -17,7 +17,7 @@ const STRICT: Guarantees = { blackoutLossMs: 0, failoverLossMs: 0, notPromised: 
 const at = (fromMs: number) => ({ client: 'c', outcome: 'ok', fromMs, toMs: fromMs + 10 }) as const;
 const message = (n: number) => ({ workload: 'queue', id: `m${n}`, offset: n }) as const;
 
-/* Message n is sent at n seconds, delivered 100 ms later, and lies at offset n. */
+/* Message n is sent at n seconds, delivered 100 ms later, and stored at offset n. */
 const send = (n: number, other: Partial<Send> = {}): Send => ({
   op: 'send',
   ...message(n),
@@ -57,15 +57,15 @@ function broken(events: readonly Event[], guarantees = STRICT): Rule[] {
 
 test.each<[Rule, string, Event[]]>([
   ['lost', 'an acknowledged message', [send(1)]],
-  ['lost', 'one that only a consumer saw', [send(1, { outcome: 'unknown' }), delivery(1)]],
+  ['lost', 'a message that only a consumer saw', [send(1, { outcome: 'unknown' }), delivery(1)]],
   ['undelivered', 'a stored message', [send(1), stored(1)]],
-  ['invented', 'one that nobody sent', [stored(1)]],
-  ['invented', 'a refused one', messageHistory(1, { outcome: 'refused' })],
-  ['invented', 'one that was rolled back', messageHistory(1, { decision: 'rollback' })],
-  ['duplicated', 'one at two offsets', [...messageHistory(1), stored(1, 2)]],
+  ['invented', 'a message that was never sent', [stored(1)]],
+  ['invented', 'a rejected message', messageHistory(1, { outcome: 'refused' })],
+  ['invented', 'a rolled-back message', messageHistory(1, { decision: 'rollback' })],
+  ['duplicated', 'a message at two offsets', [...messageHistory(1), stored(1, 2)]],
   [
     'repeated',
-    'after its acknowledgement',
+    'after its acknowledgment',
     [{ op: 'ack', id: 'm0', ...at(200) }, delivery(0, at(20_000))],
   ],
   ['repeated', 'while it is invisible', [delivery(0, at(5_000))]],
@@ -75,15 +75,19 @@ test.each<[Rule, string, Event[]]>([
     'in a message group',
     [send(1, grouped), stored(1), delivery(1, at(3_000)), ...messageHistory(2, grouped)],
   ],
-  ['moved', 'against the receipt', messageHistory(1, { offset: 7 })],
-  ['moved', 'behind a hole', messageHistory(2)],
+  ['moved', 'at another offset than the receipt says', messageHistory(1, { offset: 7 })],
+  ['moved', 'after a gap in the queue', messageHistory(2)],
   ['early', 'a delayed message', messageHistory(1, { dueMs: 2_000 })],
   ['early', 'before its commit', messageHistory(1, { dueMs: 1_111, decision: 'commit' })],
-  ['rewound', 'behind a commit', [offset('commit-offset', 5, 0), offset('read-offset', 0, 20)]],
-  ['rewound', 'to where nobody put it', [offset('read-offset', 5, 0)]],
+  [
+    'rewound',
+    'to before a committed offset',
+    [offset('commit-offset', 5, 0), offset('read-offset', 0, 20)],
+  ],
+  ['rewound', 'to an offset that was never committed', [offset('read-offset', 5, 0)]],
   [
     'stuck',
-    'a workload that is refused throughout',
+    'a workload whose sends are all rejected',
     [send(1, { workload: 'order', outcome: 'refused' })],
   ],
 ])('%s: %s', (rule, _, events) => {
@@ -91,32 +95,38 @@ test.each<[Rule, string, Event[]]>([
 });
 
 test.each<[string, Event[]]>([
-  ['a send without an answer is not there', [send(1, { outcome: 'unknown' })]],
+  ['a send without a response is not stored', [send(1, { outcome: 'unknown' })]],
   [
-    'a send without an answer takes effect late',
+    'a send without a response takes effect late',
     [...messageHistory(1), ...messageHistory(2, { ...at(500), outcome: 'unknown' })],
   ],
-  ['sends that overlap lie in any order', [...messageHistory(1), ...messageHistory(2, at(995))]],
-  ['a message comes again after its invisible time', [delivery(0, { ...at(10_100), attempt: 2 })]],
   [
-    'a read that overlaps a commit gives the old offset',
+    'concurrent sends are stored in any order',
+    [...messageHistory(1), ...messageHistory(2, at(995))],
+  ],
+  [
+    'a message is redelivered after its invisible time',
+    [delivery(0, { ...at(10_100), attempt: 2 })],
+  ],
+  [
+    'a read concurrent with a commit returns the old offset',
     [offset('commit-offset', 5, 0), offset('read-offset', 0, 5)],
   ],
-])('it may be that %s', (_, events) => {
+])('no violation when %s', (_, events) => {
   expect(broken(events)).toEqual([]);
 });
 
-describe('a power cut of most machines', () => {
+describe('a power loss on a majority of machines', () => {
   const cut: Event = { op: 'blackout', fromMs: 2_100, toMs: 2_150 };
   const lax = { ...STRICT, blackoutLossMs: 200 };
 
-  test('excuses what was acknowledged just before, where the promise says so', () => {
+  test('allows the loss of sends acknowledged just before it, if the guarantees do', () => {
     expect(broken([send(2), cut], lax)).toEqual([]);
     expect(check([send(2), cut], lax).oldestLossMs).toBe(90);
     expect(broken([send(2), cut])).toEqual(['lost']);
   });
 
-  test('excuses nothing older, and nothing later', () => {
+  test('allows the loss of neither older nor later sends', () => {
     expect(broken([send(1), send(3), cut], lax)).toEqual(['lost', 'lost']);
   });
 });
@@ -132,10 +142,10 @@ const fault: Fault = {
   failovers: 1,
 };
 
-describe('with asynchronous replication a leader that fails', () => {
+describe('with asynchronous replication, a leader failure', () => {
   const lax = { ...STRICT, failoverLossMs: 1_000 };
 
-  test('excuses one stretch of sends', () => {
+  test('allows the loss of one window of sends', () => {
     expect(broken([send(1), send(2), fault], lax)).toEqual([]);
     expect(check([send(1), send(2), fault], lax).failoverLoss).toEqual({
       count: 2,
@@ -146,23 +156,23 @@ describe('with asynchronous replication a leader that fails', () => {
   });
 
   test.each<[string, Event[]]>([
-    ['a longer stretch', [send(1), send(3), fault]],
+    ['a longer window', [send(1), send(3), fault]],
     ['an older send', [send(1, at(400)), fault]],
     ['a later send', [send(5), fault]],
-    ['what a consumer saw', [send(2), delivery(2), fault]],
+    ['a message that a consumer saw', [send(2), delivery(2), fault]],
     ['a transaction', [send(2, { dueMs: 2_000, decision: 'commit' }), fault]],
-    ['a handover', [send(2), { ...fault, failovers: 0 }]],
-  ])('does not excuse %s', (_, events) => {
+    ['sends during a leadership transfer', [send(2), { ...fault, failovers: 0 }]],
+  ])('does not allow the loss of %s', (_, events) => {
     expect(broken(events, lax)).toEqual(['lost']);
   });
 });
 
-test('a gap reaches from one acknowledged send to the next', () => {
+test('a gap lasts from one acknowledged send to the next', () => {
   const sends = [send(0), send(1), send(2, { outcome: 'unknown' }), send(4), send(5), send(20)];
   expect([...gapsMs([...sends, fault], 'c').values()]).toEqual([3_000]);
 });
 
-test('judges import nothing but each other and the events', () => {
+test('checkers import only each other and the event types', () => {
   const files = [
     ...readdirSync(__dirname).filter((name) => !name.includes('.test.')),
     '../history/events.ts',

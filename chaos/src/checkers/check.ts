@@ -1,3 +1,10 @@
+/*
+ * The history checkers of `raftmq chaos`, in the style of Jepsen: they detect lost, duplicated,
+ * reordered and early messages, and consumer offsets that go back.
+ *
+ * The checkers read only the recorded events and import no broker or client code, so that a bug in
+ * RaftMQ cannot hide itself. Called by the test runner and by main.ts.
+ */
 import { only, type Event } from '../history/events.js';
 import { Evidence } from './evidence.js';
 import { checkMessage } from './messages.js';
@@ -7,15 +14,15 @@ import { type Finding, type Guarantees } from './rules.js';
 
 export interface Verdict {
   readonly findings: readonly Finding[];
-  /** Sends by their outcome, and those of the unknown ones that were stored. */
+  /** Send counts by outcome. `unknownStored` counts the unknown sends that were stored. */
   readonly sends: { ok: number; refused: number; unknown: number; unknownStored: number };
-  /** How long before its power cut the oldest lost message was acknowledged, of those that may be lost. */
+  /** Among the allowed losses, the longest time from acknowledgment to power loss. */
   readonly oldestLossMs: number;
-  /** Messages that were lost with a leader as the promise allows, and the longest stretch of them. */
+  /** Allowed losses at leader failures: the message count and the longest loss window. */
   readonly failoverLoss: { count: number; longestMs: number };
 }
 
-/** Judges a history. Knows nothing but the events: no code of a broker or a client is behind it. */
+/** Checks a history against every rule. */
 export function check(events: readonly Event[], guarantees: Guarantees): Verdict {
   const evidence = new Evidence(events, guarantees);
   const sends = { ok: 0, refused: 0, unknown: 0, unknownStored: 0 };
@@ -51,11 +58,11 @@ export function check(events: readonly Event[], guarantees: Guarantees): Verdict
   };
 }
 
-/** Who refuses everything breaks no other rule. */
+/** Liveness check: a cluster that rejects every call would violate no safety rule. */
 function checkProgress(evidence: Evidence, events: readonly Event[]): void {
   const succeeded = new Map<string, boolean>();
   for (const call of only(events, 'send', 'ack', 'commit-offset', 'read-offset')) {
-    const what = `${call.op} of ${call.client}${call.op === 'send' ? ` in ${call.workload}` : ''}`;
+    const what = `${call.op} of client ${call.client}${call.op === 'send' ? ` in workload ${call.workload}` : ''}`;
     if (succeeded.get(what) !== true) succeeded.set(what, call.outcome === 'ok');
   }
   if (succeeded.size === 0) evidence.find('stuck', null, 'no client made a call');

@@ -10,22 +10,22 @@ import {
 import { allowedFailoverLosses } from './failovers.js';
 import { type Finding, type Guarantees, type Rule } from './rules.js';
 
-/** All that was written down of one message. */
+/** All events of one message. */
 export interface MessageHistory {
   readonly id: string;
   send: Send | null;
-  /** In the order in which they came. */
+  /** In order of arrival. */
   readonly deliveries: Delivery[];
-  /** The first that was answered with OK, and cannot have been undone. */
+  /** The first successful ack that a power loss cannot have undone. */
   ack: Ack | null;
-  /** Each place once. */
+  /** The distinct positions at which the final read found the message. */
   readonly places: Stored[];
 }
 
-/** A history sorted by message, and what the judges find in it. */
+/** A history indexed by message, and the findings of the checkers. */
 export class Evidence {
   readonly messageHistories = new Map<string, MessageHistory>();
-  /** In the order in which they came. */
+  /** In order of arrival. */
   readonly deliveries: readonly Delivery[];
   readonly findings: Finding[] = [];
   /** See {@link allowedFailoverLosses}. */
@@ -68,7 +68,7 @@ export class Evidence {
     );
   }
 
-  /** The power cut that may have undone what this call was told. */
+  /** The majority power loss that may have undone the effect of `call`, if any. */
   blackoutAfter(call: Span): Span | undefined {
     const { blackoutLossMs } = this.#guarantees;
     return this.#blackouts.find(
@@ -76,7 +76,7 @@ export class Evidence {
     );
   }
 
-  /** Whether what this call was told holds for ever. */
+  /** Whether the result of `call` is guaranteed to survive all faults in the history. */
   isGuaranteed(call: Span): boolean {
     return this.blackoutAfter(call) === undefined && !this.failoverLosses.has(call);
   }

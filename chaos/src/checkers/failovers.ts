@@ -1,9 +1,9 @@
 import { type Fault, type Send } from '../history/events.js';
 
 /**
- * Those of the undone sends that asynchronous replication may lose: for each leader that a fault has cost, the sends of one stretch
- * of `lossMs`, which begins no earlier than that before the fault.
- * @returns for each, how long after the first one of its stretch it was acknowledged, at least
+ * Selects the lost sends that asynchronous replication is allowed to lose. Each leader failure
+ * allows one window of `lossMs`, which starts at most `lossMs` before the fault.
+ * @returns for each such send, a lower bound of its distance from the start of its window, in ms
  */
 export function allowedFailoverLosses(
   undone: readonly Send[],

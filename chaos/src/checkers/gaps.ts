@@ -1,8 +1,9 @@
 import { only, type Event, type Fault } from '../history/events.js';
 
 /**
- * What each fault cost a client: the longest time between two of its acknowledged sends, from the last one before the fault to
- * the first one after the cluster was whole. Clients send at a steady rate, whether they are answered or not.
+ * Measures unavailability. For each fault, returns the longest time between two acknowledged sends
+ * of `client`, from the last send before the fault to the first send after recovery. Clients send
+ * at a steady rate and do not wait for responses.
  */
 export function gapsMs(events: readonly Event[], client: string): Map<Fault, number> {
   const timesMs = only(events, 'send')
@@ -31,7 +32,7 @@ export interface Percentiles {
   readonly max: number;
 }
 
-/** By nearest rank; zeros when there are no values. */
+/** Nearest-rank percentiles; zeros when there are no values. */
 export function percentilesOf(values: readonly number[]): Percentiles {
   const sorted = values.toSorted((a, b) => a - b);
   const at = (share: number): number =>

@@ -2,8 +2,9 @@ import { type OffsetCall } from '../history/events.js';
 import { type Evidence } from './evidence.js';
 
 /**
- * The offset of a consumer group is a register that keeps the highest value: a read gives what somebody has begun to commit,
- * and no less than any call that was over before it began.
+ * Checks that a consumer offset behaves as a linearizable register that keeps its highest value. A
+ * read must return a value whose commit has started, and no less than the value of any call that
+ * completed before the read started.
  */
 export function checkOffsets(evidence: Evidence, calls: readonly OffsetCall[]): void {
   const begun = calls.toSorted((a, b) => a.fromMs - b.fromMs);
@@ -21,8 +22,8 @@ export function checkOffsets(evidence: Evidence, calls: readonly OffsetCall[]): 
     while (next < over.length && over[next]!.toMs < fromMs)
       floor = Math.max(floor, over[next++]!.offset);
     if (offset < floor)
-      evidence.find('rewound', toMs, `the offset was ${floor}, and then ${offset}`);
+      evidence.find('rewound', toMs, `the offset went back from ${floor} to ${offset}`);
     else if ((committedFromMs.get(offset) ?? Infinity) > toMs)
-      evidence.find('rewound', toMs, `nobody had committed offset ${offset}`);
+      evidence.find('rewound', toMs, `offset ${offset} was read but never committed`);
   }
 }

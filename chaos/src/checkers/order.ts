@@ -1,7 +1,7 @@
 import { type Send, type Stored } from '../history/events.js';
 import { type Evidence } from './evidence.js';
 
-/** Each queue is a list without holes, to which every send added at some moment of its call. */
+/** Checks that each queue has no gaps and that its order agrees with the times of the sends. */
 export function checkQueues(evidence: Evidence): void {
   const places = [...evidence.messageHistories.values()].flatMap(
     (messageHistory) => messageHistory.places,
@@ -15,10 +15,14 @@ export function checkQueues(evidence: Evidence): void {
         evidence.find(
           'moved',
           null,
-          `${name} has ${before!.id} and ${place.id} at ${place.offset}`,
+          `${name} has both ${before!.id} and ${place.id} at offset ${place.offset}`,
         );
       if (place.offset > expected)
-        evidence.find('moved', null, `${name} has nothing from ${expected} to ${place.offset - 1}`);
+        evidence.find(
+          'moved',
+          null,
+          `${name} has no messages at offsets ${expected} to ${place.offset - 1}`,
+        );
       before = place;
     }
     const sends = queue
@@ -26,11 +30,11 @@ export function checkQueues(evidence: Evidence): void {
       .flatMap(({ send, places }) =>
         send === null || send.dueMs !== undefined || places.length > 1 ? [] : [send],
       );
-    checkSequence(evidence, sends, `lies in ${name}`);
+    checkSequence(evidence, sends, `is stored in ${name}`);
   }
 }
 
-/** The messages of a message group come for the first time in the order of their sends. */
+/** Checks FIFO order: the first deliveries in a message group follow the order of the sends. */
 export function checkMessageGroups(evidence: Evidence): void {
   const sends = evidence.deliveries.flatMap((delivery) => {
     const { send, deliveries } = evidence.messageHistories.get(delivery.id)!;
@@ -40,7 +44,7 @@ export function checkMessageGroups(evidence: Evidence): void {
     checkSequence(evidence, group, 'was delivered');
 }
 
-/** A send without an answer may take effect at any later time. */
+/** A send without a response may take effect at any later time. */
 function checkSequence(evidence: Evidence, sends: readonly Send[], how: string): void {
   let latest: Send | undefined;
   for (const send of sends) {

@@ -1,34 +1,36 @@
-/** Everything that a history can show to be wrong. */
+/** The anomalies that the checkers detect, with their descriptions for the report. */
 export const RULES = {
-  lost: 'acknowledged, or seen by a consumer, and not there in the end',
-  undelivered: 'there in the end, and never given to its consumer group',
-  invented: 'never sent, damaged, refused or rolled back, and yet there',
-  duplicated: 'sent in one call, and stored twice',
-  repeated: 'delivered again after its acknowledgement, or while another consumer held it',
+  lost: 'acknowledged or delivered, but missing in the final read',
+  undelivered: 'present in the final read, but never delivered to its consumer group',
+  invented:
+    'stored or delivered although it is corrupt, or was never sent, rejected or rolled back',
+  duplicated: 'sent in one call, but stored twice',
+  repeated: 'redelivered after its acknowledgment or during its invisible time',
   reordered: 'stored or delivered before a message that was acknowledged before it was sent',
-  moved: 'at another offset than a client was told; or an offset with two messages, or none',
-  early: 'delivered before its time, or before its transaction was decided',
-  rewound: 'the offset of a consumer group went back, or to where nobody put it',
-  diverged: 'replicas differ in the end',
-  crashed: 'a process ended that had no reason to',
-  stuck: 'the cluster did not come back after a fault, or a workload got nothing done',
+  moved:
+    'stored at another offset than reported to a client, or an offset has two messages or none',
+  early: 'delivered before its delivery time or before its transaction was decided',
+  rewound: 'a consumer offset went back, or has a value that was never committed',
+  diverged: 'the replicas have different states at the end',
+  crashed: 'a process exited unexpectedly',
+  stuck: 'the cluster did not recover from a fault, or a workload made no progress',
 } as const;
 export type Rule = keyof typeof RULES;
 
-/** What the system under test says of itself. What it does not promise is counted, and no failure. */
+/** What the system under test guarantees. Other anomalies are counted but do not fail the run. */
 export interface Guarantees {
-  /** What was answered so shortly before most machines lost their power may be undone; 0 = nothing. */
+  /** Calls acknowledged within this time before a majority loses power may be undone; 0 = none. */
   readonly blackoutLossMs: number;
-  /** A leader that fails may take with it the sends of so long a time, which no consumer has seen; 0 = none. */
+  /** A leader failure may lose this long a window of undelivered sends; 0 = none. */
   readonly failoverLossMs: number;
   readonly notPromised: readonly Rule[];
 }
 
 export interface Finding {
   readonly rule: Rule;
-  /** Null = only the end shows it. */
+  /** Null when only the final read shows the anomaly. */
   readonly atMs: number | null;
   readonly text: string;
-  /** The promises leave room for it. */
+  /** Whether the guarantees allow this anomaly. */
   readonly allowed: boolean;
 }

@@ -13,7 +13,7 @@ import {
 const RESOLUTIONS = { unknown: 0, commit: 1, rollback: 2 };
 const START_MS_MAX = 30_000;
 
-/** Where the official SDK is installed: in the working directory, or beside this program. Null = nowhere. */
+/** Finds the official SDK from the working directory or from this program; null if missing. */
 export function apacheSdkPath(): string | null {
   try {
     return createRequire(__filename).resolve('rocketmq-client-nodejs', {
@@ -26,7 +26,8 @@ export function apacheSdkPath(): string | null {
 
 const incoming = (view: Apache.MessageView): Incoming => ({
   body: view.body,
-  // Only the receipt handles of Apache RocketMQ tell it: their fifth word is 0 unless it is a retry.
+  // Only Apache RocketMQ's receipt handles name the queue. Their fifth field is 0 unless the
+  // delivery is a retry.
   queue: /^(?:\d+ ){4}0 (\S+ \d+) /.exec(view.receiptHandle)?.[1] ?? null,
   offset: view.offset ?? 0,
   attempt: view.deliveryAttempt ?? 1,
@@ -52,7 +53,7 @@ export function apacheSdk(endpoints: string): Sdk {
   const addresses = endpoints.split(';');
   const logger = { info() {}, warn() {}, error() {} };
   let turn = 0;
-  // It takes one address to begin with, and learns the others from the route.
+  // The SDK accepts one initial address, and learns the others from the route.
   const common = (): Apache.BaseClientOptions => ({
     endpoints: addresses[turn++ % addresses.length]!,
     namespace: '',
@@ -103,7 +104,7 @@ export function apacheSdk(endpoints: string): Sdk {
         new sdk.PushConsumer({ ...common(), consumerGroup, subscriptions, messageListener }),
       );
     },
-    // It tells only how the last of its attempts ended.
+    // The SDK reports only the result of its last attempt, so no error is definite.
     isRefusal: () => false,
   };
 }

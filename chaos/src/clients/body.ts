@@ -1,14 +1,17 @@
 import { createHash } from 'node:crypto';
 import { type Decision } from './sdk.js';
 
-/** What a body says. Any producer can tell from it how its transaction ends, as from a database that all share. */
+/**
+ * The content of a message body. It includes the outcome of the transaction, so that any producer
+ * can respond to a transaction check, as if all shared one database.
+ */
 interface Content {
   readonly id: string;
   readonly decision?: Decision;
   readonly dueMs?: number;
 }
 
-/** A line of JSON, and bytes that follow from it: mostly a few hundred, one time in 256 up to 64 KiB. */
+/** A JSON line plus derived padding: usually a few hundred bytes, 1 in 256 up to 64 KiB. */
 export function bodyOf(content: Content): Buffer {
   const head = Buffer.from(`${JSON.stringify(content)}\n`);
   const hash = createHash('sha1').update(head).digest();
@@ -18,13 +21,13 @@ export function bodyOf(content: Content): Buffer {
   ]);
 }
 
-/** A body that {@link bodyOf} cannot have made has an id that nobody sent. */
+/** Parses a body. A corrupt body gets an id that was never sent. */
 export function contentOf(body: Buffer): Content {
   try {
     const content = JSON.parse(body.toString('utf8', 0, body.indexOf('\n'))) as Content;
     if (bodyOf(content).equals(body)) return content;
   } catch {
-    // No JSON: damaged as well.
+    // Invalid JSON counts as corrupt.
   }
   return { id: `damaged:${body.toString('latin1', 0, 40)}` };
 }

@@ -6,7 +6,7 @@ import { type HistoryWriter } from '../history/files.js';
 import { nowMs } from '../util/time.js';
 import { type Job } from './job.js';
 
-/** A process that does a job, as the run sees it. */
+/** The test runner's handle on a client process. */
 export class ClientProcess {
   readonly #child: ChildProcess;
   readonly #ended: Promise<unknown>;
@@ -14,7 +14,7 @@ export class ClientProcess {
   constructor(job: Job, logDirectory: string, history: HistoryWriter) {
     const logFile = join(logDirectory, `client-${job.client}.log`);
     const log = openSync(logFile, 'a');
-    // Detached, so that Ctrl-C reaches the run alone.
+    // Detached, so that Ctrl-C reaches only the test runner.
     this.#child = fork(join(__dirname, 'chaos-client.js'), [JSON.stringify(job)], {
       stdio: ['ignore', log, log, 'ipc'],
       detached: true,
@@ -26,12 +26,12 @@ export class ClientProcess {
           op: 'trouble',
           atMs: nowMs(),
           rule: 'crashed',
-          text: `client ${job.client} ended: see ${logFile}`,
+          text: `client ${job.client} exited unexpectedly; see ${logFile}`,
         });
     });
   }
 
-  /** Resolves when all its sends are in its history. Its consumers go on. */
+  /** Resolves when all sends of the client are in its history. Its consumers keep running. */
   async stopSending(): Promise<void> {
     this.#child.send('stop', () => undefined);
     await Promise.race([once(this.#child, 'message'), this.#ended]);

@@ -7,12 +7,12 @@ import { auditGroupOf, nameOf, PAUSE_MS, timed, type JobContext } from './job.js
 import { started } from './raftmq-sdk.js';
 import { BATCH_MESSAGES, INVISIBLE_MS, type Incoming } from './sdk.js';
 
-/* Consumers go on until their process ends. */
+/* Consumers run until their process exits. */
 
 /**
- * A member of the workload's consumer group. Those of `churn` leave after a few seconds, with messages in their hands, and
- * others come.
- * @param isOver nothing more is sent: members stay from then on
+ * Runs a member of the workload's consumer group. In the `churn` workload, a member leaves after a
+ * few seconds without acknowledging its last messages, and a new member replaces it.
+ * @param isOver whether sending has ended; members stay from then on
  */
 export async function consume(
   work: JobContext,
@@ -63,7 +63,7 @@ export async function consume(
   }
 }
 
-/** Moves the offset of a consumer group to the end of a queue again and again, or asks for it. */
+/** Repeatedly commits the end of a queue as the consumer offset, or reads that offset. */
 export async function useOffset(
   work: JobContext,
   op: 'commit-offset' | 'read-offset',
@@ -81,7 +81,7 @@ export async function useOffset(
     }
     const [, offset] = await timed(() => consumer.offsetOf(queue, 'last'));
     if (offset === undefined) continue;
-    // Anew each time: a consumer that remembers its last commit may leave the call out.
+    // Reassign each time: a consumer that remembers its last commit may skip the call.
     consumer.assign([]);
     consumer.assign([queue]);
     consumer.seek(queue, offset);
@@ -90,7 +90,7 @@ export async function useOffset(
   }
 }
 
-/** Reads the topic of a workload from its beginning, in a consumer group that has read nothing yet. */
+/** The final read: consumes a workload's topic from the start, in a new consumer group. */
 export async function audit(
   { sdk, prefix, history, timeoutMs }: JobContext,
   workload: Workload,
@@ -109,7 +109,7 @@ export async function audit(
     for (const { body, queue, offset } of messages) {
       if (queue !== null)
         history.add({ op: 'stored', workload, id: contentOf(body).id, queue, offset });
-      else process.stderr.write(`${contentOf(body).id} came again, and not from its queue\n`);
+      else process.stderr.write(`${contentOf(body).id} was redelivered from a retry queue\n`);
     }
     await timed(() => Promise.all(messages.map((message) => message.ack())));
   }

@@ -4,43 +4,43 @@ import { type HistoryWriter } from '../history/files.js';
 import { nowMs, within } from '../util/time.js';
 import { type ClientName, type Sdk } from './sdk.js';
 
-/** Far beyond all timeouts of the libraries. */
+/** Much longer than any timeout of the client libraries. */
 export const CALL_MS_MAX = 60_000;
-/** After a call that failed. */
+/** The pause after a failed call. */
 export const PAUSE_MS = 100;
 export const DELAY_MS_MAX = 5_000;
 
-/** What a client process is told at its start. */
+/** The parameters of a client process. */
 export interface Job {
-  /** `audit` reads everything in the end. */
+  /** The `audit` client performs the final read. */
   readonly client: ClientName | 'audit';
   readonly library: ClientName;
   readonly endpoints: string;
-  /** Of the names of topics and consumer groups. */
+  /** The prefix of topic and consumer group names. */
   readonly prefix: string;
   readonly workloads: readonly Workload[];
-  /** Sends a second, of all workloads together. */
+  /** Sends per second, over all workloads. */
   readonly rate: number;
-  /** Whether the brokers' errors tell a message that was not stored from one that may be. */
+  /** Whether broker errors distinguish "not stored" from "outcome unknown". */
   readonly hasDefiniteErrors: boolean;
   readonly seed: number;
   readonly timeoutMs: number;
   readonly historyDirectory: string;
 }
 
-/** A job while it is done. */
+/** A job with the resources of its process. */
 export interface JobContext extends Job {
   readonly sdk: Sdk;
   readonly history: HistoryWriter;
   readonly random: Prng;
 }
 
-/** Of the topic of a workload, and of its consumer group. */
+/** The name of a workload's topic, and of its consumer group. */
 export const nameOf = (prefix: string, workload: Workload): string => `${prefix}-${workload}`;
 export const auditGroupOf = (prefix: string, workload: Workload): string =>
   `${prefix}-${workload}-audit`;
 
-/** Makes a call, and says how it went. Never rejects. */
+/** Makes a call, and returns its timing and outcome. Never rejects. */
 export async function timed<T>(
   call: () => Promise<T>,
   isRefusal: (error: unknown) => boolean = () => false,

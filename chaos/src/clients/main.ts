@@ -1,3 +1,10 @@
+/*
+ * The entry point of a client process, which runs the workloads with one client library and records
+ * every call in its own history file.
+ *
+ * The test runner starts it through `ClientProcess`. An IPC message stops the producers and is
+ * confirmed when all sends are recorded. The process exits when its parent disconnects.
+ */
 import { once } from 'node:events';
 import { inspect } from 'node:util';
 import { createPrng } from '@raftmq/base';
@@ -7,8 +14,6 @@ import { audit, consume, useOffset } from './consuming.js';
 import { type Job, type JobContext } from './job.js';
 import { ProducerLoop } from './producing.js';
 import { raftmqSdk } from './raftmq-sdk.js';
-
-/* A client process. A message from its parent ends the sending, and is answered; it ends when its parent lets go. */
 
 const logError = (error: unknown): void => void process.stderr.write(`${inspect(error)}\n`);
 
@@ -21,7 +26,7 @@ async function main(job: Job): Promise<unknown> {
     random: createPrng(job.seed).fork(client),
   };
   if (client === 'audit') return Promise.all(workloads.map((workload) => audit(work, workload)));
-  // Only our own library is on trial.
+  // Only a crash of `@raftmq/client` counts as a failure.
   if (client === 'apache') process.on('uncaughtException', logError);
 
   let isOver = false;

@@ -6,16 +6,16 @@ import { DELAY_MS_MAX, nameOf, timed, type JobContext } from './job.js';
 import { type Outgoing, type Sender } from './sdk.js';
 
 const MESSAGE_GROUPS = 8;
-/** A send whose turn comes beyond is left out. */
+/** Sends beyond this limit are skipped. */
 const IN_FLIGHT_MAX = 2_000;
 const TRANSACTION_MS_MAX = 300;
 
-/** Sends at a steady rate, to each workload in turn, without waiting for answers. */
+/** Sends at a steady rate, round-robin over the workloads, without waiting for responses. */
 export class ProducerLoop {
   readonly #work: JobContext;
   readonly #sender: Sender;
   readonly #inFlight = new Set<Promise<void>>();
-  /** Message groups that have no send under way. */
+  /** Message groups that have no send in flight. */
   readonly #idleGroups: string[];
   readonly #timer: NodeJS.Timeout;
   #count = 0;
@@ -95,7 +95,7 @@ export class ProducerLoop {
     history.add({ op: 'send', client, workload, id, ...call, ...facts, ...place });
   }
 
-  /** One in five is left open, as is one whose end fails: brokers have to ask. */
+  /** Sends a transaction. One in five stays undecided, to provoke a transaction check. */
   async #transact(id: string): Promise<void> {
     const { client, prefix, history, random } = this.#work;
     const decision = random.withProbability(0.7) ? 'commit' : 'rollback';

@@ -10,7 +10,7 @@ const incoming = (view: MessageView): Incoming => ({
   attempt: view.deliveryAttempt,
 });
 
-/** @throws what its start ends with; it is closed then */
+/** Starts a client, and closes the client if the start fails. */
 export async function started<T extends { start(): Promise<void>; close(): Promise<void> }>(
   client: T,
 ): Promise<T> {

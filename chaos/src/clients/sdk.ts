@@ -2,9 +2,9 @@
 export const CLIENTS = ['raftmq', 'apache'] as const;
 export type ClientName = (typeof CLIENTS)[number];
 
-/** How long a receive waits for messages. Apache RocketMQ takes no less. */
+/** The long polling time. Apache RocketMQ accepts no less. */
 export const AWAIT_MS = 5_000;
-/** The shortest that brokers take. */
+/** The shortest invisible time that brokers accept. */
 export const INVISIBLE_MS = 10_000;
 export const BATCH_MESSAGES = 32;
 
@@ -19,7 +19,7 @@ export interface Outgoing {
 
 export interface Incoming {
   readonly body: Buffer;
-  /** Null = the library does not tell, or it is a queue for retries. */
+  /** Null for a retry queue, or when the library does not report the queue. */
   readonly queue: string | null;
   readonly offset: number;
   readonly attempt: number;
@@ -28,7 +28,7 @@ export interface Incoming {
 export interface Sender {
   /** @returns the offset in the receipt */
   send(message: Outgoing): Promise<number>;
-  /** Sends the message of a transaction. */
+  /** Sends the half message of a transaction. */
   prepare(message: Outgoing): Promise<Record<Decision, () => Promise<void>>>;
 }
 
@@ -37,12 +37,12 @@ export interface Receiver {
   close(): Promise<void>;
 }
 
-/** What workloads need of a client library. Each is used with its own defaults for timeouts and attempts. */
+/** The adapter for a client library. Each library keeps its default timeouts and retries. */
 export interface Sdk {
   sender(topics: readonly string[], check: (body: Buffer) => Decision | 'unknown'): Promise<Sender>;
   receiver(topic: string, group: string): Promise<Receiver>;
-  /** Starts a PushConsumer, which stays. */
+  /** Starts a PushConsumer that runs until the process exits. */
   listen(topic: string, group: string, take: (message: Incoming) => void): Promise<void>;
-  /** Whether the library says by this error that the message was not stored. */
+  /** Whether this error means that the message was definitely not stored. */
   isRefusal(error: unknown): boolean;
 }

@@ -1,10 +1,17 @@
+/*
+ * The catalog of faults that `raftmq chaos` injects (Jepsen's nemesis): process kills and pauses,
+ * network partitions, power loss, disk errors, file corruption, clock skew and operator actions.
+ *
+ * Each fault starts on a healthy cluster and declares the capabilities that it needs from the
+ * target. The test runner injects one fault at a time.
+ */
 import { type FaultKind, type FaultKinds } from './fault.js';
 import { fileFaults } from './files.js';
 import { linkFaults } from './links.js';
 import { clockFaults, diskFaults, powerFaults } from './machines.js';
 import { operatorFaults, processFaults } from './processes.js';
 
-/** `--mix` takes the name of a family for all its faults. */
+/** The fault families. `--mix` accepts a family name for all its faults. */
 export const FAMILIES: Readonly<Record<string, FaultKinds>> = {
   process: processFaults,
   network: linkFaults,

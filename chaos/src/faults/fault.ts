@@ -2,36 +2,36 @@ import { type Prng } from '@raftmq/base';
 import { type Server, type Environment } from '../machines/server.js';
 import { type Cluster, type Capability } from '../targets/target.js';
 
-/** A whole cluster at the moment of a fault. */
+/** The healthy cluster just before a fault is injected. */
 export interface FaultContext<S extends Server = Server> {
   readonly env: Environment;
   readonly cluster: Cluster;
   readonly random: Prng;
   readonly leader: S;
-  /** In an order of chance. */
+  /** In random order. */
   readonly followers: readonly [S, ...S[]];
-  /** The leader as often as all others together. */
+  /** The leader with probability 0.5, otherwise a follower. */
   readonly victim: S;
-  /** Waits as long as a fault lasts. */
+  /** Waits for the duration of a fault. */
   readonly hold: () => Promise<void>;
-  /** Waits until each client had a send acknowledged that it began from now on. */
+  /** Waits until each client has an acknowledged send that started after this call. */
   readonly waitForSends: () => Promise<void>;
-  /** Starts what is down, and waits until all replicas are up to date. */
+  /** Starts the servers that are down, and waits until all replicas have caught up. */
   readonly recover: () => Promise<void>;
 }
 
 export interface FaultResult {
   readonly detail: string;
-  /** False = nothing shows that it had an effect. */
+  /** False when there is no evidence that the fault had an effect. */
   readonly struck?: boolean;
 }
 
 export interface FaultKind<S extends Server = Server> {
   readonly what: string;
   readonly needs: readonly Capability[];
-  /** Leaders hand over: no durability may lose anything by it. */
+  /** Leadership is transferred cleanly, so no durability mode may lose messages. */
   readonly isOrderly?: true;
-  /** Afterwards the run heals all links, and starts what is down. */
+  /** Injects the fault. Afterward the runner heals all links and restarts stopped servers. */
   inject(context: FaultContext<S>): Promise<FaultResult>;
 }
 

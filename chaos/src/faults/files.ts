@@ -6,7 +6,7 @@ import { filesBelow } from '../machines/power-loss.js';
 import { until } from '../util/time.js';
 import { describeVictim, type FaultKind, type FaultKinds } from './fault.js';
 
-/** Each part of the data directory as often as the others, however many files it has. */
+/** Picks each part of the data directory with equal probability, then a file in that part. */
 function pickFile(directory: string, random: Prng): string {
   const files = filesBelow(directory).filter((path) => statSync(path).size > 0);
   const partOf = (path: string): string => relative(directory, path).split(sep)[0]!;
@@ -14,7 +14,10 @@ function pickFile(directory: string, random: Prng): string {
   return random.pick(files.filter((path) => partOf(path) === part));
 }
 
-/** A broker that refuses its files gets an empty data directory, as an operator would give it. */
+/**
+ * Builds a fault that corrupts a file. If the broker then refuses to start, its data directory is
+ * wiped, as an operator would do.
+ */
 function corruptionFault(
   what: string,
   damage: (path: string, position: number) => string,
@@ -32,38 +35,44 @@ function corruptionFault(
       victim.damagedFiles.push(path);
       victim.mayExit = true;
       await victim.start();
-      await until(`${detail}, to come back or give up`, env.timeoutMs, () =>
+      await until(`${detail} to recover or exit`, env.timeoutMs, () =>
         victim.isRunning ? cluster.checkHealthy() : undefined,
       );
       victim.mayExit = false;
-      if (victim.isRunning) return { detail: `${detail}: it went on` };
+      if (victim.isRunning) return { detail: `${detail}: the broker kept running` };
       victim.wipe();
-      return { detail: `${detail}: it refused, and got an empty disk` };
+      return { detail: `${detail}: the broker refused to start, and its disk was wiped` };
     },
   };
 }
 
 export const fileFaults: FaultKinds<Machine> = {
-  'flip-bit': corruptionFault('a bit flips in a file of a killed broker', (path, position) => {
-    const bytes = readFileSync(path);
-    bytes[position]! ^= 1 << (position % 7);
-    writeFileSync(path, bytes);
-    return `at byte ${position}`;
-  }),
-  'truncate-file': corruptionFault('a file of a killed broker loses its end', (path, position) => {
-    truncateSync(path, position);
-    return `cut to ${position} bytes`;
-  }),
-  'delete-file': corruptionFault('a file of a killed broker is gone', (path) => {
+  'flip-bit': corruptionFault(
+    'kill a broker and flip a bit in one of its files',
+    (path, position) => {
+      const bytes = readFileSync(path);
+      bytes[position]! ^= 1 << (position % 7);
+      writeFileSync(path, bytes);
+      return `at byte ${position}`;
+    },
+  ),
+  'truncate-file': corruptionFault(
+    'kill a broker and truncate one of its files',
+    (path, position) => {
+      truncateSync(path, position);
+      return `truncated to ${position} bytes`;
+    },
+  ),
+  'delete-file': corruptionFault('kill a broker and delete one of its files', (path) => {
     rmSync(path);
     return 'deleted';
   }),
   'wipe-disk': {
-    what: 'a killed broker comes back with an empty disk',
+    what: 'kill a broker and restart it with an empty disk',
     needs: ['files'],
     async inject(context) {
       const why = context.victim.detectedCorruption
-        ? ', which had met an earlier damage of its files'
+        ? ', after it detected an earlier file corruption'
         : '';
       await context.victim.kill();
       context.victim.wipe();

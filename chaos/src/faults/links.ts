@@ -14,7 +14,7 @@ export function bothWays(some: readonly Server[], others: readonly Server[]): Li
   return [...oneWay(some, others), ...oneWay(others, some)];
 }
 
-/** These links have that fault while `meanwhile` lasts. */
+/** Applies `fault` to `links` until `meanwhile` resolves. */
 export async function injectLinkFault(
   context: FaultContext,
   links: readonly Link[],
@@ -40,10 +40,10 @@ function injectOnAllLinks(
   return injectLinkFault(context, oneWay(brokers, brokers), fault, detail, meanwhile);
 }
 
-/** Clients reach every broker all the while: also one that should not answer them any more. */
+/** Network faults. Clients can always reach every broker, including a deposed leader. */
 export const linkFaults: FaultKinds = {
   'isolate-leader': {
-    what: 'the leader is cut off from all other servers, but not from clients',
+    what: 'partition the leader from all other servers, but not from clients',
     needs: ['links'],
     inject(context) {
       const { leader, followers, cluster } = context;
@@ -56,12 +56,12 @@ export const linkFaults: FaultKinds = {
     },
   },
   'isolate-all': {
-    what: 'no broker reaches another one',
+    what: 'partition all brokers from each other',
     needs: ['links'],
     inject: (context) => injectOnAllLinks(context, CUT, 'all brokers'),
   },
   'cut-one-way': {
-    what: 'the leader hears its followers and is not heard, or the other way round',
+    what: 'block traffic between the leader and its followers in one direction',
     needs: ['links'],
     inject(context) {
       const { leader, followers, random } = context;
@@ -71,7 +71,7 @@ export const linkFaults: FaultKinds = {
     },
   },
   'cut-one-link': {
-    what: 'the leader and a follower do not reach each other, and both reach the rest',
+    what: 'partition the leader from one follower only',
     needs: ['links'],
     inject(context) {
       const { leader, followers } = context;
@@ -84,7 +84,7 @@ export const linkFaults: FaultKinds = {
     },
   },
   'slow-links': {
-    what: 'packets between brokers take 50 to 500 ms',
+    what: 'delay packets between brokers by 50 to 500 ms',
     needs: ['links'],
     inject(context) {
       const delayMs = context.random.integer(50, 500);
@@ -92,15 +92,15 @@ export const linkFaults: FaultKinds = {
     },
   },
   'lossy-links': {
-    what: '5 to 30 % of the packets between brokers have to be sent again',
+    what: 'drop 5 to 30% of the packets between brokers, forcing retransmits',
     needs: ['links'],
     inject(context) {
       const percent = context.random.integer(5, 30);
-      return injectOnAllLinks(context, { loss: percent / 100 }, `${percent} %`);
+      return injectOnAllLinks(context, { loss: percent / 100 }, `${percent}%`);
     },
   },
   'narrow-links': {
-    what: 'connections between brokers carry 20 to 125 kB a second',
+    what: 'limit connections between brokers to 20 to 125 kB/s',
     needs: ['links'],
     inject(context) {
       const kilobytes = context.random.integer(20, 125);
@@ -108,17 +108,17 @@ export const linkFaults: FaultKinds = {
     },
   },
   'breaking-links': {
-    what: 'connections between brokers break in the middle of a packet',
+    what: 'reset connections between brokers in the middle of a packet',
     needs: ['links'],
-    inject: (context) => injectOnAllLinks(context, { resets: 0.02 }, '2 % of the packets'),
+    inject: (context) => injectOnAllLinks(context, { resets: 0.02 }, '2% of packets'),
   },
   'damaging-links': {
-    what: 'bits of what is replicated flip on the way',
+    what: 'flip bits in replication traffic',
     needs: ['links', 'flips'],
-    inject: (context) => injectOnAllLinks(context, { flips: 0.02 }, '2 % of the packets'),
+    inject: (context) => injectOnAllLinks(context, { flips: 0.02 }, '2% of packets'),
   },
   'kill-ahead': {
-    what: 'kill -9 of a leader whose last entries have reached nobody',
+    what: 'kill -9 a leader whose last entries are not replicated',
     needs: ['links', 'kill'],
     inject(context) {
       const { leader, followers, waitForSends } = context;

@@ -17,7 +17,7 @@ async function injectPowerLoss(
   return { detail: `${losses.join(', ')}${tear === null ? '' : ', with torn writes'}` };
 }
 
-/** The switch is on as long as a fault lasts. */
+/** Turns a switch of the shim on for the duration of a fault. */
 async function withSwitch(
   { hold }: FaultContext,
   machines: readonly Machine[],
@@ -37,7 +37,7 @@ async function breakDisk(context: FaultContext<Machine>, name: Switch): Promise<
   const { victim, recover } = context;
   victim.mayExit = true;
   const result = await withSwitch(context, [victim], name, 1, describeVictim(context));
-  const reaction = victim.isRunning ? 'went on' : 'ended';
+  const reaction = victim.isRunning ? 'kept running' : 'exited';
   await recover();
   victim.mayExit = false;
   return { ...result, detail: `${result.detail}, which ${reaction}` };
@@ -45,7 +45,7 @@ async function breakDisk(context: FaultContext<Machine>, name: Switch): Promise<
 
 export const powerFaults: FaultKinds<Machine> = {
   'power-cut': {
-    what: 'one machine loses power, and what it has not synced',
+    what: 'one machine loses power and its unsynced writes',
     needs: ['disk'],
     async inject(context) {
       const result = await injectPowerLoss(context, [context.victim]);
@@ -59,7 +59,7 @@ export const powerFaults: FaultKinds<Machine> = {
     inject: (context) => injectPowerLoss(context, [context.leader, ...context.followers]),
   },
   'power-cut-behind': {
-    what: 'a minority falls behind; a follower that kept up loses power, and comes back while the leader is dead',
+    what: 'a minority lags; an up-to-date follower loses power and restarts while the leader is down',
     needs: ['disk', 'links'],
     async inject(context) {
       const { leader, followers, cluster, hold } = context;
@@ -78,7 +78,7 @@ export const powerFaults: FaultKinds<Machine> = {
           ]);
         },
       );
-      // What the leader had sent them is still on its way, and must stay there.
+      // The dead leader's packets to the lagging followers are still in flight: keep them blocked.
       return injectLinkFault(
         context,
         bothWays(behind, [leader]),
@@ -95,23 +95,23 @@ export const powerFaults: FaultKinds<Machine> = {
 
 export const diskFaults: FaultKinds<Machine> = {
   'disk-nearly-full': {
-    what: 'a disk says that it is full, and still takes writes',
+    what: 'report a disk as full while it still accepts writes',
     needs: ['disk'],
     inject: (context) =>
       withSwitch(context, [context.victim], 'looksFull', 1, describeVictim(context)),
   },
   'disk-full': {
-    what: 'no file of a broker can grow (ENOSPC), without warning',
+    what: 'fail writes that grow a file (ENOSPC), without warning',
     needs: ['disk'],
     inject: (context) => breakDisk(context, 'isFull'),
   },
   'sync-fails': {
-    what: 'syncs of a broker fail (EIO)',
+    what: 'fail the fsync calls of a broker (EIO)',
     needs: ['disk'],
     inject: (context) => breakDisk(context, 'syncFails'),
   },
   'sync-slow': {
-    what: 'syncs of a broker take 100 to 900 ms',
+    what: 'delay the fsync calls of a broker by 100 to 900 ms',
     needs: ['disk'],
     inject(context) {
       const delayMs = context.random.integer(100, 900);
@@ -128,7 +128,7 @@ export const diskFaults: FaultKinds<Machine> = {
 
 export const clockFaults: FaultKinds<Machine> = {
   'clock-jump': {
-    what: 'the clock of one broker, or of all, is wrong by an hour or by 400 days for a while',
+    what: 'shift the clock of one or all brokers by an hour or 400 days',
     needs: ['clock'],
     inject(context) {
       const { random, leader, followers, victim } = context;

@@ -29,22 +29,22 @@ async function pause(server: Server, { hold }: FaultContext): Promise<FaultResul
 
 export const processFaults: FaultKinds = {
   'kill-leader': {
-    what: 'kill -9 of the leader, which stays down until all clients are served again',
+    what: 'kill -9 the leader; restart it when all clients can send again',
     needs: ['kill'],
     inject: ({ leader, waitForSends }) => kill([leader], waitForSends),
   },
   'kill-follower': {
-    what: 'kill -9 of a follower',
+    what: 'kill -9 a follower',
     needs: ['kill'],
     inject: ({ followers, hold }) => kill([followers[0]], hold),
   },
   'kill-all': {
-    what: 'kill -9 of all brokers, which start again at once',
+    what: 'kill -9 all brokers and restart them immediately',
     needs: ['kill'],
     inject: ({ cluster }) => kill(cluster.brokers, () => sleep(0)),
   },
   'kill-starting': {
-    what: 'kill -9 of a broker, and three times more while it starts',
+    what: 'kill -9 a broker, then three more times during startup',
     needs: ['kill'],
     async inject(context) {
       await context.victim.kill();
@@ -57,17 +57,17 @@ export const processFaults: FaultKinds = {
     },
   },
   'pause-leader': {
-    what: 'the leader stands still, with its connections open',
+    what: 'pause the leader, leaving its connections open',
     needs: ['pause'],
     inject: (context) => pause(context.leader, context),
   },
   'pause-follower': {
-    what: 'a follower stands still',
+    what: 'pause a follower',
     needs: ['pause'],
     inject: (context) => pause(context.followers[0], context),
   },
   'kill-nameservers': {
-    what: 'kill -9 of all NameServers',
+    what: 'kill -9 all NameServers',
     needs: ['kill', 'namesrv'],
     inject: ({ cluster, hold }) => kill(cluster.nameServers, hold),
   },
@@ -75,7 +75,7 @@ export const processFaults: FaultKinds = {
 
 export const operatorFaults: FaultKinds = {
   'rolling-restart': {
-    what: 'each broker is stopped and started, one after the other',
+    what: 'stop and start the brokers one at a time',
     needs: ['stop'],
     isOrderly: true,
     async inject({ cluster, random, recover }) {
@@ -88,11 +88,11 @@ export const operatorFaults: FaultKinds = {
     },
   },
   'replace-replica': {
-    what: 'a killed replica is removed and a new one added; every other time the leader is killed meanwhile',
+    what: 'replace a killed replica; in half of the cases, kill the leader during the change',
     needs: ['members', 'files'],
     async inject(context: FaultContext<Machine>) {
       const { victim, cluster, env, random } = context;
-      if (cluster.canAdd !== true) return { detail: 'no node id is left', struck: false };
+      if (cluster.canAdd !== true) return { detail: 'all node ids are used', struck: false };
       const change = (kind: 'add' | 'remove'): Promise<void> =>
         until(`the group to ${kind} ${victim.name}`, env.timeoutMs, () =>
           cluster.changeMembers!(kind, victim),
@@ -115,7 +115,7 @@ export const operatorFaults: FaultKinds = {
     },
   },
   transfer: {
-    what: 'the leader hands over',
+    what: 'transfer leadership to a follower',
     needs: ['transfer'],
     isOrderly: true,
     inject: ({ cluster, followers: [to] }) =>

@@ -1,6 +1,7 @@
 /*
- * What a run writes down, and all that its judges know (docs/formats/chaos-history.md). Times are milliseconds of the
- * machine's monotonic clock, which all processes of a run share.
+ * The history of a chaos run: the events that every process records, and the only input of the
+ * checkers. The keys are a file format (docs/formats/chaos-history.md). Times are milliseconds of
+ * the machine's monotonic clock, which all processes of a run share.
  */
 
 export const WORKLOADS = [
@@ -12,13 +13,13 @@ export const WORKLOADS = [
   'push',
   'offsets',
 ] as const;
-/** Each has a topic and a consumer group of its own. */
+/** Each workload has its own topic and consumer group. */
 export type Workload = (typeof WORKLOADS)[number];
 
-/** `refused` = the client was told that it did not happen, and never will. */
+/** `refused` is a definite failure: the call had no effect and never will. */
 export type Outcome = 'ok' | 'refused' | 'unknown';
 
-/** From before a call was made until its answer was there. */
+/** From just before a call until its response. */
 export interface Span {
   readonly fromMs: number;
   readonly toMs: number;
@@ -33,26 +34,26 @@ interface Call extends Span {
 export interface Send extends Call {
   readonly op: 'send';
   readonly workload: Workload;
-  /** Never given to a second call: only an SDK itself sends a message again. */
+  /** Unique per call: only the SDK itself retries a send. */
   readonly id: string;
-  /** As the receipt says, of messages that go into their queue at once. */
+  /** The offset in the receipt. Absent for delayed and transactional messages. */
   readonly offset?: number;
   readonly messageGroup?: string;
-  /** Nobody may get it before: its delivery time, or the moment at which its transaction is decided. */
+  /** The earliest allowed delivery: the delivery time, or when the transaction is decided. */
   readonly dueMs?: number;
   readonly decision?: 'commit' | 'rollback';
 }
 
-/** A message came to a member of the workload's consumer group. */
+/** A member of the workload's consumer group received a message. */
 export interface Delivery extends Span {
   readonly op: 'delivery';
   readonly client: string;
   readonly workload: Workload;
-  /** Of a body that is not what was sent: `damaged:` and its beginning. */
+  /** For a corrupt body: `damaged:` followed by the start of the body. */
   readonly id: string;
   readonly offset: number;
   readonly attempt: number;
-  /** 0 = the consumer named none. */
+  /** 0 = the consumer did not specify an invisible time. */
   readonly invisibleMs: number;
 }
 
@@ -61,7 +62,7 @@ export interface Ack extends Call {
   readonly id: string;
 }
 
-/** After the last fault a new consumer group reads everything: it found this. */
+/** The final read, by a new consumer group after the last fault, found this message. */
 export interface Stored {
   readonly op: 'stored';
   readonly workload: Workload;
@@ -70,37 +71,37 @@ export interface Stored {
   readonly offset: number;
 }
 
-/** That group asked for more, and there was nothing. */
+/** A receive call of the final read returned no messages. */
 interface End extends Span {
   readonly op: 'end';
   readonly workload: Workload;
 }
 
-/** Of one consumer group in one queue. A commit never moves it back. */
+/** A commit or read of the consumer offset of one queue. A commit never lowers the offset. */
 export interface OffsetCall extends Call {
   readonly op: 'commit-offset' | 'read-offset';
   readonly offset: number;
 }
 
-/** From the blow until it was undone. */
+/** A fault, from its injection until it was removed. */
 export interface Fault extends Span {
   readonly op: 'fault';
   readonly kind: string;
   readonly detail: string;
-  /** False = nothing shows that it had an effect: it is not counted. */
+  /** False when there is no evidence of an effect; the report then does not count the fault. */
   readonly struck: boolean;
-  /** When all replicas were ready again, and all clients served. */
+  /** When all replicas were healthy again and every client had an acknowledged send. */
   readonly wholeMs: number;
-  /** Terms that began until then; 0 where leaders hand over in good order. */
+  /** The number of terms that began until `wholeMs`; 0 for clean leadership transfers. */
   readonly failovers: number;
 }
 
-/** Most machines lost their power, between these two times. */
+/** A majority of the machines lost power during this span. */
 interface Blackout extends Span {
   readonly op: 'blackout';
 }
 
-/** The run itself did not run. No rule is excused by it, but a gap around it says nothing of the cluster. */
+/** The test runner itself was suspended. All rules still apply, but nearby gaps are not counted. */
 interface Stall extends Span {
   readonly op: 'standstill';
 }
@@ -112,7 +113,7 @@ export interface NodeState {
   readonly state: 'leader' | 'up' | 'paused' | 'down';
 }
 
-/** What the run itself saw go wrong. */
+/** A failure that the test runner observed directly. */
 interface Trouble {
   readonly op: 'trouble';
   readonly atMs: number;
@@ -133,7 +134,7 @@ export type Event =
   | NodeState
   | Trouble;
 
-/** The events of these kinds, in the order that they had. */
+/** Filters events by `op`, keeping their order. */
 export function only<Op extends Event['op']>(
   events: readonly Event[],
   ...ops: Op[]

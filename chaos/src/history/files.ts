@@ -5,7 +5,7 @@ import { type Event } from './events.js';
 const CHUNK_BYTES = 1024 * 1024;
 const FLUSH_MS = 50;
 
-/** The history of one process: a line of JSON for each event. What waits is written when the process ends. */
+/** Writes the history of one process, one JSON line per event. Flushes at process exit. */
 export class HistoryWriter {
   readonly #fd: number;
   #lines = '';
@@ -26,9 +26,9 @@ export class HistoryWriter {
   }
 }
 
-/** Follows the histories of all processes while they grow. */
+/** Reads the history files of all processes while they grow. */
 export class HistoryReader {
-  /** Those of one process are in its order. */
+  /** The events of each process are in their original order. */
   readonly events: Event[] = [];
   readonly #directory: string;
   readonly #positions = new Map<string, number>();
@@ -38,7 +38,7 @@ export class HistoryReader {
     this.#directory = directory;
   }
 
-  /** @returns the events that are new */
+  /** @returns the events added since the last call */
   read(): Event[] {
     const known = this.events.length;
     for (const name of readdirSync(this.#directory)) {

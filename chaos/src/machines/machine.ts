@@ -1,3 +1,10 @@
+/*
+ * Local servers with fault injection that needs no root access. Each server is an unmodified child
+ * process; a preloaded library (shim.c) intercepts its disk, clock and network calls.
+ *
+ * An exit that no fault explains is recorded as a crash. Targets create the machines, and faults
+ * act on them.
+ */
 import { spawn, type ChildProcess } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { closeSync, mkdirSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -9,20 +16,20 @@ import { nowMs, within } from '../util/time.js';
 import { dropUnsynced } from './power-loss.js';
 import { Switches } from './shim.js';
 
-/** A server that is a process of this run, with a disk, a clock and a power switch of its own. */
+/** A server that runs as a child process, with its own simulated disk, clock and power. */
 export class Machine implements Server {
   readonly name: string;
-  /** Where other servers reach it; the first is that of replication. */
+  /** The ports that other servers connect to. The first is the replication port. */
   readonly ports: readonly number[];
   readonly directory: string;
   readonly dataDirectory: string;
   readonly bootIdFile: string;
   readonly switches: Switches;
-  /** It was given a reason to end with code 1. */
+  /** Whether the current fault justifies an exit with code 1. */
   mayExit = false;
-  /** Paths of files that a fault has damaged. A process that ends with one of them in its last words had a reason. */
+  /** Files that a fault has corrupted. An exit is expected if the last log line names one. */
   readonly damagedFiles: string[] = [];
-  /** It has met such damage while it ran, and was started again at once. */
+  /** The process exited on such a file, and was restarted immediately. */
   detectedCorruption = false;
   readonly #env: Environment;
   readonly #command: (machine: Machine) => readonly string[];
@@ -55,7 +62,7 @@ export class Machine implements Server {
     return this.#child !== null;
   }
 
-  /** The last line of its log. */
+  /** The last log line that is not part of a stack trace. */
   get lastLogLine(): string {
     const lines = readFileSync(this.#logFile, 'utf8').split('\n');
     // The lines of a stack are indented.
@@ -66,7 +73,7 @@ export class Machine implements Server {
     if (this.#child !== null) return;
     const [program, ...args] = this.#command(this);
     const log = openSync(this.#logFile, 'a');
-    // Detached, so that Ctrl-C reaches the run alone.
+    // Detached, so that Ctrl-C reaches only the test runner.
     const child = spawn(program!, args, {
       cwd: this.directory,
       env: this.#environment(),
@@ -81,7 +88,7 @@ export class Machine implements Server {
       child.once('close', (code, signal) => {
         this.#child = null;
         this.#note('down');
-        // A JVM that was asked to stop ends with 143.
+        // A JVM exits with code 143 on SIGTERM.
         const asked = this.#isEnding && ['SIGKILL', 'SIGTERM', 0, 143].includes(signal ?? code!);
         if (!asked && !(this.mayExit && code === 1)) this.#onUnexpectedExit(signal ?? code);
         resolve();
@@ -106,7 +113,7 @@ export class Machine implements Server {
     if (this.#child?.kill('SIGCONT') === true) this.#note('up');
   }
 
-  /** Empties its disk, while it is down. */
+  /** Empties the data directory. The process must be down. */
   wipe(): void {
     rmSync(this.dataDirectory, { recursive: true, force: true });
     this.damagedFiles.length = 0;
@@ -114,7 +121,10 @@ export class Machine implements Server {
     this.clearJournals();
   }
 
-  /** Its process has been killed: now that was a power cut. @returns the bytes that it lost */
+  /**
+   * Drops unsynced writes, as a power loss would. The process must have been killed.
+   * @returns the number of bytes lost
+   */
   losePower(tear: Prng | null): number {
     const droppedBytes = dropUnsynced(this.dataDirectory, this.#journals, tear);
     this.clearJournals();
@@ -122,7 +132,7 @@ export class Machine implements Server {
     return droppedBytes;
   }
 
-  /** While it is down: its files are on the disk as they are. */
+  /** Treats all writes so far as durable. The process must be down. */
   clearJournals(): void {
     for (const journal of this.#journals.splice(0)) rmSync(journal, { force: true });
   }
@@ -131,12 +141,12 @@ export class Machine implements Server {
     const { lastLogLine } = this;
     if (how === 1 && this.damagedFiles.some((path) => lastLogLine.includes(path))) {
       this.detectedCorruption = true;
-      // So it says that it does not start.
+      // This prefix means that the broker refused to start.
       if (lastLogLine.startsWith('raftmq broker: ')) this.wipe();
       if (!this.#isEnding) void this.start();
       return;
     }
-    const text = `${this.name} ended with ${how}: ${lastLogLine}`;
+    const text = `${this.name} exited with ${how}: ${lastLogLine}`;
     this.#env.history.add({ op: 'trouble', atMs: nowMs(), rule: 'crashed', text });
   }
 
@@ -146,7 +156,7 @@ export class Machine implements Server {
     return this.#ended;
   }
 
-  /** None of the user's settings: they could lead to a cluster that matters. */
+  /** Excludes the user's RaftMQ and RocketMQ variables, which could point to a real cluster. */
   #environment(): NodeJS.ProcessEnv {
     const { shim, injectsPowerLoss } = this.#env;
     const inherited = Object.entries(process.env).filter(
@@ -154,7 +164,7 @@ export class Machine implements Server {
     );
     const plain = { ...Object.fromEntries(inherited), RAFTMQ_STOP_WITH_PARENT: '1' };
     if (shim === null) return plain;
-    // With io_uring, Node.js would write past the C library.
+    // With io_uring, Node.js would bypass the C library and therefore the shim.
     const shimmed = {
       ...plain,
       LD_PRELOAD: shim,

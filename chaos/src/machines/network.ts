@@ -6,24 +6,24 @@ import { nowMs } from '../util/time.js';
 import { type Switches } from './shim.js';
 
 const HOST = '127.0.0.1';
-/** The least that TCP on Linux waits before it sends a packet again; it doubles with each further loss. */
+/** The minimum TCP retransmission timeout on Linux. It doubles with each further loss. */
 const RETRANSMIT_MS = 200;
 const PACKET_BYTES = 1460;
-/** On their way in one direction of one connection; beyond, the sender has to wait. */
+/** Bytes in flight per direction of a connection. Above this limit the sender is paused. */
 const QUEUED_BYTES_MAX = 256 * 1024;
 
-/** What is wrong with the way from one machine to another. */
+/** A fault on the one-way link from one machine to another. */
 export interface LinkFault {
-  /** Nothing arrives until it is healed, not even the end of a connection. */
+  /** Nothing arrives until the link is healed, not even the close of a connection. */
   readonly cut?: true;
   readonly delayMs?: number;
-  /** Share of the packets. A program sees their loss as a wait. */
+  /** The packet loss probability. Programs see a lost packet as a delay. */
   readonly loss?: number;
-  /** Of each connection. */
+  /** The bandwidth of each connection. */
   readonly bytesPerSecond?: number;
-  /** Share of the packets in the middle of which the connection breaks. */
+  /** The probability that the connection is reset in the middle of a packet. */
   readonly resets?: number;
-  /** Share of the packets of replication that have a bit flipped. */
+  /** The probability that a replication packet has a flipped bit. */
   readonly flips?: number;
 }
 
@@ -35,9 +35,9 @@ interface NetworkHost {
   kill(): Promise<void>;
 }
 
-/** Carries all connections between machines: a relay for each machine and each port that it may call. */
+/** Proxies all connections between machines, with one relay per caller and port. */
 export class Network {
-  /** Packets that a fault had an effect on. */
+  /** The number of packets that a fault has affected. */
   hits = 0;
   readonly #random: Prng;
   readonly #faults = new Map<string, LinkFault>();
@@ -48,7 +48,7 @@ export class Network {
     this.#random = random;
   }
 
-  /** Before the machine starts. */
+  /** Must be called before the machine starts. */
   async attach(machine: NetworkHost): Promise<void> {
     for (const other of this.#machines) {
       for (const port of other.ports) await this.#relay(machine, other, port);
@@ -65,7 +65,7 @@ export class Network {
     this.#faults.clear();
   }
 
-  /** Ends all machines. */
+  /** Kills all machines and closes the relays. */
   async close(): Promise<void> {
     this.heal();
     await Promise.all([...this.#machines].map((machine) => machine.kill()));

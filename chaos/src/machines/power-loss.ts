@@ -11,12 +11,12 @@ import {
 import { join } from 'node:path';
 import { type Prng } from '@raftmq/base';
 
-/** Of `struct record` in shim.c. */
+/** The size of `struct record` in shim.c. */
 const RECORD_BYTES = 40;
 const SECTOR_BYTES = 512;
 
 interface Write {
-  /** In all journals, one behind the other. */
+  /** The position of the record in the concatenation of all journals. */
   readonly notedAt: number;
   readonly position: number;
   readonly sizeBytes: number;
@@ -34,10 +34,11 @@ export function filesBelow(directory: string): string[] {
 }
 
 /**
- * Takes out of the files of a dead process what no sync has covered. Names of files, and cuts, stay as they are.
- * @param journals of all processes since the machine started, the oldest first
- * @param tear null = all of it goes; else each file keeps its writes up to some sector of one of them
- * @returns the bytes that were taken out
+ * Undoes the unsynced writes of a dead process. Renames, deletions and truncations are kept.
+ * @param journals the journals of all processes since the machine started, oldest first
+ * @param tear null drops all unsynced writes; otherwise each file keeps its writes up to a random
+ *   sector (a torn write)
+ * @returns the number of bytes dropped
  */
 export function dropUnsynced(
   directory: string,
@@ -91,7 +92,7 @@ function unsyncedWrites(journals: readonly string[]): Map<bigint, Write[]> {
       if (sizeBytes === 0) {
         writes = writes.filter(({ notedAt }) => notedAt >= base + position);
       } else {
-        // An empty file has no past: its inode may have been another file's.
+        // An empty file has no earlier writes: its inode number may have been reused.
         if (oldSizeBytes === 0) writes = [];
         writes.push({
           notedAt: base + at,

@@ -4,27 +4,27 @@ import { type Network } from './network.js';
 /** A broker or a NameServer. */
 export interface Server {
   readonly name: string;
-  /** It has said that its files are damaged. */
+  /** Whether the server has reported corrupt files. */
   readonly detectedCorruption?: boolean;
-  /** Does nothing when it runs; does not wait until it serves. */
+  /** Does nothing if the server is running. Does not wait until it is ready. */
   start(): Promise<void>;
-  /** As kill -9. */
+  /** Like kill -9. */
   kill(): Promise<void>;
-  /** Asks it to end, and waits for that. */
+  /** Requests a clean shutdown, and waits for the exit. */
   stop(): Promise<void>;
   pause(): Promise<void>;
   resume(): Promise<void>;
 }
 
-/** What a run gives its cluster. */
+/** The resources that a test run provides to its cluster. */
 export interface Environment {
   readonly machinesDirectory: string;
   readonly logDirectory: string;
   readonly history: HistoryWriter;
   readonly network: Network;
-  /** The library of shim.c; null = this machine cannot have it. */
+  /** The path of the library built from shim.c; null if it cannot be built here. */
   readonly shim: string | null;
-  /** Whether writes have to be noted. */
+  /** Whether the shim must journal writes. */
   readonly injectsPowerLoss: boolean;
   readonly timeoutMs: number;
 }

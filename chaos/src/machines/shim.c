@@ -1,6 +1,7 @@
 /*
- * Stands between an unmodified server and the C library (LD_PRELOAD), so that its disk, clock and network can go wrong
- * without root. shim.ts compiles it and sets the switches; power-cut.ts reads the journal. For 64-bit Linux.
+ * A library preloaded (LD_PRELOAD) into an unmodified server to inject disk, clock and network
+ * faults without root access. shim.ts compiles it and sets the switches; power-loss.ts reads the
+ * journal. Requires 64-bit Linux.
  */
 #define _GNU_SOURCE
 #include <errno.h>
@@ -21,7 +22,7 @@
 #include <time.h>
 #include <unistd.h>
 
-/* The file CHAOS_SWITCHES, which the run changes while the server works. */
+/* The file CHAOS_SWITCHES, which the test runner changes while the server runs. */
 struct switches {
   int64_t hits; /* calls that a switch had an effect on */
   int64_t sync_fails, sync_delay_ms, looks_full, is_full, clock_offset_s;
@@ -94,7 +95,7 @@ static void note_write(int fd, const struct stat *file, int64_t position, int64_
   free(old);
 }
 
-/* position -1 = where the descriptor stands. */
+/* position -1 = the current file offset. */
 static ssize_t pass_write(int fd, const struct iovec *parts, int count, off_t position) {
   if (position < 0) return syscall(SYS_writev, fd, parts, count);
   return syscall(SYS_pwritev, fd, parts, count, position, 0L);
@@ -121,7 +122,7 @@ static ssize_t any_write(int fd, const struct iovec *parts, int count, off_t pos
   return result;
 }
 
-/* It covers the writes that were over when it began. */
+/* A sync covers the writes that completed before it started. */
 static int any_sync(long call, int fd) {
   pthread_mutex_lock(&journal_lock);
   int64_t covered = journal_bytes;
@@ -160,7 +161,7 @@ int statfs64(const char *path, struct statfs64 *usage) {
   return 0;
 }
 
-/* Other threads keep the true time: they hand it to the kernel as the end of their waits. */
+/* Other threads keep the true time: they pass it to the kernel as a wait deadline. */
 int gettimeofday(struct timeval *restrict time, void *restrict zone) {
   struct timespec now;
   clock_gettime(CLOCK_REALTIME, &now);
@@ -179,7 +180,7 @@ int connect(int fd, const struct sockaddr *address, socklen_t bytes) {
   return syscall(SYS_connect, fd, &to, sizeof to);
 }
 
-/* No server of a run can be reached from another machine, also one that has no setting for it. */
+/* Forces every listener onto loopback, even if the server has no setting for its address. */
 int bind(int fd, const struct sockaddr *address, socklen_t bytes) {
   if (address->sa_family != AF_INET) return syscall(SYS_bind, fd, address, bytes);
   struct sockaddr_in at = *(const struct sockaddr_in *)address;

@@ -2,25 +2,30 @@ import { spawnSync } from 'node:child_process';
 import { closeSync, openSync, readFileSync, writeFileSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 
-/** As `struct switches` in shim.c has them: 8 bytes each, and then 2 for each port. */
+/** The layout of `struct switches` in shim.c: 8 bytes per field, then 2 bytes per port. */
 const FIELDS = ['hits', 'syncFails', 'syncDelayMs', 'looksFull', 'isFull', 'clockOffsetS'] as const;
 export type Switch = Exclude<(typeof FIELDS)[number], 'hits'>;
 const PORTS_AT = FIELDS.length * 8;
 
-/** Compiles shim.c into `directory`. @returns the library, or why there is none */
+/**
+ * Compiles shim.c into `directory`.
+ * @returns the path of the library, or the reason why it cannot be built
+ */
 export function buildShim(directory: string): string | Error {
   if (process.platform !== 'linux' || !['x64', 'arm64'].includes(process.arch))
-    return new Error('this is no 64-bit Linux');
+    return new Error('the fault injection library requires 64-bit Linux');
   if (/[\s:]/.test(directory))
-    return new Error(`no library is loaded from a path with blanks or colons, as ${directory}`);
+    return new Error(
+      `cannot preload a library from ${directory}: choose a path without spaces or colons`,
+    );
   const library = join(directory, 'shim.so');
   const args = ['-shared', '-fPIC', '-O1', '-pthread', '-o', library, join(__dirname, 'shim.c')];
   const { status, error, stderr } = spawnSync('cc', args, { encoding: 'utf8' });
-  if (error !== undefined) return new Error('there is no C compiler (cc)');
+  if (error !== undefined) return new Error('no C compiler (cc) was found');
   return status === 0 ? library : new Error(`cc failed: ${stderr}`);
 }
 
-/** What goes wrong for the processes of one machine. A change takes effect at once. */
+/** The fault switches of one machine, shared with its shim. A change takes effect immediately. */
 export class Switches {
   readonly path: string;
 
@@ -29,7 +34,7 @@ export class Switches {
     writeFileSync(path, Buffer.alloc(PORTS_AT + 65_536 * 2));
   }
 
-  /** Calls that a switch had an effect on. */
+  /** The number of calls that a switch has affected. */
   get hits(): number {
     return Number(readFileSync(this.path).readBigInt64LE(0));
   }
@@ -39,7 +44,7 @@ export class Switches {
     this.#write(BigInt64Array.of(BigInt(value)), FIELDS.indexOf(name) * 8);
   }
 
-  /** New connections to `port` go to `relayPort`. */
+  /** Redirects new connections to `port` to `relayPort`. */
   divert(port: number, relayPort: number): void {
     this.#write(Uint16Array.of(relayPort), PORTS_AT + port * 2);
   }

@@ -1,13 +1,19 @@
+/*
+ * The reports of `raftmq chaos`: this HTML page, the terminal summary (text.ts), summary.json
+ * (summary.ts) and the SVG timeline (timeline.ts).
+ *
+ * Reports only present the history and the verdict of the checkers. Called by main.ts.
+ */
 import { availableParallelism, loadavg } from 'node:os';
 import { FAULTS } from '../faults/catalog.js';
 import { RULES } from '../checkers/rules.js';
 import { type Summary } from './summary.js';
 import { escaped, examples, faultTable, figure, GAP_TEXT, sentences } from './text.js';
 
-/** What the page shows of one trial. */
+/** The part of the report that shows one test run. */
 export interface ReportSection {
   readonly summary: Summary;
-  /** SVG, a few minutes each. */
+  /** SVG charts, each covering a few minutes. */
   readonly charts: readonly string[];
 }
 
@@ -23,9 +29,9 @@ td:last-child { color: #616e7c; white-space: normal }
 .PASS, .FAIL { color: #fff; background: #1b7f4b; padding: .1em .5em; border-radius: 4px }
 .FAIL { background: #c62828 }`;
 
-/** One file that needs no other, and no network. */
+/** Renders the report as a self-contained HTML page. */
 export function page(command: string, sections: readonly ReportSection[]): string {
-  const machine = `${availableParallelism()} cores with a load of ${loadavg()[1]!.toFixed(1)}, ${process.platform}, Node.js ${process.versions.node}`;
+  const machine = `${availableParallelism()} cores with a load average of ${loadavg()[1]!.toFixed(1)}, ${process.platform}, Node.js ${process.versions.node}`;
   return `<!doctype html>
 <html lang="en">
 <meta charset="utf-8">
@@ -34,7 +40,7 @@ export function page(command: string, sections: readonly ReportSection[]): strin
 <style>${STYLE}</style>
 <h1>Chaos report</h1>
 ${sections.map(({ summary }, i) => `<p>${badge(summary)} <a href="#trial-${i}">${escaped(summary.title)}</a></p>`).join('\n')}
-<p>${new Date().toISOString().slice(0, 10)}, on ${machine}. To repeat it:</p>
+<p>${new Date().toISOString().slice(0, 10)}, on ${machine}. To repeat the run:</p>
 <pre>${escaped(command)}</pre>
 ${sections.map(section).join('\n')}
 </html>
@@ -54,13 +60,13 @@ function section({ summary, charts: [first, ...later] }: ReportSection, i: numbe
 <p>${sentences(summary).map(escaped).join('<br>')}</p>
 ${found.length > 0 ? `<pre>${found.map(escaped).join('\n')}</pre>` : ''}
 ${first}
-${later.length > 0 ? `<details><summary>The rest of the run</summary>${later.join('\n')}</details>` : ''}
-<h3>What the faults cost</h3>
-<p>${GAP_TEXT} Client raftmq is @raftmq/client, apache the official SDK for Node.js.
-N faults without a loss show only that fewer than 3 in N cause one, with 95 % confidence.</p>
+${later.length > 0 ? `<details><summary>Rest of the timeline</summary>${later.join('\n')}</details>` : ''}
+<h3>Availability during faults</h3>
+<p>${GAP_TEXT} The raftmq client is @raftmq/client; the apache client is the official Node.js SDK.
+If N faults cause no loss, the probability of a loss per fault is below 3/N with 95% confidence.</p>
 ${table(faults)}
-<h3>What the judges found</h3>
-${table([['rule', 'against the promise', 'allowed by it', ''], ...rules])}`;
+<h3>Checker results</h3>
+${table([['rule', 'violations', 'allowed by the guarantees', ''], ...rules])}`;
 }
 
 function badge({ passed }: Summary): string {

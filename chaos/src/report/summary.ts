@@ -5,7 +5,7 @@ import { RULES, type Guarantees, type Rule } from '../checkers/rules.js';
 import { type TestPlan } from '../runner/test-run.js';
 
 const EXAMPLES_MAX = 5;
-/** A gap begins before its fault, and ends after it. */
+/** A gap starts before its fault and ends after it. */
 const NEAR_MS = 2_000;
 
 interface FaultRow {
@@ -14,7 +14,7 @@ interface FaultRow {
   readonly count: number;
   /** By client. */
   readonly gapMs: Readonly<Record<string, Percentiles>>;
-  /** Sends that were under way meanwhile, and not acknowledged after all attempts of their client. */
+  /** Sends in flight during these faults that were not acknowledged after all retries. */
   readonly failedSends: number;
 }
 
@@ -22,11 +22,11 @@ interface RuleRow {
   readonly rule: Rule;
   readonly broken: number;
   readonly allowed: number;
-  /** Times count from the first send. */
+  /** Times are relative to the first send. */
   readonly examples: readonly { readonly atMs: number | null; readonly text: string }[];
 }
 
-/** One trial in figures, as summary.json has it. */
+/** The results of one test run. The keys are the format of summary.json. */
 export interface Summary extends Omit<Verdict, 'findings'> {
   readonly title: string;
   readonly passed: boolean;
@@ -36,11 +36,11 @@ export interface Summary extends Omit<Verdict, 'findings'> {
   readonly durationMs: number;
   readonly rules: readonly RuleRow[];
   readonly faults: readonly FaultRow[];
-  /** Kinds that were asked for and cannot be done to this target on this machine. */
+  /** Requested fault kinds that this target or this machine does not support. */
   readonly impossible: readonly string[];
-  /** Kinds whose turn did not come, or that had no effect. */
+  /** Fault kinds that were not reached or had no effect. */
   readonly missed: readonly string[];
-  /** Faults that are in no row, as the run itself stood still around them. */
+  /** Faults left out of the table because the test runner was suspended around them. */
   readonly uncounted: number;
 }
 

@@ -12,44 +12,46 @@ export function escaped(text: string): string {
   return text.replace(/[&<>"]/g, (sign) => `&#${sign.charCodeAt(0)};`).replace(/[^ -~]/g, '?');
 }
 
-/** What was lost, beside what the promise allows. */
+/** Describes the lost messages, and the losses that the guarantees allow. */
 function losses({ rules, promises, failoverLoss, oldestLossMs }: Summary): string[] {
   const { broken, allowed } = rules.find(({ rule }) => rule === 'lost')!;
   const allowances = [];
   if (promises.blackoutLossMs > 0)
     allowances.push(
-      `It allows those acknowledged in the last ${figure(promises.blackoutLossMs)} ms before most machines lose power: ${figure(allowed - failoverLoss.count)} were, at most ${oldestLossMs} ms before.`,
+      `Sends acknowledged within ${figure(promises.blackoutLossMs)} ms before a majority loses power may be lost: ${figure(allowed - failoverLoss.count)} were, at most ${oldestLossMs} ms before.`,
     );
   if (promises.failoverLossMs > 0)
     allowances.push(
-      `It allows those of ${figure(promises.failoverLossMs)} ms for each leader that fails: ${figure(failoverLoss.count)} were, in stretches of up to ${failoverLoss.longestMs} ms.`,
+      `Each leader failure may lose a window of ${figure(promises.failoverLossMs)} ms of sends: ${figure(failoverLoss.count)} were lost, in windows of up to ${failoverLoss.longestMs} ms.`,
     );
   if (allowances.length === 0)
-    return [`Lost: ${figure(broken + allowed)}. The promise allows none.`];
+    return [`Lost: ${figure(broken + allowed)}. The guarantees allow no loss.`];
   return [
-    `Lost: ${figure(broken + allowed)}, of them ${figure(broken)} against the promise.`,
+    `Lost: ${figure(broken + allowed)}, of which ${figure(broken)} violate the guarantees.`,
     ...allowances,
   ];
 }
 
-/** What happened, in sentences. */
+/** Summarizes the run in sentences. */
 export function sentences(summary: Summary): string[] {
   const { sends, faults, impossible, missed, uncounted } = summary;
   return [
-    `${figure(faults.at(-1)!.count)} faults of ${faults.length - 1} kinds in ${clockText(summary.durationMs)} minutes, under the workloads ${summary.workloads.join(', ')}.`,
-    `Sends: ${figure(sends.ok)} acknowledged, ${figure(sends.refused)} refused, ${figure(sends.unknown)} left open (${figure(sends.unknownStored)} of those were stored).`,
+    `${figure(faults.at(-1)!.count)} faults of ${faults.length - 1} kinds in ${clockText(summary.durationMs)} minutes. Workloads: ${summary.workloads.join(', ')}.`,
+    `Sends: ${figure(sends.ok)} acknowledged, ${figure(sends.refused)} rejected, ${figure(sends.unknown)} with unknown outcome (${figure(sends.unknownStored)} of those were stored).`,
     ...losses(summary),
     ...(uncounted > 0
       ? [
-          `${uncounted} more faults were judged and not counted: the run itself stood still around them.`,
+          `${uncounted} more faults were checked but not counted, because the test runner was suspended around them.`,
         ]
       : []),
-    ...(impossible.length > 0 ? [`Not possible here: ${impossible.join(', ')}.`] : []),
-    ...(missed.length > 0 ? [`Not reached, or without effect: ${missed.join(', ')}.`] : []),
+    ...(impossible.length > 0
+      ? [`Not supported by this target or machine: ${impossible.join(', ')}.`]
+      : []),
+    ...(missed.length > 0 ? [`Not reached, or had no effect: ${missed.join(', ')}.`] : []),
   ];
 }
 
-/** The first cases of each broken rule. */
+/** The first violations of each rule. */
 export function examples({ rules }: Summary): string[] {
   return rules.flatMap((row) =>
     row.examples.map(
@@ -59,9 +61,9 @@ export function examples({ rules }: Summary): string[] {
 }
 
 export const GAP_TEXT =
-  'Gap: the longest time, in ms, in which no send of a client was acknowledged.';
+  'Gap: the longest time, in ms, during which a client had no send acknowledged.';
 
-/** The head, and a row for each kind of fault. */
+/** The header row, and one row per fault kind. */
 export function faultTable({ clients, faults }: Summary): string[][] {
   return [
     [
@@ -81,7 +83,7 @@ export function faultTable({ clients, faults }: Summary): string[][] {
   ];
 }
 
-/** For the terminal: the verdict comes last. */
+/** The summary for the terminal. The verdict is the last line. */
 export function summaryText(summary: Summary): string {
   const table = faultTable(summary);
   const widths = table[0]!.map((_, i) => Math.max(...table.map((row) => row[i]!.length)));

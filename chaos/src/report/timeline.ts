@@ -9,7 +9,7 @@ const WIDTH = 1200;
 const LEFT = 90;
 const RIGHT = WIDTH - 60;
 const CHART_HEIGHT = 110;
-/** So that each fault has room for its name. */
+/** Leaves enough space for the label of each fault. */
 const CHART_MS_MAX = 300_000;
 const FAMILY_COLORS = ['#d55e00', '#0072b2', '#7b3294', '#b8860b', '#8c564b', '#cc79a7', '#009e73'];
 const STATE_COLORS = { leader: '#2b6cb0', up: '#cfe0f3', paused: '#f0b429', down: '#323f4b' };
@@ -18,7 +18,7 @@ const LATENCY_COLORS = { p50: '#2b6cb0', p99: '#d55e00' };
 
 type StateInterval = Span & Pick<NodeState, 'node' | 'state'>;
 
-/** The run as SVG pictures of equal length: faults and servers above, throughput and latency below. */
+/** Draws the run as SVG charts of equal duration: faults, servers, throughput and latency. */
 export function timelines(events: readonly Event[], findings: readonly Finding[]): string[] {
   const run = spanOf(events);
   const count = Math.ceil((run.toMs - run.fromMs) / CHART_MS_MAX);
@@ -34,7 +34,7 @@ export function timelines(events: readonly Event[], findings: readonly Finding[]
   });
 }
 
-/** A server leads from when it was seen to, until it fails or another one is. */
+/** A server is shown as leader from its first sighting until it fails or another one leads. */
 function intervalsOf(states: readonly NodeState[]): StateInterval[] {
   const intervals: StateInterval[] = [];
   const current = new Map<string, StateInterval & { toMs: number }>();
@@ -55,12 +55,12 @@ function intervalsOf(states: readonly NodeState[]): StateInterval[] {
   return intervals;
 }
 
-/** Drawn from top to bottom. */
+/** One SVG chart. Its methods draw the rows from top to bottom. */
 class Chart {
   readonly #fromMs: number;
   readonly #seconds: number;
   readonly #parts: string[] = [];
-  /** Faults as bands behind everything, once the height is known. */
+  /** Background bands for the faults, drawn when the height is known. */
   readonly #bands: [Span, string][] = [];
   readonly #top = 90;
   #y = this.#top;
@@ -102,7 +102,7 @@ class Chart {
   }
 
   throughput(events: readonly Event[]): void {
-    this.#heading('Messages a second', SEND_COLORS);
+    this.#heading('Messages per second', SEND_COLORS);
     const sends = this.#bySecond(only(events, 'send'));
     const all = sends.map(({ length }) => length);
     const acknowledged = sends.map((some) => some.filter(({ outcome }) => outcome === 'ok').length);
@@ -125,7 +125,7 @@ class Chart {
   }
 
   latency(events: readonly Event[]): void {
-    this.#heading('Time of a send', LATENCY_COLORS);
+    this.#heading('Send latency', LATENCY_COLORS);
     const spreads = this.#bySecond(
       only(events, 'send').filter(({ outcome }) => outcome === 'ok'),
     ).map((some) =>
@@ -140,7 +140,7 @@ class Chart {
       );
   }
 
-  /** Adds the axis of time, and a red line wherever a promise was broken. */
+  /** Adds the time axis, and a red line at each violation. */
   finish(startMs: number, findings: readonly Finding[]): string {
     const stepMs = this.#seconds > 120 ? 30_000 : this.#seconds > 30 ? 10_000 : 2_000;
     const sinceMs = Math.round(this.#fromMs - startMs);
@@ -180,7 +180,7 @@ class Chart {
     return Math.round(LEFT + share * (RIGHT - LEFT));
   }
 
-  /** Of the chart that ends here. */
+  /** The y coordinate of a value in the graph whose baseline is the current position. */
   #level(share: number): number {
     return Math.round(this.#y - share * CHART_HEIGHT);
   }

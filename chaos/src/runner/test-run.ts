@@ -1,3 +1,10 @@
+/*
+ * The test runner of `raftmq chaos`: starts a cluster and its clients, injects faults, and finally
+ * reads all messages again.
+ *
+ * The cluster must recover from each fault before the next one starts. The seed determines the
+ * order of the faults, but not their timing. Called by main.ts, once per target.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { createPrng, errorText, type Prng } from '@raftmq/base';
 import { ClientProcess } from '../clients/client-process.js';
@@ -18,9 +25,9 @@ const TOPIC_TYPES: Partial<Record<Workload, TopicType>> = {
   delay: 'DELAY',
 };
 const WATCH_EVERY_MS = 500;
-/** Between two faults. */
+/** The longest pause between two faults. */
 const QUIET_MS_MAX = 1_000;
-/** A timer that is so late was not held up by work: the machine was suspended. */
+/** A timer that is this late means that the machine was suspended, not merely busy. */
 const STALL_MS_MIN = 5_000;
 
 export interface TestPlan {
@@ -28,19 +35,19 @@ export interface TestPlan {
   readonly faults: readonly string[];
   readonly workloads: readonly Workload[];
   readonly clients: readonly ClientName[];
-  /** Faults end with whichever is over first. In a round each kind strikes once. */
+  /** Faults end at whichever limit is reached first. A round injects each fault kind once. */
   readonly timeMs: number;
   readonly rounds: number;
   readonly holdMs: number;
   readonly rate: number;
   readonly seed: number;
   readonly historyDirectory: string;
-  /** No further fault begins after it. */
+  /** No new fault starts after this signal is aborted. */
   readonly signal: AbortSignal;
   readonly say: (line: string) => void;
 }
 
-/** One cluster under load, one fault after the other, and a last reading of all that it has. */
+/** One test of one cluster: load, a sequence of faults, and a final read of all messages. */
 export class TestRun {
   readonly #plan: TestPlan;
   readonly #env: Environment;
@@ -48,7 +55,7 @@ export class TestRun {
   readonly #reader: HistoryReader;
   readonly #prefix = `chaos-${Date.now().toString(36)}`;
   readonly #processes: ClientProcess[] = [];
-  /** By client, when the latest send began that was acknowledged. */
+  /** By client, the start time of its latest acknowledged send. */
   readonly #servedMs = new Map<string, number>();
   #acknowledged = 0;
   #isOver = false;
@@ -60,7 +67,10 @@ export class TestRun {
     this.#reader = new HistoryReader(plan.historyDirectory);
   }
 
-  /** @throws Error when the cluster does not serve before any fault; what goes wrong later is in the history */
+  /**
+   * Runs the test and returns its history, which includes any failure after startup.
+   * @throws Error when the cluster does not become available before the first fault
+   */
   async run(): Promise<readonly Event[]> {
     const { history, timeoutMs } = this.#env;
     try {
@@ -74,7 +84,7 @@ export class TestRun {
       this.#isOver = true;
       await Promise.all(this.#processes.map((one) => one.close()));
     }
-    await until('equal replicas', timeoutMs, () => this.#cluster.checkEqual?.()).catch(
+    await until('the replicas to converge', timeoutMs, () => this.#cluster.checkEqual?.()).catch(
       (error: unknown) => this.#trouble('diverged', error),
     );
     history.flush();
@@ -85,7 +95,7 @@ export class TestRun {
   async #begin(): Promise<void> {
     const cluster = this.#cluster;
     const trouble = await until(
-      'all replicas',
+      'all replicas to become healthy',
       this.#env.timeoutMs,
       async () => only(this.#read(), 'trouble')[0] ?? (await this.#startAndCheck()),
     );
@@ -130,7 +140,7 @@ export class TestRun {
         await sleep(random.integer(Math.round(0.3 * quietMs), quietMs));
         if (nowMs() > endMs || signal.aborted) return;
         await this.#inject(kind, random.fork(`${round} ${kind}`));
-        // As its error message advises.
+        // Wipe a corrupt data directory, as the broker's error message advises.
         for (const broker of this.#cluster.brokers)
           if (broker.detectedCorruption === true)
             await this.#inject('wipe-disk', random.fork('advised'), broker);
@@ -145,7 +155,7 @@ export class TestRun {
     const { term = 0 } = this.#cluster;
     const fromMs = nowMs();
 
-    let result: FaultResult = { detail: 'it did not come to its end' };
+    let result: FaultResult = { detail: 'the fault did not complete' };
     try {
       result = await fault.inject({ ...context, victim: victim ?? context.victim });
     } finally {
@@ -186,7 +196,9 @@ export class TestRun {
   }
 
   #recover(): Promise<void> {
-    return until('all replicas', this.#env.timeoutMs, () => this.#startAndCheck());
+    return until('all replicas to become healthy', this.#env.timeoutMs, () =>
+      this.#startAndCheck(),
+    );
   }
 
   async #startAndCheck(): Promise<undefined> {
@@ -215,7 +227,7 @@ export class TestRun {
     return events;
   }
 
-  /** For the picture only. */
+  /** Records the leader for the timeline. The checkers do not use these events. */
   async #watchLeader(): Promise<void> {
     while (!this.#isOver) {
       const atMs = nowMs();
@@ -235,10 +247,13 @@ export class TestRun {
     }
   }
 
-  /** Until all topics are read to their ends and nothing is missing, or nothing more has turned up for the whole patience. */
+  /**
+   * The final read. Ends when all topics are read and no message is missing, or when there has been
+   * no progress for `timeoutMs`.
+   */
   async #audit(): Promise<void> {
     const { target, workloads, say } = this.#plan;
-    say('reading everything again');
+    say('final read of all messages');
     this.#startClient('audit');
     const allDueMs = nowMs() + (workloads.includes('delay') ? DELAY_MS_MAX : 0);
     const unread = new Set(workloads);
@@ -255,7 +270,8 @@ export class TestRun {
       }
       const before = state;
       state = `${found.size} messages read`;
-      // Late and seldom: a long history takes seconds, in which this process relays nothing between the brokers.
+      // Check late and rarely: a long history takes seconds to check, and this process relays no
+      // broker traffic meanwhile.
       if (unread.size === 0) {
         const fromMs = nowMs();
         const missing = check(this.#reader.events, target.guarantees).findings.filter(
@@ -270,7 +286,8 @@ export class TestRun {
       loggedMs = nowMs();
       say(state);
     }
-    if (unread.size > 0) this.#trouble('stuck', `not read to the end: ${[...unread].join(', ')}`);
+    if (unread.size > 0)
+      this.#trouble('stuck', `the final read did not finish for: ${[...unread].join(', ')}`);
   }
 
   #trouble(rule: 'stuck' | 'diverged', error: unknown): void {

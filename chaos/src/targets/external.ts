@@ -9,14 +9,15 @@ import { type Server, type Environment } from '../machines/server.js';
 import { type Target } from './target.js';
 
 /**
- * A broker group of RaftMQ that runs already.
+ * A RaftMQ broker group that is already running.
  * @param control a shell command that takes a verb and `GROUP-ID`, as `docker compose` does
  */
 export function externalTarget(endpoints: string, group: string, control: string): Target {
   return {
     name: 'cluster',
     title: `RaftMQ, ${group} at ${endpoints}`,
-    // No power is cut, so it is the same with either flushDiskType. A loss by brokerRole ASYNC is a failure.
+    // No power loss is injected, so flushDiskType does not matter. A loss caused by brokerRole
+    // ASYNC fails the run.
     guarantees: guaranteesOf('SYNC_FLUSH'),
     hasDefiniteErrors: true,
     capabilities: ['kill', 'stop', 'pause', 'transfer'],
@@ -28,7 +29,7 @@ export function externalTarget(endpoints: string, group: string, control: string
       const found = groups.find((one) => one.group === group)?.replicas ?? [];
       if (found.length < 3)
         throw new Error(
-          `${found.length} replicas of ${group} are up, and it takes 3; --broker-group may be ${groups.map((one) => one.group).join(', ')}`,
+          `broker group ${group} has ${found.length} running replicas, but 3 are required; known broker groups: ${groups.map((one) => one.group).join(', ')}`,
         );
       const replicas = found.map(({ nodeId: id, grpcAddress: address }) => ({
         id,

@@ -4,7 +4,7 @@ import { parseHostPort } from '@raftmq/base';
 
 const CONNECT_MS_MAX = 3_000;
 
-/** @throws Error unless somebody takes connections at `host:port` */
+/** @throws Error unless `host:port` accepts connections */
 export async function checkListens(address: string): Promise<void> {
   const { host, port } = parseHostPort(address);
   const socket = connect(port, host);

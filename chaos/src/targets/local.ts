@@ -18,7 +18,7 @@ const HOST = '127.0.0.1';
 const GROUP = 'broker-a';
 const LAUNCHER = join(__dirname, '../bin/raftmq.js');
 
-/** Other than the defaults, so that what takes hours happens in a run of minutes, and a crowded disk does not end it. */
+/** Overrides that make slow processes happen within minutes, and tolerate a nearly full disk. */
 const SETTINGS = {
   segmentSizeBytes: '4MiB',
   stateFlushIntervalMs: '10s',
@@ -32,7 +32,7 @@ const SETTINGS = {
 
 type Settings = Readonly<Record<string, unknown>>;
 
-/** Two NameServers and a broker group of this RaftMQ, as processes on this machine. */
+/** Two NameServers and one RaftMQ broker group, as local processes. */
 export function localTarget(durability: Durability, replicas: number, settings: Settings): Target {
   return {
     name: durability,

@@ -4,7 +4,7 @@ import { checkListens } from './listens.js';
 import { type Server } from '../machines/server.js';
 import { ATTEMPTS_MAX, QUEUES, type Cluster, type TopicType } from './target.js';
 
-/** The settings behind each. The first is the default of brokers. */
+/** The settings of each durability mode. The first mode is the broker default. */
 export const DURABILITIES = {
   SYNC_FLUSH: { brokerRole: 'SYNC_DOUBLE_WRITE', flushDiskType: 'SYNC_FLUSH' },
   ASYNC_FLUSH: { brokerRole: 'SYNC_DOUBLE_WRITE', flushDiskType: 'ASYNC_FLUSH' },
@@ -20,7 +20,7 @@ const UNREPLICATED_MS = 1_000;
 const NODE_ID_MAX = 31;
 const READ_AND_WRITE = 6;
 
-/** As docs/durability.md gives them. */
+/** The guarantees of a durability mode, as stated in docs/durability.md. */
 export function guaranteesOf(durability: Durability): Guarantees {
   const { brokerRole, flushDiskType } = DURABILITIES[durability];
   return {
@@ -33,20 +33,20 @@ export function guaranteesOf(durability: Durability): Guarantees {
 export interface Replica {
   id: number;
   readonly server: Server;
-  /** Where clients reach it. */
+  /** The address that clients connect to. */
   readonly address: string;
-  /** Of one that can be added. */
+  /** Set for replicas that can be added to the group. */
   readonly raftAddress?: string;
 }
 
-/** A broker group of RaftMQ, wherever it runs, as an operator sees it. */
+/** A local or external RaftMQ broker group, controlled through the admin API. */
 export class RaftMqCluster implements Cluster {
   readonly nameServers: readonly Server[];
   term = 0;
   readonly #group: string;
   readonly #replicas: readonly Replica[];
   readonly #admin: AdminClient;
-  /** What was committed when the group was last asked, unless it was whole then. */
+  /** The commit index at the previous health check; null if that check passed. */
   #goalIndex: number | null = null;
 
   constructor(group: string, replicas: readonly Replica[], nameServers: readonly Server[]) {
@@ -83,7 +83,7 @@ export class RaftMqCluster implements Cluster {
   }
 
   async checkHealthy(): Promise<void> {
-    // A status costs every replica a digest: not worth asking for while one of them starts.
+    // A status request makes every replica compute a digest, so wait until all are listening.
     for (const { address } of this.#replicas) await checkListens(address);
     const { replicas } = await this.#status();
     const committed = replicas.find(({ role }) => role === 'leader')?.commitIndex;
@@ -91,15 +91,15 @@ export class RaftMqCluster implements Cluster {
     this.#goalIndex = committed ?? null;
     for (const { id, server } of this.#replicas) {
       const replica = replicas.find((one) => one.id === id);
-      if (replica?.up !== true) throw new Error(`${server.name} does not answer`);
+      if (replica?.up !== true) throw new Error(`${server.name} does not respond`);
       if (replica.recovery !== undefined)
-        throw new Error(`${server.name} recovers (${replica.recovery})`);
+        throw new Error(`${server.name} is recovering (${replica.recovery})`);
       if (replica.appliedIndex < (goalIndex ?? 0))
         throw new Error(
           `${server.name} has applied ${replica.appliedIndex} of ${goalIndex} entries`,
         );
     }
-    if (committed === undefined) throw new Error('nobody leads');
+    if (committed === undefined) throw new Error('there is no leader');
     this.#goalIndex = null;
   }
 

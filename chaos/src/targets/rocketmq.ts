@@ -10,7 +10,7 @@ import { ATTEMPTS_MAX, QUEUES, type Cluster, type Target, type TopicType } from 
 
 const HOST = '127.0.0.1';
 const GROUP = 'broker-a';
-/** Five of them share a machine, and start again and again: small heaps, and the quick compiler only. */
+/** Five JVMs share one machine and restart often: use small heaps and only the C1 compiler. */
 const JVM = [
   ...'-Xmx768m -XX:MaxDirectMemorySize=1g -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -Djava.net.preferIPv4Stack=true'.split(
     ' ',
@@ -19,7 +19,7 @@ const JVM = [
     (name) => `--add-opens=java.base/${name}=ALL-UNNAMED`,
   ),
 ];
-/** As RaftMQ has them in a run. Elections and routes keep their defaults. */
+/** Matches the RaftMQ settings of a run. Elections and routing keep their defaults. */
 const SETTINGS = {
   flushDiskType: 'SYNC_FLUSH',
   mappedFileSizeCommitLog: 64 * 1024 * 1024,
@@ -30,9 +30,10 @@ const SETTINGS = {
 };
 
 /**
- * Apache RocketMQ 5 on this machine: a NameServer, three brokers that DLedger replicates, and a proxy, which is never struck.
- * @param installation a directory with its jars, or with `lib/`
- * @throws Error when they are not there
+ * A local Apache RocketMQ 5: a NameServer, three brokers replicated by DLedger, and a proxy. No
+ * faults are injected into the proxy.
+ * @param installDirectory a directory that contains the jars, or `lib/`
+ * @throws Error when the jars are missing
  */
 export function rocketMqTarget(installDirectory: string, settings: object): Target {
   const jars = resolve(installDirectory, existsSync(join(installDirectory, 'lib')) ? 'lib' : '.');
@@ -40,18 +41,20 @@ export function rocketMqTarget(installDirectory: string, settings: object): Targ
     existsSync(jars) ? readdirSync(jars).join('\n') : '',
   )?.[1];
   if (version === undefined)
-    throw new Error(`${jars} has no rocketmq-proxy-*.jar: name the directory of Apache RocketMQ 5`);
+    throw new Error(
+      `${jars} has no rocketmq-proxy-*.jar; specify the directory of Apache RocketMQ 5`,
+    );
   return {
     name: 'rocketmq',
     title: `Apache RocketMQ ${version}, 3 replicas, DLedger`,
-    // At least once.
+    // At-least-once delivery.
     guarantees: { blackoutLossMs: 0, failoverLossMs: 0, notPromised: ['duplicated', 'repeated'] },
     hasDefiniteErrors: false,
-    // It writes through mapped memory, which the shim does not see.
+    // RocketMQ writes through mapped memory, which the shim cannot intercept.
     capabilities: ['kill', 'stop', 'pause', 'namesrv', 'links'],
-    // Its proxy has no calls for offsets.
+    // Its proxy has no offset calls.
     workloads: WORKLOADS.filter((one) => one !== 'offsets'),
-    // It serves consumers of the official SDKs only.
+    // It serves only consumers of the official SDKs.
     clients: ['apache'],
     open: (env) => open(env, jars, settings),
   };
@@ -60,7 +63,7 @@ export function rocketMqTarget(installDirectory: string, settings: object): Targ
 async function open(env: Environment, jars: string, settings: object): Promise<Cluster> {
   if (env.shim === null)
     throw new Error(
-      'without the shim Apache RocketMQ would be open to the network: it takes Linux and a C compiler',
+      'Apache RocketMQ needs the fault injection library to stay on loopback; use Linux with a C compiler',
     );
   const java = ({ directory }: Machine, main: string, flag: string, text: string): string[] => {
     const file = join(directory, 'settings');
@@ -104,7 +107,7 @@ async function open(env: Environment, jars: string, settings: object): Promise<C
   const pairs: [ledger: number, clients: number][] = [];
   while (pairs.length < 3) {
     const port = await ports.any();
-    // A broker listens two below its port as well.
+    // A broker also listens on its port minus 2.
     if (await loopbackPortIsFree(port - 2)) pairs.push([await ports.any(), port]);
   }
   const ofBroker = (id: number, storePathRootDir: string): object => ({
@@ -149,7 +152,7 @@ class RocketMqCluster implements Cluster {
   readonly nameServers: readonly [Machine];
   readonly brokers: readonly Machine[];
   readonly #proxy: Machine;
-  /** Where the longest log ended when it was last asked, unless all were up to date then. */
+  /** The end of the longest log at the previous health check; null if that check passed. */
   #goalPosition: number | null = null;
 
   constructor(nameServer: Machine, proxy: Machine, brokers: readonly Machine[]) {
@@ -159,7 +162,7 @@ class RocketMqCluster implements Cluster {
     this.#proxy = proxy;
   }
 
-  /** Topics and consumer groups are not in its log: each replica is told. */
+  /** RocketMQ does not replicate topics and consumer groups, so each broker gets a request. */
   async createTopic(topic: string, type: TopicType): Promise<void> {
     const queues = { readQueueNums: `${QUEUES}`, writeQueueNums: `${QUEUES}` };
     const fields = {
@@ -181,7 +184,7 @@ class RocketMqCluster implements Cluster {
       await callRocketMq(portOf(broker), 'UPDATE_AND_CREATE_SUBSCRIPTIONGROUP', {}, body);
   }
 
-  /** As the NameServer has it: the broker with the id 0. */
+  /** The broker that the NameServer lists with id 0. */
   async leader(): Promise<Machine | null> {
     const port = /\b0"?:"[\d.]+:(\d+)"/.exec(
       await callRocketMq(portOf(this.nameServers[0]), 'GET_BROKER_CLUSTER_INFO'),
@@ -192,7 +195,7 @@ class RocketMqCluster implements Cluster {
   }
 
   async checkHealthy(): Promise<void> {
-    if ((await this.leader()) === null) throw new Error('nobody leads');
+    if ((await this.leader()) === null) throw new Error('there is no leader');
     const states = await Promise.all(
       this.brokers.map((broker) => callRocketMq(portOf(broker), 'GET_BROKER_RUNTIME_INFO')),
     );
@@ -204,7 +207,7 @@ class RocketMqCluster implements Cluster {
     if (Math.min(...positions) < goalPosition)
       throw new Error(`the logs end at ${positions.join(', ')}`);
     this.#goalPosition = null;
-    // It ends when it finds no broker at its start.
+    // The proxy exits if it finds no broker at startup, so it starts last.
     await this.#proxy.start();
     await checkListens(this.endpoints);
   }

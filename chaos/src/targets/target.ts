@@ -1,9 +1,16 @@
+/*
+ * The interface to a system under test. It has three implementations: a local RaftMQ cluster, an
+ * external RaftMQ cluster, and a local Apache RocketMQ.
+ *
+ * A target states its guarantees and capabilities. The test runner and the faults use brokers only
+ * as processes and through their network APIs.
+ */
 import { type ClientName } from '../clients/sdk.js';
 import { type Workload } from '../history/events.js';
 import { type Guarantees } from '../checkers/rules.js';
 import { type Server, type Environment } from '../machines/server.js';
 
-/** What can be done to a cluster. With `disk`, `files` or `clock`, its brokers are of the class `Machine`. */
+/** What a target supports. `disk`, `files` and `clock` require brokers of class `Machine`. */
 export type Capability =
   | 'kill'
   | 'stop'
@@ -19,43 +26,43 @@ export type Capability =
 
 export type TopicType = 'NORMAL' | 'FIFO' | 'TRANSACTION' | 'DELAY';
 export const QUEUES = 4;
-/** So many that no message becomes a dead letter. */
+/** High enough that no message reaches the dead-letter queue. */
 export const ATTEMPTS_MAX = 1_000;
 
-/** A system that can be put on trial. */
+/** A system under test. */
 export interface Target {
-  /** Fit for the name of a directory. */
+  /** Usable as a directory name. */
   readonly name: string;
   readonly title: string;
   readonly guarantees: Guarantees;
-  /** Whether its errors tell a message that was not stored from one that may be. */
+  /** Whether its errors distinguish "not stored" from "outcome unknown". */
   readonly hasDefiniteErrors: boolean;
   readonly capabilities: readonly Capability[];
   readonly workloads: readonly Workload[];
-  /** That it serves. The first one does the last reading. */
+  /** The supported client libraries. The first one performs the final read. */
   readonly clients: readonly ClientName[];
   open(env: Environment): Promise<Cluster>;
 }
 
-/** One broker group with what it needs. Any question may fail while a fault lasts. */
+/** One broker group and its NameServers. Any call may fail during a fault. */
 export interface Cluster {
   /** `host:port;host:port`. */
   readonly endpoints: string;
   readonly brokers: readonly Server[];
   readonly nameServers: readonly Server[];
-  /** The highest that a replica was seen in. */
+  /** The highest Raft term seen. */
   readonly term?: number;
   createTopic(name: string, type: TopicType): Promise<void>;
   createGroup(name: string, fifo: boolean): Promise<void>;
   leader(): Promise<Server | null>;
-  /** @throws Error that says what is missing, unless all replicas take part and are up to date */
+  /** @throws Error with the reason, unless all replicas are up and have caught up */
   checkHealthy(): Promise<void>;
   /** @throws Error unless all replicas have the same state */
   checkEqual?(): Promise<void>;
   transfer?(to: Server): Promise<void>;
-  /** False = the group has used up its ids. */
+  /** False when the group has used all node ids. */
   readonly canAdd?: boolean;
-  /** May be repeated. A removed broker has a new id from its next start on, and can be added. */
+  /** Idempotent. A removed broker gets a new id at its next start, and can then be added. */
   changeMembers?(kind: 'add' | 'remove', broker: Server): Promise<void>;
   close(): void;
 }

@@ -1,17 +1,21 @@
+/*
+ * The monotonic clock, polling and timeouts for all processes of a chaos run. History times must
+ * come from `nowMs`, so that events of different processes can be compared.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorText } from '@raftmq/base';
 
 const POLL_INTERVAL_MS = 100;
 
-/** The machine's monotonic clock: the same in all its processes. */
+/** The machine's monotonic clock, which all its processes share. */
 export function nowMs(): number {
   return Number(process.hrtime.bigint() / 1000n) / 1000;
 }
 
 /**
- * Asks until the answer is neither false, nor null, nor an error.
- * @param what completes "waited in vain for"
- * @throws Error after `timeoutMs`, with the last error
+ * Polls until `ask` returns something other than false or null, without throwing.
+ * @param what completes the sentence "timed out waiting for"
+ * @throws Error after `timeoutMs`, including the last error
  */
 export async function until<T>(
   what: string,
@@ -28,15 +32,15 @@ export async function until<T>(
       reason = `: ${errorText(error)}`;
     }
     if (nowMs() > endMs)
-      throw new Error(`waited ${timeoutMs / 1000} s in vain for ${what}${reason}`);
+      throw new Error(`timed out after ${timeoutMs / 1000} s waiting for ${what}${reason}`);
     await sleep(POLL_INTERVAL_MS);
   }
 }
 
-/** @throws Error when `work` takes longer; it goes on then */
+/** @throws Error when `work` takes longer than `limitMs`; the work is not canceled */
 export function within<T>(limitMs: number, work: Promise<T>): Promise<T> {
   return new Promise((resolve, reject) => {
-    const timer = setTimeout(() => reject(new Error(`no answer in ${limitMs} ms`)), limitMs);
+    const timer = setTimeout(() => reject(new Error(`no response within ${limitMs} ms`)), limitMs);
     void work.then(resolve, reject).finally(() => clearTimeout(timer));
   });
 }

@@ -1,21 +1,20 @@
 import { Socket, type OnReadOpts, type SocketConstructorOpts } from 'node:net';
 
-/** The part of an accepted socket that Node.js keeps for itself. */
+/** The private field of an accepted socket that holds its native handle. */
 interface WithHandle {
   _handle: object | null;
 }
 
 /**
- * Takes an accepted socket over so that its bytes are read into one buffer, again and again, instead of a new one of
- * 64 KiB for each read: those are garbage outside the heap, and a server that receives 100 MB/s collects its whole heap
- * several times a second for them.
+ * Takes over an accepted socket so that reads reuse one buffer. Node.js otherwise allocates 64 KiB
+ * off the heap for each read, which at 100 MB/s causes several full garbage collections per second.
  *
- * Node.js has this for sockets that connect (`onread`), and no public way to it for sockets that were accepted: the handle
- * moves to a new socket. Where there is no such handle, the caller reads as usual.
- * @param accepted paused; of no use afterwards
- * @param buffer or what gives it, before each read
- * @param received gets the number of bytes; false = no more of them
- * @returns null when it cannot be done, or bytes were read from it before
+ * Node.js offers this (`onread`) only for outgoing sockets, so the private handle is moved to a new
+ * socket. If there is no such handle, the caller reads as usual.
+ * @param accepted a paused socket; unusable after a successful call
+ * @param buffer the read buffer, or a function that returns it before each read
+ * @param received called with the number of bytes read; returning false pauses reading
+ * @returns the new socket; null if there is no handle or `accepted` has buffered data
  */
 export function adoptSocket(
   accepted: Socket,
@@ -28,7 +27,7 @@ export function adoptSocket(
   if (typeof handle !== 'object' || handle === null) return null;
   owner._handle = null;
   const onread: OnReadOpts = { buffer, callback: (sizeBytes) => received(sizeBytes) };
-  // `handle` is not among the options that the types know.
+  // `handle` is missing from the declared option types.
   const options = { handle, onread };
   return new Socket(options as SocketConstructorOpts);
 }

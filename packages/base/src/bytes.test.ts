@@ -15,15 +15,15 @@ describe.each([
   ['readInt32BE', readInt32, 4],
   ['readUInt32BE', readUInt32, 4],
   ['readUInt16BE', readUInt16, 2],
-] as const)('in the place of %s', (method, read, sizeBytes) => {
+] as const)('as a replacement for %s', (method, read, sizeBytes) => {
   const buffer = Buffer.from('aa00017f80ffffffff80000000feaa', 'hex').subarray(1, -1);
 
-  test('the same numbers are read', () => {
+  test('reads the same numbers', () => {
     for (let at = 0; at + sizeBytes <= buffer.length; at++)
       expect(read(buffer, at)).toBe(buffer[method](at));
   });
 
-  test('nothing is read outside of the buffer', () => {
+  test('throws outside the buffer', () => {
     for (const at of [-1, buffer.length - sizeBytes + 1, buffer.length, 0.5, NaN])
       expect(() => read(buffer, at)).toThrow('offset');
   });
@@ -33,7 +33,7 @@ test('16 bits are written big-endian, and only inside the buffer', () => {
   const buffer = Buffer.alloc(4);
   expect(writeInt16(buffer, -2, writeInt16(buffer, 0x1_8001, 0))).toBe(4);
   expect(buffer.toString('hex')).toBe('8001fffe');
-  expect(() => writeInt16(buffer, 1, 3)).toThrow('no room');
+  expect(() => writeInt16(buffer, 1, 3)).toThrow('do not fit');
 });
 
 describe('64-bit integers', () => {

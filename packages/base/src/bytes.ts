@@ -3,11 +3,14 @@ import { AssertionFailure } from './assert.js';
 const TWO_32 = 0x1_0000_0000;
 
 /*
- * For what is done to every message. Node.js 20 looks a method of a Buffer up at each call (findings/v8-buffer-method-lookup.sh):
- * these functions take a third of the time.
+ * Integer codecs for the message hot path. Node.js 20 looks up a Buffer method on every call
+ * (findings/v8-buffer-method-lookup.sh); these functions take a third of the time.
  */
 
-/** As `buffer.readInt32BE(at)`. @throws RangeError outside of the buffer */
+/**
+ * Like `buffer.readInt32BE(at)`.
+ * @throws RangeError outside the buffer
+ */
 export function readInt32(buffer: Buffer, at: number): number {
   const first = buffer[at];
   const last = buffer[at + 3];
@@ -15,12 +18,18 @@ export function readInt32(buffer: Buffer, at: number): number {
   return (first << 24) | (buffer[at + 1]! << 16) | (buffer[at + 2]! << 8) | last;
 }
 
-/** As `buffer.readUInt32BE(at)`. @throws RangeError outside of the buffer */
+/**
+ * Like `buffer.readUInt32BE(at)`.
+ * @throws RangeError outside the buffer
+ */
 export function readUInt32(buffer: Buffer, at: number): number {
   return readInt32(buffer, at) >>> 0;
 }
 
-/** As `buffer.readUInt16BE(at)`. @throws RangeError outside of the buffer */
+/**
+ * Like `buffer.readUInt16BE(at)`.
+ * @throws RangeError outside the buffer
+ */
 export function readUInt16(buffer: Buffer, at: number): number {
   const first = buffer[at];
   const last = buffer[at + 1];
@@ -38,7 +47,7 @@ export function readInt64(buffer: Buffer, at: number): number {
   return value;
 }
 
-/** Writes a safe integer as a signed big-endian 64-bit value; returns the offset behind it. */
+/** Writes a safe integer as a signed big-endian 64-bit value; returns the next offset. */
 export function writeInt64(buffer: Buffer, value: number, at: number): number {
   const high = Math.floor(value / TWO_32);
   writeInt32(buffer, high, at);
@@ -46,11 +55,12 @@ export function writeInt64(buffer: Buffer, value: number, at: number): number {
 }
 
 /**
- * Writes the lower 32 bits of a safe integer, big-endian; returns the offset behind them. The bytes have to lie inside the
- * buffer: unlike the methods of Buffer, which check much more, it looks at the last one only.
+ * Writes the lower 32 bits of a safe integer, big-endian, and returns the next offset. Unlike the
+ * Buffer methods, it checks only that the last byte is inside the buffer.
  */
 export function writeInt32(buffer: Buffer, value: number, at: number): number {
-  if (at + 4 > buffer.length) throw new AssertionFailure(`no room for 4 bytes at ${at}`);
+  if (at + 4 > buffer.length)
+    throw new AssertionFailure(`4 bytes at offset ${at} do not fit in the buffer`);
   buffer[at] = value >>> 24;
   buffer[at + 1] = value >>> 16;
   buffer[at + 2] = value >>> 8;
@@ -60,7 +70,8 @@ export function writeInt32(buffer: Buffer, value: number, at: number): number {
 
 /** As {@link writeInt32}, for the lower 16 bits. */
 export function writeInt16(buffer: Buffer, value: number, at: number): number {
-  if (at + 2 > buffer.length) throw new AssertionFailure(`no room for 2 bytes at ${at}`);
+  if (at + 2 > buffer.length)
+    throw new AssertionFailure(`2 bytes at offset ${at} do not fit in the buffer`);
   buffer[at] = value >>> 8;
   buffer[at + 1] = value;
   return at + 2;
@@ -72,7 +83,7 @@ export function varintSizeBytes(value: number): number {
   return ((bits + 6) / 7) | 0;
 }
 
-/** Writes a non-negative safe integer as a protobuf varint; returns the offset behind it. */
+/** Writes a non-negative safe integer as a protobuf varint; returns the next offset. */
 export function writeVarint(buffer: Buffer, value: number, at: number): number {
   for (; value >= TWO_32; value = Math.floor(value / 0x80)) buffer[at++] = (value & 0x7f) | 0x80;
   let low = value >>> 0;

@@ -3,7 +3,7 @@ import { runInNewContext } from 'node:vm';
 import { expect, test } from '@jest/globals';
 import { Cancellation } from './cancellation.js';
 
-test('those who listen at the moment hear of a cancellation, once and in order', () => {
+test('current listeners are notified of a cancellation once, in order', () => {
   const cancellation = new Cancellation();
   const heard: string[] = [];
   const left = () => void heard.push('left');
@@ -18,7 +18,7 @@ test('those who listen at the moment hear of a cancellation, once and in order',
   expect(heard).toEqual(['aborted: true', 'object']);
 });
 
-test('calls that have left the signal of an old connection go with the next minor collection', () => {
+test('listeners removed from a long-lived signal are freed by the next minor collection', () => {
   setFlagsFromString('--expose-gc');
   const collect = runInNewContext('gc') as (options?: { type: 'minor' }) => void;
   const oldBytes = (): number =>
@@ -32,7 +32,7 @@ test('calls that have left the signal of an old connection go with the next mino
   collect();
   collect();
   const beforeBytes = oldBytes();
-  // 20 MiB pass in all.
+  // Allocates 20 MiB in total.
   for (let i = 1; i <= 160; i++) {
     const calls = Array.from({ length: 32 }, newCall);
     for (const call of calls) cancellation.addEventListener('abort', call);

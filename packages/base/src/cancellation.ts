@@ -1,24 +1,27 @@
 import { InFlightMap } from './in-flight-map.js';
 
-/** Hears of a cancellation, once. */
+/** Called once on cancellation. */
 type CancelListener = (() => void) | { handleEvent(): void };
 
-/** Tells that nobody waits for an outcome any more: the part of an `AbortSignal` that is needed for it. */
+/** Signals that the caller no longer waits for a result. A subset of `AbortSignal`. */
 export interface CancelSignal {
   readonly aborted: boolean;
-  /** Who comes after the cancellation hears nothing: look at `aborted` first. */
+  /** A listener added after the cancellation is never called: check `aborted` first. */
   addEventListener(type: 'abort', listener: CancelListener): void;
   removeEventListener(type: 'abort', listener: CancelListener): void;
 }
 
 /**
- * A signal and its controller for what there is one of with every call. In Node.js 20 each `AbortSignal` comes with two
- * maps and hidden classes of its own: about a kilobyte, much of which only a full collection takes away. And it goes
- * through all its listeners for each that comes or leaves, of which a classic connection may have thousands.
+ * A lightweight `AbortController` and signal for per-call use. In Node.js 20, each `AbortSignal`
+ * allocates about a kilobyte, much of which only a full collection frees. It also scans all its
+ * listeners on every add or remove, and a remoting connection may have thousands.
  */
 export class Cancellation implements CancelSignal {
   aborted = false;
-  /** No `Set`: that of a connection grows old, and would keep each call that has left, with its messages, until a full collection. */
+  /**
+   * Not a `Set`: a long-lived `Set` retains removed calls and their messages until a full
+   * collection.
+   */
   #listeners: InFlightMap<CancelListener, CancelListener> | null = null;
 
   addEventListener(_type: 'abort', listener: CancelListener): void {
@@ -29,7 +32,7 @@ export class Cancellation implements CancelSignal {
     this.#listeners?.delete(listener);
   }
 
-  /** Tells those who listen now, in the order in which they came; later calls do nothing. */
+  /** Calls the current listeners in the order they were added. Later calls do nothing. */
   abort(): void {
     const listeners = this.#listeners?.values() ?? [];
     this.aborted = true;

@@ -4,8 +4,8 @@ import { uptime } from 'node:os';
 export type CancelTimer = () => void;
 
 /**
- * Time as an input. Protocol decisions use `monotonicMs` only; `wallMs` is for stamps that people and other
- * systems read, and for due times. In the simulator both are virtual.
+ * An injectable clock. Protocol decisions use only `monotonicMs`; `wallMs` is for timestamps that
+ * people and other systems read, and for delivery times. The simulator virtualizes both.
  */
 export interface Clock {
   /** Milliseconds since some fixed point, never going back; fractions allowed. */
@@ -13,8 +13,8 @@ export interface Clock {
   /** Milliseconds since 1970-01-01T00:00:00Z, integer; may jump. */
   wallMs(): number;
   /**
-   * How long the machine has slept, from some fixed point on: `monotonicMs` stands still meanwhile. Left out where that goes
-   * on, or nobody knows.
+   * The total time that the machine was suspended, during which `monotonicMs` does not advance.
+   * Undefined on platforms where `monotonicMs` keeps advancing or the time is unknown.
    */
   sleptMs?(): number;
   /** Calls `fire` once after at least `delayMs`. Does not keep a process alive by itself. */
@@ -27,7 +27,8 @@ export const systemClock: Clock = {
   wallMs: () => Date.now(),
   ...(process.platform === 'linux' ? { sleptMs: () => uptime() * 1_000 - performance.now() } : {}),
   setTimer(delayMs, fire) {
-    // Node.js looks at no socket as long as some timer is due: long work that pauses so briefly would let nobody else in.
+    // Node.js polls no sockets while a timer is due, so work that yields through very short timers
+    // would starve I/O.
     let immediate: NodeJS.Immediate | undefined;
     const timer = setTimeout(delayMs > 1 ? fire : () => (immediate = setImmediate(fire)), delayMs);
     timer.unref();

@@ -1,6 +1,7 @@
 /**
- * Every expected failure of RaftMQ. `status` is the RocketMQ v5 code that a client sees, `retryable` whether the same
- * request may succeed later, `summary` one plain sentence. `docs/errors.md` is made from this table.
+ * Every expected failure of RaftMQ. `status` is the RocketMQ v5 code that a client sees,
+ * `retryable` says whether the same request may succeed later, and `summary` is the default
+ * message.
  */
 export const errorTable = {
   BAD_REQUEST: { status: 40000, retryable: false, summary: 'the request is malformed' },
@@ -45,7 +46,7 @@ export const errorTable = {
   ILLEGAL_DELIVERY_TIME: {
     status: 40012,
     retryable: false,
-    summary: 'the delivery time is too far ahead',
+    summary: 'the delivery time is too far in the future',
   },
   INVALID_RECEIPT_HANDLE: {
     status: 40013,
@@ -55,7 +56,7 @@ export const errorTable = {
   MESSAGE_PROPERTY_CONFLICT_WITH_TYPE: {
     status: 40014,
     retryable: false,
-    summary: 'the message does not fit the type of its topic',
+    summary: 'the message type does not match the topic type',
   },
   ILLEGAL_LITE_TOPIC: {
     status: 40020,
@@ -65,22 +66,22 @@ export const errorTable = {
   LITE_TOPIC_QUOTA_EXCEEDED: {
     status: 42901,
     retryable: false,
-    summary: 'the topic has as many lite topics as it may have',
+    summary: 'the topic has reached its limit of lite topics',
   },
   LITE_SUBSCRIPTION_QUOTA_EXCEEDED: {
     status: 42902,
     retryable: false,
-    summary: 'the client subscribes to as many lite topics as it may',
+    summary: 'the client has reached its limit of lite topic subscriptions',
   },
   UNRECOGNIZED_CLIENT_TYPE: {
     status: 40015,
     retryable: false,
-    summary: 'the client is not known here, and its type cannot be derived',
+    summary: 'the client is not registered, and its type cannot be determined',
   },
   MESSAGE_CORRUPTED: {
     status: 40016,
     retryable: false,
-    summary: 'the message does not match its own description',
+    summary: 'the message is corrupted or inconsistent',
   },
   CLIENT_ID_REQUIRED: {
     status: 40017,
@@ -95,19 +96,19 @@ export const errorTable = {
   ILLEGAL_OFFSET: {
     status: 40019,
     retryable: false,
-    summary: 'the offset lies outside of the queue',
+    summary: 'the offset is out of range for the queue',
   },
   UNAUTHORIZED: {
     status: 40100,
     retryable: false,
-    summary: 'the caller is not authenticated or not allowed',
+    summary: 'the caller is not authenticated or not authorized',
   },
   FORBIDDEN: {
     status: 40300,
     retryable: false,
     summary: 'the topic has no queue for this operation',
   },
-  MESSAGE_NOT_FOUND: { status: 40401, retryable: true, summary: 'there is no message now' },
+  MESSAGE_NOT_FOUND: { status: 40401, retryable: true, summary: 'no message is available' },
   TOPIC_NOT_FOUND: { status: 40402, retryable: false, summary: 'no route for this topic' },
   CONSUMER_GROUP_NOT_FOUND: {
     status: 40403,
@@ -117,7 +118,7 @@ export const errorTable = {
   OFFSET_NOT_FOUND: {
     status: 40404,
     retryable: false,
-    summary: 'there is no such offset, or nothing is stored at it any more',
+    summary: 'the offset does not exist, or its message has been deleted',
   },
   PAYLOAD_TOO_LARGE: { status: 41300, retryable: false, summary: 'the request is too large' },
   MESSAGE_BODY_TOO_LARGE: {
@@ -129,12 +130,12 @@ export const errorTable = {
   PRECONDITION_FAILED: {
     status: 42800,
     retryable: false,
-    summary: 'the request does not fit the current state',
+    summary: 'the request conflicts with the current state',
   },
   TOO_MANY_REQUESTS: {
     status: 42900,
     retryable: true,
-    summary: 'a limit is reached; slow down and try again',
+    summary: 'a limit was reached; slow down and try again',
   },
   MESSAGE_PROPERTIES_TOO_LARGE: {
     status: 43101,
@@ -144,7 +145,7 @@ export const errorTable = {
   INTERNAL_ERROR: {
     status: 50001,
     retryable: true,
-    summary: 'the broker failed in an unexpected way',
+    summary: 'the broker failed unexpectedly',
   },
   RECALL_FAILED: {
     status: 50001,
@@ -154,12 +155,12 @@ export const errorTable = {
   HA_NOT_AVAILABLE: {
     status: 50002,
     retryable: true,
-    summary: 'the group has no leader, or too few replicas answer',
+    summary: 'the broker group has no leader, or too few replicas respond',
   },
   NOT_IMPLEMENTED: {
     status: 50100,
     retryable: false,
-    summary: 'this broker does not offer the operation',
+    summary: 'this broker does not implement the operation',
   },
   REQUEST_TIMEOUT: {
     status: 50400,
@@ -176,8 +177,8 @@ export const errorTable = {
     retryable: false,
     summary: 'the protocol or format version is not supported',
   },
-  // Not seen by messaging clients: start-up, configuration and tools.
-  CONFIG_INVALID: { status: 50001, retryable: false, summary: 'a setting is wrong' },
+  // Errors of startup, configuration and tools. Messaging clients do not see them.
+  CONFIG_INVALID: { status: 50001, retryable: false, summary: 'a setting is invalid' },
   DATA_DIRECTORY_MISMATCH: {
     status: 50001,
     retryable: false,
@@ -191,7 +192,7 @@ export const errorTable = {
   LOG_CORRUPTED: {
     status: 50001,
     retryable: false,
-    summary: 'the commit log is damaged where it must not be',
+    summary: 'the commit log is corrupted',
   },
   BACKUP_DAMAGED: {
     status: 50001,
@@ -201,7 +202,7 @@ export const errorTable = {
   DISK_FULL: {
     status: 42900,
     retryable: true,
-    summary: 'the disk is above the watermark; writes are refused',
+    summary: 'disk usage is above the watermark; writes are rejected',
   },
   DISK_FAILED: {
     status: 50001,

@@ -1,8 +1,9 @@
 import { type Socket } from 'node:net';
 
 /**
- * Shows the first bytes of a connection that was just accepted, and puts them back: whoever takes it over, within `shown`,
- * finds nothing read. One that says nothing for `timeoutMs` is closed.
+ * Peeks at the first bytes of an accepted connection, for protocol detection. The bytes are put
+ * back, so a handler that takes over the socket in `shown` reads from the start. A connection that
+ * sends nothing for `timeoutMs` is closed.
  */
 export function showFirstBytes(
   socket: Socket,
@@ -11,7 +12,7 @@ export function showFirstBytes(
 ): void {
   const tooLate = (): void => void socket.destroy();
   socket.setTimeout(timeoutMs, tooLate);
-  // Stays for the life of the connection: a reset between two owners must not become an uncaught error.
+  // Never removed: a reset while the socket changes owners must not become an uncaught error.
   socket.on('error', () => undefined);
   socket.once('data', (bytes) => {
     socket.setTimeout(0, tooLate);

@@ -1,12 +1,13 @@
-/** What a {@link Heap} can hold; one heap at a time. */
+/** An element of a {@link Heap}. It can be in only one heap at a time. */
 export interface HeapItem {
-  /** Kept by the heap; -1 while the item is in none. */
+  /** Maintained by the heap; -1 while the item is in no heap. */
   heapIndex: number;
 }
 
 /**
- * A binary heap whose items know their place, so that taking one out costs O(log n) and leaves nothing behind. Its order
- * is a method of the subclass: that is as fast as an order written into the heap, which a function in a field is not.
+ * A binary heap (priority queue) whose items store their index, so that removing any item costs
+ * O(log n). The comparison is a subclass method because V8 runs that as fast as inline code, unlike
+ * a function stored in a field.
  */
 export abstract class Heap<T extends HeapItem> {
   readonly #items: T[] = [];
@@ -43,7 +44,7 @@ export abstract class Heap<T extends HeapItem> {
     if (last !== item) this.#place(last, at);
   }
 
-  /** The order of `item` to the others has changed. It must be in this heap. */
+  /** Restores the order after the key of `item` changed. The item must be in this heap. */
   moved(item: T): void {
     this.#place(item, item.heapIndex);
   }

@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals';
 import { InFlightMap } from './in-flight-map.js';
 
-test('what stays is there, in its order, however many come and go', () => {
+test('remaining entries keep their order after many insertions and deletions', () => {
   const map = new InFlightMap<number, string>();
   for (let id = 0; id < 3_000; id++) {
     map.set(id, `call ${id}`);

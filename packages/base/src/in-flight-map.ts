@@ -1,13 +1,14 @@
-/** Entries that go between two copies: at least so many, and so many for each that is there. */
+/** The map is copied after this many deletions, plus `DELETIONS_PER_ENTRY` per live entry. */
 const DELETIONS_MIN = 256;
 const DELETIONS_PER_ENTRY = 8;
 
 /**
- * A map for what comes and goes within milliseconds, such as the calls on a connection.
+ * A map for entries that live for milliseconds, such as the calls on a connection.
  *
- * V8 gives a `Map` a new table every few deletions, in the generation of the one before, and the tables left behind keep their
- * entries. So once a `Map` was idle for long enough to become old, all that passes through it outlives minor collections
- * (findings/v8-old-map-keeps-deleted.sh). This one copies itself now and then, and the copy is young.
+ * V8 reallocates the table of a `Map` every few deletions, in the same generation, and discarded
+ * tables keep their entries. Once a `Map` is in the old generation, every entry therefore survives
+ * minor collections (findings/v8-old-map-keeps-deleted.sh). This class copies its map periodically
+ * to keep it in the young generation.
  */
 export class InFlightMap<K, V> {
   #entries = new Map<K, V>();
@@ -36,7 +37,7 @@ export class InFlightMap<K, V> {
     this.#entries.clear();
   }
 
-  /** Those that are there now, oldest first. */
+  /** A snapshot of the values, oldest first. */
   values(): V[] {
     return [...this.#entries.values()];
   }

@@ -1,3 +1,10 @@
+/*
+ * Utilities that all RaftMQ packages share: configuration, logging, metrics, error codes, the clock
+ * and disk interfaces, integer codecs, checksums and small data structures.
+ *
+ * This package imports no other RaftMQ package. Time, randomness and disk access are interfaces, so
+ * that the simulator can replace them.
+ */
 export { adoptSocket } from './adopted-socket.js';
 export { assert, assertSafeInteger, AssertionFailure } from './assert.js';
 export { crc32 } from './crc32.js';

@@ -18,7 +18,7 @@ test('parts close once, newest first, and one that fails does not stop the other
   expect(warned).toEqual(['driver']);
 });
 
-test('a part that never ends is passed over at the deadline', async () => {
+test('a part that never closes is skipped at the deadline', async () => {
   const closed: string[] = [];
   const lifecycle = new Lifecycle(silentLogger);
   lifecycle.opened('store', () => void closed.push('store'));

@@ -21,7 +21,10 @@ export class Lifecycle {
     this.#parts.push({ name, close });
   }
 
-  /** Closes everything, newest first; a part that fails or outlasts the deadline is logged and passed over. */
+  /**
+   * Closes all parts, newest first. A part that fails or exceeds the deadline is logged and
+   * skipped.
+   */
   close(deadlineMs: number): Promise<void> {
     this.#closing ??= this.#closeAll(deadlineMs);
     return this.#closing;
@@ -33,7 +36,7 @@ export class Lifecycle {
       let timer: NodeJS.Timeout | undefined;
       const tooLate = new Promise<never>((_, reject) => {
         timer = setTimeout(
-          () => reject(new Error('deadline passed')),
+          () => reject(new Error('shutdown deadline exceeded')),
           Math.max(0, endsAt - performance.now()),
         );
       });
@@ -42,7 +45,7 @@ export class Lifecycle {
       } catch (error) {
         this.#logger.warn(
           { part: part.name, error: errorText(error) },
-          'part did not close cleanly',
+          'component did not close cleanly',
         );
       } finally {
         clearTimeout(timer);

@@ -1,6 +1,6 @@
 /**
- * Lets one log line through per interval, so that strangers cannot flood the log. Whoever logs adds `suppressed`, the
- * number of lines swallowed since the last one.
+ * Allows one log line per interval, so that remote clients cannot flood the log. The caller should
+ * log the number of suppressed lines in the field `suppressed`.
  */
 export class LogRateLimiter {
   readonly #intervalMs: number;
@@ -12,8 +12,8 @@ export class LogRateLimiter {
   }
 
   /**
-   * @param nowMs monotonic
-   * @returns how many lines were swallowed before this one, or null: swallow this one too
+   * @param nowMs monotonic time
+   * @returns the number of lines suppressed before this one; null if this one must be suppressed
    */
   pass(nowMs: number): number | null {
     if (nowMs < this.#nextMs) {

@@ -1,9 +1,14 @@
 /** Values that need no quotes. */
 const PLAIN = /^[\w.:/@%+-]+$/;
-/** Clients choose their names: none of them may begin a line of its own, or steer a terminal. */
+/**
+ * Removed because clients choose some logged values, and could forge lines or control a terminal.
+ */
 const CONTROL = /[\u0000-\u001f\u007f-\u009f]/g;
 
-/** A JSON line of the log for people: time, level, sentence, then `name=value`; a stack follows in indented lines. */
+/**
+ * Formats a JSON log line as text: time, level, message, `name=value` fields, and an indented stack
+ * trace.
+ */
 export function logText(jsonLine: string): string {
   const { time, level, msg, stack, ...fields } = JSON.parse(jsonLine) as Record<string, unknown>;
   const values = Object.entries(fields).map(([name, value]) => ` ${name}=${valueText(value)}`);

@@ -19,12 +19,12 @@ export interface Logger {
 
 export type LogLevel = 'fatal' | 'error' | 'warn' | 'info' | 'debug' | 'silent';
 
-/** Lines kept, in bytes, while they cannot be written; further ones are dropped. */
+/** The most bytes buffered while stderr is not writable. Further lines are dropped. */
 const UNWRITTEN_BYTES_MAX = 1024 * 1024;
 
 /**
- * A logger that writes lines to stderr, so that stdout stays for data. Where they cannot be written, because a disk is full
- * or a terminal was closed, the process goes on without them. Its `level` may be changed at any time.
+ * Creates a logger that writes to stderr, leaving stdout for data. Write errors (a full disk, a
+ * closed terminal) are ignored. Its `level` may be changed at any time.
  */
 export function createLogger(options: {
   readonly level: LogLevel;

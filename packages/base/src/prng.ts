@@ -1,4 +1,4 @@
-/** A seeded source of chance. Same seed, same draws. */
+/** A seeded pseudorandom number generator. The same seed gives the same sequence. */
 export interface Prng {
   /** Uniform in [0, 1). */
   next(): number;
@@ -8,7 +8,7 @@ export interface Prng {
   withProbability(p: number): boolean;
   /** One element of a non-empty list. */
   pick<T>(items: readonly T[]): T;
-  /** An independent stream named `label`; drawing from it does not move this one. */
+  /** An independent generator derived from `label`. Drawing from it does not advance this one. */
   fork(label: string): Prng;
 }
 

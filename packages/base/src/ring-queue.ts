@@ -3,7 +3,7 @@
  *
  *   slots:  . . [head] a b c [tail] . .        (indices wrap at capacity)
  *
- * It has no limit of its own: whoever fills it enforces one.
+ * It has no limit of its own: the caller must enforce one.
  */
 export class RingQueue<T> {
   #slots: (T | undefined)[] = new Array<T | undefined>(16).fill(undefined);
@@ -44,7 +44,7 @@ export class RingQueue<T> {
     return item;
   }
 
-  /** The element `i` places behind the oldest; undefined outside. */
+  /** The element `i` positions after the oldest; undefined if out of range. */
   at(i: number): T | undefined {
     return i < 0 || i >= this.#size
       ? undefined

@@ -1,12 +1,12 @@
 import { type Clock } from './clock.js';
 
-/** Long work in short steps of a tenth of a millisecond or so: between two of them the event loop may turn. */
+/** Long-running work split into steps of about 0.1 ms, so that it can yield to the event loop. */
 export type Steps<T> = Generator<undefined, T>;
 
 /** A millisecond or two of work. */
 const STEPS_PER_TURN = 16;
 
-/** Takes all steps in one go. */
+/** Runs all steps synchronously. */
 export function atOnce<T>(steps: Steps<T>): T {
   for (;;) {
     const step = steps.next();
@@ -14,7 +14,10 @@ export function atOnce<T>(steps: Steps<T>): T {
   }
 }
 
-/** Takes some steps at a time. @param pause lets the event loop turn */
+/**
+ * Runs the steps in batches.
+ * @param pause yields to the event loop between batches
+ */
 export async function runYielding<T>(steps: Steps<T>, pause: () => Promise<void>): Promise<T> {
   for (let taken = 1; ; taken++) {
     const step = steps.next();
@@ -23,7 +26,10 @@ export async function runYielding<T>(steps: Steps<T>, pause: () => Promise<void>
   }
 }
 
-/** A pause for {@link runYielding} that a simulated clock can give, too. It does not keep a process alive. */
+/**
+ * A pause for {@link runYielding} that also works with a simulated clock. It does not keep a
+ * process alive.
+ */
 export function pauseOn(clock: Pick<Clock, 'setTimer'>): () => Promise<void> {
   return () => new Promise((resolve) => clock.setTimer(0, resolve));
 }

@@ -5,7 +5,7 @@ import { stopSignal } from './stop-signal.js';
 beforeEach(() => void jest.useFakeTimers());
 afterEach(() => void jest.useRealTimers());
 
-test('the first signal asks to finish; one that comes with it says the same, a later one ends the process', async () => {
+test('the first signal requests a shutdown, an immediate repeat is ignored, and a later one exits', async () => {
   const exit = jest.fn();
   const program = Object.assign(new EventEmitter(), { exit });
   const asked = stopSignal(program as unknown as NodeJS.Process);

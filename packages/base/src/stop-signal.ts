@@ -1,12 +1,12 @@
-/** What asks a program to finish: Ctrl-C, a service manager, a terminal that was closed. */
+/** The signals that request a shutdown: Ctrl-C, a service manager, a closed terminal. */
 const STOP_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
-/** One Ctrl-C below npm arrives twice, from the terminal and from npm, and so may the end of a terminal. */
+/** Under npm, one Ctrl-C or hangup can arrive twice: from the terminal and from npm. */
 const SAME_REQUEST_MS = 500;
 
 /**
- * Resolves at the first signal that asks this process to finish. A later one ends the process at once, with code 1, for people
- * who do not want to wait.
- * @param program the process; tests give their own
+ * Resolves at the first signal that requests a graceful shutdown. A later signal exits immediately
+ * with code 1.
+ * @param program the process; replaceable in tests
  */
 export function stopSignal(
   program: Pick<NodeJS.Process, 'on' | 'exit'> = process,

@@ -1,14 +1,18 @@
+/*
+ * The file system abstraction and its durability contract (fsync). The commit log, the ConsumeQueue
+ * and Raft's persistent state use it, so that the simulator can inject power loss and I/O errors.
+ */
 /**
- * The file system as RaftMQ sees it. Production uses `nodeDisk`; the simulator has one that loses what was not synced.
+ * A file system. Production uses `nodeDisk`; the simulated disk loses unsynced writes.
  *
- * Paths use `/`. A promise of a write resolves when the bytes are *written* (the kernel has them); only `sync` makes
- * what was written before its call *durable*. After a rejected `write` or `sync` the file must not be used again:
- * the kernel may have dropped the dirty pages (R25).
+ * Paths use `/`. A write resolves when the bytes are in the page cache. Only `sync` makes them
+ * durable, and only for writes completed before the call. After a failed `write` or `sync`, the
+ * file must not be used again: the kernel may have dropped the dirty pages (R25).
  */
 export interface Disk {
   /** Opens for reading and writing. Without `create`, a missing file rejects with code ENOENT. */
   open(path: string, options: { readonly create: boolean }): Promise<DiskFile>;
-  /** As `open` without `create`, in this very call: for small derived files that are read on demand. */
+  /** Synchronous `open` without `create`, for small derived files that are read on demand. */
   openSync(path: string): DiskFile;
   /** Names in a directory, ascending, without `.` and `..`; a missing directory gives []. */
   list(directory: string): Promise<string[]>;
@@ -22,23 +26,23 @@ export interface Disk {
   removeDirectory(path: string): Promise<void>;
   /** Makes creations, renames and unlinks in `directory` durable. */
   syncDirectory(directory: string): Promise<void>;
-  /** What tells the file from a copy of it. */
+  /** The identity of a file, which distinguishes it from a copy. */
   origin(path: string): Promise<FileOrigin>;
-  /** Bytes used and in all on the file system of `path`. */
+  /** The used, free and total bytes of the file system that contains `path`. */
   usage(path: string): Promise<DiskUsage>;
 }
 
-/** Stays with a file as long as it is written in place, and is another one for each copy. */
+/** Unchanged while a file is written in place; different for each copy of the file. */
 export interface FileOrigin {
   readonly inode: number;
-  /** 0 when the file system does not tell, and for a file that has just been made. */
+  /** 0 if the file system has no creation times, and for a file that was just created. */
   readonly createdAtMs: number;
 }
 
-/** As `df` counts: what only root may fill is neither free nor part of the total. */
+/** Counted as `df` does: space reserved for root is neither free nor part of the total. */
 export interface DiskUsage {
   readonly usedBytes: number;
-  /** For this process. */
+  /** Available to this process. */
   readonly freeBytes: number;
   /** `usedBytes + freeBytes`. */
   readonly totalBytes: number;
@@ -47,13 +51,13 @@ export interface DiskUsage {
 /** One open file. Calls may overlap; writes to overlapping ranges must not. */
 export interface DiskFile {
   readonly path: string;
-  /** Size with all writes that were *called* counted once they resolved. */
+  /** The file size, including all writes that have resolved. */
   sizeBytes(): number;
   /** Writes the buffers back to back from `position`. They must not change until it resolves. */
   write(buffers: readonly Buffer[], position: number): Promise<void>;
   /** Up to `lengthBytes` bytes; shorter only at the end of the file. The result belongs to the caller. */
   read(position: number, lengthBytes: number): Promise<Buffer>;
-  /** As `read`, in this very call: for start-up and for bytes that the page cache most likely holds. */
+  /** Synchronous `read`, for startup and for data that is probably in the page cache. */
   readSync(position: number, lengthBytes: number): Buffer;
   truncate(sizeBytes: number): Promise<void>;
   /** fdatasync: everything written before this call is durable when it resolves. */

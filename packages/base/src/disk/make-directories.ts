@@ -2,8 +2,8 @@ import { existsSync, mkdirSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 
 /**
- * Makes a directory and the parents that it lacks. Each of them is tried once, whatever its file system answers.
- * @throws Error of the system, with its `code`
+ * Creates a directory and its missing parents, with a single attempt for each.
+ * @throws the system error, with its `code`
  */
 export function makeDirectories(path: string, mode = 0o777): void {
   for (const directory of missingDirectories(path)) {
@@ -15,7 +15,7 @@ export function makeDirectories(path: string, mode = 0o777): void {
   }
 }
 
-/** What does not exist of a path, outermost first, as absolute paths. */
+/** The missing directories of a path, outermost first, as absolute paths. */
 export function missingDirectories(path: string): readonly string[] {
   const missing: string[] = [];
   for (let at = resolve(path); !existsSync(at) && at !== dirname(at); at = dirname(at))

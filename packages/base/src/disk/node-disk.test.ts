@@ -11,7 +11,7 @@ beforeEach(() => {
 afterEach(() => fs.rmSync(directory, { recursive: true, force: true }));
 
 describe('nodeDisk', () => {
-  it('makes files and directories that only their owner can read', async () => {
+  it('creates files and directories that only their owner can read', async () => {
     await nodeDisk.makeDirectory(join(directory, 'a/b/c'));
     const file = await nodeDisk.open(join(directory, 'a/b/c/f'), { create: true });
     await file.close();
@@ -22,7 +22,7 @@ describe('nodeDisk', () => {
     await nodeDisk.makeDirectory(join(directory, 'a/b/c'));
   });
 
-  it('writes more buffers in one call than one system call takes, empty ones among them', async () => {
+  it('writes more buffers than one system call accepts, including empty ones', async () => {
     const file = await nodeDisk.open(join(directory, 'f'), { create: true });
     const buffers = Array.from({ length: 5000 }, (_, i) => Buffer.alloc(i % 7, i % 251));
     await file.write(buffers, 3);
@@ -67,7 +67,7 @@ describe('nodeDisk', () => {
     });
   });
 
-  it('knows how full the file system is', async () => {
+  it('reports the usage of the file system', async () => {
     const usage = await nodeDisk.usage(directory);
     expect(usage.totalBytes).toBeGreaterThan(0);
     expect(usage.freeBytes).toBeGreaterThan(0);
@@ -76,7 +76,7 @@ describe('nodeDisk', () => {
     await expect(nodeDisk.usage(join(directory, 'none'))).rejects.toMatchObject({ code: 'ENOENT' });
   });
 
-  it('counts as df does, without what is kept for root', async () => {
+  it('counts as df does, without the space reserved for root', async () => {
     // 500 GB with 5 % for root, of which 450 GB are used: df says 95 %, and 25 GB are free.
     const stats = { bsize: 1e6, blocks: 500_000, bfree: 50_000, bavail: 25_000 };
     const statfs = jest.spyOn(fs.promises, 'statfs').mockResolvedValue(stats as fs.StatsFs);

@@ -37,7 +37,7 @@ export const nodeDisk: Disk = {
       await fs.promises.mkdir(created, { mode: DIRECTORY_MODE }).catch((error: unknown) => {
         if (!fs.existsSync(created)) throw error;
       });
-      // Each new directory is an entry in its parent, and every parent has to remember it.
+      // A new directory is durable only after its parent is synced.
       await nodeDisk.syncDirectory(dirname(created));
     }
   },
@@ -54,7 +54,7 @@ export const nodeDisk: Disk = {
   },
   async origin(path): Promise<FileOrigin> {
     const { ino, birthtimeMs, ctimeMs } = await fs.promises.stat(path);
-    // Where the system does not tell, Node.js gives the time of the last change instead.
+    // Where creation times are not supported, Node.js reports the change time instead.
     return { inode: ino, createdAtMs: birthtimeMs === ctimeMs ? 0 : birthtimeMs };
   },
   async usage(path): Promise<DiskUsage> {
@@ -67,7 +67,7 @@ export const nodeDisk: Disk = {
 
 class NodeDiskFile implements DiskFile {
   readonly path: string;
-  /** -1 once closed: the number may by then name another file. */
+  /** -1 after close, because the descriptor may be reused for another file. */
   #fd: number;
   #sizeBytes: number;
 
@@ -89,7 +89,7 @@ class NodeDiskFile implements DiskFile {
           const rest = without(pending, writtenBytes);
           if (rest.length > 0) {
             if (writtenBytes === 0)
-              return reject(new Error(`the disk took no more bytes at ${at}`));
+              return reject(new Error(`write at offset ${at} made no progress`));
             return writeFrom(rest, at + writtenBytes);
           }
           this.#sizeBytes = Math.max(this.#sizeBytes, at + writtenBytes);
@@ -163,7 +163,7 @@ function settled(call: (done: (error?: Error | null) => void) => void): Promise<
   });
 }
 
-/** What is left of `buffers` behind their first `sizeBytes` bytes, empty ones dropped. */
+/** The rest of `buffers` after their first `sizeBytes` bytes, without leading empty buffers. */
 function without(buffers: readonly Buffer[], sizeBytes: number): readonly Buffer[] {
   let left = sizeBytes;
   let i = 0;

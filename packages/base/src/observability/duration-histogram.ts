@@ -1,11 +1,11 @@
-/** Upper bounds of the buckets; one more bucket takes all above. */
+/** The upper bounds of the buckets. One more bucket counts all larger values. */
 const BOUNDS_MS = [1, 2, 5, 10, 20, 50, 100, 200, 500, 1_000, 5_000, 60_000] as const;
 
-/** Counts durations by their size. Adding one costs some nanoseconds; the sums are made when somebody scrapes. */
+/** A latency histogram. Recording costs nanoseconds; cumulative counts are computed per scrape. */
 export class DurationHistogram {
   readonly #counts = new Array<number>(BOUNDS_MS.length + 1).fill(0);
   #sumMs = 0;
-  /** The longest one. Only read by others. */
+  /** The longest duration. Read-only for callers. */
   maxMs = 0;
 
   add(durationMs: number): void {
@@ -20,7 +20,7 @@ export class DurationHistogram {
     return this.#sumMs / 1000;
   }
 
-  /** How many were at most `le` seconds long, for each bound; the last one, `+Inf`, counts all. */
+  /** Cumulative counts of durations up to `le` seconds. The last bucket, `+Inf`, counts all. */
   buckets(): readonly { readonly le: string; readonly count: number }[] {
     let count = 0;
     return this.#counts.map((here, i) => {

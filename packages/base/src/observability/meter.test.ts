@@ -5,7 +5,7 @@ import { Meter } from './meter.js';
 const MINUTE = { spanMs: 60_000, stepMs: 10_000 };
 const WINDOWS = [MINUTE, { spanMs: 3_600_000, stepMs: 600_000 }];
 
-test('its sums are those of a list of all calls, through bursts and pauses', () => {
+test('its totals match a list of all calls, through bursts and pauses', () => {
   const prng = createPrng(1);
   const meter = new Meter(WINDOWS);
   const calls: { atMs: number; messages: number }[] = [];
@@ -28,7 +28,7 @@ test('its sums are those of a list of all calls, through bursts and pauses', () 
   }
 });
 
-test('a steady rate is told as it is, also before a window is full', () => {
+test('a steady rate is reported exactly, even before a window is full', () => {
   const meter = new Meter(WINDOWS);
   for (let nowMs = 1_003_000; nowMs < 1_200_000;) {
     meter.add(nowMs, 7);

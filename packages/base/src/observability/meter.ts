@@ -1,4 +1,7 @@
-/** A stretch of time that ends now. It begins at a multiple of `stepMs`, so it is up to one step shorter than `spanMs`. */
+/**
+ * A sliding window that ends now. It starts at a multiple of `stepMs`, so it is up to one step
+ * shorter than `spanMs`.
+ */
 export interface MeterWindow {
   readonly spanMs: number;
   readonly stepMs: number;
@@ -11,12 +14,12 @@ interface MeterSums {
   readonly sizeBytes: number;
 }
 
-/** A mark is a time, and the three sums before it. */
+/** A mark is a timestamp and the three totals before it. */
 const MARK_LENGTH = 4;
 
 /**
- * Counts, and can tell how much of it came in the last minute, hour or day. It has no timer: the first call of a step notes the
- * sums, and one note is kept for each step of a window.
+ * A throughput meter over sliding windows, such as the last minute, hour or day. It needs no timer:
+ * the first call in a step records the totals, and one mark is kept per step of a window.
  */
 export class Meter implements MeterSums {
   calls = 0;
@@ -27,7 +30,7 @@ export class Meter implements MeterSums {
   #firstMs = 0;
   #nextStepMs = -Infinity;
 
-  /** @param windows those that will be asked for; the step of the first one divides all others */
+  /** @param windows the windows to support; the step of the first must divide all other steps */
   constructor(windows: readonly MeterWindow[]) {
     this.#windows = windows;
   }
@@ -40,7 +43,7 @@ export class Meter implements MeterSums {
     this.sizeBytes += sizeBytes;
   }
 
-  /** What came from a time on, which has to be the beginning of a step within a window. */
+  /** The totals since `fromMs`, which must be the start of a step within a window. */
   since(fromMs: number): MeterSums {
     const marks = this.#marks;
     let at = 0;
@@ -52,7 +55,10 @@ export class Meter implements MeterSums {
     };
   }
 
-  /** What came in a window, and the time to divide it by: from the first call on when that is later, one step at least. */
+  /**
+   * The totals in a window, and its length for computing rates. The length counts from the first
+   * call if that is later, and is at least one step.
+   */
   within({ spanMs, stepMs }: MeterWindow, nowMs: number): MeterSums & { readonly seconds: number } {
     const fromMs = Math.ceil((nowMs - spanMs) / stepMs) * stepMs;
     const seconds = Math.max(stepMs, nowMs - Math.max(fromMs, this.#firstMs)) / 1_000;

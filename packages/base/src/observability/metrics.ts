@@ -4,10 +4,10 @@ import { type DurationHistogram } from './duration-histogram.js';
 /** All metrics of one process. */
 export type MetricsRegistry = Registry;
 
-/** A registry with Node's own numbers in it: CPU, memory, garbage collection, event loop lag. */
+/** Creates a registry with the Node.js metrics: CPU, memory, garbage collection, event loop lag. */
 export function createMetricsRegistry(): MetricsRegistry {
   const registry = new Registry();
-  // Each look wakes a process that has nothing to do: the default of 10 ms would be most of what an idle broker costs.
+  // Each sample wakes the process. The default of 10 ms would dominate an idle broker's CPU use.
   collectDefaultMetrics({ register: registry, eventLoopMonitoringPrecision: 500 });
   return registry;
 }
@@ -22,11 +22,14 @@ interface MetricHead {
   /** Base units in the name; counters end in `_total`, histograms in `_seconds`. */
   readonly name: string;
   readonly help: string;
-  /** Of bounded variety: topic, group, role, outcome; never client ids, keys or message ids. */
+  /**
+   * Labels must have low cardinality: topic, group, role, outcome. Never client ids, keys or
+   * message ids.
+   */
   readonly labels?: readonly string[];
 }
 
-/** Durations, by their labels. */
+/** A histogram of durations per label set. */
 export interface ProbedHistogram extends MetricHead {
   readonly kind: 'histogram';
   readonly read: () => readonly {
@@ -35,12 +38,12 @@ export interface ProbedHistogram extends MetricHead {
   }[];
 }
 
-/** A metric whose values are plain fields somewhere, read only when somebody scrapes. */
+/** A metric whose values are plain fields of some component, read only during a scrape. */
 export type ProbedMetric = ProbedNumber | ProbedHistogram;
 
 interface ProbedNumber extends MetricHead {
   readonly kind: 'counter' | 'gauge';
-  /** The value now, or one per set of labels; a promise when it takes a while. Counters never go down. */
+  /** Returns the current value, or one per label set. Counters must never decrease. */
   readonly read: () => number | readonly Sample[] | Promise<readonly Sample[]>;
 }
 
@@ -79,7 +82,9 @@ export function exposeMetrics(registry: MetricsRegistry, metrics: readonly Probe
   }
 }
 
-/** prom-client's own histogram counts by itself, each time at a cost; all that a registry asks of one is `get`. */
+/**
+ * Bypasses prom-client's histogram, which is costly per observation. A registry needs only `get`.
+ */
 function histogram({ name, help, read }: ProbedHistogram): Metric {
   const get = (): Promise<unknown> => {
     const values = read().flatMap(({ labels, durations }) => {

@@ -53,7 +53,7 @@ async function ask(path: string, method = 'GET'): Promise<[number, string]> {
   return [response.status, await response.text()];
 }
 
-test('shows a histogram as Prometheus wants it', async () => {
+test('exposes a histogram in the Prometheus format', async () => {
   for (const durationMs of [0.5, 1, 3, 100_000]) durations.add(durationMs);
   const [, text] = await ask('/metrics');
   for (const line of [
@@ -101,7 +101,7 @@ test('says why a node is not ready', async () => {
   expect((await ask('/livez'))[0]).toBe(200);
 });
 
-test('leaves out the reasons that it is told to, and no others', async () => {
+test('omits the excluded reasons, and no others', async () => {
   reasons = ['disk-full: sends are refused', 'draining: it stops'];
   expect(await ask('/readyz?exclude=disk-full')).toEqual([
     503,
@@ -115,7 +115,7 @@ test('refuses other paths and methods', async () => {
   expect((await ask('/metrics', 'POST'))[0]).toBe(405);
 });
 
-test('takes the next free port instead of one that nobody chose', async () => {
+test('uses the next free port when the default port is taken', async () => {
   const next = make(server.port, true);
   await next.start();
   expect(next.port).toBeGreaterThan(server.port);
@@ -129,7 +129,7 @@ test('says clearly that its port is taken', async () => {
   });
 });
 
-test('gives away who does not speak HTTP/1, unread', async () => {
+test('forwards connections that are not HTTP/1 without consuming their bytes', async () => {
   const seen: string[] = [];
   const shared = new ObservabilityServer({
     host: '127.0.0.1',

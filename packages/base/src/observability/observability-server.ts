@@ -1,3 +1,10 @@
+/*
+ * The monitoring endpoint of brokers and NameServers: Prometheus metrics and the liveness and
+ * readiness health checks.
+ *
+ * Components keep plain counters, which metrics.ts reads only during a scrape. Metrics therefore
+ * add no allocation to the message path.
+ */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { type AddressInfo, type Socket } from 'node:net';
 import { errorText, MqError } from '../errors.js';
@@ -9,27 +16,33 @@ export interface ObservabilityOptions {
   readonly host: string;
   /** 0 = any free port; see `ObservabilityServer.port`. */
   readonly port: number;
-  /** Nobody chose this port: when it is taken, the next free one will do, as for a broker and a NameServer on one machine. */
+  /**
+   * If the port is taken, use the next free one. Set when the port is a default, so that a broker
+   * and a NameServer can share a machine.
+   */
   readonly orNext?: boolean;
   readonly registry: MetricsRegistry;
-  /** Why this node should get no work now, one sentence each; empty = it is ready. Called for each question. */
+  /** The reasons why this node is not ready; empty when it is. Called for each request. */
   readonly notReady: () => readonly string[];
-  /** Takes over connections that do not begin like HTTP/1; nothing is read from them. Default: they are refused as bad HTTP. */
+  /**
+   * Takes over connections that are not HTTP/1, with their bytes unread. By default they are
+   * rejected as bad HTTP.
+   */
   readonly unknownPeer?: (socket: Socket) => void;
   readonly logger: Logger;
 }
 
-/** Ports tried with `orNext`. */
+/** The most ports to try with `orNext`. */
 const PORTS_TRIED_MAX = 100;
 const CONNECTIONS_MAX = 64;
 const REQUEST_TIMEOUT_MS = 10_000;
-/** The first letter of a method, but for `PRI`, which begins HTTP/2. */
+/** The first letter of an HTTP method, except `PRI`, which starts HTTP/2. */
 const HTTP1_START = /^(?!PRI)[A-Z]/;
 
 /**
- * What operators and orchestrators ask a node over HTTP: `/metrics` (Prometheus text), `/livez` (200 while the event
- * loop turns) and `/readyz` (200, or 503 with the reasons, as JSON `{"ready":false,"reasons":["…"]}`).
- * `/readyz?exclude=NAME` leaves out reasons that begin with `NAME:`.
+ * Serves `/metrics` (Prometheus text), `/livez` (200 while the event loop runs) and `/readyz` (200,
+ * or 503 with the reasons, as JSON `{"ready":false,"reasons":["…"]}`). `/readyz?exclude=NAME`
+ * ignores reasons that start with `NAME:`.
  */
 export class ObservabilityServer {
   readonly #options: ObservabilityOptions;
@@ -44,7 +57,7 @@ export class ObservabilityServer {
       { headersTimeout: REQUEST_TIMEOUT_MS, requestTimeout: REQUEST_TIMEOUT_MS },
       (request, response) => {
         this.#respond(request, response).catch((error: unknown) => {
-          options.logger.error({ error: errorText(error) }, 'metrics cannot be collected');
+          options.logger.error({ error: errorText(error) }, 'metrics collection failed');
           if (!response.headersSent) response.writeHead(500);
           response.end();
         });
@@ -68,7 +81,7 @@ export class ObservabilityServer {
     });
   }
 
-  /** The port that it listens on, or listened on; as configured before `start`. */
+  /** The bound port; the configured port before `start`. */
   get port(): number {
     return this.#port;
   }
@@ -79,7 +92,8 @@ export class ObservabilityServer {
     for (let port = first; ; port++) {
       try {
         await this.#listen(port);
-        if (port !== first) logger.warn({ taken: first, port }, 'another port serves metrics');
+        if (port !== first)
+          logger.warn({ taken: first, port }, 'metrics port is in use; listening on another port');
         return;
       } catch (error) {
         const cause = (error as MqError).cause as NodeJS.ErrnoException;
@@ -101,7 +115,7 @@ export class ObservabilityServer {
         this.#server.removeListener('error', failed);
         this.#port = (this.#server.address() as AddressInfo).port;
         this.#server.on('error', (error) =>
-          logger.warn({ error: errorText(error) }, 'metrics port failed'),
+          logger.warn({ error: errorText(error) }, 'metrics listener failed'),
         );
         resolve();
       });
@@ -147,7 +161,7 @@ export class ObservabilityServer {
           response,
           404,
           'application/json',
-          JSON.stringify({ error: 'ask for /metrics, /livez or /readyz' }),
+          JSON.stringify({ error: 'not found; use /metrics, /livez or /readyz' }),
         );
     }
   }

@@ -1,16 +1,16 @@
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 
-/** What a process did over some time. */
+/** The resource usage of a process over an interval. */
 export interface ProcessUse {
   /** CPU time in milliseconds, of all threads. */
   readonly cpuMs: number;
-  /** Longest time in which the event loop took up nothing new, to about a millisecond. */
+  /** The longest event loop delay, accurate to about a millisecond. */
   readonly longestPauseMs: number;
 }
 
 const RESOLUTION_MS = 1;
 
-/** Watches this process for a while. It wakes up every millisecond meanwhile, which costs a hundredth of a core. */
+/** Measures this process for `durationMs`. Sampling every millisecond costs about 1% of a core. */
 export async function measureProcess(durationMs: number): Promise<ProcessUse> {
   const delays = monitorEventLoopDelay({ resolution: RESOLUTION_MS });
   const before = process.cpuUsage();
