@@ -1,3 +1,11 @@
+/*
+ * The deterministic simulator (`raftmq sim`) and shared test fixtures. As in FoundationDB's
+ * simulation testing, the production Raft and broker code runs on virtual time, disks and networks,
+ * under injected faults.
+ *
+ * The same seed always gives the same run. This package is private: only tests and the `raftmq sim`
+ * bundle import it.
+ */
 export {
   DevCluster,
   RAFTMQ,

@@ -10,12 +10,12 @@ export interface SeenDelivery {
   readonly messageId: string;
   readonly topic: string;
   readonly topicEpoch: number;
-  /** As deliveries know it: that of its lite topic on a topic of type LITE. */
+  /** The queue id; on a LITE topic, the id of the lite topic. */
   readonly queueId: number;
   readonly queueOffset: number;
   readonly attempt: number;
   readonly receiptHandle: string;
-  /** Tells it from deliveries after the group was put somewhere else. */
+  /** Distinguishes it from deliveries after an offset reset. */
   readonly epoch: number;
 }
 
@@ -24,31 +24,31 @@ interface CheckerOptions {
   readonly wants: (group: string, message: LoggedMessage) => boolean;
   /** See {@link OracleOptions.lapsed}. */
   readonly lapsed?: (group: string, message: LoggedMessage) => void;
-  /** An answer that says "stored for good" leaves now: the entry must be safe. */
+  /** Called when a write is acknowledged: the entry must be durable. */
   readonly stored: (index: number) => void;
 }
 
 /** What is known when a call for a group's offset begins. */
 interface OffsetAsked {
   readonly topicEpoch: number;
-  /** What was answered last: this call must not be told less. */
+  /** The last offset returned. This call must not return less. */
   readonly before: OffsetKnown | null;
 }
 
-/** Where a group was told to stand; with each reset another epoch begins. */
+/** An offset returned to a group. Each reset starts a new epoch. */
 interface OffsetKnown {
-  /** Tells its topic from a later one of the name. */
+  /** Distinguishes the topic from a recreated topic of the same name. */
   readonly topicEpoch: number;
   readonly epoch: number;
   readonly offset: number;
 }
 
-/** Compares what the messaging service answers, the moment it answers, with what the committed log says. */
+/** Checks each response of the messaging service against the committed log, as it is sent. */
 export class BrokerChecker {
   readonly oracle: LogOracle;
   readonly sends = new SendHistory();
   readonly #options: CheckerOptions;
-  /** Groups whose offsets were moved by hand. */
+  /** Groups whose offsets were reset. */
   readonly resetGroups = new Set<string>();
   /** By group, topic and queue. */
   readonly #offsetsRead = new Map<string, OffsetKnown>();
@@ -62,7 +62,7 @@ export class BrokerChecker {
     this.oracle = new LogOracle(options);
   }
 
-  /** A send call is answered. `before` = what was acknowledged when it was made. */
+  /** Checks a send response. `before` holds the offsets acknowledged when the call started. */
   sent(
     topic: string,
     messageIds: readonly string[],
@@ -80,7 +80,7 @@ export class BrokerChecker {
       if (logged === null) {
         this.#violate(
           'ack-in-log',
-          `the sender of ${id} is told offset ${offset} of ${topic}/${queueId}, where the log has ${this.oracle.message(topic, queueId, offset)?.messageId ?? 'nothing'}`,
+          `the send of ${id} returned offset ${offset} of ${topic}/${queueId}, where the log has ${this.oracle.message(topic, queueId, offset)?.messageId ?? 'nothing'}`,
         );
       }
       this.#options.stored(logged.index);
@@ -96,14 +96,14 @@ export class BrokerChecker {
     this.sends.acked(first!, messageIds);
   }
 
-  /** A send call is answered, of which some messages were stored before: each one may be in any queue. */
+  /** Checks the response to a send with deduplicated messages, which may be in any queue. */
   #sentAgain(topic: string, messageIds: readonly string[], offsets: readonly number[]): void {
     messageIds.forEach((id, i) => {
       const logged = this.oracle.placeOf(id, topic, null, offsets[i]!);
       if (logged === null) {
         this.#violate(
           'ack-in-log',
-          `the sender of ${id} is told that it lies at offset ${offsets[i]} of ${topic} already; it does not`,
+          `the retried send of ${id} returned offset ${offsets[i]} of ${topic}, but the message is not there`,
         );
       }
       this.#options.stored(logged.index);
@@ -111,17 +111,17 @@ export class BrokerChecker {
     this.sends.ackedTimed(messageIds);
   }
 
-  /** A send call of messages with delivery times is answered. */
+  /** Checks the response to a send of delayed messages. */
   sentTimed(topic: string, messageIds: readonly string[]): void {
     for (const id of messageIds) {
       const waits = this.oracle.timers.of(id).length > 0;
       if (!waits && this.oracle.places(id).length === 0)
-        this.#violate('ack-in-log', `the sender of ${id} is told that it is stored; it is nowhere`);
+        this.#violate('ack-in-log', `the delayed message ${id} was acknowledged but is not stored`);
     }
     this.sends.ackedTimed(messageIds);
   }
 
-  /** A recall is answered: the message is never delivered. */
+  /** Checks a recall response: the message must never be delivered. */
   recalled(messageId: string): void {
     const timers = this.oracle.timers.of(messageId);
     if (timers.some((timer) => timer.state === 'recalled')) return;
@@ -131,31 +131,31 @@ export class BrokerChecker {
     );
   }
 
-  /** A send call of half messages is answered. */
+  /** Checks the response to a send of half messages. */
   sentHalves(topic: string, messageIds: readonly string[]): void {
     for (const id of messageIds) {
       if (this.oracle.transactions.of(topic, id).length === 0)
-        this.#violate('ack-in-log', `the sender of ${id} is told that it is stored; it is nowhere`);
+        this.#violate('ack-in-log', `the half message ${id} was acknowledged but is not stored`);
     }
     this.sends.ackedTimed(messageIds);
   }
 
-  /** A decision is answered: it stands. */
+  /** Checks the response to a commit or rollback: the decision must be in the log. */
   decided(topic: string, messageId: string, commit: boolean): void {
     const expected = commit ? 'committed' : 'rolled-back';
     const states = this.oracle.transactions.of(topic, messageId).map((half) => half.state);
     if (states.at(-1) === expected) return;
     this.#violate(
       'one-decision',
-      `transaction ${messageId} counts as ${expected}, and is ${states.join(', ') || 'unknown'}`,
+      `transaction ${messageId} was reported as ${expected}, but is ${states.join(', ') || 'unknown'}`,
     );
   }
 
-  /** The group's committed offset in a queue is answered: it never goes back, unless the group was put back. */
+  /** Checks a returned consumer offset: it never decreases, except by a reset. */
   offsetRead(name: DeliveryName, offset: number | null, asked = this.offsetAsked(name)): void {
     const { group, topic, queueId } = name;
     const topicEpoch = this.oracle.topics.get(topic)?.epoch ?? 0;
-    // The topic was deleted between the answer and its arrival here.
+    // The topic was deleted after the response was produced.
     if (topicEpoch !== asked.topicEpoch) return;
     const { before } = asked;
     const where = `${group}/${topic}/${queueId}`;
@@ -181,7 +181,7 @@ export class BrokerChecker {
     return { topicEpoch, before: this.#offsetsRead.get(`${group}/${topic}/${queueId}`) ?? null };
   }
 
-  /** Messages are read without a lease: those of the log, ascending, all that the filter lets through. */
+  /** Checks a pull: it returns exactly the logged messages that match the filter, in order. */
   pulled(
     name: DeliveryName,
     fromOffset: number,
@@ -216,7 +216,7 @@ export class BrokerChecker {
     }
   }
 
-  /** A message is handed to a consumer. */
+  /** Checks a delivery to a consumer. */
   received(group: string, message: DeliveredMessage): SeenDelivery {
     const { record, deliveryAttempt, receiptHandle } = message;
     const messageId = storedMessageId(record) ?? '';
@@ -227,16 +227,16 @@ export class BrokerChecker {
     if (logged === null) {
       this.#violate(
         'no-uncommitted-read',
-        `${group} is given ${messageId} as offset ${queueOffset} of ${topic}/${storedIn}, where the log has ${this.oracle.message(topic, storedIn, queueOffset)?.messageId ?? 'nothing'}`,
+        `${group} received ${messageId} as offset ${queueOffset} of ${topic}/${storedIn}, where the log has ${this.oracle.message(topic, storedIn, queueOffset)?.messageId ?? 'nothing'}`,
       );
     }
     if (!this.#options.wants(group, logged))
-      this.#violate('filter', `${group} is given ${messageId}, which its filter refuses`);
+      this.#violate('filter', `${group} received ${messageId}, which does not match its filter`);
     const queueId = this.oracle.deliveryQueueOf(logged);
     if (!this.oracle.delivered(group, logged, deliveryAttempt)) {
       this.#violate(
         'one-live-receipt',
-        `${group} is given ${messageId} (delivery ${deliveryAttempt}) without a lease of its own in the log`,
+        `${group} received ${messageId} (delivery ${deliveryAttempt}) without its own lease in the log`,
       );
     }
     this.receivedCount++;
@@ -247,7 +247,7 @@ export class BrokerChecker {
     return { messageId, topic, topicEpoch, queueId, queueOffset, attempt, receiptHandle, epoch };
   }
 
-  /** An ack call is answered; null = success. */
+  /** Checks the responses to an ack call; null = success. */
   acked(
     group: string,
     deliveries: readonly SeenDelivery[],
@@ -260,7 +260,7 @@ export class BrokerChecker {
     });
   }
 
-  /** A move to the dead-letter queue is answered. */
+  /** Checks the response to a move to the dead-letter queue. */
   deadLettered(group: string, delivery: SeenDelivery): void {
     this.deadLetteredCount++;
     this.#consumed(group, delivery);
@@ -277,7 +277,7 @@ export class BrokerChecker {
     if (model?.isConsumed(queueOffset) === true) return;
     this.#violate(
       'acked-stays-acked',
-      `${group} is told that ${messageId} is consumed, but the log says it is not`,
+      `the ack of ${messageId} by ${group} succeeded, but the log does not show it as consumed`,
     );
   }
 

@@ -16,11 +16,13 @@ interface Held {
   autoRenew: boolean;
 }
 
-/** Any message may go out at any time, to one consumer at a time, until it is acknowledged. */
+/**
+ * Unordered consumption: any message may be delivered to one consumer at a time until acknowledged.
+ */
 export class ConcurrentModel implements DeliveryModel {
   readonly #subject: DeliverySubject;
   readonly #held = new Map<number, Held>();
-  /** Messages from here on were never out; those below are held or consumed. */
+  /** Messages from this offset on were never delivered; earlier ones are leased or consumed. */
   #next: number;
   readonly epoch: number;
 
@@ -57,7 +59,7 @@ export class ConcurrentModel implements DeliveryModel {
     const expected: number[] = [];
     const attempts: number[] = [];
     for (const offset of facts.dropped) {
-      if (this.#subject.wants(offset)) return `message ${offset} was passed over`;
+      if (this.#subject.wants(offset)) return `message ${offset} was skipped`;
       const held = this.#held.get(offset);
       if (held !== undefined && held.visibleAtMs <= nowMs) this.#held.delete(offset);
     }
@@ -66,7 +68,7 @@ export class ConcurrentModel implements DeliveryModel {
       if (this.isConsumed(offset)) continue;
       if (held !== undefined && held.visibleAtMs > nowMs) continue;
       const attempt = held === undefined ? 1 : held.attempt + (held.suspended ? 0 : 1);
-      // Its attempts were used up while the command was on its way: it becomes a dead letter.
+      // Its attempts ran out while the command was in flight, so it goes to the dead-letter queue.
       if (attempt > this.#subject.maxAttempts()) continue;
       const fault = this.#reach(offset);
       if (fault !== null) return fault;
@@ -127,10 +129,10 @@ export class ConcurrentModel implements DeliveryModel {
     return offset < this.#next ? 'done' : 'stale';
   }
 
-  /** New messages below `offset` are passed over. */
+  /** Skips the new messages below `offset`, which must all be filtered out. */
   #reach(offset: number): string | null {
     for (; this.#next < offset; this.#next++) {
-      if (this.#subject.wants(this.#next)) return `message ${this.#next} was passed over`;
+      if (this.#subject.wants(this.#next)) return `message ${this.#next} was skipped`;
     }
     return null;
   }

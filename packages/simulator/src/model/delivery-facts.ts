@@ -6,13 +6,13 @@ export interface DeliveryFacts {
   readonly invisibleMs: number;
   readonly attemptId: string | null;
   readonly autoRenew: boolean;
-  /** Offsets to hand out, in order. */
+  /** The offsets to deliver, in order. */
   readonly wanted: readonly number[];
   /** Offsets to be counted as consumed instead. */
   readonly dropped: readonly number[];
   /** New offsets below were looked at. */
   readonly endOffset: number;
-  /** What was really handed out, and the number of each delivery. */
+  /** The offsets that were actually delivered, and the attempt number of each. */
   readonly offsets: readonly number[];
   readonly attempts: readonly number[];
 }
@@ -24,23 +24,23 @@ export interface DeliverySubject {
   /** Whether the group's filter lets the message through. */
   wants(offset: number): boolean;
   readonly maxAttempts: () => number;
-  /** Handed out again while its lease was to be renewed. */
+  /** Called when a message is redelivered although its lease should have been renewed. */
   lapsed(offset: number): void;
 }
 
 /**
- * Where a group stands in a queue, as the contract says it: one record per message, no cleverness. Methods change the
- * model, and return what they would have answered, or what is wrong with what happened.
+ * A simple reference model of a consumer group's progress in one queue, with one record per
+ * message. Its methods update the model, and return the expected response or a violation.
  */
 export interface DeliveryModel {
-  /** Index of the entry that put the group here; 0 = it came here by itself. */
+  /** The index of the entry that set the group's start offset; 0 = it started by default. */
   readonly epoch: number;
   /** Every message below is consumed. */
   readonly committedOffset: number;
   isConsumed(offset: number): boolean;
-  /** Whether a receive at this time has something to hand out, in a queue that ends at `endOffset`. */
+  /** Whether a receive at this time would deliver a message, if the queue ends at `endOffset`. */
   available(nowMs: number, endOffset: number): boolean;
-  /** Messages that are out, due or not. */
+  /** Delivered, unacknowledged messages, whether visible again or not. */
   openOffsets(): number[];
   /** @returns what is wrong with it; null = nothing */
   delivered(facts: DeliveryFacts): string | null;
@@ -53,19 +53,22 @@ export interface DeliveryModel {
     newLeaseId: number,
   ): ModelOutcome;
   renew(leaseIds: readonly number[], visibleAtMs: number, release: boolean): void;
-  /** Everything below is consumed, by the client's word. */
+  /** The client committed `offset`: all earlier messages are consumed. */
   skipTo(offset: number): void;
-  /** A copy lies in the dead-letter queue. */
+  /** The message was copied to the dead-letter queue. */
   deadLetter(offset: number): ModelOutcome;
 }
 
-/** Where a group begins, when it was put somewhere. */
+/** The start position of a group after a reset. */
 export interface DeliveryStart {
   readonly offset: number;
   readonly epoch: number;
 }
 
-/** Compares a lease with what may go out. @returns what is wrong; null = nothing */
+/**
+ * Compares a granted lease with the expected deliveries.
+ * @returns the violation, or null
+ */
 export function compareGrant(
   offsets: readonly number[],
   attempts: readonly number[],
@@ -74,5 +77,5 @@ export function compareGrant(
   const expected = offsets.map((offset, i) => `${offset}#${attempts[i]}`).join(' ');
   const got = facts.offsets.map((offset, i) => `${offset}#${facts.attempts[i]}`).join(' ');
   if (expected === got) return null;
-  return `the lease is for [${got}] (offset#delivery), where [${expected}] may go out`;
+  return `the lease is for [${got}] (offset#delivery), expected [${expected}]`;
 }

@@ -4,7 +4,7 @@ import { OrderedModel } from './ordered-model.js';
 
 export { type DeliveryModel, type DeliveryStart } from './delivery-facts.js';
 
-/** A group in a queue, by the contract, where `start` puts it. */
+/** Creates the reference model of a consumer group in one queue, starting at `start`. */
 export function newDeliveryModel(
   ordered: boolean,
   subject: DeliverySubject,

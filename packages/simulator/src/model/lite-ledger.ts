@@ -6,7 +6,7 @@ import { type LedgerEntry, type Violate } from './timer-ledger.js';
 /** Ids of lite topics begin here (`docs/formats/commands.md`), so that none is the number of a queue. */
 const FIRST_ID = 1_048_576;
 
-/** What lies below one name, from its first mention on until it is forgotten. */
+/** One lite topic, from its first use until it expires. */
 interface LoggedLiteTopic {
   readonly id: number;
   readonly name: string;
@@ -24,7 +24,7 @@ interface LiteParent {
 
 type CommandOf<K extends Command['kind']> = Extract<Command, { readonly kind: K }>;
 
-/** Every lite topic of the log, with its messages, and who takes from it. */
+/** The reference model of lite topics: their messages and subscriptions. */
 export class LiteLedger {
   readonly #violate: Violate;
   readonly #parents = new Map<string, LiteParent>();
@@ -47,7 +47,7 @@ export class LiteLedger {
     return null;
   }
 
-  /** The names that a client takes from. */
+  /** The lite topics that a client subscribes to. */
   subscriptions(topic: string, group: string, clientId: string): ReadonlySet<string> {
     return this.#parents.get(topic)?.clients.get(`${group}/${clientId}`) ?? new Set();
   }
@@ -67,7 +67,7 @@ export class LiteLedger {
     }
   }
 
-  /** A message of a topic of type LITE. All messages of a name lie in one queue. */
+  /** Records a message of a LITE topic. All messages of a lite topic must be in one queue. */
   stored(message: LoggedMessage): void {
     const parent = this.#parents.get(message.topic)!;
     const name = message.liteTopic;
@@ -77,7 +77,7 @@ export class LiteLedger {
     if (first !== undefined && first.queueId !== message.queueId)
       this.#violate(
         'lite-one-queue',
-        `${message.messageId} of ${name} lies in queue ${message.queueId}, others in ${first.queueId}`,
+        `${message.messageId} of ${name} is in queue ${message.queueId}, but others are in ${first.queueId}`,
       );
     lite.messages.push(message);
     lite.lastMs = message.storeTimestampMs;
@@ -109,7 +109,7 @@ export class LiteLedger {
     if (code !== refused)
       this.#violate(
         'lite-subscription',
-        `entry ${entry.index}: ${key} on ${topic} is answered ${code ?? 'OK'}, not ${refused ?? 'OK'}`,
+        `entry ${entry.index}: ${key} on ${topic} returned ${code ?? 'OK'}, expected ${refused ?? 'OK'}`,
       );
     if (parent === undefined || refused !== null) return [];
     for (const name of missing) open(parent, name).lastMs = entry.storeTimestampMs;
@@ -143,7 +143,7 @@ export class LiteLedger {
     if (result !== gone.length)
       this.#violate(
         'lite-expiry',
-        `entry ${entry.index}: ${String(result)} lite topics of ${topic} are forgotten, not ${gone.length}`,
+        `entry ${entry.index}: ${String(result)} lite topics of ${topic} expired, expected ${gone.length}`,
       );
     for (const id of gone) parent!.byId.delete(id);
     return gone;

@@ -1,3 +1,10 @@
+/*
+ * Reference models (test oracles) of the broker's behavior: queues, leases, FIFO order, timers,
+ * transactions and lite topics.
+ *
+ * The models are written from the documented behavior, and favor simplicity over speed. Their input
+ * is the committed log. Used by the simulator and by the model-based tests in test/model.
+ */
 import { isMqError } from '@raftmq/base';
 import {
   decodeCommand,
@@ -17,11 +24,11 @@ import { TransactionLedger } from './transaction-ledger.js';
 import { newDeliveryModel, type DeliveryModel, type DeliveryStart } from './delivery-model.js';
 
 interface OracleOptions {
-  /** Something must not be. Does not return. */
+  /** Reports a violation. Does not return. */
   readonly violate: Violate;
   /** What a group's filter lets through. */
   readonly wants: (group: string, message: LoggedMessage) => boolean;
-  /** A message is handed out again, though its lease was to be renewed for as long as its client lives. */
+  /** Called when a message is redelivered although its lease should have been renewed. */
   readonly lapsed?: (group: string, message: LoggedMessage) => void;
 }
 
@@ -37,7 +44,7 @@ interface GroupModel {
   readonly epoch: number;
   readonly fifo: boolean;
   maxAttempts: number;
-  /** Nothing is handed out. */
+  /** Consumption is disabled. */
   paused: boolean;
   /** By `<topic>/<queue id>`, of a lite topic by `<topic>/<its id>`. */
   readonly deliveries: Map<string, DeliveryModel>;
@@ -46,9 +53,9 @@ interface GroupModel {
 type CommandOf<K extends Command['kind']> = Extract<Command, { readonly kind: K }>;
 
 /**
- * Reads the one committed log as a person with a pencil would: which message lies where, who holds it, what is consumed.
- * Judges with it every result that the state machine gave, and answers what clients may have seen. Deliveries, acks and
- * changes are judged by naive models, written from the contract.
+ * Replays the committed log with simple reference models to derive where each message is stored,
+ * which consumer holds it, and what is consumed. Checks every result of the state machine against
+ * these models, and tells other checkers what clients may have seen.
  */
 export class LogOracle {
   readonly topics = new Map<string, TopicModel>();
@@ -61,7 +68,7 @@ export class LogOracle {
   #inEntry: LoggedMessage[] = [];
   /** Every place of a message id, in the order of the log. */
   readonly #places = new Map<string, LoggedMessage[]>();
-  /** How often a delivery was granted and not yet answered. */
+  /** The number of granted deliveries that no consumer has received yet. */
   readonly #grants = new Map<string, number>();
   /** By group, topic and queue: every wanted message below is consumed. */
   readonly #consumed = new Map<string, number>();
@@ -111,7 +118,7 @@ export class LogOracle {
     return this.lites.byName(topic, liteTopic)?.id ?? queueId;
   }
 
-  /** Offset behind the last message of one of {@link deliveryQueues}. */
+  /** The offset after the last message of one of {@link deliveryQueues}. */
   endOf(topic: string, queueId: number): number {
     const lite = this.lites.byId(topic, queueId);
     if (lite !== null) return (lite.messages.at(-1)?.queueOffset ?? -1) + 1;
@@ -122,7 +129,7 @@ export class LogOracle {
     return this.groups.get(group)?.deliveries.get(`${topic}/${queueId}`) ?? null;
   }
 
-  /** Since when the group stands in a queue as it does, but for what it consumed; Infinity = it does not exist. */
+  /** The index of the entry that created or last reset the group; Infinity = no such group. */
   placedAt({ group, topic, queueId }: DeliveryName): number {
     const placed = this.delivery(group, topic, queueId)?.epoch ?? 0;
     return Math.max(placed, this.groups.get(group)?.epoch ?? Infinity);
@@ -189,7 +196,7 @@ export class LogOracle {
     if (message.queueOffset !== queue.length || result !== queue.length) {
       this.#violate(
         'offset-continuity',
-        `entry ${entry.index} puts ${message.messageId} at offset ${message.queueOffset} of ` +
+        `entry ${entry.index} stores ${message.messageId} at offset ${message.queueOffset} of ` +
           `${message.topic}/${message.queueId} (applied: ${String(result)}), which ends at ${queue.length}`,
       );
     }
@@ -359,7 +366,7 @@ export class LogOracle {
     }
   }
 
-  /** A committed offset is what was asked for or a later one, and never before the one it had. */
+  /** A committed offset is at least the requested one, and never below the previous one. */
   #committed(entry: Entry, command: CommandOf<'commit-offset'>, result: unknown): void {
     const group = this.groups.get(command.group);
     const topic = this.topics.get(command.topic);
@@ -370,7 +377,7 @@ export class LogOracle {
       group === undefined || topic === undefined || epoch !== command.epoch || offset > end;
     const where = `entry ${entry.index}: ${command.group} at ${offset} of ${command.topic}/${queueId}`;
     if (refused !== isMqError(result))
-      this.#violate('offset-no-regress', `${where} is ${refused ? 'taken' : 'refused'}`);
+      this.#violate('offset-no-regress', `${where} is ${refused ? 'accepted' : 'rejected'}`);
     if (refused) return;
     const model = this.#open(command, group);
     model.skipTo(offset);
@@ -431,7 +438,10 @@ export class LogOracle {
     }
     const end = this.endOf(command.topic, command.queueId);
     if (command.endOffset > end || wanted.some((offset) => offset >= end))
-      this.#violate('no-uncommitted-read', `${where}: a lease reaches behind the end, ${end}`);
+      this.#violate(
+        'no-uncommitted-read',
+        `${where}: a lease extends past the end of the queue, ${end}`,
+      );
     const fault = this.#open(command, group).delivered({
       nowMs: entry.storeTimestampMs,
       leaseId: grant.leaseId,
@@ -458,7 +468,7 @@ export class LogOracle {
     }
   }
 
-  /** Nothing of the message group that was stored earlier, in another queue, waits for the consumer group. */
+  /** Checks that no earlier message of the message group is unconsumed in another queue. */
   #firstOfItsGroup(
     name: string,
     group: GroupModel,
@@ -527,7 +537,7 @@ export class LogOracle {
     return this.delivery(name.group, name.topic, name.queueId);
   }
 
-  /** @param start puts the group there, wherever it was */
+  /** @param start resets the group to this position */
   #open(name: DeliveryName, group: GroupModel, start?: DeliveryStart): DeliveryModel {
     const key = `${name.topic}/${name.queueId}`;
     let model = group.deliveries.get(key);

@@ -13,6 +13,6 @@ export interface LoggedMessage {
   readonly storeTimestampMs: number;
   /** Entry that holds it. */
   readonly index: number;
-  /** Tells its topic from a later one of the name. */
+  /** Distinguishes the topic from a recreated topic of the same name. */
   readonly topicEpoch: number;
 }

@@ -21,19 +21,21 @@ interface OrderedBatch {
   readonly attemptId: string | null;
   /** Where the queue goes on once all is acknowledged. */
   readonly endOffset: number;
-  /** Handles of the batch; those before the last come from answers that were repeated, or from before a change. */
+  /**
+   * The handles of the batch. Earlier ones are from repeated responses, or from before a change.
+   */
   readonly leases: number[];
-  /** Handles from here on are those of the last answer. */
+  /** Handles from this index on belong to the last response. */
   readonly currentFrom: number;
   autoRenew: boolean;
 }
 
-/** One batch at a time; it blocks the queue until all of it is acknowledged, or its time is over. */
+/** FIFO consumption: one batch at a time, which blocks the queue until it is acked or expires. */
 export class OrderedModel implements DeliveryModel {
   readonly #subject: DeliverySubject;
   /** Deliveries that count, by offset. */
   readonly #attempts = new Map<number, number>();
-  /** Dead letters, and what was passed over: they never come again. */
+  /** Dead-lettered and skipped messages, which are never delivered again. */
   readonly #removed = new Set<number>();
   #committed: number;
   #batch: OrderedBatch | null = null;
@@ -80,7 +82,7 @@ export class OrderedModel implements DeliveryModel {
     if (blocked && !repeats) return compareGrant([], [], facts);
     const nextAttempt = (offset: number): number => {
       const item = before?.items.find((one) => one.offset === offset);
-      // Handing it out once more does not count when the answer was lost, or it was set aside.
+      // A redelivery is not a new attempt if the response was lost or the message was suspended.
       if (item !== undefined) return item.attempt + (repeats || item.suspended ? 0 : 1);
       return (this.#attempts.get(offset) ?? 0) + 1;
     };
@@ -98,7 +100,7 @@ export class OrderedModel implements DeliveryModel {
       const rest = { acked: false, changed: false, suspended: false };
       return { offset, attempt: nextAttempt(offset), visibleAtMs, ...rest };
     });
-    // What is left out now was out, unless it was set aside.
+    // A message that is left out now has used an attempt, unless it was suspended.
     for (const { offset, attempt, suspended } of before?.items ?? [])
       this.#attempts.set(offset, suspended ? attempt - 1 : attempt);
     for (const { offset, attempt } of items) this.#attempts.set(offset, attempt);
@@ -183,7 +185,7 @@ export class OrderedModel implements DeliveryModel {
     return 'done';
   }
 
-  /** What of an order may go out: up to the first message that has to become a dead letter. */
+  /** The deliverable prefix: up to the first message that must go to the dead-letter queue. */
   #allowed(
     offsets: readonly number[],
     nextAttempt: (offset: number) => number,
@@ -210,7 +212,7 @@ export class OrderedModel implements DeliveryModel {
     return place < batch.currentFrom ? 'ignored' : item;
   }
 
-  /** The queue goes out from its first message that is not consumed, without a hole. */
+  /** Checks that deliveries start at the first unconsumed message and have no gaps. */
   #inOrder(wanted: readonly number[], end: number, nowMs: number): string | null {
     let at = 0;
     for (let offset = this.#committed; offset < end; offset++) {
@@ -221,9 +223,11 @@ export class OrderedModel implements DeliveryModel {
       const item = this.#batch?.items.find((one) => one.offset === offset);
       if (!this.#subject.wants(offset) || this.#gone(offset) || item?.acked === true) continue;
       const behind = wanted.slice(at).join(', ') || 'nothing';
-      return `message ${offset} is open at ${nowMs}, and ${behind} goes out behind it`;
+      return `message ${offset} is unconsumed at ${nowMs}, but is skipped; delivered after it: ${behind}`;
     }
-    return at === wanted.length ? null : `messages go out as ${wanted.join(', ')}: not in order`;
+    return at === wanted.length
+      ? null
+      : `messages are delivered out of order: ${wanted.join(', ')}`;
   }
 
   #advance(): void {

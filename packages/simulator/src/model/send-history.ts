@@ -1,6 +1,6 @@
 import { type LoggedMessage } from './logged-message.js';
 
-/** Names a queue; that of a topic which is made anew is another one. */
+/** Identifies a queue. The queues of a recreated topic get different keys. */
 export function queueKey({ topic, topicEpoch, queueId }: LoggedMessage): string {
   return `${topic}/${topicEpoch}/${queueId}`;
 }
@@ -14,7 +14,7 @@ interface SentMessage {
   acked: boolean;
 }
 
-/** What producers asked for, and what they were told. */
+/** The send attempts of all producers, and their outcomes. */
 export class SendHistory {
   readonly #messages = new Map<string, SentMessage>();
   /** Largest acknowledged offset, by queue; see {@link queueKey}. */
@@ -40,7 +40,7 @@ export class SendHistory {
     return new Map(this.#ackedOffsets);
   }
 
-  /** The server answered that they are stored. */
+  /** Records an acknowledged send. */
   acked(first: LoggedMessage, messageIds: readonly string[]): void {
     this.ackedTimed(messageIds);
     const key = queueKey(first);
@@ -49,7 +49,7 @@ export class SendHistory {
     this.#ackedOffsets.set(key, Math.max(lastOffset, this.#ackedOffsets.get(key) ?? -1));
   }
 
-  /** The server answered that they are stored; some may wait for their time. */
+  /** Records an acknowledged send whose messages may not be in a queue yet. */
   ackedTimed(messageIds: readonly string[]): void {
     for (const id of messageIds) this.#messages.get(id)!.acked = true;
     this.ackedCount += messageIds.length;

@@ -15,9 +15,12 @@ interface LoggedTimer {
 export interface LedgerEntry {
   readonly index: number;
   readonly storeTimestampMs: number;
-  /** Takes a message that lies in front, in the same entry. @returns whether there is one */
+  /**
+   * Claims a message stored earlier in the same entry.
+   * @returns whether there is such a message
+   */
   takeMessage(topic: string, messageId: string): boolean;
-  /** Tells a topic from a later one of its name; null = there is none. */
+  /** Distinguishes a topic from a recreated topic of the same name; null = no such topic. */
   topicEpoch(topic: string): number | null;
 }
 
@@ -53,7 +56,7 @@ export class TimerLedger {
     if (typeof result !== 'number') return;
     const { messageId, topic } = decodeStoredMessage(command.record);
     if (this.timers.has(result))
-      this.#violate('timer-once', `${messageId} waits as timer ${result}, which was taken`);
+      this.#violate('timer-once', `${messageId} got timer id ${result}, which is already in use`);
     const { dueMs } = command;
     const topicEpoch = entry.topicEpoch(topic);
     const timer: LoggedTimer = {
@@ -69,7 +72,7 @@ export class TimerLedger {
     this.#waiting++;
   }
 
-  /** Their messages lie in front, in the same entry, but for those whose topic is gone, or another one has its name. */
+  /** Each fired message must be earlier in the same entry, unless its topic was deleted. */
   fire(
     entry: LedgerEntry,
     names: readonly { readonly dueMs: number; readonly id: number }[],
@@ -77,7 +80,7 @@ export class TimerLedger {
     const timers = names.map((name) => this.end(entry, name, 'fired'));
     const isVoid = ({ topic, topicEpoch }: LoggedTimer): boolean =>
       entry.topicEpoch(topic) !== topicEpoch;
-    // The same message may have been sent again to the topic that has the name now: then the one in front is that.
+    // The message may have been sent again to the recreated topic, so match live timers first.
     for (const timer of timers) if (!isVoid(timer)) this.#fired(entry, timer);
     for (const timer of timers) if (isVoid(timer)) this.#fired(entry, timer);
   }
@@ -92,7 +95,10 @@ export class TimerLedger {
     }
     if (entry.takeMessage(topic, messageId)) return;
     if (entry.topicEpoch(topic) === timer.topicEpoch)
-      this.#violate('timer-fires', `${messageId} fires, and is in no queue`);
+      this.#violate(
+        'timer-fires',
+        `the timer of ${messageId} fired, but the message is in no queue`,
+      );
     timer.state = 'dropped';
   }
 

@@ -10,7 +10,7 @@ export interface LoggedHalf {
   readonly topic: string;
   state: 'open' | 'committed' | 'rolled-back' | 'gone';
   parked: boolean;
-  /** Times that producers were asked. */
+  /** The number of transaction checks sent to producers. */
   checks: number;
 }
 
@@ -56,7 +56,7 @@ export class TransactionLedger {
     if (known.length > 0)
       this.#violate(
         'transaction-once',
-        `${where} begins anew after it was ${known.map((half) => half.state).join(', ')}`,
+        `${where} starts again after it was ${known.map((half) => half.state).join(', ')}`,
       );
     const half: LoggedHalf = { number, messageId, topic, state: 'open', parked: false, checks: 0 };
     this.#byNumber.set(number, half);
@@ -80,7 +80,7 @@ export class TransactionLedger {
       this.#violate('one-decision', `${where} becomes visible after it was ${half.state}`);
     if (!open) return;
     if (command.commit && !visible && entry.topicEpoch(half.topic) !== null)
-      this.#violate('transaction-visible', `${where} is committed, and its message is nowhere`);
+      this.#violate('transaction-visible', `${where} is committed, but its message is not stored`);
     half.state = command.commit ? 'committed' : 'rolled-back';
     this.#open--;
   }
@@ -98,7 +98,7 @@ export class TransactionLedger {
     if (half.parked)
       this.#violate(
         'transaction-parked',
-        `entry ${entry.index}: ${half.messageId} is parked, and was so before`,
+        `entry ${entry.index}: ${half.messageId} is parked twice`,
       );
     half.parked = true;
   }
@@ -112,7 +112,7 @@ export class TransactionLedger {
     }
   }
 
-  /** Its transactions went with it. */
+  /** Deleting a topic discards its open transactions. */
   topicDeleted(topic: string): void {
     for (const half of this.#byNumber.values()) {
       if (half.topic !== topic || half.state !== 'open') continue;

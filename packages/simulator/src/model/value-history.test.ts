@@ -22,7 +22,7 @@ describe('ValueHistory', () => {
     });
   });
 
-  it('takes an acknowledgement back for what is lost, and for nothing else', () => {
+  it('revokes the acknowledgments of lost entries only', () => {
     const history = new ValueHistory();
     for (const value of [1, 2, 3]) history.proposed(value, 0);
     for (const [value, index] of [
@@ -36,7 +36,7 @@ describe('ValueHistory', () => {
     history.lostBehind(5);
     expect(history).toMatchObject({ ackedIndexMax: 5, losses: 1 });
     expect(history.finalFault()?.message).toContain('value 3 was acknowledged');
-    // Lost is lost: nobody had it, so it cannot come back.
+    // No log holds a lost value, so it must not reappear.
     expect(history.committed(2, 7)?.rule).toBe('value-once');
   });
 
@@ -52,7 +52,7 @@ describe('ValueHistory', () => {
       'refused-value-appeared',
       (history: ValueHistory) => history.committed(1, 2) ?? history.refused(1),
     ],
-    ['answered-twice', (history: ValueHistory) => history.acked(1, 1) ?? history.unknown(1)],
+    ['responded-twice', (history: ValueHistory) => history.acked(1, 1) ?? history.unknown(1)],
     ['acked-value-lost', (history: ValueHistory) => history.acked(1, 1) ?? history.finalFault()],
   ])('finds %s', (rule, play) => {
     const history = new ValueHistory();

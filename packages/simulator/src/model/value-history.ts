@@ -1,4 +1,4 @@
-/** What a client knows of a value it proposed once. `unknown`: no answer, or one that promises nothing. */
+/** What a client knows of a proposed value. `unknown`: no response, or an indefinite error. */
 type ValueOutcome = 'open' | 'acked' | 'refused' | 'unknown';
 
 /** Something a history must not contain. */
@@ -8,7 +8,7 @@ export interface HistoryFault {
     | 'refused-value-appeared'
     | 'acked-value-lost'
     | 'never-proposed'
-    | 'answered-twice';
+    | 'responded-twice';
   readonly message: string;
 }
 
@@ -20,8 +20,8 @@ interface ValueRecord {
 }
 
 /**
- * The life of every value that clients proposed, each in a single attempt: who was promised what, and what the log
- * made of it. Times and indexes are the caller's; nothing here depends on how the system under test works.
+ * The history of every proposed value: what its client was told, and where the log holds it. Each
+ * value is proposed once. The checks are independent of the system under test.
  */
 export class ValueHistory {
   readonly #values = new Map<number, ValueRecord>();
@@ -91,11 +91,14 @@ export class ValueHistory {
     return fault;
   }
 
-  /** The client got no answer, or one that leaves the outcome open. */
+  /** The client got no response, or an indefinite error. */
   unknown(value: number): HistoryFault | null {
     const record = this.#values.get(value);
     if (record === undefined)
-      return { rule: 'never-proposed', message: `value ${value} was answered but never proposed` };
+      return {
+        rule: 'never-proposed',
+        message: `value ${value} got a response but was never proposed`,
+      };
     this.#unknown++;
     return this.#respond(record, value, 'unknown');
   }
@@ -106,12 +109,12 @@ export class ValueHistory {
     if (record === undefined)
       return {
         rule: 'never-proposed',
-        message: `entry ${index} holds value ${value}, which nobody proposed`,
+        message: `entry ${index} holds value ${value}, which was never proposed`,
       };
     if (record.index > 0) {
       return {
         rule: 'value-once',
-        message: `value ${value}, proposed once, lies in entries ${record.index} and ${index}`,
+        message: `value ${value} was proposed once, but is stored in entries ${record.index} and ${index}`,
       };
     }
     record.index = index;
@@ -122,7 +125,7 @@ export class ValueHistory {
     };
   }
 
-  /** Entries behind `index` are lost, as they may be: whoever was told that they are stored can rely on that no more. */
+  /** The entries after `index` were lost, as the scenario allows: revokes their acknowledgments. */
   lostBehind(index: number): void {
     this.#losses++;
     this.#ackedIndexMax = Math.min(this.#ackedIndexMax, index);
@@ -131,7 +134,7 @@ export class ValueHistory {
     }
   }
 
-  /** Values without an answer that were proposed before `beforeMs`. */
+  /** Values without a response that were proposed before `beforeMs`. */
   openSince(beforeMs: number): number[] {
     const open: number[] = [];
     for (const [value, record] of this.#values) {
@@ -157,6 +160,6 @@ export class ValueHistory {
     const before = record.outcome;
     record.outcome = outcome;
     if (before === 'open') return null;
-    return { rule: 'answered-twice', message: `value ${value} was ${before} and then ${outcome}` };
+    return { rule: 'responded-twice', message: `value ${value} was ${before} and then ${outcome}` };
   }
 }

@@ -9,13 +9,13 @@ export const WALL_START_MS = 1_704_067_200_000;
 export interface ClockSkew {
   /** Monotonic milliseconds per millisecond of the world. */
   rate: number;
-  /** What the wall clock is ahead of the world's; may jump. */
+  /** The offset of the wall clock from simulated time; may jump. */
   wallOffsetMs: number;
 }
 
 /**
- * The clock of one process. Its monotonic time starts at an arbitrary point in each life, so that a value that travels
- * to another process is useless there.
+ * The clock of one process. Monotonic time starts at an arbitrary value in each process, so that
+ * code that compares values across processes fails.
  */
 export class SimClock implements Clock {
   readonly #world: World;

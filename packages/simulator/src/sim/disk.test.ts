@@ -21,7 +21,7 @@ function machine(seed: number): Machine {
   return { world, disk, attached: disk.attach(simProcess), simProcess };
 }
 
-/** Lets virtual time run until `work` is through. */
+/** Advances virtual time until `work` settles. */
 async function drive<T>(world: World, work: Promise<T>): Promise<T> {
   let finished = false;
   const end = (): void => {
@@ -50,7 +50,7 @@ describe('Disk: the simulated one', () => {
   }
 });
 
-describe('SimDisk: power cuts', () => {
+describe('SimDisk: power loss', () => {
   const length = 3 * 4096;
 
   async function unsyncedWrite(seed: number): Promise<Buffer> {
@@ -125,7 +125,7 @@ describe('SimDisk: power cuts', () => {
     expect(host.disk.isDurable('/d/f', 1, Buffer.from('bcd'))).toBe(false);
   });
 
-  it('forgets what a failed sync should have written, while the cache shows it', async () => {
+  it('drops the writes of a failed sync, while the page cache still shows them', async () => {
     const host = machine(1);
     const file = await host.attached.open('/d/f', { create: true });
     await drive(host.world, host.attached.syncDirectory('/d'));
@@ -142,7 +142,7 @@ describe('SimDisk: power cuts', () => {
     expect(host.disk.durableBytes('/d/f')!.toString()).toBe('abcd');
   });
 
-  it('shows less and less of what it forgot when memory is short', async () => {
+  it('evicts the pages of a failed sync under memory pressure', async () => {
     const host = machine(1);
     const file = await host.attached.open('/d/f', { create: true });
     await drive(host.world, file.write([Buffer.alloc(length, 1)], 0));
@@ -157,7 +157,7 @@ describe('SimDisk: power cuts', () => {
     expect(pages()).toEqual([1, 1, 1]);
   });
 
-  it('answers a paused process when it goes on, and a dead one never', async () => {
+  it('responds to a paused process when it resumes, and never to a dead one', async () => {
     const host = machine(1);
     const file = await host.attached.open('/d/f', { create: true });
     let respondedAtMs = 0;

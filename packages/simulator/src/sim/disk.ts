@@ -12,7 +12,7 @@ export interface DiskTimes {
   readonly syncMaxMs: number;
 }
 
-/** What a disk answers once. */
+/** An error that the disk returns once. */
 export interface DiskError {
   readonly operation: 'write' | 'sync';
   readonly code: 'EIO' | 'ENOSPC';
@@ -30,9 +30,9 @@ interface Pending {
 const TOTAL_BYTES = 1024 ** 4;
 
 /**
- * One machine's disk: a page cache over a platter. Processes come and go (`attach`); what they wrote stays in the cache
- * when they are killed, and only what they synced survives a power cut. See {@link SimInode} for what may happen to the
- * rest.
+ * One machine's disk: a page cache over durable storage. Writes stay in the cache when a process is
+ * killed, but only synced data is sure to survive a power loss. See {@link SimInode} for what may
+ * happen to the rest.
  */
 export class SimDisk {
   readonly #world: World;
@@ -44,7 +44,7 @@ export class SimDisk {
   #slowUntilMs = 0;
   #slowness = 1;
   #planned: DiskError | null = null;
-  /** The operation `label` failed as planned, and the process that asked for it hears of it now. */
+  /** Called when an injected error is reported to the process. */
   onError: (simProcess: SimProcess, label: string, error: Error) => void = () => undefined;
 
   constructor(world: World, random: Prng, times: DiskTimes) {
@@ -65,33 +65,33 @@ export class SimDisk {
   }
 
   /**
-   * The next sync fails, and the kernel forgets that the file had something to write; or the next write of a file or of the
-   * key-value engine fails, and leaves nothing.
+   * Fails the next matching operation. A failed sync marks the file's dirty pages clean; a failed
+   * write changes nothing.
    */
   failNext(error: DiskError): void {
     this.#planned = error;
   }
 
-  /** The process died: what it had asked for and not yet got happens or does not. The cache stays. */
+  /** Each pending operation of the dead process takes effect or not, at random. The cache stays. */
   processDied(): void {
     for (const pending of this.#pending) if (this.#random.withProbability(0.5)) pending.apply();
     this.#pending.clear();
     this.#planned = null;
   }
 
-  /** Writes a small file in this very call, as a process may that is about to end; nobody syncs it. */
+  /** Writes a small file synchronously and without a sync, as an exiting process may. */
   writeAtOnce(path: string, text: string): void {
     const inode = this.#directory.inode(path) ?? new SimInode();
     if (this.#directory.inode(path) === null) this.#directory.create(path, inode);
     inode.write(Buffer.from(text), 0);
   }
 
-  /** Memory got scarce: of what failed syncs should have written, some is no longer shown. */
+  /** Simulates memory pressure: evicts some pages that failed syncs left only in the cache. */
   evictForgotten(): void {
     for (const inode of this.#directory.inodes()) inode.evictForgotten(this.#random);
   }
 
-  /** All files as processes see them now: a copy that somebody makes. */
+  /** Copies all files as processes see them now. */
   copy(): DiskCopy {
     return new Map(
       [...this.#directory.files()].map(([path, inode]) => [path, inode.read(0, inode.sizeBytes)]),
@@ -99,8 +99,8 @@ export class SimDisk {
   }
 
   /**
-   * Somebody puts a copy in place of all files, and syncs it. No process may run.
-   * @param over files that match are not removed before: the copy is written into them
+   * Replaces all files with a copy, and syncs it. No process may be running.
+   * @param over matching files are overwritten in place instead of being removed first
    */
   restore(copy: DiskCopy, over: RegExp | null = null): void {
     for (const [path] of [...this.#directory.files()])
@@ -129,7 +129,7 @@ export class SimDisk {
     this.#planned = null;
   }
 
-  /** What of the file at `path` would survive a power cut now: its durable bytes; null when its name would not. */
+  /** The bytes of the file that would survive a power loss now; null if its name would not. */
   durableBytes(path: string): Buffer | null {
     return this.#directory.durableInode(path)?.durableBytes() ?? null;
   }
@@ -144,7 +144,7 @@ export class SimDisk {
     return this.#directory.durableNames(directory);
   }
 
-  /** Whether exactly `bytes` lie durably at `offset` of the file. */
+  /** Whether exactly `bytes` are stored durably at `offset` of the file. */
   isDurable(path: string, offset: number, bytes: Buffer): boolean {
     return this.#directory.durableInode(path)?.holdsDurably(offset, bytes) ?? false;
   }
@@ -160,7 +160,7 @@ export class SimDisk {
     return this.#directory.inode(path)?.read(offset, bytes.length).equals(bytes) ?? false;
   }
 
-  /** The disk as the process `life` sees it. */
+  /** The disk as one process sees it. */
   attach(simProcess: SimProcess): Disk {
     return new AttachedDisk(this, simProcess);
   }
@@ -172,8 +172,8 @@ export class SimDisk {
 
   #takePlanned(kind: 'write' | 'sync', label: string): Error | null {
     const planned = this.#planned;
-    // Not sidecars of the log, which may be lost. Reads are no writes. Names neither: a file system that cannot write its
-    // journal takes nothing more until the machine starts anew, and power cuts stand for that.
+    // Never fail the log's index files, which may be lost, nor reads, nor directory operations: a
+    // file system whose journal fails accepts nothing until a reboot, and power loss models that.
     const matters = kind === 'sync' ? /^(sync |kv sync)/ : /^(write |kv write)/;
     if (planned?.operation !== kind || !matters.test(label) || label.includes('.idx')) return null;
     if (planned.where?.test(label) === false) return null;
@@ -182,8 +182,9 @@ export class SimDisk {
   }
 
   /**
-   * @internal One slow operation: its effect comes after the disk's latency, its answer as soon as the process runs.
-   * @param failed what happens instead when the operation fails
+   * @internal One disk operation. It takes effect after the disk's latency, and completes as soon
+   *   as the process is running.
+   * @param failed what happens instead of `effect` when the operation fails
    */
   operate(
     simProcess: SimProcess,

@@ -8,12 +8,12 @@ export interface SimEvent extends HeapItem {
   /** The process it happens to; null for the world outside of processes. */
   readonly simProcess: SimProcess | null;
   readonly label: string;
-  /** Mixed into the rolling hash: what tells two events with the same label apart. */
+  /** Mixed into the rolling hash to distinguish events with the same label. */
   readonly mark: number;
   run: (() => void) | null;
 }
 
-/** One run of one process, from boot to death. What belongs to a dead process never happens. */
+/** One process, from boot to exit. The events of a dead process are dropped. */
 export interface SimProcess {
   readonly node: number;
   alive: boolean;

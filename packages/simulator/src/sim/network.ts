@@ -12,19 +12,19 @@ import { type World } from './world.js';
 /** How the network behaves; drawn once per seed. */
 export interface NetworkTimes {
   readonly latencyMinMs: number;
-  /** Mean of what comes on top, exponentially distributed. */
+  /** The mean additional latency, exponentially distributed. */
   readonly latencyMeanMs: number;
   /** Share of messages that vanish on an open link. */
   readonly loss: number;
-  /** Share of messages that arrive twice; with it, and with reordering, links are no streams any more. */
+  /** The probability that a message arrives twice. With duplicates, links act like datagrams. */
   readonly duplicates: number;
   readonly reorders: boolean;
   readonly reconnectMs: number;
-  /** What a link carries, one message after the other; Infinity = no message waits for another one. */
+  /** The bandwidth of a link; Infinity = unlimited. */
   readonly bytesPerMs: number;
 }
 
-/** What one direction between two nodes does: carry, swallow, or keep back until it is open again. */
+/** What a one-way link does with messages: deliver, drop, or hold them until it is open again. */
 export type LinkMode = 'open' | 'drop' | 'hold';
 
 const HELD_MAX = 200;
@@ -36,7 +36,7 @@ interface Link {
   /** Grows with each connection: what was sent in an earlier one never arrives. */
   session: number;
   lastArrivalMs: number;
-  /** Less than the others carry, for a while. */
+  /** A temporary bandwidth limit for this link. */
   bytesPerMs: number;
   /** When all that was sent has left. */
   freeAtMs: number;
@@ -62,7 +62,7 @@ export class SimNetwork {
   readonly #links: Link[];
   readonly #endpoints = new Map<NodeId, Endpoint>();
 
-  /** @param nodes ids one after the other */
+  /** @param nodes consecutive ids */
   constructor(world: World, random: Prng, times: NetworkTimes, nodes: readonly NodeId[]) {
     this.#world = world;
     this.#random = random;
@@ -81,7 +81,7 @@ export class SimNetwork {
     );
   }
 
-  /** The transport of the process `life` on its node. */
+  /** The transport of one process. */
   transport(simProcess: SimProcess): Transport {
     const id = simProcess.node;
     return {
@@ -96,8 +96,9 @@ export class SimNetwork {
   }
 
   /**
-   * A process is gone.
-   * @param noticed whether its sockets were closed, so that peers hear of it at once; a power cut is silent
+   * Called when a process exits.
+   * @param noticed whether its sockets were closed, so that peers notice immediately; a power loss
+   *   is silent
    */
   nodeDown(id: NodeId, noticed: boolean): void {
     if (!this.#endpoints.delete(id)) return;
@@ -119,11 +120,11 @@ export class SimNetwork {
     for (const message of held) this.#carry(link, message);
   }
 
-  /** From now on `from` gets no more than this through to `to`; Infinity = what links carry by themselves. */
+  /** Limits the bandwidth from `from` to `to`; Infinity removes the limit. */
   setBytesPerMs(from: NodeId, to: NodeId, bytesPerMs: number): void {
     const link = this.#link(from, to);
     link.bytesPerMs = bytesPerMs;
-    // What waits has its time of arrival already.
+    // Queued messages already have their arrival times, so drop them.
     if (link.freeAtMs > this.#world.nowMs) this.reset(from, to);
   }
 
@@ -171,7 +172,7 @@ export class SimNetwork {
     if (endpoint === undefined) return;
     const delayMs = this.#random.next() * this.#times.reconnectMs;
     this.#world.schedule(delayMs, endpoint.simProcess, `lost n${peer}`, () => {
-      // Already connected again: the loss was told together with it.
+      // Already reconnected: the loss was reported with the new connection.
       if (this.#link(at, peer).up) return;
       this.#link(peer, at).session++;
       endpoint.receiver.peerLost(peer);
@@ -252,7 +253,7 @@ export class SimNetwork {
   }
 }
 
-/** What tells two messages apart, in 32 bits, for the rolling hash. */
+/** A 32-bit fingerprint of a message, for the rolling hash. */
 function markOf(message: PeerMessage): number {
   let mark = message.from * 31 + message.to + message.term * 1009;
   if (message.kind === 'append-request')

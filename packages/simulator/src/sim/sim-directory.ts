@@ -1,7 +1,7 @@
 import { type FileOrigin, type Prng } from '@raftmq/base';
 import { type SimInode } from './sim-inode.js';
 
-/** One change of names that happens as a whole: null takes a name away. */
+/** An atomic change of directory entries; null removes a name. */
 type NameChange = readonly (readonly [path: string, inode: SimInode | null])[];
 
 /** Paths to files, by directory. */
@@ -76,14 +76,14 @@ class NameTable {
   }
 }
 
-/** The names of one disk, as processes see them and as they would be after a power cut. */
+/** The directory entries of one disk, both as processes see them and as they are durable. */
 export class SimDirectory {
   readonly #names = new NameTable();
   readonly #durable = new NameTable();
-  /** Changes behind the last sync of their directory, in order. */
+  /** The changes since the last sync of each directory, in order. */
   readonly #changes = new Map<string, NameChange[]>();
 
-  /** Files in the order in which somebody asked for their origin. */
+  /** Files in the order of their first `origin` call. */
   readonly #known: SimInode[] = [];
 
   /** Changes whenever names may have changed, as processes see them. */
@@ -104,7 +104,7 @@ export class SimDirectory {
     return this.#durable.get(path);
   }
 
-  /** Many file systems do not say when a file was made. */
+  /** Like many file systems, reports no creation time. */
   origin(path: string): FileOrigin {
     const inode = this.#names.get(path)!;
     if (!this.#known.includes(inode)) this.#known.push(inode);
@@ -168,7 +168,7 @@ export class SimDirectory {
     return this.#changes.get(directory)?.length ?? 0;
   }
 
-  /** Makes the first `count` changes durable. Two syncs of one directory under way at a time do no harm. */
+  /** Makes the first `count` changes durable. Concurrent syncs of one directory are safe. */
   sync(directory: string, count: number): void {
     const changes = this.#changes.get(directory);
     if (changes === undefined || changes.length === 0) return;

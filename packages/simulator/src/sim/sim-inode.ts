@@ -6,7 +6,7 @@ const SECTOR_BYTES = 512;
 type Change =
   | { readonly kind: 'write'; readonly position: number; readonly data: Buffer }
   | { readonly kind: 'truncate'; readonly sizeBytes: number }
-  /** What a failed sync leaves of a write: the file is at least so long. */
+  /** The remainder of a write after a failed sync: the file has at least this size. */
   | { readonly kind: 'extend'; readonly sizeBytes: number };
 
 /** Bytes that grow on demand; everything behind the end reads as zero. */
@@ -44,13 +44,13 @@ class Bytes {
 }
 
 /**
- * One file: what the cache shows, what the platter holds, and the changes in between.
+ * One file: its page cache, its durable content, and the unsynced changes between them.
  *
- *   changes:  w1 t2 w3 | w4 w5          a sync called at the bar makes w1 t2 w3 durable, in order
- *   power cut: sizes follow a prefix of the changes, as a journal replays them; every page of data behind the last sync
- *              is by itself kept, dropped, or torn after some of its 512-byte sectors
- *   a failed sync: its pages count as clean from then on. The cache may show them until the power goes, and no later sync
- *              writes them, unless something is written to the same page again: then the whole page goes out
+ *   changes:     w1 t2 w3 | w4 w5     a sync called at the bar makes w1 t2 w3 durable, in order
+ *   power loss:  the size follows a prefix of the changes, as in a journal replay. Each unsynced
+ *                page is independently kept, dropped, or torn at a 512-byte sector.
+ *   failed sync: its pages are marked clean. The cache may show them until a power loss, but no
+ *                later sync writes them. A new write to such a page persists the whole page.
  */
 export class SimInode {
   readonly #cache = new Bytes();
@@ -58,7 +58,7 @@ export class SimInode {
   #changes: Change[] = [];
   /** Number of changes made durable or forgotten before `#changes[0]`. */
   #settled = 0;
-  /** Numbers of pages that the cache shows and the platter will not get. */
+  /** The numbers of the pages that a failed sync left only in the cache. */
   readonly #forgotten = new Set<number>();
 
   /** As the process sees it. */
@@ -94,7 +94,7 @@ export class SimInode {
     this.#settled += count;
   }
 
-  /** The sync that was called at `mark` failed: the kernel forgets that there was something to write. */
+  /** Fails the sync that was called at `mark`: the kernel marks its dirty pages clean. */
   failSync(mark: number): void {
     const count = Math.max(0, mark - this.#settled);
     for (let i = 0; i < count; i++) {
@@ -111,7 +111,7 @@ export class SimInode {
     }
   }
 
-  /** Memory gets scarce: some pages that count as clean are read from the platter from now on. */
+  /** Simulates memory pressure: some of these pages revert to their durable content. */
   evictForgotten(random: Prng): void {
     for (const page of [...this.#forgotten]) {
       if (!random.withProbability(0.5)) continue;
@@ -123,7 +123,7 @@ export class SimInode {
     }
   }
 
-  /** The kernel writes pages: one that was forgotten goes out as a whole when any part of it is written. */
+  /** The kernel writes whole pages, so a write to a forgotten page persists all of that page. */
   #withWholePages(change: Extract<Change, { kind: 'write' }>): Change {
     if (this.#forgotten.size === 0) return change;
     let from = change.position;
@@ -136,7 +136,7 @@ export class SimInode {
     return { kind: 'write', position: from, data: this.read(from, end - from) };
   }
 
-  /** Some of it is on the platter. */
+  /** Whether any bytes are durable. */
   get isDurable(): boolean {
     return this.#persisted.sizeBytes > 0;
   }
@@ -151,7 +151,7 @@ export class SimInode {
 
   powerLoss(random: Prng): void {
     if (this.#changes.length === 0 && this.#cache.sizeBytes === this.#persisted.sizeBytes) {
-      // Nothing was changed since the last sync, unless a failed sync dropped it: then cache and platter differ.
+      // Nothing changed since the last sync, unless a failed sync left data only in the cache.
       if (
         this.#cache
           .view(0, this.#cache.sizeBytes)
@@ -191,7 +191,7 @@ export class SimInode {
   }
 }
 
-/** Shares of un-synced pages that survive, one drawn per file and cut. */
+/** The fractions of unsynced pages that survive; one is drawn per file and power loss. */
 const KEEP_SHARES: readonly number[] = [0, 0, 0.3, 0.7, 1];
 
 function pageEnd(at: number): number {

@@ -9,7 +9,7 @@ import { Violation, World } from './world.js';
 const simProcess = (node: number): SimProcess => ({ node, alive: true, pausedUntilMs: 0 });
 
 describe('EventHeap', () => {
-  it('gives events by time, then in the order they came', () => {
+  it('pops events by time, then in insertion order', () => {
     const random = createPrng(3);
     const heap = new EventHeap();
     const events = Array.from({ length: 500 }, (_, sequence): SimEvent => {
@@ -167,7 +167,7 @@ describe('SimNetwork', () => {
     expect(seen).toEqual(Array.from({ length: 20 }, (_, i) => `n1 got ${i + 1}`));
   });
 
-  it('swallows in drop mode, keeps back in hold mode, loses with the connection', async () => {
+  it('drops in drop mode, buffers in hold mode, and loses messages on a reset', async () => {
     const { world, network, seen, transports } = await pair(reliable);
     seen.length = 0;
     network.setMode(0, 1, 'drop');
@@ -189,7 +189,7 @@ describe('SimNetwork', () => {
     expect(transports[0].isConnected(1)).toBe(true);
   });
 
-  it('tells peers of a killed process, and not of one that lost power until it is back', async () => {
+  it('notifies peers of a killed process at once, but of a power loss only after the restart', async () => {
     for (const noticed of [true, false]) {
       const { world, network, seen, simProcesses, receiver } = await pair(reliable);
       seen.length = 0;
@@ -203,7 +203,7 @@ describe('SimNetwork', () => {
     }
   });
 
-  it('doubles and reorders only when the seed says so', async () => {
+  it('duplicates and reorders only when configured to', async () => {
     const { world, network, seen, transports } = await pair({
       ...reliable,
       duplicates: 0.5,

@@ -1,3 +1,10 @@
+/*
+ * The core of deterministic simulation testing: virtual time and the event queue. The simulated
+ * clock, disk and network in this folder all schedule their work here.
+ *
+ * All randomness comes from the seed. Changing a `fork` label or the order of random draws changes
+ * the run of every seed, including the regression seeds in test/sim.
+ */
 import { EventHeap, type SimProcess, type SimEvent } from './event-heap.js';
 
 /** An invariant does not hold: what the simulator is looking for. */
@@ -14,8 +21,8 @@ export class Violation extends Error {
 const RECENT_MAX = 80;
 
 /**
- * Virtual time: one heap of events, run one by one; after each, every promise that can settle has settled. Nothing here
- * looks at a real clock, so a run is a function of what was scheduled.
+ * The discrete-event scheduler. Events run one at a time in virtual time, and all promises settle
+ * between two events. No real clock is read, so a run is deterministic.
  */
 export class World {
   readonly #heap = new EventHeap();
@@ -51,7 +58,7 @@ export class World {
     return this.#recent;
   }
 
-  /** Runs `run` after `delayMs`, unless `life` ends before; later while `life` is paused. */
+  /** Runs `run` after `delayMs`. Dropped if the process exits; deferred while it is paused. */
   schedule(
     delayMs: number,
     simProcess: SimProcess | null,
@@ -72,14 +79,16 @@ export class World {
     return event;
   }
 
-  /** Ends the run with a violation; the first one counts. Throws, so that the code at fault goes no further. */
+  /**
+   * Ends the run with a violation, and throws to stop the faulty code. The first violation counts.
+   */
   violate(invariant: string, message: string): never {
     const violation = new Violation(invariant, message);
     this.#violation ??= violation;
     throw violation;
   }
 
-  /** As {@link violate}, for code that nobody may throw through: the run ends before the next event. */
+  /** Like {@link violate}, but does not throw: the run ends before the next event. */
   report(invariant: string, message: string): void {
     this.#violation ??= new Violation(invariant, message);
   }
@@ -113,7 +122,8 @@ export class World {
       };
       // From a microtask, the next tick comes only when no microtask is left: all promises have settled by then.
       const again = (): void => process.nextTick(pump);
-      // Also in front of the first event: ticks come before microtasks for a caller that is itself no microtask.
+      // Also before the first event: outside a microtask, ticks would run before pending
+      // microtasks.
       queueMicrotask(again);
     });
   }

@@ -27,7 +27,7 @@ class CrashedLog {
   #term = 1;
   /** What readers saw after each append since the last one that was acknowledged; that one is first. */
   #states: Entry[][] = [[]];
-  /** Entries that must be there after a power cut: acknowledged, and not cut off by anything called since. */
+  /** Entries that must survive a power loss: acknowledged, and not truncated by a later call. */
   #guaranteedCount = 0;
   /** The same without the batch that was acknowledged last. */
   #provenCount = 0;
@@ -190,9 +190,9 @@ describe.each([
   ['SYNC_FLUSH', 0.02],
   ['ASYNC_FLUSH', 0.02],
 ] as const)(
-  'CommitLog and power cuts, %s, share of failed syncs %d',
+  'CommitLog and power loss, %s, probability of a failed sync %d',
   (flushDiskType, failedSyncs) => {
-    it(`keeps its promises over ${SEEDS} seeds of appends, cuts, kills and power cuts`, async () => {
+    it(`keeps its guarantees over ${SEEDS} seeds of appends, truncations, kills and power losses`, async () => {
       for (let seed = 1; seed <= SEEDS; seed++) {
         const random = createPrng(seed).fork('plan');
         const crashed = new CrashedLog(seed, flushDiskType);
@@ -218,8 +218,8 @@ describe.each([
   },
 );
 
-describe('CommitLog and rot', () => {
-  it('never loses an acknowledged entry in silence, whatever byte rots before whatever crash', async () => {
+describe('CommitLog and bit rot', () => {
+  it('never loses an acknowledged entry silently, for any corrupted byte and any crash', async () => {
     let refused = 0;
     for (let seed = 1; seed <= 2 * SEEDS; seed++) {
       const random = createPrng(seed).fork('rot');
@@ -247,7 +247,7 @@ describe('CommitLog and rot', () => {
       );
       // In the last segment start-up finds it, in an older one the first reader does.
       if (!isMqError(failure))
-        throw new Error(`seed ${seed}: the damage went unseen`, { cause: failure });
+        throw new Error(`seed ${seed}: the corruption was not detected`, { cause: failure });
       expect(['LOG_CORRUPTED', 'VERSION_UNSUPPORTED']).toContain(failure.code);
       expect(failure.message).toContain(name);
       refused++;

@@ -34,8 +34,8 @@ describe.each([
   }
 });
 
-// The order of disk operations, and what a power cut leaves, are drawn from the seed.
-describe.each([1, 2, 3, 4, 5])('in memory, with power cuts, seed %i', (seed) => {
+// The seed determines the order of disk operations, and what survives a power loss.
+describe.each([1, 2, 3, 4, 5])('in memory, with power loss, seed %i', (seed) => {
   const flags = { segmentSizeBytes: '64KiB', cacheBytes: '64KiB' };
   const config = loadConfig(commitLogSettings, { flags });
 

@@ -5,11 +5,14 @@ import { type Disk } from '@raftmq/base';
 interface DiskHarness {
   readonly disk: Disk;
   readonly directory: string;
-  /** Takes the power away: open files are gone, what was not synced may be. Undefined for the real disk. */
+  /**
+   * Simulates a power loss: open files are invalid, unsynced data may be lost. Absent for the real
+   * disk.
+   */
   readonly crash?: () => Promise<void>;
 }
 
-/** One promise of `Disk`, as a function of an implementation. Fails by throwing. */
+/** One contract test of `Disk`. Fails by throwing. */
 interface DiskCase {
   readonly name: string;
   /** Only for disks that can lose power. */
@@ -22,7 +25,7 @@ const code = (expected: string) => (error: unknown) => {
   return true;
 };
 
-/** Every promise that `Disk` and `DiskFile` make; run them all against each implementation. */
+/** The contract tests of `Disk` and `DiskFile`, to run against each implementation. */
 export const diskCases: readonly DiskCase[] = [
   {
     name: 'opens, creates and misses files',
@@ -165,10 +168,10 @@ export const diskCases: readonly DiskCase[] = [
     },
   },
   {
-    name: 'keeps what was synced over a power cut',
+    name: 'keeps synced data through a power loss',
     needsCrash: true,
     run: async ({ disk, directory, crash }) => {
-      ok(crash !== undefined, 'the harness can take the power away');
+      ok(crash !== undefined, 'the harness can simulate a power loss');
       const file = await disk.open(`${directory}/file`, { create: true });
       await file.write([Buffer.alloc(10_000, 1)], 0);
       await file.sync();

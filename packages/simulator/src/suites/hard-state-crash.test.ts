@@ -5,7 +5,7 @@ import { MemoryDisk } from './memory-disk.js';
 
 const SEEDS = 300;
 
-it(`never goes back behind a vote that it told, over ${SEEDS} seeds of failed syncs, power cuts and rot`, async () => {
+it(`never loses a saved vote, over ${SEEDS} seeds of failed syncs, power losses and bit rot`, async () => {
   let highestTerm = 0;
   for (let seed = 1; seed <= SEEDS; seed++) {
     const random = createPrng(seed);

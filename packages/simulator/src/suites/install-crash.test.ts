@@ -80,8 +80,8 @@ async function rowsOf({ state }: Machine): Promise<[number, number, number | und
   return [appliedIndex, rows.size, installed?.term];
 }
 
-describe('a state that is taken over', () => {
-  it('has the log begin where the leader has it, and replaces all rows', async () => {
+describe('a snapshot install', () => {
+  it("starts the log where the leader's log starts, and replaces all rows", async () => {
     const { machine: from, entries } = await leader();
     const to = new Machine(2);
     await to.disk.drive(to.start());
@@ -103,7 +103,7 @@ describe('a state that is taken over', () => {
     expect(await rowsOf(to)).toEqual([96, 200, undefined]);
   });
 
-  it('leaves a log that goes on there as it is, and a state that goes on from it too', async () => {
+  it('keeps a matching log, and a state that continues from that log', async () => {
     const { machine: from, entries } = await leader();
     for (const saved of [0, 99]) {
       const to = new Machine(3);
@@ -132,7 +132,7 @@ describe('a state that is taken over', () => {
     expect([to.log.base, to.log.lastIndex]).toEqual([from.log.base, from.log.base.index]);
   });
 
-  it('is given up, and removed, when the disk has no room for it', async () => {
+  it('is abandoned and removed when the disk has no space for it', async () => {
     const { machine: from, entries } = await leader();
     const to = new Machine(5);
     const { disk } = to;
@@ -156,7 +156,7 @@ describe('a state that is taken over', () => {
       });
       expect(await disk.list('/data/install')).toEqual([]);
     }
-    // Votes and entries of this replica need some room, too.
+    // The replica's own votes and entries also need space.
     disk.freeBytes = 64 * 1024 ** 2;
     await expect(transfer(from, to)).rejects.toMatchObject({ code: 'DISK_FULL' });
     disk.freeBytes = 1024 ** 3;
@@ -169,7 +169,7 @@ describe('a state that is taken over', () => {
     expect(to.log.base).toEqual(from.log.base);
   });
 
-  it('is taken over as a whole or not at all, wherever the power goes', async () => {
+  it('is atomic, wherever the power loss occurs', async () => {
     const { machine: from, entries } = await leader();
     let [kept, replaced] = [0, 0];
     for (let seed = 1; seed <= 120; seed++) {

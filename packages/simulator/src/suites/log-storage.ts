@@ -7,15 +7,15 @@ interface LogStorageHarness {
   /** Opens the log; for the second time only after the first one was closed. */
   readonly open: () => Promise<LogStorage>;
   /**
-   * Takes the power away without closing: the log given by `open` is not used any more, what was not durable may be
-   * gone. Undefined for logs that do not survive their process.
+   * Simulates a power loss: the open log is abandoned, and unsynced data may be lost. Absent for
+   * logs that do not survive their process.
    */
   readonly crash?: () => Promise<void>;
   /** Bytes of entries after which `compactThrough` can drop something; small, so that cases stay short. */
   readonly compactionUnitBytes: number;
 }
 
-/** One promise of `LogStorage`, as a function of an implementation. Fails by throwing. */
+/** One contract test of `LogStorage`. Fails by throwing. */
 interface LogStorageCase {
   readonly name: string;
   /** What the harness must be able to do: survive `close`, or a `crash` as well. */
@@ -23,7 +23,7 @@ interface LogStorageCase {
   readonly run: (harness: LogStorageHarness) => Promise<void>;
 }
 
-/** Every promise that `LogStorage` makes; run them all against each implementation. */
+/** The contract tests of `LogStorage`, to run against each implementation. */
 export const logStorageCases: readonly LogStorageCase[] = [
   {
     name: 'begins empty',
@@ -226,17 +226,17 @@ export const logStorageCases: readonly LogStorageCase[] = [
     },
   },
   {
-    name: 'has what it acknowledged after a power cut',
+    name: 'keeps acknowledged entries through a power loss',
     needs: 'crash',
     run: async ({ open, crash, compactionUnitBytes }) => {
-      ok(crash !== undefined, 'the harness can take the power away');
+      ok(crash !== undefined, 'the harness can simulate a power loss');
       const log = await open();
       const old = await fill(log, 3 * compactionUnitBytes);
       const keep = Math.floor(old.length / 2);
       const fresh = makeEntriesBehind(old[keep - 1]!, { count: 5, term: 50 });
       await log.append(fresh);
       const late = makeEntriesBehind(fresh[4]!, { count: 5, term: 50 });
-      log.append(late).catch(() => undefined); // Its fate is open: the power goes meanwhile.
+      log.append(late).catch(() => undefined); // Its outcome is unknown: the power loss comes first.
       await crash();
       const again = await open();
       ok(again.lastIndex >= keep + 5, 'acknowledged entries are there');

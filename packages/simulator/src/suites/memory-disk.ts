@@ -1,3 +1,8 @@
+/*
+ * Crash-consistency and contract tests for the storage code: the commit log, the vote store and
+ * snapshot install. They run on the in-memory disk in this file, where the seed determines the
+ * order of operations and what survives a power loss.
+ */
 import { type Disk, type DiskFile, type DiskUsage, type FileOrigin, type Prng } from '@raftmq/base';
 import { SimDirectory } from '../sim/sim-directory.js';
 import { SimInode } from '../sim/sim-inode.js';
@@ -14,8 +19,8 @@ interface Waiting {
 }
 
 /**
- * A disk in memory whose slow operations happen one by one, when and in which order the test says, and whose power can
- * go at any moment in between. The same page cache and platter as the simulator's disk, without its clock.
+ * An in-memory disk whose operations complete one at a time under the test's control, and which can
+ * lose power between any two. It models the page cache like `SimDisk`, but has no clock.
  */
 export class MemoryDisk implements Disk {
   readonly #random: Prng;
@@ -26,7 +31,9 @@ export class MemoryDisk implements Disk {
   /** The operation with this label fails once. */
   failNext: string | null = null;
   failCode = 'EIO';
-  /** Share of file syncs that fail, ten times as many of new files; the kernel forgets what they should have written. */
+  /**
+   * The probability that a file sync fails and drops its writes; ten times higher for new files.
+   */
   failedSyncs = 0;
   freeBytes = TOTAL_BYTES;
 
@@ -38,7 +45,7 @@ export class MemoryDisk implements Disk {
     return this.#waiting.length;
   }
 
-  /** Lets one waiting operation happen, chosen by chance. Gives false when there is none. */
+  /** Completes one random pending operation. Returns false when there is none. */
   step(): boolean {
     if (this.#waiting.length === 0) return false;
     const [chosen] = this.#waiting.splice(this.#random.integer(0, this.#waiting.length - 1), 1);
@@ -64,13 +71,16 @@ export class MemoryDisk implements Disk {
     promise.then(mark, mark);
     for (let idle = 0; !settled;) {
       if (this.step()) idle = 0;
-      else if (++idle > 1000) throw new Error('waits for something that no disk operation brings');
+      else if (++idle > 1000)
+        throw new Error('deadlock: the promise is pending, but no disk operation is');
       await new Promise((resolve) => setImmediate(resolve));
     }
     return promise;
   }
 
-  /** Kills the process, and with `power` takes the power away too. Files that are open stay silent for ever. */
+  /**
+   * Kills the process, and with `power` also simulates a power loss. Pending calls never settle.
+   */
   async crash(power: boolean): Promise<void> {
     // The dying process gets as far as its next wait for the disk; nothing wakes it again.
     await new Promise((resolve) => setImmediate(resolve));
@@ -86,7 +96,7 @@ export class MemoryDisk implements Disk {
     for (const inode of this.#directory.inodes()) inode.powerLoss(this.#random);
   }
 
-  /** Changes one byte of a file, on the platter and in the cache. */
+  /** Changes one byte of a file, on disk and in the cache. */
   rot(path: string, offset: number, mask: number): void {
     const inode = this.#directory.inode(path)!;
     const byte = inode.read(offset, 1);
@@ -173,7 +183,7 @@ export class MemoryDisk implements Disk {
 }
 
 function refusal(code: string, label: string): Error {
-  return Object.assign(new Error(`${code}: the disk refuses, ${label}`), { code });
+  return Object.assign(new Error(`${code}: injected disk error, ${label}`), { code });
 }
 
 function missing(path: string): Error {

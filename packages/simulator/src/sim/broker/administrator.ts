@@ -3,11 +3,11 @@ import { type GroupConfig, type ResetTarget, type TopicConfig } from '@raftmq/br
 import { SimClient, type ClientTools } from './clients.js';
 
 /**
- * Makes the topics and groups of the scenario; then moves and changes groups, gives topics more and fewer queues, deletes topics
- * and makes them anew, and wakes parked transactions.
+ * Creates the scenario's topics and consumer groups. Then it resets offsets, changes groups,
+ * resizes, deletes and recreates topics, and resumes parked transactions.
  */
 export class Administrator extends SimClient {
-  /** Everything is there, and as the scenario says. */
+  /** All topics and groups exist and match the scenario. */
   ready = false;
   #makesChanges = true;
   readonly #shapes: Prng;
@@ -19,7 +19,7 @@ export class Administrator extends SimClient {
     this.#sizes = this.random.fork('sizes');
   }
 
-  /** No more changes: what is left has to be consumed. */
+  /** Stops making changes, so that the remaining messages can be consumed. */
   finish(): void {
     this.#makesChanges = false;
     this.ready = false;
@@ -29,7 +29,7 @@ export class Administrator extends SimClient {
     const { scenario } = this.tools;
     const { unitMs } = scenario;
     const ordered = scenario.topics.filter(({ type }) => type === 'FIFO');
-    // Ordered messages that wait while their topic gets its other queues.
+    // Start FIFO topics with one queue, so that ordered messages are waiting when queues are added.
     for (const topic of ordered) await this.#putTopic({ ...topic, queues: 1 });
     await this.#setUp(ordered);
     const resizeProbability = this.#sizes.pick([0.2, 1]);
@@ -46,12 +46,12 @@ export class Administrator extends SimClient {
       if (due(scenario.resetEveryMs)) await this.#reset();
       if (due(scenario.recreateTopicEveryMs)) await this.#recreateTopic();
       if (due(scenario.groupChangeEveryMs)) await this.#changeGroup();
-      // Whatever was done to them before.
+      // Restore the scenario's settings after the last change.
       if (!this.#makesChanges && !this.ready) await this.#setUp();
     }
   }
 
-  /** @param later topics that are there already, and not yet as the scenario says */
+  /** @param later existing topics to leave unchanged for now */
   async #setUp(later: readonly TopicConfig[] = []): Promise<void> {
     const { topics, groups } = this.tools.scenario;
     for (const topic of topics) if (!later.includes(topic)) await this.#putTopic(topic);
@@ -71,7 +71,7 @@ export class Administrator extends SimClient {
     });
   }
 
-  /** Mostly of ordered messages. Lite topics stay in their queues. */
+  /** Changes the queue count of a topic, usually a FIFO topic. LITE topics are never resized. */
   async #resize(): Promise<void> {
     const ordered = this.#sizes.withProbability(0.7);
     const topic = this.#sizes.pick(
@@ -82,7 +82,9 @@ export class Administrator extends SimClient {
     await this.#putTopic({ ...topic, queues: this.#sizes.integer(1, topic.queues + 2) });
   }
 
-  /** Transactions of a topic that is gone have no outcome: theirs stays. */
+  /**
+   * Never picks the transaction topic: transactions of a deleted topic have no outcome to check.
+   */
   async #recreateTopic(): Promise<void> {
     const { topics } = this.tools.scenario;
     const topic = this.random.pick(topics.filter(({ type }) => type !== 'TRANSACTION'));
@@ -90,7 +92,7 @@ export class Administrator extends SimClient {
       label: `delete topic ${topic.name}`,
       run: (messaging) => messaging.metadata.deleteTopic(topic.name),
     });
-    // Lite topics stay in their queues; others may have fewer for a while, and sends under way know the old ones.
+    // Recreate with fewer queues for a while, so that in-flight sends refer to missing queues.
     if (topic.type !== 'LITE' && this.#shapes.withProbability(0.5)) {
       const queues = this.#shapes.integer(1, topic.queues);
       await this.call({
@@ -106,7 +108,7 @@ export class Administrator extends SimClient {
   async #changeGroup(): Promise<void> {
     const { groups, cluster } = this.tools.scenario;
     const { config, topic } = this.random.pick(groups);
-    // What it would get again has to be in the logs still.
+    // A recreated group consumes everything again, so the log must still be complete.
     const mayBeRecreated = topic !== 'lite' && cluster.compactEveryMs === Infinity;
     if (mayBeRecreated && this.#shapes.withProbability(0.3)) return this.#recreateGroup(config);
     const changed: GroupConfig = {
@@ -121,7 +123,7 @@ export class Administrator extends SimClient {
     });
   }
 
-  /** It gets everything again, like one that was put back to the beginning. */
+  /** The group receives all messages again, as after a reset to the beginning. */
   async #recreateGroup(config: GroupConfig): Promise<void> {
     this.tools.watch.resetGroups.add(config.name);
     const deleted = this.call({

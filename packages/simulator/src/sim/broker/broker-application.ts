@@ -28,7 +28,7 @@ import { mutateStateMachine, mutateStore } from './broker-mutations.js';
 import { type Mutation } from '../cluster/mutations.js';
 import { SimKv } from './sim-kv.js';
 
-/** How a replica of the simulated broker group is set up; the same on all of them. */
+/** The configuration shared by all replicas of the simulated broker group. */
 export interface BrokerSetup {
   readonly messaging: MessagingServiceSettings;
   readonly state: StateSettings;
@@ -37,19 +37,19 @@ export interface BrokerSetup {
   readonly openQueueFilesMax: number;
 }
 
-/** A broker group among the others of its cluster. */
+/** Connects a broker group to the other broker groups of its cluster. */
 export interface Neighbors {
   readonly brokerGroup: string;
-  /** What keeps its topics and consumer groups equal to those of the others, in one process. */
+  /** Creates the metadata synchronization for one process. */
   sync(application: BrokerApplication, context: ApplicationContext): MetadataSync;
 }
 
-/** One machine's share of a broker group: what its disk keeps beside the log. */
+/** The broker state of one machine that outlives its processes, other than the log. */
 export class BrokerHost implements ApplicationHost<BrokerApplication> {
   readonly setup: BrokerSetup;
   readonly mutation: Mutation | null;
   readonly producers: ProducerLink;
-  /** null = its broker group is the whole cluster. */
+  /** Null when the cluster has only this broker group. */
   readonly neighbors: Neighbors | null;
   readonly #random: Prng;
   #kv: SimKv | null = null;
@@ -91,12 +91,14 @@ interface Parts {
   readonly checkpoints: Checkpoints;
 }
 
-/** The production parts of a broker between the Raft driver and the gRPC edge, in one simulated process. */
+/**
+ * The production broker code between the Raft driver and the gRPC API, in one simulated process.
+ */
 export class BrokerApplication implements Application {
   readonly stateMachine: StateMachine;
   readonly messaging: MessagingService;
   readonly consumeQueues: FileConsumeQueueStore;
-  /** null = its broker group is the whole cluster. */
+  /** Null when the cluster has only this broker group. */
   readonly sync: MetadataSync | null;
   readonly #parts: Parts;
   #proposer: Proposer | null = null;
@@ -202,7 +204,7 @@ export class BrokerApplication implements Application {
   }
 
   propose(proposal: Proposal): void {
-    assert(this.#proposer !== null, 'nobody proposes before there is a driver');
+    assert(this.#proposer !== null, 'the driver is attached before the first proposal');
     this.#proposer.propose(proposal);
   }
 

@@ -1,3 +1,10 @@
+/*
+ * The `broker` workload: simulated producers, consumers and an administrator, against the
+ * production messaging service. It covers deduplication, FIFO order, delayed messages,
+ * transactions, retries and the dead-letter queue.
+ *
+ * Every response is checked against the committed log (model/). Driven by `Cluster`.
+ */
 import { type Prng } from '@raftmq/base';
 import { type LoggedMessage } from '../../model/logged-message.js';
 import { type LoggedHalf } from '../../model/transaction-ledger.js';
@@ -16,7 +23,7 @@ import { Producer } from './producer.js';
 import { producerStreams } from './producer-streams.js';
 import { type Entry } from '@raftmq/raft';
 
-/** The way from the clients of a scenario to its nodes. */
+/** Creates the network between the clients of a scenario and its nodes. */
 export function clientNetwork(
   world: World,
   random: Prng,
@@ -25,13 +32,13 @@ export function clientNetwork(
   return new ClientNetwork(world, random.fork('clients'), { latencyMs, timeoutMs, responseLoss });
 }
 
-/** What a broker group shares with the others of its cluster. */
+/** What a broker group shares with the other broker groups of its cluster. */
 export interface ClusterShare extends Neighbors {
   readonly network: ClientNetwork;
   readonly administrator: (tools: ClientTools) => Administrator;
-  /** Whether nothing is left to consume at any broker group. */
+  /** Whether all broker groups have nothing left to consume. */
   readonly allConsumed: () => boolean;
-  /** The next entry of the group's log is applied at `nodes`, for the first time. */
+  /** Called when the next entry of the group's log is first applied on one of `nodes`. */
   committed(entry: Entry, results: readonly unknown[], nodes: readonly BrokerNode[]): void;
 }
 
@@ -72,7 +79,7 @@ export class BrokerLoad implements Load<BrokerApplication> {
       violate: (invariant, message) => world.violate(invariant, message),
       wants: (group, message) => this.#wants(group, message),
       stored: (index) => {
-        // Whoever has applied it has the entry that was committed, not one that it replaced.
+        // A node that has applied the index holds the committed entry, not a replaced one.
         const holder = this.#nodes.find((node) => (node.application?.appliedIndex ?? 0) >= index);
         if (holder !== undefined && holder.log!.firstIndex <= index) acked(holder, index);
       },
@@ -97,7 +104,7 @@ export class BrokerLoad implements Load<BrokerApplication> {
     return host;
   }
 
-  /** The producers are done, and nobody has to be asked about a transaction any more. */
+  /** Whether the producers have finished and all transactions are decided. */
   get decided(): boolean {
     const { transactions } = this.watch.oracle;
     return transactions.open === 0 && this.#producers.every((producer) => producer.ended);
@@ -159,14 +166,17 @@ export class BrokerLoad implements Load<BrokerApplication> {
   }
 
   lostBehind(): void {
-    this.#world.violate('acked-message-lost', 'a minority lost power, and a majority lost entries');
+    this.#world.violate(
+      'acked-message-lost',
+      'a majority lost entries although only a minority lost power',
+    );
   }
 
   async finish(_leader: () => BrokerNode | null, within: Within): Promise<string | null> {
     const sent = (): boolean =>
       this.#administrator!.ready && this.#producers.every((producer) => producer.ended);
     await within(sent);
-    if (!sent()) return 'a producer is not done, or a topic not there';
+    if (!sent()) return 'a producer did not finish or a topic was not created';
     const { oracle } = this.watch;
     await within(() => oracle.timers.waiting === 0);
     if (oracle.timers.waiting > 0) return `${oracle.timers.waiting} timers did not fire`;
@@ -174,7 +184,7 @@ export class BrokerLoad implements Load<BrokerApplication> {
     await within(() => transactions.open === 0);
     if (transactions.open > 0) return `${transactions.open} transactions were not decided`;
     this.#administrator!.stop();
-    // Another broker group may wait until consumers here have passed over what their filter refuses.
+    // Another broker group may be waiting for consumers here to skip filtered messages.
     await within(() => this.#share?.allConsumed() ?? this.consumed);
     const left = this.#unconsumed();
     if (left !== null) return `${left} was not consumed`;
@@ -187,7 +197,7 @@ export class BrokerLoad implements Load<BrokerApplication> {
     if (!idle()) {
       this.#world.violate(
         'every-promise-settles',
-        `no answer to ${this.#network.running(this.#nodes).slice(0, 5).join(', ') || 'the consumers'}`,
+        `no response to ${this.#network.running(this.#nodes).slice(0, 5).join(', ') || 'the consumers'}`,
       );
     }
     return null;
@@ -200,7 +210,7 @@ export class BrokerLoad implements Load<BrokerApplication> {
   }
 
   beforeLastStart(node: BrokerNode): void {
-    // The log has it all, or others give theirs.
+    // The state can be rebuilt from a complete log, or installed from another replica.
     const canComeBack = node.firstLogIndex === 1 || this.#scenario.cluster.ownRetention;
     if (canComeBack && this.#random.withProbability(0.5)) this.#hosts.get(node.id)!.wipeState();
   }
@@ -214,7 +224,7 @@ export class BrokerLoad implements Load<BrokerApplication> {
     return tags === null || (message.tag !== null && tags.includes(message.tag));
   }
 
-  /** Some message that a group has not consumed; null = there is none. Looks again when the log has grown. */
+  /** Whether every group has consumed all its messages. Cached until the log grows. */
   get consumed(): boolean {
     return this.#unconsumed() === null;
   }
@@ -245,9 +255,9 @@ export class BrokerLoad implements Load<BrokerApplication> {
       const kept = oracle.timers.of(id).filter((timer) => timer.state !== 'fired').length;
       const copies = halves.length === 0 ? placed + kept : this.#visible(id, halves, placed);
       if (sent.acked && copies === 0)
-        this.#world.violate('acked-message-lost', `${id} was acknowledged and is nowhere`);
-      // It is stored once however often it is sent, as long as the log holds the first one: in the topic as it was then,
-      // and in one that took its name.
+        this.#world.violate('acked-message-lost', `${id} was acknowledged but is not stored`);
+      // Retries are deduplicated while the log holds the first copy. A recreated topic may hold one
+      // more copy.
       const keepsLog = this.#scenario.cluster.compactEveryMs === Infinity;
       const timers = oracle.timers.of(id).map(({ topicEpoch }) => topicEpoch ?? 0);
       const topics = new Set([...timers, ...places.map(({ topicEpoch }) => topicEpoch)]).size;
@@ -255,19 +265,22 @@ export class BrokerLoad implements Load<BrokerApplication> {
       if (copies > Math.min(once, sent.attempts - sent.refused)) {
         this.#world.violate(
           'single-entry',
-          `${id} lies in ${copies} places after ${sent.attempts} attempts, ${sent.refused} of them refused`,
+          `${id} is stored ${copies} times after ${sent.attempts} attempts, ${sent.refused} of them rejected`,
         );
       }
     }
   }
 
-  /** @returns how often a transactional message was stored; it is visible once when it was committed, else never */
+  /**
+   * Checks that a transactional message is visible once if committed, and otherwise never.
+   * @returns the number of times it was stored
+   */
   #visible(id: string, halves: readonly LoggedHalf[], placed: number): number {
     const commits = halves.filter((half) => half.state === 'committed').length;
     if (placed === commits && halves.length === 1) return 1;
     this.#world.violate(
       'transaction-visible',
-      `${id} was ${halves.map((half) => half.state).join(', ')}, and lies in ${placed} places`,
+      `${id} was ${halves.map((half) => half.state).join(', ')}, but is stored ${placed} times`,
     );
   }
 
@@ -275,7 +288,7 @@ export class BrokerLoad implements Load<BrokerApplication> {
   #deadLettersOnce(): void {
     const { sends, oracle } = this.watch;
     for (const { config, topic } of this.#groups.values()) {
-      // Who is put back may bury a message once more.
+      // After an offset reset, a group may dead-letter a message again.
       if (this.watch.resetGroups.has(config.name)) continue;
       const letters = oracle.topics.get(`%DLQ%${config.name}`)?.queues[0] ?? [];
       const counts = new Map<string, number>();
@@ -285,7 +298,7 @@ export class BrokerLoad implements Load<BrokerApplication> {
         if (count > copies)
           this.#world.violate(
             'dead-letter-once',
-            `${id} (acked: ${String(sends.known(id)?.acked)}) lies ${count} times in the dead-letter queue of ${config.name}, and ${copies} times in ${topic}`,
+            `${id} (acked: ${String(sends.known(id)?.acked)}) is stored ${count} times in the dead-letter queue of ${config.name}, but ${copies} times in ${topic}`,
           );
       }
     }

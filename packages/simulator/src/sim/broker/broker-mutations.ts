@@ -15,7 +15,7 @@ import {
 } from '@raftmq/raft';
 import { type Mutation } from '../cluster/mutations.js';
 
-/** The state machine, with the mistake in it that the plant's name says. */
+/** Wraps the state machine to inject the bug that `mutation` names. */
 export function mutateStateMachine(mutation: Mutation | null, machine: StateMachine): StateMachine {
   switch (mutation) {
     case 'ack-any-lease':
@@ -43,7 +43,7 @@ export function mutateStateMachine(mutation: Mutation | null, machine: StateMach
   }
 }
 
-/** The store of the state's rows, with a mistake planted. */
+/** Wraps the state store to inject the bug that `mutation` names. */
 export function mutateStore(mutation: Mutation | null, store: StateStore): StateStore {
   switch (mutation) {
     case 'progress-not-saved':
@@ -99,12 +99,12 @@ function savingStore(store: StateStore, save: StateStore['save']): StateStore {
   };
 }
 
-/** The largest number that is written in as many bytes as `value`. */
+/** The largest number whose varint is as long as that of `value`. */
 function largestOfSize(value: number): number {
   return 2 ** (7 * varintSizeBytes(value)) - 1;
 }
 
-/** Applies other commands of the same size than the log has; the log itself stays as it is. */
+/** Replaces commands with others of the same size before applying them. The log is unchanged. */
 class RewritingMachine implements StateMachine {
   readonly #machine: StateMachine;
   readonly #rewrite: (command: Command) => Command;
@@ -137,7 +137,7 @@ class RewritingMachine implements StateMachine {
       const sizeBytes = frame.readUInt32BE(at);
       if (isCommandMagic(frame.readUInt32BE(at + 4))) {
         const rewritten = encodeCommand(this.#rewrite(decodeCommand(frame, at, sizeBytes)));
-        assert(rewritten.length === sizeBytes, 'records behind this one keep their places');
+        assert(rewritten.length === sizeBytes, 'the rewritten command has the same size');
         rewritten.copy(frame, at);
       }
       at += sizeBytes;

@@ -16,7 +16,7 @@ export interface SimGroup {
   readonly topic: string;
   /** null = every message. */
   readonly tags: readonly string[] | null;
-  /** Lets these tags through, said in SQL now and then. */
+  /** A tag or SQL92 filter that accepts `tags`. */
   readonly filter: MessageFilter;
   readonly consumers: number;
 }
@@ -24,7 +24,7 @@ export interface SimGroup {
 /** Everything one seed decides about a broker group and its clients. */
 export interface BrokerScenario {
   readonly cluster: Scenario;
-  /** The smallest election timeout: what times are measured in. */
+  /** The minimum election timeout, which is the unit of all other times. */
   readonly unitMs: number;
   readonly setup: BrokerSetup;
   readonly topics: readonly TopicConfig[];
@@ -33,34 +33,36 @@ export interface BrokerScenario {
   readonly messagesPerSendMax: number;
   readonly bodyBytesMax: number;
   readonly tagNames: readonly string[];
-  /** Share of answers that never reach their client. */
+  /** The probability that a response is lost. */
   readonly responseLoss: number;
   readonly clientLatencyMs: number;
   readonly clientTimeoutMs: number;
   readonly resendMax: number;
-  /** How far ahead delivery times lie at most. */
+  /** The maximum delay of a delayed message. */
   readonly delayMaxMs: number;
   readonly recallProbability: number;
-  /** Share of transactions that their producer forgets, so that it is asked about them. */
+  /**
+   * The probability that a producer leaves a transaction undecided, forcing a transaction check.
+   */
   readonly orphanProbability: number;
-  /** Share of decisions after which the contrary one is tried. */
+  /** The probability that a decision is followed by the opposite decision. */
   readonly contraryProbability: number;
   /** Mean pause between two resets of a group's offsets; Infinity = never. */
   readonly resetEveryMs: number;
-  /** Mean pause between two deletions of a topic, which is made anew at once; Infinity = never. */
+  /** Mean time between two deletions of a topic, which is then recreated; Infinity = never. */
   readonly recreateTopicEveryMs: number;
-  /** Mean pause between two changes of a group: paused or not, attempts, waits; Infinity = never. */
+  /** Mean time between two changes of a group's settings; Infinity = never. */
   readonly groupChangeEveryMs: number;
-  /** Share of receive calls whose leases are renewed while their client lives. */
+  /** The probability that a receive call asks for automatic lease renewal. */
   readonly autoRenewProbability: number;
-  /** Names below the topic of type LITE. */
+  /** The lite topics of the LITE topic. */
   readonly liteNames: readonly string[];
-  /** How often a consumer skips, or asks for the offset of its group. */
+  /** The probability that a consumer reads its offset, and then pulls or skips ahead. */
   readonly offsetProbability: number;
   readonly receiveBatchMax: number;
   readonly invisibleMaxMs: number;
   readonly pollingMaxMs: number;
-  /** What a consumer does with a message that it does not acknowledge at once, as shares. */
+  /** The probabilities of what a consumer does with a message instead of acknowledging it. */
   readonly nackProbability: number;
   readonly forgetProbability: number;
   readonly deadLetterProbability: number;
@@ -68,13 +70,13 @@ export interface BrokerScenario {
   readonly consumerThinkMs: number;
   /** Share of consumers that work like the push consumers of SDKs. */
   readonly pushShare: number;
-  /** Every so many entries the whole state is summed up on every node. */
+  /** Every node computes a digest of its whole state after this many entries. */
   readonly digestEvery: number;
 }
 
 const HOUR_MS = 3_600_000;
 
-/** Draws a broker group, its clients and its troubles. */
+/** Draws a broker group, its clients and its faults. */
 export function drawBrokerScenario(seed: number, random: Prng): BrokerScenario {
   const base = drawScenario(seed, random.fork('cluster'));
   const unitMs = base.core.minElectionTimeoutMs!;
@@ -97,11 +99,11 @@ export function drawBrokerScenario(seed: number, random: Prng): BrokerScenario {
       queues: random.integer(1, 2),
       permission: READ_WRITE,
     });
-  // Back to messages that only some logs still have: nobody could promise that.
+  // No resets with independent retention: only some logs would still have the old messages.
   const resets = base.ownRetention ? Infinity : 1;
   const maxAttempts = random.pick([2, 4, 16]);
   const group = (name: string, topic: string, fifo: boolean, tags: string[] | null): SimGroup => ({
-    // The waits of RocketMQ's list outlast the run.
+    // RocketMQ's default retry delays would outlast the run.
     config: { name, fifo, maxAttempts, retryPolicy: { kind: 'list', waitsMs: [unitMs] } },
     topic,
     tags,
@@ -131,7 +133,7 @@ export function drawBrokerScenario(seed: number, random: Prng): BrokerScenario {
         checkpointIntervalMs: Math.round(unitMs * random.pick([0.5, 2, 10])),
         checkpointLogBytes: random.pick([8192, 1_048_576]),
         maxCheckpointRows: random.pick([16, 16_384]),
-        // Clocks jump, and a message that is sent again is to be known all the same.
+        // Deduplication must survive clock jumps.
         sendDedupWindowMs: 24 * 3_600_000,
         stateFlushIntervalMs: Math.round(unitMs * random.pick([1, 5, 1000])),
         ...(base.ownRetention ? savedOften(unitMs) : {}),
@@ -181,7 +183,7 @@ export function drawBrokerScenario(seed: number, random: Prng): BrokerScenario {
   };
 }
 
-/** A log can lose its beginning only when the state behind it is on disk. */
+/** A log can be compacted only up to the saved state, so save often. */
 function savedOften(unitMs: number): Partial<StateSettings> {
   return { checkpointIntervalMs: unitMs / 2, stateFlushIntervalMs: unitMs / 2 };
 }
@@ -194,11 +196,11 @@ function sqlFilter(tags: readonly string[] | null): MessageFilter {
   return parseMessageFilter(SQL_FILTER_TYPE, expression);
 }
 
-/** A message with its properties takes more room than a value, and clients wait for each other. */
+/** Adapts a Raft scenario to the broker workload, with larger records and slower clients. */
 function clusterOf(base: Scenario, unitMs: number, random: Prng): Scenario {
   return {
     ...base,
-    // Clients of a group that lost acknowledged messages could be promised nothing.
+    // If acknowledged messages could be lost, no client guarantee could be checked.
     logUnverified: 'minority',
     core: {
       ...base.core,

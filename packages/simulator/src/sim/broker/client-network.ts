@@ -7,7 +7,10 @@ import { type BrokerApplication } from './broker-application.js';
 
 export type BrokerNode = SimNode<BrokerApplication>;
 
-/** What a client learns of its call. `refused`: it had no effect and never will; `unknown`: nobody can tell. */
+/**
+ * The outcome of a call as its client sees it. `refused`: the call had no effect and never will.
+ * `unknown`: the call may or may not take effect.
+ */
 export type CallOutcome<T> =
   | { readonly kind: 'ok'; readonly value: T }
   | { readonly kind: 'refused'; readonly code: string }
@@ -16,7 +19,7 @@ export type CallOutcome<T> =
 interface ClientTimes {
   readonly latencyMs: number;
   readonly timeoutMs: number;
-  /** Share of answers that get lost. */
+  /** The probability that a response is lost. */
   readonly responseLoss: number;
 }
 
@@ -30,14 +33,14 @@ export interface ClientCall<T> {
 interface OpenCall {
   readonly label: string;
   readonly lost: () => void;
-  /** The server works on it. */
+  /** The server is processing the call. */
   running: boolean;
 }
 
-/** Share of calls that are held back on their way. */
+/** The probability that a request is delayed. */
 const HELD_BACK = 0.03;
 
-/** Carries calls from simulated clients to the messaging service of a node, and answers back: late, or never. */
+/** Carries client calls to a node's messaging service, and delays or drops the responses. */
 export class ClientNetwork {
   readonly #world: World;
   readonly #random: Prng;
@@ -57,13 +60,13 @@ export class ClientNetwork {
     this.#times = { ...this.#times, responseLoss: 0 };
   }
 
-  /** Calls that one of the servers has not answered: their labels. */
+  /** The labels of the calls that the servers have not responded to. */
   running(nodes: readonly BrokerNode[]): string[] {
     const calls = nodes.flatMap((node) => [...(this.#open.get(node) ?? [])]);
     return calls.flatMap(({ running, label }) => (running ? [label] : []));
   }
 
-  /** A process ended: its clients see the end of their connections. */
+  /** Called when a process exits: its clients see their connections close. */
   nodeDied(node: BrokerNode): void {
     const calls = this.#open.get(node);
     if (calls === undefined) return;
@@ -96,8 +99,9 @@ export class ClientNetwork {
   }
 
   /**
-   * Now and then a replica that passes a call on holds it back, and its connection breaks: the client calls again, and
-   * the first call arrives after that one. Not those that wait for messages: what they are given has to reach somebody.
+   * Models a forwarding replica that delays a request and loses its connection: the client retries,
+   * and the original request arrives after the retry. Long polls are exempt, because the messages
+   * they receive must reach a consumer.
    */
   #heldBackMs({ timeoutMs: giveUpAfterMs }: ClientCall<unknown>): number {
     const { responseLoss, timeoutMs } = this.#times;
@@ -130,7 +134,7 @@ export class ClientNetwork {
       if (this.#random.withProbability(this.#times.responseLoss)) return;
       this.#later(this.#latency(), () => settle(outcome));
     };
-    // Through the process's own queue: a stopped process finds the request when it goes on.
+    // Scheduled on the process, so that a paused process handles the request when it resumes.
     this.#world.schedule(0, simProcess, call.label, () => {
       const application = node.application;
       if (application === null || !node.serving)
@@ -149,7 +153,7 @@ export class ClientNetwork {
         typeof error === 'object' && error !== null && 'stack' in error
           ? String(error.stack)
           : String(error);
-      this.#world.report('no-crash', `${label} failed in an unexpected way: ${stack}`);
+      this.#world.report('no-crash', `${label} failed unexpectedly: ${stack}`);
       return { kind: 'unknown' };
     }
     return error.code === 'REQUEST_TIMEOUT'

@@ -19,7 +19,9 @@ export interface ClientTools {
   readonly nodes: readonly BrokerNode[];
 }
 
-/** Sleeps in virtual time, finds a node to talk to, and ends when told to. */
+/**
+ * The base class of simulated clients: sleeps in virtual time, picks a node, and stops on request.
+ */
 export abstract class SimClient {
   readonly name: string;
   protected readonly tools: ClientTools;
@@ -49,7 +51,7 @@ export abstract class SimClient {
     this.stopping = true;
   }
 
-  /** The broker group that is asked next. */
+  /** The broker group that receives the next call. */
   protected get nodes(): readonly BrokerNode[] {
     return this.tools.nodes;
   }
@@ -66,7 +68,9 @@ export abstract class SimClient {
     return this.sleep(-meanMs * Math.log(1 - this.random.next()));
   }
 
-  /** To the leader as a rule, as forwarding would do; to anyone now and then, and while nobody leads. */
+  /**
+   * Usually calls the leader, as forwarding would. Sometimes, or without a leader, a random node.
+   */
   protected call<T>(call: ClientCall<T>): Promise<CallOutcome<T>> {
     const { network } = this.tools;
     const { nodes } = this;
@@ -76,7 +80,7 @@ export abstract class SimClient {
     return network.call(node, call);
   }
 
-  /** Tries until it is done; for what has to be there before anything else. */
+  /** Retries until the call succeeds or the client stops. */
   protected async retry<T>(call: ClientCall<T>): Promise<T | null> {
     while (!this.stopping) {
       const outcome = await this.call(call);

@@ -6,9 +6,9 @@ import { type CallOutcome } from './client-network.js';
 import { SimClient, type ClientTools } from './clients.js';
 
 /**
- * Receives, and acknowledges most of what it gets; some it sets aside, some it forgets. One that works like the push
- * consumers of SDKs lets the broker renew its leases, makes an attempt again until it is answered, and ends with every
- * message it got.
+ * Receives messages and acknowledges most; it nacks, dead-letters or abandons the others. In push
+ * mode it behaves like an SDK's PushConsumer: it uses automatic lease renewal, retries a receive
+ * until it gets a response, and acks or nacks every message.
  */
 export class Consumer extends SimClient {
   readonly #group: SimGroup;
@@ -23,7 +23,7 @@ export class Consumer extends SimClient {
     this.#push = tools.random.fork(`push ${name}`).withProbability(tools.scenario.pushShare);
   }
 
-  /** No more mischief: whatever comes is acknowledged. */
+  /** Acknowledges every message from now on. */
   finish(): void {
     this.#wellBehaved = true;
   }
@@ -37,7 +37,7 @@ export class Consumer extends SimClient {
       if (says && this.random.withProbability(this.#wellBehaved ? 0.5 : 0.05))
         await this.#terminate();
       const deliveries = await this.#receive(attemptId);
-      // A poll whose answer was lost is made again under the same name.
+      // A poll whose response was lost is retried with the same attempt id.
       if (deliveries === null && (this.#push || this.random.withProbability(0.7))) {
         await this.pause(scenario.unitMs * 0.2);
         continue;
@@ -52,7 +52,9 @@ export class Consumer extends SimClient {
     }
   }
 
-  /** Takes from some lite topics, from all of them in the end; says so again and again, as the topic may be a new one. */
+  /**
+   * Subscribes to some lite topics, and finally to all. Repeated, as the topic may be recreated.
+   */
   async #subscribe(): Promise<void> {
     const { liteNames } = this.tools.scenario;
     if (!this.#wellBehaved && this.random.withProbability(0.7)) return;
@@ -73,7 +75,7 @@ export class Consumer extends SimClient {
     });
   }
 
-  /** What is renewed for it becomes visible soon. It goes on under its name, like a process that starts anew. */
+  /** Reports its termination, which releases its renewed leases, and continues under its name. */
   async #terminate(): Promise<void> {
     const group = this.#group.config.name;
     await this.call({
@@ -82,7 +84,7 @@ export class Consumer extends SimClient {
     });
   }
 
-  /** Asks where the group stands, and reads from there, or skips a little. */
+  /** Reads the group's offset, then pulls from there or skips a few messages. */
   async #workWithOffsets(): Promise<void> {
     const { scenario, watch } = this.tools;
     const { config, topic, filter } = this.#group;
@@ -124,14 +126,14 @@ export class Consumer extends SimClient {
     });
   }
 
-  /** @returns null when nobody knows what came of it */
+  /** @returns null when the outcome is unknown */
   async #receive(attemptId: string): Promise<readonly SeenDelivery[] | null> {
     const { scenario, watch } = this.tools;
     const { config, topic, filter } = this.#group;
     const pollingMs = Math.round(this.random.next() * scenario.pollingMaxMs);
     const queues = scenario.topics.find((one) => one.name === topic)!.queues;
     const oneQueue = this.random.withProbability(0.3) ? this.random.integer(0, queues - 1) : null;
-    // As the edge has it: what a push consumer says of queues is ignored.
+    // Like the gRPC API, ignore the queue that a push consumer names.
     const queueId = this.#push ? null : oneQueue;
     const renews = !this.#wellBehaved && this.random.withProbability(scenario.autoRenewProbability);
     const autoRenew = this.#push || renews;
@@ -161,7 +163,7 @@ export class Consumer extends SimClient {
       },
     });
     if (outcome.kind === 'ok') return outcome.value;
-    // A leader that lost its office refuses what its successor may still commit.
+    // A deposed leader rejects calls that its successor may still commit.
     return outcome.kind === 'refused' && !this.#push ? [] : null;
   }
 
@@ -205,7 +207,11 @@ export class Consumer extends SimClient {
         run: async (messaging) => {
           messaging.receipts.ack(config.name, topic, [edited(deliveries[0]!)]).then(
             ([error]) =>
-              error ?? world.report('receipt-genuine', `an edited handle of ${this.name} counts`),
+              error ??
+              world.report(
+                'receipt-genuine',
+                `a forged receipt handle of ${this.name} was accepted`,
+              ),
             () => undefined,
           );
           const responses = await messaging.receipts.ack(
@@ -223,7 +229,7 @@ export class Consumer extends SimClient {
     }
   }
 
-  /** Until someone answers. A handle that is no good ends it too. */
+  /** Retries until the nack succeeds or the receipt handle is invalid. */
   async #nack(delivery: SeenDelivery): Promise<void> {
     const { unitMs } = this.tools.scenario;
     while (!this.stopping) {
@@ -259,7 +265,7 @@ export class Consumer extends SimClient {
     const { watch } = this.tools;
     const { config, topic } = this.#group;
     await this.call({
-      label: `bury ${this.name}`,
+      label: `dead-letter ${this.name}`,
       run: async (messaging) => {
         await messaging.receipts.forwardToDeadLetterQueue(config.name, topic, targetOf(delivery));
         watch.deadLettered(config.name, delivery);
@@ -276,7 +282,7 @@ function targetOf(delivery: SeenDelivery): AckTarget {
   return { messageId: delivery.messageId, receiptHandle: delivery.receiptHandle };
 }
 
-/** With another number of the attempt in its handle (docs/formats/receipt-handle.md). */
+/** Forges a receipt handle by changing its attempt number (docs/formats/receipt-handle.md). */
 function edited({ messageId, receiptHandle }: SeenDelivery): AckTarget {
   const bytes = Buffer.from(receiptHandle, 'base64url');
   bytes[bytes.length - 9]!++;

@@ -3,7 +3,7 @@ import { type LogOracle } from '../../model/log-oracle.js';
 import { type World } from '../world.js';
 import { type BrokerNode } from './client-network.js';
 
-/** Every queue of a node reads as the committed log says: dense, each offset the one message that it always was. */
+/** Checks that every ConsumeQueue of a node matches the committed log, offset by offset. */
 export async function checkQueues(
   world: World,
   node: BrokerNode,

@@ -4,7 +4,10 @@ import { decodeRecoverOrphanedTransaction } from '@raftmq/protocol';
 import { type World } from '../world.js';
 import { type Producer } from './producer.js';
 
-/** The streams over which the leader asks producers: some questions get lost, and some producers are not there. */
+/**
+ * The streams that carry transaction checks to producers. Some checks are lost, and some producers
+ * are unreachable.
+ */
 export function producerStreams(
   world: World,
   random: Prng,

@@ -8,7 +8,9 @@ import { SimClient } from './clients.js';
 
 type MessagePlace = Partial<Pick<PublishMessage, 'messageGroup' | 'priority' | 'liteTopic'>>;
 
-/** Sends, and sends again what was not answered, under the same ids. Message groups of one producer are its own. */
+/**
+ * Sends messages, and retries failed sends with the same ids. Producers share no message groups.
+ */
 export class Producer extends SimClient {
   #sequence = 0;
   #wellBehaved = false;
@@ -24,7 +26,7 @@ export class Producer extends SimClient {
     }
   }
 
-  /** What sends a message to a queue, by the type of its topic. */
+  /** The fields that route a message to a queue, by topic type. */
   #place(type: TopicType): MessagePlace {
     if (type === 'FIFO') return { messageGroup: `${this.name}-${this.random.integer(0, 3)}` };
     if (type === 'PRIORITY') return { priority: this.random.integer(0, 4) };
@@ -47,7 +49,7 @@ export class Producer extends SimClient {
     );
   }
 
-  /** Messages with a delivery time, some of which are taken back while they wait. */
+  /** Sends delayed messages, and recalls some of them. */
   async #sendTimed(topic: string): Promise<void> {
     const { watch, scenario, world } = this.tools;
     const nowMs = Math.floor(WALL_START_MS + world.nowMs);
@@ -77,7 +79,7 @@ export class Producer extends SimClient {
     }
   }
 
-  /** Half messages, and what this producer decides about them: at once, or when it is asked. */
+  /** Sends half messages, and decides them immediately or at a transaction check. */
   async #transact(topic: string): Promise<void> {
     const { watch, scenario } = this.tools;
     const messages = this.#messages({}).map((message) => ({
@@ -106,7 +108,7 @@ export class Producer extends SimClient {
     }
   }
 
-  /** The broker asks about a half message. */
+  /** Handles a transaction check from the broker. */
   async check(topic: string, id: string): Promise<void> {
     const { scenario } = this.tools;
     if (!this.#wellBehaved && this.random.withProbability(0.2)) return;
@@ -114,7 +116,7 @@ export class Producer extends SimClient {
     await this.#decide(topic, id, verdictOf(id), transactionSource.SERVER_CHECK);
   }
 
-  /** From now on it answers whenever it is asked. */
+  /** Stops sending, and responds to every transaction check from now on. */
   finish(): void {
     this.#wellBehaved = true;
     this.stop();
@@ -135,7 +137,7 @@ export class Producer extends SimClient {
     }
   }
 
-  /** Sends under the same ids until there is an answer, or patience ends. */
+  /** Retries with the same ids until the send succeeds or the producer gives up. */
   async #sendWithRetries<T>(
     topic: string,
     ids: readonly string[],
@@ -185,7 +187,7 @@ export function newMessage(messageId: string, { nowMs }: World): PublishMessage 
   };
 }
 
-/** What became of the local transaction: a third is rolled back. */
+/** The outcome of the local transaction: one third are rolled back. */
 function verdictOf(id: string): boolean {
   return crc32(Buffer.from(id)) % 3 !== 0;
 }

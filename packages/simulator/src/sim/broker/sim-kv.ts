@@ -4,8 +4,8 @@ import { type SimDisk } from '../disk.js';
 import { type SimProcess } from '../event-heap.js';
 
 /**
- * The key-value engine of one machine. A batch is there as a whole or not at all. What was written survives a kill; of
- * what was not flushed a power cut leaves some first batches, as a write-ahead log does.
+ * The key-value engine of one machine. Batches are atomic and survive a process kill. A power loss
+ * keeps a prefix of the unflushed batches, as a write-ahead log does.
  */
 export class SimKv {
   readonly #disk: SimDisk;
@@ -26,13 +26,13 @@ export class SimKv {
     for (const batch of kept) this.#write(batch);
   }
 
-  /** Everything is gone: someone removed the directory. */
+  /** Simulates the removal of the directory. */
   wipe(): void {
     this.#engine = new MemoryKvEngine();
     this.#unflushed = [];
   }
 
-  /** The engine as the process `life` sees it. */
+  /** The engine as one process sees it. */
   attach(simProcess: SimProcess): KvEngine {
     const operate = (kind: 'write' | 'sync', effect: () => void): Promise<void> =>
       this.#disk.operate(simProcess, kind, `kv ${kind}`, effect);
@@ -79,7 +79,7 @@ export class SimKv {
     this.#unflushed.push(batch);
   }
 
-  /** Only what was written before the call was made is certain to be on disk. */
+  /** Only the batches written before the flush call become durable. */
   #flush(count: number): void {
     const late = this.#unflushed.slice(count);
     this.#engine.loseUnflushed();

@@ -4,53 +4,57 @@ import { type Proposal, type StateMachine } from '@raftmq/raft';
 import { type SimDisk } from '../disk.js';
 import { type SimProcess } from '../event-heap.js';
 
-/** What a process has when its application starts up: its log is open, its driver is not made yet. */
+/** What an application gets at startup, after the log is open and before the driver exists. */
 export interface ApplicationContext {
   readonly simProcess: SimProcess;
   readonly clock: Clock;
   readonly disk: Disk;
-  /** The same disk as the machine has it, for stand-ins of what is no file. */
+  /** The machine's view of the same disk, for simulated stores that are not files. */
   readonly machineDisk: SimDisk;
   readonly log: CommitLog;
-  /** Where another replica's state may wait; to be taken over before the own one is loaded. */
+  /**
+   * May hold a snapshot from another replica, which must be installed before the state is loaded.
+   */
   readonly inbox: InstallInbox;
   /** The machine's data directory on the simulated disk. */
   readonly directory: string;
   readonly logger: Logger;
-  /** Something failed that a process does not survive. */
+  /** Reports an error that terminates the process. */
   readonly onFatal: (error: unknown) => void;
 }
 
-/** What takes proposals, and confirms that it leads: the driver. */
+/** The part of the Raft driver that accepts proposals and confirms leadership. */
 export interface Proposer {
   propose(proposal: Proposal): void;
   readIndex(): Promise<number>;
 }
 
-/** One process's part above Raft: the state machine, and whatever lives on it. */
+/** The code above Raft in one process: the state machine and the services that use it. */
 export interface Application {
   readonly stateMachine: StateMachine;
-  /** The state is that behind this entry; a state that was installed is ahead of what the machine has taken in. */
+  /**
+   * The last entry reflected in the state. After a snapshot install, ahead of the state machine.
+   */
   readonly appliedIndex: number;
-  /** The state as it is saved, for other replicas. */
+  /** The saved state, from which snapshots for other replicas are read. */
   readonly portableState: PortableState;
   /** Saves the state as it is now, as far as the log on disk allows. */
   save(): Promise<void>;
-  /** Log entries through here are not needed to start again after a power cut. */
+  /** Entries up to this index are not needed to restart after a power loss. */
   readonly durableIndex: number;
-  /** A sum over the whole state: equal on two nodes that applied the same entries. */
+  /** A digest of the whole state, equal on nodes that applied the same entries. */
   digest(): string;
-  /** The driver is made, and about to start. */
+  /** Called after the driver is created, before it starts. */
   attach(proposer: Proposer): void;
   /** The driver runs. */
   started(): void;
-  /** The first step of a clean stop: nobody is served any more. */
+  /** The first step of a clean shutdown: stops serving requests. */
   stopServing(): void;
   /** The last step of a clean stop: nothing is applied any more. */
   close(): Promise<void>;
 }
 
-/** The lasting half of an application on one machine: what its processes leave behind, and how a new one begins. */
+/** The persistent part of an application on one machine, which opens it for each new process. */
 export interface ApplicationHost<A extends Application = Application> {
   open(context: ApplicationContext): Promise<A>;
   /** The machine lost power: what was not flushed may be gone. Called after the process died. */

@@ -2,9 +2,10 @@ import { type Prng } from '@raftmq/base';
 import { type SimNode } from './node.js';
 
 /**
- * Picks a committed entry of a node that serves.
- * @returns what kills the node and starts it with a flipped bit in that entry. It does so once a later batch is durable, as damage in the
- *   last one looks like a torn write; and only in the last file, which a start reads (R24)
+ * Picks a committed entry of a serving node to corrupt.
+ * @returns a function that kills the node and restarts it with a flipped bit in that entry. It acts
+ *   only once a later batch is durable, because damage in the last batch looks like a torn write,
+ *   and only in the last segment, which recovery reads (R24)
  */
 export function planBitRot(node: SimNode, random: Prng): () => void {
   const { simProcess, disk, durableIndex } = node;

@@ -1,3 +1,10 @@
+/*
+ * A simulated Raft group: its nodes, the nemesis that injects faults, and the invariants (election
+ * safety, log matching, leader completeness, state machine safety, durability).
+ *
+ * A run has a safety phase with faults, then a liveness phase in which the replicas must converge.
+ * Called by run/run-seed.ts and groups/two-groups.ts.
+ */
 import { type Prng } from '@raftmq/base';
 import { type Entry } from '@raftmq/raft';
 import { BackedByMajority } from './response-invariants.js';
@@ -14,13 +21,16 @@ import { type Mutation } from './mutations.js';
 import { nodeIds, type Scenario } from './scenario.js';
 import { type World } from '../world.js';
 
-/** What makes a load, given how to tell that an entry of a node's log was acknowledged. */
+/** Creates a workload. `acked` reports that an entry of a node's log was acknowledged. */
 type LoadFactory<A extends Application> = (
   random: Prng,
   acked: (node: SimNode<A>, index: number) => void,
 ) => Load<A>;
 
-/** A group of production replicas on simulated machines, its clients, its troubles, and what must hold throughout. */
+/**
+ * One Raft group of production replicas on simulated machines, with workload, faults and
+ * invariants.
+ */
 export class Cluster<A extends Application = Application> {
   readonly world: World;
   readonly scenario: Scenario;
@@ -30,7 +40,7 @@ export class Cluster<A extends Application = Application> {
   readonly operator: Operator | null;
   readonly committed = new CommittedHistory();
   readonly #invariants: readonly Invariant[];
-  /** Those that clients know, and that have to agree in the end. */
+  /** The nodes that clients know, which must converge at the end. */
   readonly #members: SimNode<A>[];
   readonly #random: Prng;
   readonly #retention: Prng;
@@ -84,7 +94,8 @@ export class Cluster<A extends Application = Application> {
     this.operator = scenario.changesReplicas ? new Operator(this, random.fork('operator')) : null;
     this.#invariants = [
       ...createInvariants(world, this.nodes, this.committed, lost),
-      // A successor has the id of another machine, and an only voter needs nobody's answer.
+      // These assume fixed membership: a replacement reuses an id, and a sole voter needs no
+      // responses.
       ...(scenario.changesReplicas
         ? []
         : [
@@ -106,24 +117,24 @@ export class Cluster<A extends Application = Application> {
     };
   }
 
-  /** How often committed entries were on no disk any more, as may be with ASYNC_FLUSH. */
+  /** How often committed entries were lost from all disks, which ASYNC_FLUSH allows. */
   get losses(): number {
     return this.#losses;
   }
 
-  /** How often a node took over the state of another one. */
+  /** The number of snapshot installs. */
   get installs(): number {
     return this.nodes.reduce((total, node) => total + node.installs, 0);
   }
 
-  /** Phase one: everything at once. */
+  /** Phase one: run the workload while injecting faults. */
   async safetyPhase(): Promise<void> {
     const { world, scenario } = this;
     this.start();
     await world.run(() => world.nowMs >= scenario.safetyMs || this.operator?.waitsFor === null);
   }
 
-  /** Starts nodes, clients and troubles. */
+  /** Starts the nodes, the clients and the nemesis. */
   start(): void {
     for (const node of this.nodes) node.boot();
     this.load.start(this.#members);
@@ -132,7 +143,7 @@ export class Cluster<A extends Application = Application> {
     if (this.scenario.compactEveryMs !== Infinity) this.#compactNext();
   }
 
-  /** Phase two: no more faults; the group must agree, answer everyone, and have lost nothing. */
+  /** Phase two: without faults, the group must converge, respond to all calls, and lose nothing. */
   async livenessPhase(): Promise<void> {
     this.heal();
     if (this.operator !== null) await this.#finishChanges(this.operator);
@@ -145,7 +156,8 @@ export class Cluster<A extends Application = Application> {
       const { changes } = operator;
       const deadlineMs = world.nowMs + scenario.livenessMs;
       await world.run(() => world.nowMs >= deadlineMs || operator.changes > changes);
-      if (operator.changes === changes) this.#notConverged(`no end of "${operator.waitsFor}"`);
+      if (operator.changes === changes)
+        this.#notConverged(`the operator did not get past "${operator.waitsFor}"`);
     }
     for (const node of this.nodes.filter((each) => !operator.members.includes(each))) {
       this.#members.splice(this.#members.indexOf(node), 1);
@@ -154,33 +166,33 @@ export class Cluster<A extends Application = Application> {
     }
   }
 
-  /** No more faults, and no new requests but those that are needed to come to an end. */
+  /** Stops faults and new requests, except the requests needed to finish the workload. */
   heal(): void {
     this.nemesis.heal();
     this.load.stop();
   }
 
-  /** Comes to an end, and looks at what there is. */
+  /** Finishes the workload, waits for the replicas to converge, and runs the final checks. */
   async converge(): Promise<void> {
     const { world, scenario } = this;
     const deadlineMs = world.nowMs + scenario.livenessMs;
     const within = (done: () => boolean): Promise<void> =>
       world.run(() => world.nowMs >= deadlineMs || done());
     await within(() => this.#leader() !== null);
-    if (this.#leader() === null) this.#notConverged('no node leads and takes writes');
+    if (this.#leader() === null) this.#notConverged('no writable leader was elected');
     const undone = await this.load.finish(() => this.#leader(), within);
     if (undone !== null) this.#notConverged(undone);
     await within(() => this.#settled());
-    if (!this.#settled()) this.#notConverged('the replicas do not come to the same state');
+    if (!this.#settled()) this.#notConverged('the replicas did not converge');
     this.#sameDigests();
     await this.load.verdict();
     this.#restartOne();
     await within(() => this.#leader() !== null && this.#settled());
-    if (!this.#settled()) this.#notConverged('a replica that starts again does not catch up');
+    if (!this.#settled()) this.#notConverged('a restarted replica did not catch up');
     this.#sameDigests();
   }
 
-  /** One process ends, and begins anew with what its disk has. */
+  /** Restarts one process from its disk. */
   #restartOne(): void {
     const node = this.#random.pick(this.#members);
     if (this.#random.withProbability(0.5)) node.kill();
@@ -210,7 +222,7 @@ export class Cluster<A extends Application = Application> {
 
   #settled(): boolean {
     const lastIndex = this.committed.lastIndex;
-    // Asked before each event, and nearly always enough.
+    // A cheap check first: this runs before every event.
     if (this.#members.some(({ application }) => application?.appliedIndex !== lastIndex))
       return false;
     return this.#members.every(({ driver }) => {
@@ -232,7 +244,7 @@ export class Cluster<A extends Application = Application> {
       if (digest === expected) continue;
       this.world.violate(
         'convergence',
-        `n${node.id} has digest ${digest}, the first one has ${expected}`,
+        `n${node.id} has digest ${digest}, but the first replica has ${expected}`,
       );
     }
   }
@@ -244,7 +256,7 @@ export class Cluster<A extends Application = Application> {
     );
   }
 
-  /** The records of one entry are acknowledged one after the other: it is looked at once. */
+  /** The records of an entry are acknowledged consecutively; the entry is checked only once. */
   #acked(node: SimNode<A>, index: number): void {
     if (index === this.#ackedIndex) return;
     this.#ackedIndex = index;
@@ -252,7 +264,7 @@ export class Cluster<A extends Application = Application> {
     for (const invariant of this.#invariants) invariant.acked?.(node, entry);
   }
 
-  /** Whether the node's machine may lose power, with all that its disk does not have. */
+  /** Whether the scenario allows this node to lose its unsynced writes now. */
   #mayLoseWrites(node: SimNode<A>): boolean {
     const { logUnverified, nodeCount } = this.scenario;
     if (logUnverified === 'any') return true;
@@ -262,12 +274,12 @@ export class Cluster<A extends Application = Application> {
 
   #lostBehind(index: number): void {
     this.#losses++;
-    // Indexes come again.
+    // Indexes will be reused.
     this.#ackedIndex = 0;
     this.load.lostBehind(index);
   }
 
-  /** What every node has on disk and does not need to start again may go. */
+  /** Schedules compaction of the entries that no node needs for a restart. */
   #compactNext(): void {
     this.world.schedule(this.scenario.compactEveryMs, null, 'compact', () => {
       this.#compactNext();
@@ -281,7 +293,7 @@ export class Cluster<A extends Application = Application> {
     });
   }
 
-  /** Some nodes drop what they do not need themselves. In the end it stops, so that all can come to the same state. */
+  /** Compacts some logs independently. Stops with the faults, so that the replicas can converge. */
   #compactSome(): void {
     if (!this.nemesis.running) return;
     const keepFromIndex = this.load.keepFromIndex();

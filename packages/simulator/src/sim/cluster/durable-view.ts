@@ -15,8 +15,8 @@ interface Segment {
 }
 
 /**
- * What the platter of a node holds, read past the code under test: only the documented layout of the files is known
- * here (`docs/formats/`), none of the code that writes them.
+ * Reads the durable contents of a node's disk. It relies only on the documented file formats
+ * (`docs/formats/`), not on the code under test.
  */
 export class DurableView {
   readonly #disk: SimDisk;
@@ -25,7 +25,7 @@ export class DurableView {
   readonly #flushed: boolean;
   /** Size of the head of a segment file; the same for all of them. */
   #headSizeBytes: number | null = null;
-  /** Of the names as they were in this version. */
+  /** Cached for the directory version `#namesVersion`. */
   #segments: readonly Segment[] = [];
   #namesVersion = -1;
 
@@ -41,7 +41,7 @@ export class DurableView {
     this.#voteDirectory = voteDirectory;
   }
 
-  /** Whether the whole frame of `entry` would survive a power cut now; with ASYNC_FLUSH, the end of the process. */
+  /** Whether `entry` would survive a power loss now; with ASYNC_FLUSH, a process kill. */
   holds(entry: Entry): boolean {
     const segment = this.#segmentOf(entry.position);
     if (segment === null) return false;
@@ -57,7 +57,7 @@ export class DurableView {
       : this.#disk.isWritten(path, offset, entry.frame);
   }
 
-  /** Term and vote that a restart after a power cut would find. */
+  /** The term and vote that a restart after a power loss would find. */
   vote(): HardState {
     let newest = { sequence: 0, term: 0, votedFor: null as number | null };
     for (const name of ['vote-a', 'vote-b']) {

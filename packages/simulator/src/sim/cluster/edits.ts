@@ -1,6 +1,6 @@
 /**
- * One place in the bundled program, and what takes its place. `file` is below `packages/`. In `from`, `...` stands for any text
- * within a line, and white space for any white space.
+ * A text replacement in the bundled program. `file` is relative to `packages/`. In `from`, `...`
+ * matches any text within a line, and white space matches any white space.
  */
 export type Edit = readonly [file: string, from: string, to: string];
 
@@ -14,14 +14,14 @@ const SLOTS = 'raft/src/log/two-slot-file.ts';
 const mutation = (what: string, ...edits: Edit[]) => ({ workload: 'raft', what, edits }) as const;
 const inBroker = (what: string, ...edits: Edit[]) => ({ workload: 'broker', what, edits }) as const;
 
-/** Mistakes for which brokers have no switch: the simulator writes them into a copy of its own program. */
+/** Mutations that have no switch in the broker: the simulator edits a copy of its own bundle. */
 export const sourceMutations = {
-  'votes-twice': mutation('a replica votes for a second candidate of one term', [
+  'votes-twice': mutation('a replica votes for a second candidate in one term', [
     core('vote'),
     '!free ||',
     '',
   ]),
-  'vote-forgotten': mutation('a replica that starts again knows its term, and not its vote', [
+  'vote-forgotten': mutation('a restarted replica keeps its term but forgets its vote', [
     core('replica'),
     'options.hardState.votedFor',
     'null',
@@ -31,33 +31,33 @@ export const sourceMutations = {
     'state.votedFor ?? -1',
     '-1',
   ]),
-  'longest-log-wins': mutation('votes go by the length of a log, whatever its last term', [
+  'longest-log-wins': mutation('voters compare log lengths and ignore the last term', [
     core('vote'),
     'request.lastTerm !== lastTerm',
     'false',
   ]),
-  'shorter-log-wins': mutation('votes go by the last term of a log, whatever its length', [
+  'shorter-log-wins': mutation('voters compare last terms and ignore the log length', [
     core('vote'),
     'request.lastIndex >= lastIndex',
     'true',
   ]),
-  'pre-votes-count': mutation('a late answer to a pre-vote counts as a vote', [
+  'pre-votes-count': mutation('a late pre-vote response counts as a vote', [
     core('candidate'),
     'if (!asked ||...return; if (response.pre...return;',
     'if (!asked) return;',
   ]),
-  'no-pre-vote': mutation('a replica that hears no leader begins a new term at once', [
+  'no-pre-vote': mutation('a replica starts an election without a pre-vote', [
     core('follower'),
     'preCampaign(replica)',
     'campaign(replica, false)',
   ]),
-  'no-check-quorum': mutation('a leader that nobody answers goes on leading', [
+  'no-check-quorum': mutation('a leader that gets no responses does not step down', [
     core('leader'),
     'scratch[at] = nowMs;',
     'return Infinity;',
   ]),
   'no-noop': mutation(
-    'a new leader takes what it has for committed, without an entry of its own',
+    'a new leader commits its log without appending a no-op entry',
     [
       core('leader'),
       'appendNoop(replica, replica.leader);',
@@ -70,7 +70,7 @@ export const sourceMutations = {
     '/ 2) + 1',
     '/ 2)',
   ]),
-  'old-leader-obeyed': mutation('messages of earlier terms are followed', [
+  'old-leader-obeyed': mutation('messages from earlier terms are accepted', [
     core('raft-core'),
     'message.term < replica.term',
     'false',
@@ -80,39 +80,39 @@ export const sourceMutations = {
     '= replica.durableIndex;',
     '= replica.log.lastIndex;',
   ]),
-  'heartbeat-acks-unsynced': mutation(
-    'the answer to a heartbeat acknowledges entries that are not synced yet',
-    [core('follower'), 'Math.min(knownIndex, replica.durableIndex)', 'knownIndex'],
-  ),
+  'heartbeat-acks-unsynced': mutation('a heartbeat response acknowledges unsynced entries', [
+    core('follower'),
+    'Math.min(knownIndex, replica.durableIndex)',
+    'knownIndex',
+  ]),
   'commit-as-told': mutation(
-    'a follower commits what its leader has, whether its own entries match or not',
+    "a follower adopts the leader's commit index even if its entries do not match",
     [
       core('follower'),
       'request.commitIndex, provenIndex',
       'request.commitIndex, replica.log.lastIndex',
     ],
   ),
-  'previous-term-unchecked': mutation('entries are appended behind an entry of another term', [
-    core('follower'),
-    'return matches;',
-    'return true;',
-  ]),
-  'truncate-unproven': mutation('a late request cuts off what came after it', [
+  'previous-term-unchecked': mutation(
+    "a follower appends without checking the previous entry's term",
+    [core('follower'), 'return matches;', 'return true;'],
+  ),
+  'truncate-unproven': mutation('a delayed append request truncates newer entries', [
     core('follower'),
     '=== entries[i].term) continue',
     '=== entries[i].term && index <= commitIndex) continue',
   ]),
-  'window-not-reset': mutation('requests that were lost keep their place in the window', [
+  'window-not-reset': mutation('lost requests stay in the in-flight window', [
     core('progress'),
     'this.#head = 0; this.#count = 0; this.#bytes = 0;',
     '',
   ]),
-  'reads-unconfirmed': mutation('a leader serves reads without asking anybody', [
+  'reads-unconfirmed': mutation('a leader serves reads without confirming its leadership', [
     core('leader'),
     'let answered = 1',
     'let answered = Infinity',
   ]),
-  'read-round-reused': mutation('a read is confirmed by the round before its own', [
+  'read-round-reused': mutation('a read is confirmed by the previous heartbeat round', [
     core('leader'),
     '>= reads.round',
     '>= Math.max(1, reads.round - 1)',
@@ -122,94 +122,93 @@ export const sourceMutations = {
     'replica.commitIndex < leader.noopIndex',
     'false',
   ]),
-  'apply-before-commit': mutation('entries are applied as soon as they are on the own disk', [
+  'apply-before-commit': mutation('entries are applied as soon as they are on the local disk', [
     DRIVER,
     'run(this.#committedThrough)',
     'run(Math.max(this.#committedThrough, this.#core.durableIndex))',
   ]),
-  'early-ack-unsynced': mutation('with ASYNC, a leader acknowledges before its own disk has it', [
+  'early-ack-unsynced': mutation('with ASYNC, a leader acknowledges before its own sync', [
     EARLY,
     '|| next.index > core.durableIndex',
     '',
   ]),
-  'lag-unbounded': mutation('with ASYNC, a leader acknowledges however far the others are behind', [
+  'lag-unbounded': mutation('with ASYNC, a leader acknowledges regardless of replication lag', [
     EARLY,
     '>= this.#lagMaxMs',
     '>= Infinity',
   ]),
   'lease-unchecked': mutation(
-    'a timer looks at the lease, and nothing that a leader sends or acknowledges does',
+    'the leader lease is checked by a timer only, not before sends and acknowledgments',
     [EARLY, '!core.leaseValid(nowMs)', 'core.role !== "leader"'],
     [core('raft-core'), 'input.kind !== "propose"', 'input.kind === "tick"'],
     [DRIVER, 'gapMs <= this.#config.stallMs', 'true'],
   ),
-  'lost-disk-votes': mutation('a replica that knows that it lost its memory votes', [
+  'lost-disk-votes': mutation('a replica votes although it knows that it lost its data', [
     core('vote'),
     '|| replica.lostDisk',
     '',
   ]),
-  'sync-retried': mutation('a sync of the log that failed is tried again, and believed', [
+  'sync-retried': mutation('a failed log sync is retried and trusted', [
     log('log-writer'),
     'segment.file.sync()',
     'segment.file.sync().catch(() => segment.file.sync())',
   ]),
   'tail-not-rewritten': mutation(
-    'after a failed sync, the next process believes the log that the kernel shows',
+    'after a failed sync, the next process trusts the log in the page cache',
     [log('recovery'), 'await rewrite(...;', ''],
   ),
   'header-not-rewritten': mutation(
-    'after a failed sync, the next process believes the header of a log file',
+    'after a failed sync, the next process trusts the segment header',
     [log('recovery'), 'await file.write([encodeSegmentHeader...;', ''],
   ),
-  'directory-not-synced': mutation('entries go into a new file whose name is not synced', [
-    log('segment-file'),
-    'await disk.syncDirectory(directory);',
-    '',
-  ]),
-  'slots-not-synced': mutation('term and vote are written, and never synced', [
+  'directory-not-synced': mutation(
+    'entries are written to a new segment whose directory is not synced',
+    [log('segment-file'), 'await disk.syncDirectory(directory);', ''],
+  ),
+  'slots-not-synced': mutation('term and vote are written but never synced', [
     SLOTS,
     'await file.sync();',
     '',
   ]),
-  'length-trusted': mutation('an entry counts as whole by its length, without its checksum', [
+  'length-trusted': mutation('an entry is validated by its length, not by its checksum', [
     core('entry'),
     '!== header.payloadCrc',
     '=== null',
   ]),
-  'mark-ahead': mutation('the log notes as durable what it is about to sync', [
+  'mark-ahead': mutation('the log marks data as durable before syncing it', [
     log('log-writer'),
     'durableEnd: this.#durableEnd, batchEnd: end, strict: true',
     'durableEnd: end, batchEnd: end, strict: true',
   ]),
-  'stale-tail-kept': mutation('entries that were replaced stay in the file behind the new ones', [
+  'stale-tail-kept': mutation('replaced entries stay in the segment after the new entries', [
     log('log-writer'),
     'await keep.file.truncate(...;',
     '',
   ]),
-  'stale-segment-kept': mutation('files of entries that were replaced stay', [
+  'stale-segment-kept': mutation('segments of replaced entries are not deleted', [
     log('log-writer'),
     'await this.#removeFiles(...;',
     '',
   ]),
   'damage-skipped': mutation(
-    'a damaged entry in the middle of the log is taken for a torn end',
+    'a corrupt entry in the middle of the log is treated as a torn write',
     [log('recovery'), 'scanned.end < mark.durableEnd', 'false'],
     [log('recovery'), 'scanned.end < mark.batchEnd', 'false'],
   ),
   'retention-by-wall-clock': mutation(
-    'files of the log are as old as the clock of the machine says',
+    "retention measures segment age with the machine's wall clock",
     [
       log('retention'),
       'Math.min(nowWallMs - lastMs, uptimeMs + beforeMs)',
       'request.machineWallMs - lastMs',
     ],
   ),
-  'applied-index-apart': inBroker('the applied index is saved in another batch than its rows', [
+  'applied-index-apart': inBroker('the applied index is saved in a different batch than its rows', [
     'broker-store/src/state-store/kv-state-store.ts',
     'return this.#kv.write({ puts: [meta, ...;',
     'await this.#kv.write({ puts, deletes }); return this.#kv.write({ puts: [meta], deletes: [] });',
   ]),
-  'offsets-off-log': inBroker('the leader keeps committed offsets to itself', [
+  'offsets-off-log': inBroker('the leader does not replicate committed consumer offsets', [
     'broker/src/leader/offsets/group-offsets.ts',
     'const committed = await proposer.command(',
     'const { tables } = this.#options; const committed = ((command) => applyCommand({ tables, nowMs: tables.appliedAtMs }, command, null))(',
@@ -219,7 +218,7 @@ export const sourceMutations = {
     'this.#claimBatch(nowMs)',
     'this.#claimBatch(clock.monotonicMs())',
   ]),
-  'receipts-unsigned': inBroker('a receipt handle is believed without its signature', [
+  'receipts-unsigned': inBroker('the signature of a receipt handle is not verified', [
     'protocol/src/handles/receipt-handle.ts',
     'wrong === 0',
     'true',

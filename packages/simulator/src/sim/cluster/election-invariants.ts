@@ -2,7 +2,10 @@ import { type NodeId, type PeerMessage } from '@raftmq/raft';
 import { type World } from '../world.js';
 import { type Invariant } from './invariants.js';
 
-/** A node has one vote in a term, however often it starts again (R01). A second one seldom makes two leaders. */
+/**
+ * A node votes once per term, even across restarts (R01). Checked directly, because a second vote
+ * rarely produces two leaders.
+ */
 export class OneVote implements Invariant {
   readonly name = 'one-vote';
   readonly #world: World;
@@ -24,12 +27,14 @@ export class OneVote implements Invariant {
   }
 }
 
-/** A leader that nobody answers gives up (R08). Times are of its own clock, which answers echo. */
+/**
+ * A leader that gets no responses steps down (R08). Times are the leader's, echoed in responses.
+ */
 export class CheckQuorum implements Invariant {
   readonly name = 'leader-is-heard';
   readonly #world: World;
   readonly #leaseMs: number;
-  /** By term and leader: of the first request, or the newest that was answered. */
+  /** By term and leader: the send time of the first request, or of the newest with a response. */
   readonly #heardMs = new Map<number, number>();
 
   constructor(world: World, leaseMs: number) {
@@ -48,7 +53,7 @@ export class CheckQuorum implements Invariant {
     else if (sentAtMs - heardMs > 2 * this.#leaseMs)
       this.#world.violate(
         this.name,
-        `n${from} leads in term ${term}, unheard for ${(sentAtMs - heardMs).toFixed(0)} ms`,
+        `n${from} is still leader in term ${term} after ${(sentAtMs - heardMs).toFixed(0)} ms without a response`,
       );
   }
 }

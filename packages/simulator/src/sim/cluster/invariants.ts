@@ -14,16 +14,16 @@ import { type World } from '../world.js';
 export interface WatchedNode {
   readonly id: NodeId;
   readonly role: RoleStatus;
-  /** What its log says of the members; null = nothing. */
+  /** The membership recorded in its log, if any. */
   readonly membership: Membership | null;
   readonly nodeConfig: { readonly voters: readonly NodeId[] };
   readonly chain: LogChain;
   readonly durable: DurableView;
   /** Its process has followed a leader. */
   readonly hasFollowed: boolean;
-  /** Its machine lost power after its log had reached the entry at `index`, with ASYNC_FLUSH: it may be gone. */
+  /** Whether the entry at `index` may have been lost in a power loss with ASYNC_FLUSH. */
   mayHaveLost(index: number): boolean;
-  /** The entry at `index` is no longer in its log, as its state has it for good. */
+  /** Whether the entry at `index` was compacted, so that the saved state covers it. */
   isPast(index: number): boolean;
   /** Entries `fromIndex` .. `throughIndex` of the log as the process sees it. */
   read(fromIndex: number, throughIndex: number): readonly Entry[];
@@ -35,26 +35,26 @@ interface OpenedLog {
   readonly lastIndex: number;
 }
 
-/** Something that must hold at all times; each hook is called right when its event happens. */
+/** A property that must always hold. Each hook is called synchronously when its event happens. */
 export interface Invariant {
   readonly name: string;
   sent?(message: PeerMessage, from: WatchedNode): void;
   roleChanged?(node: WatchedNode, status: RoleStatus): void;
-  /** Before the log takes `entries`. */
+  /** Called before `entries` are appended to the log. */
   appending?(node: WatchedNode, entries: readonly Entry[]): void;
-  /** After the node's chain took one of them. */
+  /** Called after an entry is added to the node's checksum chain. */
   appended?(node: WatchedNode, entry: Entry, chainChecksum: number): void;
   applied?(node: WatchedNode, entry: Entry, digest: string): void;
-  /** A process came up with the state of entry `index`, as another replica gave it. */
+  /** A process started from an installed snapshot at `index`. */
   installed?(node: WatchedNode, index: number, digest: string): void;
-  /** A client was told that its value, in this entry, is stored; once for all values of an entry. */
+  /** A client got an acknowledgment for this entry. Called once per entry. */
   acked?(node: WatchedNode, entry: Entry): void;
-  /** As `acked`, before the entry is committed: with asynchronous replication. */
+  /** Like `acked`, but before the commit, with asynchronous replication. */
   ackedEarly?(node: WatchedNode, entry: Entry): void;
   readServed?(node: WatchedNode, askedMs: number): void;
-  /** Its log has deleted entries for their age. */
+  /** Time-based retention deleted entries. */
   expired?(node: WatchedNode, throughIndex: number): void;
-  /** A process has opened its log; the node's chain is still that of the process before. */
+  /** A process opened its log. The node's chain still describes the previous process. */
   opened?(node: WatchedNode, log: OpenedLog): void;
   /** A process came up with the log and applied index it recovered. */
   booted?(node: WatchedNode): void;
@@ -71,7 +71,7 @@ export class CommittedHistory {
     return this.#checksums.length - 1;
   }
 
-  /** The chain sum at a committed index. */
+  /** The chain checksum at a committed index. */
   checksumAt(index: number): number {
     return this.#checksums[index]!;
   }
@@ -94,7 +94,7 @@ export class CommittedHistory {
     return index;
   }
 
-  /** No log holds the entries behind `index` any more: history goes on from there. */
+  /** Truncates the history after `index`, because no log holds the later entries any more. */
   loseBehind(index: number): void {
     for (const list of [this.#checksums, this.#digests, this.#seenInTerm]) list.length = index + 1;
   }
@@ -107,7 +107,7 @@ export class CommittedHistory {
   }
 }
 
-/** At most one leader per term, judged by who speaks as leader, who is followed, and who says it leads. */
+/** At most one leader per term, as seen in append requests, their responses, and role changes. */
 class ElectionSafety implements Invariant {
   readonly name = 'election-safety';
   readonly #world: World;
@@ -131,11 +131,11 @@ class ElectionSafety implements Invariant {
     const known = this.#leaders.get(term);
     if (known === undefined) this.#leaders.set(term, id);
     else if (known !== id)
-      this.#world.violate(this.name, `n${known} and n${id} both lead in term ${term}`);
+      this.#world.violate(this.name, `n${known} and n${id} are both leader in term ${term}`);
   }
 }
 
-/** A leader adds to its log and takes nothing back. */
+/** A leader never overwrites or deletes entries in its log. */
 class LeaderAppendOnly implements Invariant {
   readonly name = 'leader-append-only';
   readonly #world: World;
@@ -149,12 +149,12 @@ class LeaderAppendOnly implements Invariant {
     if (node.role.role !== 'leader' || from > node.chain.lastIndex) return;
     this.#world.violate(
       this.name,
-      `n${node.id} leads in term ${node.role.term} and replaces its entries from ${from} (last is ${node.chain.lastIndex})`,
+      `n${node.id} is leader in term ${node.role.term} but replaces its entries from ${from} (last index ${node.chain.lastIndex})`,
     );
   }
 }
 
-/** The same index and term mean the same entry, and the same log before it, on every node and for ever. */
+/** Two entries with the same index and term are equal, and so are the logs before them. */
 class LogMatching implements Invariant {
   readonly name = 'log-matching';
   readonly #world: World;
@@ -165,7 +165,8 @@ class LogMatching implements Invariant {
   }
 
   appended(node: WatchedNode, entry: Entry, chainChecksum: number): void {
-    // An only voter may come to a term twice; nobody hears of it before it is on its disk (effects-after-sync).
+    // A sole voter may reuse a term that it has not persisted; no other node has seen that term
+    // (effects-after-sync).
     if (node.role.role === 'leader' && !node.role.writable && node.durable.vote().term < entry.term)
       return;
     const key = entry.index * 0x10_0000 + entry.term;
@@ -174,22 +175,22 @@ class LogMatching implements Invariant {
     else if (known !== chainChecksum) {
       this.#world.violate(
         this.name,
-        `entry ${entry.index} of term ${entry.term} on n${node.id} differs, itself or before it, from another replica's`,
+        `the log of n${node.id} through entry ${entry.index} of term ${entry.term} differs from another replica's`,
       );
     }
   }
 }
 
 /**
- * Whoever becomes leader has every entry that was committed in an earlier term; but for those that no log of the group
- * holds any more, where that may be.
+ * A new leader has every entry committed in an earlier term. If the scenario allows losses, entries
+ * that no log holds any more are exempt.
  */
 export class LeaderCompleteness implements Invariant {
   readonly name = 'leader-completeness';
   readonly #world: World;
   readonly #committed: CommittedHistory;
   readonly #nodes: readonly WatchedNode[];
-  /** Told when entries are gone that no log holds any more; null = that must not be. */
+  /** Called when committed entries are lost from all logs; null if that is a violation. */
   readonly #lost: ((throughIndex: number) => void) | null;
 
   constructor(
@@ -206,7 +207,7 @@ export class LeaderCompleteness implements Invariant {
 
   roleChanged(node: WatchedNode, status: RoleStatus): void {
     if (status.role !== 'leader' || status.writable) return;
-    // A late winner of an old term may miss what a later term committed meanwhile: it can commit nothing itself.
+    // A late winner of an old term may lack entries of a later term. It cannot commit anything.
     const index = this.#committed.lastIndexBefore(status.term);
     if (index === 0 || node.chain.at(index) === this.#committed.checksumAt(index)) return;
     const held = this.#committed.heldBy(node.chain);
@@ -218,12 +219,12 @@ export class LeaderCompleteness implements Invariant {
     }
     this.#world.violate(
       this.name,
-      `n${node.id} leads in term ${status.term} without the committed entry ${index} (its log ends at ${node.chain.lastIndex})`,
+      `n${node.id} is leader in term ${status.term} without the committed entry ${index} (its log ends at ${node.chain.lastIndex})`,
     );
   }
 }
 
-/** Index i, once applied anywhere, is the same entry everywhere, and gives the same state. */
+/** All nodes apply the same entry at an index, and reach the same state. */
 class StateMachineSafety implements Invariant {
   readonly name = 'state-machine-safety';
   readonly #world: World;
@@ -247,33 +248,36 @@ class StateMachineSafety implements Invariant {
     if (checksum !== this.#committed.checksumAt(entry.index)) {
       this.#world.violate(
         this.name,
-        `n${node.id} applies entry ${entry.index} of term ${entry.term}, which is not the one applied before`,
+        `n${node.id} applies entry ${entry.index} of term ${entry.term}, which differs from the entry applied earlier`,
       );
     }
     const expected = this.#committed.digestAt(entry.index);
     if (digest === expected) return;
     this.#world.violate(
       this.name,
-      `n${node.id} applies entry ${entry.index} as everyone, and comes to another state or result: ${digest}, not ${expected}`,
+      `n${node.id} gets a different state or result from entry ${entry.index}: ${digest}, expected ${expected}`,
     );
   }
 
   installed(node: WatchedNode, index: number, digest: string): void {
     if (index > this.#committed.lastIndex) {
-      this.#world.violate(this.name, `n${node.id} has a state of entry ${index}, never applied`);
+      this.#world.violate(
+        this.name,
+        `n${node.id} installed a snapshot at entry ${index}, which was never applied`,
+      );
     }
     const expected = this.#committed.digestAt(index).split('/')[1];
     if (expected === '' || digest === expected) return;
     this.#world.violate(
       this.name,
-      `n${node.id} was given a state of entry ${index} that is not the one after it: ${digest}, not ${expected}`,
+      `n${node.id} installed a snapshot at entry ${index} with digest ${digest}, expected ${expected}`,
     );
   }
 }
 
 /**
- * At the instant of an acknowledgement, a majority of disks would keep the entry through a power cut of all nodes; with
- * ASYNC_FLUSH, a majority has it or had it.
+ * When an entry is acknowledged, a majority of disks would keep it through a power loss on all
+ * nodes. With ASYNC_FLUSH, a majority has it or had it.
  */
 class AckDurability implements Invariant {
   readonly name = 'ack-durability';
@@ -297,7 +301,7 @@ class AckDurability implements Invariant {
       return voters.filter((id) => holders.includes(id)).length * 2 > voters.length;
     };
     if (areMajority(membership?.members)) return;
-    // It may have been committed before the last change was begun.
+    // The entry may have been committed before the last membership change started.
     if (entry.index < (membership?.index ?? 0) && areMajority(membership?.before?.members)) return;
     this.#world.violate(
       this.name,
@@ -307,8 +311,8 @@ class AckDurability implements Invariant {
 }
 
 /**
- * No vote leaves before it is durable, and no acknowledgement before its entries are. What was acknowledged stays, also
- * when a log begins anew for a state that was taken over (R14).
+ * Votes and acknowledgments are sent only after they are durable. Acknowledged entries are kept,
+ * even when a snapshot install resets the log (R14).
  */
 class EffectsAfterSync implements Invariant {
   readonly name = 'effects-after-sync';
@@ -316,7 +320,7 @@ class EffectsAfterSync implements Invariant {
   readonly #committed: CommittedHistory;
   /** Per node: entries through here were found durable since the log last changed there. */
   readonly #verified = new Map<NodeId, number>();
-  /** That of the leader that spoke last. */
+  /** The term of the last append request. */
   #ledTerm = 0;
 
   constructor(world: World, committed: CommittedHistory) {
@@ -343,12 +347,12 @@ class EffectsAfterSync implements Invariant {
   opened(node: WatchedNode, { firstIndex, lastIndex }: OpenedLog): void {
     const acknowledged = this.#verified.get(node.id) ?? 0;
     if (acknowledged <= lastIndex || node.mayHaveLost(acknowledged)) return;
-    // A log that differs from what is committed before its new beginning had nothing behind that could count.
+    // If the log diverged before its new first index, its later entries could not have counted.
     const baseIndex = firstIndex - 1;
     if (node.chain.at(baseIndex) !== this.#committed.checksumAt(baseIndex)) return;
     this.#world.violate(
       this.name,
-      `n${node.id} has acknowledged entries through ${acknowledged}, and comes up with a log that ends at ${lastIndex}`,
+      `n${node.id} acknowledged entries through ${acknowledged}, but restarts with a log that ends at ${lastIndex}`,
     );
   }
 
@@ -377,14 +381,14 @@ class EffectsAfterSync implements Invariant {
       if (node.durable.holds(entry)) continue;
       this.#world.violate(
         this.name,
-        `n${node.id} acknowledges entries through ${matchIndex}, but entry ${entry.index} is not on its platter`,
+        `n${node.id} acknowledges entries through ${matchIndex}, but entry ${entry.index} is not durable`,
       );
     }
     this.#verified.set(node.id, matchIndex);
   }
 }
 
-/** Those of replication, in the order in which they are asked. */
+/** The Raft safety invariants, in the order in which they are checked. */
 export function createInvariants(
   world: World,
   nodes: readonly WatchedNode[],

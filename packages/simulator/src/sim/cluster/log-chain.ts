@@ -2,8 +2,8 @@ import { assert, crc32 } from '@raftmq/base';
 import { ENTRY_HEADER_SIZE_BYTES, type Entry, type LogStorage } from '@raftmq/raft';
 
 /**
- * A sum per log index that depends on that entry and all before it: two logs with the same sum at an index are the same
- * up to there. The header of an entry holds the sum of its payload, so headers are enough.
+ * A chained checksum per log index: two logs with the same checksum at an index are equal up to
+ * that index. Entry headers include the payload checksum, so only headers are hashed.
  */
 export class LogChain {
   #baseIndex = 0;
@@ -13,12 +13,12 @@ export class LogChain {
     return this.#baseIndex + this.#checksums.length - 1;
   }
 
-  /** The sum at `index`; null where the chain does not reach. */
+  /** The checksum at `index`; null outside the chain. */
   at(index: number): number | null {
     return this.#checksums[index - this.#baseIndex] ?? null;
   }
 
-  /** Appends one entry, dropping what was at its index and behind; returns the sum there. */
+  /** Appends an entry, replacing any from its index on, and returns its chain checksum. */
   append(entry: Entry): number {
     assert(entry.index > this.#baseIndex, 'the chain reaches back to the entry');
     assert(entry.index <= this.lastIndex + 1, 'the chain has no hole');
@@ -31,7 +31,7 @@ export class LogChain {
     return checksum;
   }
 
-  /** Starts over from a log as recovered; `baseChecksum` is the known sum right before its first entry. */
+  /** Rebuilds the chain from a recovered log. `baseChecksum` is the one before its first entry. */
   rebuild(log: LogStorage, baseChecksum: number): void {
     this.#baseIndex = log.firstIndex - 1;
     this.#checksums.length = 0;

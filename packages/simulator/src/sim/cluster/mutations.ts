@@ -8,15 +8,15 @@ import {
 import { sourceMutations } from './edits.js';
 import { WatchedLog } from './watched-log.js';
 
-/** Mistakes that can be planted on purpose, to see that the simulator finds them. */
+/** Bugs that can be injected to verify that the simulator finds them (mutation testing). */
 export const mutations = {
   'ack-before-sync': {
     workload: 'raft',
-    what: 'appends count as durable as soon as they are asked for',
+    what: 'appends count as durable before they are synced',
   },
   'vote-not-synced': {
     workload: 'raft',
-    what: 'term and vote count as durable as soon as they are asked for',
+    what: 'term and vote count as durable before they are synced',
   },
   'commit-old-term': {
     workload: 'raft',
@@ -32,96 +32,96 @@ export const mutations = {
   },
   'disk-errors-ignored': {
     workload: 'raft',
-    what: 'a process goes on after a write or a sync of its disk failed',
+    what: 'a process keeps running after a failed disk write or sync',
   },
   'log-always-anew': {
     workload: 'raft',
-    what: 'a replica that takes over a state drops its log, whatever is in it',
+    what: 'a snapshot install always discards the log',
   },
   'time-jumps': {
     workload: 'raft',
-    what: "the group's time follows the wall clock of the leader, wherever it jumps",
+    what: "the group clock follows every jump of the leader's wall clock",
   },
   'links-overfilled': {
     workload: 'raft',
-    what: 'heartbeats wait behind as many messages as a link may take in',
+    what: 'heartbeats queue behind a full window of append requests',
   },
   ...sourceMutations,
   'ack-any-lease': {
     workload: 'broker',
-    what: 'an ack counts whoever holds the message by now',
+    what: 'an ack is accepted even if another consumer now holds the message',
   },
   'attempts-forgotten': {
     workload: 'broker',
-    what: 'nobody remembers for which attempt of its client a lease was granted',
+    what: 'a lease does not record the attempt id of its receive call',
   },
   'sends-forgotten': {
     workload: 'broker',
-    what: 'a message that is sent again is stored again',
+    what: 'retried sends are not deduplicated',
   },
   'fired-timers-kept': {
     workload: 'broker',
-    what: 'checkpoints leave timers that are over in the store',
+    what: 'checkpoints keep fired timers in the store',
   },
   'outcomes-not-saved': {
     workload: 'broker',
-    what: 'checkpoints forget how transactions ended',
+    what: 'checkpoints omit transaction outcomes',
   },
   'progress-not-saved': {
     workload: 'broker',
-    what: 'checkpoints forget where groups stand in the queues',
+    what: 'checkpoints omit consumer progress',
   },
   'renewals-ignored': {
     workload: 'broker',
-    what: 'the log says that a lease is renewed, and it ends as it would have',
+    what: 'lease renewals are logged but not applied',
   },
   'deleted-topics-kept': {
     workload: 'broker',
-    what: 'checkpoints keep where groups stood in topics that are deleted',
+    what: 'checkpoints keep the consumer progress of deleted topics',
   },
   'filling-forgotten': {
     workload: 'broker',
-    what: 'a replica that took over a state forgets that its queues are not complete',
+    what: 'after a snapshot install, a replica forgets that its ConsumeQueues are incomplete',
   },
   'subscriptions-not-saved': {
     workload: 'broker',
-    what: 'checkpoints forget who takes from which lite topics',
+    what: 'checkpoints omit lite topic subscriptions',
   },
   'names-taken-again': {
     workload: 'groups',
-    what: 'a topic that is made anew at one broker group is the old one, with its messages, at the other',
+    what: 'a topic recreated in one broker group keeps its old messages in the other',
   },
   'deletions-unheard': {
     workload: 'groups',
-    what: 'broker groups tell each other what there is, not what was deleted',
+    what: 'broker groups do not replicate deletions to each other',
   },
   'new-home-hasty': {
     workload: 'groups',
-    what: 'the new home of a message group hands out messages while older ones wait in the old one',
+    what: 'the new owner of a message group delivers while the old owner has older messages',
   },
   'homes-unchecked': {
     workload: 'groups',
-    what: 'a broker group stores messages of message groups that are not, or not yet, at home there',
+    what: 'a broker group stores messages of message groups that it does not own',
   },
   'retired-too-soon': {
     workload: 'groups',
-    what: 'a broker group leaves its cluster before consumers have finished',
+    what: 'a broker group is decommissioned before its consumers have finished',
   },
   'homes-where-leaders-are': {
     workload: 'groups',
-    what: 'message groups go to another broker group while theirs has no leader',
+    what: 'message groups move to another broker group while their owner has no leader',
   },
   'learners-counted': {
     workload: 'replicas',
-    what: 'what a learner has counts as if a voter had it',
+    what: 'learners count toward the commit quorum',
   },
   'members-before-noop': {
     workload: 'replicas',
-    what: 'a new leader changes the members before it has committed an entry',
+    what: 'a new leader changes the membership before it has committed an entry',
   },
   'admission-not-synced': {
     workload: 'replicas',
-    what: 'a new replica says that it takes part before its disk knows',
+    what: 'a new replica reports its admission before persisting it',
   },
 } as const;
 export type Mutation = keyof typeof mutations;

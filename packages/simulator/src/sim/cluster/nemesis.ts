@@ -7,8 +7,8 @@ import { type FaultKind, type Scenario } from './scenario.js';
 import { type World } from '../world.js';
 
 /**
- * The file of the log that grows, so that it is often one that has just begun; term and vote, each of their files; how the
- * last run ended; the saved state; the index of a queue; a state that comes from another replica.
+ * The syncs whose failure matters most: the active log segment, each vote file, the boot manifest,
+ * the state store, a ConsumeQueue, and an incoming snapshot.
  */
 const CRITICAL_SYNC_PATHS: readonly RegExp[] = [
   /commitlog\/\d+$/,
@@ -20,7 +20,7 @@ const CRITICAL_SYNC_PATHS: readonly RegExp[] = [
   /install/,
 ];
 
-/** Injects faults of the kinds its scenario has, each for a while, several at a time, on any number of nodes. */
+/** Injects the scenario's faults. Faults last a random time, and may overlap on any nodes. */
 export class Nemesis {
   readonly #world: World;
   readonly #random: Prng;
@@ -44,7 +44,7 @@ export class Nemesis {
     this.#network = network;
   }
 
-  /** Faults still come. */
+  /** Whether faults are still being injected. */
   get running(): boolean {
     return this.#running;
   }
@@ -58,7 +58,7 @@ export class Nemesis {
     if (this.#scenario.faults.length > 0) this.#next();
   }
 
-  /** A node was elected: the most dangerous moments of a leader are its first. */
+  /** May inject a fault into a new leader, whose first moments are the most error-prone. */
   leaderElected(node: SimNode): void {
     const { newLeaderFaultProbability, newLeaderFaultWithinMs } = this.#scenario;
     if (
@@ -70,7 +70,7 @@ export class Nemesis {
     this.injectSoon(node, newLeaderFaultWithinMs);
   }
 
-  /** Soon the node is killed, loses its power, stands still or is cut off. */
+  /** Within `withinMs`, kills, powers off, pauses or partitions the node. */
   injectSoon(node: SimNode, withinMs: number): void {
     this.#world.schedule(this.#random.next() * withinMs, null, 'hunt', () => {
       if (!this.#running) return;
@@ -91,7 +91,10 @@ export class Nemesis {
     });
   }
 
-  /** A vote was granted. Candidates are held up and voters start again, so that a second request of a term meets a new process. */
+  /**
+   * Called for a granted vote. Stalls candidates and restarts voters, so that a second vote request
+   * in the same term reaches a new process.
+   */
   voted({ pre, from, to }: { pre: boolean; from: number; to: number }): void {
     const { voteFaultProbability, core } = this.#scenario;
     if (voteFaultProbability === undefined || !this.#random.withProbability(voteFaultProbability))
@@ -129,7 +132,7 @@ export class Nemesis {
     });
   }
 
-  /** `node` with as many others as leave a majority on the other side: its entries then live on, uncommitted. */
+  /** A minority that includes `node`. Entries appended on that side stay uncommitted. */
   #minorityAround(node: SimNode): SimNode[] {
     const others = this.#nodes.filter((other) => other !== node);
     const company = this.#random.integer(0, Math.ceil(this.#nodes.length / 2) - 2);
@@ -149,7 +152,7 @@ export class Nemesis {
     });
   }
 
-  /** The leader as often as all others together: that is where it hurts. */
+  /** The leader with probability 0.5, otherwise a random node. */
   #victim(): SimNode {
     const leader = this.#leader();
     return leader !== null && this.#random.withProbability(0.5)
@@ -168,16 +171,16 @@ export class Nemesis {
       case 'kill':
         victim.kill();
         return this.#later(lengthMs, () => victim.boot());
-      case 'power-cut':
+      case 'power-loss':
         victim.powerLoss();
         return this.#later(lengthMs, () => victim.boot());
-      case 'power-cut-all':
+      case 'power-loss-all':
         for (const node of this.#nodes) {
           node.powerLoss();
           this.#later(this.#lengthMs(), () => node.boot());
         }
         return;
-      case 'power-cut-behind':
+      case 'power-loss-behind':
         return this.#loseBehind(lengthMs, (node) => node.powerLoss());
       case 'bit-rot':
         if (victim.serving) this.#later(lengthMs, planBitRot(victim, this.#random));
@@ -213,7 +216,7 @@ export class Nemesis {
         const operation = this.#random.pick(['write', 'sync'] as const);
         return this.#failDisk(victim, { operation, code: 'ENOSPC' }, lengthMs);
       }
-      case 'failed-sync-then-power-cut':
+      case 'failed-sync-then-power-loss':
         return this.#powerLossAfterFailedSync(victim, lengthMs);
       case 'slow-sync': {
         const slowness = this.#random.pick([5, 30, 200]);
@@ -221,7 +224,7 @@ export class Nemesis {
         return victim.disk.slowUntil(this.#world.nowMs + lengthMs, slowness);
       }
       case 'lose-state':
-        // While others have theirs, somebody can be asked for one.
+        // Only if all other nodes have their state, so that one of them can send a snapshot.
         if (this.#nodes.some((node) => node !== victim && !node.hasState)) return;
         victim.kill();
         victim.wipeState();
@@ -231,7 +234,7 @@ export class Nemesis {
       case 'wall-jump':
         return this.#jump([victim], Infinity);
       case 'clock-glitch':
-        // One machine's, or those of all that ask the same time service.
+        // One machine, or all machines that share a time server.
         return this.#jump(this.#random.withProbability(0.5) ? [victim] : this.#nodes, lengthMs);
       case 'clock-drift':
         return this.#drift(victim, this.#random.pick([-0.5, -0.01, 0.01, 0.5]), lengthMs);
@@ -242,7 +245,7 @@ export class Nemesis {
     }
   }
 
-  /** With more than one a majority could be without its memory: then nothing can be promised. */
+  /** Affects one node at a time: if a majority lost data, no guarantee would hold. */
   #restoreOldCopy(lengthMs: number): void {
     const copies = new Map(this.#nodes.map((node) => [node, node.disk.copy()]));
     this.#loseBehind(lengthMs, (node) => {
@@ -252,8 +255,8 @@ export class Nemesis {
   }
 
   /**
-   * Some followers fall behind; then another one loses what it had, and comes back, while the leader is cut off for a while:
-   * what the leader still has, the others must not forget.
+   * Makes some followers lag. Then another follower loses data and restarts while the leader is
+   * partitioned. The others must not elect a leader that lacks the committed entries.
    */
   #loseBehind(lengthMs: number, lose: (victim: SimNode) => void): void {
     const leader = this.#leader();
@@ -268,7 +271,7 @@ export class Nemesis {
       lose(victim!);
       this.#later(soonMs() / 4, () => victim!.boot());
       this.#later(soonMs(), () => this.#partition([leader], lengthMs));
-      // What it may have forgotten it must not forget with the next process.
+      // The record that the node may have lost data must survive another restart.
       if (!this.#random.withProbability(0.5)) return;
       this.#later(soonMs(), () => {
         victim!.kill();
@@ -277,7 +280,7 @@ export class Nemesis {
     });
   }
 
-  /** What the process that comes back takes for durable has to be so when the power goes. */
+  /** Checks that what a process treats as durable after a failed sync survives a power loss. */
   #powerLossAfterFailedSync(victim: SimNode, lengthMs: number): void {
     const simProcess = victim.simProcess;
     const where = this.#random.pick(CRITICAL_SYNC_PATHS);
@@ -299,7 +302,7 @@ export class Nemesis {
     this.#later(unitMs / 20, look);
   }
 
-  /** Wall clocks are set, and for a glitch set right again. */
+  /** Shifts wall clocks, and shifts them back after a finite `lengthMs`. */
   #jump(nodes: readonly SimNode[], lengthMs: number): void {
     const byMs = this.#random.pick(this.#scenario.wallJumpsMs);
     this.#world.note(
@@ -313,14 +316,14 @@ export class Nemesis {
     });
   }
 
-  /** A wall clock goes too fast, or too slow, for a while. */
+  /** Makes a wall clock run fast or slow for a while. */
   #drift(node: SimNode, rate: number, leftMs: number): void {
     const stepMs = this.#scenario.core.minElectionTimeoutMs! / 20;
     node.skew.wallOffsetMs += stepMs * rate;
     if (leftMs > stepMs) this.#later(stepMs, () => this.#drift(node, rate, leftMs - stepMs));
   }
 
-  /** Always the same one, as long as nobody else leads. */
+  /** Stalls the same follower each time, as long as the leader does not change. */
   #stallFollower(lengthMs: number): void {
     const leader = this.#leader();
     if (leader === null) return;
@@ -332,7 +335,7 @@ export class Nemesis {
   #narrow(a: SimNode, b: SimNode, lengthMs: number): void {
     if (a === b) return;
     const bytesPerMs = this.#random.pick([2, 50, 1_000]);
-    this.#world.note(a.id, `gets ${bytesPerMs} bytes/ms through to n${b.id}`);
+    this.#world.note(a.id, `link to n${b.id} limited to ${bytesPerMs} bytes/ms`);
     this.#network.setBytesPerMs(a.id, b.id, bytesPerMs);
     this.#later(lengthMs, () => this.#network.setBytesPerMs(a.id, b.id, Infinity));
   }
@@ -343,7 +346,7 @@ export class Nemesis {
     this.#later(lengthMs + 1, () => victim.boot());
   }
 
-  /** A clean stop may still be under way; then it is tried again. */
+  /** Restarts a node, retrying while its clean shutdown is in progress. */
   #restart(node: SimNode): void {
     if (node.simProcess === null) return node.boot();
     if (!node.serving) this.#later(this.#scenario.faultLengthMaxMs / 4, () => this.#restart(node));

@@ -20,13 +20,13 @@ interface PeerRegistryContext {
   readonly onFailure: (error: unknown) => void;
 }
 
-/** What the configuration of one machine says of its place in the group. */
+/** The membership configuration of one machine. */
 export class NodeConfig {
-  /** False while a new replica takes part, and would not know that after a crash. */
+  /** False while a new replica is admitted but has not persisted its admission. */
   isReplicaStateSaved = true;
-  /** No process starts on it. */
+  /** The machine is out of service: no process starts on it. */
   isEmpty = false;
-  /** As the settings of these names. */
+  /** Like the broker settings `join` and `forgetPeers`. */
   join: boolean;
   forgetPeers = false;
   readonly #id: NodeId;
@@ -40,18 +40,18 @@ export class NodeConfig {
     this.join = scenario.changesReplicas && id !== scenario.firstNodeId;
   }
 
-  /** Those that it takes the group to have begun with. */
+  /** The initial voters, as configured on this machine. */
   get voters(): readonly NodeId[] {
     if (this.join) return [];
     return this.#scenario.changesReplicas ? [this.#id] : nodeIds(this.#scenario);
   }
 
-  /** Whether anything happens for which a replica has to know its standing. */
+  /** Whether the scenario has events that require a persisted replica state. */
   get needsPeerRegistry(): boolean {
     return this.#scenario.changesReplicas || this.#scenario.faults.includes('old-copy');
   }
 
-  /** Peers say nothing here that it does not know by itself. */
+  /** Opens the registry. Simulated peer handshakes add no information to it. */
   async openPeerRegistry({ log, hasBegun, ...place }: PeerRegistryContext): Promise<PeerRegistry> {
     const isOther = (id: NodeId): boolean => id !== this.#id;
     const peers = this.voters.filter(isOther);
@@ -81,7 +81,7 @@ export class NodeConfig {
     return peerRegistry;
   }
 
-  /** The book as the driver gets it. */
+  /** The registry as the driver sees it, with the mutation applied. */
   replicaState(peerRegistry: PeerRegistry): ReplicaStateStore {
     if (this.#mutation !== 'admission-not-synced') return peerRegistry;
     return {

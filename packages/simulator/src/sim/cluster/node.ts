@@ -44,17 +44,17 @@ interface NodeContext {
   readonly invariants: () => readonly Invariant[];
   /** An entry was applied for the first time anywhere, with one result per record. */
   readonly onCommitted: (entry: Entry, results: readonly unknown[]) => void;
-  /** Whether the whole state is summed up right after the entry with this index; the same on all nodes. */
+  /** Whether to compute a state digest after this index. The same on all nodes. */
   readonly digestAt: (index: number) => boolean;
   /** A node became leader. */
   readonly onElected: (node: SimNode) => void;
-  /** Whether the machine may lose what it acknowledged and its disk does not have (ASYNC_FLUSH). */
+  /** Whether the machine may lose acknowledged, unsynced writes (ASYNC_FLUSH). */
   readonly mayLoseWrites: () => boolean;
-  /** A process ended, and with it everyone who waited for it. */
+  /** A process exited; its pending calls will get no response. */
   readonly onDeath: (node: SimNode) => void;
 }
 
-/** One machine: a disk that lasts, and at most one process at a time, made of the production parts. */
+/** One simulated machine: a disk, and at most one process that runs the production code. */
 export class SimNode<A extends Application = Application> implements WatchedNode {
   readonly id: NodeId;
   readonly disk: SimDisk;
@@ -82,7 +82,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
   #stopping = false;
   #keepUp = false;
   #source: SavedStateSource | null = null;
-  /** It stops to start anew, with another replica's state. */
+  /** The process is stopping in order to restart from an installed snapshot. */
   #isRestarting = false;
   #installs = 0;
   /** As of the end of the last process. */
@@ -107,16 +107,14 @@ export class SimNode<A extends Application = Application> implements WatchedNode
     );
     this.disk.onError = (simProcess, label, error) => {
       if (label.includes('/install/incoming') && error.message.startsWith('ENOSPC')) {
-        // The one file that a process may do without.
+        // A failure to write an incoming snapshot is the only disk error that a process may
+        // survive.
         this.#diskErrorPlanned = false;
         return;
       }
-      // A process that goes on would answer for what its disk does not have.
+      // A process that kept running could acknowledge data that is not on its disk.
       world.schedule(scenario.core.minElectionTimeoutMs!, simProcess, 'alive', () => {
-        world.violate(
-          'stops-on-disk-error',
-          `n${id} goes on after an operation of its disk failed`,
-        );
+        world.violate('stops-on-disk-error', `n${id} keeps running after a disk error`);
       });
     };
     const { wallSkewMaxMs } = scenario;
@@ -155,14 +153,14 @@ export class SimNode<A extends Application = Application> implements WatchedNode
     return this.#firstLogIndex;
   }
 
-  /** It has a state that its log goes on from. */
+  /** Whether the node has a state from which its log continues. */
   get hasState(): boolean {
     const [log, application] = [this.#log, this.#application];
     if (log === null || application === null) return this.#hadState;
     return application.appliedIndex + 1 >= log.firstIndex;
   }
 
-  /** How often it took over the state of another replica. */
+  /** The number of snapshot installs. */
   get installs(): number {
     return this.#installs;
   }
@@ -171,7 +169,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
     return index < (this.#log?.firstIndex ?? this.#firstLogIndex);
   }
 
-  /** Entries through here survive a power cut. */
+  /** Entries up to this index survive a power loss. */
   get durableIndex(): number {
     const [log, driver] = [this.#log!, this.#driver!];
     const written = driver.status().durableIndex;
@@ -192,7 +190,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
     return this.#shared.scenario.flushDiskType === 'ASYNC_FLUSH';
   }
 
-  /** Up, and not on its way down. */
+  /** Running, and not shutting down. */
   get serving(): boolean {
     return this.#driver !== null && !this.#stopping;
   }
@@ -207,7 +205,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
     return entries;
   }
 
-  /** It votes, and is counted; as of the end of the last process while none runs. */
+  /** Whether the node votes and counts toward quorums. While it is down, the last known value. */
   get takesPart(): boolean {
     return (
       this.nodeConfig.isReplicaStateSaved && (this.#peerRegistry?.participates ?? this.#takesPart)
@@ -219,8 +217,9 @@ export class SimNode<A extends Application = Application> implements WatchedNode
   }
 
   /**
-   * Starts a process, unless one runs. It serves some virtual time later.
-   * @param repair its log is damaged: called when the process has refused it, before the next one starts
+   * Starts a process, unless one is running. Startup takes some virtual time.
+   * @param repair for a corrupted log: called after the process refuses to start, before the next
+   *   attempt
    */
   boot(repair?: () => void): void {
     if (this.#simProcess !== null || this.nodeConfig.isEmpty) return;
@@ -232,7 +231,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
       if (!simProcess.alive) return;
       if (repair === undefined || !isMqError(error) || error.code !== 'LOG_CORRUPTED')
         return this.#failed('restart', error);
-      this.#die('refuses its damaged log', true);
+      this.#die('refuses to start with a corrupted log', true);
       repair();
       this.boot();
     });
@@ -250,13 +249,13 @@ export class SimNode<A extends Application = Application> implements WatchedNode
     this.#die('kill', true);
   }
 
-  /** The machine loses power; see {@link Scenario.log-unverified}. */
+  /** The machine loses power; see {@link Scenario.logUnverified}. */
   powerLoss(): void {
     if (this.#acknowledgesUnsynced) {
       if (!this.#shared.mayLoseWrites()) return this.kill();
       this.#power.cut(this.chain);
     }
-    if (this.#simProcess !== null) this.#die('power cut', false);
+    if (this.#simProcess !== null) this.#die('power loss', false);
     this.disk.powerLoss();
     this.#host.powerLoss();
   }
@@ -271,7 +270,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
     );
   }
 
-  /** SIGTERM: serves nobody, stops the driver, closes state and log, exits. */
+  /** SIGTERM: stops serving, stops the driver, closes the state and the log, and exits. */
   stopCleanly(): void {
     const [simProcess, driver, log, application] = [
       this.#simProcess,
@@ -305,10 +304,10 @@ export class SimNode<A extends Application = Application> implements WatchedNode
     this.disk.failNext(error);
   }
 
-  /** Somebody puts an old copy of the data directory in its place, or an empty one. */
+  /** Replaces the data directory with an old copy, or with an empty one. */
   restore(copy: DiskCopy): void {
     this.kill();
-    // Where the trail has not gone on since, the copy is as good as new, and written over the files it looks like them.
+    // Overwrite in place only if a newer copy marker exists; otherwise the copy is undetectable.
     const isOlder = [...this.disk.copy().keys()].some(
       (path) => /trail-/.test(path) && !copy.has(path),
     );
@@ -318,11 +317,11 @@ export class SimNode<A extends Application = Application> implements WatchedNode
         : null;
     this.#shared.world.note(
       this.id,
-      `gets an old copy of its files${over === null ? '' : ', written over them'}`,
+      `restored from an old copy${over === null ? '' : ', overwriting files in place'}`,
     );
     this.#power.copied(this.chain);
     this.disk.restore(copy, over);
-    // It belongs to a later log.
+    // The saved state is ahead of the restored log.
     this.wipeState();
   }
 
@@ -335,8 +334,8 @@ export class SimNode<A extends Application = Application> implements WatchedNode
   }
 
   /**
-   * Forgets log entries through `index`, as far as whole segments allow.
-   * @param ruthless also those that others need next, who are just being given the state
+   * Compacts the log through `index`, in whole segments.
+   * @param force also delete entries that a follower needs after its snapshot transfer
    */
   compact(index: number, force = false): void {
     if (this.#log === null || this.#source === null || this.#stopping) return;
@@ -480,7 +479,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
     application.started();
   }
 
-  /** Another replica's state waits in the inbox: as a process that is stopped cleanly and started again. */
+  /** Restarts the process cleanly to install the snapshot in its inbox. */
   #restartProcess(): void {
     this.#installs++;
     this.#isRestarting = true;
@@ -488,7 +487,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
   }
 
   #snapshotInstalled(index: number, digest: string): void {
-    this.#shared.world.note(this.id, `has the state of entry ${index} from another node`);
+    this.#shared.world.note(this.id, `installed a snapshot at entry ${index}`);
     for (const invariant of this.invariants) invariant.installed?.(this, index, digest);
   }
 
@@ -540,23 +539,23 @@ export class SimNode<A extends Application = Application> implements WatchedNode
     }
   }
 
-  /** The process cannot go on: because of a planned disk error, or because `invariant` does not hold. */
+  /** Handles a fatal error: an injected disk error, or else a violation of `invariant`. */
   #failed(invariant: string, error: unknown): void {
     if (!this.#diskErrorPlanned) return this.#broken(invariant, error);
     this.#manifest?.diskFailed(error);
     if (this.#shared.mutation === 'disk-errors-ignored') return;
-    this.#shared.world.note(this.id, `dies of a disk error: ${errorText(error)}`);
+    this.#shared.world.note(this.id, `exits on a disk error: ${errorText(error)}`);
     this.#shared.world.schedule(0, null, 'disk error', () => this.#endAfterDiskError());
   }
 
   /**
-   * The kernel may show bytes that the disk does not have. The next process finds them so, unless the machine is started
-   * anew, or its memory was needed for something else.
+   * After a failed sync, the page cache may hold bytes that are not on disk. The next process sees
+   * them, unless the machine restarts or the pages are evicted.
    */
   #endAfterDiskError(): void {
     if (this.#diskErrors.withProbability(0.3)) return this.powerLoss();
     this.kill();
-    // What was acknowledged before it was on disk is still there as long as the kernel shows it.
+    // With ASYNC_FLUSH, acknowledged data may exist only in the page cache, so do not evict.
     if (!this.#acknowledgesUnsynced && this.#diskErrors.withProbability(0.3))
       this.disk.evictForgotten();
   }

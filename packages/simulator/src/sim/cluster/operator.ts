@@ -14,7 +14,7 @@ import { type Nemesis } from './nemesis.js';
 import { type SimNode } from './node.js';
 import { type Scenario } from './scenario.js';
 
-/** Goes on at each look, and says what it waits for. */
+/** A coroutine that advances at each poll, and yields what it is waiting for. */
 type Work<T = void> = Generator<string, T>;
 
 interface OperatedGroup {
@@ -26,16 +26,17 @@ interface OperatedGroup {
 }
 
 /**
- * Takes a group from one replica to five and back to three, replaces a machine, goes down to one by removals or by the loss of
- * the majority, and up to three again (R13). Machines are struck at each step of each change: when its entry reaches a log, when
- * it is applied, and when a newcomer is admitted. Removed replicas run on, and must disturb nobody.
+ * Tests membership changes (R13). Grows a group from one replica to five, shrinks it to three,
+ * replaces a machine, goes down to one by removals or by losing the majority, and grows it to three
+ * again. Faults are injected when a membership entry is appended or applied, and when a new replica
+ * is admitted. Removed replicas keep running, and must not disrupt the group.
  */
 export class Operator implements Invariant {
   readonly name = 'learns-before-it-votes';
-  /** Changes that are done. */
+  /** The number of completed changes. */
   changes = 0;
   /** What it waits for; null = all is done. */
-  waitsFor: string | null = 'its first look';
+  waitsFor: string | null = 'its first poll';
   /** As of the last change that is done. */
   members: readonly SimNode[];
   readonly #group: OperatedGroup;
@@ -88,7 +89,7 @@ export class Operator implements Invariant {
     if (this.#group.nodes[node.id]!.driver!.status().commitIndex < this.#firstIndexes[entry.term]!)
       this.#group.world.violate(
         'own-term-first',
-        `n${node.id} changes the members before it has committed in term ${entry.term}`,
+        `n${node.id} changes the membership before it has committed an entry in term ${entry.term}`,
       );
     const { members, before } = membershipAfter(null, entry)!;
     for (const { id, voter } of members) {
@@ -131,8 +132,8 @@ export class Operator implements Invariant {
   }
 
   *#replace(): Work {
-    // With more than one disk gone nothing can be promised.
-    while (!this.members.every((node) => node.takesPart && node.hasState)) yield 'whole replicas';
+    // If more than one disk were lost, no guarantee would hold.
+    while (!this.members.every((node) => node.takesPart && node.hasState)) yield 'healthy replicas';
     const node = this.#random.pick(this.members);
     node.nodeConfig.isEmpty = node.nodeConfig.join = true;
     node.restore(new Map());
@@ -143,7 +144,7 @@ export class Operator implements Invariant {
     });
   }
 
-  /** The survivor is one that has all that was committed, so that every promise to clients can still be checked. */
+  /** The survivor has all committed entries, so that client guarantees can still be checked. */
   *#loseMajority(): Work {
     const { committed, world } = this.#group;
     const hasAll = (node: SimNode): boolean =>
@@ -151,9 +152,9 @@ export class Operator implements Invariant {
       node.hasState &&
       node.role.term === this.#term &&
       Math.min(node.durableIndex, committed.heldBy(node.chain)) === committed.lastIndex;
-    while (!this.members.some(hasAll)) yield 'a replica that has everything';
+    while (!this.members.some(hasAll)) yield 'a replica with all committed entries';
     const survivor = this.#random.pick(this.members.filter(hasAll));
-    world.note(survivor.id, 'is the only one left');
+    world.note(survivor.id, 'is the only survivor');
     for (const node of this.members) {
       node.nodeConfig.isEmpty = node !== survivor;
       node.kill();
@@ -162,12 +163,12 @@ export class Operator implements Invariant {
     survivor.nodeConfig.forgetPeers = true;
     survivor.boot();
     this.#maybeInjectFault(survivor);
-    while (!survivor.role.writable) yield `n${survivor.id} to go on alone`;
+    while (!survivor.role.writable) yield `n${survivor.id} to lead alone`;
     survivor.nodeConfig.forgetPeers = false;
     this.changes++;
   }
 
-  /** As the commands do: asks whoever leads, again and again, until it is so. */
+  /** Like the CLI, retries at the current leader until the change is complete. */
   *#applyChange(subject: SimNode, change: MemberChange): Work {
     const { world, nodes } = this.#group;
     const what = `${change.kind} n${change.id}`;
@@ -188,13 +189,13 @@ export class Operator implements Invariant {
   #ask({ driver, serving }: SimNode, subject: SimNode, change: MemberChange): boolean {
     if (driver === null || !serving || !driver.role.writable) return false;
     const { id, members, membersCommitted, peers, commitIndex } = driver.status();
-    // One that does not know yet that it is deposed may have the members of long ago.
+    // A deposed leader that has not stepped down yet may have a stale membership.
     if (commitIndex < this.#appliedIndex) return false;
     const member = members.find((each) => each.id === change.id);
     const isBegun =
       change.kind === 'remove' ? member === undefined : member?.address === change.address;
     if (change.kind === 'replace' && subject.nodeConfig.isEmpty === isBegun) {
-      // Only a leader that has its address reaches a successor.
+      // Only a leader that knows the replacement's address can reach it.
       subject.nodeConfig.isEmpty = !isBegun;
       this.#group.world.schedule(0, null, 'successor', () =>
         isBegun ? subject.boot() : subject.kill(),
@@ -211,7 +212,7 @@ export class Operator implements Invariant {
     return membersCommitted && member.voter && state === 'replicate' && recovery === 'none';
   }
 
-  /** Perhaps strikes the one at which a step happened, the one that it is about, or all. */
+  /** May inject a fault into the node of this step, the node being changed, or all members. */
   #maybeInjectFault({ id }: WatchedNode): void {
     if (!this.#random.withProbability(this.#faultProbability)) return;
     const { nodes, nemesis, scenario } = this.#group;

@@ -28,8 +28,8 @@ function committedAs(chain: LogChain): CommittedHistory {
   return committed;
 }
 
-describe('the power of a machine', () => {
-  it('may have cost what the log had, until the committed part of that is there again', () => {
+describe('PowerLossTracker', () => {
+  it('reports lost entries until the log has its committed entries again', () => {
     const [power, committed] = [new PowerLossTracker(), committedAs(chainOf(1, 1, 1))];
     const had = chainOf(1, 1, 1, 1);
     expect(power.hasLostEntries(chainOf(1), committed)).toBe(false);
@@ -61,12 +61,12 @@ describe('leader completeness where entries may be lost', () => {
     return lost;
   };
 
-  it('lets a leader lack what no log holds, and history go on from there', () => {
+  it('allows a leader to lack entries that no log holds, and truncates the history', () => {
     expect(elect(chainOf(1, 1), chainOf(1), true)).toEqual([2]);
     expect(elect(chainOf(1, 1, 1, 1), chainOf(1), true)).toEqual([]);
   });
 
-  it('lets none lack what one log has, or anything where nothing may be lost', () => {
+  it('rejects a leader that lacks entries which another log holds, or when no loss is allowed', () => {
     expect(() => elect(chainOf(1, 1), chainOf(1, 1, 1), true)).toThrow('without the committed');
     expect(() => elect(chainOf(1, 1), chainOf(1), false)).toThrow('without the committed');
   });

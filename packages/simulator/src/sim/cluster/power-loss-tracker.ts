@@ -1,27 +1,27 @@
 import { type CommittedHistory } from './invariants.js';
 import { type LogChain } from './log-chain.js';
 
-/** The power of one machine that acknowledges what its disk does not have (ASYNC_FLUSH), and what its cuts may have cost. */
+/** Tracks which entries a machine with ASYNC_FLUSH may have lost in power losses. */
 export class PowerLossTracker {
-  /** Entries through here may have been in the log when the power went. */
+  /** The highest index that the log held at a power loss. */
   #hadThrough = 0;
-  /** Since the power went no process has looked what is left. */
+  /** No process has opened the log since the last power loss. */
   #unseen = false;
   #boots = 1;
 
-  /** Another one after each cut. */
+  /** Changes with each power loss. */
   get bootId(): string {
     return `boot ${this.#boots}`;
   }
 
-  /** @param chain the log as the machine had it */
+  /** @param chain the log just before the power loss */
   cut(chain: LogChain): void {
     this.#hadThrough = Math.max(this.#hadThrough, chain.lastIndex);
     this.#unseen = true;
     this.#boots++;
   }
 
-  /** An old copy of the disk took its place. */
+  /** Called when an old copy replaces the disk. */
   copied(chain: LogChain): void {
     this.#hadThrough = Math.max(this.#hadThrough, chain.lastIndex);
   }
@@ -35,7 +35,7 @@ export class PowerLossTracker {
     return index <= this.#hadThrough;
   }
 
-  /** Whether the log lacks a committed entry that it once had; or nobody has looked yet. */
+  /** Whether the log lacks a committed entry that it once had. True until the log is reopened. */
   hasLostEntries(chain: LogChain, committed: CommittedHistory): boolean {
     if (this.#unseen) return true;
     return committed.heldBy(chain) < Math.min(this.#hadThrough, committed.lastIndex);

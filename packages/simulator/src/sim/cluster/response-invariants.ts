@@ -14,8 +14,9 @@ interface Responses {
 }
 
 /**
- * What a leader says without a commit is backed by what most followers have said to it: a read by answers given after it was asked
- * (R10), an early acknowledgement by answers within the lease, to all entries but the youngest. For groups whose members stay.
+ * What a leader tells clients without a commit must be backed by a majority. A read needs responses
+ * sent after the read started (R10). An early acknowledgment needs responses within the lease that
+ * cover all but the newest entries. Assumes fixed membership.
  */
 export class BackedByMajority implements Invariant {
   readonly name = 'backed-by-majority';
@@ -53,7 +54,7 @@ export class BackedByMajority implements Invariant {
     if (this.#ofMost(id, 'lastMs') < askedMs)
       this.#world.report(
         this.name,
-        `n${id} serves a read, and no majority answered since it was asked`,
+        `n${id} serves a read, but no majority has responded since the read started`,
       );
   }
 
@@ -62,15 +63,17 @@ export class BackedByMajority implements Invariant {
     const { core, driver } = this.#scenario;
     const wrong = (how: string): void =>
       this.#world.violate(this.name, `n${id} acknowledges entry ${entry.index} ${how}`);
-    if (!durable.holds(entry)) wrong('before its own disk has it');
-    if (nowMs - this.#ofMost(id, 'lastMs') > core.leaseMs! * PACE) wrong('after its lease');
+    if (!durable.holds(entry)) wrong('before it is on its own disk');
+    if (nowMs - this.#ofMost(id, 'lastMs') > core.leaseMs! * PACE) wrong('after its lease expired');
     const lacking = this.#ofMost(id, 'matchIndex') + 1;
     const lagMs = nowMs - (this.#sealedMs.get(keyOf(entry.term, lacking)) ?? nowMs);
     if (lagMs > driver.maxAsyncLagMs! * PACE)
-      wrong(`while most lack entry ${lacking}, which is ${lagMs.toFixed(0)} ms old`);
+      wrong(`while a majority lacks entry ${lacking}, which is ${lagMs.toFixed(0)} ms old`);
   }
 
-  /** What so many followers have reached that they are a majority with their leader. */
+  /**
+   * The highest value of `field` reached by enough followers to form a majority with the leader.
+   */
   #ofMost(leader: NodeId, field: keyof Responses): number {
     const values = [...(this.#responses.get(leader)?.values() ?? [])].map((one) => one[field]);
     return [Infinity, ...values.sort((a, b) => b - a)][this.#scenario.nodeCount >> 1] ?? -Infinity;

@@ -1,10 +1,10 @@
 import { type Scenario } from './scenario.js';
 
-/** Makes common a moment that chance seldom brings. `unitMs` is the shortest election timeout. */
+/** Makes a rare interleaving likely. `unitMs` is the minimum election timeout. */
 type Bias = (scenario: Scenario, unitMs: number) => Partial<Scenario>;
 
 const BIASES: readonly Bias[] = [
-  // Several candidates in a term, and voters that start again between their requests.
+  // Several candidates in one term, and voters that restart between their requests.
   ({ network }, unitMs) => ({
     network: { ...network, latencyMeanMs: unitMs * 0.03, loss: 0, reconnectMs: unitMs * 0.01 },
     faults: ['kill'],
@@ -23,19 +23,19 @@ const BIASES: readonly Bias[] = [
     thinkMs: unitMs * 0.1,
     readProbability: 0.6,
   }),
-  // Syncs that fail for entries of several pages, in files that have often just begun.
+  // Failed syncs of multi-page entries, often in newly created segments.
   (_, unitMs) => ({
-    faults: ['failed-sync-then-power-cut', 'sync-error'],
+    faults: ['failed-sync-then-power-loss', 'sync-error'],
     recordBytesMax: 12_000,
     segmentSizeBytes: 40_000,
     thinkMs: unitMs * 0.5,
   }),
 ];
 
-/** What other seeds do not have at all, by the rest of a seed's division by 50. */
+/** Faults that no other seeds have, keyed by `seed % 50`. */
 const RARE_BIASES: Readonly<Record<number, Bias>> = {
   15: () => ({ faults: ['bit-rot'], segmentSizeBytes: 200_000 }),
-  // Files that go by their age while clocks jump.
+  // Time-based retention while clocks jump.
   35: ({ recordBytesMax }, unitMs) => ({
     faults: ['wall-jump', 'clock-glitch', 'transfer'],
     retentionMs: unitMs * 10,
@@ -45,7 +45,10 @@ const RARE_BIASES: Readonly<Record<number, Bias>> = {
   }),
 };
 
-/** Those seeds, and in turn all that end with 1, aim at one kind of moment, with a quick disk and few kinds of faults. Others stay as they are. */
+/**
+ * Biases a scenario toward one rare interleaving, with a fast disk and few fault kinds. Applies to
+ * the seeds in `RARE_BIASES` and to those whose last digit is 1; others are unchanged.
+ */
 export function withBias(scenario: Scenario): Scenario {
   const { seed, core, leaderStays, changesReplicas } = scenario;
   const bias =

@@ -6,8 +6,8 @@ import { type NetworkTimes } from '../network.js';
 /** Kinds of faults; each seed has some of them switched on. */
 const faultKinds = [
   'kill',
-  'power-cut',
-  'power-cut-all',
+  'power-loss',
+  'power-loss-all',
   'clean-restart',
   'partition',
   'isolate-leader',
@@ -21,22 +21,22 @@ const faultKinds = [
   'wall-jump',
 ] as const;
 
-/** Drawn apart from the others, so that seeds of before keep what they had. */
+/** Drawn from a separate generator, so that older seeds keep their scenarios. */
 const diskFaultKinds = ['write-error', 'disk-full', 'slow-sync'] as const;
-/** A sync fails where it hurts, the process goes on with what the kernel shows, and then the power goes. */
-const failedSyncKinds = ['failed-sync-then-power-cut'] as const;
-/** Somebody puts an old copy of a data directory in its place. Drawn with SYNC_FLUSH. */
+/** A critical sync fails, the next process reads from the page cache, and then power is lost. */
+const failedSyncKinds = ['failed-sync-then-power-loss'] as const;
+/** A data directory is replaced with an old copy. Drawn only with SYNC_FLUSH. */
 const copyFaultKinds = ['old-copy'] as const;
-/** The schedule that ASYNC_FLUSH has to fear: drawn where it is on. */
-const flushFaultKinds = ['power-cut-behind'] as const;
-/** Drawn where logs lose their beginning, each at its own time. */
+/** The worst case for ASYNC_FLUSH. Drawn only in that mode. */
+const flushFaultKinds = ['power-loss-behind'] as const;
+/** Drawn only when logs are compacted independently. */
 const stateFaultKinds = ['lose-state'] as const;
 const clockFaultKinds = ['clock-glitch', 'clock-drift'] as const;
 const linkFaultKinds = ['narrow-link'] as const;
-/** Drawn where the leader has to stay: it can do without one follower. */
+/** Drawn when the leader must stay: it can tolerate one stalled follower. */
 const stableLeaderFaultKinds = ['stall-follower'] as const;
 export type FaultKind =
-  // Only where a seed aims at it.
+  // Only in biased scenarios.
   | 'bit-rot'
   | (typeof faultKinds)[number]
   | (typeof diskFaultKinds)[number]
@@ -52,9 +52,9 @@ export type FaultKind =
 export interface Scenario {
   readonly seed: number;
   readonly nodeCount: number;
-  /** Others follow it: nodes of several groups in one world have different ids. */
+  /** Node ids are consecutive from here, so that several groups in one world do not collide. */
   readonly firstNodeId: number;
-  /** The group begins with its first node, and an operator brings the others in and out. */
+  /** The group starts with its first node, and an operator adds and removes the others. */
   readonly changesReplicas: boolean;
   readonly scale: 'tiny' | 'default';
   readonly core: Partial<RaftCoreConfig>;
@@ -63,8 +63,8 @@ export interface Scenario {
   readonly disk: DiskTimes;
   readonly flushDiskType: 'SYNC_FLUSH' | 'ASYNC_FLUSH';
   /**
-   * With ASYNC_FLUSH, how many machines may be without what they had acknowledged at any one time: as long as it is a
-   * minority, nothing is ever lost. A machine that would be one too many keeps its power, and only its process dies.
+   * With ASYNC_FLUSH, how many machines may be missing acknowledged writes at the same time. With
+   * `minority`, nothing is ever lost: a power loss that would exceed it becomes a process kill.
    */
   readonly logUnverified: 'minority' | 'any';
   readonly flushIntervalMs: number;
@@ -72,17 +72,17 @@ export interface Scenario {
   readonly segmentSizeBytes: number;
   readonly cacheBytes: number;
   readonly faults: readonly FaultKind[];
-  /** Nothing happens that may cost a leader its place. */
+  /** No fault justifies a leader change. */
   readonly leaderStays: boolean;
   /** Mean pause between two faults. */
   readonly faultEveryMs: number;
   /** How long faults last at most: cuts, pauses, stalls, downtime. */
   readonly faultLengthMaxMs: number;
-  /** Share of new leaders that are struck within moments of their election. */
+  /** The probability of a fault on a newly elected leader. */
   readonly newLeaderFaultProbability: number;
-  /** Longest time a new leader has before it is struck. */
+  /** The longest time from the election to that fault. */
   readonly newLeaderFaultWithinMs: number;
-  /** Share of the votes right after which voter or candidate is struck. */
+  /** The probability of a fault on the voter or candidate right after a vote. */
   readonly voteFaultProbability?: number;
   /** Length of the phase with faults. */
   readonly safetyMs: number;
@@ -95,14 +95,14 @@ export interface Scenario {
   readonly recordBytesMax: number;
   readonly checkpointProbability: number;
   readonly compactEveryMs: number;
-  /** Files of the log go only when they are this old. */
+  /** The minimum age of a log segment before it is deleted. */
   readonly retentionMs?: number;
-  /** Each log loses its beginning by itself, whatever others lack: those get a state instead (R14, R15). */
+  /** Each log is compacted independently, so lagging followers need a snapshot (R14, R15). */
   readonly ownRetention: boolean;
   readonly readProbability: number;
-  /** What the wall clocks of two machines are apart at most, divided by two. */
+  /** The largest initial offset of a wall clock, in either direction. */
   readonly wallSkewMaxMs: number;
-  /** What a jump of a wall clock may be. */
+  /** The possible sizes of a wall clock jump. */
   readonly wallJumpsMs: readonly number[];
 }
 
@@ -112,9 +112,9 @@ export function nodeIds({ firstNodeId, nodeCount }: Scenario): number[] {
 }
 
 /**
- * A tenth of all seeds: leaders that are struck right after their election, by the handful, while entries travel one by
- * one and get lost. Long histories of half-replicated terms are where commit rules are put to the test (figure 8 of the
- * Raft paper).
+ * A tenth of all seeds: many leaders fail right after their election, while entries are replicated
+ * one at a time over lossy links. Long runs of partly replicated terms test the commit rule (figure
+ * 8 of the Raft paper).
  */
 function contested(scenario: Scenario, unitMs: number, random: Prng): Scenario {
   return {
@@ -138,8 +138,8 @@ function contested(scenario: Scenario, unitMs: number, random: Prng): Scenario {
 }
 
 /**
- * A twentieth of all seeds: links that carry less than clients send, with messages that fill them for a multiple of the
- * election timeout, and clocks that go wrong. The first leader has to stay (R17, R29).
+ * A twentieth of all seeds: saturated links, messages that take several election timeouts to
+ * transmit, and clock faults. The first leader must stay (R17, R29).
  */
 function narrow(scenario: Scenario, unitMs: number, random: Prng): Scenario {
   const { leaseMs } = scenario.core;
@@ -191,7 +191,7 @@ export function drawScenario(seed: number, random: Prng): Scenario {
   const copies = random.fork('old copies');
   const clocks = random.fork('clocks');
   const links = random.fork('links');
-  // A fifth of the others; no seed that is run for ever ends with these.
+  // A fifth of the other seeds. No regression seed ends with these digits.
   const ownRetention = !isContested && (seed % 10 === 2 || seed % 10 === 9);
   const flushDiskType = more.withProbability(0.15) ? 'ASYNC_FLUSH' : 'SYNC_FLUSH';
   const faults = [
@@ -206,7 +206,7 @@ export function drawScenario(seed: number, random: Prng): Scenario {
   ];
   const proposalTimeoutMs = unitMs * random.pick([3, 10, 20]);
   const network = drawNetwork(unitMs, random);
-  // 1 makes every entry a request of its own, and catching up slow: then little may pile up.
+  // 1 sends each entry in its own request. Catching up is then slow, so the backlog must be small.
   const maxAppendBytes = random.pick([1, 1, 2048, 65_536]);
   const recordBytesMax = random.pick([16, 200, 2000]);
   const scenario: Scenario = {
@@ -227,7 +227,7 @@ export function drawScenario(seed: number, random: Prng): Scenario {
       minPreVoteRetryMs: unitMs * 0.05,
       maxPreVoteRetryMs: unitMs * 0.1,
       preVoteRetryWindowMs: unitMs * 1.5,
-      // Every reordered request is refused and sent again: a wide window would make a storm of it.
+      // Each reordered request is rejected and resent, so a wide window would cause a retry storm.
       maxInflightAppends: network.reorders ? random.pick([1, 2, 4]) : random.pick([1, 2, 4, 256]),
       maxAppendBytes,
       maxInflightBytes: random.pick([65_536, 131_072]),
@@ -245,7 +245,8 @@ export function drawScenario(seed: number, random: Prng): Scenario {
       maxPendingWithoutQuorum: random.pick([4, 1000]),
       applySliceBytes: random.pick([512, 65_536]),
       proposalTimeoutMs,
-      // Values hear of their early acknowledgement, and wait for the commit all the same.
+      // With ASYNC, the value workload observes early acknowledgments but still waits for the
+      // commit.
       brokerRole: seed % 2 === 0 ? 'SYNC_DOUBLE_WRITE' : 'ASYNC',
       maxAsyncLagMs: unitMs * (seed % 4 === 1 ? 0.3 : 3),
     },
@@ -282,8 +283,8 @@ export function drawScenario(seed: number, random: Prng): Scenario {
 }
 
 /**
- * The same machines and troubles for a group whose replicas change. It is a group of one or two at times, which cannot be
- * promised anything when a machine forgets: only the operator takes disks away.
+ * Adapts a scenario to membership changes. The group sometimes has only one or two replicas and
+ * cannot tolerate data loss, so only the operator removes disks.
  */
 export function withReplicaChanges(scenario: Scenario): Scenario {
   const forgets: readonly FaultKind[] = [...copyFaultKinds, ...flushFaultKinds, ...stateFaultKinds];
@@ -297,7 +298,7 @@ export function withReplicaChanges(scenario: Scenario): Scenario {
     faults: scenario.faults.filter((kind) => !forgets.includes(kind)),
     leaderStays: false,
     compactEveryMs: scenario.ownRetention ? scenario.compactEveryMs : Infinity,
-    // Milder, so that most changes are made while faults still come.
+    // Milder faults, so that most changes complete during the fault phase.
     network: { ...network, loss: Math.min(network.loss, 0.05), bytesPerMs: Infinity },
     core: { ...scenario.core, maxAppendBytes: Math.max(scenario.core.maxAppendBytes!, 2048) },
     recordBytesMax: Math.min(scenario.recordBytesMax, 2000),
@@ -309,7 +310,7 @@ export function withReplicaChanges(scenario: Scenario): Scenario {
   };
 }
 
-/** Short logs, and states that are saved often enough for them to lose their beginning. */
+/** Short logs and frequent checkpoints, so that logs are compacted often. */
 function withOwnRetention(scenario: Scenario, unitMs: number, random: Prng): Scenario {
   return {
     ...scenario,

@@ -3,30 +3,30 @@ import { WALL_START_MS } from '../clock.js';
 import { type World } from '../world.js';
 import { type Invariant, type WatchedNode } from './invariants.js';
 
-/** The monotonic clocks of the nodes are off by up to 1 %; group time comes closer to wall clocks by 0.1 %. */
+/** Monotonic clocks drift by up to 1%; the group clock slews toward wall clocks by 0.1%. */
 const PACE = 0.012;
 /** Times are whole milliseconds. */
 const ROUNDING_MS = 3;
 
-/** How far the group's time was from the right one when an entry was stamped. */
+/** The error of the group clock when an entry was timestamped. */
 interface Stamp {
   readonly errorMs: number;
   readonly atMs: number;
 }
 
 /**
- * The stamps of the log go on by the pace of monotonic clocks, whatever wall clocks do (R29). Between two leaders they may
- * move by as much as messages were held up.
+ * Log timestamps advance at the rate of monotonic clocks, whatever wall clocks do (R29). At a
+ * leader change they may shift by the longest message delay.
  */
 export class SteadyTime implements Invariant {
   readonly name = 'steady-time';
   readonly #world: World;
-  /** By the sum of the log through the entry. */
+  /** Keyed by the chain checksum of the entry. */
   readonly #stamps = new Map<number, Stamp>();
   readonly #lateMaxMs: number;
   readonly #firstOfTerm = new Map<number, Stamp>();
 
-  /** @param lateMaxMs how long messages are held up at most */
+  /** @param lateMaxMs the longest message delay */
   constructor(world: World, lateMaxMs: number) {
     this.#world = world;
     this.#lateMaxMs = lateMaxMs;
@@ -40,10 +40,10 @@ export class SteadyTime implements Invariant {
     const first = this.#firstOfTerm.get(term);
     if (first === undefined) {
       this.#firstOfTerm.set(term, stamp);
-      // Where nobody who voted has followed the leaders before, the group's time begins anew.
+      // If no voter has followed an earlier leader, the group clock restarts.
       if (!node.hasFollowed) this.#stamps.clear();
       const before = this.#stamps.get(node.chain.at(entry.index - 1) ?? -1);
-      // It may have heard no leader since whenever.
+      // The node may not have heard from a leader since the start of the run.
       if (before !== undefined) this.#check(node, before, stamp, atMs * 2, this.#lateMaxMs);
     } else {
       this.#check(node, first, stamp, atMs - first.atMs, 0);
@@ -51,18 +51,18 @@ export class SteadyTime implements Invariant {
     this.#stamps.set(chainChecksum, stamp);
   }
 
-  /** @param apartMs how long the clocks that the two stamps are from have gone on by themselves */
+  /** @param apartMs how long the clocks behind the two timestamps have run independently */
   #check(node: WatchedNode, before: Stamp, now: Stamp, apartMs: number, lateMs: number): void {
     const movedMs = now.errorMs - before.errorMs;
     if (Math.abs(movedMs) <= apartMs * PACE + ROUNDING_MS + lateMs) return;
     this.#world.violate(
       this.name,
-      `the time of the log moved by ${movedMs.toFixed(0)} ms on n${node.id} while ${(now.atMs - before.atMs).toFixed(0)} ms passed`,
+      `log timestamps shifted by ${movedMs.toFixed(0)} ms on n${node.id} within ${(now.atMs - before.atMs).toFixed(0)} ms`,
     );
   }
 }
 
-/** Where nothing happens that may cost a leader its place, the first one that took writes leads until the end. */
+/** If no fault justifies an election, the first writable leader stays leader until the end. */
 export class LeaderStays implements Invariant {
   readonly name = 'leader-stays';
   readonly #world: World;
@@ -78,16 +78,19 @@ export class LeaderStays implements Invariant {
     if (role !== 'leader' || this.#world.nowMs >= this.#untilMs) return;
     if (writable && this.#term === Infinity) this.#term = term;
     if (term > this.#term)
-      this.#world.violate(this.name, `n${node.id} leads in term ${term}, after ${this.#term}`);
+      this.#world.violate(
+        this.name,
+        `n${node.id} is leader in term ${term}, although the leader of term ${this.#term} should have stayed`,
+      );
   }
 }
 
-/** No entry goes by its age before that time has really passed, whatever wall clocks do (R29). */
+/** No entry expires before its retention time has really passed, whatever wall clocks do (R29). */
 export class MinimumRetention implements Invariant {
   readonly name = 'kept-long-enough';
   readonly #world: World;
   readonly #retentionMs: number;
-  /** By index, when there first was such an entry. */
+  /** By index, when an entry with that index was first appended. */
   readonly #bornMs: number[] = [];
 
   constructor(world: World, retentionMs: number) {
@@ -101,7 +104,7 @@ export class MinimumRetention implements Invariant {
 
   expired({ id }: WatchedNode, throughIndex: number): void {
     const ageMs = this.#world.nowMs - this.#bornMs[throughIndex]!;
-    // The clock that stamped it and the one that judges it may have drifted apart since the start.
+    // The clock that stamped the entry and the clock that expires it may have drifted apart.
     if (ageMs + this.#world.nowMs * 2 * PACE + ROUNDING_MS < this.#retentionMs)
       this.#world.report(
         this.name,

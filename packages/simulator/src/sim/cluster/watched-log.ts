@@ -1,6 +1,6 @@
 import { type Entry, type LogStorage, type Membership } from '@raftmq/raft';
 
-/** Passes everything on to a log, and tells about appends before they happen. */
+/** Delegates to a log, and reports each append before it happens. */
 export class WatchedLog implements LogStorage {
   readonly #log: LogStorage;
   readonly #appending: (entries: readonly Entry[]) => void;

@@ -3,14 +3,14 @@ import { type Entry, type RoleStatus, type StateMachine } from '@raftmq/raft';
 import { type Application } from './application.js';
 
 interface MachineWatcher {
-  /** The state of entry `index` is there, as another replica gave it. */
+  /** A snapshot at `index` was installed. */
   installed(index: number, digest: string): void;
-  /** @param digest a sum over the results, and now and then over the whole state */
+  /** @param digest a checksum of the results and, periodically, of the whole state */
   applied(entry: Entry, results: readonly unknown[], digest: string): void;
   roleChanged(status: RoleStatus): void;
 }
 
-/** Passes everything on to an application's state machine, and tells what came of it: on followers too. */
+/** Delegates to an application's state machine, and reports its results, also on followers. */
 export class WatchedMachine implements StateMachine {
   readonly #application: Application;
   readonly #machine: StateMachine;
@@ -35,7 +35,7 @@ export class WatchedMachine implements StateMachine {
   }
 
   apply(entry: Entry, results: unknown[] | null): void {
-    // What the state has already is only taken note of.
+    // An installed snapshot already covers this entry.
     if (entry.index <= this.#application.appliedIndex) return this.#machine.apply(entry, results);
     const own = results ?? [];
     const from = own.length;

@@ -4,7 +4,7 @@ import { type BrokerNode } from '../broker/client-network.js';
 import { SimClient, type ClientTools } from '../broker/clients.js';
 import { type Member } from './group-links.js';
 
-/** Asks one broker group or the other, as it comes. */
+/** An administrator that sends each call to a random broker group. */
 export class ClusterAdministrator extends Administrator {
   readonly #members: readonly Member[];
   readonly #choice: Prng;
@@ -20,7 +20,7 @@ export class ClusterAdministrator extends Administrator {
   }
 }
 
-/** Makes, grows and deletes topics and consumer groups that nobody uses, at either broker group: some stay, some do not. */
+/** Creates, resizes and deletes unused topics and consumer groups at random broker groups. */
 export class MetadataChurnClient extends SimClient {
   readonly #members: readonly Member[];
 
@@ -38,7 +38,7 @@ export class MetadataChurnClient extends SimClient {
       await this.pause(this.tools.scenario.unitMs);
       const number = this.random.integer(0, 3);
       const name = `passing-${number}`;
-      // Ordered ones have a list of the broker groups where they are.
+      // FIFO topics also have a list of their owning broker groups.
       const type = number % 2 === 0 ? 'NORMAL' : 'FIFO';
       const [isTopic, isGone] = [
         this.random.withProbability(0.6),

@@ -4,9 +4,9 @@ import { type BrokerNode } from '../broker/client-network.js';
 import { SimClient, type ClientTools } from '../broker/clients.js';
 import { type WatchedMember } from './ordered-producer.js';
 
-/** Lets broker groups retire and join again, as `raftmq cluster` does; now and then it changes its mind halfway. */
+/** Decommissions and rejoins broker groups, like `raftmq cluster`. Sometimes reverses midway. */
 export class DecommissionClient extends SimClient {
-  /** What it does, and what it heard last. */
+  /** The current operation and its last response. */
   state = '';
   readonly #members: readonly WatchedMember[];
   #asked: readonly BrokerNode[] = [];
@@ -53,10 +53,10 @@ export class DecommissionClient extends SimClient {
     if (readers.kind !== 'ok') return false;
     this.#asked = member.nodes;
     const outcome = await this.call({
-      label: `retire ${member.brokerGroup}`,
+      label: `decommission ${member.brokerGroup}`,
       run: (messaging) => this.#decommissionAt(member, messaging, readers.value),
     });
-    this.state = `${member.brokerGroup} retires: ${JSON.stringify(outcome)}`;
+    this.state = `${member.brokerGroup} is decommissioning: ${JSON.stringify(outcome)}`;
     if (outcome.kind === 'refused') return outcome.code === 'PRECONDITION_FAILED';
     return outcome.kind === 'ok' && outcome.value.brokerGroupState === 'left';
   }
@@ -81,7 +81,7 @@ export class DecommissionClient extends SimClient {
     return progress;
   }
 
-  /** By the log; null = nothing. */
+  /** What the broker group still holds, according to its log; null = nothing. */
   #leftBehind(
     { watch: { oracle } }: WatchedMember,
     readers: readonly TopicReader[],

@@ -15,7 +15,7 @@ import { type World } from '../world.js';
 import { mutateRecords } from './group-mutations.js';
 
 const CLUSTER = 'sim';
-/** Share of questions that no NameServer answers. */
+/** The probability that no NameServer responds to a request. */
 const NAMESERVERS_SILENT = 0.1;
 
 /** A broker group as others see it. */
@@ -27,15 +27,15 @@ export interface Member {
 interface LinkOptions {
   readonly network: ClientNetwork;
   readonly members: () => readonly Member[];
-  /** The smallest election timeout; stands for the second that it is in life. */
+  /** The minimum election timeout, which represents one second of real time. */
   readonly unitMs: number;
-  /** Mean pause between two times when the broker groups do not reach each other; Infinity = they always do. */
+  /** Mean time between two partitions of the broker groups; Infinity = never. */
   readonly cutEveryMs: number;
   readonly cutMaxMs: number;
   readonly mutation: Mutation | null;
 }
 
-/** The way between the broker groups of one cluster: as good as that of clients, but for the times when it is cut. */
+/** The network between broker groups: like the client network, plus partitions. */
 export class GroupLinks {
   readonly #world: World;
   readonly #random: Prng;
@@ -49,7 +49,7 @@ export class GroupLinks {
     this.#options = options;
   }
 
-  /** Cuts come from here on. */
+  /** Starts injecting partitions. */
   start(): void {
     const { cutEveryMs, cutMaxMs } = this.#options;
     if (cutEveryMs === Infinity || this.#healed) return;
@@ -57,7 +57,7 @@ export class GroupLinks {
     this.#world.schedule(pauseMs, null, 'cut groups', () => {
       if (this.#healed) return;
       const lengthMs = this.#random.next() * cutMaxMs;
-      this.#world.note(null, `the broker groups are cut off for ${lengthMs.toFixed(0)} ms`);
+      this.#world.note(null, `the broker groups are partitioned for ${lengthMs.toFixed(0)} ms`);
       this.#cutUntilMs = Math.max(this.#cutUntilMs, this.#world.nowMs + lengthMs);
       this.start();
     });
@@ -68,7 +68,7 @@ export class GroupLinks {
     this.#cutUntilMs = 0;
   }
 
-  /** The production code that keeps topics and consumer groups equal, in a process of `brokerGroup`. */
+  /** Creates the production metadata synchronization for a process of `brokerGroup`. */
   sync(
     brokerGroup: string,
     { messaging }: BrokerApplication,
@@ -107,10 +107,10 @@ export class GroupLinks {
     });
   }
 
-  /** What a NameServer knows. */
+  /** The routes that a NameServer would return. */
   #routes(): GroupRoute[] {
     if (!this.#healed && this.#random.withProbability(NAMESERVERS_SILENT))
-      throw new Error('no answer');
+      throw new Error('no response');
     return this.#options.members().flatMap(({ brokerGroup: group, nodes }) => {
       const serving = nodes.filter((node) => node.serving);
       if (serving.length === 0) return [];
@@ -128,7 +128,7 @@ export class GroupLinks {
     });
   }
 
-  /** @param isAlive whether the process that asks is still there */
+  /** @param isAlive whether the calling process is still running */
   #channel(address: string, isAlive: () => boolean): RpcChannel {
     const node = this.#options
       .members()
@@ -136,15 +136,15 @@ export class GroupLinks {
       .find(({ id }) => address === `${hostOf(id)}:1`)!;
     const unary = async (_method: string, request: SyncMetadataRequest): Promise<object> => {
       const response = await this.#ask(node, request);
-      // Nothing goes on in a process that is gone.
+      // A dead process never continues.
       if (!isAlive()) return new Promise(() => undefined);
-      if (response === null) throw new Error('no answer');
+      if (response === null) throw new Error('no response');
       return { result: { code: statusCode.OK }, ...response };
     };
     return { service: () => ({ unary }) } as unknown as RpcChannel;
   }
 
-  /** @returns null when there is no answer */
+  /** @returns null when there is no response */
   async #ask(node: BrokerNode, request: SyncMetadataRequest): Promise<SyncMetadataResponse | null> {
     const { network, unitMs, mutation } = this.#options;
     if (this.#isCut) {
@@ -156,7 +156,7 @@ export class GroupLinks {
     const outcome = await network.call(node, {
       label: `sync metadata with n${node.id}`,
       run: async ({ role }) => {
-        // Others pass it on to the leader, whose address is asked next.
+        // A real follower would forward the request; here the caller tries the leader next.
         if (!role.writable) throw new MqError('HA_NOT_AVAILABLE', 'not the leader');
         return node.application!.sync!.exchange.respond(mutateRecords(mutation, request));
       },

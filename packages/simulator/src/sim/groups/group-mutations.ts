@@ -7,7 +7,7 @@ import { type Mutation } from '../cluster/mutations.js';
 
 type Records = Pick<SyncMetadataRequest, 'records'>;
 
-/** What one broker group tells another one about topics and consumer groups, with a mistake planted. */
+/** Injects a bug into the metadata records that broker groups exchange. */
 export function mutateRecords<T extends Records>(mutation: Mutation | null, message: T): T {
   const { records } = message;
   switch (mutation) {
@@ -20,7 +20,7 @@ export function mutateRecords<T extends Records>(mutation: Mutation | null, mess
   }
 }
 
-/** What a replica knows of the broker groups that have a topic, with a mistake planted. */
+/** Injects a bug into a replica's view of the broker groups that own a topic. */
 export function mutateSources(
   mutation: Mutation | null,
   sources: PlacementSources,
@@ -29,7 +29,7 @@ export function mutateSources(
   return { ...sources, messaging: { metadata: { owners: () => null } } };
 }
 
-/** Plants a mistake in how a replica takes part in moves. */
+/** Injects a bug into a replica's handling of reassignments. */
 export function mutateMoves(
   mutation: Mutation | null,
   { placement, moves }: MessagingService,

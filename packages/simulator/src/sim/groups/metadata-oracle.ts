@@ -10,7 +10,7 @@ import {
 } from '@raftmq/broker/internal';
 import { ENTRY_HEADER_SIZE_BYTES, entryType, type Entry } from '@raftmq/raft';
 
-/** The newest change of a topic or consumer group that somebody made. */
+/** The newest user change of a topic or consumer group. */
 interface Change {
   readonly version: MetadataVersion;
   /** The last deletion that it came after. */
@@ -19,7 +19,7 @@ interface Change {
   readonly value: Buffer | null;
 }
 
-/** A broker group when a topic or consumer group was deleted somewhere. */
+/** The state of the logs when a topic or consumer group was deleted. */
 interface Deletion {
   readonly version: MetadataVersion;
   /** Last entry of each log, by broker group. */
@@ -27,19 +27,19 @@ interface Deletion {
 }
 
 /**
- * What people made of topics and consumer groups, whichever broker group they asked: the newest change stands. What broker
- * groups do by themselves to follow each other is none.
+ * The expected cluster metadata: the newest user change at any broker group wins. Changes that
+ * broker groups make to synchronize with each other do not count.
  */
 export class MetadataOracle {
   readonly #changes = new Map<string, Change>();
-  /** The newest change at each broker group, by it and the key. */
+  /** The newest change made at each broker group, by broker group and key. */
   readonly #ownChanges = new Map<string, MetadataVersion>();
   readonly #deletions = new Map<string, Deletion[]>();
   /** Keys by broker group: a change gets its version only when the metadata there is open. */
   readonly #withoutVersion = new Map<string, string[]>();
   readonly #logEnds = new Map<string, number>();
 
-  /** The next entry of a broker group's log, and its metadata behind it. */
+  /** Called with the next entry of a broker group's log, and the metadata after that entry. */
   committed(
     brokerGroup: string,
     entry: Entry,
@@ -66,14 +66,14 @@ export class MetadataOracle {
   }
 
   /**
-   * @returns the last entry of the broker group's log that what is there now has to come after, as what had its name before
-   * was deleted; 0 = it may be as old as it likes
+   * @returns the log index after which the current topic or group must have been created, because
+   *   its name was deleted before; 0 = no constraint
    */
   madeAfter(brokerGroup: string, key: string): number {
     const deletion = this.#changes.get(key)?.deletion ?? null;
     const known = this.#deletions.get(key)?.find(({ version }) => isSame(version, deletion));
     if (known === undefined) return 0;
-    // Somebody changed it here at the same moment, and that counts more.
+    // A concurrent change in this broker group wins over the deletion.
     if (isNewer(this.#ownChanges.get(`${brokerGroup}/${key}`) ?? null, known.version)) return 0;
     return known.logEnds.get(brokerGroup) ?? 0;
   }
@@ -94,7 +94,7 @@ function isSame(a: MetadataVersion, b: MetadataVersion | null): boolean {
   return a.counter === b?.counter && a.brokerGroup === b.brokerGroup;
 }
 
-/** Key of the record that somebody's command changes; null = it changes none, or follows another broker group. */
+/** The key that a user command changes; null for synchronization and for other commands. */
 function changedKey(command: Command): string | null {
   switch (command.kind) {
     case 'put-topic':

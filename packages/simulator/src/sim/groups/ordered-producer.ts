@@ -8,7 +8,7 @@ import { type Mutation } from '../cluster/mutations.js';
 import { mutateSources } from './group-mutations.js';
 import { type Member } from './group-links.js';
 
-/** A broker group, and who watches what it answers. */
+/** A broker group and the checker of its responses. */
 export interface WatchedMember extends Member {
   readonly watch: BrokerChecker;
 }
@@ -17,9 +17,9 @@ export interface WatchedMember extends Member {
 interface Sent {
   readonly id: string;
   readonly owner: WatchedMember;
-  /** Tells its topic from others of the name, in all broker groups. */
+  /** Identifies the topic across broker groups, even if its name is reused. */
   readonly origin: string;
-  /** Its home knew of a move. */
+  /** The owning broker group knew of a reassignment. */
   readonly hasMoved: boolean;
 }
 
@@ -28,15 +28,15 @@ const READER = 'ordered';
 const MESSAGE_GROUPS = 4;
 
 /**
- * Sends the messages of its message groups one after the other, each to whatever replica it comes to, which knows the home of
- * the message group and passes it on.
+ * Sends FIFO messages sequentially. For each one, a random replica determines the broker group that
+ * owns the message group.
  */
 export class OrderedProducer extends SimClient {
   readonly #members: readonly WatchedMember[];
   readonly #mutation: Mutation | null;
   /** By message group, in the order in which they were sent. */
   readonly #sent = new Map<string, Sent[]>();
-  /** Neighbours in a message group that lie in two broker groups, until the earlier one is consumed. */
+  /** Consecutive messages stored in different broker groups, until the earlier one is consumed. */
   readonly #crossings = new Set<readonly [Sent, Sent]>();
   #asked: readonly BrokerNode[] = [];
   #sequence = 0;
@@ -67,12 +67,12 @@ export class OrderedProducer extends SimClient {
     }
   }
 
-  /** As any replica of any broker group sees it. */
+  /** The owner according to a random replica of a random broker group. */
   async #ownerOf(messageGroup: string): Promise<WatchedMember | null> {
     const asked = this.random.pick(this.#members);
     this.#asked = [this.random.pick(asked.nodes)];
     const outcome = await this.call({
-      label: `home of ${messageGroup}`,
+      label: `owner of ${messageGroup}`,
       run: async (messaging) => {
         const sources = mutateSources(this.#mutation, { messaging, directory: this });
         const owners = await ownersOf(sources, TOPIC, [{ messageGroup }]);
@@ -91,15 +91,16 @@ export class OrderedProducer extends SimClient {
       return topic === null ? [] : [{ group, topic }];
     });
 
-  /** Where there is no choice. */
+  /** The broker group to use when the topic has no list of owners. */
   #nearest(asked: WatchedMember, { metadata }: MessagingService): string {
     const other = this.#members.find((member) => member !== asked)!;
     return (metadata.topic(TOPIC) === null ? other : asked).brokerGroup;
   }
 
   /**
-   * A message group lies in the order in which it was sent, and in one place unless it was moved.
-   * @returns what is wrong; null = nothing
+   * Checks that each message group is stored in send order, and in one broker group unless it was
+   * reassigned.
+   * @returns the violation, or null
    */
   fault(): string | null {
     for (const [messageGroup, sent] of this.#sent) {
@@ -109,15 +110,19 @@ export class OrderedProducer extends SimClient {
         const [earlier, later] = [before, one].map(({ id, owner }) => placesOf(id, owner)[0]);
         if (earlier === undefined || later === undefined) continue;
         if (before.owner !== one.owner && !before.hasMoved && !one.hasMoved)
-          return `${before.id} of ${messageGroup} lies at ${before.owner.brokerGroup}, and ${one.id} at ${one.owner.brokerGroup}`;
+          return `${before.id} of ${messageGroup} is stored in ${before.owner.brokerGroup}, but ${one.id} in ${one.owner.brokerGroup}`;
         if (before.owner === one.owner && earlier.index > later.index)
-          return `${one.id} of ${messageGroup} lies before ${before.id}`;
+          return `${one.id} of ${messageGroup} is stored before ${before.id}`;
       }
     }
     return null;
   }
 
-  /** Asked after each entry. @returns which message was handed out while an earlier one waits at another broker group; null = none */
+  /**
+   * Called after each entry.
+   * @returns a description of a message that was delivered while an earlier one waits in another
+   *   broker group, or null
+   */
   overtaking(): string | null {
     if (this.#members.some(({ watch }) => watch.resetGroups.has(READER))) return null;
     for (const crossing of this.#crossings) {
@@ -129,7 +134,7 @@ export class OrderedProducer extends SimClient {
           later.owner.watch.oracle.wasGranted(READER, place),
         )
       )
-        return `${later.id} is handed out at ${later.owner.brokerGroup}, and ${earlier.id} still waits at ${earlier.owner.brokerGroup}`;
+        return `${later.id} is delivered by ${later.owner.brokerGroup} while ${earlier.id} still waits in ${earlier.owner.brokerGroup}`;
     }
     return null;
   }
@@ -182,8 +187,8 @@ function placesOf(id: string, { watch: { oracle } }: WatchedMember): readonly Lo
 }
 
 /**
- * The deletion that the topic came after, and where it was at first: broker groups that do not know of each other each make
- * their own. null = it is about to change.
+ * Identifies a topic by the deletion that preceded it and by its first placement, because broker
+ * groups that have not met each create their own. Null while a change is pending.
  */
 function originOf({ cluster: { table }, placement, metadata }: MessagingService): string | null {
   const row = table.row(`topic/${TOPIC}`);

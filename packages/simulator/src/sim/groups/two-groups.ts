@@ -1,3 +1,10 @@
+/*
+ * The `groups` workload: metadata synchronization, message group placement, reassignment and
+ * decommissioning across two broker groups.
+ *
+ * Metadata must converge after partitions, and FIFO order must hold across a reassignment. Called
+ * by run/run-seed.ts.
+ */
 import { isDeepStrictEqual } from 'node:util';
 import { type Prng } from '@raftmq/base';
 import {
@@ -30,8 +37,8 @@ interface BrokerGroup extends WatchedMember {
 }
 
 /**
- * Two broker groups of one cluster, each with its own clients and troubles, and now and then cut off from each other. Topics,
- * consumer groups and their settings are one truth for both, wherever somebody changes them.
+ * Two broker groups of one cluster, each with its own clients and faults, and sometimes partitioned
+ * from each other. Both must converge on the same topics and consumer groups.
  */
 export class TwoGroups {
   readonly groups: readonly BrokerGroup[];
@@ -126,11 +133,11 @@ export class TwoGroups {
     this.#ordered!.stop();
     this.#decommissioner!.stop();
     for (const { cluster } of this.groups) cluster.heal();
-    // Calls that were held back have arrived by then, and change nothing any more.
+    // By then, all delayed requests have arrived.
     const quietAtMs = this.#world.nowMs + this.#scenario.clientTimeoutMs * 2.5;
     await this.#world.run(() => this.#world.nowMs >= quietAtMs);
     await this.#agree();
-    // The administrator, who wakes parked ones, ends with the first broker group.
+    // The administrator, which resumes parked transactions, stops with the first broker group.
     const deadlineMs = this.#world.nowMs + this.#scenario.cluster.livenessMs;
     await this.#world.run(
       () =>
@@ -168,15 +175,15 @@ export class TwoGroups {
       const unlike = this.groups.map((group) => this.#unlike(group)).find((one) => one !== null);
       if (!done() || unlike !== undefined) {
         world.violate(
-          'one-truth',
-          `the broker groups do not come to the same topics and consumer groups within ${livenessMs.toFixed(0)} ms${unlike ?? ''}`,
+          'metadata-convergence',
+          `the metadata of the broker groups did not converge within ${livenessMs.toFixed(0)} ms${unlike ?? ''}`,
         );
       }
       const fault = this.#ordered!.fault();
-      if (fault !== null) world.violate('one-home', fault);
+      if (fault !== null) world.violate('one-owner', fault);
       for (const group of this.groups) this.#check(group);
       if (this.#isAsWanted()) return;
-      // What was changed at the same moment elsewhere counted more.
+      // A concurrent change in the other broker group won, so apply the scenario again.
       this.#administrator!.finish();
     }
   }
@@ -190,7 +197,7 @@ export class TwoGroups {
     return a.sums.every((sum, at) => sum === b.sums[at]);
   }
 
-  /** What a broker group has otherwise than its records say; null = nothing. */
+  /** Describes how a broker group differs from its own metadata records; null = no difference. */
   #unlike({ brokerGroup, nodes }: BrokerGroup): string | null {
     const messaging = leaderOf(nodes)?.application?.messaging;
     if (messaging === undefined) return `: ${brokerGroup} has no leader`;
@@ -218,7 +225,7 @@ export class TwoGroups {
     });
   }
 
-  /** The records of the broker group say what somebody wanted last, and nothing is left of what was deleted. */
+  /** Checks that the records match the newest user changes, and that deleted data is gone. */
   #check({ brokerGroup, nodes, load }: BrokerGroup): void {
     const { table } = leaderOf(nodes)!.application!.messaging.cluster;
     for (const [key, { value }] of this.#metadataOracle.changes) {
@@ -226,7 +233,7 @@ export class TwoGroups {
       if (isDeepStrictEqual(last, is)) continue;
       this.#world.violate(
         'newest-change-stands',
-        `somebody made ${JSON.stringify(last)} of ${key} last, and it is ${JSON.stringify(is)} at ${brokerGroup}`,
+        `the last change set ${key} to ${JSON.stringify(last)}, but ${brokerGroup} has ${JSON.stringify(is)}`,
       );
     }
     const { oracle } = load.watch;
@@ -238,7 +245,7 @@ export class TwoGroups {
       if (madeAt > madeAfter) continue;
       this.#world.violate(
         'deleted-is-gone',
-        `${record.key} at ${brokerGroup} is of entry ${madeAt}, and was deleted when the log ended at ${madeAfter}`,
+        `${record.key} in ${brokerGroup} was created at entry ${madeAt}, but was deleted when the log ended at ${madeAfter}`,
       );
     }
   }

@@ -4,12 +4,12 @@ import { type Edit } from '../cluster/edits.js';
 import { mutations, type Mutation } from '../cluster/mutations.js';
 import { runSeed } from './run-seed.js';
 
-/** Who makes a mistake would not have asserted the opposite: the simulator's own invariants have to find it. */
+/** Assertions are disabled, so that the simulator's own invariants must find the bug. */
 const NO_ASSERTIONS: Edit = ['base/src/assert.ts', 'if (!condition)', 'if (false)'];
 
 /**
- * {@link runSeed} of a program that has this mistake. Works in the bundle of `raftmq sim` only.
- * @throws Error when an edit does not fit the code any more
+ * Returns {@link runSeed} of a program with this mutation. Works only in the `raftmq sim` bundle.
+ * @throws Error when an edit no longer matches the code
  */
 export function mutatedProgram(mutation: Mutation | null): typeof runSeed {
   const definition = mutation === null ? null : mutations[mutation];
@@ -47,7 +47,7 @@ function edited(program: string, [file, from, to]: Edit): string {
     );
   if (count !== 1)
     throw new Error(
-      `"${from}" is ${count} times in ${file} as it is bundled, not once: bring sim/cluster/edits.ts up to date`,
+      `"${from}" occurs ${count} times in the bundled ${file}, expected once; update sim/cluster/edits.ts`,
     );
   return parts.join('');
 }

@@ -3,14 +3,14 @@ import { mutatedProgram } from './mutated-program.js';
 import { runSeed } from './run-seed.js';
 
 /**
- * Looks for one mistake after the other, and prints a row of a Markdown table for each.
- * @returns whether all were found
+ * Tests each mutation in turn, and prints a Markdown table with one row per mutation.
+ * @returns whether the simulator found all mutations
  */
 export async function testMutations(
   wanted: readonly Mutation[],
   seeds: readonly number[],
 ): Promise<boolean> {
-  process.stdout.write('| planted | what it is | first seed | found by |\n|---|---|---|---|\n');
+  process.stdout.write('| mutation | injected bug | first seed | found by |\n|---|---|---|---|\n');
   const needed: number[] = [];
   for (const mutation of wanted) {
     const found = await firstFailingSeed(mutation, seeds);
@@ -36,10 +36,12 @@ async function firstFailingSeed(
     const { failure } = await runMutated({ seed, workload, mutation });
     if (failure === null) continue;
     if (/\b(Reference|Type)Error\b/.test(failure.message))
-      throw new Error(`${mutation} is planted badly: ${failure.message}`);
+      throw new Error(
+        `mutation ${mutation} breaks the program instead of injecting a bug: ${failure.message}`,
+      );
     if ((await runSeed({ seed, workload })).failure !== null)
       throw new Error(
-        `it fails without ${mutation} too: raftmq sim --workload ${workload} --seed ${seed}`,
+        `the seed also fails without mutation ${mutation}: raftmq sim --workload ${workload} --seed ${seed}`,
       );
     return { seed, invariant: failure.invariant };
   }

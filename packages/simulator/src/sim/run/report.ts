@@ -1,14 +1,14 @@
 import { type RunResult } from './run-seed.js';
 
-/** One block that says what broke, where, and how to see it again. */
+/** Formats a failure: the violated invariant, the last events, and the command to reproduce it. */
 export function failureReport(result: RunResult, mutation: string | null): string {
   const { failure, scenario, seed, workload } = result;
   if (failure === null) return `seed ${seed}: all invariants hold`;
   const again = `raftmq sim --seed ${seed} --workload ${workload} --trace${mutation === null ? '' : ` --mutation ${mutation}`}`;
   return [
-    `seed ${seed} of ${workload} broke ${failure.invariant} at ${failure.virtualMs.toFixed(3)} ms, step ${failure.step} (Node ${process.version})`,
+    `seed ${seed} of workload ${workload} violated ${failure.invariant} at ${failure.virtualMs.toFixed(3)} ms, step ${failure.step} (Node ${process.version})`,
     `  ${failure.message.split('\n').join('\n  ')}`,
-    `scenario: ${scenario.nodeCount} nodes, ${scenario.scale} times, faults ${scenario.faults.join(' ') || 'none'}`,
+    `scenario: ${scenario.nodeCount} nodes, ${scenario.scale} timeouts, faults ${scenario.faults.join(' ') || 'none'}`,
     'nodes:',
     ...failure.nodes.map((line) => `  ${line}`),
     'last events:',

@@ -1,3 +1,10 @@
+/*
+ * Runs one seed of one workload: draws the scenario, runs both phases, and returns the first
+ * invariant violation.
+ *
+ * The result depends only on the seed, the workload and the mutation. Called by `raftmq sim`
+ * (main.ts), by mutation testing, and by test/sim.
+ */
 import { createPrng, errorText } from '@raftmq/base';
 import { type BrokerApplication } from '../broker/broker-application.js';
 import { BrokerLoad } from '../broker/broker-load.js';
@@ -11,8 +18,9 @@ import { ValueLoad } from '../values/value-load.js';
 import { type Violation, World } from '../world.js';
 
 /**
- * What runs on the simulated machines: replication under a sum of values, the broker with its clients, or two broker groups
- * of one cluster with theirs. With `replicas` the members of the group change, under the broker for every fourth seed.
+ * What the simulated machines run. `raft`: replication with a checksum as state machine. `broker`:
+ * the broker with its clients. `groups`: two broker groups of one cluster. `replicas`: membership
+ * changes, with the broker for every fourth seed.
  */
 export type WorkloadName = 'raft' | 'broker' | 'groups' | 'replicas';
 
@@ -33,20 +41,20 @@ export interface RunResult {
   readonly failure: RunFailure | null;
   readonly virtualMs: number;
   readonly steps: number;
-  /** Equal for equal seeds, or something looked at real time or chance. */
+  /** Equal for equal seeds, unless some code used real time or unseeded randomness. */
   readonly hash: number;
   readonly faultsInjected: number;
   readonly entriesCommitted: number;
   /** How often committed entries were lost, as may be where many machines lose power (ASYNC_FLUSH). */
   readonly losses: number;
-  /** How often a node took over the state of another one. */
+  /** The number of snapshot installs. */
   readonly installs: number;
   readonly replicaChanges: number;
   readonly valuesAcked: number;
   readonly readsServed: number;
 }
 
-/** The two halves of a run: everything at once, then an end to which all have to come. */
+/** The two phases of a run: with faults (safety), then without faults (liveness). */
 interface Phases {
   safetyPhase(): Promise<void>;
   livenessPhase(): Promise<void>;

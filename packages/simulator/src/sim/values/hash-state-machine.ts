@@ -23,7 +23,7 @@ import {
 interface HashCheckpoint {
   readonly appliedIndex: number;
   readonly digest: number;
-  /** There while the state is another replica's, and nothing was saved since. */
+  /** Set after a snapshot install, until the next save. */
   readonly installed: InstalledAt | null;
 }
 
@@ -58,18 +58,18 @@ export function valuesOf(entry: Entry): number[] {
   return values;
 }
 
-/** What a record's proposer learns: where it lies, and the state right after its entry. */
+/** The result of a proposed value: its log index, and the digest after its entry. */
 export interface ValueResult {
   readonly value: number;
   readonly index: number;
   readonly digest: number;
 }
 
-/** The smallest deterministic state machine: a sum chained over everything applied. */
+/** The smallest deterministic state machine: a checksum chained over all applied entries. */
 export class HashStateMachine implements Application {
   readonly stateMachine: StateMachine;
   readonly #host: HashHost;
-  /** Last entry taken in; behind the state while that is another replica's. */
+  /** The last entry passed to `apply`. Behind the state after a snapshot install. */
   #takenIndex: number;
   #appliedIndex: number;
   #digest: number;
@@ -143,7 +143,9 @@ interface HashAt {
 
 const NO_STATE: HashCheckpoint = { appliedIndex: 0, digest: 0, installed: null };
 
-/** Keeps the checkpoint of a machine's hash; a power cut does it no harm, as it is never ahead of the log on disk. */
+/**
+ * Keeps a machine's checkpoint, which survives power loss and is never ahead of the durable log.
+ */
 export class HashHost implements ApplicationHost<HashStateMachine>, PortableState {
   checkpoint = NO_STATE;
   readonly #random: Prng;

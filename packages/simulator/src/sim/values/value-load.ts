@@ -1,3 +1,10 @@
+/*
+ * The `raft` workload: clients propose numbers to a minimal state machine, which tests replication
+ * without the broker.
+ *
+ * An acknowledged value is in the log exactly once, a rejected value never, and reads are
+ * linearizable. Driven by `Cluster`.
+ */
 import { type Prng } from '@raftmq/base';
 import { type Entry, type Proposal, type RejectReason, type SealContext } from '@raftmq/raft';
 import { type HistoryFault, ValueHistory } from '../../model/value-history.js';
@@ -14,7 +21,7 @@ import { type SimNode } from '../cluster/node.js';
 import { type Scenario } from '../cluster/scenario.js';
 import { type World } from '../world.js';
 
-/** Why a proposal is certain not to take effect; everything else leaves it open. */
+/** Rejections after which a proposal definitely has no effect. Others leave the outcome unknown. */
 const DEFINITE: ReadonlySet<RejectReason> = new Set([
   'not-leader',
   'overloaded',
@@ -25,7 +32,7 @@ const DEFINITE: ReadonlySet<RejectReason> = new Set([
 
 type HashNode = SimNode<HashStateMachine>;
 
-/** Clients that propose values, each value once, and read. They talk to any node, and follow hints to the leader. */
+/** Clients that propose each value once, and read. They usually call the leader. */
 export class ValueLoad implements Load<HashStateMachine> {
   readonly history = new ValueHistory();
   readonly #world: World;
@@ -34,7 +41,7 @@ export class ValueLoad implements Load<HashStateMachine> {
   #nodes: readonly HashNode[] = [];
   /** Called with a value's entry index when its client is told that it is stored. */
   readonly #onAck: (node: HashNode, index: number) => void;
-  /** Values without an answer, by the node they were proposed to. */
+  /** Values without a response, by the node they were proposed to. */
   readonly #open = new Map<HashNode, Set<number>>();
   #nextValue = 1;
   #running = true;
@@ -100,7 +107,7 @@ export class ValueLoad implements Load<HashStateMachine> {
     driver.propose(new ValueProposal(this, node, values, recordBytes));
   }
 
-  /** Whoever waited for this process will never hear from it. */
+  /** The pending proposals of a dead process have an unknown outcome. */
   nodeDied(node: HashNode): void {
     const open = this.#open.get(node)!;
     for (const value of open) this.#check(this.history.unknown(value));
@@ -115,7 +122,7 @@ export class ValueLoad implements Load<HashStateMachine> {
     this.history.lostBehind(index);
   }
 
-  /** One more value has to be acknowledged: tried again and again, as leadership may still move. */
+  /** One more value must be acknowledged. Retries, because leadership may still change. */
   async finish(leader: () => HashNode | null, within: Within): Promise<string | null> {
     const before = this.history.ackedCount;
     const done = (): boolean => this.history.ackedCount > before;
@@ -127,7 +134,7 @@ export class ValueLoad implements Load<HashStateMachine> {
     };
     attempt();
     await within(done);
-    return done() ? null : 'a last value was never acknowledged';
+    return done() ? null : 'the final value was not acknowledged';
   }
 
   beforeLastStart(): void {}
@@ -137,7 +144,7 @@ export class ValueLoad implements Load<HashStateMachine> {
     if (open.length > 0)
       this.#world.violate(
         'every-promise-settles',
-        `values ${open.slice(0, 5).join(', ')} never got an answer`,
+        `values ${open.slice(0, 5).join(', ')} never got a response`,
       );
     this.#check(this.history.finalFault());
   }
@@ -154,8 +161,8 @@ export class ValueLoad implements Load<HashStateMachine> {
       const result = results[from + i] as ValueResult;
       if (result.value !== values[i])
         this.#world.violate(
-          'answer',
-          `value ${values[i]} was answered with the result of ${result.value}`,
+          'response-matches',
+          `value ${values[i]} got the result of ${result.value}`,
         );
       open.delete(result.value);
       this.#check(this.history.acked(result.value, result.index));
@@ -183,7 +190,7 @@ export class ValueLoad implements Load<HashStateMachine> {
     if (node?.simProcess === null || node?.simProcess === undefined) return;
     const burst = this.#random.integer(1, this.#scenario.burstMax);
     const reads = this.#random.withProbability(this.#scenario.readProbability);
-    // Through the process's own queue: a stopped process finds the requests when it goes on.
+    // Scheduled on the process, so that a paused process handles the requests when it resumes.
     this.#world.schedule(0, node.simProcess, 'request', () => {
       if (!node.serving) return;
       for (let i = 0; i < burst; i++) this.proposeTo(node);
@@ -212,7 +219,7 @@ export class ValueLoad implements Load<HashStateMachine> {
         if (index >= mustSee && applied >= index) return;
         this.#world.report(
           'linearizable-read',
-          `n${node.id} serves a read at index ${index} (applied ${applied}), but ${mustSee} was acknowledged before it was asked`,
+          `n${node.id} serves a read at index ${index} (applied ${applied}), but ${mustSee} was acknowledged before the read started`,
         );
       },
       () => undefined,
