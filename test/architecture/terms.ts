@@ -40,6 +40,8 @@ const FIXED_NAMES: readonly RegExp[] = [
   /['`]standing[/'`]/g,
   // The key under which the live setting `maxQueryResponseBytes` is stored.
   /setting\/queryAnswerBytesMax/g,
+  // The same keys, as the simulator matches them.
+  /\(homes\|fences\|finished\|standing\)/g,
   // An event type in the history files of `raftmq chaos`.
   /'standstill'/g,
   // Names that belong to other programs and to the operating system.

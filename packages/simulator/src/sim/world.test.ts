@@ -69,7 +69,7 @@ describe('World', () => {
     expect(seen).toEqual(['x 30', 'y 30']);
   });
 
-  it('ends with the first violation, whoever catches it', async () => {
+  it('ends with the first violation, even if it is caught', async () => {
     const world = new World(null);
     world.schedule(1, null, 'bad', () => {
       try {
