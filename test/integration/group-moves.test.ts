@@ -36,7 +36,7 @@ test('a broker group joins and the first one retires, under a backlog of ordered
   const sendRemoting = async (): Promise<number> =>
     (await remoting.call('SEND_MESSAGE_V2', sendFields('notes'), Buffer.from('x'))).code;
   expect(await sendRemoting()).toBe(responseCode.SUCCESS);
-  await expect(decommission()).rejects.toThrow('no other one would take its messages');
+  await expect(decommission()).rejects.toThrow('there is no other active broker group');
 
   const second = await addGroup(first, 'broker-b', 1);
   ends.push(() => second.stop());

@@ -237,7 +237,7 @@ describe('send, receive, ack', () => {
     expect(await ack('g', second!.handle)).toEqual([null]);
   });
 
-  test('a late ack counts until the message is handed out again', async () => {
+  test('a late ack counts until the message is redelivered', async () => {
     await sendAll('a');
     const [first] = await receive();
     await clock.advance(10_001);
@@ -284,7 +284,7 @@ describe('send, receive, ack', () => {
     expect((await receive())[0]!.attempt).toBe(1);
   });
 
-  test('the tag filter passes over others for good', async () => {
+  test('the tag filter skips other messages permanently', async () => {
     await service.sends.send(topic.name, [
       message('a', { tag: 'A' }),
       message('b', { tag: 'B' }),
@@ -310,14 +310,14 @@ describe('send, receive, ack', () => {
     expect((await receive()).map((m) => m.body)).toEqual(['a', 'b']);
   });
 
-  test('messages that retention took are passed over', async () => {
+  test('messages deleted by retention are skipped', async () => {
     await sendAll('a', 'b', 'c');
     consumeQueues.forgetBelow('T', 0, 2);
     expect((await receive()).map((m) => m.body)).toEqual(['c']);
     expect(await receive()).toEqual([]);
   });
 
-  test('an answer stays within 4 MiB unless one message alone is larger', async () => {
+  test('a response stays within 4 MiB unless one message alone is larger', async () => {
     const large = 'x'.repeat(1_500_000);
     for (let i = 0; i < 3; i++)
       await service.sends.send(topic.name, [message(large, { messageId: `m${i}` })]);
@@ -394,7 +394,7 @@ describe('queue locks', () => {
 });
 
 describe('long polls', () => {
-  test('a message wakes one poll; the others wait for their time and answer empty', async () => {
+  test('a message wakes one poll; the others time out with an empty response', async () => {
     const polls = [receive({ pollingMs: 5_000 }), receive({ pollingMs: 5_000 })];
     await settle();
     expect(service.waitingPolls).toBe(2);
@@ -550,7 +550,7 @@ describe('dead letters', () => {
     expect((await receive({ group: 'og' }))[0]!.body).toBe('b');
   });
 
-  test('a move that got no answer is not made a second time', async () => {
+  test('a dead-letter move with an unknown outcome is not repeated', async () => {
     await sendAll('a');
     const [got] = await receive();
     const move = (): Promise<string> =>
@@ -567,7 +567,7 @@ describe('dead letters', () => {
     expect(consumeQueues.maxOffset('%DLQ%g', 0)).toBe(1);
   });
 
-  test('a new leadership knows what came of a move without an answer', async () => {
+  test('a new term resolves a dead-letter move with an unknown outcome', async () => {
     await sendAll('a');
     const [got] = await receive();
     node.hold = true;
@@ -595,7 +595,7 @@ describe('ordered groups', () => {
       ['3', 1],
     ]);
     expect(await receive({ group: 'og', attemptId: 'y', batchSize: 3 })).toEqual([]);
-    // Handles of the repeated answer are answered OK without effect.
+    // Receipt handles of the superseded response succeed without effect.
     expect(await ack('og', ...first.map((m) => m.handle))).toEqual([null, null, null]);
     expect(await receive({ group: 'og', attemptId: 'z' })).toEqual([]);
     expect(await ack('og', ...again.map((m) => m.handle))).toEqual([null, null, null]);
@@ -772,7 +772,7 @@ describe('limits and failures', () => {
     });
   });
 
-  test('a topic deleted and made anew in one entry starts at offset 0', async () => {
+  test('a topic deleted and recreated in one entry starts at offset 0', async () => {
     await sendAll('a', 'b');
     const old = await receive();
     const done = await Promise.allSettled([
@@ -791,7 +791,7 @@ describe('limits and failures', () => {
     const nowhere = { ...topic, name: 'nowhere' };
     expect(await codeOf(service.sends.send(nowhere.name, [message('a')]))).toBe('TOPIC_NOT_FOUND');
     expect(await codeOf(receive({ topic: 'nowhere' }))).toBe('TOPIC_NOT_FOUND');
-    expect(await codeOf(service.metadata.deleteGroup('nobody'))).toBe('CONSUMER_GROUP_NOT_FOUND');
+    expect(await codeOf(service.metadata.deleteGroup('unknown'))).toBe('CONSUMER_GROUP_NOT_FOUND');
     service.stop();
     await start({ autoCreateGroup: false });
     expect(await codeOf(receive())).toBe('CONSUMER_GROUP_NOT_FOUND');

@@ -279,7 +279,10 @@ export class MessagingService implements Messaging, StateListener {
     this.#leadership.stop();
     this.#endTerm();
     this.#polls.failAll(
-      new MqError('HA_NOT_AVAILABLE', 'this replica is stopping; ask another one'),
+      new MqError(
+        'HA_NOT_AVAILABLE',
+        'this replica is stopping; send the request to another replica',
+      ),
     );
     this.#polls.stop();
   }

@@ -37,7 +37,10 @@ export class QueueFill {
   /** @throws MqError LOG_CORRUPTED if the snapshot comes from a log that the group no longer has */
   take(entry: Entry): void {
     const { tables, consumeQueues, recentSends, at } = this.#options;
-    assert(entry.index <= this.throughIndex, 'what is behind the rows is applied to them');
+    assert(
+      entry.index <= this.throughIndex,
+      'only entries covered by the snapshot are used to fill queues',
+    );
     fillQueues(entry, tables, consumeQueues);
     const sends = this.#sends;
     if (sends !== null && entry.storeTimestampMs >= at.storeTimestampMs - recentSends!.windowMs)
@@ -46,9 +49,9 @@ export class QueueFill {
     if (entry.term !== at.term) {
       throw new MqError(
         'LOG_CORRUPTED',
-        `the state is that of an entry ${entry.index} of term ${at.term}, but the group has committed one of term ` +
-          `${entry.term}: a majority lost acknowledged entries. Remove the state directory of this replica: it gets the ` +
-          'state from its leader.',
+        `the snapshot ends at entry ${entry.index} of term ${at.term}, but the group committed an entry of term ` +
+          `${entry.term}: a majority lost acknowledged entries. Remove the state directory of this replica to get a new ` +
+          'snapshot from the leader.',
       );
     }
     sends?.end(entry.storeTimestampMs);

@@ -51,7 +51,7 @@ export async function openBrokerState(options: RecoveryOptions): Promise<BrokerS
     if (options.mayBeMissing !== true) throw stateMissing(appliedIndex, log.firstIndex);
     logger.warn(
       { appliedIndex, firstIndex: log.firstIndex },
-      'the state is missing, and the log no longer has its beginning: this replica waits for the state of its leader',
+      'state is missing and the start of the log was deleted; waiting for a snapshot from the leader',
     );
     await cutQueues(tables, consumeQueues);
     return new BrokerStateMachine(tables, consumeQueues, 0, onFatal, recentSends);
@@ -77,11 +77,11 @@ export async function openBrokerState(options: RecoveryOptions): Promise<BrokerS
 
 function stateMissing(appliedIndex: number, firstIndex: number): MqError {
   const found =
-    appliedIndex === 0 ? 'there is no state' : `the state is that of entry ${appliedIndex}`;
+    appliedIndex === 0 ? 'there is no state' : `the last checkpoint is at entry ${appliedIndex}`;
   return new MqError(
     'LOG_CORRUPTED',
-    `${found}, and the log begins at entry ${firstIndex}: topics and consumer progress before it cannot be rebuilt. Put the ` +
-      'state directory back as it was at the last stop; this group has no other replica that could give its state.',
+    `${found}, and the log begins at entry ${firstIndex}: topics and consumer progress before it cannot be rebuilt. Restore the ` +
+      'state directory as it was at the last shutdown; this broker group has no other replica to send a snapshot.',
   );
 }
 
@@ -101,7 +101,10 @@ async function beginFill(
     return null;
   }
   const fromIndex = log.firstIndex;
-  logger.info({ fromIndex, throughIndex }, 'queues are filled from the log as it is committed');
+  logger.info(
+    { fromIndex, throughIndex },
+    'rebuilding ConsumeQueues from the log after a snapshot install',
+  );
   return new QueueFill({ tables, consumeQueues, recentSends, ...rows });
 }
 
@@ -117,7 +120,7 @@ async function fillShortQueues(
   if (short.size === 0) return;
   logger.warn(
     { queues: [...short] },
-    'queue files are shorter than the state says; filling them from the log',
+    'ConsumeQueues are shorter than the checkpoint; rebuilding them from the log',
   );
   await refillQueues(short, tables, log, consumeQueues, appliedIndex);
   if (log.firstIndex > 1 && log.lastIndex >= appliedIndex) goOnBehindGone(tables, consumeQueues);
@@ -125,7 +128,7 @@ async function fillShortQueues(
   if (left.size > 0)
     logger.error(
       { queues: [...left] },
-      'queues stay incomplete: their messages are no longer in the log',
+      'ConsumeQueues remain incomplete: their messages are no longer in the log',
     );
 }
 

@@ -30,14 +30,14 @@ export function rememberSends(recent: RecentSends, options: RememberOptions): vo
   try {
     const entries = readTail(recent, options);
     const messageIds = recent.size;
-    logger.info({ messageIds, entries }, 'ids of recent messages read from the log');
+    logger.info({ messageIds, entries }, 'deduplication window rebuilt from the log');
   } catch (error) {
     if (!isMqError(error)) throw error;
     // These entries are already applied, so the replica can serve without them. Any later read of
     // the damaged part reports the error.
     logger.error(
       { error },
-      'the end of the log cannot be read: sends from before this start that are repeated will be stored twice',
+      'failed to rebuild the deduplication window; duplicates of sends from before this start will be stored twice',
     );
   }
 }

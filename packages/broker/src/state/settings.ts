@@ -6,43 +6,57 @@ export const stateSettings = {
     default: 5_000,
     min: 100,
     max: 600_000,
-    doc: 'How often changed rows of the state are saved. A longer time makes a restart replay more of the log.',
+    doc:
+      'Interval between checkpoints of the state. A longer interval makes a restart replay more ' +
+      'of the log.',
   }),
   checkpointLogBytes: bytes({
     default: 256 * 1024 * 1024,
     min: 1024 * 1024,
     max: 64 * 1024 * 1024 * 1024,
-    doc: 'Rows are saved earlier once this many bytes of log were applied: it bounds the time of a restart.',
+    doc:
+      'Write a checkpoint early once this many bytes of log were applied. Bounds the restart ' +
+      'time.',
   }),
   maxCheckpointRows: count({
     default: 16 * 1024,
     min: 16,
     max: 16 * 1024 * 1024,
-    doc: 'Rows are saved earlier once this many have changed, or wait to be written: it bounds the memory of a checkpoint.',
+    doc:
+      'Write a checkpoint early once this many rows are unsaved. Bounds the memory that a ' +
+      'checkpoint needs.',
   }),
   stateFlushIntervalMs: ms({
     default: 60_000,
     min: 100,
     max: 3_600_000,
-    doc: 'How often saved rows are made durable. The log before is needed until then: a longer time keeps more of it.',
+    doc:
+      'Interval at which checkpoints are synced to disk. The log since the last synced ' +
+      'checkpoint must be kept, so a longer interval retains more log.',
   }),
   sendDedupWindowMs: ms({
     default: 120_000,
     min: 0,
     max: 3_600_000,
-    doc: 'How long a message id is remembered: a send that is repeated is stored once. 0 = off.',
+    doc:
+      'The deduplication window: a duplicate send within this time is stored only once. 0 ' +
+      'disables deduplication.',
   }),
   maxSendDedupEntries: count({
     default: 1024 * 1024,
     min: 0,
     max: 16 * 1024 * 1024,
-    doc: 'Most message ids remembered, 42 bytes each, taken as they are needed; rounded up to a power of two. 0 = off.',
+    doc:
+      'Maximum message ids in the deduplication window, rounded up to a power of two. Each ' +
+      'takes 42 bytes, allocated on demand. 0 disables deduplication.',
   }),
   sendDedupRebuildBytes: bytes({
     default: 128 * 1024 * 1024,
     min: 0,
     max: 16 * 1024 * 1024 * 1024,
-    doc: 'Most log read at the start to remember message ids again. What is older is forgotten by a restart.',
+    doc:
+      'Maximum log bytes read at startup to rebuild the deduplication window. Duplicates of ' +
+      'older messages are not detected after a restart.',
   }),
 };
 

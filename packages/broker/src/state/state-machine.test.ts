@@ -275,7 +275,7 @@ describe('the state machine', () => {
     const version = state.appliedIndex;
     load.propose(...load.messages('T', 0, 3));
     expect([state.topicChanges.version, told]).toEqual([version, 1]);
-    // One that comes later, or begins anew, never claims less than it knows.
+    // A replica that joins later, or restarts, never claims less than it knows.
     const follower = await open(load.node.log, load.clock);
     catchUp(follower.state, load.node.log);
     expect(follower.state.topicChanges.version).toBe(version);
@@ -368,7 +368,7 @@ describe('the state machine', () => {
     },
   );
 
-  test('a checkpoint has the rows of a topic made anew, not those of the one before', async () => {
+  test('a checkpoint has the rows of a recreated topic, not those of its predecessor', async () => {
     const load = await Load.start(9);
     const config = { name: 'T', type: 'NORMAL' as const, queues: 1, permission: 6 };
     const name = { group: 'g', topic: 'T', queueId: 0 };

@@ -168,7 +168,7 @@ export class BrokerStateMachine implements StateMachine {
    *   invalid record
    */
   apply(entry: Entry, results: unknown[] | null): void {
-    assert(entry.index === this.#appliedIndex + 1, 'entries are applied one after the other');
+    assert(entry.index === this.#appliedIndex + 1, 'entries are applied in log order');
     this.#context.index = entry.index;
     this.#context.nowMs = entry.storeTimestampMs;
     this.tables.appliedAtMs = entry.storeTimestampMs;
@@ -252,7 +252,7 @@ export class BrokerStateMachine implements StateMachine {
     if (at !== frame.length) {
       throw new MqError(
         'LOG_CORRUPTED',
-        `entry ${entry.index} has ${frame.length - at} bytes behind its records`,
+        `entry ${entry.index} has ${frame.length - at} bytes after its records`,
       );
     }
   }

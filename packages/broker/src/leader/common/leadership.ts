@@ -41,5 +41,8 @@ export class Leadership {
 
 /** The error of a replica that is not the leader. */
 export function notLeading(): MqError {
-  return new MqError('HA_NOT_AVAILABLE', 'this replica does not lead its group; ask the leader');
+  return new MqError(
+    'HA_NOT_AVAILABLE',
+    'this replica is not the leader of its broker group; send the request to the leader',
+  );
 }

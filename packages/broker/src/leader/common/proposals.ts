@@ -37,7 +37,7 @@ export class OutcomeUnknown extends MqError {
   constructor(index: number) {
     super(
       'REQUEST_TIMEOUT',
-      'the group did not agree in time; the request may or may not have taken effect',
+      'the broker group did not commit the request in time; the request may or may not have taken effect',
     );
     this.index = index;
   }
@@ -53,18 +53,24 @@ export function rejectionError(reason: RejectReason, sealedIndex: number): MqErr
     case 'overloaded':
       return new MqError(
         'TOO_MANY_REQUESTS',
-        'too much is waiting to be written; slow down and try again',
+        'too many writes are pending; reduce the request rate and try again',
       );
     case 'not-leader':
     case 'lost':
       return new MqError(
         'HA_NOT_AVAILABLE',
-        'this replica does not lead its group any more; ask the new leader',
+        'this replica is no longer the leader of its broker group; send the request to the new leader',
       );
     case 'no-quorum':
-      return new MqError('HA_NOT_AVAILABLE', 'too few replicas of the group answer; try again');
+      return new MqError(
+        'HA_NOT_AVAILABLE',
+        'no quorum: too few replicas of the broker group are responding; try again',
+      );
     case 'stopped':
-      return new MqError('HA_NOT_AVAILABLE', 'this replica is stopping; ask another one');
+      return new MqError(
+        'HA_NOT_AVAILABLE',
+        'this replica is stopping; send the request to another replica',
+      );
     case 'unknown':
       return new OutcomeUnknown(sealedIndex);
   }

@@ -6,83 +6,100 @@ export const messagingSettings = {
   autoCreateGroup: flag({
     default: true,
     scope: 'cluster',
-    doc: 'A consumer group that nobody configured is created at its first receive.',
+    doc: 'Create a consumer group automatically when a consumer first uses it.',
   }),
   maxAutoCreatedGroups: count({
     default: 100_000,
     min: 0,
     max: 10_000_000,
     scope: 'cluster',
-    doc: 'With so many consumer groups, no further ones are created at a first receive: a client that makes up names would never end.',
+    doc:
+      'Number of consumer groups at which automatic creation stops. Protects against clients ' +
+      'that generate group names.',
   }),
   groupMaxAttempts: count({
     default: settingsDefaults.groupRetriesMax + 1,
     min: 1,
     max: 10_000,
     scope: 'cluster',
-    doc: 'Deliveries of a message before it moves to the dead-letter queue, in groups created on first use.',
+    doc:
+      'Delivery attempts before a message moves to the dead-letter queue, for automatically ' +
+      'created consumer groups.',
   }),
   groupConsumeFrom: choice({
     of: ['first', 'last'],
     default: 'first',
     scope: 'cluster',
     doc:
-      'Where groups created on first use begin in a topic: at its first message, or behind its last one. ' +
-      'RocketMQ’s gRPC clients expect the first.',
+      'Where automatically created consumer groups start in a topic: at its first message, or ' +
+      'after its last message. RocketMQ’s gRPC clients expect the first.',
   }),
   maxOpenMessages: count({
     default: 20_000,
     min: 32,
     max: 1_000_000,
     doc:
-      'Messages of one queue that one group may hold without an ack. At the limit new ones wait, ' +
-      'and receiving answers TOO_MANY_REQUESTS until some are acknowledged or become due.',
+      'Maximum unacknowledged messages per consumer group and queue. At the limit, receive ' +
+      'calls fail with TOO_MANY_REQUESTS until messages are acknowledged or become visible ' +
+      'again.',
   }),
   maxPollersPerQueue: count({
     default: consumeLimits.maxPollersPerQueue,
     min: 1,
     max: 100_000,
-    doc: 'Long polls that may wait per topic, group and queue. Beyond, receiving answers TOO_MANY_REQUESTS.',
+    doc:
+      'Maximum waiting long polls per topic, consumer group and queue. Further receive calls ' +
+      'fail with TOO_MANY_REQUESTS.',
   }),
   maxPollers: count({
     default: consumeLimits.maxPollers,
     min: 1,
     max: 1_000_000,
-    doc: 'Long polls that may wait on this broker. Beyond, receiving answers TOO_MANY_REQUESTS.',
+    doc:
+      'Maximum waiting long polls on this broker. Further receive calls fail with ' +
+      'TOO_MANY_REQUESTS.',
   }),
   queueLockWaitMs: ms({
     default: 1_000,
     min: 0,
     max: 10_000,
-    doc: 'How long a receive without polling time waits for a queue that another delivery has locked.',
+    doc:
+      'How long a receive call without long polling waits for a queue that another delivery has ' +
+      'locked.',
   }),
   pulledQueueHoldMs: ms({
     default: 10_000,
     min: 100,
     max: 600_000,
     doc:
-      'In a group with members of both protocols, a queue goes to those of version 5 when no classic member has pulled or ' +
-      'committed there for so long. Keep it above the 5 s between the commits of classic clients, or messages come twice.',
+      'In a consumer group that uses both protocols, a queue is released to gRPC consumers when ' +
+      'no remoting consumer has pulled from it or committed an offset for this long. Keep it ' +
+      'above the 5 s commit interval of remoting clients, or messages are delivered twice.',
   }),
   clientExpiryMs: ms({
     default: settingsDefaults.clientExpiryMs,
     min: 30_000,
     max: 3_600_000,
-    doc: 'A client not heard of for this long is gone: what was renewed for it becomes visible again.',
+    doc:
+      'A client that is silent for this long counts as disconnected, and its auto-renewed ' +
+      'messages become visible again.',
   }),
   renewUnseenMs: ms({
     default: 300_000,
     min: 60_000,
     max: 10_800_000,
     doc:
-      'How long a new leader prolongs an auto-renewed lease of which nobody knows whether its messages reached the client, ' +
-      'counted from the delivery. A client that works on them for longer gets them twice; one that never got them waits so long at most.',
+      'How long after its delivery a new leader keeps renewing a lease that the client may ' +
+      'never have received. A client that processes the messages for longer gets them twice; ' +
+      'messages that never arrived are redelivered after at most this time.',
   }),
   maxRenewClients: count({
     default: 100_000,
     min: 1,
     max: 10_000_000,
-    doc: 'Clients whose last sign of life is remembered for auto-renew; the oldest are forgotten first.',
+    doc:
+      'Maximum clients whose last activity is tracked for auto-renew. The least recently active ' +
+      'clients are dropped first.',
   }),
 };
 

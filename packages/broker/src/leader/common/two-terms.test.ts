@@ -4,7 +4,7 @@ import { settle } from '../../testing/single-node.js';
 import { type Command } from '../../state/commands/index.js';
 import { NextOffsets, RecordsProposer } from './proposals.js';
 
-/* A leader reads from its disk, another one leads meanwhile, and the first one leads again when the disk answers. */
+/* A leader loses and regains leadership while one of its disk reads is in flight. */
 
 let fixture: ServiceFixture;
 let term = 1;
@@ -102,7 +102,7 @@ test('a call that ends with its term does not take the guard of a later one alon
   await anotherTerm();
   calls.push(deadLetterResend.resend('g', [0]));
   await settle();
-  // The disk answers the first call, and only then comes the third.
+  // The first call's disk read completes before the third call arrives.
   reads.shift()!();
   await calls[0];
   calls.push(deadLetterResend.resend('g', [0]));

@@ -97,7 +97,7 @@ export class DeadLetters {
       if (this.#moving.isUnknown(key)) {
         throw new MqError(
           'REQUEST_TIMEOUT',
-          'an earlier move of the message to the dead-letter queue is not decided; try again',
+          'an earlier move of the message to the dead-letter queue has an unknown outcome; try again',
         );
       }
       const move = this.#moving.get(key);

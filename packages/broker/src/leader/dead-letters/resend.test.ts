@@ -118,7 +118,7 @@ describe('dead letters', () => {
       nextOffset: 0,
       endOffset: 0,
     });
-    expect(await codeOf(deadLetterResend.page('nobody', 0, 9))).toBe('CONSUMER_GROUP_NOT_FOUND');
+    expect(await codeOf(deadLetterResend.page('unknown', 0, 9))).toBe('CONSUMER_GROUP_NOT_FOUND');
   });
 });
 

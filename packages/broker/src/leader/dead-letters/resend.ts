@@ -124,7 +124,7 @@ export class DeadLetterResend {
     if (offsets.length > deadLetterLimits.resendMax) {
       throw new MqError(
         'BAD_REQUEST',
-        `one call sends ${deadLetterLimits.resendMax} dead letters again at most, not ${offsets.length}`,
+        `cannot resend ${offsets.length} dead letters in one call; the limit is ${deadLetterLimits.resendMax}`,
       );
     }
     const row = this.#topicOf(group);
@@ -150,13 +150,13 @@ export class DeadLetterResend {
     if (this.#sending.get(key) !== undefined) {
       throw new MqError(
         'REQUEST_TIMEOUT',
-        `dead letter ${queueOffset} of group ${group} is being sent again by an earlier call; look again soon`,
+        `dead letter ${queueOffset} of group ${group} is being resent by an earlier call; check again shortly`,
       );
     }
     if (row.resent.full(queueOffset)) {
       throw new MqError(
         'TOO_MANY_REQUESTS',
-        `too many scattered dead letters of group ${group} were sent again one by one; send those in between, too, with --all`,
+        `too many scattered dead letters of group ${group} were resent individually; resend the remaining dead letters with --all`,
       );
     }
     const sending = this.#send(group, row, queueOffset);
@@ -196,7 +196,7 @@ export class DeadLetterResend {
     if (queues === 0) {
       throw new MqError(
         'TOPIC_NOT_FOUND',
-        `the message came from topic ${topic || 'unknown'}, which does not exist any more; create it to send the message again`,
+        `the message came from topic ${topic || 'unknown'}, which no longer exists; create the topic to resend the message`,
       );
     }
     const messageId = letter.properties.get(propertyName.DLQ_ORIGIN_MESSAGE_ID) ?? letter.messageId;
@@ -265,6 +265,6 @@ function numberIn(message: StoredMessage, name: string, otherwise: number): numb
 function noLetter(group: string, queueOffset: number): MqError {
   return new MqError(
     'MESSAGE_NOT_FOUND',
-    `group ${group} has no dead letter ${queueOffset}, or not any more; "raftmq dlq list ${group}" shows those there are`,
+    `group ${group} has no dead letter ${queueOffset}; list its dead letters with "raftmq dlq list ${group}"`,
   );
 }

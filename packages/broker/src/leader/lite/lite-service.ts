@@ -96,7 +96,8 @@ export class LiteService {
 
   /**
    * Topic (of type LITE) and group must exist.
-   * @throws MqError LITE_SUBSCRIPTION_QUOTA_EXCEEDED, LITE_TOPIC_QUOTA_EXCEEDED, BAD_REQUEST, and those of the proposal
+   * @throws MqError LITE_SUBSCRIPTION_QUOTA_EXCEEDED, LITE_TOPIC_QUOTA_EXCEEDED or BAD_REQUEST, or
+   *   the error of the proposal
    */
   async sync(change: LiteSubscriptionChange): Promise<void> {
     const { topic, group, clientId, names } = change;
@@ -166,7 +167,7 @@ export class LiteService {
     if (lite.messages > TAIL_SCAN_MAX) {
       throw new MqError(
         'BAD_REQUEST',
-        `lite topic ${lite.name} has ${lite.messages} messages: beginning at the newest ${count} of so many is not offered; begin at a time instead`,
+        `lite topic ${lite.name} has ${lite.messages} messages, too many to start at the newest ${count}; start at a timestamp instead`,
       );
     }
     let at = lite.firstOffset;
@@ -210,7 +211,10 @@ export class LiteService {
     const { proposer, logger } = this.#options;
     const clients = [{ group, clientId }];
     proposer.command({ kind: 'lite-forget', topic, clients }).catch((error: unknown) => {
-      logger.debug({ error: errorText(error) }, 'gone lite clients are forgotten later');
+      logger.debug(
+        { error: errorText(error) },
+        'failed to remove lite topic subscriptions; will retry',
+      );
     });
   }
 
@@ -229,7 +233,7 @@ export class LiteService {
     }
     for (const [topic, ids] of byTopic) {
       proposer.command({ kind: 'lite-expire', topic, ids, beforeMs }).catch((error: unknown) => {
-        logger.debug({ error: errorText(error) }, 'idle lite topics are forgotten later');
+        logger.debug({ error: errorText(error) }, 'failed to expire idle lite topics; will retry');
       });
     }
   }
@@ -247,7 +251,7 @@ function changeOf({ action }: LiteSubscriptionChange): LiteSubscribe['change'] {
     default:
       throw new MqError(
         'BAD_REQUEST',
-        `the lite subscription action ${action} is not known; this version knows 0 to 3`,
+        `unknown lite subscription action ${action}; this version supports 0 to 3`,
       );
   }
 }

@@ -182,7 +182,7 @@ describe('lite topics', () => {
     expect(await leader.receive('one')).toEqual([]);
   });
 
-  test('a message on its way to a topic that is made anew with other queues is refused, and stops nobody', async () => {
+  test('an in-flight message to a topic recreated with other queues is rejected and stops no replica', async () => {
     const { node, service } = leader;
     const names = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h'];
     const moved = names.filter((name) => fifoQueueIndex(name, 2) !== fifoQueueIndex(name, 3));
@@ -382,7 +382,7 @@ describe('lite topics', () => {
     expect(leader.state.digest()).toBe(digest);
   });
 
-  test('idle lite topics are forgotten, unless somebody subscribes to them', async () => {
+  test('idle lite topics expire unless a client subscribes to them', async () => {
     await leader.send('a', 'a0');
     await leader.send('b', 'b0');
     await leader.subscribe('one', ['b']);

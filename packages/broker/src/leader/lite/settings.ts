@@ -10,21 +10,27 @@ export const liteSettings = {
     min: 1,
     max: 0xffff_ffff,
     scope: 'cluster',
-    doc: 'Lite topics that one topic of type LITE may have. Beyond, sending to or subscribing to a new one answers LITE_TOPIC_QUOTA_EXCEEDED.',
+    doc:
+      'Maximum lite topics per topic of type LITE. At the limit, sending or subscribing to a ' +
+      'new lite topic fails with LITE_TOPIC_QUOTA_EXCEEDED.',
   }),
   maxLiteSubscriptions: count({
     default: settingsDefaults.liteSubscriptionQuota,
     min: 1,
     max: 1_000_000,
     scope: 'cluster',
-    doc: 'Lite topics that one client may subscribe to. Beyond, subscribing answers LITE_SUBSCRIPTION_QUOTA_EXCEEDED. Clients are told of it.',
+    doc:
+      'Maximum lite topics that one client may subscribe to. Further subscriptions fail with ' +
+      'LITE_SUBSCRIPTION_QUOTA_EXCEEDED. The broker reports this limit to clients.',
   }),
   liteTopicIdleMs: ms({
     default: 72 * HOUR_MS,
     min: 60_000,
     max: 8_760 * HOUR_MS,
     scope: 'cluster',
-    doc: 'A lite topic without a subscriber that got no message for so long is forgotten, with where groups stand in it.',
+    doc:
+      'A lite topic that has no subscriber and receives no message for this long is deleted, ' +
+      'together with its consumer offsets.',
   }),
 };
 

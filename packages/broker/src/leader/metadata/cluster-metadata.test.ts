@@ -128,7 +128,7 @@ describe('topics and consumer groups of several broker groups', () => {
     expect(await versions(['y', 'x'])).toEqual(await versions(['x', 'y']));
   });
 
-  test('a topic that was deleted, and made anew, while a broker group was away begins there anew', async () => {
+  test('a topic recreated while a broker group was away starts empty there', async () => {
     await a.service.metadata.putTopic(news);
     await tell(a, b);
     await b.publish({ ...message, body: Buffer.from('old') }, 'news');
@@ -186,7 +186,7 @@ describe('topics and consumer groups of several broker groups', () => {
     expect(await b.receive({ topic: 'news' })).toHaveLength(1);
   });
 
-  test.each([1, 2, 3, 4])('seed %i: serve the same, whoever missed what', async (seed) => {
+  test.each([1, 2, 3, 4])('seed %i: converge, whichever records each one missed', async (seed) => {
     const prng = createPrng(seed);
     const all = [a, b, await brokerGroup('broker-c')];
     for (let i = 0; i < 150; i++) {
@@ -224,7 +224,7 @@ describe('topics and consumer groups of several broker groups', () => {
     expect([a, b].map(({ service }) => service.metadata.topic('orders'))).toEqual([null, null]);
   });
 
-  test('what is deleted and made anew while a broker group follows the deletion is there', async () => {
+  test('what is recreated while a broker group reconciles its deletion still exists', async () => {
     await a.service.metadata.putTopic(news);
     await tell(a, b);
     await a.service.metadata.deleteTopic('news');

@@ -97,7 +97,7 @@ export class ClusterMetadata {
     if (table.value(key)?.toString('hex') !== value?.toString('hex'))
       throw new MqError(
         'PRECONDITION_FAILED',
-        `somebody changed ${key} at the same time; try again`,
+        `${key} was changed by a concurrent request; try again`,
       );
   }
 
@@ -140,7 +140,7 @@ export class ClusterMetadata {
         if (isMqError(result))
           logger.warn(
             { error: result.message },
-            'a change that was made at another broker group waits here',
+            'failed to apply a metadata change from another broker group; will retry',
           );
       });
     }
@@ -148,7 +148,7 @@ export class ClusterMetadata {
 
   /** Whether the topic here has more queues than its record says. */
   #shrinks({ record: { key, value }, pending }: MetadataRow): boolean {
-    const isRecreated = pending === pendingWork.REBUILD_ADVICE;
+    const isRecreated = pending === pendingWork.RECREATE;
     if (value === null || isRecreated || !key.startsWith('topic/')) return false;
     const { topic } = decodeClusterTopic(value);
     return topic.queues < (this.#options.tables.topics.get(topic.name)?.config.queues ?? 0);
@@ -160,7 +160,7 @@ export class ClusterMetadata {
     const isTopic = key.startsWith('topic/');
     const clear: Command = { kind: isTopic ? 'delete-topic' : 'delete-group', name, reach };
     if (value === null) return [clear];
-    const first = pending === pendingWork.REBUILD_ADVICE ? [clear] : [];
+    const first = pending === pendingWork.RECREATE ? [clear] : [];
     const { tables } = this.#options;
     if (!isTopic) return [...first, putGroup(decodeClusterGroup(value))];
     const local = first.length > 0 ? undefined : tables.topics.get(name)?.config;

@@ -21,6 +21,6 @@ export function isPaused(group: GroupConfig): boolean {
 export function groupGone(group: string): MqError {
   return new MqError(
     'CONSUMER_GROUP_NOT_FOUND',
-    `consumer group ${group} does not exist; "raftmq group list" shows all`,
+    `consumer group ${group} does not exist; list the groups with "raftmq group list"`,
   );
 }

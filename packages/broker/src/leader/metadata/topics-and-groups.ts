@@ -108,7 +108,7 @@ export class TopicsAndGroups implements Metadata {
     if (!known.includes(name) || name === metadata.brokerGroup) {
       throw new MqError(
         'BAD_REQUEST',
-        `broker group ${name} cannot be forgotten: it is this one, or not among ${known.join(', ')}`,
+        `broker group ${name} cannot be forgotten: it is the broker group that received the request, or is not among ${known.join(', ')}`,
       );
     }
     const version = { counter: metadata.clock + 1, brokerGroup: metadata.brokerGroup };

@@ -52,7 +52,7 @@ describe('pull', () => {
     expect(fixture.service.probe.messagesPulled).toBe(6);
   });
 
-  test('passes over what the filter refuses, and next_offset with it', async () => {
+  test('skips messages that the filter rejects, and advances next_offset', async () => {
     await fixture.sendTagged(['a', 'A'], ['b', 'B'], ['c', 'A'], ['d', 'B']);
     const found = await pull({ filter: tagFilter(['A']) });
     expect(bodies(found)).toEqual(['a', 'c']);
@@ -66,7 +66,7 @@ describe('pull', () => {
     expect(bodies(await pull({ offset: 4, filter: tagFilter(['Aa']) }))).toEqual(['x']);
   });
 
-  test('an offset outside of the queue is answered with the nearest one', async () => {
+  test('an offset outside the queue returns the nearest valid offset', async () => {
     await fixture.send('a', 'b', 'c');
     fixture.consumeQueues.forgetBelow('T', 0, 2);
     expect(await pull({ offset: 1 })).toEqual({ records: [], nextOffset: 2, misplaced: 'before' });
@@ -220,7 +220,7 @@ describe('reset', () => {
       ['b', 1],
       ['c', 1],
     ]);
-    // What was held before is nobody's.
+    // The earlier leases are void.
     expect(await fixture.ack('g', held[1]!.handle)).toEqual(['INVALID_RECEIPT_HANDLE']);
     expect(await fixture.ack('g', again[1]!.handle)).toEqual([null]);
   });
@@ -242,7 +242,7 @@ describe('reset', () => {
     expect((await receiving).map((m) => m.body)).toEqual(['a', 'b', 'c']);
   });
 
-  test('what a filter passed over before comes again after it', async () => {
+  test('messages that a filter skipped earlier are delivered afterwards', async () => {
     await fixture.sendTagged(['a', 'A'], ['b', 'B']);
     expect(await fixture.receive({ filter: tagFilter(['C']) })).toEqual([]);
     await fixture.service.consumers.resetOffset('g', 'T', 0, { kind: 'end' }, false);
@@ -266,8 +266,8 @@ describe('reset', () => {
     expect(await to({ kind: 'offset', offset: 1 })).toBe(1);
     expect((await fixture.receive()).map((m) => m.body)).toEqual(['b', 'c', 'd']);
     expect(await codeOf(to({ kind: 'offset', offset: 5 }))).toBe('ILLEGAL_OFFSET');
-    const nobody = fixture.service.consumers.resetOffset('x', 'T', 0, { kind: 'end' }, false);
-    expect(await codeOf(nobody)).toBe('CONSUMER_GROUP_NOT_FOUND');
+    const unknown = fixture.service.consumers.resetOffset('x', 'T', 0, { kind: 'end' }, false);
+    expect(await codeOf(unknown)).toBe('CONSUMER_GROUP_NOT_FOUND');
     expect(fixture.service.probe.offsetResets).toBe(3);
   });
 
@@ -311,7 +311,7 @@ describe('where a group begins', () => {
     expect(await fixture.receive({ group: 'n' })).toEqual([]);
     await fixture.send('d', 'e');
     expect((await fixture.receive({ group: 'n' })).map((m) => m.body).sort()).toEqual(['d', 'e']);
-    // A queue that comes later is read from its start: nobody asked to pass over anything in it.
+    // A queue that comes later is read from its start: no start offset applies to it.
     await fixture.service.metadata.putTopic({ ...topic, queues: 3 });
     await fixture.send('f', 'g', 'h');
     expect((await fixture.receive({ group: 'n' })).map((m) => m.body).sort()).toEqual([
@@ -359,7 +359,7 @@ describe('a paused group', () => {
     expect(bodies(await pulling)).toEqual(['a', 'b']);
   });
 
-  test('what was handed out before may still be acknowledged; what falls due waits', async () => {
+  test('delivered messages can still be acknowledged; redeliveries wait', async () => {
     await fixture.send('a', 'b');
     const [a] = await fixture.receive();
     await fixture.service.metadata.putGroup({ ...group, consumeEnabled: false });

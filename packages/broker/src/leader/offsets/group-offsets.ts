@@ -107,7 +107,7 @@ export class GroupOffsets {
     if (row.config.type === 'LITE') {
       throw new MqError(
         'UNSUPPORTED',
-        `topic ${topic} is of type LITE: a subscription says where it begins, so unsubscribe and subscribe again with an offset option`,
+        `topic ${topic} is of type LITE, whose offsets cannot be reset; unsubscribe and subscribe again with an offset option`,
       );
     }
     const queueIds =

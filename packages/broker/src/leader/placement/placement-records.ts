@@ -141,7 +141,7 @@ export function checkPlacementRecord(key: string, value: Buffer): void {
 }
 
 function readerOf(value: Buffer): BinaryReader {
-  return new BinaryReader(value, 0, value.length, 'record about homes of message groups');
+  return new BinaryReader(value, 0, value.length, 'placement record');
 }
 
 function writeNames(writer: BinaryWriter, names: readonly string[]): void {

@@ -156,7 +156,7 @@ export class Placement {
         if (this.takes(message) || groupOfGroupTopic(topic.name) !== null) continue;
         return new MqError(
           'HA_NOT_AVAILABLE',
-          `broker group ${brokerGroup} retires, and takes no more messages; ask for the route again`,
+          `broker group ${brokerGroup} is being decommissioned and accepts no more messages; refresh the route`,
         );
       }
       if (wanted === null) continue;
@@ -167,7 +167,7 @@ export class Placement {
       if (owner === brokerGroup && !isPromised && moves?.takes(messageGroup) !== false) continue;
       return new MqError(
         'HA_NOT_AVAILABLE',
-        `message group ${messageGroup} belongs to broker group ${owner}, or moves there; try again`,
+        `message group ${messageGroup} belongs to broker group ${owner}, or is being reassigned; try again`,
       );
     }
     return null;

@@ -66,7 +66,7 @@ export class MessageTraces {
     return this.#queries.guarded(async () => {
       const found = await readFoundMessage(this.#source, position);
       if (found === null) {
-        throw new MqError('MESSAGE_NOT_FOUND', `no message lies at position ${position}`);
+        throw new MqError('MESSAGE_NOT_FOUND', `no message is stored at position ${position}`);
       }
       const { messageId, topic, queueOffset } = found.message;
       const target = { messageId, topic, queueId: this.#queueOf(found.message), queueOffset };

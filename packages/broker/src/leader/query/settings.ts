@@ -6,24 +6,32 @@ export const querySettings = {
     default: 64,
     min: 1,
     max: 10_000,
-    doc: 'Messages in the answer to a query by id or key. Further hits of a key are asked for with the next position.',
+    doc:
+      'Maximum messages in the response to a query by id or key. Further matches of a key are ' +
+      'returned in the next page.',
   }),
   maxQueryResponseBytes: bytes({
     default: 3 * 1024 * 1024,
     min: 64 * 1024,
     max: 64 * 1024 * 1024,
-    doc: 'Bodies and properties in one answer. What goes beyond is left for the next query, at least one message is given.',
+    doc:
+      'Maximum size of the messages in one query response. The rest is left for the next page; ' +
+      'at least one message is always returned.',
   }),
   maxTraceScanBytes: bytes({
     default: 64 * 1024 * 1024,
     min: 1024 * 1024,
     max: 16 * 1024 * 1024 * 1024,
-    doc: 'Log that one call of a message trace reads. A trace that needs more goes on with the next call.',
+    doc:
+      'Maximum log bytes that one message trace call reads. A longer trace continues in the ' +
+      'next call.',
   }),
   maxQueries: count({
     default: 16,
     min: 1,
     max: 1_000,
-    doc: 'Queries and traces that run at the same time. Beyond, they are refused with TOO_MANY_REQUESTS.',
+    doc:
+      'Maximum concurrent message queries and traces. Further calls fail with ' +
+      'TOO_MANY_REQUESTS.',
   }),
 } as const;

@@ -117,7 +117,7 @@ export class GroupMoves {
       if (placement.brokerGroupState() === 'retiring') await this.#become('active');
       throw new MqError(
         'PRECONDITION_FAILED',
-        `broker group ${brokerGroup} cannot retire: no other one would take its messages; start one first`,
+        `broker group ${brokerGroup} cannot be decommissioned: there is no other active broker group; start another broker group first`,
       );
     }
     const progress = await this.#change((topic) => this.#handOver(topic, heirs));
@@ -229,7 +229,7 @@ export class GroupMoves {
         encodeBrokerGroupState(brokerGroupState),
       ),
     ]);
-    logger.info({ brokerGroupState }, 'this broker group has another standing in its cluster');
+    logger.info({ brokerGroupState }, 'broker group state changed');
   }
 
   #need(): void {
@@ -237,7 +237,7 @@ export class GroupMoves {
     if (this.#options.tables.metadata.joined) return;
     throw new MqError(
       'HA_NOT_AVAILABLE',
-      'this broker group has yet to take over topics and consumer groups; /readyz says what it waits for',
+      'this broker group has not synchronized its topics and consumer groups with the cluster yet; see /readyz for the reason',
     );
   }
 

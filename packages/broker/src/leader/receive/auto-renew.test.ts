@@ -45,7 +45,7 @@ async function waitedMs(limitMs: number): Promise<number> {
 }
 
 describe('a lease that an earlier leader granted', () => {
-  test('is given up after a while when nobody knows whether its client has the messages', async () => {
+  test('stops being renewed after a while if its delivery is unconfirmed', async () => {
     await fixture.send('a');
     await poll('client', null);
     failover();
@@ -142,7 +142,7 @@ test('thousands of leases are looked at in several turns of the event loop, and 
   expect(service.probe.leasesRenewed).toBeGreaterThanOrEqual(bodies.length);
 });
 
-describe('a call that is made again before its first one is answered', () => {
+describe('a call that is retried before the original gets its response', () => {
   /** The same attempt, which waits for messages. */
   const waits = (): Promise<readonly SeenMessage[]> =>
     fixture.receive({
@@ -166,7 +166,7 @@ describe('a call that is made again before its first one is answered', () => {
     return { code };
   }
 
-  test('takes its place, as nobody listens to the first one', async () => {
+  test('replaces the original, which the client has abandoned', async () => {
     const first = codeOf(waits());
     await settle();
     const second = waits();
@@ -207,7 +207,7 @@ describe('a call that is made again before its first one is answered', () => {
     expect(await poll('client', 'attempt-1')).toMatchObject([{ body: 'a', attempt: 1 }]);
   });
 
-  test('waits for a lease of which nobody knows whether it will be, until the leader steps down', async () => {
+  test('waits for a lease with an unknown outcome, until the leader steps down', async () => {
     const first = await inFlight();
     fixture.node.expire();
     expect(await first.code).toBe('REQUEST_TIMEOUT');
@@ -253,7 +253,7 @@ describe('a call that comes late', () => {
     expect(await poll('other', 'attempt-2')).toEqual([]);
   });
 
-  describe('as a replica held it back, and nobody knows that its client has gone,', () => {
+  describe('because a replica delayed it, and its cancellation was not noticed,', () => {
     const heldBack = { attemptId: 'attempt-1', autoRenew: true, pollingMs: 20_000, ageMs: 5_000 };
 
     test('does not take the place of the one that was made after it', async () => {
@@ -323,7 +323,7 @@ describe('a call that comes late', () => {
   });
 });
 
-describe('an answer that was lost', () => {
+describe('a lost response', () => {
   test('the repeated attempt brings the messages at once, and none of them lost an attempt', async () => {
     await fixture.send('a', 'b');
     await poll('client', 'attempt-1');
@@ -379,7 +379,7 @@ describe('an answer that was lost', () => {
     expect(await fixture.receive(ordered)).toMatchObject([{ body: first!.body, attempt: 1 }]);
   });
 
-  test('an ordered batch that the repeated call cannot have goes to whoever comes next', async () => {
+  test('a FIFO batch that the retry cannot take goes to the next consumer', async () => {
     const group = { name: 'g', fifo: true, maxAttempts: 17 };
     await fixture.service.metadata.putGroup(group);
     await fixture.send('a');

@@ -25,7 +25,7 @@ const bodies = async (fields: Parameters<ServiceFixture['receive']>[0] = {}): Pr
   (await fixture.receive(fields)).map(({ body }) => body);
 
 describe('a message with a time to live', () => {
-  test('is handed out until it is over, and never after', async () => {
+  test('is delivered until it expires, and never after', async () => {
     await publish('short', '2s');
     await publish('ever', null);
     await publish('long', '1h');
@@ -63,7 +63,7 @@ describe('a message with a time to live', () => {
     expect(await bodies({ topic: 'F', batchSize: 1 })).toEqual(['2']);
   });
 
-  test('is passed over by pull calls too', async () => {
+  test('is skipped by pull calls too', async () => {
     await publish('short', '2s');
     await publish('ever', null);
     await bodies();

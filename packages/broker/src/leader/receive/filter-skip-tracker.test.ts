@@ -21,7 +21,7 @@ const bodies = async (filter = ALL_MESSAGES): Promise<readonly string[]> =>
   (await fixture.receive({ filter })).map(({ body }) => body);
 
 test.each([false, true])(
-  'what a filter passed over does not come with another filter and a new leader (in order: %s)',
+  'skipped messages stay skipped with another filter and a new leader (in order: %s)',
   async (fifo) => {
     await fixture.service.metadata.putGroup({ name: 'g', fifo, maxAttempts: 17 });
     await fixture.sendTagged(['a1', 'a'], ['b1', 'b'], ['b2', 'b']);
@@ -35,7 +35,7 @@ test.each([false, true])(
   },
 );
 
-test('it is written once, and only where something was passed over', async () => {
+test('progress is written once, and only where messages were skipped', async () => {
   // The first call makes the group known in the topic, which is an entry of its own.
   await bodies(tagFilter(['a']));
   await fixture.sendTagged(['b1', 'b']);

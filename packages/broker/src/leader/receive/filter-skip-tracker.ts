@@ -95,6 +95,8 @@ export class FilterSkipTracker {
 /** Creates an empty delivery that marks all offsets below `scanFrom` as scanned. */
 function skipRecord(lock: QueueLock, place: Place): ProposedRecord {
   const { queueId, epoch, scanFrom: endOffset } = lock;
-  const nobody = { clientId: '', autoRenew: false, invisibleMs: 0, attemptId: null };
-  return { command: { kind: 'deliver', ...place, queueId, epoch, runs: [], endOffset, ...nobody } };
+  const noClient = { clientId: '', autoRenew: false, invisibleMs: 0, attemptId: null };
+  return {
+    command: { kind: 'deliver', ...place, queueId, epoch, runs: [], endOffset, ...noClient },
+  };
 }

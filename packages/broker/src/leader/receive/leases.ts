@@ -164,7 +164,7 @@ export class Leases {
       attempts.responded(call, leasesOf(plans, grants));
       logger.debug(
         { error: String(error) },
-        'messages could not be given back; they become visible in time',
+        'failed to return undelivered messages; they become visible when their lease expires',
       );
     });
     void returned.then(() => call.landed());

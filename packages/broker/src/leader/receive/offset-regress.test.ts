@@ -18,7 +18,7 @@ import { messagingServiceSettings } from '../settings.js';
 /*
  * Random pulls, receives, acks, offset updates and resets of two groups, one of them ordered, while two replicas of one
  * log take turns at leading and lose what had not been agreed on. A committed offset goes back by a reset and by nothing
- * else, whoever leads.
+ * else, whichever replica leads.
  */
 
 const GROUPS = ['plain', 'ordered'] as const;
@@ -99,7 +99,7 @@ class World {
     );
   }
 
-  /** Several operations at once; a refusal is an answer like any other. */
+  /** Several operations at once; a rejection is a valid result. */
   async step(): Promise<void> {
     this.node.hold = this.prng.withProbability(0.2);
     const under = Array.from({ length: this.prng.integer(1, 4) }, () =>

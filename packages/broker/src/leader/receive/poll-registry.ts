@@ -119,7 +119,7 @@ export class PollRegistry {
       throw new MqError(
         'TOO_MANY_REQUESTS',
         `polling full: ${waiting} polls of group ${poll.group} wait on topic ${poll.topic}, ${this.#size} in all; ` +
-          'poll with fewer threads or a larger batch',
+          'use fewer polling threads or a larger batch size',
       );
     }
     party.counts[queueKey] = waiting + 1;

@@ -119,7 +119,7 @@ export class Puller {
       // A filter may reject a long run of messages, so let other calls run in between.
       else if (!call.settled) polls.park(call, call.deadlineMs, 0);
     } catch (error) {
-      if (!isMqError(error)) logger.error({ error: String(error) }, 'a pull failed');
+      if (!isMqError(error)) logger.error({ error: String(error) }, 'pull failed');
       call.failed(error);
     }
   }

@@ -28,7 +28,7 @@ async function pull(offset: number, pollingMs = 0): Promise<{ bodies: string[]; 
   return { bodies: records.map((record) => storedBody(record).toString()), next: nextOffset };
 }
 
-test('a poll that waits gets a queue when classic members have not used it for the hold time', async () => {
+test('a poll that waits gets a queue when remoting consumers have not used it for the hold time', async () => {
   await fixture.send('a', 'b');
   await pull(0);
   await fixture.service.keptOffsets.commit(QUEUE, 1);
@@ -56,7 +56,7 @@ test('in a shared topic a pull comes back within the hold time, to say that it i
   expect(await pull(0, 20_000)).toEqual({ bodies: [], next: 0 });
 });
 
-test('a lease that does not end holds a classic member up for the hold time only', async () => {
+test('a lease that does not end blocks a remoting consumer for the hold time only', async () => {
   await fixture.send('a', 'b', 'c');
   const [, b] = await fixture.receive({ invisibleMs: 3_600_000 });
   await fixture.ack('g', b!.handle);
@@ -67,7 +67,7 @@ test('a lease that does not end holds a classic member up for the hold time only
   expect(await pull(0)).toEqual({ bodies: ['a', 'c'], next: 3 });
 });
 
-test('a member that polls no more has no share; one that is classic never had one', async () => {
+test('a consumer that stops polling has no share; a remoting consumer never has one', async () => {
   await fixture.receive({ clientId: 'silent' });
   await fixture.receive({ clientId: 'pop', isRemoting: true });
   expect(fixture.service.shares.receivers('g', ['T', 'elsewhere'])).toBe(1);
@@ -91,7 +91,7 @@ test.each([false, true])(
     let [offset, committed, term] = [0, 0, 1];
     const pullOn = async (): Promise<void> => {
       const { bodies, next } = await pull(offset);
-      for (const body of bodies) consume(body, 'classic');
+      for (const body of bodies) consume(body, 'remoting');
       offset = next;
     };
     const receiveSome = async (): Promise<void> => {
@@ -122,6 +122,6 @@ test.each([false, true])(
       for (; committed < now; committed++) expect(consumed.has(committed)).toBe(true);
     }
     expect(committed).toBe(COUNT);
-    expect(new Set(consumed.values())).toEqual(new Set(['classic', 'v5']));
+    expect(new Set(consumed.values())).toEqual(new Set(['remoting', 'v5']));
   },
 );

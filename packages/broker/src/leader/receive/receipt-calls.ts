@@ -155,7 +155,7 @@ export class ReceiptCalls implements ReceiptMessaging {
 function forgedReceipt(): MqError {
   return new MqError(
     'INVALID_RECEIPT_HANDLE',
-    'the receipt handle was not made by this broker group for this consumer group and topic',
+    'the receipt handle was not issued by this broker group for this consumer group and topic',
   );
 }
 
@@ -164,6 +164,6 @@ function receiptError(outcome: DeliveryOutcome): MqError | null {
   if (outcome !== 'stale') return null;
   return new MqError(
     'INVALID_RECEIPT_HANDLE',
-    'the receipt handle is expired: the message was acknowledged, or handed out again with a newer handle',
+    'the receipt handle is expired: the message was acknowledged, or redelivered with a newer handle',
   );
 }

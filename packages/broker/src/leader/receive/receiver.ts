@@ -219,7 +219,7 @@ export class Receiver implements ReceiveServer {
       if (!isMqError(error))
         this.#options.logger.error(
           { error: String(error) },
-          'a delivery failed in an unexpected way',
+          'delivery failed in an unexpected way',
         );
       for (const { call } of calls) call.failed(error);
     }
@@ -318,6 +318,6 @@ function limitError(call: ReceiveCall, openMax: number): MqError {
   return new MqError(
     'TOO_MANY_REQUESTS',
     `group ${call.group} holds ${openMax} messages of a queue of topic ${call.topic} without an ack, which is the limit; ` +
-      'acknowledge some, or wait until they become due',
+      'acknowledge messages, or wait until their invisible duration expires',
   );
 }

@@ -11,7 +11,7 @@ beforeEach(async () => {
 
 afterEach(() => fixture.service.stop());
 
-test('a group that is made anew gets every message, also when a delivery to the old one was under way', async () => {
+test('a recreated group gets every message, even if a delivery to the old group was in flight', async () => {
   const { node, service } = fixture;
   await fixture.send('a', 'b');
   await fixture.ack('g', ...(await fixture.receive()).map(({ handle }) => handle));
@@ -31,7 +31,7 @@ test('a group that is made anew gets every message, also when a delivery to the 
   expect([...first, ...rest].map(({ body }) => body)).toEqual(['a', 'b', 'c']);
 });
 
-test('an offset that was committed for the old group does not move the one made anew', async () => {
+test('an offset that was committed for the old group does not affect the recreated group', async () => {
   const { node, service } = fixture;
   await fixture.send('a', 'b');
   const group = { name: 'g', fifo: false, maxAttempts: 17 };

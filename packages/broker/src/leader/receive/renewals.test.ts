@@ -11,7 +11,7 @@ test('leaders that follow each other quickly let no lease of a living client end
   await service.metadata.putTopic({ name: 'T', type: 'NORMAL', queues: 1, permission: 6 });
   await fixture.send('a');
   expect(await fixture.receive({ autoRenew: true, invisibleMs: 60_000 })).toHaveLength(1);
-  // Nobody leads for longer than a round of looking takes.
+  // No term lasts longer than the interval between scans.
   for (let term = 2; term < 42; term++) {
     state.roleChanged({ role: 'follower', term, leaderId: null, writable: false });
     state.roleChanged({ role: 'leader', term, leaderId: 0, writable: true });

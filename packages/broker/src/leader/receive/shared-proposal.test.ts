@@ -111,7 +111,7 @@ test('the limit of unacknowledged messages holds for all calls together', async 
   expect((await Promise.all(calls)).flat()).toHaveLength(32);
 });
 
-test('random calls, departures, refusals and expiries lose nothing and hand out nothing twice at a time', async () => {
+test('random calls, departures, refusals and expiries lose nothing and never lease a message twice at a time', async () => {
   for (let seed = 1; seed <= 30; seed++) {
     fixture.service.stop();
     await start(1 + (seed % 3));

@@ -28,7 +28,7 @@ const settings: MessagingServiceSettings = {
 };
 
 /** A log whose memory forgets: records that are not `warm` have to be read. */
-class ForgetfulLog implements RecordLog {
+class EvictingLog implements RecordLog {
   warm: (position: number) => boolean = () => true;
   reads = 0;
   readsAtOnce = 0;
@@ -58,7 +58,7 @@ class ForgetfulLog implements RecordLog {
 }
 
 let clock: ManualClock;
-let log: ForgetfulLog;
+let log: EvictingLog;
 let state: BrokerStateMachine;
 let service: MessagingService;
 let topic: TopicConfig;
@@ -67,7 +67,7 @@ async function start(queues = 1): Promise<void> {
   clock = new ManualClock();
   const node = new SingleNode(clock);
   const consumeQueues = new MemoryConsumeQueueStore();
-  log = new ForgetfulLog(node.log);
+  log = new EvictingLog(node.log);
   state = await openBrokerState({
     stateStore: new MemoryStateStore(),
     consumeQueues,
@@ -209,7 +209,7 @@ describe.each([
     expect(committed('og')).toBeGreaterThanOrEqual(1_501);
   });
 
-  test('what was handed out before is dropped when the filter refuses it now', async () => {
+  test('a delivered message is dropped when the filter now rejects it', async () => {
     await send(4);
     expect(await drain(sql('n < 3'), 'g', false)).toEqual([0, 1, 2]);
     await clock.advance(11_000);
@@ -219,7 +219,7 @@ describe.each([
     expect(committed()).toBeGreaterThanOrEqual(3);
   });
 
-  test('a waiting call is answered by a message that it asked for, not by another', async () => {
+  test('a long poll is completed only by a message that matches its filter', async () => {
     const responses: number[][] = [];
     const waiting = receive(sql('n = 7'), { pollingMs: 5_000 }).then((got) => responses.push(got));
     await settle();
@@ -246,7 +246,7 @@ test('a waiting call still ends at its time when nothing that comes fits', async
   expect(responses).toEqual([[]]);
 });
 
-test('a call whose time passes while it reads is answered, and the next one goes on behind', async () => {
+test('a call that times out during a read gets a response, and the next call resumes the scan', async () => {
   await send(6_000);
   log.warm = () => false;
   // Every read takes some time.

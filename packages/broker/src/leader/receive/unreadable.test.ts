@@ -2,7 +2,7 @@ import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { ServiceFixture } from '../../testing/service-fixture.js';
 
 /*
- * SDKs that cannot decode one message of an answer lose the whole answer. A push consumer then calls again under the same
+ * An SDK that cannot decode one message loses the whole response. A push consumer then retries under the same
  * name, a simple one when its application tells it to.
  */
 

@@ -188,7 +188,10 @@ export class ReceiveCall extends WaitingCall<readonly DeliveredMessage[]> {
 
 /** The error for a call that was superseded by a retry with the same attempt id. */
 export function madeAgain(): MqError {
-  return new MqError('REQUEST_TIMEOUT', 'the call was made again under the same attempt id');
+  return new MqError(
+    'REQUEST_TIMEOUT',
+    'the call was superseded by a retry with the same attempt id',
+  );
 }
 
 /** The key of an attempt, or null without an attempt id. Ids are unique only per client. */

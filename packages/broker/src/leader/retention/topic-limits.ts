@@ -19,7 +19,7 @@ export function encodeLimits({ retentionMs, retentionBytes }: TopicLimits): Buff
     if (!Number.isSafeInteger(limit) || limit < 0)
       throw new MqError(
         'BAD_REQUEST',
-        `a limit of a topic is a whole number, 0 for none; not ${limit}`,
+        `invalid retention limit ${limit}; use a positive integer, or 0 for no limit`,
       );
     writer.varint(limit);
   }

@@ -93,7 +93,7 @@ test('the newest messages of all queues stay within a size, until the limit is t
   expect(await got()).toBe('defg');
 });
 
-test('neither limits nor a purge reach a topic that is made anew', async () => {
+test('neither limits nor a purge affect a recreated topic', async () => {
   await limit(1_000);
   await f.send('a');
   f.service.retention.askBeforeTrimming(async () => {

@@ -122,7 +122,7 @@ export class TopicRetention {
     if (limits.retentionMs > logRetentionMs)
       throw new MqError(
         'BAD_REQUEST',
-        `all topics share one log, which keeps messages for ${logRetentionMs} ms: raise that first, with "raftmq config set retentionMs"`,
+        `all topics share one log, which keeps messages for ${logRetentionMs} ms; raise that limit first with "raftmq config set retentionMs"`,
       );
     await this.#options.cluster.put(`retention/${name}`, encodeLimits(limits));
   }
@@ -140,7 +140,7 @@ export class TopicRetention {
         : (await this.#startsAt(topic, beforeMs)).starts;
     if (dryRun) return this.#countBelow(topic, starts);
     const messages = await this.#trim(topic, starts);
-    this.#options.logger.info({ topic: name, messages }, 'a topic was purged');
+    this.#options.logger.info({ topic: name, messages }, 'topic purged');
     return messages;
   }
 
@@ -176,7 +176,7 @@ export class TopicRetention {
         if (leadership.serves && this.#gate.pass(clock.monotonicMs()) !== null)
           logger.warn(
             { topic: name, error: errorText(error) },
-            'a topic could not be cut to its retention; it is tried again',
+            'failed to enforce topic retention; will retry',
           );
       });
       await this.#pause();

@@ -62,7 +62,7 @@ export class QueueChoice {
     if (lite.count(topic.name) < limit) return fifoQueueIndex(name, topic.queues);
     throw new MqError(
       'LITE_TOPIC_QUOTA_EXCEEDED',
-      `topic ${topic.name} has ${limit} lite topics, which is the limit (setting maxLiteTopics); use those there are`,
+      `topic ${topic.name} has ${limit} lite topics, which is the limit (setting maxLiteTopics); use an existing lite topic or raise the limit`,
     );
   }
 }

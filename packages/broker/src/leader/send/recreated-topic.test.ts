@@ -13,7 +13,7 @@ beforeEach(async () => {
 
 afterEach(() => fixture.service.stop());
 
-/** The topic is made anew with fewer queues while `work` is under way, which knows the old ones. */
+/** Recreates the topic with fewer queues while `work`, which saw the old ones, is in flight. */
 async function remake(queues: number, work: () => void): Promise<void> {
   const { node, service } = fixture;
   node.hold = true;

@@ -116,7 +116,7 @@ const offsetsOf = ({ firstQueueOffset, outcomes }: SendResult, count: number): r
 
 describe('a message that was stored', () => {
   test.each([false, true])(
-    'is answered with its place, not stored again (from disk: %s)',
+    'gets the offset of the original and is not stored again (from disk: %s)',
     async (slow) => {
       await send([message('x')]);
       await send([message('a')]);
@@ -220,7 +220,7 @@ describe('a message that was stored', () => {
   });
 });
 
-describe('a message under way', () => {
+describe('a message in flight', () => {
   test('is waited for', async () => {
     node.hold = true;
     const first = send([message('a'), message('b')]);
@@ -236,7 +236,7 @@ describe('a message under way', () => {
     expect(deduplicator.open).toBe(0);
   });
 
-  test('is waited for though its first sender has an early answer', async () => {
+  test('is waited for even if the original send was acknowledged early', async () => {
     const held: Proposal[] = [];
     await lead({ acknowledgesEarly: true, propose: (proposal) => void held.push(proposal) });
     const first = send([message('a')]);
@@ -299,7 +299,7 @@ describe('a message under way', () => {
     expect(stored()).toHaveLength(1);
   });
 
-  test('keeps its guard while nobody knows its outcome', async () => {
+  test('still blocks duplicates while its outcome is unknown', async () => {
     const proposals: Proposal[] = [];
     const sealed: (() => void)[] = [];
     await lead({

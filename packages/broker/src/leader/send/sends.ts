@@ -189,7 +189,7 @@ export function wayOf(
     if ((message.messageType === messageType.TRANSACTION) !== isHalf) {
       throw new MqError(
         'MESSAGE_PROPERTY_CONFLICT_WITH_TYPE',
-        'some messages of the call are transactional and some are not; send them in calls of their own',
+        'some messages of the call are transactional and some are not; send them in separate calls',
       );
     }
     needsParts ||= isTimed(message) || !goTogether(message, first);

@@ -48,7 +48,7 @@ export class Recalls {
     if (!this.#options.recallEnable) {
       throw new MqError(
         'FORBIDDEN',
-        'recall failed, operation is forbidden: the brokers have the setting recallEnable off',
+        'recall failed, operation is forbidden: the setting recallEnable is off',
       );
     }
     const timer = this.#makeHandles()?.parse(handle, topic) ?? null;
@@ -56,7 +56,7 @@ export class Recalls {
       this.#options.probe.recallsFailed++;
       throw new MqError(
         'RECALL_FAILED',
-        `recall handle is invalid: it was not given out here for a message of topic ${topic}`,
+        `recall handle is invalid: it was not issued by this broker group for a message of topic ${topic}`,
       );
     }
     await this.recall({ dueMs: timer.dueMs, id: timer.timerId });
@@ -93,8 +93,7 @@ export class Recalls {
     const { tables, window, records, probe, released } = this.#options;
     const { term } = this.#open;
     const timer = window.claim(name);
-    if (timer === null)
-      throw delivered('the message is being delivered, or being recalled, already');
+    if (timer === null) throw delivered('the message is already being delivered or recalled');
     let decided = false;
     try {
       const row = await tables.cold.get(timerKey(name.dueMs, name.id));
@@ -103,7 +102,7 @@ export class Recalls {
         // Timers never fire early, so a missing timer that is due after the last fired timer was
         // already recalled.
         if (name.dueMs > tables.timers.firedThroughMs) return;
-        throw delivered('the message was delivered, or recalled, before');
+        throw delivered('the message was already delivered or recalled');
       }
       await records.command({ kind: 'recall-timer', dueMs: name.dueMs, id: name.id });
       decided = true;
@@ -123,5 +122,5 @@ export class Recalls {
 }
 
 function delivered(what: string): MqError {
-  return new MqError('RECALL_FAILED', `recall failed: ${what}; it cannot be taken back any more`);
+  return new MqError('RECALL_FAILED', `recall failed: ${what}; it can no longer be recalled`);
 }

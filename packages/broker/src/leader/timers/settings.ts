@@ -10,38 +10,45 @@ export const timerSettings = {
     min: 1_000,
     max: 3_650 * 86_400_000,
     scope: 'cluster',
-    doc: 'How far ahead the delivery time of a message may lie. Beyond, sending answers ILLEGAL_DELIVERY_TIME.',
+    doc:
+      'Maximum delay of a delayed message. A send with a later delivery time fails with ' +
+      'ILLEGAL_DELIVERY_TIME.',
   }),
   maxTimers: count({
     default: 20_000_000,
     min: 1,
     max: 1_000_000_000,
     scope: 'cluster',
-    doc: 'Messages of one broker group that may wait for their delivery time; they lie on disk. Beyond, sending more answers TOO_MANY_REQUESTS.',
+    doc:
+      'Maximum pending delayed messages per broker group; they are stored on disk. Further ' +
+      'sends of delayed messages fail with TOO_MANY_REQUESTS.',
   }),
   maxLoadedTimers: count({
     default: 20_000,
     min: 64,
     max: 1_000_000,
-    doc: 'Waiting messages that the leader keeps in memory: those due next. Fewer cost more reads when many are due at once.',
+    doc:
+      'Maximum delayed messages that the leader keeps in memory, earliest due time first. A ' +
+      'lower value causes more disk reads when many are due at once.',
   }),
   maxLoadedTimerBytes: bytes({
     default: 32 * MIB,
     min: 16 * MIB,
     max: 1024 * MIB,
-    doc: 'Bytes of waiting messages that the leader keeps in memory.',
+    doc: 'Maximum size of the delayed messages that the leader keeps in memory.',
   }),
   recallEnable: flag({
     default: true,
     scope: 'cluster',
-    doc: 'Producers may recall messages that wait for their delivery time.',
+    doc: 'Allow producers to recall delayed messages before their delivery time.',
   }),
   messageDelayLevel: text({
     default: DEFAULT_DELAY_LEVELS,
     scope: 'cluster',
     doc:
-      'Delays of the delay levels 1, 2, 3 … of classic producers: numbers with s, m, h or d, separated by spaces. ' +
-      'Level 0 is no delay, a level above the last one is the last one.',
+      'Delays for the delay levels 1, 2, 3 … of remoting producers: numbers with the unit s, m, ' +
+      'h or d, separated by spaces. Level 0 means no delay; a level above the last uses the ' +
+      'last delay.',
   }),
 };
 

@@ -146,7 +146,7 @@ describe('a repeated message with a delivery time', () => {
     },
   );
 
-  test('that was delivered in the meantime is answered with its place', async () => {
+  test('that was delivered in the meantime gets the offset of the original', async () => {
     const message = timed('a', clock.nowMs + 1_000);
     await send(message);
     await clock.advance(2_000);
@@ -166,7 +166,7 @@ describe('a repeated message with a delivery time', () => {
     expect(visible()).toEqual([]);
   });
 
-  test('that is under way shares the outcome of the first', async () => {
+  test('that is in flight shares the outcome of the first', async () => {
     const message = timed('a', clock.nowMs + 5_000);
     node.hold = true;
     const both = [send(message), send(message)];
@@ -208,7 +208,7 @@ describe('a repeated message with a delivery time', () => {
     expect(state.tables.timers.pending).toBe(3);
   });
 
-  test('of another client is another message, under way, waiting and recalled', async () => {
+  test('of another client is another message, whether in flight, pending or recalled', async () => {
     const message = timed('a', clock.nowMs + 5_000);
     const by = async (clientId: string): Promise<[string, boolean]> => {
       const { outcomes } = await service.sends.send(topic.name, [message], clientId);
@@ -224,7 +224,7 @@ describe('a repeated message with a delivery time', () => {
     expect(visible()).toEqual(['a', 'a']);
   });
 
-  test('of a topic that was deleted and made anew is new', async () => {
+  test('of a topic that was deleted and recreated is new', async () => {
     const message = timed('a', clock.nowMs + 5_000);
     await send(message);
     await service.metadata.deleteTopic('T');

@@ -249,7 +249,7 @@ export class TimerService {
     this.probe.refused += waiting;
     throw new MqError(
       'TOO_MANY_REQUESTS',
-      `${pending} messages wait for their delivery time in this broker group, the limit is ${settings.maxTimers} (setting maxTimers); send again when some were delivered`,
+      `${pending} delayed messages are pending in this broker group; the limit is ${settings.maxTimers} (setting maxTimers); try again later or raise the limit`,
     );
   }
 
@@ -387,7 +387,7 @@ export class TimerService {
     loaded.then(
       () => this.#look(),
       (error: unknown) => {
-        logger.error({ error: errorText(error) }, 'waiting messages could not be read');
+        logger.error({ error: errorText(error) }, 'failed to load delayed messages');
         this.#loadAgainAtMs = clock.monotonicMs() + LOAD_RETRY_MS;
         clock.setTimer(LOAD_RETRY_MS, () => this.#look());
       },

@@ -8,7 +8,7 @@ import { TimerWindow } from './timer-window.js';
 
 const NOW_MS = 1_000_000;
 
-/** Answers when the test says so, with the rows there were when it was asked. */
+/** Completes a read when the test says so, with the rows as of the start of the read. */
 class GatedStore extends MemoryStateStore {
   readonly gates: (() => void)[] = [];
   gated = false;
@@ -91,7 +91,7 @@ test('a timer that is over while it is loaded does not come back', async () => {
   expect(due(NOW_MS + 10_000)).toEqual([2]);
 });
 
-test('a timer that is put while others are loaded is not passed over', async () => {
+test('a timer that is put while others are loaded is not skipped', async () => {
   put(NOW_MS + 1_000, false);
   store.gated = true;
   const load = window.cover(NOW_MS);
@@ -121,7 +121,7 @@ test('a name without a timer leaves nothing behind', async () => {
   expect(window.size).toBe(0);
 });
 
-test('a timer that is released while others are loaded is not passed over', async () => {
+test('a timer that is released while others are loaded is not skipped', async () => {
   await cover();
   const first = put(NOW_MS + 4_000);
   const claimed = window.claim(first)!;

@@ -30,7 +30,7 @@ class JumpingClock extends ManualClock {
   }
 }
 
-/** A store whose answers show what there was when it was asked, and arrive later. */
+/** A store whose reads complete late, with the rows as of the start of the read. */
 class SlowStore extends MemoryStateStore {
   readonly #clock: ManualClock;
   readonly #prng: Prng;
@@ -186,7 +186,7 @@ class World {
     this.#calls.push(call);
   }
 
-  /** Proposals wait for a while; then they commit, or commit with nobody told. */
+  /** Proposals wait for a while; then they commit, with or without notifying the proposer. */
   async #holdUp(): Promise<void> {
     const prng = this.#prng;
     this.node.hold = true;

@@ -231,7 +231,7 @@ describe('delivery', () => {
     ]);
   });
 
-  test('a deleted topic takes its messages along, also when it is made anew', async () => {
+  test('deleting a topic drops its delayed messages, even if it is recreated', async () => {
     await send('old', 1_000);
     await service.metadata.deleteTopic('T');
     await service.metadata.putTopic(topic);
@@ -269,7 +269,7 @@ describe('clocks', () => {
     expect(bodies()).toEqual(['a']);
   });
 
-  test('a clock that went back between finding and sealing makes nobody early', async () => {
+  test('a clock that went back between finding and sealing delivers no message early', async () => {
     await send('a', 5_000);
     node.hold = true;
     await clock.advance(5_000);
@@ -316,7 +316,7 @@ describe('exactly once', () => {
     expect(state.tables.timers.pending).toBe(0);
   });
 
-  test('a proposal that came to nothing is made again, even if nobody tells its outcome', async () => {
+  test('a lost proposal is repeated, even if its outcome is never reported', async () => {
     await send('a', 5_000);
     node.hold = true;
     await clock.advance(5_000);
@@ -366,7 +366,7 @@ describe('exactly once', () => {
     },
   );
 
-  test('no timer fires while a load is under way that still shows it', async () => {
+  test('no timer fires while a load that still includes it is in flight', async () => {
     await send('a', 1_000);
     await checkpoint();
     follow();
@@ -456,7 +456,7 @@ describe('recall', () => {
     expect(bodies()).toEqual(['near', 'far']);
   });
 
-  test('nobody fires a message while its recall is open', async () => {
+  test('a message does not fire while its recall is in flight', async () => {
     const handle = await send('a', 1_000);
     node.hold = true;
     const recall = service.timers.recall('T', handle);

@@ -158,7 +158,7 @@ export class OrphanChecker {
         const { topic, transactionId } = row;
         this.#options.logger.error(
           { topic, transactionId, error: errorText(error) },
-          'transaction could not be checked',
+          'transaction check failed',
         );
       }
       // A proposal with an unknown outcome may still be applied, so do not repeat it soon.
@@ -329,7 +329,7 @@ export class OrphanChecker {
     const { transactionId, checks } = row;
     logger.warn(
       { topic: row.topic, transactionId, checks, discarded },
-      'no producer decided about a transaction: parked; see "raftmq transaction list --state parked"',
+      'transaction parked after its last check; see "raftmq transaction list --state parked"',
     );
   }
 

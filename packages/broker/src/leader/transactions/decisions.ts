@@ -159,7 +159,7 @@ export const UNKNOWN_TRANSACTION = 'no transaction ';
 function unknownTransaction(id: string): MqError {
   return new MqError(
     'INVALID_TRANSACTION_ID',
-    `${UNKNOWN_TRANSACTION}${id} is known in this topic: it was never begun, went away with its topic, or ended longer ago than outcomes are kept`,
+    `${UNKNOWN_TRANSACTION}${id} is known in this topic: it never started, was deleted with its topic, or its outcome has expired`,
   );
 }
 
@@ -167,7 +167,7 @@ function contrary(outcome: TransactionOutcome): MqError {
   const how = {
     [outcomeCode.COMMITTED]: 'committed',
     [outcomeCode.ROLLED_BACK]: 'rolled back',
-    [outcomeCode.DISCARDED]: 'given up, as too many parked ones were waiting for an operator',
+    [outcomeCode.DISCARDED]: 'discarded (too many parked transactions)',
   }[outcome.outcome];
   const when = new Date(outcome.decidedAtMs).toISOString();
   return new MqError(
@@ -177,12 +177,15 @@ function contrary(outcome: TransactionOutcome): MqError {
 }
 
 function otherTerm(): MqError {
-  return new MqError('HA_NOT_AVAILABLE', 'the leadership changed meanwhile; decide again');
+  return new MqError(
+    'HA_NOT_AVAILABLE',
+    'the leader changed during the request; commit or roll back again',
+  );
 }
 
 function stillUnknown(id: string): MqError {
   return new MqError(
     'REQUEST_TIMEOUT',
-    `an earlier decision about transaction ${id} has no known outcome yet; ask again in a moment`,
+    `an earlier decision about transaction ${id} has no known outcome yet; try again shortly`,
   );
 }

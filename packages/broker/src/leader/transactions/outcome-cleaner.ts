@@ -49,7 +49,10 @@ export class OutcomeCleaner {
       while (await this.#forgetSome());
     } catch (error) {
       // The next run, on this leader or the next, tries again. The command is idempotent.
-      this.#options.logger.debug({ error: String(error) }, 'outcomes could not be forgotten');
+      this.#options.logger.debug(
+        { error: String(error) },
+        'failed to delete expired transaction outcomes',
+      );
     } finally {
       this.#busy = false;
     }

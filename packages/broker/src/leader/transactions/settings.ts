@@ -9,22 +9,24 @@ export const transactionSettings = {
     max: protocolLimits.transactionRecoveryMsMax,
     scope: 'cluster',
     doc:
-      'Time from a half message to the first question about it, when the message names none ' +
-      '(orphaned_transaction_recovery_duration).',
+      'Time from storing a half message to its first transaction check, unless the message sets ' +
+      'orphaned_transaction_recovery_duration.',
   }),
   transactionCheckIntervalMs: ms({
     default: 30_000,
     min: 100,
     max: 86_400_000,
     scope: 'cluster',
-    doc: 'Time between two questions about the same half message.',
+    doc: 'Time between two transaction checks of the same half message.',
   }),
   transactionCheckMax: count({
     default: 15,
     min: 1,
     max: 100_000,
     scope: 'cluster',
-    doc: 'Questions about one half message before it is parked. Only those that reached a producer count.',
+    doc:
+      'Transaction checks of a half message before it is parked. Only checks that were sent to ' +
+      'a producer count.',
   }),
   maxPendingTransactions: count({
     default: 100_000,
@@ -32,29 +34,33 @@ export const transactionSettings = {
     max: 10_000_000,
     scope: 'cluster',
     doc:
-      'Half messages of one broker group that wait for a decision. Beyond, transactional sends get ' +
-      'TOO_MANY_REQUESTS. About half a KiB of memory each.',
+      'Maximum undecided half messages per broker group; each takes about half a KiB of memory. ' +
+      'Further transactional sends fail with TOO_MANY_REQUESTS.',
   }),
   maxParkedTransactions: count({
     default: 100_000,
     min: 1,
     max: 10_000_000,
     scope: 'cluster',
-    doc: 'Parked half messages of one broker group; beyond, those parked first are given up.',
+    doc:
+      'Maximum parked half messages per broker group. Beyond this limit, the oldest are ' +
+      'discarded.',
   }),
   transactionOutcomeMs: ms({
     default: 86_400_000,
     min: 1_000,
     max: 30 * 86_400_000,
     scope: 'cluster',
-    doc: 'How long the outcome of a transaction can be asked for.',
+    doc: 'How long the outcome of a transaction is retained for queries and repeated decisions.',
   }),
   maxTransactionOutcomes: count({
     default: 1_000_000,
     min: 1,
     max: 100_000_000,
     scope: 'cluster',
-    doc: 'Outcomes that one broker group keeps, on disk; beyond, the oldest are forgotten early.',
+    doc:
+      'Maximum transaction outcomes that one broker group retains on disk. Beyond this limit, ' +
+      'the oldest are deleted early.',
   }),
 };
 

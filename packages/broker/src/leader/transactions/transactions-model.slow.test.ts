@@ -154,7 +154,7 @@ class World implements ProducerLink {
   readonly ids: string[] = [];
   readonly sent = new Map<string, { readonly id: string; readonly clientId: string }>();
   sentIds = 0;
-  /** Answers OK that clients got. */
+  /** The successful responses that clients received. */
   readonly promised = new Map<string, Set<'stored' | 'commit' | 'rollback'>>();
   readonly refusals = new Set<string>();
   calls: Promise<void>[] = [];
@@ -211,7 +211,7 @@ class World implements ProducerLink {
     return Promise.resolve(this.producersGone ? [] : [{ clientId: 'c', nodeId: 0 }]);
   }
 
-  /** A producer: sometimes deaf, sometimes of two minds, sometimes answering twice. */
+  /** A producer that sometimes ignores checks, contradicts itself, or responds twice. */
   hand(_: ReachableProducer, command: Buffer): Promise<boolean> {
     if (this.prng.withProbability(0.1)) return Promise.resolve(false);
     const { message, transactionId } = decodeRecoverOrphanedTransaction(command)!;
@@ -298,7 +298,7 @@ class World implements ProducerLink {
     this.refusals.add(error.code);
   }
 
-  /** What is held is applied; the clients may have been told before that nobody knows, and ask again meanwhile. */
+  /** Applies the held proposals. Clients may have seen an unknown outcome and retried. */
   async release(): Promise<void> {
     if (this.prng.withProbability(0.3)) return this.node.expire();
     this.node.hold = false;
@@ -318,7 +318,7 @@ class World implements ProducerLink {
   async checkpoint(): Promise<void> {
     const { state, stateStore } = this.prng.pick(this.replicas);
     const capture = state.capture();
-    // Reads that are under way while rows move to the store.
+    // Reads that are in flight while rows move to the store.
     await settle();
     await stateStore.save(capture.appliedIndex, atOnce(capture.rows), atOnce(capture.cold));
     state.captureSaved(capture);

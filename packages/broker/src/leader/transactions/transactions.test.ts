@@ -237,7 +237,7 @@ describe('half messages and decisions', () => {
     expect(state.tables.halves.pendingCount).toBe(0);
   });
 
-  test('the first decision stands; the same one again is fine, the contrary one is told', async () => {
+  test('the first decision is final; the same one again is fine, the contrary one is told', async () => {
     await send('a');
     await send('b');
     await commit('a');
@@ -343,7 +343,7 @@ describe('half messages and decisions', () => {
   });
 });
 
-describe('outcomes that nobody knows', () => {
+describe('unknown outcomes', () => {
   test('while a decision may still be applied no other is proposed', async () => {
     await send('a');
     node.hold = true;
@@ -355,7 +355,7 @@ describe('outcomes that nobody knows', () => {
     expect(await codeOf(commit('a'))).toBe('REQUEST_TIMEOUT');
     expect(await codeOf(rollback('a'))).toBe('REQUEST_TIMEOUT');
     expect(node.proposed).toBe(proposed);
-    // Leading anew: what was proposed before is in the tables, or nowhere.
+    // In a new term, earlier proposals are either applied or lost.
     node.loseAll();
     node.hold = false;
     follow();
@@ -601,7 +601,7 @@ describe('parked transactions', () => {
     expect(visibleIds()).toEqual(['a']);
   });
 
-  test('a parking that nobody answered is not made twice, however late the log tells', async () => {
+  test('a parking with an unknown outcome is not repeated, however late it commits', async () => {
     await send('a');
     await clock.advance(6_100 + 30_100);
     node.hold = true;
@@ -622,7 +622,7 @@ describe('parked transactions', () => {
     expect(visible(PARKED_TRANSACTIONS_TOPIC)).toHaveLength(2);
   });
 
-  test('a parking without an answer that was lost is made by the next leader', async () => {
+  test('a parking without a lost response is made by the next leader', async () => {
     await send('a');
     await clock.advance(6_100 + 30_100);
     node.hold = true;
@@ -675,7 +675,7 @@ describe('parked transactions', () => {
     await clock.advance(100_000);
     expect(await stateOf('a')).toBe('discarded');
     expect(transactions.list({ topic: 'T', state: 'parked', countMax: 9 })).toHaveLength(2);
-    await expect(commit('a')).rejects.toThrow(/given up/);
+    await expect(commit('a')).rejects.toThrow(/discarded/);
     expect(transactions.probe).toMatchObject({ parked: 3, discarded: 1 });
     expect(await transactions.resume('T', null)).toBe(2);
     expect(await transactions.resume('T', null)).toBe(0);

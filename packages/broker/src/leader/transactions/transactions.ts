@@ -321,7 +321,7 @@ export class Transactions implements TransactionMessaging {
     const max = this.#options.settings.maxPendingTransactions;
     return new MqError(
       'TOO_MANY_REQUESTS',
-      `${max} transactions wait for a decision, which is the limit (setting maxPendingTransactions); commit or roll back some, "raftmq transaction list" shows them`,
+      `${max} transactions are pending, which is the limit (setting maxPendingTransactions); list them with "raftmq transaction list", and commit or roll back some of them`,
     );
   }
 

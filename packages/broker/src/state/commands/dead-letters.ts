@@ -33,7 +33,7 @@ export const markResentKind: CommandKind<MarkResent> = {
     const row = tables.topics.get(command.topic);
     if (row?.epoch !== command.topicEpoch || !followsStored) {
       const gone = followsStored ? command.topic : command.toTopic;
-      return new MqError('TOPIC_NOT_FOUND', `topic ${gone} was deleted meanwhile`);
+      return new MqError('TOPIC_NOT_FOUND', `topic ${gone} was deleted while this request ran`);
     }
     row.resent.add(command.offset);
     tables.changed(row);

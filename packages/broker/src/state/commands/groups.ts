@@ -81,7 +81,7 @@ function putGroup(context: ApplyContext, command: PutGroup): MqError | null {
       return new MqError(
         'PRECONDITION_FAILED',
         `group ${config.name} has messages in flight on topic ${busy.topic}, queue ${busy.queueId}; ` +
-          'ordered and concurrent delivery can be exchanged only when everything handed out is acknowledged',
+          'switch between FIFO and concurrent delivery after all delivered messages are acknowledged',
       );
     }
     for (const delivery of row.deliveries.wakeAll(config.fifo)) {

@@ -185,7 +185,7 @@ export function noteFollowed(
   if (row === undefined) return;
   const wanted = wantedHere(metadata, row.record);
   // The old topic or group must still be deleted first, whatever its configuration is now.
-  if (made !== null && row.pending === pendingWork.REBUILD_ADVICE) return;
+  if (made !== null && row.pending === pendingWork.RECREATE) return;
   metadata.follow(key, isSame(made, wanted) ? pendingWork.NONE : pendingWork.CHANGE);
 }
 

@@ -126,12 +126,15 @@ function find(
   const group = tables.groups.get(command.group);
   const topic = tables.topics.get(command.topic);
   if (topic === undefined || topic.epoch > command.epoch) {
-    return new MqError('TOPIC_NOT_FOUND', `topic ${command.topic} was deleted meanwhile`);
+    return new MqError(
+      'TOPIC_NOT_FOUND',
+      `topic ${command.topic} was deleted while this request ran`,
+    );
   }
   if (group === undefined || namesEpoch(topic, group) !== command.epoch) {
     return new MqError(
       'CONSUMER_GROUP_NOT_FOUND',
-      `consumer group ${command.group} was deleted meanwhile`,
+      `consumer group ${command.group} was deleted while this request ran`,
     );
   }
   return { group, topic };
@@ -144,7 +147,7 @@ function endOf(topic: TopicRow, queueId: number): number {
 function behindEnd(name: Omit<DeliveryName, 'group'>, offset: number): MqError {
   return new MqError(
     'ILLEGAL_OFFSET',
-    `offset ${offset} lies behind the end of queue ${name.queueId} of topic ${name.topic}; query the offset END for the last one`,
+    `offset ${offset} is past the end of queue ${name.queueId} of topic ${name.topic}; query the END offset for the highest valid value`,
   );
 }
 

@@ -116,7 +116,7 @@ export function topicAfter(
   if (topic.queues < before.queues && mayShrink !== true) {
     return new MqError(
       'PRECONDITION_FAILED',
-      `topic ${topic.name} has got more queues meanwhile, ${before.queues}; say again that it is to have ${topic.queues}`,
+      `topic ${topic.name} was changed to ${before.queues} queues while this request ran; run the command again to set ${topic.queues}`,
     );
   }
   return topic;

@@ -33,7 +33,7 @@ function trimTopic(
 ): MqError | null {
   const row = tables.topics.get(topic);
   if (row?.epoch !== topicEpoch)
-    return new MqError('TOPIC_NOT_FOUND', `topic ${topic} was deleted meanwhile`);
+    return new MqError('TOPIC_NOT_FOUND', `topic ${topic} was deleted while this request ran`);
   // Concurrent groups may have thousands of messages in flight. They drop trimmed messages lazily
   // when the leases expire, as they do for messages that the log has deleted.
   const ordered = [...tables.groups.values()].filter(

@@ -16,7 +16,7 @@ export class BinaryWriter {
   #bytes: Buffer;
   #size: number;
 
-  /** @param reservedBytes zeroed bytes left free at the start, for a header that is filled in later */
+  /** @param reservedBytes zeroed bytes at the start, for a header that is written later */
   constructor(reservedBytes = 0, capacityBytes = 128) {
     // Use the shared pool: a Buffer with its own memory costs several times the size of a row.
     this.#bytes = Buffer.allocUnsafe(Math.max(capacityBytes, reservedBytes));
@@ -75,7 +75,7 @@ export class BinaryWriter {
 
 /**
  * Reads what {@link BinaryWriter} wrote. Every read checks the end of the bytes.
- * @throws MqError LOG_CORRUPTED from any method when the bytes end early or hold an impossible value
+ * @throws MqError LOG_CORRUPTED from any method if the input is truncated or invalid
  */
 export class BinaryReader {
   readonly #bytes: Buffer;

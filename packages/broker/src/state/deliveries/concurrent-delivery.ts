@@ -310,7 +310,7 @@ export class ConcurrentDelivery implements DeliveryState {
     for (let left = reader.count(5); left > 0; left--) {
       offset += reader.varint();
       const end = offset + reader.varint();
-      if (end > state.#nextOffset) reader.fail('has an open offset that was never handed out');
+      if (end > state.#nextOffset) reader.fail('has an open offset that was never delivered');
       const lease = leases[reader.varint()];
       if (lease === undefined) reader.fail('names a lease it does not have');
       const attempt = reader.varint();

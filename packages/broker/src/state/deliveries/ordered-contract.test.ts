@@ -74,7 +74,7 @@ describe('an ordered group', () => {
     expect(shown(await receive('z', 3))).toBe('2#2 3#2 4#1');
   });
 
-  test('old handles: ignored when the answer was repeated, refused when the batch was delivered again', async () => {
+  test('old handles: ignored when the response was repeated, refused when the batch was delivered again', async () => {
     const lost = await receive('x');
     const repeated = await receive('x');
     expect(await ack(lost[0])).toEqual([null]);

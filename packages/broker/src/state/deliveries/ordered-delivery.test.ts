@@ -87,7 +87,7 @@ describe('ordered delivery', () => {
     state.ack(1, leaseId);
     state.ack(2, leaseId);
     expect([0, 1, 2].map((offset) => state.admission(offset, 2))).toEqual(['stop', 'skip', 'skip']);
-    // Set aside, so that it may come once more; the others are passed over.
+    // Set aside, so that it may come once more; the others are skipped.
     state.changeInvisible([0], leaseId, T0 + 21_000, true, sequence);
     expect(deliver([0], T0 + 22_000, null, 3)).toMatchObject({ offsets: [0], attempts: [2] });
     expect([1, 2].map((offset) => state.admission(offset, 2))).toEqual(['skip', 'skip']);
@@ -119,7 +119,7 @@ describe('ordered delivery', () => {
     expect(state.committedOffset).toBe(3);
   });
 
-  test('passed-over messages behind the batch are consumed with it', () => {
+  test('skipped messages after the batch are consumed with it', () => {
     const { leaseId } = deliver([0, 3], T0, null, 6);
     state.ack(0, leaseId);
     expect(state.committedOffset).toBe(3);
@@ -127,7 +127,7 @@ describe('ordered delivery', () => {
     expect(state.committedOffset).toBe(6);
   });
 
-  test('the same attempt repeats the batch; handles of the first answer have no effect', () => {
+  test('the same attempt repeats the batch; handles of the first response have no effect', () => {
     const first = deliver([0, 1], T0, 'x');
     expect(plan(T0 + 1, 'x').retries).toEqual([0, 1]);
     const second = deliver([0, 1], T0 + 1, 'x');
@@ -164,7 +164,7 @@ describe('ordered delivery', () => {
     const { leaseId } = deliver([0, 1, 3], T0, null, 6);
     state.skipTo(1);
     expect(state.committedOffset).toBe(1);
-    // 2 was passed over with the batch.
+    // 2 was skipped with the batch.
     state.skipTo(2);
     expect(state.committedOffset).toBe(3);
     expect(plan(T0).newMax).toBe(0);
@@ -244,7 +244,7 @@ describe('ordered delivery', () => {
           };
           const grant = state.deliver(order, sequence.take(), nowMs);
           expect(twin.deliver(order, twinSequence.take(), nowMs)).toEqual(grant);
-          // Nothing is handed out before what lies in front of it is consumed.
+          // No message is delivered before all earlier messages are consumed.
           if (grant.offsets.length > 0) expect(grant.offsets[0]).toBe(state.committedOffset);
           for (const offset of grant.offsets) live.push({ offset, leaseId: grant.leaseId });
         } else if (prng.withProbability(0.05)) {

@@ -4,7 +4,7 @@ import { openRow, rowVersion } from '../common/row-format.js';
 /** The number of newest offsets remembered per lite topic. */
 const TAIL_MAX = 4;
 
-const NOBODY: readonly LiteClientRow[] = [];
+const NO_SUBSCRIBERS: readonly LiteClientRow[] = [];
 
 /** One lite topic, and the location of its messages. */
 export class LiteTopicRow {
@@ -23,7 +23,7 @@ export class LiteTopicRow {
   lastMs: number;
   messages = 0;
   /** Never modified in place, because lite topics with the same subscriber share the list. */
-  subscribers: readonly LiteClientRow[] = NOBODY;
+  subscribers: readonly LiteClientRow[] = NO_SUBSCRIBERS;
   /** See {@link tail}; null while there is at most one message, as in most lite topics. */
   #tail: number[] | null = null;
 

@@ -30,7 +30,7 @@ describe('IdTable', () => {
     const table = new IdTable(capacity);
     const all: Entry[] = [];
     for (let i = 0; i < 3000; i++) {
-      // Few hashes: chains with strangers in them, and several entries of one hash.
+      // Few hashes: chains with colliding hashes, and several entries of one hash.
       const high = random.integer(0, 3);
       const low = random.pick([0, 1, capacity * 2, capacity * 4, 0xffff_ffff]);
       const value = i + 2 ** 40;
@@ -52,7 +52,7 @@ describe('IdTable', () => {
     }
   });
 
-  test('finds what came while nobody looked, also when that went round several times', () => {
+  test('finds entries added between lookups, even after the ring wrapped several times', () => {
     const table = new IdTable(64);
     let added = 0;
     for (const count of [10, 1, 63, 64, 65, 1_000, 5]) {
@@ -76,7 +76,7 @@ describe('IdTable', () => {
     expect(found(larger, 1, 5)).toEqual([7, 6, 5, 4, 3]);
   });
 
-  test('gives up on chains that somebody made long on purpose', () => {
+  test('limits the search in chains that an attacker made long', () => {
     const table = new IdTable(1024);
     for (let i = 0; i < 1000; i++) table.add(i, 7, 0, 0, i);
     expect(table.newest(999, 7)).not.toBe(0);

@@ -58,7 +58,7 @@ describe('records of several broker groups', () => {
     }
   });
 
-  test('what was made on demand gives way to what somebody made', () => {
+  test('a record created on demand loses against an explicit record', () => {
     const [a, b] = [table('broker-a'), table('broker-b')];
     a.put('group/g', Buffer.from('in order'), 1);
     for (let i = 0; i < 9; i++) b.put(`group/${i}`, Buffer.from('x'), 1);
@@ -80,7 +80,7 @@ describe('records of several broker groups', () => {
     a.remove('topic/T', 3);
     a.put('topic/T', Buffer.of(1), 4);
     expect(b.merge(a.row('topic/T')!.record, 3)).toBe(true);
-    expect(b.row('topic/T')!.pending).toBe(pendingWork.REBUILD_ADVICE);
+    expect(b.row('topic/T')!.pending).toBe(pendingWork.RECREATE);
     // Where the name stood for nothing, there is nothing to delete.
     expect(c.merge(a.row('topic/T')!.record, 3)).toBe(true);
     expect(c.row('topic/T')!.pending).toBe(pendingWork.CHANGE);

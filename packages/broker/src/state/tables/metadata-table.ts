@@ -33,7 +33,7 @@ export interface MetadataRecord {
  * The local work needed to match a record from another broker group: none, a create, update or
  * delete, or a deletion followed by a creation.
  */
-export const pendingWork = { NONE: 0, CHANGE: 1, REBUILD_ADVICE: 2 } as const;
+export const pendingWork = { NONE: 0, CHANGE: 1, RECREATE: 2 } as const;
 export type PendingWork = (typeof pendingWork)[keyof typeof pendingWork];
 
 /** The number of buckets whose checksums broker groups compare to find differing records. */
@@ -210,7 +210,7 @@ export class MetadataTable implements Row {
     const version = this.#version(onDemand && before === undefined);
     const deletion = before?.value === null ? before.version : (before?.deletion ?? null);
     // The local topic or group may still be the instance that was deleted elsewhere.
-    const isLeft = before?.value === null || row?.pending === pendingWork.REBUILD_ADVICE;
+    const isLeft = before?.value === null || row?.pending === pendingWork.RECREATE;
     const pending = isLeft ? leftover(row) : pendingWork.NONE;
     this.#set({ key, version, deletion, value }, pending, index);
   }
@@ -237,10 +237,10 @@ export class MetadataTable implements Row {
     if (before === undefined && value === null && version.counter <= this.#forgotten) return false;
     const isLive = before !== undefined && before.value !== null;
     const isAnother = isLive
-      ? row!.pending === pendingWork.REBUILD_ADVICE || isNewer(deletion, before.version)
-      : leftover(row) === pendingWork.REBUILD_ADVICE;
+      ? row!.pending === pendingWork.RECREATE || isNewer(deletion, before.version)
+      : leftover(row) === pendingWork.RECREATE;
     const isSame = isLive && value !== null && before.value.equals(value) && !isAnother;
-    const work = isAnother && value !== null ? pendingWork.REBUILD_ADVICE : pendingWork.CHANGE;
+    const work = isAnother && value !== null ? pendingWork.RECREATE : pendingWork.CHANGE;
     const pending = isSame ? row!.pending : work;
     this.#set(record, followedKinds.has(kindOf(key)) ? pending : pendingWork.NONE, index);
     if (value === null) this.#forgetOld();
@@ -296,7 +296,7 @@ export class MetadataTable implements Row {
     if (!key.startsWith('metadata/')) return false;
     const reader = openRow(bytes, key);
     const pending = reader.byte();
-    if (pending > pendingWork.REBUILD_ADVICE) reader.fail(`has pending work ${pending}`);
+    if (pending > pendingWork.RECREATE) reader.fail(`has pending work ${pending}`);
     const index = reader.varint();
     this.#add(new MetadataRow(readRecord(reader), pending as PendingWork, index));
     reader.finish();
@@ -378,7 +378,7 @@ export class MetadataTable implements Row {
 function leftover(row: MetadataRow | undefined): PendingWork {
   return row === undefined || row.pending === pendingWork.NONE
     ? pendingWork.NONE
-    : pendingWork.REBUILD_ADVICE;
+    : pendingWork.RECREATE;
 }
 
 /** Key, version, deletion, value: shared by the command and the row. */

@@ -79,7 +79,7 @@ export class TopicRow implements Row {
   readonly resent = new OffsetRanges();
   /** For a FIFO or MIXED topic, the history of its queue count. */
   readonly queueChanges = new QueueChanges();
-  /** Whether messages arrived since the last {@link Tables.takeChanges}. */
+  /** Whether messages arrived since the last {@link Tables.takeEffects}. */
   arrived = false;
   /** Separates this topic's message ids from those of other topics in the deduplication window. */
   readonly idSalt: number;
