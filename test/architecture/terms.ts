@@ -38,6 +38,10 @@ const FIXED_NAMES: readonly RegExp[] = [
   /AnswerFrame|FindClassicClients|AskClassicClient|RetireFromCluster/g,
   // The key of a replicated metadata record.
   /['`]standing[/'`]/g,
+  // The kind in the stored keys of placement records.
+  /PLACEMENT_KIND = 'homes'/g,
+  // The prefix of the stored client id of a remoting producer.
+  /REMOTING = 'classic:'/g,
   // The key under which the live setting `maxQueryResponseBytes` is stored.
   /setting\/queryAnswerBytesMax/g,
   // The same keys, as the simulator matches them.

@@ -42,7 +42,15 @@ export interface Fences {
 /** Replaces the consumer group name in {@link finishedKey}: the record applies to all groups. */
 export const EVERYBODY = '*';
 
-export const placementKey = (topic: string): string => `homes/${topic}`;
+/** The kind of placement records. It is part of their stored keys, so it cannot be renamed. */
+export const PLACEMENT_KIND = 'homes';
+export const placementKey = (topic: string): string => `${PLACEMENT_KIND}/${topic}`;
+
+/** The topic in a {@link placementKey}; null for a key of another kind. */
+export function placementTopicOf(key: string): string | null {
+  return key.startsWith(`${PLACEMENT_KIND}/`) ? key.slice(PLACEMENT_KIND.length + 1) : null;
+}
+
 export const fencesKey = (topic: string, brokerGroup: string): string =>
   `fences/${topic}/${brokerGroup}`;
 /**
@@ -135,7 +143,7 @@ export function brokerGroupStateIn(table: MetadataTable, brokerGroup: string): B
  * @throws MqError LOG_CORRUPTED if the value cannot be decoded
  */
 export function checkPlacementRecord(key: string, value: Buffer): void {
-  if (key.startsWith('homes/')) decodePlacement(value);
+  if (placementTopicOf(key) !== null) decodePlacement(value);
   else if (key.startsWith('fences/')) decodeFences(value);
   else if (key.startsWith('finished/')) decodeMove(value);
 }

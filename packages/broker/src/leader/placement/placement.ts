@@ -30,6 +30,7 @@ import {
   placementKey,
   newRecord,
   brokerGroupStateIn,
+  PLACEMENT_KIND,
 } from './placement-records.js';
 import { OldRoutes } from './old-routes.js';
 import { isGone, TopicMoves } from './topic-moves.js';
@@ -40,7 +41,7 @@ export const KINDS_OF_MOVES = [
   'group',
   'broker',
   'standing',
-  'homes',
+  PLACEMENT_KIND,
   'fences',
   'finished',
 ] as const;

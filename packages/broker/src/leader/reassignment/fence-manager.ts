@@ -18,6 +18,8 @@ import {
   fencesKey,
   finishedKey,
   newRecord,
+  PLACEMENT_KIND,
+  placementTopicOf,
 } from '../placement/placement-records.js';
 import { type Placement } from '../placement/placement.js';
 import { type TopicMoves } from '../placement/topic-moves.js';
@@ -67,8 +69,8 @@ export class FenceManager {
   }
 
   #lookAtAll(): void {
-    for (const { key } of this.#options.tables.metadata.records('homes')) {
-      const topic = key.slice('homes/'.length);
+    for (const { key } of this.#options.tables.metadata.records(PLACEMENT_KIND)) {
+      const topic = placementTopicOf(key)!;
       this.#due.add(topic);
       this.#opened.add(topic);
     }
@@ -114,18 +116,19 @@ export class FenceManager {
       }
       const { key, version, value } = next.value;
       if (value === null) continue;
+      const topic = placementTopicOf(key);
       // The tombstone sorts directly after this version, so that it cannot replace a newer write.
       const after = { ...version, brokerGroup: `${version.brokerGroup}+` };
       if (this.#isObsolete(next.value))
         dropped.push({ ...next.value, version: after, value: null });
-      else if (key.startsWith('homes/')) this.#due.add(key.slice('homes/'.length));
+      else if (topic !== null) this.#due.add(topic);
     }
     this.#arm(0);
     await this.#options.cluster.publish(dropped);
   }
 
   *#records(): Iterator<MetadataRecord> {
-    for (const kind of ['homes', 'fences', 'finished'])
+    for (const kind of [PLACEMENT_KIND, 'fences', 'finished'])
       yield* this.#options.tables.metadata.records(kind);
   }
 

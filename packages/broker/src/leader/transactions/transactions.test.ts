@@ -622,7 +622,7 @@ describe('parked transactions', () => {
     expect(visible(PARKED_TRANSACTIONS_TOPIC)).toHaveLength(2);
   });
 
-  test('a parking without a lost response is made by the next leader', async () => {
+  test('a lost parking with an unknown outcome is repeated by the next leader', async () => {
     await send('a');
     await clock.advance(6_100 + 30_100);
     node.hold = true;
