@@ -29,7 +29,7 @@ describe.each(Object.entries(SETTING_ALIASES))('setting %s, now %s', (former, cu
   const [formerFlag, currentFlag] = [`--${flagName(former)}`, `--${flagName(current)}`];
   const [formerVariable, currentVariable] = [environmentName(former), environmentName(current)];
   const parse = (argv: string[], environment = {}) =>
-    readCommandLine('raftmq broker', table, argv, environment);
+    readCommandLine('broker', table, argv, environment);
   const read = (argv: string[], environment = {}): unknown => {
     const result = parse(argv, environment);
     return result.kind === 'run' && String(result.settings[current]);

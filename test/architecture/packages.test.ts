@@ -60,7 +60,7 @@ describe('dependencies between packages', () => {
             ALLOWED_IMPORTS[name]!.includes(other) || (isTest(source) && other === 'simulator');
           const open =
             entryPoint === '/internal' ||
-            (entryPoint === '/command-line' && name !== 'client') ||
+            (['/arguments', '/command-line'].includes(entryPoint ?? '') && name !== 'client') ||
             (entryPoint === '/testing' && isForTests(source));
           return !allowed || (entryPoint !== undefined && !open);
         })

@@ -139,7 +139,7 @@ test('a taken port is one clear line and exit code 1', async () => {
 });
 
 test.each([
-  [['--grcp-port', '1'], 'did you mean "--grpc-port"'],
+  [['--grcp-port', '1'], 'did you mean --grpc-port?'],
   [['--grpc-port', 'many'], 'must be a number'],
   [['--broker-role', 'SLAVE'], 'SYNC_DOUBLE_WRITE'],
   [['--peers', '0@a:1@a:2;1@b:1@b:2'], '1, 3 or 5'],

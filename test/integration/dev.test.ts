@@ -77,7 +77,7 @@ test('wrong settings are wrong usage, and the ready file of another cluster does
   const dev = ['dev', ...anyPorts, '--ready-file', readyFile];
   const result = await raftmq([...dev, '--set', 'flushDiskTyp=ASYNC_FLUSH']);
   expect(result).toMatchObject({ code: 2 });
-  expect(result.stderr).toContain('did you mean "--flush-disk-type"');
+  expect(result.stderr).toContain('did you mean --flush-disk-type?');
   expect(existsSync(readyFile)).toBe(false);
   const unusable = await raftmq([...dev, '--data', join(directory, 'file')]);
   expect(unusable).toMatchObject({ code: 1 });

@@ -202,7 +202,7 @@ describe('raftmq namesrv', () => {
 
   test('exits with 2 on a wrong flag, and explains itself with --help', async () => {
     expect(await run('--prot', '1')).toBe(2);
-    expect(err).toContain('did you mean "--port"');
+    expect(err).toContain('did you mean --port?');
     expect(await run('--help')).toBe(0);
     expect(out).toContain('--broker-expiry-ms <ms>');
   });

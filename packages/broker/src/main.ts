@@ -33,7 +33,7 @@ export async function main(argv: readonly string[]): Promise<number> {
   let command: CommandLine<typeof brokerSettings>;
   let groups: readonly BrokerSettings[];
   try {
-    command = readCommandLine('raftmq broker', brokerSettings, argv, process.env);
+    command = readCommandLine('broker', brokerSettings, argv, process.env);
     if (command.kind === 'print') {
       process.stdout.write(command.text);
       return 0;

@@ -1,27 +1,37 @@
 #!/usr/bin/env node
 'use strict';
-// The `raftmq` command. Servers and the simulator are started by path, so that the tools never load them; everything
-// else is packages/cli. Plain JavaScript, because it has to run, and explain itself, before anything is built.
+// The `raftmq` launcher. The servers, the simulator and the chaos test have bundles of their own,
+// so that the other commands never load them. This file is plain JavaScript because it must run,
+// and report a missing build, before anything is built.
 const { existsSync } = require('node:fs');
 const { resolve } = require('node:path');
 const { endWithNpm } = require('./end-with-npm.js');
 
 const PROGRAMS = new Set(['namesrv', 'broker', 'sim', 'chaos']);
 
-const [first = '', ...rest] = process.argv.slice(2);
-const isProgram = PROGRAMS.has(first);
-const path = resolve(__dirname, `../bundle/${isProgram ? first : 'main'}.js`);
+const [bundle, args] = route(process.argv.slice(2));
+const path = resolve(__dirname, `../bundle/${bundle}.js`);
 
-// A node of `raftmq dev` ends with its parent, however the parent ends: the pipe on stdin closes with it.
+/** Returns the bundle that handles the command line, and the arguments for its `main`. */
+function route(argv) {
+  const [first, second, ...rest] = argv;
+  if (PROGRAMS.has(first)) return [first, argv.slice(1)];
+  if (first === 'help' && PROGRAMS.has(second)) return [second, ['--help']];
+  if (first === '__complete' && PROGRAMS.has(second) && rest.length > 0)
+    return [second, [first, ...rest]];
+  return ['main', argv];
+}
+
+// A node of `raftmq dev` stops when its parent exits for any reason, which closes the stdin pipe.
 if (process.env.RAFTMQ_STOP_WITH_PARENT === '1') {
   process.stdin.on('error', () => undefined);
   process.stdin.on('close', () => process.kill(process.pid, 'SIGTERM'));
   process.stdin.resume();
   process.stdin.unref?.();
-  // It is meant for this process, not for those that it starts.
+  // Child processes must not inherit the variable.
   delete process.env.RAFTMQ_STOP_WITH_PARENT;
 } else if (/^'?raftmq'?( [^&]*)?$/.test(process.env.npm_lifecycle_script ?? '')) {
-  // `npx raftmq …`, or a script of somebody's package.json that is this command, and does not put it into the background.
+  // Started by `npx raftmq`, or in the foreground by a package.json script.
   endWithNpm();
 }
 
@@ -32,7 +42,7 @@ if (!existsSync(path)) {
   process.exitCode = 1;
 } else {
   require(path)
-    .main(isProgram ? rest : process.argv.slice(2))
+    .main(args)
     .then(
       (code) => process.exit(code),
       (error) => {

@@ -36,18 +36,19 @@ function directoriesIn(folder: string): readonly { readonly name: string }[] {
   }
 }
 
-/** The backup of the group that `--group` names, or the only one. @throws UsageError, MqError BACKUP_DAMAGED */
+/** The backup of the group that `--broker-group` names, or the only one. @throws UsageError, MqError BACKUP_DAMAGED */
 export async function chosenBackup(
   folder: string,
   options: ParsedOptions,
 ): Promise<FoundBackup & { readonly manifest: BackupManifest }> {
   const all = await findBackups(folder);
-  const name = options.text('group');
+  const name = options.text('broker-group');
   const fitting = all.filter(({ group }) => name === '' || group === name);
   const names = all.map(({ group }) => group).join(', ');
   if (fitting.length === 0)
     throw new UsageError(`${folder} has no backup of broker group "${name}"; it has ${names}`);
-  if (fitting.length > 1) throw new UsageError(`say which broker group: --group, one of ${names}`);
+  if (fitting.length > 1)
+    throw new UsageError(`say which broker group: --broker-group, one of ${names}`);
   const { manifest, ...rest } = fitting[0]!;
   if (manifest !== null) return { ...rest, manifest };
   throw incomplete(rest.directory);

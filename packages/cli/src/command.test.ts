@@ -1,9 +1,10 @@
 import { describe, expect, test } from '@jest/globals';
-import { type Command, commandHelp, parseCommandLine } from './command.js';
+import { type CommandSpec } from '@raftmq/base/arguments';
+import { parseCommandLine } from './command.js';
 
-const command: Command = {
+const command: CommandSpec = {
   name: 'thing do',
-  summary: 'Does the thing.',
+  summary: 'Do the thing',
   positionals: ['NAME', '[OTHER]'],
   options: {
     count: { value: 'N', doc: 'how often', default: '3', env: ['RAFTMQ_COUNT', 'COUNT'] },
@@ -12,12 +13,15 @@ const command: Command = {
     kind: { value: 'KIND', doc: 'a kind', default: 'NORMAL' },
     loud: { doc: 'make noise' },
   },
-  notes: ['Example: raftmq thing do x'],
-  run: () => Promise.resolve(0),
+  notes: ['A note.'],
+  example: 'raftmq thing do x',
 };
 
-const parse = (words: string[], environment: Record<string, string> = {}) =>
-  parseCommandLine(command, words, environment);
+function parse(words: string[], environment: Record<string, string> = {}) {
+  const parsed = parseCommandLine(command, words, environment);
+  if (parsed.kind !== 'run') throw new Error(parsed.text);
+  return parsed;
+}
 
 describe('parseCommandLine', () => {
   test('flag wins over environment, environment over default', () => {
@@ -36,26 +40,33 @@ describe('parseCommandLine', () => {
     expect(parse(['x', '--count', '1', '--count', '2']).options.text('count')).toBe('2');
   });
 
+  test('a value may start with a dash', () => {
+    expect(parse(['x', '--time', '-30m']).options.text('time')).toBe('-30m');
+    expect(parse(['-1', '--', '--loud']).positionals).toEqual(['-1', '--loud']);
+  });
+
   test('a flag without value is true', () => {
     expect(parse(['x', '--loud']).options.flag('loud')).toBe(true);
     expect(parse(['x']).options.flag('loud')).toBe(false);
+    expect(parse(['x', '--loud=true']).options.flag('loud')).toBe(true);
+    expect(parse(['x', '--loud=false']).options.flag('loud')).toBe(false);
     expect(parse(['--loud', 'x']).positionals).toEqual(['x']);
   });
 
   test.each([
-    [['x', '--cuont', '1'], 'unknown flag --cuont; did you mean --count?'],
-    [['x', '-c'], 'unknown flag -c'],
-    [['x', '--count'], '--count needs a value: --count N'],
-    [['x', '--__proto__', '1'], 'unknown flag --__proto__'],
-    [[], 'raftmq thing do needs NAME'],
+    [['x', '--cuont', '1'], "unknown option '--cuont'; did you mean --count?"],
+    [['x', '-c'], "unknown option '-c'"],
+    [['x', '--count'], "option '--count <N>' argument missing"],
+    [['x', '--__proto__', '1'], "unknown option '--__proto__'"],
+    [[], "missing required argument 'NAME'"],
     [['a', 'b', 'c'], 'does not take "c"'],
   ])('%j is wrong usage', (words, text) => {
     expect(() => parse(words)).toThrow(text);
   });
 
   test('--help wins over everything that is missing', () => {
-    expect(parse(['--help']).help).toBe(true);
-    expect(parse(['a', 'b', 'c', '--help']).help).toBe(true);
+    expect(parseCommandLine(command, ['--help'], {}).kind).toBe('print');
+    expect(parseCommandLine(command, ['a', 'b', 'c', '--help'], {}).kind).toBe('print');
   });
 });
 
@@ -84,18 +95,22 @@ describe('ParsedOptions', () => {
 });
 
 test('the help names everything', () => {
-  expect(commandHelp(command)).toBe(`raftmq thing do NAME [OTHER] [flags]
+  const text = `Usage: raftmq thing do NAME [OTHER] [options]
 
-  Does the thing.
+Do the thing
 
-Flags:
-  --count N    how often (default 3; environment RAFTMQ_COUNT, COUNT)
-  --time TIME  how long (default 30s)
-  --set A=B    settings (may be repeated)
-  --kind KIND  a kind (default NORMAL)
-  --loud       make noise
-  --help       print this help
+Options:
+  --count <N>    how often (default: 3; env: RAFTMQ_COUNT, COUNT)
+  --time <TIME>  how long (default: 30s)
+  --set <A=B>    settings (repeatable)
+  --kind <KIND>  a kind (default: NORMAL)
+  --loud         make noise
+  -h, --help     show this help
 
-Example: raftmq thing do x
-`);
+A note.
+
+Example:
+  raftmq thing do x
+`;
+  expect(parseCommandLine(command, ['-h'], {})).toEqual({ kind: 'print', text });
 });

@@ -1,27 +1,14 @@
-import { parseArgs } from 'node:util';
-import { nearest, parseDurationMs } from '@raftmq/base';
+import { isMqError, nearest, parseDurationMs } from '@raftmq/base';
+import { type CommandSpec, type FlagSpec, parseArguments } from '@raftmq/base/arguments';
 import { type Output } from './output.js';
 
-/** The command line is wrong: printed with a hint at `--help`, exit code 2. */
+/** An invalid command line. It is printed with a pointer to `--help`, and the exit code is 2. */
 export class UsageError extends Error {
   override readonly name = 'UsageError';
 }
 
-/** One long flag. The table of them is the command's only source of names, defaults and help. */
-interface OptionSpec {
-  /** Placeholder of the value in the help, `SECONDS`; a flag without value leaves it out. */
-  readonly value?: string;
-  /** What it means, one line. */
-  readonly doc: string;
-  /** Taken when neither flag nor environment says otherwise. */
-  readonly default?: string;
-  /** Environment variables that set it, first one wins; the flag wins over all. */
-  readonly env?: readonly string[];
-  /** May be given several times. */
-  readonly multiple?: boolean;
-}
-
-export type OptionTable = Readonly<Record<string, OptionSpec>>;
+/** The flags of a command by name: the only definition of their defaults, variables and help. */
+export type OptionTable = Readonly<Record<string, FlagSpec>>;
 
 /** What a command gets to work with. */
 export interface CommandContext {
@@ -34,18 +21,14 @@ export interface CommandContext {
   readonly signal: AbortSignal;
 }
 
-export interface Command {
-  /** Words behind `raftmq`, `topic create`. */
-  readonly name: string;
-  readonly summary: string;
-  /** Names of the positional arguments, `NAME` required, `[NAME]` optional. */
-  readonly positionals: readonly string[];
-  readonly options: OptionTable;
-  /** Further lines of the help: behaviour and examples. */
-  readonly notes?: readonly string[];
-  /** It looks at the signal and ends by itself; others are left where they are. */
+/** The arguments and the handler of a command. Its name and summary are in `commands/catalog.ts`. */
+export interface Command extends Pick<
+  CommandSpec,
+  'positionals' | 'choices' | 'options' | 'notes'
+> {
+  /** The handler watches `signal` and returns by itself. Other handlers are abandoned on a signal. */
   readonly endsBySignal?: true;
-  /** It measures the cluster, of which nothing else is asked meanwhile. */
+  /** The command measures the cluster, so no diagnostic requests are sent while it runs. */
   readonly measures?: true;
   /** @returns the exit code */
   readonly run: (context: CommandContext) => Promise<number>;
@@ -136,8 +119,6 @@ export class ParsedOptions {
   }
 }
 
-/** Flags that every command takes. */
-const HELP_OPTION: OptionTable = { help: { doc: 'print this help' } };
 /** For commands that print data. */
 export const JSON_OPTION: OptionTable = { json: { doc: 'print JSON instead of text' } };
 
@@ -156,112 +137,38 @@ export function tellChange(
   output.data(options.flag('json') ? JSON.stringify(change) : sentence);
 }
 
-/** What {@link parseCommandLine} found. */
-interface ParsedCommandLine {
-  readonly help: boolean;
-  readonly positionals: readonly string[];
-  readonly options: ParsedOptions;
-}
+/** Text to print (help or completions), or the arguments for the handler. */
+type ParsedCommandLine =
+  | { readonly kind: 'print'; readonly text: string }
+  | {
+      readonly kind: 'run';
+      readonly positionals: readonly string[];
+      readonly options: ParsedOptions;
+    };
 
 /**
- * Reads the words behind a command.
- * @param environment variables that may stand in for flags
- * @throws UsageError for an unknown flag (naming the nearest), a missing value, or too few or too many positionals
+ * Parses the words after the name of a command.
+ *
+ * @param environment variables that supply the flags that are not on the command line
+ * @throws UsageError for an unknown flag, a missing value, or a wrong number of arguments
  */
 export function parseCommandLine(
-  command: Command,
+  spec: CommandSpec,
   words: readonly string[],
   environment: Readonly<Record<string, string | undefined>>,
 ): ParsedCommandLine {
-  const table: OptionTable = { ...command.options, ...HELP_OPTION };
-  const parsed = parseTokens(table, words);
-  if (parsed.values.has('help')) {
-    return { help: true, positionals: [], options: new ParsedOptions(table, parsed.values) };
+  let parsed;
+  try {
+    parsed = parseArguments(spec, words);
+  } catch (error) {
+    throw isMqError(error) ? new UsageError(error.message) : error;
   }
-  const flags = new Set(parsed.values.keys());
-  for (const [name, spec] of Object.entries(table)) {
-    const variable = spec.env?.find((candidate) => (environment[candidate] ?? '') !== '');
-    if (variable !== undefined && !parsed.values.has(name)) {
-      parsed.values.set(name, [environment[variable]!]);
-    }
+  if (parsed.kind === 'print') return parsed;
+  const values = new Map(parsed.values);
+  for (const [name, { env }] of Object.entries(spec.options)) {
+    const variable = env?.find((candidate) => (environment[candidate] ?? '') !== '');
+    if (variable !== undefined && !values.has(name)) values.set(name, [environment[variable]!]);
   }
-  checkPositionals(command, parsed.positionals);
-  return {
-    help: false,
-    positionals: parsed.positionals,
-    options: new ParsedOptions(table, parsed.values, flags),
-  };
-}
-
-function parseTokens(
-  table: OptionTable,
-  words: readonly string[],
-): { values: Map<string, readonly string[]>; positionals: string[] } {
-  const { tokens } = parseArgs({
-    args: [...words],
-    options: Object.fromEntries(
-      Object.entries(table).map(([name, spec]) => [
-        name,
-        { type: spec.value === undefined ? ('boolean' as const) : ('string' as const) },
-      ]),
-    ),
-    strict: false,
-    allowPositionals: true,
-    tokens: true,
-  });
-  const values = new Map<string, readonly string[]>();
-  const positionals: string[] = [];
-  for (const token of tokens) {
-    if (token.kind === 'positional') positionals.push(token.value);
-    if (token.kind !== 'option') continue;
-    const spec = Object.hasOwn(table, token.name) ? table[token.name] : undefined;
-    if (spec === undefined || !token.rawName.startsWith('--')) {
-      const near = nearest(token.name, Object.keys(table));
-      throw new UsageError(`unknown flag ${token.rawName}; did you mean --${near}?`);
-    }
-    if (spec.value !== undefined && token.value === undefined) {
-      throw new UsageError(`--${token.name} needs a value: --${token.name} ${spec.value}`);
-    }
-    const value = token.value ?? 'true';
-    values.set(token.name, spec.multiple ? [...(values.get(token.name) ?? []), value] : [value]);
-  }
-  return { values, positionals };
-}
-
-function checkPositionals(command: Command, given: readonly string[]): void {
-  const required = command.positionals.filter((name) => !name.startsWith('['));
-  if (given.length < required.length) {
-    throw new UsageError(`raftmq ${command.name} needs ${required[given.length]}`);
-  }
-  if (given.length > command.positionals.length) {
-    const word = given[command.positionals.length]!;
-    const named = ['group', 'topic'].find((name) => Object.hasOwn(command.options, name));
-    const hint = named === undefined ? '' : `; did you mean --${named} ${word}?`;
-    throw new UsageError(`raftmq ${command.name} does not take "${word}"${hint}`);
-  }
-}
-
-/** The text of `raftmq COMMAND --help`. */
-export function commandHelp(command: Command): string {
-  const rows = Object.entries({ ...command.options, ...HELP_OPTION }).map(([name, spec]) => {
-    const left = `--${name}${spec.value === undefined ? '' : ` ${spec.value}`}`;
-    const remarks = [
-      ...(spec.default === undefined ? [] : [`default ${spec.default}`]),
-      ...(spec.multiple ? ['may be repeated'] : []),
-      ...(spec.env === undefined ? [] : [`environment ${spec.env.join(', ')}`]),
-    ];
-    return [left, spec.doc + (remarks.length === 0 ? '' : ` (${remarks.join('; ')})`)] as const;
-  });
-  const width = Math.max(...rows.map(([left]) => left.length));
-  const usage = ['raftmq', command.name, ...command.positionals, '[flags]'].join(' ');
-  return [
-    `${usage}`,
-    '',
-    `  ${command.summary}`,
-    '',
-    'Flags:',
-    ...rows.map(([left, right]) => `  ${left.padEnd(width)}  ${right}`),
-    ...(command.notes === undefined ? [] : ['', ...command.notes]),
-    '',
-  ].join('\n');
+  const options = new ParsedOptions(spec.options, values, new Set(parsed.values.keys()));
+  return { kind: 'run', positionals: parsed.positionals, options };
 }

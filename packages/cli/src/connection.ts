@@ -1,37 +1,73 @@
+import { X509Certificate } from 'node:crypto';
+import { readFileSync } from 'node:fs';
+import { errorText } from '@raftmq/base';
 import { AdminClient } from '@raftmq/client';
-import { type OptionTable, type ParsedOptions } from './command.js';
+import { type OptionTable, type ParsedOptions, UsageError } from './command.js';
 
 const DEFAULT_NAMESRV = '127.0.0.1:9876';
+const heading = 'Connection options:';
 
-/** Flags of commands that administrate a cluster. */
+/** TLS flags; see {@link tlsOf}. */
+export const TLS_OPTIONS: OptionTable = {
+  tls: { doc: "connect with TLS and verify the server's certificate", heading },
+  'tls-ca': {
+    value: 'FILE',
+    doc: 'verify with the CA certificates in this PEM file; implies --tls',
+    heading,
+  },
+  insecure: { doc: 'accept any certificate; implies --tls', heading },
+};
+
+/** Flags of the commands that administer a cluster. */
 export const ADMIN_OPTIONS: OptionTable = {
   namesrv: {
     value: 'ADDRESSES',
-    doc: `NameServers, host:port;host:port (${DEFAULT_NAMESRV} when nothing is given)`,
+    doc: 'NameServers, as host:port;host:port',
+    default: DEFAULT_NAMESRV,
     env: ['RAFTMQ_NAMESRV', 'NAMESRV_ADDR'],
+    heading,
   },
   endpoints: {
     value: 'ADDRESSES',
-    doc: 'brokers, host:port;host:port; wins over --namesrv',
+    doc: 'brokers, as host:port;host:port; overrides --namesrv',
     env: ['RAFTMQ_ENDPOINTS'],
+    heading,
   },
-  tls: { doc: 'connect with TLS; any certificate is accepted' },
+  ...TLS_OPTIONS,
 };
 
-/** Flags of commands that send or receive. */
+/** Flags of the commands that send or receive messages. */
 export const CLIENT_OPTIONS: OptionTable = {
   endpoints: {
     value: 'ADDRESSES',
-    doc: 'brokers, host:port;host:port',
+    doc: 'brokers, as host:port;host:port',
     default: '127.0.0.1:8081',
     env: ['RAFTMQ_ENDPOINTS'],
+    heading,
   },
-  tls: { doc: 'connect with TLS; any certificate is accepted' },
+  ...TLS_OPTIONS,
 };
 
-/** TLS as the flag `--tls` asks for it. */
-export function tlsOf(options: ParsedOptions): { readonly verify: boolean } | null {
-  return options.flag('tls') ? { verify: false } : null;
+/**
+ * Returns the client's TLS options, or null for plaintext. Certificates are verified unless
+ * `--insecure` is given.
+ *
+ * @throws UsageError if the flags contradict each other, or the CA file has no certificate
+ */
+export function tlsOf(
+  options: ParsedOptions,
+): { readonly verify: boolean; readonly rootCertificatesFile?: string } | null {
+  const insecure = options.flag('insecure');
+  if (!options.isFlag('tls-ca'))
+    return insecure || options.flag('tls') ? { verify: !insecure } : null;
+  if (insecure) throw new UsageError('--tls-ca and --insecure cannot be used together');
+  const file = options.text('tls-ca');
+  try {
+    new X509Certificate(readFileSync(file));
+  } catch (error) {
+    throw new UsageError(`cannot read a certificate from --tls-ca "${file}": ${errorText(error)}`);
+  }
+  return { verify: true, rootCertificatesFile: file };
 }
 
 /** Where the cluster is. A flag wins over the environment, then `--endpoints` over `--namesrv`. */

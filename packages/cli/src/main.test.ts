@@ -111,15 +111,15 @@ describe('usage', () => {
       expect(help.data).toMatch(new RegExp(`^  ${name}  `, 'm'));
     }
     const family = await run('topic --help');
-    expect(family.data).toContain('topic describe');
-    expect(family.data).not.toContain('group list');
+    expect(family.data).toMatch(/^ {2}describe +Show a topic's/m);
+    expect(family.data).not.toContain('consumer group');
   });
 
   test.each([
     ['topik list', 'did you mean "raftmq topic"?'],
     ['topic lst', 'did you mean "raftmq topic list"?'],
     ['topic', 'needs one of: create, delete, list, describe'],
-    ['topic create', 'needs NAME'],
+    ['topic create', "missing required argument 'NAME'"],
     ['consumer reset g', 'does not take "g"; did you mean --group g?'],
     ['message list t', 'did you mean --topic t?'],
     ['topic list t', 'raftmq topic list does not take "t"'],
@@ -168,7 +168,7 @@ describe('usage', () => {
   ])('%s --help', async (name) => {
     const { code, data } = await run(`${name} --help`);
     expect(code).toBe(0);
-    expect(data.startsWith(`raftmq ${name} `)).toBe(true);
+    expect(data.startsWith(`Usage: raftmq ${name} `)).toBe(true);
   });
 });
 
@@ -231,7 +231,7 @@ test('Ctrl-C ends a command that waits for an answer', async () => {
 
 describe('administration', () => {
   test('topic create', async () => {
-    const { code } = await run('topic create t --type fifo --queues 3 --group broker-b');
+    const { code } = await run('topic create t --type fifo --queues 3 --broker-group broker-b');
     expect(code).toBe(0);
     const topic = { name: 't', type: 'FIFO', queues: 3, permission: 6 };
     expect(fake.calls).toEqual([

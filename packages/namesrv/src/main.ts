@@ -15,7 +15,7 @@ const EXIT_USAGE = 2;
 export async function main(argv: readonly string[]): Promise<number> {
   let command: CommandLine<typeof namesrvSettings>;
   try {
-    command = readCommandLine('raftmq namesrv', namesrvSettings, argv, process.env);
+    command = readCommandLine('namesrv', namesrvSettings, argv, process.env);
   } catch (error) {
     if (!isMqError(error)) throw error;
     process.stderr.write(`raftmq namesrv: ${error.message}\n`);

@@ -1,5 +1,6 @@
 /*
- * Former names of settings and flags. They are still accepted, but help and docs do not show them.
+ * Former names of settings, commands, flags and flag values. They are still accepted, but help,
+ * shell completion and docs do not show them.
  * This is the only place that may contain a former name.
  */
 
@@ -59,6 +60,29 @@ export const SETTING_ALIASES: Readonly<Record<string, string>> = {
   queryAnswerBytesMax: 'maxQueryResponseBytes',
   trustLogAfterPowerCut: 'trustLogAfterPowerLoss',
 };
+
+type Aliases = Readonly<Record<string, string>>;
+
+/** Former name of a command, and its current name. */
+export const COMMAND_ALIASES: Aliases = {
+  'cluster retire': 'cluster decommission',
+};
+
+/** Per command: former name of a flag, and its current name. */
+export const FLAG_ALIASES: Readonly<Record<string, Aliases>> = {
+  'topic create': { group: 'broker-group' },
+  backup: { group: 'broker-group' },
+  restore: { group: 'broker-group' },
+  'raft add': { patience: 'timeout' },
+  'raft remove': { patience: 'timeout' },
+  'raft replace': { patience: 'timeout' },
+  migrate: { calm: 'quiet-period' },
+  chaos: { patience: 'timeout' },
+  sim: { plant: 'mutation' },
+};
+
+/** Per command and flag: former value, and the current value. Applies to each item of a list. */
+export const VALUE_ALIASES: Readonly<Record<string, Aliases>> = {};
 
 const FORMER_NAMES = Object.keys(SETTING_ALIASES);
 

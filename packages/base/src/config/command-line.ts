@@ -1,119 +1,93 @@
-import { MqError } from '../errors.js';
-import { currentSettingName } from './aliases.js';
+/*
+ * The command line of the broker and the NameServer: one flag per entry of a settings table, plus
+ * `--config` and `--print-config`. This is the entry point `@raftmq/base/command-line`, so that
+ * applications that load `@raftmq/client` load neither `commander` nor `yaml`.
+ */
+import { SETTING_ALIASES } from './aliases.js';
+import { type CommandSpec, type FlagSpec, parseArguments, PROGRAMS } from './arguments.js';
 import { readConfigFile } from './config-file.js';
 import {
   environmentName,
+  flagName,
   loadConfig,
-  nearest,
+  type Setting,
   type SettingsOf,
   type SettingsTable,
 } from './config.js';
 
-/** What a command line asked for. */
+type Server = 'broker' | 'namesrv';
+
+/** The settings to run with, or text to print on stdout instead. */
 export type CommandLine<T extends SettingsTable> =
   | {
       readonly kind: 'run';
       readonly settings: SettingsOf<T>;
-      /** Names of the settings that somebody chose; the others have their defaults. */
+      /** The names of the settings that a flag, a variable or the file sets. */
       readonly given: ReadonlySet<string>;
     }
   | { readonly kind: 'print'; readonly text: string };
 
 /**
- * Reads `--config FILE`, `--help`, `--print-config` and any setting as `--kebab-case value` (or `--kebab-case=value`;
- * a flag needs no value). Flags win over environment, environment over file, file over defaults.
- * @throws MqError CONFIG_INVALID naming what is wrong, with the nearest known setting
+ * Loads the settings of a server from its arguments, the environment and the `--config` file.
+ *
+ * @throws MqError CONFIG_INVALID that says what is wrong, with a suggestion for an unknown name
  */
 export function readCommandLine<T extends SettingsTable>(
-  command: string,
+  server: Server,
   table: T,
   argv: readonly string[],
   environment: Readonly<Record<string, string | undefined>>,
 ): CommandLine<T> {
+  const parsed = parseArguments(specOf(server, table), argv);
+  if (parsed.kind === 'print') return parsed;
+  const valueOf = (flag: string): string | undefined => parsed.values.get(flag)?.[0];
   const flags: Record<string, string> = {};
-  let file: string | undefined;
-  let printConfig = false;
-  for (let i = 0; i < argv.length; i++) {
-    const argument = argv[i]!;
-    if (argument === '--help' || argument === '-h')
-      return { kind: 'print', text: helpText(command, table) };
-    if (argument === '--print-config') {
-      printConfig = true;
-      continue;
-    }
-    const match = /^--([a-z][a-z0-9-]*)(?:=([\s\S]*))?$/.exec(argument);
-    if (match === null)
-      throw new MqError(
-        'CONFIG_INVALID',
-        `cannot read the argument "${argument}"; settings are written --name value`,
-      );
-    const name = camelCase(match[1]!);
-    const known = name === 'config' || Object.hasOwn(table, currentSettingName(name));
-    if (!known) {
-      const near = kebabCase(
-        nearest(name, [...Object.keys(table), 'config', 'help', 'printConfig']),
-      );
-      throw new MqError(
-        'CONFIG_INVALID',
-        `unknown flag "--${match[1]}"; did you mean "--${near}"?`,
-      );
-    }
-    const value = match[2] ?? takeValue(table, name, argv[i + 1]);
-    if (value === undefined)
-      throw new MqError('CONFIG_INVALID', `the flag "--${match[1]}" needs a value`);
-    if (match[2] === undefined && value === argv[i + 1]) i++;
-    if (name === 'config') file = value;
-    else flags[name] = value;
+  for (const name of Object.keys(table)) {
+    const value = valueOf(flagName(name));
+    if (value !== undefined) flags[name] = value;
   }
+  const path = valueOf('config');
+  const file = path === undefined ? {} : { file: readConfigFile(path) };
   const given = new Set<string>();
-  const sources = {
-    flags,
-    environment,
-    ...(file === undefined ? {} : { file: readConfigFile(file) }),
-  };
-  const settings = loadConfig(table, sources, given);
-  return printConfig
+  const settings = loadConfig(table, { flags, environment, ...file }, given);
+  return valueOf('print-config') === 'true'
     ? { kind: 'print', text: `${JSON.stringify(settings, null, 2)}\n` }
     : { kind: 'run', settings, given };
 }
 
-function takeValue(
-  table: SettingsTable,
-  name: string,
-  next: string | undefined,
-): string | undefined {
-  if (table[currentSettingName(name)]?.kind === 'flag')
-    return next === 'true' || next === 'false' ? next : 'true';
-  return next;
+function specOf(server: Server, table: SettingsTable): CommandSpec {
+  const settings = Object.entries(table).map(
+    ([name, setting]) => [flagName(name), flagOf(name, setting)] as const,
+  );
+  const aliases = Object.entries(SETTING_ALIASES)
+    .filter(([, name]) => Object.hasOwn(table, name))
+    .map(([former, name]) => [flagName(former), flagName(name)] as const);
+  return {
+    ...PROGRAMS[server],
+    options: {
+      config: { value: 'FILE', doc: 'read settings from a YAML or JSON file' },
+      'print-config': { doc: 'print the effective settings as JSON and exit' },
+      ...Object.fromEntries(settings),
+    },
+    aliases: Object.fromEntries(aliases),
+    notes: [
+      'A flag overrides the environment, which overrides the file. In the file, write setting ' +
+        'names in camelCase: "logLevel: debug" for --log-level. Durations accept the units ms, ' +
+        's, m, h and d. Sizes accept KiB, MiB and GiB.',
+    ],
+  };
 }
 
-function camelCase(kebab: string): string {
-  return kebab.replace(/-([a-z0-9])/g, (_, letter: string) => letter.toUpperCase());
-}
-
-function kebabCase(camel: string): string {
-  return camel.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
-}
-
-function helpText(command: string, table: SettingsTable): string {
-  const lines = [
-    `Usage: ${command} [--config FILE] [--print-config] [--SETTING VALUE ...]`,
-    '',
-    'Settings come from flags, then the environment, then the YAML or JSON file named by --config, then the defaults below.',
-    '',
-  ];
-  for (const [name, setting] of Object.entries(table)) {
-    const value = Array.isArray(setting.default)
-      ? setting.default.join(';')
-      : String(setting.default);
-    const environment = [
-      environmentName(name),
-      ...(setting.env === undefined ? [] : [setting.env]),
-    ].join(', ');
-    lines.push(`  --${kebabCase(name)} <${setting.kind}>`);
-    lines.push(`      ${setting.doc}`);
-    const range = setting.range === '' ? '' : `; ${setting.range}`;
-    lines.push(`      default ${value === '' ? 'empty' : value}${range}; ${environment}`);
-  }
-  return `${lines.join('\n')}\n`;
+function flagOf(name: string, setting: Setting<unknown>): FlagSpec {
+  const { kind, doc, range, env } = setting;
+  const isChoice = kind === 'choice' || kind === 'flag';
+  return {
+    value: kind === 'flag' ? 'BOOL' : kind.toUpperCase(),
+    valueIsOptional: kind === 'flag',
+    doc: range === '' || kind === 'flag' ? doc : `${doc} Allowed: ${range}`,
+    default: [setting.default].flat().join(';') || 'empty',
+    env: [environmentName(name), ...(env === undefined ? [] : [env])],
+    choices: isChoice ? range.split(' | ') : [],
+    heading: 'Settings:',
+  };
 }

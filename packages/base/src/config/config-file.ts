@@ -20,7 +20,7 @@ export function readConfigFile(path: string): ConfigFile {
   const lineOf = (node: unknown): number =>
     lineCounter.linePos(isNode(node) ? (node.range?.[0] ?? 0) : 0).line;
   const invalid = (line: number, reason: string): MqError =>
-    new MqError('CONFIG_INVALID', `invalid configuration file ${path}:${line}: ${reason}`);
+    new MqError('CONFIG_INVALID', `invalid config file ${path}:${line}: ${reason}`);
   const resolve = (node: unknown): unknown => (isAlias(node) ? node.resolve(document) : node);
 
   const [problem] = [...document.errors, ...document.warnings];
@@ -55,9 +55,6 @@ function readText(path: string): string {
   try {
     return readFileSync(path, 'utf8');
   } catch (error) {
-    throw new MqError(
-      'CONFIG_INVALID',
-      `cannot read the configuration file ${path}: ${errorText(error)}`,
-    );
+    throw new MqError('CONFIG_INVALID', `cannot read the config file ${path}: ${errorText(error)}`);
   }
 }

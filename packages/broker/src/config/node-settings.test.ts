@@ -66,7 +66,7 @@ describe('cross-field checks', () => {
 
 describe('the whole table', () => {
   const read = (...argv: string[]) =>
-    readCommandLine('raftmq broker', brokerSettings, argv, { NAMESRV_ADDR: 'n:1;m:2' });
+    readCommandLine('broker', brokerSettings, argv, { NAMESRV_ADDR: 'n:1;m:2' });
 
   it('takes flags for settings of the broker and of its parts', () => {
     const result = read('--grpc-port', '0', '--auto-create-topic', '--flush-disk-type=ASYNC_FLUSH');

@@ -13,12 +13,10 @@ const BYTES_PER_MB = 1e6;
 
 /** `raftmq backup`. */
 export const backupCommand: Command = {
-  name: 'backup',
-  summary: 'Copies a running cluster into a folder: messages, topics, and where consumers stand.',
   positionals: [],
   options: {
     to: { value: 'FOLDER', doc: 'where to; made when it is missing' },
-    group: { value: 'BROKER_GROUP', doc: 'only this one; without it all of the cluster' },
+    'broker-group': { value: 'NAME', doc: 'only this one; without it all of the cluster' },
     rate: { value: 'MB', doc: 'read at most so many megabytes a second' },
     ...ADMIN_OPTIONS,
     ...JSON_OPTION,
@@ -26,7 +24,6 @@ export const backupCommand: Command = {
   notes: [
     'Everything that was acknowledged before the command began is in the backup. It is read from a follower, if there is one.',
     'In the folder of an earlier backup, or of one that was interrupted, only what is new is fetched.',
-    'Example: raftmq backup --to /backup/raftmq',
   ],
   run: async ({ options, output }) => {
     const folder = options.required('to');
@@ -34,7 +31,7 @@ export const backupCommand: Command = {
     const taken: BackupManifest[] = [];
     const failures: unknown[] = [];
     await withAdmin(options, async (admin) => {
-      for (const group of await chosenGroups(admin, options.text('group'))) {
+      for (const group of await chosenGroups(admin, options.text('broker-group'))) {
         try {
           taken.push(await backUp(admin, group, folder, rate * BYTES_PER_MB, output));
         } catch (error) {
@@ -124,8 +121,6 @@ const FROM_OPTION: OptionTable = { from: { value: 'FOLDER', doc: 'the folder of 
 
 /** `raftmq backup list`. */
 export const backupListCommand: Command = {
-  name: 'backup list',
-  summary: 'Shows what a backup has of each broker group, and as of when.',
   positionals: [],
   options: { ...FROM_OPTION, ...JSON_OPTION },
   run: async ({ options, output }) => {
@@ -141,8 +136,6 @@ export const backupListCommand: Command = {
 
 /** `raftmq backup verify`. */
 export const backupVerifyCommand: Command = {
-  name: 'backup verify',
-  summary: 'Reads a whole backup, and compares it with its checksums.',
   positionals: [],
   options: { ...FROM_OPTION, ...JSON_OPTION },
   run: async ({ options, output }) => {

@@ -28,8 +28,6 @@ function idPrefix(): string {
 
 /** `raftmq bench produce`. */
 export const benchProduceCommand: Command = {
-  name: 'bench produce',
-  summary: 'Sends load and measures latency from the intended send time to the answer.',
   positionals: [],
   options: {
     topic: { value: 'NAME', doc: 'topic; created when it is missing', default: 'bench' },
@@ -80,9 +78,6 @@ const POLL_MS = 1_000;
 
 /** `raftmq bench consume`. */
 export const benchConsumeCommand: Command = {
-  name: 'bench consume',
-  summary:
-    'Receives and acknowledges as fast as possible; latency is that of receive and acknowledge.',
   positionals: [],
   options: {
     ...READ_OPTIONS,
@@ -111,8 +106,6 @@ export const benchConsumeCommand: Command = {
 
 /** `raftmq bench pull`. */
 export const benchPullCommand: Command = {
-  name: 'bench pull',
-  summary: 'Reads all queues from their first messages on, by offset, and acknowledges nothing.',
   positionals: [],
   options: {
     ...READ_OPTIONS,
@@ -191,8 +184,6 @@ const TAIL_POLL_MS = 20;
 
 /** `raftmq bench pipe`. */
 export const benchPipeCommand: Command = {
-  name: 'bench pipe',
-  summary: 'Sends and receives; latency is from the intended send time to the receipt.',
   positionals: [],
   options: {
     topic: { value: 'NAME', doc: 'topic; created when it is missing', default: 'bench-pipe' },

@@ -7,9 +7,6 @@ import { table } from '../output.js';
 
 /** `raftmq client list`. */
 export const clientListCommand: Command = {
-  name: 'client list',
-  summary:
-    'Lists connected clients: SDK, address, topics, filters, and the messages that they hold.',
   positionals: [],
   options: {
     group: { value: 'NAME', doc: 'only members of this consumer group' },

@@ -36,8 +36,6 @@ const MOVE_OPTIONS: OptionTable = {
 
 /** `raftmq cluster join`. */
 export const clusterJoinCommand: Command = {
-  name: 'cluster join',
-  summary: 'Gives a broker group that runs its share of the message groups of all ordered topics.',
   positionals: ['BROKER_GROUP'],
   options: MOVE_OPTIONS,
   notes: [
@@ -54,10 +52,8 @@ export const clusterJoinCommand: Command = {
   },
 };
 
-/** `raftmq cluster retire`. */
+/** `raftmq cluster decommission`. */
 export const clusterDecommissionCommand: Command = {
-  name: 'cluster retire',
-  summary: 'Sends go to others; the broker group is consumed empty, and leaves the cluster.',
   positionals: ['BROKER_GROUP'],
   options: {
     abandon: {

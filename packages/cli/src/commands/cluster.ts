@@ -4,8 +4,6 @@ import { table } from '../output.js';
 
 /** `raftmq cluster list`. */
 export const clusterListCommand: Command = {
-  name: 'cluster list',
-  summary: 'Lists broker groups, their replicas and leaders.',
   positionals: [],
   options: { ...ADMIN_OPTIONS, ...JSON_OPTION },
   run: async ({ options, output }) => {
@@ -52,8 +50,6 @@ export const clusterListCommand: Command = {
 
 /** `raftmq cluster forget`. */
 export const clusterForgetCommand: Command = {
-  name: 'cluster forget',
-  summary: 'No longer expects a broker group that is gone for good.',
   positionals: ['BROKER_GROUP'],
   options: { ...ADMIN_OPTIONS, ...JSON_OPTION },
   notes: ['One that still runs is known again within seconds.'],

@@ -4,8 +4,6 @@ import { table } from '../output.js';
 
 /** `raftmq config list`. */
 export const configListCommand: Command = {
-  name: 'config list',
-  summary: 'Shows the settings that running brokers work with, and where they differ.',
   positionals: [],
   options: {
     all: { doc: 'also those that only a restart changes' },
@@ -45,22 +43,14 @@ const change: Command['run'] = async ({ positionals, options, output }) => {
 
 /** `raftmq config set`. */
 export const configSetCommand: Command = {
-  name: 'config set',
-  summary:
-    'Changes a setting of all brokers while they run; it outlasts restarts, and wins over their flags.',
   positionals: ['NAME', 'VALUE'],
   options: { ...ADMIN_OPTIONS, ...JSON_OPTION },
-  notes: [
-    'Example: raftmq config set retentionMs 24h',
-    '"raftmq config list" shows which can be changed.',
-  ],
+  notes: ['"raftmq config list" shows which can be changed.'],
   run: change,
 };
 
 /** `raftmq config unset`. */
 export const configUnsetCommand: Command = {
-  name: 'config unset',
-  summary: 'Lets each broker go back to the value that it was started with.',
   positionals: ['NAME'],
   options: { ...ADMIN_OPTIONS, ...JSON_OPTION },
   run: change,

@@ -15,8 +15,6 @@ import { timeOf } from '../times.js';
 
 /** `raftmq consumer progress`. */
 export const consumerProgressCommand: Command = {
-  name: 'consumer progress',
-  summary: 'Shows how far a consumer group is, and how much it has to do, per queue and in all.',
   positionals: ['GROUP'],
   options: {
     topic: { value: 'T', doc: 'one topic; all that the group reads when left out' },
@@ -78,8 +76,6 @@ function refusals(
 
 /** `raftmq consumer reset`. */
 export const consumerResetCommand: Command = {
-  name: 'consumer reset',
-  summary: 'Puts a consumer group somewhere else in a topic, also back, while its members run.',
   positionals: [],
   options: {
     group: { value: 'G', doc: 'the consumer group' },
@@ -94,10 +90,7 @@ export const consumerResetCommand: Command = {
     ...ADMIN_OPTIONS,
     ...JSON_OPTION,
   },
-  notes: [
-    'What members hold is handed out again; what they acknowledge late is refused.',
-    'Example: raftmq consumer reset --group billing --topic orders --to 1h',
-  ],
+  notes: ['What members hold is handed out again; what they acknowledge late is refused.'],
   run: async ({ options, output }) => {
     const group = required(options, 'group');
     const topic = required(options, 'topic');
@@ -154,8 +147,6 @@ function targetOf(to: string, oneQueue: boolean): ResetTarget {
 
 /** `raftmq consumer stack`. */
 export const consumerStackCommand: Command = {
-  name: 'consumer stack',
-  summary: 'Shows what a member of a consumer group is doing: the stacks of its threads.',
   positionals: [],
   options: { ...MEMBER_OPTIONS, ...ADMIN_OPTIONS, ...JSON_OPTION },
   notes: [

@@ -17,8 +17,6 @@ const EXIT_USAGE = 2;
 
 /** `raftmq dev`. */
 export const devCommand: Command = {
-  name: 'dev',
-  summary: 'Runs a whole cluster on this machine, one process per node, until Ctrl-C.',
   positionals: [],
   options: {
     groups: { value: 'N', doc: 'broker groups', default: '1', env: ['RAFTMQ_GROUPS'] },

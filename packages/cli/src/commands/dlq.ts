@@ -42,9 +42,6 @@ function testOf(name: string, value: string): (letter: DeadLetterInfo) => boolea
 
 /** `raftmq dlq list`. */
 export const dlqListCommand: Command = {
-  name: 'dlq list',
-  summary:
-    'Lists the dead letters of a consumer group: where from, why, and after how many attempts.',
   positionals: ['GROUP'],
   options: {
     ...FILTER_OPTION,
@@ -103,8 +100,6 @@ const FAILURES_SHOWN = 10;
 
 /** `raftmq dlq resend`. */
 export const dlqResendCommand: Command = {
-  name: 'dlq resend',
-  summary: 'Sends dead letters again, each to the topic that it came from, once.',
   positionals: ['GROUP'],
   options: {
     id: { value: 'ID', doc: 'the message with this id; may be repeated', multiple: true },
@@ -118,7 +113,6 @@ export const dlqResendCommand: Command = {
   notes: [
     'All consumer groups of that topic get the message, not only the one that gave it up.',
     'What was sent again is marked: a second run sends what came since, and what failed.',
-    'Example: raftmq dlq resend billing --filter reason="attempts used up" --rate 100',
   ],
   endsBySignal: true,
   run: async ({ positionals, options, output, signal }) => {

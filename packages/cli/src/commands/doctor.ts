@@ -19,8 +19,6 @@ const CAUSES: Readonly<Record<string, string>> = {
 
 /** `raftmq doctor`. */
 export const doctorCommand: Command = {
-  name: 'doctor',
-  summary: 'Says in one line whether all is well; else what is wrong, and what to do.',
   positionals: [],
   options: {
     history: {

@@ -7,8 +7,6 @@ import { GROUP_OPTIONS, groupChanges, consumeFromText, retryPolicyText } from '.
 
 /** `raftmq group create`. */
 export const groupCreateCommand: Command = {
-  name: 'group create',
-  summary: 'Creates a consumer group, or changes it.',
   positionals: ['NAME'],
   options: {
     fifo: { doc: 'consume in order: one batch of a queue at a time' },
@@ -23,7 +21,6 @@ export const groupCreateCommand: Command = {
     ...JSON_OPTION,
   },
   notes: [
-    'Example: raftmq group create billing --fifo --max-attempts 5 --retry-waits 1s,10s,1m',
     'What no flag names gets its default, also in a group that exists: `group update` leaves it.',
   ],
   run: async ({ positionals, options, output }) => {
@@ -43,8 +40,6 @@ export const groupCreateCommand: Command = {
 
 /** `raftmq group update`. */
 export const groupUpdateCommand: Command = {
-  name: 'group update',
-  summary: 'Changes what the flags name of a consumer group, and leaves the rest.',
   positionals: ['NAME'],
   options: {
     fifo: { value: 'true|false', doc: 'consume in order: one batch of a queue at a time' },
@@ -57,7 +52,6 @@ export const groupUpdateCommand: Command = {
     ...JSON_OPTION,
   },
   notes: [
-    'Example: raftmq group update billing --consume-enable false',
     'Members that run are told at once; those of the official SDKs work in order, or no more, once they are started again.',
   ],
   run: async ({ positionals, options, output }) => {
@@ -84,8 +78,6 @@ export const groupUpdateCommand: Command = {
 
 /** `raftmq group delete`. */
 export const groupDeleteCommand: Command = {
-  name: 'group delete',
-  summary: 'Deletes a consumer group and its progress, on all broker groups.',
   positionals: ['NAME'],
   options: { ...ADMIN_OPTIONS, ...JSON_OPTION },
   run: async ({ positionals, options, output }) => {
@@ -105,8 +97,6 @@ interface GroupRow {
 
 /** `raftmq group list`. */
 export const groupListCommand: Command = {
-  name: 'group list',
-  summary: 'Lists the consumer groups of the cluster; `group describe` shows how far one has come.',
   positionals: [],
   options: { ...ADMIN_OPTIONS, ...JSON_OPTION },
   run: async ({ options, output }) => {
@@ -139,8 +129,6 @@ const FILTER_SHOWN_MAX = 200;
 
 /** `raftmq group describe`. */
 export const groupDescribeCommand: Command = {
-  name: 'group describe',
-  summary: 'Shows how far a consumer group has come in each queue.',
   positionals: ['NAME'],
   options: { ...ADMIN_OPTIONS, ...JSON_OPTION },
   run: async ({ positionals, options, output }) => {

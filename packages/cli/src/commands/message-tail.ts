@@ -8,8 +8,6 @@ const PREVIEW_LENGTH = 200;
 
 /** `raftmq message tail`. */
 export const messageTailCommand: Command = {
-  name: 'message tail',
-  summary: 'Shows messages of a topic as they come, one a line, without consuming them.',
   positionals: [],
   options: {
     topic: { value: 'NAME', doc: 'topic' },
@@ -20,7 +18,6 @@ export const messageTailCommand: Command = {
   },
   notes: [
     'A line has time, broker group/queue/offset, message id, tag, keys and the beginning of the body.',
-    'Example: raftmq message tail --topic orders --json | jq .body',
   ],
   endsBySignal: true,
   run: ({ options, output, signal }) => {

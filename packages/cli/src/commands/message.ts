@@ -33,8 +33,6 @@ const DELAY_MS_MAX = 3_660 * 24 * 3_600_000;
 
 /** `raftmq message send`. */
 export const messageSendCommand: Command = {
-  name: 'message send',
-  summary: 'Sends one message, for trying.',
   positionals: [],
   options: {
     topic: { value: 'NAME', doc: 'topic' },
@@ -48,9 +46,6 @@ export const messageSendCommand: Command = {
     ...ADMIN_OPTIONS,
     ...JSON_OPTION,
   },
-  notes: [
-    'Example: raftmq message send --topic orders --body hello --key order-42 --property color=red',
-  ],
   run: async ({ options, output }) => {
     const message = messageOf(options);
     const producer = new Producer({
@@ -108,8 +103,6 @@ function bodyOf(file: string): Buffer {
 
 /** `raftmq message get`. */
 export const messageGetCommand: Command = {
-  name: 'message get',
-  summary: "Shows the messages with an id: the client's, or RocketMQ's offset message id.",
   positionals: ['ID'],
   options: {
     topic: { value: 'NAME', doc: 'only in this topic' },
@@ -141,8 +134,6 @@ const COUNT_MAX = 10_000;
 
 /** `raftmq message query`. */
 export const messageQueryCommand: Command = {
-  name: 'message query',
-  summary: 'Finds messages of a topic by key, newest first.',
   positionals: [],
   options: {
     topic: { value: 'NAME', doc: 'topic' },
@@ -153,7 +144,6 @@ export const messageQueryCommand: Command = {
     ...ADMIN_OPTIONS,
     ...JSON_OPTION,
   },
-  notes: ['Example: raftmq message query --topic orders --key order-42'],
   run: async ({ options, output }) => {
     const topic = options.text('topic');
     const key = options.text('key');
@@ -213,8 +203,6 @@ function showMessages(found: FoundMessages, json: boolean, output: Output): void
 
 /** `raftmq message list`. */
 export const messageListCommand: Command = {
-  name: 'message list',
-  summary: 'Shows messages of a topic in the order of storing, without consuming them.',
   positionals: [],
   options: {
     topic: { value: 'NAME', doc: 'topic' },
@@ -230,7 +218,6 @@ export const messageListCommand: Command = {
   },
   notes: [
     'No consumer group is moved. A broker gives 64 messages a call unless its setting maxQueryMessages says otherwise.',
-    'Example: raftmq message list --topic orders --from newest --count 10',
   ],
   run: async ({ options, output }) => {
     const topic = options.text('topic');
@@ -258,9 +245,6 @@ function startOf(text: string): ListMessagesInput['start'] {
 
 /** `raftmq message trace`. */
 export const messageTraceCommand: Command = {
-  name: 'message trace',
-  summary:
-    'Shows what happened to a message: born, stored, deliveries, acks, and who has consumed it.',
   positionals: ['ID'],
   options: {
     topic: { value: 'NAME', doc: 'only in this topic' },
@@ -341,8 +325,6 @@ function detailOf({ what, clientId, invisibleMs, leaseId, timestamp }: TraceEven
 
 /** `raftmq message verify`. */
 export const messageVerifyCommand: Command = {
-  name: 'message verify',
-  summary: 'Has one member of a consumer group work on a stored message, and shows how it went.',
   positionals: ['ID'],
   options: {
     ...MEMBER_OPTIONS,

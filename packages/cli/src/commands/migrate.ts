@@ -14,9 +14,6 @@ interface Progress {
 
 /** `raftmq migrate`. */
 export const migrateCommand: Command = {
-  name: 'migrate',
-  summary:
-    'Copies topics, consumer groups, offsets and messages from a running Apache RocketMQ, and says when it is safe to switch.',
   positionals: [],
   options: {
     from: { value: 'ADDRESSES', doc: 'NameServers of Apache RocketMQ, host:port;host:port' },
@@ -25,21 +22,20 @@ export const migrateCommand: Command = {
       doc: 'NameServers of RaftMQ, whose broker groups have the same names',
     },
     except: { value: 'NAME', doc: 'a topic or consumer group that stays behind', multiple: true },
-    calm: {
-      value: 'SECONDS',
+    'quiet-period': {
+      value: 'DURATION',
       doc: 'it is safe when nothing was sent or consumed for so long',
-      default: '30',
+      default: '30s',
     },
     'until-safe': { doc: 'end with 0 then' },
     ...JSON_OPTION,
   },
   notes: [
     'It only reads the old cluster, and keeps no files: started again, it goes on where it was. Run one at a time.',
-    'Example: raftmq migrate --from 10.0.0.1:9876 --to 10.1.0.1:9876',
   ],
   endsBySignal: true,
   run: async ({ options, output, signal }) => {
-    const calmMs = options.integer('calm', 1, 3_600) * 1_000;
+    const quietMs = options.durationMs('quiet-period', 1_000, 3_600_000);
     const ends = options.flag('until-safe');
     const migration = new Migration({
       from: options.required('from').split(';'),
@@ -59,9 +55,9 @@ export const migrateCommand: Command = {
           copied,
           lag: round.lag,
           obstacles: [...round.obstacles].sort(),
-          safe: beganAtMs - busyAtMs >= calmMs,
+          safe: beganAtMs - busyAtMs >= quietMs,
         };
-        const line = options.flag('json') ? JSON.stringify(progress) : describe(progress, calmMs);
+        const line = options.flag('json') ? JSON.stringify(progress) : describe(progress, quietMs);
         if (line !== said) output.data((said = line));
         if (ends && progress.safe) return 0;
         if (round.lag === 0 || round.copied === 0)
@@ -74,11 +70,11 @@ export const migrateCommand: Command = {
   },
 };
 
-function describe({ copied, lag, obstacles, safe }: Progress, calmMs: number): string {
+function describe({ copied, lag, obstacles, safe }: Progress, quietMs: number): string {
   const head = `copied ${copied}, lag ${lag}`;
   if (safe) return `${head}; safe to switch, as long as no producer sends to the old cluster`;
   if (obstacles.length === 0)
-    return `${head}; waiting until nothing is sent or consumed for ${calmMs / 1_000} s`;
+    return `${head}; waiting until nothing is sent or consumed for ${quietMs / 1_000} s`;
   const more = obstacles.length - OBSTACLES_SHOWN;
   return `${head}; not safe: ${obstacles.slice(0, OBSTACLES_SHOWN).join('; ')}${more > 0 ? `; and ${more} more (--json)` : ''}`;
 }

@@ -8,7 +8,7 @@ import {
 } from '@raftmq/base';
 import { Mirror, type MirrorStatus } from '../mirror/mirror.js';
 import { type Command, JSON_OPTION, type ParsedOptions } from '../command.js';
-import { CLIENT_OPTIONS, tlsOf } from '../connection.js';
+import { TLS_OPTIONS, tlsOf } from '../connection.js';
 
 const TOPICS_SHOWN = 3;
 /** The first one may have looked at the standby before the last copy came. */
@@ -16,9 +16,6 @@ const ROUNDS_TO_BE_SURE = 2;
 
 /** `raftmq mirror`. */
 export const mirrorCommand: Command = {
-  name: 'mirror',
-  summary:
-    'Keeps a standby cluster supplied with the messages and consumer offsets of an active one.',
   positionals: [],
   options: {
     from: { value: 'ADDRESSES', doc: 'brokers of the active cluster, host:port;host:port' },
@@ -41,12 +38,11 @@ export const mirrorCommand: Command = {
     'until-caught-up': { doc: 'end with 0 when nothing is left to copy, for a planned switch' },
     'metrics-port': { value: 'PORT', doc: 'serve /metrics, /livez and /readyz' },
     host: { value: 'HOST', doc: 'where that port listens', default: '127.0.0.1' },
-    tls: CLIENT_OPTIONS['tls']!,
+    ...TLS_OPTIONS,
     ...JSON_OPTION,
   },
   notes: [
     'It keeps no files: started again, on any machine, it goes on where it was. It waits for a cluster that is away.',
-    'Example: raftmq mirror --from 10.0.0.1:8081 --to 10.1.0.1:8081 --topic orders',
   ],
   endsBySignal: true,
   run: async ({ options, output, signal }) => {

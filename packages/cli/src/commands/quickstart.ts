@@ -27,8 +27,6 @@ const START_PAUSE_MS = 250;
 
 /** `raftmq quickstart producer`. */
 export const quickstartProducerCommand: Command = {
-  name: 'quickstart producer',
-  summary: 'Sends messages to a topic, and counts.',
   positionals: [],
   options: OPTIONS,
   endsBySignal: true,
@@ -42,8 +40,6 @@ export const quickstartProducerCommand: Command = {
 
 /** `raftmq quickstart consumer`. */
 export const quickstartConsumerCommand: Command = {
-  name: 'quickstart consumer',
-  summary: 'Receives and acknowledges messages of a topic, until it has counted enough.',
   positionals: [],
   options: CONSUMER_OPTIONS,
   endsBySignal: true,
@@ -57,8 +53,6 @@ export const quickstartConsumerCommand: Command = {
 
 /** `raftmq quickstart`: both, one after the other. */
 export const quickstartCommand: Command = {
-  name: 'quickstart',
-  summary: 'Sends messages and receives them again.',
   positionals: [],
   options: CONSUMER_OPTIONS,
   endsBySignal: true,

@@ -7,8 +7,6 @@ const DIGEST_LENGTH_SHOWN = 12;
 
 /** `raftmq raft status`. */
 export const raftStatusCommand: Command = {
-  name: 'raft status',
-  summary: 'Shows term, leader and log position of every replica.',
   positionals: [],
   options: { ...ADMIN_OPTIONS, ...JSON_OPTION },
   notes: ['Replicas with an equal applied index have an equal digest of their state.'],
@@ -45,15 +43,12 @@ function roleOf({ role, up, learner, recovery, installedBytes }: RaftReplicaStat
 
 /** `raftmq raft transfer`. */
 export const raftTransferCommand: Command = {
-  name: 'raft transfer',
-  summary: 'Hands the leadership of a broker group to another replica.',
   positionals: ['BROKER_GROUP'],
   options: {
     to: { value: 'ID', doc: 'replica to hand it to; without it the most advanced follower' },
     ...ADMIN_OPTIONS,
     ...JSON_OPTION,
   },
-  notes: ['Example: raftmq raft transfer broker-a --to 2'],
   run: async ({ positionals, options, output }) => {
     const group = positionals[0]!;
     const target = options.has('to') ? options.integer('to', 0, 31) : -1;

@@ -10,43 +10,36 @@ const FORM = 'REPLICA reads as a line of peers: id@raftHost:raftPort@grpcHost:gr
 
 /** `raftmq raft add`. */
 export const raftAddCommand = changeCommand('add', {
-  summary: 'Adds one or two replicas to a broker group while it works.',
   positionals: ['BROKER_GROUP', 'REPLICA', '[REPLICA]'],
   notes: [
     'Start each first, with an empty data directory, an id that the group never had, and --join true. It votes when it has caught up.',
     FORM,
-    'Example: raftmq raft add broker-a 3@10.0.0.4:10912@10.0.0.4:8081 4@10.0.0.5:10912@10.0.0.5:8081',
   ],
 });
 
 /** `raftmq raft remove`. */
 export const raftRemoveCommand = changeCommand('remove', {
-  summary: 'Takes one or two replicas out of a broker group, for good.',
   positionals: ['BROKER_GROUP', 'ID', '[ID]'],
   notes: [
     'A leader hands over first. The process ends by itself, and its id cannot be used again.',
-    'Example: raftmq raft remove broker-a 3 4',
   ],
 });
 
 /** `raftmq raft replace`. */
 export const raftReplaceCommand = changeCommand('replace', {
-  summary: 'Puts a machine at another address in the place of a lost one.',
   positionals: ['BROKER_GROUP', 'REPLICA'],
   notes: [
     'Start it first, with an empty data directory, the id of the lost one, and --join true.',
     FORM,
-    'Example: raftmq raft replace broker-a 2@10.0.0.9:10912@10.0.0.9:8081',
   ],
 });
 
 function changeCommand(
   kind: ReplicaChange['kind'],
-  help: Required<Pick<Command, 'summary' | 'positionals' | 'notes'>>,
+  help: Required<Pick<Command, 'positionals' | 'notes'>>,
 ): Command {
   return {
     ...help,
-    name: `raft ${kind}`,
     notes: ['When it is interrupted, run it again: it goes on.', ...help.notes],
     options: {
       timeout: {

@@ -20,8 +20,6 @@ interface Part {
 
 /** `raftmq restore topic`. */
 export const restoreTopicCommand: Command = {
-  name: 'restore topic',
-  summary: 'Creates a topic of a backup in a running cluster, and sends its messages again.',
   positionals: ['TOPIC'],
   options: {
     from: { value: 'FOLDER', doc: 'the folder of the backup' },
@@ -32,7 +30,6 @@ export const restoreTopicCommand: Command = {
   },
   notes: [
     'Messages keep their ids, and their order within a message group. They get new offsets: consumer groups begin anew.',
-    'Example: raftmq restore topic orders --from /backup/raftmq --as orders-restored',
   ],
   endsBySignal: true,
   run: (context) => withAdmin(context.options, (admin) => restore(admin, context)),

@@ -5,12 +5,10 @@ import { type Command, JSON_OPTION, tellChange } from '../command.js';
 
 /** `raftmq restore`. */
 export const restoreCommand: Command = {
-  name: 'restore',
-  summary: 'Writes the backup of a broker group into the data directories of new replicas.',
   positionals: [],
   options: {
     from: { value: 'FOLDER', doc: 'the folder of the backup' },
-    group: { value: 'BROKER_GROUP', doc: 'which one, when the backup has several' },
+    'broker-group': { value: 'NAME', doc: 'which one, when the backup has several' },
     'data-dir': {
       value: 'DIR',
       doc: 'an empty data directory of a replica; repeat it for several on this machine',
@@ -21,7 +19,6 @@ export const restoreCommand: Command = {
   notes: [
     'Give each replica of the group the same backup, then start them all: they begin as one group, as of the backup.',
     'Everything is compared with its checksums before anything is written.',
-    'Example: raftmq restore --from /backup/raftmq --data-dir /var/lib/raftmq',
   ],
   run: async ({ options, output }) => {
     const { group, directory, manifest } = await chosenBackup(options.required('from'), options);

@@ -15,9 +15,6 @@ const SIZE_UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB'];
 
 /** `raftmq topic retention`. */
 export const topicRetentionCommand: Command = {
-  name: 'topic retention',
-  summary:
-    'Shows how large a topic is, or limits what it keeps: the oldest messages go, consumed or not.',
   positionals: ['NAME'],
   options: {
     age: { value: 'TIME', doc: 'such as 30m, 12h or 2d; or none' },
@@ -48,9 +45,6 @@ export const topicRetentionCommand: Command = {
 
 /** `raftmq topic purge`. */
 export const topicPurgeCommand: Command = {
-  name: 'topic purge',
-  summary:
-    'Drops the messages of a topic for all consumer groups; the topic and its clients go on.',
   positionals: ['NAME'],
   options: {
     before: {

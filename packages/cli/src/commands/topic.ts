@@ -8,22 +8,17 @@ const READ_AND_WRITE = 6;
 
 /** `raftmq topic create`. */
 export const topicCreateCommand: Command = {
-  name: 'topic create',
-  summary: 'Creates a topic on all broker groups, or changes it.',
   positionals: ['NAME'],
   options: {
     type: { value: 'TYPE', doc: topicTypes.join(', '), default: 'NORMAL' },
     queues: { value: 'N', doc: 'queues on each broker group', default: '8' },
     perm: { value: 'BITS', doc: '6 = read and write, 4 = read only, 2 = write only', default: '6' },
-    group: { value: 'NAME', doc: 'only this broker group' },
+    'broker-group': { value: 'NAME', doc: 'only on this broker group' },
     'if-new': { doc: 'fail when the topic exists with other settings' },
     ...ADMIN_OPTIONS,
     ...JSON_OPTION,
   },
-  notes: [
-    'Example: raftmq topic create orders --type FIFO --queues 16',
-    'A topic that exists keeps what no flag names.',
-  ],
+  notes: ['A topic that exists keeps what no flag names.'],
   run: async ({ positionals, options, output }) => {
     const name = positionals[0]!;
     const type = options.choice('type', topicTypes);
@@ -40,7 +35,7 @@ export const topicCreateCommand: Command = {
         queues: options.isFlag('queues') ? queues : (known?.topic.queues ?? queues),
         permission: options.isFlag('perm') ? permission : (known?.topic.permission ?? permission),
       };
-      await admin.putTopic(wanted, ifNew, options.text('group'));
+      await admin.putTopic(wanted, ifNew, options.text('broker-group'));
       return wanted;
     });
     const sentence = `topic ${topic.name} (${topic.type}, ${topic.queues} queues per broker group) is there`;
@@ -55,8 +50,6 @@ export const topicCreateCommand: Command = {
 
 /** `raftmq topic delete`. */
 export const topicDeleteCommand: Command = {
-  name: 'topic delete',
-  summary: 'Deletes a topic and all its messages, on all broker groups.',
   positionals: ['NAME'],
   options: { ...ADMIN_OPTIONS, ...JSON_OPTION },
   run: async ({ positionals, options, output }) => {
@@ -78,8 +71,6 @@ interface TopicRow {
 
 /** `raftmq topic list`. */
 export const topicListCommand: Command = {
-  name: 'topic list',
-  summary: 'Lists the topics of the cluster.',
   positionals: [],
   options: { ...ADMIN_OPTIONS, ...JSON_OPTION },
   run: async ({ options, output }) => {
@@ -119,8 +110,6 @@ function mergeTopics(statuses: readonly TopicStatus[]): readonly TopicRow[] {
 
 /** `raftmq topic describe`. */
 export const topicDescribeCommand: Command = {
-  name: 'topic describe',
-  summary: 'Shows the queues of a topic and their offsets.',
   positionals: ['NAME'],
   options: { ...ADMIN_OPTIONS, ...JSON_OPTION },
   run: async ({ positionals, options, output }) => {

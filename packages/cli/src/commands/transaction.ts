@@ -6,8 +6,6 @@ import { table } from '../output.js';
 
 /** `raftmq transaction get`. */
 export const transactionGetCommand: Command = {
-  name: 'transaction get',
-  summary: 'Shows what became of a transaction: open, or how it ended.',
   positionals: ['ID'],
   options: {
     ...ADMIN_OPTIONS,
@@ -59,8 +57,6 @@ const LIMIT_MAX = 10_000;
 
 /** `raftmq transaction list`. */
 export const transactionListCommand: Command = {
-  name: 'transaction list',
-  summary: 'Lists transactions without a decision, oldest first.',
   positionals: [],
   options: {
     ...ADMIN_OPTIONS,
@@ -93,8 +89,6 @@ export const transactionListCommand: Command = {
 
 /** `raftmq transaction resume`. */
 export const transactionResumeCommand: Command = {
-  name: 'transaction resume',
-  summary: 'Lets the brokers ask producers again about parked transactions.',
   positionals: ['[ID]'],
   options: {
     ...ADMIN_OPTIONS,
@@ -128,8 +122,6 @@ export const transactionRollbackCommand = decision('rollback', 'its message is n
 
 function decision(word: 'commit' | 'rollback', effect: string): Command {
   return {
-    name: `transaction ${word}`,
-    summary: `Decides a transaction in the place of its producer: ${effect}.`,
     positionals: ['ID'],
     options: {
       topic: { value: 'TOPIC', doc: 'the one of this topic' },

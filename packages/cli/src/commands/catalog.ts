@@ -1,0 +1,404 @@
+/*
+ * The command tree of `raftmq`: the name, summary and example of every command.
+ *
+ * The other files in this folder hold the flags and handlers. They are loaded on demand, so that
+ * `raftmq --help` does not load the client. `main.ts` is the only caller.
+ */
+import { PROGRAMS } from '@raftmq/base/arguments';
+import { type Command } from '../command.js';
+
+interface Entry {
+  /** The words after `raftmq`. The first word of a two-word name is a command family. */
+  readonly name: string;
+  readonly summary: string;
+  readonly example: string;
+  /** Absent for the programs that `bin/raftmq.js` starts from their own bundles. */
+  readonly load?: () => Promise<Command>;
+}
+
+const SECTIONS: Readonly<Record<string, readonly Entry[]>> = {
+  'Getting started': [
+    {
+      name: 'dev',
+      summary: 'Run a local cluster, one process per node',
+      example: 'raftmq dev --groups 2 --data ./data',
+      load: async () => (await import('./dev.js')).devCommand,
+    },
+    {
+      name: 'quickstart',
+      summary: 'Send and receive test messages',
+      example: 'raftmq quickstart --count 100',
+      load: async () => (await import('./quickstart.js')).quickstartCommand,
+    },
+    {
+      name: 'quickstart producer',
+      summary: 'Send test messages to a topic',
+      example: 'raftmq quickstart producer --topic TopicTest --count 100',
+      load: async () => (await import('./quickstart.js')).quickstartProducerCommand,
+    },
+    {
+      name: 'quickstart consumer',
+      summary: 'Receive and acknowledge test messages',
+      example: 'raftmq quickstart consumer --topic TopicTest --count 100',
+      load: async () => (await import('./quickstart.js')).quickstartConsumerCommand,
+    },
+    {
+      name: 'completion',
+      summary: 'Print a shell completion script for bash, zsh or fish',
+      example: 'raftmq completion bash',
+      load: async () => (await import('./completion.js')).completionCommand,
+    },
+  ],
+  Servers: [PROGRAMS.namesrv, PROGRAMS.broker],
+  'Topics and messages': [
+    {
+      name: 'topic create',
+      summary: 'Create a topic or update an existing one',
+      example: 'raftmq topic create orders --type FIFO --queues 16',
+      load: async () => (await import('./topic.js')).topicCreateCommand,
+    },
+    {
+      name: 'topic delete',
+      summary: 'Delete a topic and all its messages',
+      example: 'raftmq topic delete orders',
+      load: async () => (await import('./topic.js')).topicDeleteCommand,
+    },
+    {
+      name: 'topic list',
+      summary: 'List topics',
+      example: 'raftmq topic list --namesrv 10.0.0.1:9876',
+      load: async () => (await import('./topic.js')).topicListCommand,
+    },
+    {
+      name: 'topic describe',
+      summary: "Show a topic's queues and their offsets",
+      example: 'raftmq topic describe orders',
+      load: async () => (await import('./topic.js')).topicDescribeCommand,
+    },
+    {
+      name: 'topic retention',
+      summary: "Show a topic's size, or limit it by age and size",
+      example: 'raftmq topic retention orders --age 12h --size 2GiB',
+      load: async () => (await import('./topic-storage.js')).topicRetentionCommand,
+    },
+    {
+      name: 'topic purge',
+      summary: "Delete a topic's messages but keep the topic",
+      example: 'raftmq topic purge orders --before 2h --dry-run',
+      load: async () => (await import('./topic-storage.js')).topicPurgeCommand,
+    },
+    {
+      name: 'message send',
+      summary: 'Send one message',
+      example:
+        'raftmq message send --topic orders --body hello --key order-42 --property color=red',
+      load: async () => (await import('./message.js')).messageSendCommand,
+    },
+    {
+      name: 'message get',
+      summary: 'Show a message by its message ID or offset message ID',
+      example: 'raftmq message get MESSAGE_ID',
+      load: async () => (await import('./message.js')).messageGetCommand,
+    },
+    {
+      name: 'message query',
+      summary: 'Find messages by key, newest first',
+      example: 'raftmq message query --topic orders --key order-42',
+      load: async () => (await import('./message.js')).messageQueryCommand,
+    },
+    {
+      name: 'message list',
+      summary: "List a topic's messages without consuming them",
+      example: 'raftmq message list --topic orders --from newest --count 10',
+      load: async () => (await import('./message.js')).messageListCommand,
+    },
+    {
+      name: 'message tail',
+      summary: "Follow a topic's new messages without consuming them",
+      example: 'raftmq message tail --topic orders --last 5',
+      load: async () => (await import('./message-tail.js')).messageTailCommand,
+    },
+    {
+      name: 'message trace',
+      summary: 'Show when a message was stored, delivered and acknowledged',
+      example: 'raftmq message trace MESSAGE_ID',
+      load: async () => (await import('./message.js')).messageTraceCommand,
+    },
+    {
+      name: 'message verify',
+      summary: 'Ask a consumer to process a stored message as a test',
+      example: 'raftmq message verify MESSAGE_ID --group billing',
+      load: async () => (await import('./message.js')).messageVerifyCommand,
+    },
+    {
+      name: 'transaction get',
+      summary: 'Show the state of a transaction',
+      example: 'raftmq transaction get MESSAGE_ID --body',
+      load: async () => (await import('./transaction.js')).transactionGetCommand,
+    },
+    {
+      name: 'transaction list',
+      summary: 'List pending and parked transactions, oldest first',
+      example: 'raftmq transaction list --state parked',
+      load: async () => (await import('./transaction.js')).transactionListCommand,
+    },
+    {
+      name: 'transaction resume',
+      summary: 'Resume transaction checks for parked transactions',
+      example: 'raftmq transaction resume --topic payments',
+      load: async () => (await import('./transaction.js')).transactionResumeCommand,
+    },
+    {
+      name: 'transaction commit',
+      summary: 'Commit a transaction on behalf of its producer',
+      example: 'raftmq transaction commit MESSAGE_ID',
+      load: async () => (await import('./transaction.js')).transactionCommitCommand,
+    },
+    {
+      name: 'transaction rollback',
+      summary: 'Roll back a transaction on behalf of its producer',
+      example: 'raftmq transaction rollback MESSAGE_ID',
+      load: async () => (await import('./transaction.js')).transactionRollbackCommand,
+    },
+  ],
+  Consumers: [
+    {
+      name: 'group create',
+      summary: 'Create a consumer group or replace its settings',
+      example: 'raftmq group create billing --fifo --max-attempts 5 --retry-waits 1s,10s,1m',
+      load: async () => (await import('./group.js')).groupCreateCommand,
+    },
+    {
+      name: 'group update',
+      summary: 'Change some settings of a consumer group',
+      example: 'raftmq group update billing --consume-enable false',
+      load: async () => (await import('./group.js')).groupUpdateCommand,
+    },
+    {
+      name: 'group delete',
+      summary: 'Delete a consumer group and its offsets',
+      example: 'raftmq group delete billing',
+      load: async () => (await import('./group.js')).groupDeleteCommand,
+    },
+    {
+      name: 'group list',
+      summary: 'List consumer groups',
+      example: 'raftmq group list --json',
+      load: async () => (await import('./group.js')).groupListCommand,
+    },
+    {
+      name: 'group describe',
+      summary: "Show a consumer group's settings, offsets and lag",
+      example: 'raftmq group describe billing',
+      load: async () => (await import('./group.js')).groupDescribeCommand,
+    },
+    {
+      name: 'consumer progress',
+      summary: "Show a consumer group's lag per queue",
+      example: 'raftmq consumer progress billing --topic orders',
+      load: async () => (await import('./consumer.js')).consumerProgressCommand,
+    },
+    {
+      name: 'consumer reset',
+      summary: "Reset a consumer group's offsets",
+      example: 'raftmq consumer reset --group billing --topic orders --to 1h',
+      load: async () => (await import('./consumer.js')).consumerResetCommand,
+    },
+    {
+      name: 'consumer stack',
+      summary: 'Show the thread stacks of a consumer',
+      example: 'raftmq consumer stack --group billing',
+      load: async () => (await import('./consumer.js')).consumerStackCommand,
+    },
+    {
+      name: 'client list',
+      summary: 'List connected producers and consumers',
+      example: 'raftmq client list --group billing',
+      load: async () => (await import('./client.js')).clientListCommand,
+    },
+    {
+      name: 'dlq list',
+      summary: "List a consumer group's dead letters",
+      example: 'raftmq dlq list billing --filter topic=orders',
+      load: async () => (await import('./dlq.js')).dlqListCommand,
+    },
+    {
+      name: 'dlq resend',
+      summary: 'Resend dead letters to their original topics',
+      example: 'raftmq dlq resend billing --filter topic=orders --rate 100',
+      load: async () => (await import('./dlq.js')).dlqResendCommand,
+    },
+  ],
+  Cluster: [
+    {
+      name: 'doctor',
+      summary: 'Check cluster health and suggest fixes',
+      example: 'raftmq doctor --history',
+      load: async () => (await import('./doctor.js')).doctorCommand,
+    },
+    {
+      name: 'cluster list',
+      summary: 'List broker groups, replicas and leaders',
+      example: 'raftmq cluster list --json',
+      load: async () => (await import('./cluster.js')).clusterListCommand,
+    },
+    {
+      name: 'cluster join',
+      summary: 'Rebalance ordered topics onto a new broker group',
+      example: 'raftmq cluster join broker-b',
+      load: async () => (await import('./cluster-moves.js')).clusterJoinCommand,
+    },
+    {
+      name: 'cluster decommission',
+      summary: 'Drain a broker group and remove it from the cluster',
+      example: 'raftmq cluster decommission broker-b',
+      load: async () => (await import('./cluster-moves.js')).clusterDecommissionCommand,
+    },
+    {
+      name: 'cluster forget',
+      summary: 'Remove a permanently lost broker group from the cluster',
+      example: 'raftmq cluster forget broker-b',
+      load: async () => (await import('./cluster.js')).clusterForgetCommand,
+    },
+    {
+      name: 'raft status',
+      summary: 'Show the term, role and log position of every replica',
+      example: 'raftmq raft status --json',
+      load: async () => (await import('./raft.js')).raftStatusCommand,
+    },
+    {
+      name: 'raft transfer',
+      summary: "Transfer a broker group's leadership to another replica",
+      example: 'raftmq raft transfer broker-a --to 2',
+      load: async () => (await import('./raft.js')).raftTransferCommand,
+    },
+    {
+      name: 'raft add',
+      summary: 'Add one or two replicas to a running broker group',
+      example: 'raftmq raft add broker-a 3@10.0.0.4:10912@10.0.0.4:8081',
+      load: async () => (await import('./replicas.js')).raftAddCommand,
+    },
+    {
+      name: 'raft remove',
+      summary: 'Permanently remove one or two replicas from a broker group',
+      example: 'raftmq raft remove broker-a 3 4',
+      load: async () => (await import('./replicas.js')).raftRemoveCommand,
+    },
+    {
+      name: 'raft replace',
+      summary: 'Replace a lost replica with one at a new address',
+      example: 'raftmq raft replace broker-a 2@10.0.0.9:10912@10.0.0.9:8081',
+      load: async () => (await import('./replicas.js')).raftReplaceCommand,
+    },
+    {
+      name: 'config list',
+      summary: 'Show the settings of the running brokers',
+      example: 'raftmq config list --all',
+      load: async () => (await import('./config.js')).configListCommand,
+    },
+    {
+      name: 'config set',
+      summary: 'Change a setting on all brokers without a restart',
+      example: 'raftmq config set retentionMs 24h',
+      load: async () => (await import('./config.js')).configSetCommand,
+    },
+    {
+      name: 'config unset',
+      summary: "Revert a setting to each broker's startup value",
+      example: 'raftmq config unset retentionMs',
+      load: async () => (await import('./config.js')).configUnsetCommand,
+    },
+  ],
+  'Backup and migration': [
+    {
+      name: 'backup',
+      summary: 'Back up a running cluster to a directory',
+      example: 'raftmq backup --to /backup/raftmq',
+      load: async () => (await import('./backup.js')).backupCommand,
+    },
+    {
+      name: 'backup list',
+      summary: 'List the backups in a directory',
+      example: 'raftmq backup list --from /backup/raftmq',
+      load: async () => (await import('./backup.js')).backupListCommand,
+    },
+    {
+      name: 'backup verify',
+      summary: 'Verify the checksums of a backup',
+      example: 'raftmq backup verify --from /backup/raftmq',
+      load: async () => (await import('./backup.js')).backupVerifyCommand,
+    },
+    {
+      name: 'restore',
+      summary: 'Restore a broker group into empty data directories',
+      example: 'raftmq restore --from /backup/raftmq --data-dir /var/lib/raftmq',
+      load: async () => (await import('./restore.js')).restoreCommand,
+    },
+    {
+      name: 'restore topic',
+      summary: 'Restore one topic from a backup into a running cluster',
+      example: 'raftmq restore topic orders --from /backup/raftmq --as orders-restored',
+      load: async () => (await import('./restore-topic.js')).restoreTopicCommand,
+    },
+    {
+      name: 'mirror',
+      summary: 'Replicate messages and offsets to a standby cluster',
+      example: 'raftmq mirror --from 10.0.0.1:8081 --to 10.1.0.1:8081 --topic orders',
+      load: async () => (await import('./mirror.js')).mirrorCommand,
+    },
+    {
+      name: 'migrate',
+      summary: 'Copy topics, groups, offsets and messages from Apache RocketMQ',
+      example: 'raftmq migrate --from 10.0.0.1:9876 --to 10.1.0.1:9876',
+      load: async () => (await import('./migrate.js')).migrateCommand,
+    },
+  ],
+  'Benchmarks and fault testing': [
+    {
+      name: 'bench produce',
+      summary: 'Measure send throughput and latency',
+      example: 'raftmq bench produce --size 1024 --batch 32 --duration 30s',
+      load: async () => (await import('./bench.js')).benchProduceCommand,
+    },
+    {
+      name: 'bench consume',
+      summary: 'Measure receive and acknowledge throughput and latency',
+      example: 'raftmq bench consume --topic bench --count 100000',
+      load: async () => (await import('./bench.js')).benchConsumeCommand,
+    },
+    {
+      name: 'bench pull',
+      summary: 'Measure the throughput of pulling by offset',
+      example: 'raftmq bench pull --topic bench --count 100000',
+      load: async () => (await import('./bench.js')).benchPullCommand,
+    },
+    {
+      name: 'bench pipe',
+      summary: 'Measure end-to-end latency from send to receive',
+      example: 'raftmq bench pipe --rate 5000 --duration 30s',
+      load: async () => (await import('./bench.js')).benchPipeCommand,
+    },
+    PROGRAMS.sim,
+    PROGRAMS.chaos,
+  ],
+};
+
+/** All commands in help order, each with the heading of its section. */
+export const COMMANDS: readonly (Entry & { readonly heading: string })[] = Object.entries(
+  SECTIONS,
+).flatMap(([title, entries]) => entries.map((entry) => ({ ...entry, heading: `${title}:` })));
+
+/** Summaries of the families that are not commands themselves. */
+export const FAMILIES: Readonly<Record<string, string>> = {
+  topic: 'Manage topics',
+  message: 'Send, find and trace messages',
+  transaction: 'Inspect and resolve transactions',
+  group: 'Manage consumer groups',
+  consumer: 'Inspect consumers and reset their offsets',
+  client: 'Inspect connected clients',
+  dlq: 'Inspect and resend dead letters',
+  cluster: 'Manage broker groups',
+  raft: 'Manage the replicas of a broker group',
+  config: 'Show and change broker settings at runtime',
+  bench: 'Run benchmarks',
+};
