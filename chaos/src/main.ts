@@ -6,7 +6,7 @@ import { HistoryWriter } from './history/files.js';
 import { check } from './checkers/check.js';
 import { Network } from './machines/network.js';
 import { buildShim } from './machines/shim.js';
-import { HELP, MESSAGES_MAX, readOptions, type Options } from './options.js';
+import { MESSAGES_MAX, readOptions, type Options } from './options.js';
 import { page, type ReportSection } from './report/page.js';
 import { summarize } from './report/summary.js';
 import { clockText, summaryText } from './report/text.js';
@@ -27,10 +27,13 @@ const say = (line: string): void =>
 export async function main(argv: readonly string[]): Promise<number> {
   let options: Options | null = null;
   try {
-    options = readOptions(argv);
-    if (options !== null) return (await run(options)) ? 0 : 1;
-    process.stdout.write(HELP);
-    return 0;
+    const parsed = readOptions(argv);
+    if (typeof parsed === 'string') {
+      process.stdout.write(parsed);
+      return 0;
+    }
+    options = parsed;
+    return (await run(options)) ? 0 : 1;
   } catch (error) {
     process.stderr.write(`raftmq chaos: ${errorText(error)}\n`);
     return options === null ? 2 : 1;

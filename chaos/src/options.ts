@@ -1,7 +1,7 @@
 import { randomInt } from 'node:crypto';
 import { resolve } from 'node:path';
-import { parseArgs } from 'node:util';
 import { count, errorText, ms, nearest } from '@raftmq/base';
+import { type CommandSpec, parseArguments, PROGRAMS } from '@raftmq/base/arguments';
 import { apacheSdkPath } from './clients/apache-sdk.js';
 import { CLIENTS, type ClientName } from './clients/sdk.js';
 import { FAMILIES, FAULTS } from './faults/catalog.js';
@@ -12,73 +12,107 @@ import { DURABILITIES, type Durability } from './targets/raftmq-cluster.js';
 import { rocketMqTarget } from './targets/rocketmq.js';
 import { type Target } from './targets/target.js';
 
-/** The judges hold a history in memory. */
+/** The checkers hold the whole history in memory. */
 export const MESSAGES_MAX = 1_000_000;
 
 const MODES = Object.keys(DURABILITIES) as Durability[];
 
-export const HELP = `raftmq chaos: breaks a cluster of real processes while real clients use it, and judges what they were told
+const MIX = [...FAULTS.keys(), ...Object.keys(FAMILIES)];
+const heading = 'To test another cluster:';
 
-usage: raftmq chaos [--time T | --rounds N] [--mix FAULTS] [FLAG ...]
+const COMMAND = {
+  ...PROGRAMS.chaos,
+  options: {
+    time: {
+      value: 'DURATION',
+      doc: 'how long to inject faults; after Ctrl-C the history is still checked',
+      default: '5m',
+    },
+    rounds: { value: 'N', doc: 'inject each kind of fault N times, instead of --time' },
+    mix: {
+      value: 'LIST',
+      doc: 'comma-separated faults or fault families, as listed below',
+      default: 'all',
+      choices: MIX,
+    },
+    workloads: { value: 'LIST', doc: WORKLOADS.join(', '), default: 'all', choices: WORKLOADS },
+    clients: {
+      value: 'LIST',
+      doc: 'raftmq (@raftmq/client), apache (the official SDK, rocketmq-client-nodejs)',
+      default: 'all',
+      choices: CLIENTS,
+    },
+    durability: {
+      value: 'LIST',
+      doc:
+        `${MODES.join(', ')}. Each names a flushDiskType; the prefix ASYNC+ adds brokerRole ` +
+        'ASYNC. The first mode gets three quarters of the time',
+      default: 'all',
+      choices: MODES,
+    },
+    replicas: { value: 'N', doc: 'replicas: 3 or 5', default: '3', choices: ['3', '5'] },
+    set: {
+      value: 'NAME=VALUE',
+      doc: 'a broker setting; the checkers do not take it into account',
+      multiple: true,
+    },
+    rate: { value: 'N', doc: 'messages per second', default: '200' },
+    hold: {
+      value: 'DURATION',
+      doc:
+        'maximum duration of a fault; each lasts at least half as long. Below 1s, the pause ' +
+        'between faults also shrinks',
+      default: '5s',
+    },
+    timeout: {
+      value: 'DURATION',
+      doc: 'how long to wait for the cluster to recover, and for a missing message',
+      default: '150s',
+    },
+    seed: { value: 'N', doc: 'selects the faults and their targets; timing is not reproducible' },
+    out: {
+      value: 'DIR',
+      doc: 'directory for report.html, summary.json, histories and logs',
+      default: 'raftmq-chaos/TIMESTAMP',
+    },
+    rocketmq: {
+      value: 'DIR',
+      doc: 'start Apache RocketMQ 5 from this directory (requires Java 17)',
+      heading,
+    },
+    endpoints: {
+      value: 'ADDRESS',
+      doc: 'a running RaftMQ cluster that may be disrupted; requires --control',
+      heading,
+    },
+    control: {
+      value: 'COMMAND',
+      doc: 'run as: COMMAND kill|stop|start|pause|unpause GROUP-ID',
+      heading,
+    },
+    'broker-group': { value: 'NAME', doc: 'the broker group', default: 'broker-a', heading },
+  },
+  notes: [
+    ...Object.entries(FAMILIES).map(([family, kinds]) =>
+      [
+        `Fault family "${family}":`,
+        ...Object.entries(kinds).map(([name, { what }]) => `  ${name.padEnd(17)} ${what}`),
+      ].join('\n'),
+    ),
+    'Exit codes: 0 all guarantees held, 1 a guarantee was violated or the cluster did not start, ' +
+      '2 usage error.',
+  ],
+} satisfies CommandSpec;
 
-  --time T          how long faults go on, as 90s or 60m (default 5m). Ctrl-C ends them early; the verdict still comes
-  --rounds N        instead: until each kind of fault has struck N times
-  --mix LIST        faults or families of them, as below, separated by commas (default all)
-  --workloads LIST  ${WORKLOADS.join(', ')} (default all)
-  --clients LIST    raftmq (@raftmq/client), apache (the official SDK, rocketmq-client-nodejs) (default all)
-  --durability LIST ${MODES.join(', ')}: the flushDiskType, behind ASYNC+
-                    with brokerRole ASYNC (default all: the first gets three quarters of the time)
-  --replicas N      3 or 5 (default 3)
-  --set NAME=VALUE  a setting of the brokers; may be repeated. The judges are not told
-  --rate N          messages a second (default 200)
-  --hold T          a fault lasts between half of this and all of it (default 5s); below 1s the next comes sooner too
-  --patience T      longest wait for the cluster to come back, and for a missing message (default 150s)
-  --seed N          decides the order of faults and their victims; timing cannot be repeated
-  --out DIRECTORY   for report.html, summary.json, histories and logs (default raftmq-chaos/ and the time)
-
-Instead of a cluster of its own:
-  --rocketmq DIRECTORY  Apache RocketMQ 5, started from this installation (takes Java 17)
-  --endpoints ADDRESS   a cluster of RaftMQ that runs already, and may be broken; with
-  --control COMMAND     which is run as: COMMAND kill|stop|start|pause|unpause GROUP-ID
-  --broker-group NAME   (default broker-a)
-
-${Object.entries(FAMILIES)
-  .flatMap(([family, kinds]) => [
-    family,
-    ...Object.entries(kinds).map(([name, { what }]) => `  ${name.padEnd(17)} ${what}`),
-  ])
-  .join('\n')}
-
-Exit code 0: every promise held. 1: not so, or the cluster did not start. 2: wrong usage.
-`;
-
-const FLAGS = {
-  time: { type: 'string' },
-  rounds: { type: 'string' },
-  mix: { type: 'string', default: 'all' },
-  workloads: { type: 'string', default: 'all' },
-  clients: { type: 'string', default: 'all' },
-  durability: { type: 'string' },
-  replicas: { type: 'string' },
-  set: { type: 'string', multiple: true },
-  rate: { type: 'string', default: '200' },
-  hold: { type: 'string', default: '5s' },
-  timeout: { type: 'string', default: '150s' },
-  seed: { type: 'string' },
-  out: { type: 'string' },
-  rocketmq: { type: 'string' },
-  endpoints: { type: 'string' },
-  control: { type: 'string' },
-  'broker-group': { type: 'string' },
-  help: { type: 'boolean', short: 'h' },
-} as const;
+/** The last value of each flag that was given. */
+type Values = Partial<Record<keyof typeof COMMAND.options, string>>;
 
 export interface Options {
   readonly targets: readonly Target[];
   readonly faults: readonly string[];
   readonly workloads: readonly Workload[];
   readonly clients: readonly ClientName[];
-  /** One of the two is Infinity. */
+  /** Either `timeMs` or `rounds` is Infinity. */
   readonly timeMs: number;
   readonly rounds: number;
   readonly rate: number;
@@ -86,55 +120,55 @@ export interface Options {
   readonly timeoutMs: number;
   readonly seed: number;
   readonly directory: string;
-  /** What repeats the run. */
+  /** The command line that repeats the run. */
   readonly command: string;
 }
 
-/** @returns null when help is asked for. @throws Error that says what is wrong */
-export function readOptions(argv: readonly string[]): Options | null {
-  const args = [...argv];
-  const given = parseArgs({ args, options: FLAGS, strict: false, tokens: true }).tokens.filter(
-    (token) => token.kind === 'option',
-  );
-  for (const { name } of given) known('flag', name, Object.keys(FLAGS));
-  const { values } = parseArgs({ args, options: FLAGS });
-  if (values.help === true) return null;
+/**
+ * @returns the options, or text to print instead (help or shell completions)
+ * @throws Error that says what is wrong with the arguments
+ */
+export function readOptions(argv: readonly string[]): Options | string {
+  const parsed = parseArguments(COMMAND, argv);
+  if (parsed.kind === 'print') return parsed.text;
+  const given = [...parsed.values].flatMap(([name, all]) => all.map((one) => [name, one] as const));
+  const values: Values = Object.fromEntries(given);
+  const valueOf = (name: 'mix' | 'workloads' | 'clients' | 'rate' | 'hold' | 'timeout'): string =>
+    values[name] ?? COMMAND.options[name].default;
   if (values.time !== undefined && values.rounds !== undefined)
     throw new Error('give --time or --rounds, not both');
 
-  const rate = number('rate', values.rate, count, 10, 20_000);
+  const rate = number('rate', valueOf('rate'), count, 10, 20_000);
   const timeMs =
     values.rounds === undefined
-      ? number('time', values.time ?? '5m', ms, 5_000, 86_400_000)
+      ? number('time', values.time ?? COMMAND.options.time.default, ms, 5_000, 86_400_000)
       : Infinity;
   if (timeMs < Infinity && (rate * timeMs) / 1000 > MESSAGES_MAX)
-    throw new Error(
-      `a run judges ${MESSAGES_MAX} messages at most: lower --rate or --time, and run it several times`,
-    );
-  const clients = listOf('client', values.clients, CLIENTS);
+    throw new Error(`one run can check at most ${MESSAGES_MAX} messages: lower --rate or --time`);
+  const clients = listOf('client', valueOf('clients'), CLIENTS);
   if (clients.includes('apache') && apacheSdkPath() === null)
     throw new Error(
-      'the official SDK is not installed: run "npm install rocketmq-client-nodejs" here, or go without it by --clients raftmq',
+      'the official SDK is not installed: run "npm install rocketmq-client-nodejs" here, or use --clients raftmq',
     );
-  const mix = listOf('fault', values.mix, [...FAULTS.keys(), ...Object.keys(FAMILIES)]);
+  const mix = listOf('fault', valueOf('mix'), MIX);
   const seed =
     values.seed === undefined ? randomInt(1e6) : number('seed', values.seed, count, 0, 2 ** 32);
   const words = given
-    .filter(({ name }) => name !== 'out' && name !== 'seed')
-    .map(({ name, value = '' }) => `--${name} ${quoted(value)}`);
+    .filter(([name]) => name !== 'out' && name !== 'seed')
+    .map(([name, value]) => `--${name} ${quoted(value)}`);
   return {
-    targets: targetsOf(values),
+    targets: targetsOf(values, parsed.values.get('set') ?? []),
     faults: [...FAULTS]
       .filter(([name, { family }]) => mix.includes(name) || mix.includes(family))
       .map(([name]) => name),
-    workloads: listOf('workload', values.workloads, WORKLOADS),
+    workloads: listOf('workload', valueOf('workloads'), WORKLOADS),
     clients,
     timeMs,
     rounds:
       values.rounds === undefined ? Infinity : number('rounds', values.rounds, count, 1, 100_000),
     rate,
-    holdMs: number('hold', values.hold, ms, 100, 600_000),
-    timeoutMs: number('patience', values.timeout, ms, 10_000, 3_600_000),
+    holdMs: number('hold', valueOf('hold'), ms, 100, 600_000),
+    timeoutMs: number('timeout', valueOf('timeout'), ms, 10_000, 3_600_000),
     seed,
     directory: resolve(
       values.out ?? `raftmq-chaos/${new Date().toISOString().slice(0, 19).replaceAll(':', '-')}`,
@@ -143,11 +177,9 @@ export function readOptions(argv: readonly string[]): Options | null {
   };
 }
 
-function targetsOf(
-  values: ReturnType<typeof parseArgs<{ options: typeof FLAGS }>>['values'],
-): Target[] {
+function targetsOf(values: Values, assignments: readonly string[]): Target[] {
   const replicas = Number(known('number of replicas', values.replicas ?? '3', ['3', '5']));
-  const settings = (values.set ?? []).map((setting) => {
+  const settings = assignments.map((setting) => {
     const [, name, value] = /^(\w+)=(.*)$/.exec(setting) ?? [];
     if (name === undefined) throw new Error(`--set ${setting}: write it as name=value`);
     return [name, value] as const;
@@ -156,14 +188,14 @@ function targetsOf(
     for (const flag of flags) if (values[flag] !== undefined) throw new Error(`--${flag} ${why}`);
   };
   if (values.endpoints !== undefined) {
-    refuse('does not go with --endpoints', 'rocketmq', 'durability', 'replicas', 'set');
+    refuse('cannot be used with --endpoints', 'rocketmq', 'durability', 'replicas', 'set');
     if (values.control === undefined)
       throw new Error('--endpoints needs --control, a command that kills and starts its brokers');
     return [externalTarget(values.endpoints, values['broker-group'] ?? 'broker-a', values.control)];
   }
   refuse('needs --endpoints', 'control', 'broker-group');
   if (values.rocketmq !== undefined) {
-    refuse('does not go with --rocketmq', 'durability', 'replicas');
+    refuse('cannot be used with --rocketmq', 'durability', 'replicas');
     return [rocketMqTarget(values.rocketmq, Object.fromEntries(settings))];
   }
   return listOf('durability', values.durability ?? 'all', MODES).map((durability) =>

@@ -1,4 +1,4 @@
-/* Every former name in `aliases.ts` still works, and no help text shows one. */
+/* Every former name of a setting still works. `command-tree.test.ts` covers the other aliases. */
 import { afterAll, describe, expect, test } from '@jest/globals';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -76,7 +76,7 @@ describeWith('cc')('a round of faults under all workloads', () => {
   test('breaks no promise, and leaves a report with each fault in its timeline', () => {
     expect(broken(events)).toEqual([]);
     const report = readFileSync(join(out, 'report.html'), 'utf8');
-    const kinds = process.platform === 'linux' ? [...ANYWHERE, 'power-cut-all'] : ANYWHERE;
+    const kinds = process.platform === 'linux' ? [...ANYWHERE, 'power-loss-all'] : ANYWHERE;
     expect(kinds.filter((kind) => !report.includes(`<title>${kind}: `))).toEqual([]);
   });
 

@@ -21,10 +21,10 @@ describe('injected bugs', () => {
   const bounds: readonly (readonly [Mutation, number])[] = [
     ['names-taken-again', 20],
     ['deletions-unheard', 10],
-    ['homes-where-leaders-are', 20],
-    ['new-home-hasty', 30],
-    ['homes-unchecked', 30],
-    ['retired-too-soon', 30],
+    ['placement-on-live-leaders', 20],
+    ['new-owner-too-early', 30],
+    ['placement-unchecked', 30],
+    ['decommissioned-too-soon', 30],
   ];
   it.each(bounds)('%s is found within %i seeds', async (mutation, seedsMax) => {
     expect(await foundWithin('groups', mutation, seedsMax)).not.toBeNull();

@@ -44,7 +44,7 @@ async function breakDisk(context: FaultContext<Machine>, name: Switch): Promise<
 }
 
 export const powerFaults: FaultKinds<Machine> = {
-  'power-cut': {
+  'power-loss': {
     what: 'one machine loses power and its unsynced writes',
     needs: ['disk'],
     async inject(context) {
@@ -53,12 +53,12 @@ export const powerFaults: FaultKinds<Machine> = {
       return result;
     },
   },
-  'power-cut-all': {
+  'power-loss-all': {
     what: 'all machines lose power at once',
     needs: ['disk'],
     inject: (context) => injectPowerLoss(context, [context.leader, ...context.followers]),
   },
-  'power-cut-behind': {
+  'power-loss-behind': {
     what: 'a minority lags; an up-to-date follower loses power and restarts while the leader is down',
     needs: ['disk', 'links'],
     async inject(context) {

@@ -82,7 +82,21 @@ export const FLAG_ALIASES: Readonly<Record<string, Aliases>> = {
 };
 
 /** Per command and flag: former value, and the current value. Applies to each item of a list. */
-export const VALUE_ALIASES: Readonly<Record<string, Aliases>> = {};
+export const VALUE_ALIASES: Readonly<Record<string, Aliases>> = {
+  'chaos --mix': {
+    'power-cut': 'power-loss',
+    'power-cut-all': 'power-loss-all',
+    'power-cut-behind': 'power-loss-behind',
+  },
+  'sim --mutation': {
+    'power-cuts-forgotten': 'power-loss-ignored',
+    'log-always-anew': 'log-always-restarted',
+    'new-home-hasty': 'new-owner-too-early',
+    'homes-unchecked': 'placement-unchecked',
+    'retired-too-soon': 'decommissioned-too-soon',
+    'homes-where-leaders-are': 'placement-on-live-leaders',
+  },
+};
 
 const FORMER_NAMES = Object.keys(SETTING_ALIASES);
 

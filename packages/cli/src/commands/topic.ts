@@ -10,7 +10,12 @@ const READ_AND_WRITE = 6;
 export const topicCreateCommand: Command = {
   positionals: ['NAME'],
   options: {
-    type: { value: 'TYPE', doc: topicTypes.join(', '), default: 'NORMAL' },
+    type: {
+      value: 'TYPE',
+      doc: `message type: ${topicTypes.join(', ')}`,
+      default: 'NORMAL',
+      choices: topicTypes,
+    },
     queues: { value: 'N', doc: 'queues on each broker group', default: '8' },
     perm: { value: 'BITS', doc: '6 = read and write, 4 = read only, 2 = write only', default: '6' },
     'broker-group': { value: 'NAME', doc: 'only on this broker group' },

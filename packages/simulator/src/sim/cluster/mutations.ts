@@ -22,7 +22,7 @@ export const mutations = {
     workload: 'raft',
     what: 'a leader commits entries of earlier terms by counting replicas',
   },
-  'power-cuts-forgotten': {
+  'power-loss-ignored': {
     workload: 'raft',
     what: 'with ASYNC_FLUSH, a replica whose machine lost power votes as if it had lost nothing',
   },
@@ -34,7 +34,7 @@ export const mutations = {
     workload: 'raft',
     what: 'a process keeps running after a failed disk write or sync',
   },
-  'log-always-anew': {
+  'log-always-restarted': {
     workload: 'raft',
     what: 'a snapshot install always discards the log',
   },
@@ -95,19 +95,19 @@ export const mutations = {
     workload: 'groups',
     what: 'broker groups do not replicate deletions to each other',
   },
-  'new-home-hasty': {
+  'new-owner-too-early': {
     workload: 'groups',
     what: 'the new owner of a message group delivers while the old owner has older messages',
   },
-  'homes-unchecked': {
+  'placement-unchecked': {
     workload: 'groups',
     what: 'a broker group stores messages of message groups that it does not own',
   },
-  'retired-too-soon': {
+  'decommissioned-too-soon': {
     workload: 'groups',
     what: 'a broker group is decommissioned before its consumers have finished',
   },
-  'homes-where-leaders-are': {
+  'placement-on-live-leaders': {
     workload: 'groups',
     what: 'message groups move to another broker group while their owner has no leader',
   },

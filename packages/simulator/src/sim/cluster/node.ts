@@ -384,7 +384,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
       disk,
       directory: installDirectory,
       logger,
-      testOnlyAlwaysRestart: mutation === 'log-always-anew',
+      testOnlyAlwaysRestart: mutation === 'log-always-restarted',
     });
     const log = await inbox.openLog({
       disk,
@@ -456,7 +456,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
       ...(peerRegistry === null
         ? {}
         : { replicaState: this.nodeConfig.replicaState(peerRegistry) }),
-      ...(manifest === null || mutation === 'power-cuts-forgotten'
+      ...(manifest === null || mutation === 'power-loss-ignored'
         ? {}
         : { logVerification: manifest }),
       installSnapshot: { source: this.#source, inbox, received: () => this.#restartProcess() },

@@ -25,7 +25,7 @@ export function mutateSources(
   mutation: Mutation | null,
   sources: PlacementSources,
 ): PlacementSources {
-  if (mutation !== 'homes-where-leaders-are') return sources;
+  if (mutation !== 'placement-on-live-leaders') return sources;
   return { ...sources, messaging: { metadata: { owners: () => null } } };
 }
 
@@ -34,15 +34,15 @@ export function mutateMoves(
   mutation: Mutation | null,
   { placement, moves }: MessagingService,
 ): void {
-  if (mutation === 'new-home-hasty') placement.openEnd = () => Infinity;
-  if (mutation === 'homes-unchecked' || mutation === 'homes-where-leaders-are') {
+  if (mutation === 'new-owner-too-early') placement.openEnd = () => Infinity;
+  if (mutation === 'placement-unchecked' || mutation === 'placement-on-live-leaders') {
     const refusal = placement.refusal.bind(placement);
     placement.refusal = (topic, messages) =>
       topic.type === 'FIFO' && placement.brokerGroupState() === 'active'
         ? null
         : refusal(topic, messages);
   }
-  if (mutation === 'retired-too-soon') {
+  if (mutation === 'decommissioned-too-soon') {
     const decommission = moves.decommission.bind(moves);
     moves.decommission = (readers, abandon) => decommission(readers, [...abandon, 'backlog']);
   }

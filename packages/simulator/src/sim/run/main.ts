@@ -1,46 +1,58 @@
-import { parseArgs } from 'node:util';
 import { errorText, nearest } from '@raftmq/base';
+import { type CommandSpec, parseArguments, PROGRAMS } from '@raftmq/base/arguments';
 import { isMutation, mutations, type Mutation } from '../cluster/mutations.js';
 import { testMutations } from './mutation-testing.js';
 import { mutatedProgram } from './mutated-program.js';
 import { failureReport } from './report.js';
 import { type RunResult, type WorkloadName } from './run-seed.js';
 
-const HELP = `raftmq sim: runs a broker group's replication on simulated machines, with faults, and checks its promises
-
-usage: raftmq sim [--seed N | --seeds N [--from S]] [--workload W] [--trace] [--mutation NAME] [--json]
-       raftmq sim --mutation all [--workload W]
-
-  --workload W  raft (replication alone), broker (messages, deliveries and their clients on it), groups (two such broker
-                groups of one cluster), replicas (a group whose replicas come and go),
-                or all of them one after the other (default)
-  --seed N      run one seed
-  --seeds N     run N seeds (default 100)
-  --from S      the first of them; without it, one is made from the date
-  --trace       print every event of the virtual world
-  --mutation NAME  plant a mistake on purpose, and expect it to be found. With several names, separated by commas, or
-                all: a table with the first seed that finds each (by default of 2000 seeds from 0)
-${Object.entries(mutations)
-  .map(([name, { what }]) => `                  ${name.padEnd(24)} ${what}`)
-  .join('\n')}
-  --json        print the summary as one line of JSON
-
-Exit code 0: every invariant held (or the planted mistake was found). 1: not so. 2: wrong usage.
-`;
-
 const WORKLOADS: readonly WorkloadName[] = ['raft', 'broker', 'groups', 'replicas'];
+
+const COMMAND = {
+  ...PROGRAMS.sim,
+  options: {
+    workload: {
+      value: 'NAME',
+      doc:
+        'raft (replication only), broker (messaging and clients on top of it), groups (two ' +
+        'broker groups), replicas (membership changes), or all',
+      default: 'all',
+      choices: [...WORKLOADS, 'all'],
+    },
+    seed: { value: 'N', doc: 'run only this seed' },
+    seeds: { value: 'N', doc: 'number of seeds to run', default: '100' },
+    from: { value: 'N', doc: 'the first seed', default: 'derived from the current time' },
+    trace: { doc: 'print every simulated event' },
+    mutation: {
+      value: 'LIST',
+      doc:
+        'inject a bug, and expect the checkers to detect it. With several comma-separated names ' +
+        'or "all", print the first seed that detects each (by default among seeds 0 to 1999)',
+      choices: [...Object.keys(mutations), 'all'],
+    },
+    json: { doc: 'print the summary as one line of JSON' },
+  },
+  notes: [
+    [
+      'Mutations:',
+      ...Object.entries(mutations).map(([name, { what }]) => `  ${name.padEnd(25)} ${what}`),
+    ].join('\n'),
+    'Exit codes: 0 all invariants held (with --mutation: the bug was detected), 1 otherwise, ' +
+      '2 usage error.',
+  ],
+} satisfies CommandSpec;
 
 interface SimArguments {
   readonly seeds: readonly number[];
   readonly workloads: readonly WorkloadName[];
   readonly trace: boolean;
   readonly mutation: Mutation | null;
-  /** Mistakes to make a table of, instead. */
-  readonly hunted: readonly Mutation[];
+  /** Mutations to test one by one, instead of a single run. */
+  readonly tested: readonly Mutation[];
   readonly json: boolean;
 }
 
-/** Sums over several runs. */
+/** Totals over several runs. */
 interface Totals {
   seeds: number;
   virtualMs: number;
@@ -59,18 +71,18 @@ interface Totals {
  * @returns the exit code
  */
 export async function main(argv: readonly string[]): Promise<number> {
-  let parsed: SimArguments | null;
+  let parsed: SimArguments | string;
   try {
     parsed = parse(argv);
   } catch (error) {
-    process.stderr.write(`raftmq sim: ${errorText(error)}\n\n${HELP}`);
+    process.stderr.write(`raftmq sim: ${errorText(error)}\n`);
     return 2;
   }
-  if (parsed === null) {
-    process.stdout.write(HELP);
+  if (typeof parsed === 'string') {
+    process.stdout.write(parsed);
     return 0;
   }
-  if (parsed.hunted.length > 0) return (await testMutations(parsed.hunted, parsed.seeds)) ? 0 : 1;
+  if (parsed.tested.length > 0) return (await testMutations(parsed.tested, parsed.seeds)) ? 0 : 1;
   const runSeed = mutatedProgram(parsed.mutation);
   const startedAtMs = performance.now();
   const totals: Totals = {
@@ -100,7 +112,7 @@ export async function main(argv: readonly string[]): Promise<number> {
       break;
     }
     if (totals.seeds % 10 === 0) progress(totals, runs.length, performance.now() - startedAtMs);
-    // Lets signals and streams have their turn.
+    // Yield to the event loop, for signals and output.
     await new Promise<void>((resolve) => setImmediate(resolve));
   }
   if (process.stderr.isTTY) process.stderr.write('\n');
@@ -111,38 +123,27 @@ export async function main(argv: readonly string[]): Promise<number> {
   return (failed !== null) === (parsed.mutation !== null) ? 0 : 1;
 }
 
-const FLAGS = {
-  seed: { type: 'string' },
-  seeds: { type: 'string' },
-  from: { type: 'string' },
-  trace: { type: 'boolean', default: false },
-  workload: { type: 'string', default: 'all' },
-  mutation: { type: 'string' },
-  json: { type: 'boolean', default: false },
-  help: { type: 'boolean', default: false },
-} as const;
-
-function parse(argv: readonly string[]): SimArguments | null {
-  const args = [...argv];
-  for (const token of parseArgs({ args, options: FLAGS, strict: false, tokens: true }).tokens) {
-    if (token.kind !== 'option' || Object.hasOwn(FLAGS, token.name)) continue;
-    const near = nearest(token.name, Object.keys(FLAGS));
-    throw new Error(`unknown flag ${token.rawName}; did you mean --${near}?`);
-  }
-  const { values } = parseArgs({ args, options: FLAGS });
-  if (values.help) return null;
+/** @returns the arguments, or text to print instead (help or shell completions) */
+function parse(argv: readonly string[]): SimArguments | string {
+  const parsed = parseArguments(COMMAND, argv);
+  if (parsed.kind === 'print') return parsed.text;
+  const values: Partial<Record<keyof typeof COMMAND.options, string>> = Object.fromEntries(
+    [...parsed.values].map(([name, [value]]) => [name, value]),
+  );
+  const { workload = COMMAND.options.workload.default } = values;
   if (values.seed !== undefined && (values.seeds !== undefined || values.from !== undefined)) {
-    throw new Error('--seed runs one seed: leave --seeds and --from away');
+    throw new Error('--seed cannot be used with --seeds or --from');
   }
-  const named = mutationsOf(values.mutation, values.workload);
+  const named = mutationsOf(values.mutation, workload);
   const mutation = named.length === 1 ? named[0]! : null;
-  const hunted = mutation === null ? named : [];
-  const { trace, json } = values;
-  const workloads = workloadsOf(values.workload, mutation);
+  const tested = mutation === null ? named : [];
+  const trace = values.trace === 'true';
+  const json = values.json === 'true';
+  const workloads = workloadsOf(workload, mutation);
   if (values.seed !== undefined)
-    return { seeds: [whole('--seed', values.seed)], workloads, trace, mutation, hunted, json };
+    return { seeds: [whole('--seed', values.seed)], workloads, trace, mutation, tested, json };
   const usual =
-    hunted.length > 0 ? { from: 0, count: 2000 } : { from: Date.now() % 1_000_000_000, count: 100 };
+    tested.length > 0 ? { from: 0, count: 2000 } : { from: Date.now() % 1_000_000_000, count: 100 };
   const from = values.from === undefined ? usual.from : whole('--from', values.from);
   const count = values.seeds === undefined ? usual.count : whole('--seeds', values.seeds);
   return {
@@ -150,7 +151,7 @@ function parse(argv: readonly string[]): SimArguments | null {
     workloads,
     trace,
     mutation,
-    hunted,
+    tested,
     json,
   };
 }
@@ -161,11 +162,11 @@ function mutationsOf(text: string | undefined, workload: string): readonly Mutat
     return all.filter((one) => ['all', mutations[one].workload].includes(workload));
   return (text?.split(',') ?? []).map((name) => {
     if (isMutation(name)) return name;
-    throw new Error(`there is no mistake "${name}" to plant; did you mean ${nearest(name, all)}?`);
+    throw new Error(`unknown mutation "${name}"; did you mean ${nearest(name, all)}?`);
   });
 }
 
-/** A mistake in the broker's state is looked for where there is one. */
+/** By default, a mutation runs with the workload that can detect it. */
 function workloadsOf(name: string, mutation: Mutation | null): readonly WorkloadName[] {
   const known = WORKLOADS.find((one) => one === name);
   if (known !== undefined) return [known];
@@ -178,7 +179,7 @@ function workloadsOf(name: string, mutation: Mutation | null): readonly Workload
 function whole(flag: string, text: string): number {
   const value = Number(text);
   if (!Number.isSafeInteger(value) || value < 0)
-    throw new Error(`${flag} must be a whole number from 0 on, not "${text}"`);
+    throw new Error(`${flag} must be a non-negative integer, not "${text}"`);
   return value;
 }
 
@@ -226,9 +227,9 @@ function summary(
   return (
     `${totals.seeds} runs in ${(elapsedMs / 1000).toFixed(1)} s (${perSecond.toFixed(1)}/s): ` +
     `${(totals.virtualMs / 1000).toFixed(0)} virtual seconds, ${totals.steps} events, ${totals.faults} faults, ` +
-    `${totals.entries} entries committed, ${totals.acked} values acknowledged, ${totals.reads} reads, ${totals.installs} states taken over, ${totals.replicaChanges} changes of replicas; ` +
+    `${totals.entries} entries committed, ${totals.acked} values acknowledged, ${totals.reads} reads, ${totals.installs} snapshots installed, ${totals.replicaChanges} membership changes; ` +
     (failed === null
       ? 'all invariants held'
-      : `seed ${failed.seed} broke ${failed.failure!.invariant}`)
+      : `seed ${failed.seed} violated ${failed.failure!.invariant}`)
   );
 }
