@@ -10,7 +10,10 @@ import {
 import { type AuthRequest, type ApiName, type Authorizer } from './authorizer.js';
 import { type RequiredPermissions, type Permission } from './permission.js';
 
-/* What the calls of each protocol are to the gate. One is made for every call: all that takes work waits until it is asked for. */
+/*
+ * Adapts gRPC calls and remoting requests to `AuthRequest`. An adapter is created for every call,
+ * so credentials and permissions are computed only when a policy asks for them.
+ */
 
 /** A request of a gRPC call, or one message of its stream. */
 export interface GrpcRequest {
@@ -18,7 +21,7 @@ export interface GrpcRequest {
   readonly context: CallContext;
 }
 
-/** A method of a gRPC service, to the gate. */
+/** A gRPC method and the permissions that it requires. */
 export interface GrpcApiMethod {
   readonly api: ApiName;
   readonly method: string;
@@ -35,7 +38,7 @@ export class GrpcAuthRequest implements AuthRequest {
   readonly #context: CallContext;
   #bytes: Buffer | null;
 
-  /** @param request null = a stream of requests opens */
+  /** @param request null when a request stream opens, before its first message */
   constructor(
     authorizer: Authorizer,
     apiMethod: GrpcApiMethod,
@@ -59,7 +62,7 @@ export class GrpcAuthRequest implements AuthRequest {
     return (this.isBroker ? context.header(FORWARDED_PEER_HEADER) : null) ?? context.peer;
   }
 
-  /** The caller of the stream goes on with this message. */
+  /** Reuses this object for the next message of the same stream. */
   next(message: Buffer): this {
     this.#bytes = message;
     return this;
@@ -88,7 +91,7 @@ for (const [name, code] of Object.entries(requestCode) as [keyof typeof requestC
   remotingNames.set(code, name).set(code & 0xffff, name);
 }
 
-/** A classic request. Brokers make none: they pass them on inside a gRPC call. */
+/** A remoting request. It never comes from a broker: brokers forward requests over gRPC. */
 export class RemotingAuthRequest implements AuthRequest {
   readonly api = 'classic';
   readonly needsBroker = false;

@@ -13,44 +13,56 @@ import {
 import { ClusterSecret } from './cluster-secret.js';
 import { NO_PERMISSIONS, type Permission } from './permission.js';
 
-/** What brokers and NameServers are told about who may call. */
+/** The access control settings that brokers and NameServers share. */
 export const accessSettings = {
   clusterSecretFile: text({
     default: '',
-    doc: 'File with the secret by which brokers prove that they are brokers: the same for all brokers and NameServers, 32 characters or more. A second line is accepted too, while the secret changes. Empty = whoever says that he is a broker is believed.',
+    doc: 'File with the secret that brokers use to authenticate: at least 32 characters, and the same on all brokers and NameServers. During a rotation, a second line holds the other accepted secret. Empty = any host that can reach these ports can impersonate a broker.',
   }),
   trustUnsignedBrokers: flag({
     default: false,
-    doc: 'Believe brokers without a right signature although there is a clusterSecretFile: only while a running cluster gets its first secret.',
+    doc: 'Accept broker calls without a valid signature even though clusterSecretFile is set. Use this only while you add the first secret to a running cluster.',
   }),
 } as const;
 
-/** The ways into a broker or a NameServer. */
+/** The APIs that a broker or a NameServer serves. */
 export type ApiName = 'grpc' | 'classic' | 'admin' | 'peer' | 'raft' | 'namesrv' | 'health';
 
-/** One call, as the gate sees it. Valid only while the gate looks at it. */
+/** One call to authorize. Valid only until the authorizer returns. */
 export interface AuthRequest {
   readonly api: ApiName;
-  /** Such as `SendMessage` or `PULL_MESSAGE`; the number of a classic request that is not known. */
+  /**
+   * For example `SendMessage` or `PULL_MESSAGE`; the request code for an unknown remoting request.
+   */
   readonly method: string;
-  /** `host:port` of the caller; of the client, when one of our brokers passes its call on. */
+  /** `host:port` of the caller, or of the original client when a broker forwards the call. */
   readonly address: string;
-  /** It comes from one of our brokers. What that one passes on has passed the gate there. */
+  /** The caller is a broker of this cluster, which has already authorized what it forwards. */
   readonly isBroker: boolean;
-  /** Only brokers may: the method is for them, or the call says that it was passed on. */
+  /**
+   * Only a broker may make this call: the method is internal, or the call is marked as forwarded.
+   */
   readonly needsBroker: boolean;
-  /** As presented and not checked, by the protocol's own names; empty = none. */
+  /** The unverified credentials, under the protocol's own field names; empty if there are none. */
   credentials(): Readonly<Record<string, string>>;
-  /** All that it needs; worked out now. @throws MqError for a request that cannot be read */
+  /**
+   * Decodes the request and returns all permissions that it requires.
+   *
+   * @throws MqError for a malformed request
+   */
   permissions(): readonly Permission[];
 }
 
-/** Decides about a call, at once. @returns why not, mostly as UNAUTHORIZED; null = it may pass */
+/**
+ * Decides synchronously whether a call is allowed.
+ *
+ * @returns null to allow the call, or the error to reject it with (usually UNAUTHORIZED)
+ */
 export type Policy = (attempt: AuthRequest) => MqError | null;
 
 export interface AuthorizerOptions {
   readonly settings: SettingsOf<typeof accessSettings>;
-  /** Left out: all may do everything that is not for brokers only. */
+  /** Without a policy, every caller may use all methods that are not reserved for brokers. */
   readonly policy?: Policy | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -58,23 +70,27 @@ export interface AuthorizerOptions {
 
 const LOG_INTERVAL_MS = 10_000;
 
-/** The one place of a broker or a NameServer where a call is allowed or not (docs/adr/0023-one-authorizer.md). */
+/** Allows or rejects every call to a broker or a NameServer (docs/adr/0023-one-authorizer.md). */
 export class Authorizer {
-  /** For this node's own calls; null = the cluster has none. */
+  /** Signs this node's own calls; null if the cluster has no secret. */
   readonly secret: ClusterSecret | null;
   readonly #options: AuthorizerOptions;
   readonly #logRateLimiter = new LogRateLimiter(LOG_INTERVAL_MS);
   readonly #refused = new Map<ApiName, number>();
   #unsigned = 0;
 
-  /** @throws MqError CONFIG_INVALID for a file that holds no secret */
+  /** @throws MqError CONFIG_INVALID if the secret file is unreadable or invalid */
   constructor(options: AuthorizerOptions) {
     const { clusterSecretFile } = options.settings;
     this.#options = options;
     this.secret = clusterSecretFile === '' ? null : new ClusterSecret(clusterSecretFile);
   }
 
-  /** Whether a caller who says that he is one of our brokers is believed. @param signature of words and body; '' = none */
+  /**
+   * Decides whether to trust a caller that claims to be a broker of this cluster.
+   *
+   * @param signature covers the signed text and the body; '' if the call is unsigned
+   */
   verifySignature(signature: string, words: string, body: Buffer | null): boolean {
     if (this.secret?.hasSigned(signature, words, body) === true) return true;
     if (this.secret !== null && !this.#options.settings.trustUnsignedBrokers) return false;
@@ -82,7 +98,11 @@ export class Authorizer {
     return true;
   }
 
-  /** Decides, and counts and logs a refusal. A policy that throws refuses. @returns null = it may pass */
+  /**
+   * Authorizes a call. Rejections are counted and logged. A policy that throws rejects the call.
+   *
+   * @returns null if the call is allowed, otherwise the error for the caller
+   */
   refusalOf(attempt: AuthRequest): MqError | null {
     const refusal = this.#decide(attempt);
     if (refusal === null) return null;
@@ -96,7 +116,7 @@ export class Authorizer {
     return refusal;
   }
 
-  /** The same for the first frame of a connection to the raft port. */
+  /** Authorizes the handshake of a connection to the Raft port. */
   refusalOfHello(address: string, signature: string, words: string): MqError | null {
     return this.refusalOf({
       api: 'raft',
@@ -120,7 +140,7 @@ export class Authorizer {
       },
       {
         name: 'raftmq_access_unsigned_total',
-        help: 'Calls that were believed to come from a broker without proof: see the setting clusterSecretFile.',
+        help: 'Calls accepted as broker calls without a valid signature. See the setting clusterSecretFile.',
         kind: 'counter',
         read: () => this.#unsigned,
       },
@@ -131,13 +151,13 @@ export class Authorizer {
     if (attempt.needsBroker && !attempt.isBroker)
       return new MqError(
         'UNAUTHORIZED',
-        'only brokers of this cluster may make this call or pass one on, and it has no right signature: give all brokers and NameServers the same clusterSecretFile',
+        'only brokers of this cluster may make or forward this call, and the call has no valid signature: give all brokers and NameServers the same clusterSecretFile',
       );
     try {
       return this.#options.policy?.(attempt) ?? null;
     } catch (cause) {
       if (isMqError(cause)) return cause;
-      return new MqError('INTERNAL_ERROR', 'access could not be decided; the log says more', {
+      return new MqError('INTERNAL_ERROR', 'authorization failed; see the server log', {
         cause,
       });
     }

@@ -10,18 +10,18 @@ import { readFileSync } from 'node:fs';
 import { errorText, MqError } from '@raftmq/base';
 import { type CallSigner } from '@raftmq/rpc';
 
-/** Header that counts how often a request was passed on between replicas. */
+/** Header with the number of times that a request has been forwarded between replicas. */
 export const FORWARDED_HEADER = 'x-raftmq-forwarded';
-/** Header with the address of the client of a request that was passed on. */
+/** Header with the address of the client that sent a forwarded request. */
 export const FORWARDED_PEER_HEADER = 'x-raftmq-peer';
-/** Header with the time that a request spent at the replica that passed it on, in milliseconds. */
+/** Header with the milliseconds that a request spent on the forwarding replica. */
 export const FORWARDED_AGE_HEADER = 'x-raftmq-age-ms';
-/** Header with the broker group that a request was passed on to. */
+/** Header with the broker group to which a request was forwarded. */
 export const FORWARDED_GROUP_HEADER = 'x-raftmq-group';
-/** Header by which a call proves that a broker made it. */
+/** Header with the signature that authenticates a broker. */
 export const SIGNATURE_HEADER = 'x-raftmq-signature';
 
-/** Those that say for whom a call is made. Brokers of other versions have to sign the same ones. */
+/** The headers that identify the original caller. All broker versions must sign the same list. */
 const SIGNED_HEADERS = [
   FORWARDED_HEADER,
   FORWARDED_PEER_HEADER,
@@ -31,30 +31,36 @@ const SIGNED_HEADERS = [
   'x-mq-namespace',
 ];
 const SECRET_LENGTH_MIN = 32;
-/** The one in use, and the one before or after it. */
+/** The current secret, and the previous or next secret during a rotation. */
 const SECRETS_MAX = 2;
 const NONCE_BYTES = 12;
 const COUNTER_BYTES = 6;
 const TAG_BYTES = 16;
 
-/** What is signed of a gRPC call, in front of its request. No header can hold a line feed. */
+/** The text that is signed before the request bytes. A header cannot contain a line feed. */
 export function callWords(path: string, header: (name: string) => string | null): string {
   let words = `${path}\n`;
   for (const name of SIGNED_HEADERS) words += `${header(name)?.trim() ?? ''}\n`;
   return words;
 }
 
-/** What the brokers and NameServers of a cluster know, and no client. It never travels (docs/adr/0023-one-authorizer.md). */
+/**
+ * The shared secret of a cluster's brokers and NameServers. It signs and verifies calls, and is
+ * never sent over the network (docs/adr/0023-one-authorizer.md).
+ */
 export class ClusterSecret {
   readonly #keys: readonly KeyObject[];
   readonly #nonce = randomBytes(NONCE_BYTES);
 
-  /** @param file one or two secrets, a line each @throws MqError CONFIG_INVALID */
+  /**
+   * @param file contains one or two secrets, one per line
+   * @throws MqError CONFIG_INVALID
+   */
   constructor(file: string) {
     const wrong = (reason: string): MqError =>
       new MqError(
         'CONFIG_INVALID',
-        `setting "clusterSecretFile": ${reason}. Make it once with "openssl rand -hex 32", and copy it to all brokers and NameServers`,
+        `setting "clusterSecretFile": ${reason}. Create the file once with "openssl rand -hex 32", and copy it to all brokers and NameServers`,
       );
     let secrets: readonly string[];
     try {
@@ -65,21 +71,22 @@ export class ClusterSecret {
     const isShort = secrets.some(({ length }) => length < SECRET_LENGTH_MIN);
     if (isShort || secrets.length === 0 || secrets.length > SECRETS_MAX)
       throw wrong(
-        `${file} must hold one or two secrets of ${SECRET_LENGTH_MIN} or more characters without blanks`,
+        `${file} must hold one or two secrets of ${SECRET_LENGTH_MIN} or more characters without spaces`,
       );
     this.#keys = secrets.map((secret) => createSecretKey(hash('sha256', secret, 'buffer')));
   }
 
-  /** For channels to brokers and NameServers. */
+  /** Adds the signature header to calls on channels to brokers and NameServers. */
   readonly signCall: CallSigner = (path, headers, request) => {
     const words = callWords(path, (name) => headers[name] ?? null);
     return Object.assign({}, headers, { [SIGNATURE_HEADER]: this.sign(words, request) });
   };
 
-  /** A nonce, and the GMAC of words and body by the first secret, as base64url. */
+  /** Returns a nonce and the GMAC of the text and body under the first secret, as base64url. */
   sign(words: string, body: Buffer | null): string {
     const nonce = this.#nonce;
-    // No nonce may be used twice with one key, in any process: each counts on from a random one.
+    // A nonce must never repeat under one key, even across processes, so each process counts up
+    // from a random value.
     nonce.writeUIntBE(
       (nonce.readUIntBE(0, COUNTER_BYTES) + 1) % 256 ** COUNTER_BYTES,
       0,
@@ -97,7 +104,9 @@ export class ClusterSecret {
   }
 }
 
-/** AES-GCM with nothing to encrypt (NIST SP 800-38D): for a batch of messages several times as fast as HMAC-SHA256. */
+/**
+ * AES-GCM without plaintext (NIST SP 800-38D): several times faster than HMAC-SHA256 on a batch.
+ */
 function gmac(key: KeyObject, nonce: Buffer, words: string, body: Buffer | null): Buffer {
   const cipher = createCipheriv('aes-256-gcm', key, nonce).setAAD(Buffer.from(words));
   if (body !== null) cipher.setAAD(body);

@@ -20,18 +20,18 @@ import {
 import { type ApiName, type Authorizer } from './authorizer.js';
 import { NO_PERMISSIONS, type RequiredPermissions } from './permission.js';
 
-/** A gRPC service, to the gate. */
+/** Describes a gRPC service to the authorizer. */
 export interface GrpcApi {
   readonly name: ApiName;
-  /** By the name of a method; undefined = nobody has said, and it cannot be opened. */
+  /** The permissions that a method requires. A method without an entry cannot be served. */
   readonly needOf: (method: string) => RequiredPermissions<GrpcRequest> | undefined;
-  /** The one answer to a call that is refused. Left out: it ends with the error's gRPC status. */
+  /** Encodes the response to a rejected call. By default the call fails with a gRPC status. */
   readonly refusal?: (error: MqError, context: CallContext) => Buffer;
 }
 
-/** The server of a broker or a NameServer: nothing gets to a handler without passing the gate, in either protocol. */
+/** An RPC server that authorizes every gRPC call and remoting request before its handler runs. */
 export class GuardedServer {
-  /** Ports, connections and counters; methods come in by {@link open} alone. */
+  /** Ports, connections and counters. Methods can be registered only through {@link open}. */
   readonly rpc: Omit<RpcServer, 'register' | 'registerProto'>;
   readonly #server: RpcServer;
   readonly #authorizer: Authorizer;
@@ -53,12 +53,12 @@ export class GuardedServer {
     });
   }
 
-  /** Serves methods of a door, which knows what each of them needs (asserted). */
+  /** Serves the methods of an API. Asserts that the API declares the permissions of each method. */
   open(api: GrpcApi, methods: readonly RawMethod[]): void {
     for (const raw of methods) {
       const method = raw.path.slice(raw.path.lastIndexOf('/') + 1);
       const need = api.needOf(method);
-      assert(need !== undefined, `the door ${api.name} says what ${method} needs`);
+      assert(need !== undefined, `the ${api.name} API declares the permissions of ${method}`);
       this.#server.register(this.#guarded(raw, api, { api: api.name, method, need }));
     }
   }
@@ -126,7 +126,7 @@ export class GuardedServer {
   }
 }
 
-/** The same stream, whose listener hears only of messages that pass. */
+/** Wraps a stream so that its listener receives only the messages that pass the check. */
 function sift(
   stream: RpcStream<Buffer, Buffer>,
   passes: (message: Buffer) => boolean,

@@ -1,27 +1,32 @@
 import { groupOfGroupTopic, retryTopic } from '@raftmq/protocol';
 
-/** What is done to a resource, by RocketMQ's names. */
+/** An action on a resource, named as in RocketMQ's ACL. */
 export type Action = 'Pub' | 'Sub' | 'Create' | 'Update' | 'Delete' | 'Get' | 'List';
 
-/** One thing that a caller must be allowed. */
+/** One permission that a caller must have. */
 export interface Permission {
   readonly kind: 'Topic' | 'Group' | 'Cluster';
-  /** In full, with its namespace; `*` = all of that kind, or the cluster. */
+  /** The full name with its namespace; `*` means all resources of this kind, or the cluster. */
   readonly name: string;
-  /** One of them is enough. */
+  /** Any one of these actions is sufficient. */
   readonly actions: readonly Action[];
 }
 
 /**
- * What a method needs of its caller: to be one of our brokers, or all the permissions that a function finds in the request. That
- * one runs only for a policy that asks, and throws MqError for a request that cannot be read.
+ * What a method requires: that the caller is a broker, or has all permissions that a function
+ * derives from the request. The function runs only when a policy asks, and throws MqError for a
+ * malformed request.
  */
 export type RequiredPermissions<Request> = 'broker' | ((request: Request) => readonly Permission[]);
 
-/** The need of what touches no resource. */
+/** For methods that access no resource. */
 export const NO_PERMISSIONS = (): readonly Permission[] => [];
 
-/** A retry topic is part of its group, whose members write to it. @param name '' = all */
+/**
+ * A permission on a topic. A retry topic maps to its consumer group, whose members write to it.
+ *
+ * @param name '' means all topics
+ */
 export function onTopic(name: string, ...actions: Action[]): Permission {
   const group = groupOfGroupTopic(name);
   if (group === null || name !== retryTopic(group))
@@ -29,12 +34,12 @@ export function onTopic(name: string, ...actions: Action[]): Permission {
   return onGroup(group, ...new Set(actions.map((action) => (action === 'Pub' ? 'Sub' : action))));
 }
 
-/** @param name of a consumer group; '' = all */
+/** @param name a consumer group; '' means all groups */
 export function onGroup(name: string, ...actions: Action[]): Permission {
   return { kind: 'Group', name: name || '*', actions };
 }
 
-/** For what belongs to no topic and no group. */
+/** A permission for operations that concern no topic and no consumer group. */
 export function onCluster(action: Action): Permission {
   return { kind: 'Cluster', name: '*', actions: [action] };
 }

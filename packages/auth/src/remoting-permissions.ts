@@ -11,7 +11,7 @@ import {
 
 type RemotingPermissions = (request: Frame) => readonly Permission[];
 
-/** A name that is left out stands for all. */
+/** A missing field yields '', which means all resources. */
 const field = ({ fields }: Frame, name: string): string => fields[name] ?? '';
 
 const cluster =
@@ -32,7 +32,7 @@ const send: RemotingPermissions = (request) => [onTopic(decodeSendHeader(request
 const consume = groupAndTopic('Sub');
 const read = topic('Sub', 'Get');
 
-/** A group, and the topics of a list beside its name. */
+/** The permissions to consume as a group from the topics listed in `listName`. */
 function member(values: Values, groupName: string, listName: string): Permission[] {
   const topics = new Set(values.objects(listName).map((one) => one.text('topic')));
   const group = onGroup(values.text(groupName), 'Sub');
@@ -42,10 +42,13 @@ function member(values: Values, groupName: string, listName: string): Permission
 const lock: RemotingPermissions = ({ body }) =>
   member(Values.ofJson(body), 'consumerGroup', 'mqSet');
 
-/** What nobody has thought about needs the most; so does what only servers send. */
+/** Unknown requests, and requests that only servers send, require the strongest permission. */
 export const UNKNOWN_REQUEST_PERMISSIONS = cluster('Update');
 
-/** What each classic request needs, at brokers and NameServers. A new request code does not compile without its line. */
+/**
+ * The permissions that each remoting request requires, on brokers and NameServers. A new request
+ * code does not compile without an entry here.
+ */
 export const REMOTING_PERMISSIONS: Readonly<Record<keyof typeof requestCode, RemotingPermissions>> =
   {
     // Producers.
@@ -89,7 +92,7 @@ export const REMOTING_PERMISSIONS: Readonly<Record<keyof typeof requestCode, Rem
     GET_MIN_OFFSET: read,
     GET_EARLIEST_MSG_STORETIME: read,
 
-    // Messages. A position in the log may be that of any topic, whichever the request names.
+    // Messages. A commit log offset may belong to any topic, whatever topic the request names.
     QUERY_MESSAGE: read,
     VIEW_MESSAGE_BY_ID: () => [onTopic('', 'Get')],
     CONSUME_MESSAGE_DIRECTLY: (request) => [

@@ -1,25 +1,28 @@
 import { MqError } from '@raftmq/base';
 
-/** Characters of all names and values, with {@link ENTRY_LENGTH} more for each. */
+/** Limit on the characters of all names and values; each entry adds {@link ENTRY_LENGTH}. */
 const LENGTH_MAX = 4 * 1024 * 1024;
 const ENTRY_LENGTH = 128;
 
-/** Texts that operators leave at a NameServer, by namespace and key. In memory only. */
+/** RocketMQ's key-value configuration (`mqadmin updateKvConfig`), kept in memory only. */
 export class KvConfig {
   readonly #namespaces = new Map<string, Map<string, string>>();
   #length = 0;
 
-  /** Of its limit, from 0 to 1. */
+  /** The fraction of the capacity in use, from 0 to 1. */
   get usedShare(): number {
     return this.#length / LENGTH_MAX;
   }
 
-  /** Undefined when it has no entry. */
+  /** Returns undefined for a namespace without entries. */
   namespace(namespace: string): ReadonlyMap<string, string> | undefined {
     return this.#namespaces.get(namespace);
   }
 
-  /** @param value undefined deletes it. @throws MqError TOO_MANY_REQUESTS */
+  /**
+   * @param value undefined deletes the entry
+   * @throws MqError TOO_MANY_REQUESTS when the capacity would be exceeded
+   */
   set(namespace: string, key: string, value: string | undefined): void {
     const entries = this.#namespaces.get(namespace) ?? new Map<string, string>();
     const lengthOf = (text: string | undefined): number =>
@@ -28,7 +31,7 @@ export class KvConfig {
     if (length > LENGTH_MAX)
       throw new MqError(
         'TOO_MANY_REQUESTS',
-        `a NameServer keeps ${LENGTH_MAX} characters of keys and values; delete some with deleteKvConfig`,
+        `the key-value configuration is limited to ${LENGTH_MAX} characters; delete entries with mqadmin deleteKvConfig`,
       );
     this.#length = length;
     if (value === undefined) entries.delete(key);

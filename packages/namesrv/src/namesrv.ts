@@ -20,10 +20,10 @@ import { remotingApi } from './remoting-api.js';
 
 /** A registration with its topics: 50,000 topics take some 5 MiB. */
 const RECEIVE_BYTES_MAX = 64 * 1024 * 1024;
-/** Addresses that a lost client is told. */
+/** The number of broker addresses in the wrong-port hint. */
 const BROKERS_NAMED_MAX = 5;
 
-/** One NameServer: the route table behind its gRPC port, and the metrics port. */
+/** One NameServer: the route table, its gRPC and remoting port, and the metrics port. */
 export class Namesrv {
   readonly probe = new NamesrvProbe();
   readonly #config: NamesrvConfig;
@@ -39,8 +39,8 @@ export class Namesrv {
   #stopping = false;
 
   /**
-   * @param anyMetricsPort nobody chose the metrics port: the next free one will do
-   * @param policy decides about every call; left out: all may do everything that is not for brokers only
+   * @param anyMetricsPort the metrics port was not configured, so the next free port may be used
+   * @param policy authorizes every call; see `AuthorizerOptions.policy`
    * @throws MqError CONFIG_INVALID
    */
   constructor(
@@ -50,7 +50,7 @@ export class Namesrv {
     clock: Clock = systemClock,
     policy?: Policy,
   ) {
-    // Tools change it in place.
+    // A copy, because `mqadmin updateNamesrvConfig` modifies it.
     this.#config = { ...config };
     this.#clock = clock;
     this.#logger = logger;
@@ -61,7 +61,8 @@ export class Namesrv {
     const apis = new GuardedServer(authorizer, {
       host: config.host,
       port: config.port,
-      // No broker needs it here; an SDK that was given this address begins with it, and is told where to go.
+      // Brokers do not use TLS here. An SDK that was given this address by mistake starts with TLS,
+      // and needs the handshake to receive the wrong-port hint.
       tls: { selfSignedDirectory: null },
       hint: () => this.#hint(),
       remoting: remotingApi({
@@ -116,7 +117,7 @@ export class Namesrv {
     return this.#observability.port;
   }
 
-  /** @throws MqError CONFIG_INVALID when a port is taken; nothing stays open then */
+  /** @throws MqError CONFIG_INVALID if a port is in use; everything is closed again in that case */
   async start(): Promise<void> {
     const { stopTimeoutMs } = this.#config;
     await this.#server.start();
@@ -136,13 +137,13 @@ export class Namesrv {
     this.#lifecycle.opened('expiry scan', () => this.#cancelScan());
   }
 
-  /** Says good-bye to brokers, lets queries finish, closes the ports. */
+  /** Ends the registration streams, lets queries finish, and closes the ports. */
   async stop(): Promise<void> {
     this.#stopping = true;
     await this.#lifecycle.close(this.#config.stopTimeoutMs + 1_000);
   }
 
-  /** What somebody reads who looks for something at a port that does not have it. */
+  /** The text for a client that connected to the wrong port. */
   #hint(): string {
     const addresses = this.#table
       .cluster(this.#clock.monotonicMs())
@@ -150,9 +151,9 @@ export class Namesrv {
     // Replicas behind a load balancer have one address.
     const brokers = [...new Set(addresses)].slice(0, BROKERS_NAMED_MAX).join(';');
     return [
-      'You reached a RaftMQ NameServer, which is for brokers, tools and classic clients.',
+      'You reached a RaftMQ NameServer, which is for brokers, tools and remoting clients.',
       `RocketMQ clients (version 5, gRPC) need the endpoints ${brokers === '' ? 'of a broker, port 8081 by default; none is registered here now' : brokers}.`,
-      `Classic clients ask its port ${this.port} for routes.`,
+      `Remoting clients query routes on port ${this.port}.`,
       `Metrics and health checks are at its HTTP port ${this.metricsPort}.`,
     ].join(' ');
   }
@@ -161,7 +162,7 @@ export class Namesrv {
     this.#cancelScan = this.#clock.setTimer(this.#config.scanIntervalMs, () => {
       const expired = this.#table.expire(this.#clock.monotonicMs(), this.#config.brokerExpiryMs);
       this.probe.expiredReplicas += expired;
-      if (expired > 0) this.#logger.warn({ expired }, 'dropped silent replicas');
+      if (expired > 0) this.#logger.warn({ expired }, 'replica registrations expired');
       this.#scheduleScan();
     });
   }

@@ -3,7 +3,7 @@ import { type GuardedServer } from '@raftmq/auth';
 import { type KvConfig } from './kv-config.js';
 import { type RouteTable } from './route-table.js';
 
-/** Counters of a NameServer: plain fields, read at scrape. */
+/** The counters of a NameServer, read when metrics are scraped. */
 export class NamesrvProbe {
   registrations = 0;
   refusedRegistrations = 0;
@@ -39,12 +39,12 @@ export function namesrvMetrics(
     ),
     counter(
       'raftmq_namesrv_registrations_refused_total',
-      'Registrations not taken over.',
+      'Registrations rejected.',
       () => probe.refusedRegistrations,
     ),
     counter(
       'raftmq_namesrv_replicas_expired_total',
-      'Replicas dropped for their silence.',
+      'Replicas removed because their registration expired.',
       () => probe.expiredReplicas,
     ),
     counter(
@@ -62,7 +62,7 @@ export function namesrvMetrics(
     gauge('raftmq_namesrv_topics', 'Topics known, counted per group.', () => table.topicCount),
     gauge(
       'raftmq_namesrv_kv_used_ratio',
-      'Share of the room for keys and values of mqadmin that is used.',
+      'Fraction of the key-value configuration capacity in use.',
       () => kv.usedShare,
     ),
     gauge('raftmq_namesrv_connections', 'Open connections.', () => server.connections),

@@ -14,8 +14,9 @@ const TOPIC_NAME_LENGTH_MAX = 255;
 const ADDRESS_LENGTH_MAX = 255;
 
 /**
- * Whether a registration makes sense by itself, whatever is known already.
- * @returns why not, and what to do; null = it does
+ * Validates a registration on its own, without looking at the route table.
+ *
+ * @returns the reason why the registration is invalid, or null
  */
 export function faultOf(registration: BrokerRegistration): string | null {
   const { cluster, group, nodeId, startedAtMs, term, leaderId, topicsVersion, topics } =
@@ -35,7 +36,9 @@ export function faultOf(registration: BrokerRegistration): string | null {
     if (address !== '' && !isAddress(address)) return `address ${quote(address)} is not host:port`;
   }
   const bad = topics.find((topic) => !isTopic(topic));
-  return bad === undefined ? null : `topic ${quote(bad.name)} has impossible values`;
+  return bad === undefined
+    ? null
+    : `topic ${quote(bad.name)} has an invalid name, queue count or permission`;
 }
 
 function isTopic(topic: RouteTopic): boolean {

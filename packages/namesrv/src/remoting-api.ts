@@ -35,18 +35,21 @@ interface ApiParts {
   readonly hint: () => string;
 }
 
-/** A producer sends along the route of this name when its own topic has none. */
+/** A producer uses the route of this topic when its own topic does not exist yet. */
 const TEMPLATE_TOPIC = 'TBW102';
-/** The namespace of `mqadmin updateOrderConf`: by topic, the queues that producers use, as `broker-a:4;broker-b:4`. */
+/**
+ * The namespace of `mqadmin updateOrderConf`. It maps a topic to the queues that producers use, for
+ * example `broker-a:4;broker-b:4`.
+ */
 const ORDER_NAMESPACE = 'ORDER_TOPIC_CONFIG';
 /** RocketMQ's name of `scanIntervalMs`. */
 const SCAN_INTERVAL = 'scanNotActiveBrokerInterval';
 const NO_ENTRY: FrameContent = {
   code: responseCode.QUERY_NOT_FOUND,
-  remark: 'this NameServer has no such entry; it keeps them only while it runs',
+  remark: 'no such entry on this NameServer; entries are lost when it restarts',
 };
 
-/** What classic clients and tools ask a NameServer. */
+/** Handles the requests that remoting clients and `mqadmin` send to a NameServer. */
 export function remotingApi(parts: ApiParts): RemotingHandler {
   return async (request) => {
     try {
@@ -77,7 +80,7 @@ function respond(parts: ApiParts, request: Frame): FrameContent {
       return jsonResponse({ topicList: [TRACE_TOPIC, PARKED_TRANSACTIONS_TOPIC, ...groups] });
     }
     case requestCode.DELETE_TOPIC_IN_NAMESRV:
-      // Tools delete it at the brokers first, whose next registration takes it out of the routes.
+      // Tools delete the topic on the brokers first, and the next registration removes its route.
       return SUCCESS;
     case requestCode.PUT_KV_CONFIG:
       kv.set(fields.label('namespace'), fields.label('key'), fields.text('value'));
@@ -108,7 +111,7 @@ function respond(parts: ApiParts, request: Frame): FrameContent {
     case requestCode.UPDATE_NAMESRV_CONFIG: {
       const { name, value } = settingIn(request.body);
       changeSetting(config, name === SCAN_INTERVAL ? 'scanIntervalMs' : name, value);
-      logger.info({ setting: name, value }, 'a setting changed, until the next start');
+      logger.info({ setting: name, value }, 'setting changed until the next restart');
       return SUCCESS;
     }
     default:
@@ -117,14 +120,18 @@ function respond(parts: ApiParts, request: Frame): FrameContent {
 }
 
 function wipe({ table, logger }: ApiParts, group: string, isWiped: boolean): number {
-  logger.info({ group, isWritable: !isWiped }, 'routes for classic producers were changed by hand');
+  logger.info(
+    { group, isWritable: !isWiped },
+    'write permission for remoting producers changed by an operator',
+  );
   return table.setWiped(group, isWiped);
 }
 
 /**
- * Some names have a route without being a topic. The template: the broker then makes the topic, or says how to. Replies, which
- * are not stored. The name of a broker group, which `mqadmin clusterRT` sends to.
- * And a retry topic before its first use, as a client that finds no route asks again only after 30 s.
+ * Some names have a route although no such topic exists: the template topic (the broker then
+ * creates the topic, or explains how to); reply topics, whose messages are not stored; the name of
+ * a broker group, to which `mqadmin clusterRT` sends; and a retry topic before its first use,
+ * because a client that finds no route waits 30 s before it asks again.
  */
 function routeOf(table: RouteTable, name: string, nowMs: number): GroupRoute[] {
   const routes = table.topicRoute(name, nowMs);
@@ -175,7 +182,10 @@ function clusterResponse(groups: readonly GroupRoute[]): FrameContent {
   });
 }
 
-/** The master, id 0, is the leader; during an election another replica, which passes requests on. Others have their id + 1. */
+/**
+ * Broker id 0 (the master) is the leader, or during an election another replica, which forwards
+ * requests. The other replicas have their node id + 1.
+ */
 function brokerData({ cluster, group, replicas }: GroupRoute): object {
   const addresses = replicas.map(
     ({ nodeId, remotingAddress }, i) => [i === 0 ? 0 : nodeId + 1, remotingAddress] as const,

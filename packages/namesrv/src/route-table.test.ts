@@ -82,7 +82,7 @@ describe('the leader', () => {
     expect(view()).toBe('5/1: 1 0');
   });
 
-  test('is unknown in a new term until somebody names it, then stays for that term', () => {
+  test('is unknown in a new term until a replica reports it, then stays for that term', () => {
     register({ nodeId: 0, term: 3, leaderId: 0 });
     register({ nodeId: 1, term: 4, leaderId: -1 });
     expect(view()).toBe('4/-1: 0 1');
@@ -206,7 +206,7 @@ describe('a replica', () => {
     expect(table.topicRoute('t', 0)).toEqual([]);
   });
 
-  test('that registered anew stays when its old stream closes', () => {
+  test('that registered again stays when its old stream closes', () => {
     register({}, streams[0]);
     register({ startedAtMs: 2_000 }, streams[3]);
     table.streamClosed(streams[0]);
@@ -249,8 +249,8 @@ describe('refuses', () => {
     ['is not host:port', { raftAddress: 'h:65536' }],
     ['is not host:port', { raftAddress: 'h h:1' }],
     ['6 topics are more', { topics: Array.from({ length: 6 }, (_, i) => topic(`t${i}`)) }],
-    ['impossible values', { topics: [topic('')] }],
-    ['impossible values', { topics: [topic('t', -1)] }],
+    ['invalid name, queue count or permission', { topics: [topic('')] }],
+    ['invalid name, queue count or permission', { topics: [topic('t', -1)] }],
   ])('a wrong %s', (reason, change) => {
     expect(register(change, {})).toContain(reason);
     expect(view()).toBe('nothing');

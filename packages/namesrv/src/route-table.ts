@@ -10,7 +10,7 @@ import { faultOf, type RegistrationLimits } from './registration-check.js';
 type StreamToken = object;
 
 interface ReplicaRecord {
-  /** Without its topics, which `topics` has. */
+  /** Stored without its topics, which are in `topics`. */
   registration: BrokerRegistration;
   topics: readonly RouteTopic[];
   topicsVersion: number;
@@ -21,24 +21,26 @@ interface ReplicaRecord {
 interface GroupRecord {
   readonly cluster: string;
   readonly group: string;
-  /** Highest term that any replica told of, and the leader first named in it; -1 = none named yet. */
+  /** The highest term reported by any replica, and the first leader reported for it (-1 = none). */
   term: number;
   leaderId: number;
-  /** Of the leader with the newest list. Kept while the group elects. */
+  /** The newest topic list of a leader, and its version. Kept during elections. */
   topicsVersion: number;
   topics: ReadonlyMap<string, RouteTopic>;
   readonly replicas: Map<number, ReplicaRecord>;
-  /** An operator wants no classic producers there. */
+  /**
+   * An operator has removed the write permission for remoting producers (`mqadmin wipeWritePerm`).
+   */
   isWiped: boolean;
 }
 
 /**
- * Who is where: all groups, replicas and topics that brokers registered. A function of its inputs; the caller passes
- * the time and says when streams close.
- *
- * The rules: an older term never overwrites the leader of a newer one; a registration of an older start of a process
- * never replaces one of a newer start; only the leader's list of topics enters the routes, and never an older one; a
- * closed stream removes its replica at once, silence removes it in `expire`. A group without replicas is forgotten.
+ * All broker groups, replicas and topics that brokers have registered. Deterministic: the caller
+ * passes the time and reports closed streams.
+ * | Invariants: an older term never overwrites the leader of a newer term. A registration from an
+ * earlier start of a process never replaces one from a later start. Only the leader's topic list
+ * enters the routes, and its version never decreases. A closed stream removes its replica at once;
+ * `expire` removes replicas that stopped registering. A group without replicas is removed.
  */
 export class RouteTable {
   readonly #limits: RegistrationLimits;
@@ -65,9 +67,10 @@ export class RouteTable {
   }
 
   /**
-   * Takes over what a replica says about itself.
-   * @param stream the Register stream that it came on
-   * @param nowMs monotonic
+   * Records a replica's registration.
+   *
+   * @param stream the Register stream on which it arrived
+   * @param nowMs monotonic time
    */
   register(registration: BrokerRegistration, stream: StreamToken, nowMs: number): RegistrationAck {
     const fault = faultOf(registration);
@@ -89,7 +92,9 @@ export class RouteTable {
       );
     if (!this.#groups.has(key)) {
       if (this.#groups.size >= this.#limits.maxGroups)
-        return refused(`there are ${this.#groups.size} groups, the NameServer's maxGroups`);
+        return refused(
+          `the NameServer already has ${this.#groups.size} broker groups, which is its maxGroups`,
+        );
       this.#groups.set(key, group);
     }
     const { topicsVersion, nodeId } = registration;
@@ -105,14 +110,15 @@ export class RouteTable {
     return { topicsVersion, refused: '' };
   }
 
-  /** Forgets what came on a stream that closed; a replica that registered on a newer stream meanwhile stays. */
+  /** Removes the replicas of a closed stream, unless they have registered on a newer stream. */
   streamClosed(stream: StreamToken): void {
     this.#removeReplicas((replica) => replica.stream === stream);
   }
 
   /**
-   * Removes replicas that were silent for `silenceMs`.
-   * @returns how many
+   * Removes replicas that have not registered for `silenceMs`.
+   *
+   * @returns the number of removed replicas
    */
   expire(nowMs: number, silenceMs: number): number {
     return this.#removeReplicas((replica) => nowMs - replica.seenMs >= silenceMs);
@@ -133,15 +139,17 @@ export class RouteTable {
     return this.#sorted().map((group) => routeOf(group, null, nowMs));
   }
 
-  /** The topics of one cluster, or with null of all, each once. */
+  /** The distinct topic names of one cluster, or of all clusters if `cluster` is null. */
   topicNames(cluster: string | null): string[] {
     const groups = this.#sorted().filter((group) => cluster === null || group.cluster === cluster);
     return [...new Set(groups.flatMap(({ topics }) => [...topics.keys()]))];
   }
 
   /**
-   * Notes whether classic producers are to keep away from the broker groups of a name, for as long as these are known.
-   * @returns how many topics they have
+   * Removes or restores the write permission that remoting producers see for the broker groups with
+   * this name. The setting lasts as long as a group stays registered.
+   *
+   * @returns the number of topics of these groups
    */
   setWiped(name: string, isWiped: boolean): number {
     const groups = this.#sorted().filter(({ group }) => group === name);
@@ -191,7 +199,7 @@ function refused(reason: string): RegistrationAck {
   return { topicsVersion: 0, refused: reason };
 }
 
-/** The topics that a registration stands for; null when it refers to a list that did not come on this stream. */
+/** The full topic list of a registration; null if it builds on a list unknown to this stream. */
 function topicsOf(
   registration: BrokerRegistration,
   before: ReplicaRecord | undefined,
@@ -202,7 +210,7 @@ function topicsOf(
   if (!topicsUnchanged) return topics;
   if (before?.stream !== stream) return null;
   if (before.topicsVersion === topicsVersion) return before.topics;
-  // Some of the changes may be known: a replica does not wait for the answer before it tells of more.
+  // Some changes may already be applied: a replica sends more without waiting for the response.
   if (before.topicsVersion < changedSinceVersion || changedTopics.length === 0) return null;
   const changed = new Set(changedTopics);
   return before.topics.filter(({ name }) => !changed.has(name)).concat(topics);
@@ -217,7 +225,7 @@ function takeLeader(group: GroupRecord, { term, leaderId }: BrokerRegistration):
   }
 }
 
-/** Takes the list of the present leader, which may have come before it was known to lead. */
+/** Adopts the current leader's topic list, which may have arrived before it was elected. */
 function takeTopics(group: GroupRecord): void {
   const leader = group.replicas.get(group.leaderId);
   if (leader === undefined || leader.registration.term !== group.term) return;
@@ -226,7 +234,7 @@ function takeTopics(group: GroupRecord): void {
   group.topics = new Map(leader.topics.map((topic) => [topic.name, topic]));
 }
 
-/** The leader's replica first, then by number. A leader that is not registered is none. */
+/** Lists the leader first, then the others by node id. An unregistered leader is reported as -1. */
 function routeOf(group: GroupRecord, topic: RouteTopic | null, nowMs: number): GroupRoute {
   const leaderId = group.replicas.has(group.leaderId) ? group.leaderId : -1;
   const replicas = [...group.replicas.values()]

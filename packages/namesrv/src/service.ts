@@ -31,7 +31,7 @@ const NEEDS: Readonly<Record<string, RequiredPermissions<GrpcRequest>>> = {
   GetCluster: () => [onCluster('Get')],
 };
 
-/** The gRPC door of a NameServer. */
+/** The gRPC API of a NameServer, with the permissions that its methods require. */
 export const namesrvApi: GrpcApi = { name: 'namesrv', needOf: (method) => NEEDS[method] };
 
 function topicIn(bytes: Buffer): string {
@@ -39,7 +39,7 @@ function topicIn(bytes: Buffer): string {
   try {
     return (request.decode(bytes) as { topic: string }).topic;
   } catch (error) {
-    throw new MqError('BAD_REQUEST', `the request is no TopicRouteRequest: ${errorText(error)}`);
+    throw new MqError('BAD_REQUEST', `invalid TopicRouteRequest: ${errorText(error)}`);
   }
 }
 

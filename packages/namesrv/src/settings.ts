@@ -17,47 +17,47 @@ export const namesrvSettings = {
     default: 9876,
     min: 0,
     max: 65_535,
-    doc: 'Port for brokers and for route queries. 0 = any; the ready line tells which.',
+    doc: 'Port for brokers and for route queries. 0 = any free port, which the ready line reports.',
   }),
   metricsPort: count({
     default: 5557,
     min: 0,
     max: 65_535,
-    doc: 'HTTP port for /metrics, /livez and /readyz. 0 = any. Not set: 5557, or the next free one.',
+    doc: 'HTTP port for /metrics, /livez and /readyz. 0 = any free port. If not set, 5557 or the next free port.',
   }),
   brokerExpiryMs: ms({
     default: 120_000,
     min: 1_000,
     max: 3_600_000,
-    doc: 'A replica that is silent for this long leaves the routes. Brokers register every 30 s: lower values than 90 s drop healthy ones.',
+    doc: 'A replica that has not registered for this long is removed from the routes. Brokers register every 30 s, so values below 90 s can remove healthy replicas.',
   }),
   scanIntervalMs: ms({
     default: 5_000,
     min: 50,
     max: 600_000,
-    doc: 'Pause between two searches for silent replicas.',
+    doc: 'Interval between scans for expired replica registrations.',
   }),
   maxGroups: count({
     default: 1_024,
     min: 1,
     max: 65_536,
-    doc: 'Broker groups known at a time; registrations of more are refused.',
+    doc: 'Maximum number of broker groups. Registrations of further groups are rejected.',
   }),
   maxTopics: count({
     default: 50_000,
     min: 1,
     max: 1_000_000,
-    doc: 'Topics of one group; a registration with more is refused.',
+    doc: 'Maximum number of topics per broker group. A registration with more is rejected.',
   }),
   maxConnections: count({
     default: 10_000,
     min: 16,
     max: 1_000_000,
-    doc: 'Open connections; more are closed at once.',
+    doc: 'Maximum number of open connections. Further connections are closed immediately.',
   }),
   orderMessageEnable: flag({
     default: false,
-    doc: 'Routes for classic clients carry what "mqadmin updateOrderConf" has set for their topic.',
+    doc: 'Include the order configuration set by "mqadmin updateOrderConf" in routes for remoting clients.',
   }),
   stopTimeoutMs: ms({
     default: 3_000,
@@ -80,13 +80,18 @@ const LIVE_SETTINGS = [
   'orderMessageEnable',
 ] as const;
 
-/** Changes a setting in place. @param text as behind its flag. @throws MqError BAD_REQUEST */
+/**
+ * Changes a setting in place.
+ *
+ * @param text the value as on the command line
+ * @throws MqError BAD_REQUEST
+ */
 export function changeSetting(config: NamesrvConfig, name: string, text: string): void {
   const live = LIVE_SETTINGS.find((one) => one === currentSettingName(name));
   if (live === undefined)
     throw new MqError(
       'BAD_REQUEST',
-      `${name} is none of the settings that change while a NameServer runs: ${LIVE_SETTINGS.join(', ')}`,
+      `${name} cannot be changed while the NameServer runs; these settings can: ${LIVE_SETTINGS.join(', ')}`,
     );
   try {
     Object.assign(config, { [live]: namesrvSettings[live].parse(text) });

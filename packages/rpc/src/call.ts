@@ -1,16 +1,17 @@
 import { type CancelSignal } from '@raftmq/base';
 
 /**
- * What became of an answer that its caller may not have. `cut off`: the call ended before the answer, or the caller took it
- * back when the answer was on its way. The others: all was written, and before another sign of life the connection broke
- * (`broken`), or was closed from there (`hung up`), as callers do that have what they wanted, and systems for those that died.
+ * Why a caller may have missed a response. `cut off`: the call ended before the response, or the
+ * caller canceled it while the response was in flight. In the other cases the response was written,
+ * but before the caller confirmed it the connection failed (`broken`) or was closed by the other
+ * end (`hung up`): by a caller that is done, or by the operating system of one that crashed.
  */
 export type ResponseLoss = 'cut off' | 'broken' | 'hung up';
 
-/** Hears of a lost answer, once at most. Must not throw. */
+/** Called at most once when a response may have been lost. Must not throw. */
 export type ResponseWatch = (loss: ResponseLoss) => void;
 
-/** What a handler knows about the call it answers. */
+/** What a handler knows about its call. */
 export interface CallContext {
   /** `/package.Service/Method`. */
   readonly path: string;
@@ -25,8 +26,8 @@ export interface CallContext {
   /** Aborted when the caller cancels, its deadline passes or its connection breaks. Made at first use. */
   readonly signal: CancelSignal;
   /**
-   * Watches over the answer until its caller has given a sign of life after it, which may be long after the call. One watch
-   * per call; at once when the answer is lost already.
+   * Watches the response until the caller confirms it with a PING acknowledgment, which may be long
+   * after the call. One watch per call; it fires at once if the response is already lost.
    */
   watchResponse(watch: ResponseWatch): void;
   /** Sends the response headers now instead of with the first message; later calls do nothing. */
@@ -36,15 +37,16 @@ export interface CallContext {
 /** The writing half of a stream. */
 export interface StreamWriter<Out> {
   /**
-   * Hands one message over, in order; drops it when the stream is closed. The caller gives a Buffer away.
-   * @returns false when more than the high-water mark waits: write on only after `drained()`
+   * Queues one message, in order; drops it if the stream is closed. Takes ownership of a Buffer.
+   *
+   * @returns false above the high-water mark (backpressure): wait for `drained()` before writing
    */
   write(message: Out): boolean;
-  /** Resolves when there is room again, or when the stream is closed. */
+  /** Resolves when the queue is below the high-water mark again, or the stream is closed. */
   drained(): Promise<void>;
-  /** Messages handed over and not yet taken by the connection. */
+  /** The number of queued messages that the connection has not sent yet. */
   readonly pending: number;
-  /** Their bytes. */
+  /** The size of the queued messages. */
   readonly pendingBytes: number;
   readonly closed: boolean;
 }
@@ -60,18 +62,21 @@ export interface StreamListener<In> {
 
 /** Both halves of a stream; the same on either end of a call. */
 export interface RpcStream<In, Out> extends StreamWriter<Out> {
-  /** Starts delivery; what came before waits. Call it once. */
+  /** Starts delivery; earlier messages are buffered until then. Call it once. */
   listen(listener: StreamListener<In>): void;
-  /** Stops delivery, and soon the sender, until `resume`. */
+  /** Stops delivery until `resume`. Flow control soon stops the sender too. */
   pause(): void;
   resume(): void;
-  /** Server: ends the call with OK. Client: says that no more messages will come. Messages before it are delivered. */
+  /** On a server, ends the call with OK. On a client, half-closes it. Queued messages are sent. */
   end(): void;
-  /** Server: ends the call with the status of `error`. Client: cancels the call. Messages that wait may be lost. */
+  /**
+   * On a server, ends the call with the status of `error`. On a client, cancels the call. Queued
+   * messages may be lost.
+   */
   fail(error: Error): void;
 }
 
-/** A method that works on the bytes of its messages. Returned Buffers are given away. */
+/** A method that works on encoded messages. The server takes ownership of returned Buffers. */
 export type RawMethod =
   | {
       readonly kind: 'unary';
@@ -99,8 +104,8 @@ export type RawMethod =
 export type RawMethodOf<Kind extends RawMethod['kind']> = Extract<RawMethod, { kind: Kind }>;
 
 /**
- * Handlers of a service by method name, on decoded messages. The parameter types are the caller's knowledge of the
- * `.proto` file; nothing checks them.
+ * The handlers of a service by method name, on decoded messages. The parameter types are not
+ * checked against the `.proto` file.
  */
 export type ProtoHandlers = Readonly<Record<string, ProtoHandler>>;
 

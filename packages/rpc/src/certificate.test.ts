@@ -8,7 +8,7 @@ const source = { selfSignedDirectory: mkdtempSync(join(tmpdir(), 'raftmq-certifi
 afterAll(() => rmSync(source.selfSignedDirectory, { recursive: true }));
 
 test.each(['server-cert.pem', 'server-key.pem'])(
-  'a self-signed pair whose %s is empty is made anew, and kept',
+  'a self-signed pair whose %s is empty is generated again and stored',
   async (name) => {
     const first = await loadCertificate(source);
     truncateSync(join(source.selfSignedDirectory, name));

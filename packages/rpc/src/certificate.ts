@@ -6,8 +6,8 @@ import { join } from 'node:path';
 import { errorText, MqError } from '@raftmq/base';
 
 /**
- * Where a server's certificate comes from: the operator's files, or a directory for one that we make ourselves. Without a
- * directory that is made for the first client that wants TLS, and not kept.
+ * The source of a server's certificate: the operator's files, or a directory for a self-signed
+ * certificate. Without a directory, one is generated in memory for the first TLS client.
  */
 export type TlsSource =
   | { readonly certificateFile: string; readonly keyFile: string }
@@ -24,9 +24,10 @@ const KEY_FILE = 'server-key.pem';
 const VALID_YEARS = 10;
 
 /**
- * Reads the certificate; in self-signed mode makes it at the first start and keeps it (key with mode 0600), so that it
- * stays the same over restarts; a damaged one is made anew.
- * @throws MqError CONFIG_INVALID when a file cannot be read or written
+ * Reads the certificate. In self-signed mode, generates and stores it at the first start (the key
+ * with mode 0600), so that it survives restarts. A damaged certificate is generated again.
+ *
+ * @throws MqError CONFIG_INVALID if a file cannot be read or written
  */
 export async function loadCertificate(source: TlsSource): Promise<Certificate> {
   if ('certificateFile' in source) {
@@ -56,7 +57,7 @@ export async function loadCertificate(source: TlsSource): Promise<Certificate> {
   } catch (error) {
     throw new MqError(
       'CONFIG_INVALID',
-      `cannot keep the self-signed certificate: ${errorText(error)}`,
+      `cannot store the self-signed certificate: ${errorText(error)}`,
       { cause: error },
     );
   }
@@ -88,9 +89,11 @@ async function writeWhole(path: string, bytes: Buffer): Promise<void> {
   await rename(temporary, path);
 }
 
-/** An ECDSA P-256 certificate for this host and for loopback. The library is loaded only here: it is large. */
+/**
+ * Generates an ECDSA P-256 certificate for this host and loopback. Loads the large library lazily.
+ */
 async function makeSelfSigned(): Promise<Certificate> {
-  // No `import()`: Jest, in which users run brokers, refuses those of installed packages.
+  // Not `import()`: users run brokers in Jest, which rejects it in installed packages.
   // eslint-disable-next-line @typescript-eslint/no-require-imports
   const { generate } = require('selfsigned') as typeof SelfSigned;
   const notBeforeDate = new Date();

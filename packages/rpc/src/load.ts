@@ -29,7 +29,7 @@ export interface ProtoMethod {
   readonly response: MessageCodec<object>;
 }
 
-/** Turns messages into bytes and back. `decode` throws a plain Error on bytes that are no such message. */
+/** Encodes and decodes one message type. `decode` throws a plain Error for malformed bytes. */
 export interface MessageCodec<T> {
   encode(message: T): Buffer;
   /** `bytes` fields are views of `bytes`. */
@@ -39,12 +39,13 @@ export interface MessageCodec<T> {
 const loaded = new Map<string, PackageDefinition>();
 
 /**
- * Reads one `.proto` file below `proto/`, with everything it imports; each file once per process.
+ * Loads one `.proto` file under `proto/` with its imports, once per process.
+ * | All files use the same options: keys are camelCase, and 64-bit integers and enums are numbers.
+ * Absent fields get their defaults ('', 0, false, [], and null for messages), except `optional`
+ * fields and oneof members, which stay absent. Each oneof adds a key with its own name, whose value
+ * is the name of the member that is present.
  *
- * One set of options for all: camelCase keys; 64-bit integers and enums as numbers; absent fields get their defaults
- * ('', 0, false, [] and null for messages), except `optional` ones and members of a oneof, which stay absent; each oneof
- * adds a key with its name that holds the name of the member present.
- * @throws MqError CONFIG_INVALID when the file is missing or cannot be parsed: the installation is incomplete
+ * @throws MqError CONFIG_INVALID if the file is missing or cannot be parsed
  */
 export function loadProto(file: string): PackageDefinition {
   const known = loaded.get(file);
@@ -65,8 +66,8 @@ export function loadProto(file: string): PackageDefinition {
 }
 
 /**
- * The file that declares a service or message, by its package: `apache.rocketmq.v2.X` is in
- * `apache/rocketmq/v2/service.proto`, `<owner>.<room>.v1.X` in `<owner>/<room>/v1/<room>.proto`.
+ * The file that declares a service or message: `apache/rocketmq/v2/service.proto` for
+ * `apache.rocketmq.v2.X`, and `<owner>/<name>/v1/<name>.proto` for `<owner>.<name>.v1.X`.
  */
 function fileOf(fullName: string): string {
   const parts = fullName.split('.').slice(0, 3);
@@ -98,9 +99,10 @@ export function loadService(fullName: string): ReadonlyMap<string, ProtoMethod> 
 }
 
 /**
- * The generic codec of a message by full name, such as `apache.rocketmq.v2.Settings`. `T` is what the caller knows about
- * its shape; nothing checks it.
- * @throws MqError CONFIG_INVALID when `proto/` has no such message
+ * The generic codec of a message, by its full name, such as `apache.rocketmq.v2.Settings`. The type
+ * `T` is not checked.
+ *
+ * @throws MqError CONFIG_INVALID if `proto/` has no such message
  */
 export function loadMessage<T extends object>(fullName: string): MessageCodec<T> {
   const definition = loadProto(fileOf(fullName))[fullName];
@@ -112,7 +114,7 @@ export function loadMessage<T extends object>(fullName: string): MessageCodec<T>
 
 const codecs = new WeakMap<object, MessageCodec<object>>();
 
-/** The generic codec of a message type, with a check in front that the library does not make. */
+/** The generic codec of a message type, with a wire format check that the library lacks. */
 function codecOf(definition: MessageTypeDefinition<object, object>): MessageCodec<object> {
   const known = codecs.get(definition.type);
   if (known !== undefined) return known;

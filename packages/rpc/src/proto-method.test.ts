@@ -86,7 +86,7 @@ test('bytes that are no such message fail their call alone', async () => {
   expect(server.probe.foreignErrors).toBe(0);
 });
 
-test('unknown fields are passed over', async () => {
+test('unknown fields are skipped', async () => {
   let topic = '';
   const { channel } = await serve(SERVICE, {
     GetTopicRoute: {

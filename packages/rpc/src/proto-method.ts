@@ -24,8 +24,8 @@ export function protoMethods(serviceName: string, handlers: ProtoHandlers): RawM
 }
 
 /**
- * Puts the generic codec around a handler of decoded messages. Bytes that are no such message end the call with
- * INVALID_ARGUMENT; the connection lives on.
+ * Wraps a handler of decoded messages in the generic codec. A malformed request ends the call with
+ * INVALID_ARGUMENT; the connection stays open.
  */
 function protoMethod(method: ProtoMethod, handler: ProtoHandler): RawMethod {
   const { path, request, response } = method;
@@ -67,7 +67,7 @@ function decode<T>(codec: MessageCodec<T>, bytes: Buffer): T {
   try {
     return codec.decode(bytes);
   } catch (error) {
-    throw new RpcError('INVALID_ARGUMENT', `these bytes are no such message: ${errorText(error)}`);
+    throw new RpcError('INVALID_ARGUMENT', `cannot decode the message: ${errorText(error)}`);
   }
 }
 

@@ -1,6 +1,6 @@
 import { MqError, type ErrorCode } from '@raftmq/base';
 
-/** The outcomes that gRPC itself knows, with their numbers on the wire. */
+/** The gRPC status codes. */
 export const rpcStatus = {
   OK: 0,
   CANCELLED: 1,
@@ -33,15 +33,16 @@ export function rpcStatusName(code: number): RpcStatus {
 }
 
 /**
- * A call that ended with another status than OK, on either side: a handler may throw one to choose the status, and a
- * channel rejects with one. Branch on `status`, never on `instanceof`.
+ * A call that ended with a status other than OK. A handler may throw an RpcError to choose the
+ * status, and a channel rejects with one. Branch on `status`, never on `instanceof`.
  */
 export class RpcError extends Error {
   override readonly name = 'RpcError';
   readonly status: RpcStatus;
   /**
-   * Whether the server certainly did not begin the call: it never left, or the server said so. Otherwise a failure of the
-   * transport leaves its outcome open.
+   * True if the server certainly did not start the call, so that a retry is safe: the call was
+   * never sent, or the server refused the stream. Otherwise the outcome of a transport failure is
+   * unknown.
    */
   readonly neverBegun: boolean;
 
@@ -63,7 +64,7 @@ export function isRpcError(error: unknown): error is RpcError {
   );
 }
 
-/** Which expected failure a gRPC status stands for when nothing better is known about the call. */
+/** The default MqError code for each gRPC status. */
 const mqErrorCodes: Readonly<Record<RpcStatus, ErrorCode>> = {
   OK: 'INTERNAL_ERROR',
   CANCELLED: 'REQUEST_TIMEOUT',
@@ -84,7 +85,7 @@ const mqErrorCodes: Readonly<Record<RpcStatus, ErrorCode>> = {
   UNAUTHENTICATED: 'UNAUTHORIZED',
 };
 
-/** An RpcError as an MqError, with the original as its cause; UNAVAILABLE becomes HA_NOT_AVAILABLE, and so on. */
+/** Converts an RpcError to an MqError, for example UNAVAILABLE to HA_NOT_AVAILABLE. */
 export function rpcErrorToMqError(error: RpcError): MqError {
   return new MqError(mqErrorCodes[error.status], error.message, { cause: error });
 }
@@ -107,12 +108,12 @@ const mqErrorStatuses: Partial<Record<ErrorCode, RpcStatus>> = {
   DISK_FULL: 'RESOURCE_EXHAUSTED',
 };
 
-/** The gRPC status of an expected failure, for services whose answers have no status field of their own. */
+/** The gRPC status of an MqError, for services whose responses have no status field. */
 export function defaultErrorStatus(error: MqError): RpcStatus {
   return mqErrorStatuses[error.code] ?? (error.status < 50000 ? 'INVALID_ARGUMENT' : 'INTERNAL');
 }
 
-/** Whether an error says that the program itself is broken: it must reach the top and stop the process. */
+/** Whether an error is a failed assertion, which must reach the top level and stop the process. */
 export function isImpossible(error: unknown): boolean {
   return (
     typeof error === 'object' &&
@@ -124,8 +125,8 @@ export function isImpossible(error: unknown): boolean {
 const DETAILS_BYTES_MAX = 1024;
 
 /**
- * Status text as it may travel: well-formed (a lone surrogate would make the encoder throw) and at most 1 KiB, since it
- * goes into a header that the other side bounds.
+ * Makes a status text safe to send in a header: well-formed (a lone surrogate would make the
+ * encoder throw) and at most 1 KiB.
  */
 export function statusDetails(text: string): string {
   const bytes = Buffer.from(text, 'utf8');

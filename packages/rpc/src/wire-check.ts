@@ -22,10 +22,11 @@ function wireTypeOf(type: string): number {
 type WireCheck = (bytes: Buffer) => void;
 
 /**
- * Makes the check of one message type, for the generic codec, which by itself clips fields that end behind the message
- * and reads fields of a wrong wire type as if they were right. Looks at the top level; unknown fields only have to be
- * whole.
- * @param descriptor a DescriptorProto as proto-loader gives it
+ * Builds the wire format check of one message type. Without it, the generic codec silently
+ * truncates fields that run past the end of the message, and accepts wrong wire types. Checks only
+ * the top level; unknown fields only have to be complete.
+ *
+ * @param descriptor a DescriptorProto from proto-loader
  */
 export function wireCheckOf(descriptor: object): WireCheck {
   const expected = new Map<number, { readonly wireType: number; readonly packable: boolean }>();
@@ -48,7 +49,7 @@ export function wireCheckOf(descriptor: object): WireCheck {
         (shape.packable && wireType === BYTES);
       if (field === 0 || !fits) throw new Error(`field ${field} has wire type ${wireType}`);
       at = skip(bytes, at, wireType);
-      if (at > bytes.length) throw new Error(`field ${field} ends behind the message`);
+      if (at > bytes.length) throw new Error(`field ${field} runs past the end of the message`);
     }
   };
 }
@@ -66,7 +67,7 @@ function skip(bytes: Buffer, at: number, wireType: number): number {
     case FIXED32:
       return at + 4;
     default:
-      throw new Error(`wire type ${wireType} is not in use`);
+      throw new Error(`wire type ${wireType} is not supported`);
   }
 }
 
@@ -75,10 +76,10 @@ function readVarint(bytes: Buffer, at: number): { readonly value: number; readon
   let factor = 1;
   for (let size = 0; size < 10; size++) {
     const byte = bytes[at++];
-    if (byte === undefined) throw new Error('a number ends early');
+    if (byte === undefined) throw new Error('truncated varint');
     value += (byte & 0x7f) * factor;
     if (byte < 0x80) return { value, end: at };
     factor *= 0x80;
   }
-  throw new Error('a number of more than 10 bytes');
+  throw new Error('varint longer than 10 bytes');
 }

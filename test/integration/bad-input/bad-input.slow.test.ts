@@ -51,7 +51,9 @@ afterEach(async () => {
     .map((name) => readFileSync(join(logs, name), 'utf8'))
     .join('');
   expect(
-    text.match(/^.*(in an unexpected way|handler failed|AssertionFailure|"level":60).*$/gm),
+    text.match(
+      /^.*(in an unexpected way|internal server error|handler failed|AssertionFailure|"level":60).*$/gm,
+    ),
   ).toBeNull();
   for (const { pid } of cluster.ready().nodes) process.kill(pid, 0);
   await waitFor(

@@ -21,7 +21,7 @@ type FoundAll = (error: null, addresses: readonly Dns.LookupAddress[]) => void;
 /** The one that `node:net` calls. */
 const dns = jest.requireActual<typeof Dns>('node:dns');
 
-/** Reserved: nobody listens there. */
+/** A reserved port without a listener. */
 const UNUSED_PORT = 1;
 const NOTHING = Buffer.alloc(0);
 const open = { deadlineMs: null };
@@ -79,11 +79,11 @@ describe('an address', () => {
       const body = Buffer.alloc(300_000, host);
       expect((await channel.unary('/t/Echo', body, open)).equals(body)).toBe(true);
     }
-    const nobody = await failureOf(
+    const refused = await failureOf(
       opened.channelTo(`two.invalid:${UNUSED_PORT}`).unary('/t/Echo', NOTHING, open),
     );
     // Each has its own failure.
-    for (const address of addresses) expect(nobody.message).toMatch(`ECONNREFUSED ${address}`);
+    for (const address of addresses) expect(refused.message).toMatch(`ECONNREFUSED ${address}`);
   });
 
   test.each(['nowhere', '127.0.0.1:', '127.0.0.1:99999', '127.0.0.1:x'])(
@@ -161,7 +161,7 @@ describe('TLS', () => {
 
   test.each([
     ['speaks HTTP/1.1 alone', ['http/1.1'], /cannot connect/],
-    ['knows nothing of ALPN', undefined, /it does not speak HTTP\/2/],
+    ['knows nothing of ALPN', undefined, /the server does not speak HTTP\/2/],
   ])('at a server that %s fails calls', async (_what, ALPNProtocols, message) => {
     const { certificate, key } = await loadCertificate({ selfSignedDirectory: tlsDirectory() });
     const server = createTlsServer(

@@ -6,16 +6,16 @@ import { ConnectionProbe } from '../http2/frames/limits.js';
 import { ByteBudget } from '../http2/message-memory.js';
 import { isImpossible } from '../status.js';
 
-/** Deadlines of calls are kept to this, and all other times to the second. */
+/** The timer resolution for call deadlines. All other timeouts have a resolution of one second. */
 const DEADLINE_GRAIN_MS = 5;
 const TICK_MS = 1_000;
 const READ_BUFFER_BYTES = 64 * 1024;
 
-/** What all channels of a process share: clock, turn, and the memory to read into. What fails is told to the calls. */
+/** What all channels of a process share: the timer, the flush scheduler and the read buffer. */
 class ChannelHost implements ConnectionHost {
   readonly turn = new FlushTurn();
   readonly probe = new ConnectionProbe();
-  /** Answers of any size are received. */
+  /** Responses of any size are accepted. */
   readonly partialMemory = new ByteBudget(Infinity);
   pendingBytes = 0;
   readonly #clock = new ConnectionClock(TICK_MS, DEADLINE_GRAIN_MS);
@@ -45,7 +45,7 @@ class ChannelHost implements ConnectionHost {
   crashed({ peer }: Connection, error: unknown): void {
     if (!isImpossible(error)) {
       const stack = error instanceof Error ? error.stack : undefined;
-      process.emitWarning(`a call to ${peer} met a failure of this program: ${errorText(error)}`, {
+      process.emitWarning(`internal error in a call to ${peer}: ${errorText(error)}`, {
         ...(stack === undefined ? {} : { detail: stack }),
       });
       return;

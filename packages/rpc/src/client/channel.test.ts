@@ -20,7 +20,7 @@ afterEach(() => opened.close());
 const NOTHING = Buffer.alloc(0);
 const open = { deadlineMs: null };
 
-/** Answers the first call of each connection. */
+/** Responds to the first call of each connection. */
 function responding(server: RawServer): void {
   server.welcome = (peer) =>
     void requested(peer, 1).then(
@@ -29,7 +29,7 @@ function responding(server: RawServer): void {
     );
 }
 
-/** A port that nobody listens on. */
+/** A port without a listener. */
 async function freePort(): Promise<number> {
   const server = createServer();
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
@@ -212,8 +212,7 @@ describe('listeners', () => {
     expect((await kept).toString()).toBe('well');
     expect(warning.mock.calls.map(([text]) => text)).toEqual(
       ['a', 'b', 'c'].map(
-        (name) =>
-          `a call to ${raw.address} met a failure of this program: the listener ${name} failed`,
+        (name) => `internal error in a call to ${raw.address}: the listener ${name} failed`,
       ),
     );
     // The clock goes on too.
@@ -306,7 +305,7 @@ describe('as time passes', () => {
 
   const inMs = (ms: number): number => performance.now() + ms;
 
-  test('a server that gives no sign of life is given up, with its calls', async () => {
+  test('a keepalive timeout closes the connection and fails its calls', async () => {
     const made = connections();
     const raw = await opened.rawServer();
     const channel = opened.channelTo(raw.address);
@@ -322,7 +321,7 @@ describe('as time passes', () => {
     expect(await call).toMatchObject({
       status: 'UNAVAILABLE',
       neverBegun: false,
-      message: `the connection broke to ${raw.address}: it gave no sign of life`,
+      message: `lost the connection to ${raw.address}: the server did not respond`,
     });
   });
 
@@ -357,11 +356,11 @@ describe('as time passes', () => {
     expect(await call).toMatchObject({
       status: 'UNAVAILABLE',
       neverBegun: true,
-      message: `cannot connect to ${raw.address}: it gave no sign of life`,
+      message: `cannot connect to ${raw.address}: the server did not respond`,
     });
   });
 
-  test('a server that does not let a connection go speaks to nobody in the end', async () => {
+  test('a connection that the server never closes is closed by the client', async () => {
     const made = connections();
     const raw = await opened.rawServer();
     raw.welcome = ({ socket }) => (socket.allowHalfOpen = true);

@@ -1,3 +1,10 @@
+/*
+ * The gRPC client. A channel keeps one HTTP/2 connection to one server, reconnects with exponential
+ * backoff, and enforces deadlines and keepalives.
+ * | A channel never retries a call: `RpcError.neverBegun` tells the caller whether a retry is safe.
+ * Producers, consumers, brokers (forwarding, registration) and NameServer clients use it.
+ */
+
 import { connect as connectPlain, isIP, type OnReadOpts, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { errorText, MqError, parseHostPort, type CancelSignal } from '@raftmq/base';
@@ -19,17 +26,23 @@ export interface RpcChannelOptions {
   readonly address: string;
   /** null = plaintext. */
   readonly tls: ClientTls | null;
-  /** After this long the server is asked for a sign of life; default 60 s. Given up after the second time, 20 s. */
+  /**
+   * Sends a keepalive PING after this much silence (default 60 s), and closes the connection if the
+   * PING is not acknowledged within `keepaliveTimeoutMs` (default 20 s).
+   */
   readonly keepaliveMs?: number;
   readonly keepaliveTimeoutMs?: number;
-  /** Pauses between attempts to connect. Default 100 ms, growing to 5 s. */
+  /** The reconnect backoff. By default it starts at 100 ms and grows to 5 s. */
   readonly reconnectMinMs?: number;
   readonly reconnectMaxMs?: number;
-  /** Has the last word on the headers of every call. */
+  /** Returns the final headers of every call, for example with a signature. */
   readonly sign?: CallSigner | undefined;
 }
 
-/** @param request null for a stream of requests @returns the headers that travel */
+/**
+ * @param request null for a stream of requests
+ * @returns the headers to send
+ */
 export type CallSigner = (
   path: string,
   headers: RequestHeaders,
@@ -47,18 +60,18 @@ export interface CallSettings {
 
 const NEVER_BEGUN = { neverBegun: true };
 const NO_HEADERS: RequestHeaders = Object.freeze({});
-/** Answer bytes that a call may have under way before we read. */
+/** The flow-control window of one call: response bytes that may be in flight unread. */
 const STREAM_WINDOW_BYTES = 4 * 1024 * 1024;
-/** How long a server may take to accept a connection and to speak. */
+/** How long a server may take to accept a connection and send its SETTINGS. */
 const OPENING_MS = 20_000;
 const RECONNECT_GROWTH = 1.6;
-/** A pause is up to this much longer or shorter, so that clients do not come back all at once. */
+/** Varies the backoff by up to this fraction, so that clients do not all reconnect at once. */
 const RECONNECT_JITTER = 0.2;
 
 /**
- * A connection to one server, made at the first call and made again when it breaks. Calls wait while it is made; after a
- * failed attempt they fail at once, until it is time for the next. All failures of calls are {@link RpcError}. Messages
- * of any size are received. The owner closes it.
+ * A connection to one server, opened by the first call and reopened after a failure. Calls wait
+ * while it connects; after a failed attempt they fail at once until the backoff has passed. Calls
+ * fail with {@link RpcError}. Messages of any size are accepted. The owner closes the channel.
  */
 export class RpcChannel {
   readonly address: string;
@@ -67,7 +80,7 @@ export class RpcChannel {
   readonly #reconnectMinMs: number;
   readonly #reconnectMaxMs: number;
   readonly #sign: CallSigner | undefined;
-  /** For new calls; one that the server told us to leave ends by itself. */
+  /** The connection for new calls. A connection that received GOAWAY closes by itself. */
   #connection: ClientConnection | null = null;
   /** The pause after the next failed attempt. */
   #pauseMs: number;
@@ -85,7 +98,7 @@ export class RpcChannel {
     this.#pauseMs = this.#reconnectMinMs;
     this.#limits = {
       messageBytesMax: Infinity,
-      // Calls are held back one by one: one that nobody reads must not stop the others.
+      // Flow control is per call, so that an unread call does not block the others.
       connectionWindowBytes: WINDOW_BYTES_MAX,
       streamWindowBytes: STREAM_WINDOW_BYTES,
       streamsMax: 0,
@@ -100,7 +113,7 @@ export class RpcChannel {
     };
   }
 
-  /** One request, one answer; bytes on both sides. The answer is a view that stays valid. */
+  /** A unary call on encoded messages. The response is a view that stays valid. */
   unary(path: string, request: Buffer, settings: CallSettings): Promise<Buffer> {
     return new Promise((resolve, reject) => {
       const call = this.#begin(path, request, settings, new UnaryResponse(path, resolve, reject));
@@ -109,7 +122,7 @@ export class RpcChannel {
     });
   }
 
-  /** One request, many answers; ends when the iterator ends, and is cancelled when the loop is left early. */
+  /** A server-streaming call. Leaving the loop early cancels the call. */
   serverStream(path: string, request: Buffer, settings: CallSettings): AsyncIterable<Buffer> {
     const responses = new ResponseStream();
     const call = this.#begin(path, request, settings, responses);
@@ -119,7 +132,7 @@ export class RpcChannel {
     return responses;
   }
 
-  /** As {@link serverStream}, for answers that are of use only when all of them have come. */
+  /** Like {@link serverStream}, but collects all responses. */
   allResponses(path: string, request: Buffer, settings: CallSettings): Promise<Buffer[]> {
     return new Promise((resolve, reject) => {
       const responses: Buffer[] = [];
@@ -171,7 +184,9 @@ export class RpcChannel {
     return call;
   }
 
-  /** @throws RpcError UNAVAILABLE while it is no time for another attempt; CANCELLED when closed */
+  /**
+   * @throws RpcError UNAVAILABLE during the reconnect backoff; CANCELLED if the channel is closed
+   */
   #usable(): ClientConnection {
     if (this.#connection?.usable === true) return this.#connection;
     if (this.#closed) throw new RpcError('CANCELLED', 'the channel is closed', NEVER_BEGUN);
@@ -182,7 +197,7 @@ export class RpcChannel {
     try {
       this.#connection = this.#connect(nowMs);
     } catch (error) {
-      // An address or a certificate that nothing can be done with.
+      // The address or the root certificates are invalid.
       const details = `cannot connect to ${this.address}: ${errorText(error)}`;
       throw new RpcError('UNAVAILABLE', details, { ...NEVER_BEGUN, cause: error });
     }
@@ -224,12 +239,12 @@ export class RpcChannel {
       ALPNProtocols: ['h2'],
       rejectUnauthorized: this.#tls.verify,
       ...(ca === undefined ? {} : { ca }),
-      // A name for the certificate; addresses may not stand there.
+      // The name for SNI, which does not allow IP addresses.
       ...(isIP(host) === 0 ? { servername: host } : {}),
     });
   }
 
-  /** The connection is gone. One that was open may be made again at once. */
+  /** Handles a lost connection. Only a failed connection attempt starts the backoff. */
   #failed(connection: ClientConnection, reason: string): void {
     if (connection.opened) {
       this.#pauseMs = this.#reconnectMinMs;
@@ -254,7 +269,7 @@ class FailedStream implements RpcStream<Buffer, Buffer> {
   }
 
   listen(listener: StreamListener<Buffer>): void {
-    // As with all other failures, not within the call of the listener's owner.
+    // As for all other failures, the listener is called asynchronously.
     queueMicrotask(() => listener.closed(this.#failure));
   }
 
@@ -283,7 +298,7 @@ class FailedStream implements RpcStream<Buffer, Buffer> {
   }
 }
 
-/** The one answer of a call. */
+/** Receives the single response of a unary call. */
 class UnaryResponse implements StreamListener<Buffer> {
   readonly #path: string;
   readonly #resolve: (response: Buffer) => void;
@@ -298,7 +313,7 @@ class UnaryResponse implements StreamListener<Buffer> {
 
   message(message: Buffer): void {
     if (this.#response !== null) {
-      throw new RpcError('INTERNAL', `${this.#path} has one answer, and more came`);
+      throw new RpcError('INTERNAL', `${this.#path} returned more than one response`);
     }
     this.#response = message;
   }
@@ -306,11 +321,11 @@ class UnaryResponse implements StreamListener<Buffer> {
   closed(failure: Error | null): void {
     if (failure !== null) this.#reject(failure);
     else if (this.#response !== null) this.#resolve(this.#response);
-    else this.#reject(new RpcError('INTERNAL', `${this.#path} ended without its answer`));
+    else this.#reject(new RpcError('INTERNAL', `${this.#path} ended without a response`));
   }
 }
 
-/** A service seen from its caller. What the messages look like is the caller's knowledge; nothing checks it. */
+/** The client stub of a service, on decoded messages. The message types are not checked. */
 export class RpcService {
   readonly #channel: RpcChannel;
   readonly #name: string;
@@ -322,7 +337,7 @@ export class RpcService {
     this.#methods = methods;
   }
 
-  /** @throws RpcError as the call ended; INTERNAL when the answer cannot be decoded */
+  /** @throws RpcError with the status of the call */
   async unary<Response extends object>(
     method: string,
     request: object,

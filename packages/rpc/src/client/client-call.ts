@@ -20,31 +20,31 @@ export interface ClientCallOwner extends StreamOwner {
   started(call: ClientCall): void;
   /** Ends a call that is not wanted any more. */
   abandon(call: ClientCall): void;
-  /** A listener failed when it heard of the end of its call: nobody is left to be told. */
+  /** A listener threw from `closed`, when the call could no longer report the error. */
   listenerFailed(error: unknown): void;
 }
 
 /**
- * A call as its client has it. The listener hears messages, and last of all how the call ended: null when with OK, else
- * an RpcError, or what `fail` was given.
+ * The client side of a call. The listener receives the messages and then the outcome: null for OK,
+ * otherwise an RpcError or the error passed to `fail`.
  */
 export class ClientCall extends GrpcStream {
   declare readonly connection: ClientCallOwner;
   readonly #path: string;
   readonly #headers: RequestHeaders;
-  /** What is left for it when it leaves. */
+  /** The time left until the deadline when the request is sent. */
   #timeoutMs = Infinity;
   #headSeen = false;
-  /** What the server said about the outcome; -1 = nothing yet. */
+  /** The gRPC status from the server; -1 = not received yet. */
   #status = -1;
   #details = '';
   #settled = false;
   #failure: Error | null = null;
   #told = false;
   #signal: CancelSignal | null = null;
-  readonly #abort = (): void => this.fail(new RpcError('CANCELLED', 'the call was given up'));
+  readonly #abort = (): void => this.fail(new RpcError('CANCELLED', 'the call was canceled'));
 
-  /** @param listener null = it comes later by `listen`, and messages wait for it */
+  /** @param listener null if `listen` sets it later; messages are buffered until then */
   constructor(
     connection: ClientCallOwner,
     id: number,
@@ -60,7 +60,7 @@ export class ClientCall extends GrpcStream {
     else this.listener = listener;
   }
 
-  /** Gives the call up when the signal says so. */
+  /** Cancels the call when the signal is aborted. */
   follow(signal: CancelSignal): void {
     if (this.#settled) return;
     this.#signal = signal;
@@ -82,7 +82,7 @@ export class ClientCall extends GrpcStream {
     if (!this.started && !this.over) {
       const { deadlineAtMs } = this;
       this.#timeoutMs = deadlineAtMs === Infinity ? Infinity : deadlineAtMs - performance.now();
-      // The server would hear of a call that nobody waits for.
+      // Do not send a call whose deadline has already passed.
       if (this.#timeoutMs <= 0) this.expire();
     }
     super.writeTo(batch);
@@ -108,11 +108,11 @@ export class ClientCall extends GrpcStream {
   /** Headers or trailers came. @returns whether the call goes on */
   headReceived(fields: HeaderField[] | null, ends: boolean): boolean {
     if (fields === null) {
-      this.refuse('RESOURCE_EXHAUSTED', 'the header fields of the answer are too large');
+      this.refuse('RESOURCE_EXHAUSTED', 'the response headers are too large');
       return false;
     }
     if (!readResponseHead(fields, this.#headSeen)) {
-      this.refuse('INTERNAL', 'the header fields of the answer break the rules of HTTP/2');
+      this.refuse('INTERNAL', 'the response headers violate HTTP/2');
       return false;
     }
     const { httpStatus, isGrpc, encoding, status, details, contentLength } = responseHead;
@@ -120,18 +120,21 @@ export class ClientCall extends GrpcStream {
       if (httpStatus < 200 && httpStatus > 0 && !ends) return true;
       this.#headSeen = true;
       if (status < 0 && (httpStatus !== 200 || !isGrpc)) {
-        const what = httpStatus === 200 ? 'an answer that is not gRPC' : `HTTP ${httpStatus}`;
-        this.#refuseCode(statusOfHttp(httpStatus), `${this.connection.peer} answered with ${what}`);
+        const what = httpStatus === 200 ? 'content that is not gRPC' : `HTTP ${httpStatus}`;
+        this.#refuseCode(
+          statusOfHttp(httpStatus),
+          `${this.connection.peer} responded with ${what}`,
+        );
         return false;
       }
       if (encoding === undefined) {
-        this.refuse('INTERNAL', 'the answer is packed in a way that is not known here');
+        this.refuse('INTERNAL', 'the response has an unsupported grpc-encoding');
         return false;
       }
       this.encoding = encoding;
       if (contentLength >= 0) this.expectContent(contentLength);
     } else if (!ends) {
-      this.refuse('INTERNAL', 'the answer has headers in the middle');
+      this.refuse('INTERNAL', 'unexpected headers in the middle of the response');
       return false;
     }
     if (ends) {
@@ -158,7 +161,7 @@ export class ClientCall extends GrpcStream {
   protected endReceived(): void {
     if (this.#status === rpcStatus.OK) this.#conclude(null);
     else if (this.#status > 0) this.#conclude(this.#statusError());
-    else this.refuse('INTERNAL', 'the answer ended without a status');
+    else this.refuse('INTERNAL', 'the response ended without a status');
   }
 
   #statusError(): RpcError {
@@ -172,7 +175,7 @@ export class ClientCall extends GrpcStream {
   }
 
   expire(): void {
-    const details = `${this.connection.peer} did not answer in time`;
+    const details = `${this.connection.peer} did not respond in time`;
     this.#conclude(new RpcError('DEADLINE_EXCEEDED', details, { neverBegun: !this.started }));
   }
 
@@ -181,7 +184,7 @@ export class ClientCall extends GrpcStream {
   }
 
   #refuseCode(code: number, details: string): void {
-    // What the server said about its own failure tells more.
+    // A failure status from the server is more informative.
     if (this.#status > 0) this.#conclude(this.#statusError());
     else this.#conclude(new RpcError(rpcStatusName(code), details));
   }
@@ -194,7 +197,7 @@ export class ClientCall extends GrpcStream {
   }
 
   violated(code: ErrorCodeName): void {
-    const details = `${this.connection.peer} broke a rule of HTTP/2 in the call (${code})`;
+    const details = `${this.connection.peer} violated HTTP/2 in this call (${code})`;
     this.#settle(new RpcError('INTERNAL', details));
   }
 
@@ -202,13 +205,13 @@ export class ClientCall extends GrpcStream {
     this.#settle(new RpcError('UNAVAILABLE', reason, { neverBegun: !this.started }));
   }
 
-  /** The server goes, and said that it did not begin this call. */
+  /** The server sent GOAWAY with a last stream id below that of this call. */
   skipped(): void {
-    const details = `${this.connection.peer} goes away, and did not begin the call`;
+    const details = `${this.connection.peer} is closing the connection and did not start the call`;
     this.#settle(new RpcError('UNAVAILABLE', details, { neverBegun: true }));
   }
 
-  /** The outcome is known here: the stream ends, with a reset where a side has not ended it. */
+  /** Ends the call with a local outcome, and resets the stream if either side is still open. */
   #conclude(failure: Error | null): void {
     if (this.#settled) return;
     if (this.started && !this.over && !(this.remoteEnded && this.localEnded)) {
@@ -229,7 +232,7 @@ export class ClientCall extends GrpcStream {
 
   override listen(listener: StreamListener<Buffer>): void {
     super.listen(listener);
-    // As everything else, never within the call of the listener's owner.
+    // Like all other events, this one is delivered asynchronously.
     if (this.#settled) queueMicrotask(() => this.#tell());
   }
 
@@ -239,7 +242,7 @@ export class ClientCall extends GrpcStream {
     try {
       this.listener.closed(this.#failure);
     } catch (error) {
-      // Other calls of the connection have nothing to do with it.
+      // The other calls of the connection must not be affected.
       this.connection.listenerFailed(error);
     }
   }

@@ -19,7 +19,7 @@ import { RequestEncoder, type RequestHeaders } from './request-encoder.js';
 
 const CHECK_THE_PORT = 'check the port, and whether TLS is used there';
 
-/** What the two sides of a connection are called. */
+/** The server that a connection leads to. */
 interface ServerAddress {
   /** `host:port`. */
   readonly address: string;
@@ -27,27 +27,27 @@ interface ServerAddress {
 }
 
 /**
- * A connection as its client has it. It takes calls before the socket is connected; they leave when the server has said
- * its SETTINGS, as many at once as those allow, in the order of their ids:
+ * The client side of a connection. Accepts calls before the socket is connected, and sends them
+ * in id order after the server's SETTINGS, up to the server's limit of concurrent streams:
  *
  *   over … | admitted: HEADERS sent, or in the outbox | `#waitingId`: waiting … | `#nextStreamId`
  */
 export class ClientConnection extends Connection implements ClientCallOwner {
   readonly encoder: RequestEncoder;
   #nextStreamId = 1;
-  /** Calls from here on wait until the server takes another; some of them may be over. */
+  /** Calls from this id on wait for a free stream slot; some of them may have ended. */
   #waitingId = 1;
   /** The last stream whose HEADERS were sent. */
   #startedId = 0;
   /** Open calls before `#waitingId`. */
   #admitted = 0;
   #opened = false;
-  /** The server has said its SETTINGS, and no GOAWAY. */
+  /** The server has sent SETTINGS and no GOAWAY. */
   #takesCalls = false;
   readonly #gone: (reason: string) => void;
   #isGone = false;
 
-  /** @param gone hears why, once, when it is of no use any more */
+  /** @param gone called once, with the reason, when the connection becomes unusable */
   constructor(
     socket: Socket,
     server: ServerAddress,
@@ -62,7 +62,7 @@ export class ClientConnection extends Connection implements ClientCallOwner {
     this.open(PREFACE, [[setting.ENABLE_PUSH, 0]]);
   }
 
-  /** Whether the server has answered. */
+  /** Whether the server has sent its SETTINGS. */
   get opened(): boolean {
     return this.#opened;
   }
@@ -81,14 +81,14 @@ export class ClientConnection extends Connection implements ClientCallOwner {
   ): ClientCall {
     const call = new ClientCall(this, this.#nextStreamId, path, headers, deadlineAtMs, listener);
     this.#nextStreamId += 2;
-    // The next connection begins with small numbers again.
+    // The stream ids are used up, so the next call opens a new connection.
     if (this.#nextStreamId > STREAM_ID_MAX) this.leaving = true;
     this.add(call);
     this.#admit();
     return call;
   }
 
-  /** Ends with its last call. */
+  /** Closes the connection after its last call. */
   leave(): void {
     this.leaving = true;
     if (this.streams.size > 0) return;
@@ -96,7 +96,7 @@ export class ClientConnection extends Connection implements ClientCallOwner {
     else this.destroy();
   }
 
-  /** A connection without calls lets its process end. */
+  /** Only a connection with open calls keeps the process alive. */
   protected override add(call: GrpcStream): void {
     if (this.streams.size === 0) this.keepsProcess(true);
     super.add(call);
@@ -104,7 +104,7 @@ export class ClientConnection extends Connection implements ClientCallOwner {
 
   // ---- For calls -------------------------------------------------------------------------------------------------
 
-  /** Lets as many calls that wait begin as the server takes. */
+  /** Starts as many waiting calls as the server allows. */
   #admit(): void {
     if (!this.#takesCalls) return;
     while (this.#waitingId < this.#nextStreamId && this.#admitted < this.peerSettings.streamsMax) {
@@ -116,7 +116,7 @@ export class ClientConnection extends Connection implements ClientCallOwner {
     }
   }
 
-  /** Calls that wait have their turn later: HEADERS leave in the order of ids. */
+  /** Waiting calls are scheduled later, because HEADERS must be sent in id order. */
   override ready(call: MessageSender): void {
     if (call.id < this.#waitingId) super.ready(call);
   }
@@ -149,12 +149,14 @@ export class ClientConnection extends Connection implements ClientCallOwner {
     return streamId > this.#startedId || streamId % 2 === 0;
   }
 
-  /** A call that waits is none that the server can know of. */
+  /** The server cannot know a call that has not been sent. */
   override stream(streamId: number): GrpcStream | null {
     return this.isIdle(streamId) ? null : super.stream(streamId);
   }
 
-  /** Calls are given up at any time, and many at once: whatever comes for one that is over was under way. */
+  /**
+   * Any number of calls can be canceled at once, so frames for any ended call count as in flight.
+   */
   wasReset(): boolean {
     return true;
   }
@@ -171,7 +173,7 @@ export class ClientConnection extends Connection implements ClientCallOwner {
     } else if (this.isIdle(streamId)) {
       throw new ConnectionError('PROTOCOL_ERROR', 'HEADERS on an idle stream');
     }
-    // Otherwise the answer to a call that was given up.
+    // Otherwise this is the response to a canceled call.
   }
 
   protected settingsRead(): void {
@@ -186,7 +188,7 @@ export class ClientConnection extends Connection implements ClientCallOwner {
 
   goAwayReceived(lastStreamId: number): void {
     this.leaving = true;
-    // Nothing begins here any more; what is in the outbox is as good as sent.
+    // No more calls start here. Calls in the outbox count as sent.
     this.#takesCalls = false;
     const lastId = Math.min(lastStreamId, this.#waitingId - 1);
     for (const stream of this.streams.values()) {
@@ -200,7 +202,7 @@ export class ClientConnection extends Connection implements ClientCallOwner {
   protected override lost(reason: string): void {
     if (!this.#isGone) {
       this.#isGone = true;
-      // Before calls hear of it: they may be made again at once.
+      // Before the calls fail, because their callers may retry at once.
       this.#gone(reason);
     }
     super.lost(reason);
@@ -209,20 +211,22 @@ export class ClientConnection extends Connection implements ClientCallOwner {
   protected lossReason(orderly: boolean): string {
     const { socketError } = this;
     if (socketError !== null) return this.#broken(socketText(socketError));
-    if (!orderly) return this.#broken('it gave no sign of life');
-    return this.#broken(this.#opened ? 'it hung up' : `it hung up; ${CHECK_THE_PORT}`);
+    if (!orderly) return this.#broken('the server did not respond');
+    return this.#broken(
+      this.#opened ? 'closed by the server' : `closed by the server; ${CHECK_THE_PORT}`,
+    );
   }
 
   protected violationReason({ message }: ConnectionError): string {
     return this.#broken(
       this.#opened
-        ? `it broke a rule of HTTP/2, ${message}`
-        : `it does not speak HTTP/2 (${message}); ${CHECK_THE_PORT}`,
+        ? `the server violated HTTP/2: ${message}`
+        : `the server does not speak HTTP/2 (${message}); ${CHECK_THE_PORT}`,
     );
   }
 
   #broken(how: string): string {
-    const what = this.#opened ? 'the connection broke to' : 'cannot connect to';
+    const what = this.#opened ? 'lost the connection to' : 'cannot connect to';
     return `${what} ${this.peer}: ${how}`;
   }
 

@@ -178,7 +178,7 @@ test('whatever a server says, each call ends once, and nothing is left of it', a
     const channel = new RpcChannel({ address: server.address, tls: null });
     const calls = Array.from({ length: count }, () => someCall(channel, prng));
     const peer = await server.peer(seed - 1);
-    // When this is answered, the calls have come.
+    // The acknowledgment proves that the calls have arrived.
     peer.send(
       settingsFrame(prng.withProbability(0.9) ? [] : [[setting.MAX_CONCURRENT_STREAMS, 2]]),
       rawFrame(frameType.PING, 0, 0, Buffer.alloc(8)),

@@ -33,7 +33,7 @@ test('a server that resets all calls, more than any client would, keeps its conn
   expect(server.peers.length).toBe(1);
 });
 
-test('many calls that are given up at once may be answered late', async () => {
+test('late responses to many canceled calls are tolerated', async () => {
   const { server, channel } = await opened.rawPair();
   const abort = new AbortController();
   setMaxListeners(0, abort.signal);
@@ -205,7 +205,7 @@ test('a call whose deadline has passed does not leave', async () => {
   await next;
 });
 
-test('the server stops listening: the answer still comes, and nothing more is sent', async () => {
+test('the server stops listening: the response still comes, and nothing more is sent', async () => {
   const { server, channel } = await opened.rawPair();
   const heard: string[] = [];
   const stream = channel.bidi('/t/Talk', { deadlineMs: null });
@@ -230,7 +230,7 @@ test('the server stops listening: the answer still comes, and nothing more is se
   expect(heard).toEqual(['b', 'ok']);
 });
 
-test('answers whose reader waits do not stop those of other calls', async () => {
+test('responses whose reader waits do not stop those of other calls', async () => {
   const { server, channel } = await opened.rawPair();
   const stream = channel.bidi('/t/Talk', { deadlineMs: null });
   let heard = 0;
@@ -243,7 +243,7 @@ test('answers whose reader waits do not stop those of other calls', async () => 
   });
   const peer = await server.peer(0);
   await requested(peer, 1);
-  // All that this stream may have under way.
+  // All that this stream may have in flight.
   const message = grpcMessage(Buffer.alloc(256 * 1024 - 5));
   peer.send(
     headers(1, RESPONSE_START),

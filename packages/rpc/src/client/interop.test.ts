@@ -116,7 +116,7 @@ async function grpcServer(options: Record<string, unknown> = {}): Promise<number
   );
 }
 
-test('grpc-js answers calls of all kinds, large ones, and many at once', async () => {
+test('grpc-js serves calls of all kinds, large ones, and many at once', async () => {
   const channel = channelTo(await grpcServer());
   const sizes = [0, 1, 1024, 16_379, 16_384, 65_536, 4 * MIB, 4 * MIB + 1];
   const responses = await Promise.all(
@@ -196,7 +196,7 @@ test('a server that asks clients to go every few milliseconds loses no call', as
         expect(response.toString()).toMatch(/^call /);
         done++;
       } catch (error) {
-        // It may have been under way; then we know that it did not begin.
+        // It may have been in flight; then we know that it did not begin.
         if (!isRpcError(error) || !error.neverBegun) throw error;
       }
     }
@@ -237,7 +237,7 @@ async function nodeServer(
   return { server, sessions, channel: channelTo((server.address() as AddressInfo).port) };
 }
 
-/** Sends an answer of gRPC. */
+/** Sends a response of gRPC. */
 function respond(
   stream: ServerHttp2Stream,
   content: Buffer,
@@ -309,7 +309,7 @@ test.each([
   ['gzip', gzipSync],
   ['deflate', deflateSync],
 ])(
-  'answers packed with %s are unpacked, in order with those that are not',
+  'responses compressed with %s are decompressed, in order with uncompressed ones',
   async (encoding, pack) => {
     const large = Buffer.alloc(200_000, 'g');
     const { channel } = await nodeServer({}, (stream) =>
@@ -331,13 +331,13 @@ test.each([
   },
 );
 
-test('an answer that cannot be unpacked fails its call', async () => {
+test('a response that cannot be decompressed fails its call', async () => {
   const { channel, sessions } = await nodeServer({}, (stream) =>
     respond(stream, grpcMessage('not at all', 1), { 'grpc-encoding': 'gzip' }),
   );
   const failure = await failureOf(channel.unary('/t/Packed', Buffer.alloc(0), open));
   expect(failure).toMatchObject({ status: 'INTERNAL' });
-  expect(failure.message).toMatch('cannot be unpacked');
+  expect(failure.message).toMatch('cannot be decompressed');
   expect(sessions.length).toBe(1);
 });
 
@@ -347,7 +347,7 @@ test('32 MiB go out and come back', async () => {
   expect((await channel.unary('/t/Echo', body, open)).equals(body)).toBe(true);
 });
 
-test('GOAWAY under load: each call is answered, or never began', async () => {
+test('GOAWAY under load: each call gets its response, or was never started', async () => {
   let handled = 0;
   const { channel, sessions } = await nodeServer(
     { maxConcurrentStreams: 10 },

@@ -5,7 +5,7 @@ import { HpackTableEncoder, keepRule, staticIndex } from '../http2/hpack/table-e
 import { HEADER_TABLE_BYTES } from '../http2/frames/limits.js';
 import { ACCEPTED_ENCODINGS } from '../http2/message-encoding.js';
 
-/** Fields of one call, as HPACK counts them: what every server takes. They fit into one frame of any peer. */
+/** The header list size, as HPACK counts it, that every server accepts in a single frame. */
 const HEADERS_BYTES_MAX = 8 * 1024;
 const POST = staticIndex(':method', 'POST');
 const USER_AGENT = 'raftmq-node';
@@ -17,8 +17,9 @@ const VALUE = /^[\x20-\x7e]*$/;
 export type RequestHeaders = Readonly<Record<string, string>>;
 
 /**
- * Whether these header fields can travel; asked before a call begins, so that no stream is opened in vain.
- * @throws RpcError INVALID_ARGUMENT with the name of the one that cannot
+ * Validates the headers before a call opens a stream.
+ *
+ * @throws RpcError INVALID_ARGUMENT with the name of the invalid header
  */
 export function checkHeaders(path: string, headers: RequestHeaders): void {
   let sizeBytes = path.length;
@@ -52,7 +53,7 @@ export class RequestEncoder {
     this.#authority = authority;
   }
 
-  /** The peer lets our table be so large. */
+  /** Applies the peer's limit on the HPACK dynamic table. */
   resize(tableBytesMax: number): void {
     this.#hpack.resize(Math.min(HEADER_TABLE_BYTES, tableBytesMax));
   }
@@ -77,7 +78,7 @@ export class RequestEncoder {
     }
     for (const name in headers) {
       const rule = name === 'authorization' ? keepRule.SECRET : keepRule.REPEATED;
-      // Blanks at the ends may not travel (RFC 9113, 8.2.1), and say nothing.
+      // Leading and trailing whitespace is not allowed (RFC 9113, 8.2.1).
       hpack.field(name, headers[name]!.trim(), rule);
     }
     return block.subarray(0, hpack.sizeBytes);

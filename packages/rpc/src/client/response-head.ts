@@ -3,17 +3,17 @@ import { decodeGrpcMessage, isGrpcType } from '../http2/grpc-text.js';
 import { contentLengthOf, fieldKind, type HeaderField } from '../http2/hpack/header-field.js';
 import { encodingOf, type MessageEncoding } from '../http2/message-encoding.js';
 
-/** What header fields of an answer say; one object for all of them, read it at once. */
+/** The parsed headers of a response. All responses share this object, so read it immediately. */
 export const responseHead = {
-  /** Of HTTP; 0 = not said. */
+  /** 0 = absent. */
   httpStatus: 0,
   isGrpc: false,
-  /** undefined = packed in a way that we do not know. */
+  /** undefined = an unsupported compression. */
   encoding: null as MessageEncoding | null | undefined,
-  /** Of gRPC; -1 = not said. */
+  /** The gRPC status; -1 = absent. */
   status: -1,
   details: '',
-  /** -1 = not said. */
+  /** -1 = absent. */
   contentLength: -1,
 };
 
@@ -21,8 +21,9 @@ const HTTP_STATUS = /^[1-9][0-9]{2}$/;
 const STATUS_NUMBER = /^[0-9]{1,9}$/;
 
 /**
- * Reads headers or trailers of an answer into {@link responseHead}.
- * @returns false when HTTP/2 does not allow them (RFC 9113, 8.2 and 8.3)
+ * Parses the headers or trailers of a response into {@link responseHead}.
+ *
+ * @returns false if they violate HTTP/2 (RFC 9113, 8.2 and 8.3)
  */
 export function readResponseHead(fields: readonly HeaderField[], trailers: boolean): boolean {
   responseHead.httpStatus = 0;
@@ -35,7 +36,7 @@ export function readResponseHead(fields: readonly HeaderField[], trailers: boole
     const { kind, value } = fields[i]!;
     switch (kind) {
       case fieldKind.STATUS:
-        // The first of all, and the only pseudo-header.
+        // `:status` must come first, and is the only pseudo-header of a response.
         if (i > 0 || trailers) return false;
         responseHead.httpStatus = Number(value);
         if (!HTTP_STATUS.test(value)) return false;
@@ -69,7 +70,7 @@ export function readResponseHead(fields: readonly HeaderField[], trailers: boole
   return trailers || responseHead.httpStatus > 0;
 }
 
-/** The status of gRPC for an answer of HTTP without one (gRPC's own table). */
+/** The gRPC status for an HTTP response that has none, according to gRPC's mapping table. */
 export function statusOfHttp(httpStatus: number): number {
   switch (httpStatus) {
     case 400:

@@ -60,7 +60,7 @@ test('a server that is faster than the reader is stopped at 1 MiB, and goes on a
     count++;
   }
   expect([count, said]).toEqual([16, ['pause']]);
-  // What was under way still comes.
+  // What was in flight still comes.
   responses.message(Buffer.alloc(64 * KIB));
   for (let i = 0; i < 9; i++) await responses.next();
   expect(said).toEqual(['pause']);

@@ -3,7 +3,7 @@ import { type StreamListener } from '../call.js';
 import { type ClientCall } from './client-call.js';
 import { RpcError } from '../status.js';
 
-/** Bytes that wait for the reader; with more of them the server is stopped. */
+/** When this many bytes are unread, the call is paused (backpressure). */
 const WAITING_BYTES_MAX = 1024 * 1024;
 /** What a message costs beyond its bytes, about. */
 const MESSAGE_OVERHEAD_BYTES = 128;
@@ -13,7 +13,9 @@ interface Reader {
   readonly reject: (error: Error) => void;
 }
 
-/** The answers of a call, one after another; for one reader. A loop that is left early gives the call up. */
+/**
+ * Iterates over the responses of a call, for one reader. Leaving the loop early cancels the call.
+ */
 export class ResponseStream implements StreamListener<Buffer>, AsyncIterableIterator<Buffer, void> {
   #call: ClientCall | null = null;
   readonly #waiting = new RingQueue<Buffer>();
@@ -73,7 +75,7 @@ export class ResponseStream implements StreamListener<Buffer>, AsyncIterableIter
   }
 
   return(): Promise<IteratorResult<Buffer, void>> {
-    this.#call?.fail(new RpcError('CANCELLED', 'the answers are not read any more'));
+    this.#call?.fail(new RpcError('CANCELLED', 'the caller stopped reading the responses'));
     while (this.#waiting.shift() !== undefined);
     this.#failure = null;
     return Promise.resolve({ value: undefined, done: true });

@@ -2,17 +2,20 @@ import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { errorText, MqError } from '@raftmq/base';
 
-/** Which servers a client believes. */
+/** How a client verifies the server's TLS certificate. */
 export interface ClientTls {
-  /** false = all, as RocketMQ's own clients do. */
+  /** false accepts any certificate, as RocketMQ's own clients do. */
   readonly verify: boolean;
   /** Certificates that servers are verified with, PEM. Default: those that come with Node.js. */
   readonly rootCertificates?: Buffer;
-  /** The same in a file. Each new connection reads it, so that it may be renewed; while it is broken, what it had holds. */
+  /**
+   * A file with root certificates. Each new connection reads it, so it can be replaced at run time.
+   * While the file is invalid, its last valid content is used.
+   */
   readonly rootCertificatesFile?: string;
 }
 
-/** What the servers of one channel are verified with. */
+/** The root certificates of one channel. */
 export class RootCertificates {
   readonly #file: string | undefined;
   #last: Buffer | undefined;
@@ -23,8 +26,9 @@ export class RootCertificates {
   }
 
   /**
-   * For a new connection; undefined = those of Node.js.
-   * @throws MqError CONFIG_INVALID when the file never had any
+   * Returns the certificates for a new connection; undefined = those of Node.js.
+   *
+   * @throws MqError CONFIG_INVALID if the file has never contained a certificate
    */
   read(): Buffer | undefined {
     if (this.#file === undefined) return this.#last;

@@ -72,7 +72,7 @@ test.each<[string, () => Buffer[], string]>([
     for (const failure of await Promise.all(failures)) {
       expect(failure).toMatchObject({ status: 'UNAVAILABLE', neverBegun: false });
       expect(failure.message).toMatch(
-        `the connection broke to ${server.address}: it broke a rule of HTTP/2, `,
+        `lost the connection to ${server.address}: the server violated HTTP/2: `,
       );
     }
     expect(await peer.goAway()).toBe(code);
@@ -91,7 +91,9 @@ test.each<[string, Buffer]>([
   const { channel, server } = await opened.rawPair(greeting);
   const first = await failureOf(rawCall(channel));
   expect(first).toMatchObject({ status: 'UNAVAILABLE', neverBegun: true });
-  expect(first.message).toMatch(`cannot connect to ${server.address}: it does not speak HTTP/2`);
+  expect(first.message).toMatch(
+    `cannot connect to ${server.address}: the server does not speak HTTP/2`,
+  );
   // Until it is time for another attempt, with the same reason, and without one.
   expect(await failureOf(rawCall(channel))).toMatchObject({
     message: first.message,
@@ -106,7 +108,7 @@ test('a server that hangs up at once is none either', async () => {
   expect(await failureOf(rawCall(channel))).toMatchObject({
     status: 'UNAVAILABLE',
     neverBegun: true,
-    message: `cannot connect to ${server.address}: it hung up; check the port, and whether TLS is used there`,
+    message: `cannot connect to ${server.address}: closed by the server; check the port, and whether TLS is used there`,
   });
 });
 
@@ -167,7 +169,7 @@ test.each<[string, Buffer[], string, string]>([
     'CANCEL',
   ],
   [
-    'an encoding that nobody knows',
+    'an unknown encoding',
     [headers(1, Buffer.concat([RESPONSE_START, literalField('grpc-encoding', 'br')]))],
     'INTERNAL',
     'CANCEL',
@@ -181,7 +183,7 @@ test.each<[string, Buffer[], string, string]>([
   ['less than its content-length', [promised('7'), ...ok().slice(1)], 'INTERNAL', 'PROTOCOL_ERROR'],
   ['more than its content-length', [promised('5'), ok()[1]!], 'INTERNAL', 'PROTOCOL_ERROR'],
   ['a content-length that is no number', [promised('-6')], 'INTERNAL', 'CANCEL'],
-  ['two answers', [...ok().slice(0, 2), ...ok().slice(1)], 'INTERNAL', 'CANCEL'],
+  ['two responses', [...ok().slice(0, 2), ...ok().slice(1)], 'INTERNAL', 'CANCEL'],
   ['HTTP 503', [headers(1, literalField(8, '503'))], 'UNAVAILABLE', 'CANCEL'],
   ['HTTP 404', [headers(1, literalField(8, '404'))], 'UNIMPLEMENTED', 'CANCEL'],
   [
@@ -217,7 +219,7 @@ test.each<[string, Buffer[], string, string]>([
   expect(stream.closed).toBe(true);
   const next = rawCall(channel);
   await requested(peer, 3);
-  // What was under way for the failed one changes nothing.
+  // What was in flight for the failed one changes nothing.
   peer.send(
     rawFrame(DATA, 0, 1, grpcMessage('late')),
     headers(1, RESPONSE_OK, true),
@@ -256,22 +258,22 @@ test.each<[string, Buffer[], string, string]>([
     'no status',
     [...ok().slice(0, 2), headers(1, literalField('x', 'y'), true)],
     'INTERNAL',
-    'the answer ended without a status',
+    'the response ended without a status',
   ],
   [
     'DATA at the end',
     [ok()[0]!, rawFrame(DATA, END_STREAM, 1, grpcMessage('x'))],
     'INTERNAL',
-    'the answer ended without a status',
+    'the response ended without a status',
   ],
-  ['no message', [ok()[0]!, ok()[2]!], 'INTERNAL', '/t/Echo ended without its answer'],
+  ['no message', [ok()[0]!, ok()[2]!], 'INTERNAL', '/t/Echo ended without a response'],
   [
     'half a message',
     [ok()[0]!, rawFrame(DATA, 0, 1, grpcMessage('xyz').subarray(0, 6)), ok()[2]!],
     'INTERNAL',
     'the stream ended in the middle of a message',
   ],
-])('an answer of %s', async (_what, frames, status, message) => {
+])('a response of %s', async (_what, frames, status, message) => {
   const { server, channel } = await opened.rawPair();
   const failure = failureOf(rawCall(channel));
   const peer = await server.peer(0);

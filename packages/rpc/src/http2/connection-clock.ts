@@ -11,8 +11,9 @@ export interface Ticking {
 }
 
 /**
- * One timer for the connections of a server or of a process: deadlines of calls are kept to `grainMs`, all other times to
- * `restMs`. While there is no connection there is no timer, and it never keeps a process alive.
+ * One timer for all connections of a server or a process. Call deadlines have the resolution
+ * `grainMs`, and all other timeouts `restMs`. The timer runs only while there are connections, and
+ * never keeps the process alive.
  */
 export class ConnectionClock {
   readonly #restMs: number;

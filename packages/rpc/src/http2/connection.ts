@@ -1,3 +1,11 @@
+/*
+ * HTTP/2 (RFC 9113) as gRPC needs it: framing, SETTINGS, flow control (backpressure), keepalive,
+ * deadlines and shutdown. ADR 0008 explains why `node:http2` is not used.
+ * | Received bytes are valid only during the read callback. All frames of one event loop iteration
+ * leave in one write. A protocol violation ends only its stream or its connection.
+ * `ServerConnection` and `ClientConnection` extend `Connection`.
+ */
+
 import { type Socket } from 'node:net';
 import { errorText } from '@raftmq/base';
 import { type Ticking } from './connection-clock.js';
@@ -37,15 +45,15 @@ import {
 export interface ConnectionHost {
   readonly turn: FlushTurn;
   readonly probe: ConnectionProbe;
-  /** Memory for messages that have not come in whole, over all connections. */
+  /** The budget for partially received messages, over all connections. */
   readonly partialMemory: ByteBudget;
-  /** Bytes of messages that wait in streams, over all connections; they keep it. */
+  /** Queued outgoing message bytes over all connections; the connections update it. */
   pendingBytes: number;
   /** A call with this deadline, monotonic, has begun. */
   due(atMs: number): void;
   /** The connection ends because the peer broke a rule. */
   violated(connection: Connection, error: ConnectionError): void;
-  /** The connection ends because this code is broken. */
+  /** The connection ends because of an internal error. */
   crashed(connection: Connection, error: unknown): void;
   /** The connection is closed; its streams are over. */
   left(connection: Connection): void;
@@ -54,8 +62,8 @@ export interface ConnectionHost {
 const KEEPALIVE_PING = Buffer.from('raftmq-k', 'latin1');
 
 /**
- * One HTTP/2 connection (RFC 9113) on a plain or TLS socket: framing, settings, flow control, keepalive, the end. What a
- * header block means is up to the end that the connection is on.
+ * One HTTP/2 connection on a plain or TLS socket. The server and client subclasses decide what a
+ * header block means.
  */
 export abstract class Connection
   extends FlowControl
@@ -72,14 +80,14 @@ export abstract class Connection
   protected readonly limits: ConnectionLimits;
   /** The last stream of the peer that we serve. */
   protected lastStreamId = 0;
-  /** One side said which stream is the last one. */
+  /** The connection is shutting down and starts no more streams. */
   protected leaving = false;
   /** Nothing is read any more, and nothing begun. */
   protected ended = false;
   /** What the socket said about its end. */
   protected socketError: Error | null = null;
   protected readonly outbox: Outbox;
-  protected readonly resets = new TokenBucket('calls taken back', RESETS_MAX, RESETS_PER_SECOND);
+  protected readonly resets = new TokenBucket('stream resets', RESETS_MAX, RESETS_PER_SECOND);
   readonly #socket: Socket;
   readonly #decoder: FrameDecoder;
   readonly #frames: IncomingFrames;
@@ -126,22 +134,26 @@ export abstract class Connection
   /** A whole header block; null = larger than we take. */
   abstract headersReceived(streamId: number, ends: boolean, fields: HeaderField[] | null): void;
   abstract isIdle(streamId: number): boolean;
-  /** Whether what comes for this stream, which is over, may have been under way when we reset it. */
+  /** Whether frames for this ended stream may have been in flight when this end reset it. */
   abstract wasReset(streamId: number): boolean;
   protected abstract skip(streamId: number): void;
   abstract goAwayReceived(lastStreamId: number, code: number): void;
   /** SETTINGS of the peer were read. */
   protected abstract settingsRead(): void;
-  /** What its calls are told when the connection is gone. @param orderly the peer ended it */
+  /**
+   * The error text for open calls when the connection is lost.
+   *
+   * @param orderly the peer closed the connection
+   */
   protected abstract lossReason(orderly: boolean): string;
   /** The same when the peer broke a rule. */
   protected abstract violationReason(error: ConnectionError): string;
-  /** Whether all that the stream has to say has come: it lives on without its peer until that is delivered. */
+  /** Whether the stream has received everything, so that it can be delivered without the peer. */
   protected abstract isComplete(stream: GrpcStream): boolean;
-  /** Whether the peer may be asked for a sign of life now. */
+  /** Whether a keepalive PING may be sent now. */
   protected abstract readonly mayAsk: boolean;
 
-  /** Says what has to be said first. */
+  /** Sends the preface, the SETTINGS and the initial WINDOW_UPDATE. */
   protected open(preface: Buffer, own: readonly (readonly [id: number, value: number])[]): void {
     const { limits } = this;
     if (preface.length > 0) this.outbox.control(preface);
@@ -163,7 +175,7 @@ export abstract class Connection
     try {
       this.#decoder.push(chunk);
       if (this.outbox.controlBytes > CONTROL_BYTES_MAX) {
-        throw new ConnectionError('ENHANCE_YOUR_CALM', 'answers to control frames are not read');
+        throw new ConnectionError('ENHANCE_YOUR_CALM', 'the peer does not read control frames');
       }
     } catch (error) {
       if (isConnectionError(error)) this.abort(error);
@@ -201,7 +213,7 @@ export abstract class Connection
   }
 
   resetTooLate(_streamId: number, _code: number): void {
-    // Its end was under way.
+    // The end of the stream was already in flight.
   }
 
   settingsReceived(bytes: Buffer, from: number, end: number): void {
@@ -212,8 +224,8 @@ export abstract class Connection
     this.settingsRead();
   }
 
-  pingReceived(responses: boolean, opaque: Buffer): void {
-    if (!responses) this.outbox.control(pingFrame(opaque, true));
+  pingReceived(isAck: boolean, opaque: Buffer): void {
+    if (!isAck) this.outbox.control(pingFrame(opaque, true));
   }
 
   // ---- For streams -----------------------------------------------------------------------------------------------
@@ -280,14 +292,14 @@ export abstract class Connection
     if (this.leaving && this.streams.size === 0) this.hangUp();
   }
 
-  /** Messages left, of so many streams. */
+  /** Reports how many streams sent frames in a flush. */
   responded(turns: number): void {
     this.#frames.responded(turns);
   }
 
   // ---- The end ---------------------------------------------------------------------------------------------------
 
-  /** Says that no more streams are served; ends with the last one. */
+  /** Sends GOAWAY, and closes the connection after the last open stream. */
   protected sayGoodbye(): void {
     if (this.ended) return;
     this.leaving = true;
@@ -310,7 +322,7 @@ export abstract class Connection
     if (this.ended) return;
     this.outbox.control(goAwayFrame(this.lastStreamId, errorCode.INTERNAL_ERROR, ''));
     this.hangUp();
-    this.lost(`the connection was given up: ${errorText(error)}`);
+    this.lost(`connection closed after an internal error: ${errorText(error)}`);
     this.host.crashed(this, error);
   }
 
@@ -351,7 +363,7 @@ export abstract class Connection
     this.#expire(nowMs);
     if (this.ended) {
       if (this.#hangUpMs === null || this.#hangUpMs < 0) this.#hangUpMs = nowMs;
-      // The last answers may still be on their way to a slow reader.
+      // The last responses may still be queued for a slow reader.
       const timeoutMs = this.#socket.writableLength > 0 ? limits.keepaliveTimeoutMs : LINGER_MS;
       if (nowMs - this.#hangUpMs > timeoutMs) this.destroy();
       return;

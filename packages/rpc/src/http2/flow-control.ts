@@ -13,8 +13,8 @@ import { ReceiveWindow } from './receive-window.js';
 import { PeerSettings } from './frames/settings.js';
 
 /**
- * How many bytes of DATA each side of a connection may send: on all streams together, and on each of them (RFC 9113, 5.2).
- * Part of every {@link Connection}, as whose fields senders keep the windows.
+ * HTTP/2 flow control (RFC 9113, 5.2): how many bytes of DATA each side may send, per connection
+ * and per stream. The base class of {@link Connection}; senders update its windows directly.
  */
 export abstract class FlowControl {
   readonly streamWindowBytes: number;
@@ -72,7 +72,7 @@ export abstract class FlowControl {
     }
   }
 
-  /** SETTINGS of the peer have changed the windows of all streams, maybe to less than nothing. */
+  /** Applies a change of the peer's initial window to all streams. A window may become negative. */
   protected allStreamWindowsGrown(growth: number): void {
     if (growth === 0) return;
     for (const stream of this.streams.values()) {
@@ -84,7 +84,7 @@ export abstract class FlowControl {
 
   // ---- What we take ----------------------------------------------------------------------------------------------
 
-  /** What a new stream may receive. Before our SETTINGS are known there, the peer goes by the default. */
+  /** The window of a new stream. The peer uses the default until it has received our SETTINGS. */
   newReceiveWindow(): ReceiveWindow {
     const { streamWindowBytes } = this;
     const firstBytes = this.settingsAcknowledged

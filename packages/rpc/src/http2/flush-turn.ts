@@ -1,13 +1,13 @@
 import { FrameBatch } from './frames/frame-batch.js';
 
 export interface Flushable {
-  /** Writes what it has to say by way of the batch, which is empty before and after. Does not throw. */
+  /** Writes pending frames through the batch, which is empty before and after. Does not throw. */
   flush(batch: FrameBatch): void;
 }
 
 /**
- * Gathers everything that connections have to say in one turn of the event loop: answers that become ready together
- * leave in one write per connection.
+ * Coalesces writes: everything that a connection queues in one event loop iteration is sent in one
+ * write.
  */
 export class FlushTurn {
   readonly #batch = new FrameBatch();

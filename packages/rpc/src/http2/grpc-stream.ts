@@ -14,7 +14,7 @@ export interface StreamOwner extends SenderOwner, MessageMemory {
   readonly peer: string;
   readonly probe: ConnectionProbe;
   newReceiveWindow(): ReceiveWindow;
-  /** Bytes of DATA need no room any more: the peer may send as many. */
+  /** Returns bytes of DATA to the connection's flow-control window. */
   consumed(sizeBytes: number): void;
   windowUpdate(streamId: number, incrementBytes: number): void;
   /** The peer broke a rule in one stream alone. */
@@ -23,17 +23,19 @@ export interface StreamOwner extends SenderOwner, MessageMemory {
   remove(stream: GrpcStream): void;
 }
 
-/** Small messages that come together share their memory up to this size: one that is kept keeps the others alive. */
+/**
+ * Small messages that arrive together share a Buffer of up to this size, which each one retains.
+ */
 const SHARED_COPY_BYTES_MAX = 32 * 1024;
 
 /** Why incoming bytes wait; bits. */
 const hold = { NO_LISTENER: 1, PAUSED: 2, DECOMPRESSION: 4 } as const;
 
 /**
- * One gRPC call on an HTTP/2 stream, as both ends have it: messages are cut out of DATA, and put into it
- * ({@link MessageSender}). What the call means is up to {@link ServerCall} and its counterpart.
+ * One gRPC call on an HTTP/2 stream, on either end. Parses messages from DATA frames, and sends
+ * them through {@link MessageSender}. `ServerCall` and `ClientCall` add the semantics.
  *
- *   socket ─► piece ─► (held while nobody may have it) ─► messageReceived … endReceived
+ *   socket ─► piece ─► (buffered while delivery is paused) ─► messageReceived … endReceived
  */
 export abstract class GrpcStream extends MessageSender implements RpcStream<Buffer, Buffer> {
   declare readonly connection: StreamOwner;
@@ -43,9 +45,9 @@ export abstract class GrpcStream extends MessageSender implements RpcStream<Buff
   readonly receiveWindow: ReceiveWindow;
   /** END_STREAM came. */
   remoteEnded = false;
-  /** What comes in is of no use any more. */
+  /** Incoming data is discarded. */
   protected deaf = false;
-  /** How the peer packs messages; null = it does not. */
+  /** The compression of the peer's messages; null = none. */
   protected encoding: MessageEncoding | null = null;
   protected listener: StreamListener<Buffer> | null = null;
   /** The length that the peer announced for all DATA, less what came; -1 = it announced none. */
@@ -134,7 +136,7 @@ export abstract class GrpcStream extends MessageSender implements RpcStream<Buff
     this.#holds |= hold.NO_LISTENER;
   }
 
-  /** Delivery goes on after the caller is done, never within its call. */
+  /** Resumes delivery asynchronously, never within the caller's stack. */
   protected release(reason: number): void {
     if ((this.#holds & reason) === 0) return;
     this.#holds &= ~reason;
@@ -147,7 +149,7 @@ export abstract class GrpcStream extends MessageSender implements RpcStream<Buff
     const held = this.#held;
     if (held !== null && this.#holds === 0) {
       const { bytes, from, end } = held;
-      // In our hands now: if the call is given up while a message is delivered, they are not counted twice.
+      // Marked as consumed first, so that a cancellation during delivery does not count them twice.
       held.from = end;
       const stop = this.#parse(bytes, from, end);
       this.consumed(stop - from);
@@ -170,7 +172,7 @@ export abstract class GrpcStream extends MessageSender implements RpcStream<Buff
   #parse(chunk: Buffer, from: number, end: number): number {
     const { messageBytesMax } = this.connection;
     let at = from;
-    // The one copy of whole messages, and where they stand in the chunk.
+    // A single copy of the complete messages, and its range in the chunk.
     let copy = chunk;
     let copyFrom = from;
     let copyEnd = from;
@@ -242,13 +244,13 @@ export abstract class GrpcStream extends MessageSender implements RpcStream<Buff
         } else if (refusal === 'size') {
           this.#refuseMessage('size');
         } else {
-          this.refuse('INTERNAL', 'a compressed message cannot be unpacked');
+          this.refuse('INTERNAL', 'a compressed message cannot be decompressed');
         }
       },
     });
   }
 
-  /** Bytes of DATA, padding too, need no room any more. */
+  /** Returns bytes of DATA, including padding, to the flow-control windows. */
   consumed(sizeBytes: number): void {
     if (sizeBytes === 0) return;
     this.connection.consumed(sizeBytes);
@@ -268,7 +270,7 @@ export abstract class GrpcStream extends MessageSender implements RpcStream<Buff
     this.wake();
   }
 
-  /** Gives incoming bytes up, and the room that they took. */
+  /** Discards buffered incoming bytes and returns them to the connection's window. */
   protected discardIncoming(): void {
     this.deaf = true;
     this.#partial?.discard();
@@ -290,8 +292,8 @@ function endOfMessages(chunk: Buffer, from: number, end: number): number {
 }
 
 /**
- * Bytes that nobody may have yet, side by side however small the pieces were; flow control bounds them. `[from, end)` of
- * `bytes` is what is held. Bytes before `from` were given out as views: they are never moved or written to again.
+ * Contiguous bytes that cannot be delivered yet, bounded by flow control. They are `[from, end)` of
+ * `bytes`. Bytes before `from` are never moved or overwritten.
  */
 class HeldBytes {
   bytes: Buffer = Buffer.alloc(0);

@@ -19,10 +19,10 @@ const UNIT_MS: Readonly<Record<string, number>> = {
   n: 0.000_001,
 };
 const TIMEOUT = /^([0-9]{1,8})([HMSmun])$/;
-/** A longer time than any timer of ours can wait is no limit: the Java client asks for centuries on its Telemetry. */
+/** A timeout longer than any timer means no limit. The Java client sets centuries for Telemetry. */
 const TIMEOUT_MAX_MS = 2 ** 31 - 1;
 
-/** Milliseconds of a `grpc-timeout`; Infinity when it is as good as none; NaN when it is not one. */
+/** Parses a `grpc-timeout` to milliseconds: Infinity if practically unlimited, NaN if invalid. */
 export function parseTimeoutMs(value: string): number {
   const match = TIMEOUT.exec(value);
   if (match === null) return NaN;
@@ -52,7 +52,7 @@ export function encodeGrpcMessage(text: string): string {
   return encoded;
 }
 
-/** The opposite; a `%` that begins no such pair is taken as it is, as gRPC asks for. */
+/** Decodes a `grpc-message`. A `%` that starts no valid escape is kept, as gRPC requires. */
 export function decodeGrpcMessage(value: string): string {
   if (!value.includes('%')) return value;
   const bytes: number[] = [];

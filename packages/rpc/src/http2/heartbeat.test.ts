@@ -13,7 +13,7 @@ test('after silence the peer is asked, and given up when nothing comes', () => {
   expect(heartbeat.look(1_503, true)).toBe('dead');
 });
 
-test('whatever is heard is a sign of life, for as long as the silence may last again', () => {
+test('any received data restarts the keepalive interval', () => {
   const heartbeat = new Heartbeat(1_000, 500, 0);
   expect(heartbeat.look(1_100, true)).toBe('ask');
   heartbeat.heard();
@@ -22,7 +22,7 @@ test('whatever is heard is a sign of life, for as long as the silence may last a
   expect(heartbeat.look(2_501, true)).toBe('ask');
 });
 
-test('nobody is asked who may be silent, and asked at once when it is not all right any more', () => {
+test('no PING is sent while silence is allowed, and one is sent at once afterwards', () => {
   const heartbeat = new Heartbeat(1_000, 500, 0);
   expect(heartbeat.look(60_000, false)).toBe('well');
   expect(heartbeat.look(60_001, true)).toBe('ask');
@@ -31,10 +31,10 @@ test('nobody is asked who may be silent, and asked at once when it is not all ri
   expect(heartbeat.look(60_700, false)).toBe('dead');
 });
 
-test('whoever was stopped himself first reads what has come', () => {
+test('a paused process reads pending data before it declares the peer dead', () => {
   const heartbeat = new Heartbeat(1_000, 500, 0);
   expect(heartbeat.look(1_001, true)).toBe('ask');
-  // The process stood still for a minute; the answer is in the socket.
+  // The process was paused for a minute; the response is in the socket.
   expect(heartbeat.look(61_000, true)).toBe('well');
   heartbeat.heard();
   expect(heartbeat.look(61_100, true)).toBe('well');

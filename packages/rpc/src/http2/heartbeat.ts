@@ -1,16 +1,16 @@
-/** Whether the other side lives, from what is heard of it; looked at from time to time. */
+/** The keepalive state of a connection: decides when to send a PING and when the peer is dead. */
 export class Heartbeat {
   readonly #silenceMs: number;
   readonly #timeoutMs: number;
   #heard = false;
   #heardMs: number;
   #askedMs: number | null = null;
-  /** The last look found it late. */
+  /** The previous check found the PING's acknowledgment overdue. */
   #late = false;
 
   /**
-   * @param silenceMs after so much of it the peer is asked for a sign of life
-   * @param timeoutMs and has this long to give one
+   * @param silenceMs the silence after which a keepalive PING is sent
+   * @param timeoutMs how long the peer may take to respond
    */
   constructor(silenceMs: number, timeoutMs: number, nowMs: number) {
     this.#silenceMs = silenceMs;
@@ -18,12 +18,12 @@ export class Heartbeat {
     this.#heardMs = nowMs;
   }
 
-  /** Something came. Costs nothing: the time is taken at the next look. */
+  /** Records that bytes arrived. Does not read the clock; the next check does. */
   heard(): void {
     this.#heard = true;
   }
 
-  /** @param mayAsk false = silence is all right now */
+  /** @param mayAsk false if no keepalive PING may be sent now */
   look(nowMs: number, mayAsk: boolean): 'well' | 'ask' | 'dead' {
     if (this.#heard) {
       this.#heard = false;
@@ -31,7 +31,8 @@ export class Heartbeat {
       this.#askedMs = null;
       this.#late = false;
     } else if (this.#askedMs !== null) {
-      // Whoever was stopped himself has not read the answer yet: it gets the time until the next look.
+      // This process may have been paused with the acknowledgment unread, so wait for one more
+      // check.
       if (this.#late) return 'dead';
       this.#late = nowMs - this.#askedMs > this.#timeoutMs;
     } else if (mayAsk && nowMs - this.#heardMs > this.#silenceMs) {

@@ -23,7 +23,7 @@ import {
 } from './frames/protocol.js';
 import { type ReceiveWindow } from './receive-window.js';
 
-/** Who acts on frames. */
+/** The connection that acts on the frames. */
 export interface FrameOwner extends Pick<StreamOwner, 'consumed' | 'streamError'> {
   readonly receiveWindow: ReceiveWindow;
   /** null = over, or not opened yet. */
@@ -36,10 +36,10 @@ export interface FrameOwner extends Pick<StreamOwner, 'consumed' | 'streamError'
   /** END_STREAM came with DATA. */
   remoteEnd(stream: GrpcStream): void;
   resetReceived(stream: GrpcStream, code: number): void;
-  /** The peer took a stream back that is over here. */
+  /** The peer reset a stream that has already ended here. */
   resetTooLate(streamId: number, code: number): void;
   settingsReceived(bytes: Buffer, from: number, end: number): void;
-  pingReceived(responses: boolean, opaque: Buffer): void;
+  pingReceived(isAck: boolean, opaque: Buffer): void;
   /** The peer will take no streams behind this one. */
   goAwayReceived(lastStreamId: number, code: number): void;
   windowGrown(growth: number): void;
@@ -48,10 +48,12 @@ export interface FrameOwner extends Pick<StreamOwner, 'consumed' | 'streamError'
 
 const PING_BYTES = 8;
 
-/** What frames mean, one after another, and which of them may come when (RFC 9113). Its owner acts on them. */
+/**
+ * Validates the frames of a connection and their order (RFC 9113), and passes them to the owner.
+ */
 export class IncomingFrames implements FrameSink {
   readonly #idleFrames = new TokenBucket(
-    'frames that bring nothing',
+    'frames without data',
     IDLE_FRAMES_MAX,
     IDLE_FRAMES_PER_SECOND,
   );
@@ -63,16 +65,12 @@ export class IncomingFrames implements FrameSink {
   #block: HeaderBlock | null = null;
   #dataStream: GrpcStream | null = null;
   #dataEnds = false;
-  /** Bytes of the DATA frame under way that no stream took: padding, or all of it. */
+  /** Bytes of the current DATA frame that no stream consumed: its padding, or all of it. */
   #dataRestBytes = 0;
 
   constructor(owner: FrameOwner, lightFramesMax: number) {
     this.#owner = owner;
-    this.#lightFrames = new TokenBucket(
-      'frames that say little',
-      lightFramesMax,
-      LIGHT_FRAMES_PER_SECOND,
-    );
+    this.#lightFrames = new TokenBucket('small frames', lightFramesMax, LIGHT_FRAMES_PER_SECOND);
   }
 
   /** The peer has said its SETTINGS. */
@@ -91,7 +89,7 @@ export class IncomingFrames implements FrameSink {
     this.#lightFrames.recover(elapsedMs);
   }
 
-  /** So many times a stream had something to send. */
+  /** Credits the rate limits for the number of streams that have sent frames. */
   responded(turns: number): void {
     this.#idleFrames.restore();
     this.#lightFrames.earn(turns * LIGHT_FRAMES_PER_TURN);
@@ -240,14 +238,14 @@ export class IncomingFrames implements FrameSink {
   }
 
   #ping(flags: number, opaque: Buffer): void {
-    const responses = (flags & frameFlag.ACK) !== 0;
-    if (!responses) this.#idleFrames.spend();
-    this.#owner.pingReceived(responses, opaque);
+    const isAck = (flags & frameFlag.ACK) !== 0;
+    if (!isAck) this.#idleFrames.spend();
+    this.#owner.pingReceived(isAck, opaque);
   }
 
   #windowUpdated(streamId: number, growth: number): void {
     if (streamId === 0) {
-      if (growth === 0) throw unexpected('a WINDOW_UPDATE of nothing');
+      if (growth === 0) throw unexpected('a WINDOW_UPDATE of 0');
       this.#owner.windowGrown(growth);
       return;
     }
@@ -274,7 +272,7 @@ function expectSize(size: number, expected: number): void {
 
 const PRIORITY_BYTES = 5;
 
-/** Where the fragment lies in a HEADERS frame; reused, read it at once. */
+/** The range of the header block fragment in a HEADERS frame. Reused, so read it immediately. */
 const fragment = { from: 0, end: 0 };
 
 /**
@@ -310,14 +308,14 @@ class HeaderBlock {
     this.bytes = Buffer.from(fragment);
   }
 
-  /** @throws ConnectionError when there is no end to it */
+  /** @throws ConnectionError if the block has too many frames or bytes */
   append(fragment: Buffer): void {
     this.#continuations++;
     if (
       this.#continuations > CONTINUATIONS_MAX ||
       this.bytes.length + fragment.length > HEADER_BLOCK_BYTES_MAX
     ) {
-      throw new ConnectionError('ENHANCE_YOUR_CALM', 'header fields without end');
+      throw new ConnectionError('ENHANCE_YOUR_CALM', 'header block too large');
     }
     this.bytes = Buffer.concat([this.bytes, fragment]);
   }

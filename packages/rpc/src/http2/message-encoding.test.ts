@@ -2,7 +2,7 @@ import { gzipSync } from 'node:zlib';
 import { expect, test } from '@jest/globals';
 import { decompress } from './message-encoding.js';
 
-test('one message is unpacked at a time, and none that nobody waits for', async () => {
+test('one message is decompressed at a time, and unwanted messages are skipped', async () => {
   const events: string[] = [];
   const decompressOne = (name: string, wanted: boolean): Promise<void> =>
     new Promise((resolve) =>

@@ -2,13 +2,13 @@ import { constants } from 'node:buffer';
 import { gunzip, inflate } from 'node:zlib';
 import { RingQueue } from '@raftmq/base';
 
-/** In front of each message: whether it is packed (1 byte), and its size (4). */
+/** The prefix of each message: the compressed flag (1 byte) and the size (4). */
 export const MESSAGE_PREFIX_BYTES = 5;
 
-/** How messages may be packed; gRPC's names. */
+/** The supported message compressions, by gRPC's names. */
 export type MessageEncoding = 'gzip' | 'deflate';
 
-/** What a client may send, for the answer to one that sent something else. */
+/** The value of `grpc-accept-encoding`. */
 export const ACCEPTED_ENCODINGS = 'identity,deflate,gzip';
 
 /** The encoding that a `grpc-encoding` names; null = none, undefined = one that we do not know. */
@@ -17,30 +17,30 @@ export function encodingOf(value: string): MessageEncoding | null | undefined {
   return value === 'gzip' || value === 'deflate' ? value : undefined;
 }
 
-/** A message to unpack, and who waits for it. */
+/** A message that waits for decompression. */
 interface CompressedMessage {
   readonly encoding: MessageEncoding;
   readonly bytes: Buffer;
-  /** It is refused when there is more in it. */
+  /** The limit on the decompressed size. */
   readonly sizeBytesMax: number;
-  /** Asked when its turn comes: whether somebody still waits. */
+  /** Called before decompression starts: whether the call still needs the message. */
   readonly isWanted: () => boolean;
   /** Gets the bytes, or null and why not. Called exactly once. */
   readonly done: (decompressed: Buffer | null, refusal: DecompressRefusal | null) => void;
 }
 
-/** Too much in it, no such format, or nobody waits any more. */
+/** The result is too large, the data is corrupt, or the call no longer needs the message. */
 type DecompressRefusal = 'size' | 'format' | 'unwanted';
 
 const waiting = new RingQueue<CompressedMessage>();
 let busy = false;
 
 /**
- * Unpacks a message on another thread. The process unpacks one at a time: a hundred kilobytes may hold a hundred
- * megabytes, and all calls of a connection could send such at once.
+ * Decompresses a message in the thread pool, one at a time per process: 100 KB can expand to 100
+ * MB, and all calls of a connection could send such a message at once.
  */
-export function decompress(packed: CompressedMessage): void {
-  waiting.push(packed);
+export function decompress(message: CompressedMessage): void {
+  waiting.push(message);
   if (!busy) decompressNext();
 }
 
@@ -49,7 +49,7 @@ function decompressNext(): void {
   busy = next !== undefined;
   if (next === undefined) return;
   const finish = (decompressed: Buffer | null, refusal: DecompressRefusal | null): void => {
-    // First: whoever gets the message may fail.
+    // Scheduled first, because `done` may throw.
     setImmediate(decompressNext);
     next.done(decompressed, refusal);
   };

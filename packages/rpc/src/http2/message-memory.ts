@@ -1,21 +1,21 @@
-/** Memory for the messages of a connection that have not come in whole. */
+/** Memory for the partially received messages of a connection. */
 export interface MessageMemory {
   /** A message of more bytes is refused as soon as its prefix is there. */
   readonly messageBytesMax: number;
   /** Up to this size the whole message gets its memory at once; larger ones as their bytes come. */
   readonly wholeBytesMax: number;
-  /** @returns false when there is no room for that much */
+  /** @returns false if the budget is exhausted */
   reserve(sizeBytes: number): boolean;
   release(sizeBytes: number): void;
 }
 
-/** So many bytes and no more, also through a part with a limit of its own. */
+/** A memory limit in bytes. A budget can be part of a larger budget, which also applies. */
 export class ByteBudget {
   readonly #bytesMax: number;
   readonly #whole: ByteBudget | null;
   #usedBytes = 0;
 
-  /** @param whole what this one is a part of */
+  /** @param whole the parent budget */
   constructor(bytesMax: number, whole: ByteBudget | null = null) {
     this.#bytesMax = bytesMax;
     this.#whole = whole;
@@ -25,7 +25,7 @@ export class ByteBudget {
     return this.#usedBytes;
   }
 
-  /** @returns false, and takes nothing, when there is no room for that much */
+  /** @returns false, without taking anything, if the budget is too small */
   take(sizeBytes: number): boolean {
     if (this.#usedBytes + sizeBytes > this.#bytesMax) return false;
     if (this.#whole?.take(sizeBytes) === false) return false;

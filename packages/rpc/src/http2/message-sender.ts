@@ -5,14 +5,14 @@ import { CALL_QUANTUM_BYTES, STREAM_BYTES_HIGH, STREAM_MESSAGES_HIGH } from './f
 import { MESSAGE_PREFIX_BYTES } from './message-encoding.js';
 import { frameFlag, frameType } from './frames/protocol.js';
 
-/** The connection, as those see it who write on it. */
+/** The connection, as its senders see it. */
 export interface SenderOwner {
   /** Bytes of DATA that the peer takes now, on the whole connection. */
   sendWindow: number;
   /** What a new stream may send. */
   readonly peerStreamWindowBytes: number;
   readonly peerFrameBytesMax: number;
-  /** So many bytes more wait, or fewer. */
+  /** The queued bytes changed by this amount, which may be negative. */
   pendingChanged(sizeBytes: number): void;
   /** The stream has something to write. */
   ready(stream: MessageSender): void;
@@ -23,7 +23,7 @@ export interface SenderOwner {
 /**
  * The writing half of a gRPC call: messages wait, and are put into DATA as windows and fairness allow.
  *
- *   write ─► queue ─► writeTo, called by the connection when there is room ─► socket
+ *   write ─► queue ─► writeTo, called by the connection when it can write ─► socket
  */
 export abstract class MessageSender implements StreamWriter<Buffer> {
   readonly connection: SenderOwner;
@@ -34,7 +34,9 @@ export abstract class MessageSender implements StreamWriter<Buffer> {
   queued = false;
   /** The connection does not know it any more. */
   over = false;
-  /** The message under way, how much of prefix and body was sent, and what follows it. */
+  /**
+   * The message being sent, its sent bytes including the prefix, and the messages queued after it.
+   */
   #head: Buffer | null = null;
   #headSentBytes = 0;
   #behind: RingQueue<Buffer> | null = null;
@@ -78,7 +80,7 @@ export abstract class MessageSender implements StreamWriter<Buffer> {
     return new Promise((resolve) => this.#waiting.push(resolve));
   }
 
-  /** Something was put into DATA, or is to be. */
+  /** Whether queued bytes have yet to be sent. */
   protected get unsent(): boolean {
     return this.#unsentBytes > 0;
   }
@@ -210,7 +212,7 @@ export abstract class MessageSender implements StreamWriter<Buffer> {
     this.#pendingBytes = 0;
   }
 
-  /** The peer takes nothing more; what it said is still delivered. */
+  /** Stops sending after a reset by the peer. Received messages are still delivered. */
   stopSending(): void {
     this.dropUnsent();
     this.#ending = true;
@@ -218,7 +220,7 @@ export abstract class MessageSender implements StreamWriter<Buffer> {
     this.wake();
   }
 
-  /** Lets those go on who wait in `drained`. */
+  /** Resolves the promises of `drained`. */
   protected wake(): void {
     if (this.#waiting.length === 0) return;
     const waiting = this.#waiting;

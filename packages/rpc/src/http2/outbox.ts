@@ -8,16 +8,16 @@ import { type MessageSender } from './message-sender.js';
 export interface OutboxOwner {
   /** Bytes of DATA that the peer takes now, on the whole connection. */
   readonly sendWindow: number;
-  /** So many streams had something to say: whoever gets answers may ask for something again. */
+  /** Reports how many streams sent frames, which credits the peer's rate limits. */
   responded(streams: number): void;
-  /** This code is broken. */
+  /** Reports an internal error. */
   crashed(error: unknown): void;
 }
 
 /**
- * What a connection has to say. Control frames go first; then each stream with something to write has its turn, round and
- * round. One write per turn of the event loop takes all of it, up to a limit. Streams wait, with what they have, while the
- * socket is full (all of them) or the window of the connection is closed (those with DATA).
+ * The write scheduler of a connection. Control frames go first, then the streams in round-robin
+ * order, in one write of limited size per event loop iteration. All streams wait while the socket
+ * is full, and streams with DATA wait while the connection's window is closed.
  */
 export class Outbox implements Flushable {
   readonly #socket: Socket;
@@ -72,7 +72,7 @@ export class Outbox implements Flushable {
     this.#starved.delete(stream);
   }
 
-  /** Nothing more will be said: the socket ends when all is written. */
+  /** Ends the socket after everything has been written. */
   end(): void {
     this.#ending = true;
     this.#plan();

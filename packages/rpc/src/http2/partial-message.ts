@@ -7,8 +7,8 @@ const NOTHING = Buffer.alloc(0);
 export type MessageRefusal = 'size' | 'memory';
 
 /**
- * One gRPC message that does not lie within one piece of DATA: a flag (1 byte), its size (4), and the bytes, copied once
- * to where they stay. A message that only promises to be large costs nothing until its bytes come.
+ * Reassembles a gRPC message that spans several pieces of DATA: a flag (1 byte), the size (4) and
+ * the body. A large announced size reserves little memory until the bytes arrive.
  */
 export class PartialMessage {
   readonly #memory: MessageMemory;
@@ -56,7 +56,7 @@ export class PartialMessage {
     return this.#prefix[0]!;
   }
 
-  /** The bytes, when complete; they belong to the caller, and its memory no longer counts as that of a partial one. */
+  /** Returns the complete body, which the caller now owns, and releases its memory reservation. */
   finish(): Buffer {
     this.#memory.release(this.#body.length);
     const { length } = this.#body;
@@ -72,12 +72,12 @@ export class PartialMessage {
   #freeSpace(neededBytes: number): boolean {
     if (neededBytes <= this.#body.length) return true;
     const { wholeBytesMax } = this.#memory;
-    const roomBytes =
+    const capacityBytes =
       this.#size <= wholeBytesMax
         ? this.#size
         : Math.min(this.#size, Math.max(2 * this.#body.length, neededBytes, wholeBytesMax));
-    if (!this.#memory.reserve(roomBytes - this.#body.length)) return false;
-    const body = Buffer.allocUnsafe(roomBytes);
+    if (!this.#memory.reserve(capacityBytes - this.#body.length)) return false;
+    const body = Buffer.allocUnsafe(capacityBytes);
     this.#body.copy(body, 0, 0, this.#bodyBytes);
     this.#body = body;
     return true;

@@ -1,19 +1,23 @@
 /**
- * What the peer may send before we say that there is room again: on a connection, or on one stream. Room is given back
- * when half of it was used, so that a peer which sends without a pause never waits, and few frames say so.
+ * The flow-control window of a connection or a stream. A WINDOW_UPDATE is sent when half of the
+ * window is consumed, so that a continuous sender never stalls and few such frames are needed.
  */
 export class ReceiveWindow {
   readonly #sizeBytes: number;
   #leftBytes: number;
   #unreturnedBytes = 0;
 
-  /** @param firstBytes what the peer takes for the size until our SETTINGS are known there; the same by default */
+  /** @param firstBytes the size that the peer assumes until it has received our SETTINGS */
   constructor(sizeBytes: number, firstBytes = sizeBytes) {
     this.#sizeBytes = sizeBytes;
     this.#leftBytes = firstBytes;
   }
 
-  /** The peer sent so much. @returns false when it may not, and nothing is counted */
+  /**
+   * Accounts for received bytes.
+   *
+   * @returns false, without counting them, if they exceed the window
+   */
   take(sizeBytes: number): boolean {
     if (sizeBytes > this.#leftBytes) return false;
     this.#leftBytes -= sizeBytes;
@@ -21,8 +25,9 @@ export class ReceiveWindow {
   }
 
   /**
-   * Bytes that came need no room any more.
-   * @returns how many the peer is to be told of now; 0 = later
+   * Records that received bytes have been consumed.
+   *
+   * @returns the increment for a WINDOW_UPDATE; 0 = send none yet
    */
   consumed(sizeBytes: number): number {
     this.#unreturnedBytes += sizeBytes;

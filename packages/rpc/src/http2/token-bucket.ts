@@ -1,7 +1,8 @@
 import { ConnectionError } from './frames/protocol.js';
 
 /**
- * How often a peer may do what costs us more than it costs the peer: `countMax` times at once, and `perSecond` later on.
+ * Rate-limits an action that costs this end more than the peer: a burst of `countMax`, refilled by
+ * `perSecond`.
  */
 export class TokenBucket {
   readonly #what: string;
@@ -16,23 +17,23 @@ export class TokenBucket {
     this.#left = countMax;
   }
 
-  /** @throws ConnectionError ENHANCE_YOUR_CALM when it is at its end */
+  /** @throws ConnectionError ENHANCE_YOUR_CALM if the bucket is empty */
   spend(): void {
     if (this.#left < 1) throw new ConnectionError('ENHANCE_YOUR_CALM', `too many ${this.#what}`);
     this.#left--;
   }
 
-  /** Time has passed. */
+  /** Adds the tokens for the elapsed time. */
   recover(elapsedMs: number): void {
     this.earn((elapsedMs * this.#perSecond) / 1000);
   }
 
-  /** The peer did something that makes up for so many. */
+  /** Adds tokens, up to the burst size. */
   earn(count: number): void {
     this.#left = Math.min(this.#countMax, this.#left + count);
   }
 
-  /** All is forgiven. */
+  /** Refills the bucket. */
   restore(): void {
     this.#left = this.#countMax;
   }

@@ -1,18 +1,16 @@
-/*
- * The fields of a compact header, one behind the other: 2 bytes size of the name, the name, 4 bytes size of the value, the value.
- */
+/* The fields of a compact header, in sequence: name size (2 bytes), name, value size (4), value. */
 
 import { readUInt16, readUInt32 } from '@raftmq/base';
 
-/** Longer texts are not remembered, nor are more fields. */
+/** Longer strings and further fields are not cached. */
 const KNOWN_BYTES_MAX = 128;
 const KNOWN_FIELDS_MAX = 32;
-/** So few are made into a text sooner by a loop than by the runtime. */
+/** Up to this size, a loop builds a string faster than `Buffer.toString`. */
 const LOOP_BYTES_MAX = 12;
 
 /**
- * Reads the fields of one kind of request. They have mostly the names of the last one, and many of its values: comparing bytes
- * with those costs less than half of making texts and looking them up as names.
+ * Decodes the fields of one request type. Most names and many values repeat from the previous
+ * request, and comparing bytes with those costs less than half as much as creating new strings.
  */
 export class CompactFields {
   readonly #names: string[] = [];

@@ -85,7 +85,7 @@ test('a compact header is not mistaken for the one before it', () => {
   }
 });
 
-test('answers that wait for their socket are not overwritten by later ones', async () => {
+test('responses that wait for their socket are not overwritten by later ones', async () => {
   const { connection, written, host } = open(
     ({ opaque }) => Promise.resolve({ code: 0, body: Buffer.alloc(5_000, opaque) }),
     false,
@@ -99,7 +99,7 @@ test('answers that wait for their socket are not overwritten by later ones', asy
   expect(written[0]!.body).toEqual(Buffer.alloc(5_000, 1));
 });
 
-test('frames come a byte at a time; a one-way request has no answer', async () => {
+test('frames come a byte at a time; a one-way request has no response', async () => {
   const { connection, written } = open((frame) => Promise.resolve(frame));
   for (const byte of Buffer.concat([request(1, frameFlag.ONE_WAY), request(-2)]))
     connection.received(Buffer.of(byte));

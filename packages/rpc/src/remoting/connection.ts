@@ -1,3 +1,10 @@
+/*
+ * One connection of RocketMQ's remoting protocol (the 4.x protocol), on a server or a client.
+ * | Both ends send requests, and responses arrive in any order, matched by `opaque`. Requests in
+ * flight and unread response bytes are bounded: beyond a limit the peer gets SYSTEM_BUSY
+ * (backpressure). `RemotingConnections` owns the server side, and `RemotingLink` the client side.
+ */
+
 import { type Socket } from 'node:net';
 import { Cancellation, type CancelSignal } from '@raftmq/base';
 import { type ByteBudget } from '../http2/message-memory.js';
@@ -12,22 +19,24 @@ import {
 } from './frame.js';
 import { type WritePages } from './write-pages.js';
 
-/** Answers one request. A rejection is a bug, and ends the connection. */
+/** Handles one request. A rejected promise is a bug, and closes the connection. */
 export type RemotingHandler = (
   request: Frame,
   connection: RemotingConnection,
 ) => Promise<FrameContent>;
 
-/** Why a connection ended; `hung_up`: from the other side, `unread`: that one does not read its answers. */
+/** Why a connection closed. `hung_up`: the peer closed it. `unread`: the peer stopped reading. */
 export type CloseReason = ReadFault | 'hung_up' | 'idle' | 'unread' | 'stopping' | 'failed';
 
 export interface RemotingLimits {
-  /** Requests of one connection without an answer so far; more are told that the server is busy. */
+  /** Requests in flight on one connection. Further requests get SYSTEM_BUSY. */
   readonly callsPerConnectionMax: number;
-  /** What waits to be read, over all connections and for one; beyond it large answers become "busy". */
+  /**
+   * Unread bytes, in total and per connection. Beyond it, responses with a body become SYSTEM_BUSY.
+   */
   readonly pendingBytesMax: number;
   readonly pendingBytesPerConnectionMax: number;
-  /** A connection that brings no whole frame for so long is closed. */
+  /** A connection that delivers no complete frame for this long is closed. */
   readonly idleMs: number;
 }
 
@@ -45,12 +54,12 @@ export interface RemotingHost {
 
 const SYSTEM_ERROR = 1;
 const SYSTEM_BUSY = 2;
-/** Answers without a body go out beyond the limits too, up to this much. */
+/** Responses without a body may exceed the limits by up to this many bytes. */
 const SPARE_BYTES = 1024 * 1024;
-/** Requests to the other side that wait for their answers. */
-const QUESTIONS_MAX = 4_096;
+/** The limit on outgoing requests that wait for a response. */
+const PENDING_REQUESTS_MAX = 4_096;
 
-/** One connection of the classic protocol. Both sides ask, and answers come in any order. */
+/** Reads and writes the frames of one socket, and matches responses to requests. */
 export class RemotingConnection {
   /** `host:port` of the other side. */
   readonly peer: string;
@@ -58,7 +67,7 @@ export class RemotingConnection {
   readonly #host: RemotingHost;
   readonly #reader: FrameReader;
   readonly #ended = new Cancellation();
-  readonly #questions = new Map<number, (response: Frame | null) => void>();
+  readonly #pendingRequests = new Map<number, (response: Frame | null) => void>();
   readonly #idle: NodeJS.Timeout;
   #outbox: Buffer[] = [];
   #outboxBytes = 0;
@@ -95,28 +104,37 @@ export class RemotingConnection {
     this.#heard = false;
   }
 
-  /** Sends a request that wants no answer. @returns false when the other side is gone, or does not read */
+  /**
+   * Sends a request that has no response.
+   *
+   * @returns false if the connection is closed or the peer is not reading
+   */
   invokeOneway(request: FrameContent): boolean {
     return this.#request(request, frameFlag.ONE_WAY, false);
   }
 
-  /** Sends a request. @returns its answer; null when it could not be sent, or none came in time */
+  /**
+   * Sends a request.
+   *
+   * @param compact sends a binary header instead of a JSON header
+   * @returns the response; null if the request could not be sent or got no response in time
+   */
   invoke(request: FrameContent, timeoutMs: number, compact = false): Promise<Frame | null> {
-    if (this.#questions.size >= QUESTIONS_MAX || !this.#request(request, 0, compact))
+    if (this.#pendingRequests.size >= PENDING_REQUESTS_MAX || !this.#request(request, 0, compact))
       return Promise.resolve(null);
     const opaque = this.#opaque;
     return new Promise((resolve) => {
       const timer = setTimeout(() => settle(null), timeoutMs);
       const settle = (response: Frame | null): void => {
         clearTimeout(timer);
-        this.#questions.delete(opaque);
+        this.#pendingRequests.delete(opaque);
         resolve(response);
       };
-      this.#questions.set(opaque, settle);
+      this.#pendingRequests.set(opaque, settle);
     });
   }
 
-  /** Hangs up as soon as all requests are answered. */
+  /** Closes the connection once all requests in flight have their responses. */
   drain(): void {
     this.#draining = true;
     if (this.#inFlight > 0) return;
@@ -134,11 +152,12 @@ export class RemotingConnection {
   #take(frame: Frame): void {
     if (this.#closed || this.#socket.writableEnded) return;
     this.#heard = true;
-    if ((frame.flag & frameFlag.RESPONSE) !== 0) return this.#questions.get(frame.opaque)?.(frame);
+    if ((frame.flag & frameFlag.RESPONSE) !== 0)
+      return this.#pendingRequests.get(frame.opaque)?.(frame);
     if (this.#inFlight >= this.#host.limits.callsPerConnectionMax)
       return this.#respond(
         frame,
-        this.#busy(`${this.#inFlight} requests of this connection are under way`),
+        this.#busy(`${this.#inFlight} requests of this connection are in flight`),
       );
     this.#inFlight++;
     this.#host.handler(frame, this).then(
@@ -157,12 +176,12 @@ export class RemotingConnection {
     const isFull = this.#isFull();
     if (isFull && bodySizeBytes(response) > 0)
       response = this.#busy(
-        `${this.#pendingBytes} bytes of answers wait for this client to read them`,
+        `${this.#pendingBytes} bytes of responses wait for this client to read them`,
       );
     let head = frameHead(response, envelope);
     const sizeBytes = head.length + bodySizeBytes(response);
     if (sizeBytes > FRAME_BYTES_MAX) {
-      const remark = `the answer has ${sizeBytes} bytes, and a frame at most ${FRAME_BYTES_MAX}; ask for less`;
+      const remark = `the response has ${sizeBytes} bytes, but a frame is limited to ${FRAME_BYTES_MAX}; ask for less`;
       response = { code: SYSTEM_ERROR, remark };
       head = frameHead(response, envelope);
     }
@@ -176,14 +195,14 @@ export class RemotingConnection {
     return { code: SYSTEM_BUSY, remark: `${why}, which is the limit; slow down and try again` };
   }
 
-  /** Who has read everything is served, whatever others leave unread. */
+  /** A client that has read everything is always served, however much others leave unread. */
   #isFull(): boolean {
     const { limits, pendingBytes } = this.#host;
     if (this.#pendingBytes >= limits.pendingBytesPerConnectionMax) return true;
     return this.#pendingBytes > 0 && pendingBytes >= limits.pendingBytesMax;
   }
 
-  /** The answers of one commit become one write. */
+  /** Coalesces the responses of one tick, typically of one Raft commit, into one write. */
   #write(head: Buffer, content: FrameContent): void {
     const { body = [] } = content;
     const sizeBytes = head.length + bodySizeBytes(content);
@@ -223,7 +242,7 @@ export class RemotingConnection {
     clearTimeout(this.#idle);
     this.#reader.release();
     this.#socket.destroy();
-    for (const settle of this.#questions.values()) settle(null);
+    for (const settle of this.#pendingRequests.values()) settle(null);
     this.#ended.abort();
     this.#host.left(this, reason, error);
   }

@@ -13,7 +13,7 @@ import { WritePages } from './write-pages.js';
 const LOG_INTERVAL_MS = 10_000;
 const ORDINARY_ENDS: readonly CloseReason[] = ['hung_up', 'idle', 'stopping'];
 
-/** The connections of a server that speak the classic protocol. */
+/** The remoting connections of a server. */
 export class RemotingConnections implements RemotingHost {
   readonly handler: RemotingHandler;
   readonly limits: RemotingLimits;
@@ -24,7 +24,7 @@ export class RemotingConnections implements RemotingHost {
   readonly #logger: Logger;
   readonly #open = new Set<RemotingConnection>();
   readonly #closed = new Map<CloseReason, number>();
-  readonly #gate = new LogRateLimiter(LOG_INTERVAL_MS);
+  readonly #logRateLimiter = new LogRateLimiter(LOG_INTERVAL_MS);
 
   constructor(
     handler: RemotingHandler,
@@ -39,9 +39,10 @@ export class RemotingConnections implements RemotingHost {
   }
 
   /**
-   * Serves a connection from now on.
-   * @param client `host:port` that a load balancer told; null = the socket knows
-   * @returns who gets its bytes
+   * Starts serving a connection.
+   *
+   * @param client `host:port` from a PROXY protocol header; null = use the socket's address
+   * @returns the function that receives the connection's bytes
    */
   add(socket: Socket, client: string | null): (bytes: Buffer) => void {
     if (socket.destroyed) return () => undefined;
@@ -55,7 +56,7 @@ export class RemotingConnections implements RemotingHost {
     return (bytes) => connection.received(bytes);
   }
 
-  /** Hangs up on each client when it has its answers. */
+  /** Closes each connection once its requests have their responses. */
   drain(): void {
     for (const connection of this.#open) connection.drain();
   }
@@ -63,12 +64,14 @@ export class RemotingConnections implements RemotingHost {
   left(connection: RemotingConnection, reason: CloseReason, error?: unknown): void {
     this.#open.delete(connection);
     this.#closed.set(reason, (this.#closed.get(reason) ?? 0) + 1);
-    const suppressed = ORDINARY_ENDS.includes(reason) ? null : this.#gate.pass(performance.now());
+    const suppressed = ORDINARY_ENDS.includes(reason)
+      ? null
+      : this.#logRateLimiter.pass(performance.now());
     if (suppressed === null) return;
     const cause = error === undefined ? {} : { error: errorText(error) };
     this.#logger.warn(
       { peer: connection.peer, reason, ...cause, suppressed },
-      'connection of a classic client ended',
+      'remoting connection closed',
     );
   }
 
@@ -76,26 +79,26 @@ export class RemotingConnections implements RemotingHost {
     return [
       {
         name: 'raftmq_remoting_connections',
-        help: 'Open connections that speak the classic protocol.',
+        help: 'Open remoting connections.',
         kind: 'gauge',
         read: () => this.#open.size,
       },
       {
         name: 'raftmq_remoting_connections_closed_total',
-        help: 'Connections of the classic protocol that ended.',
+        help: 'Remoting connections closed, by reason.',
         kind: 'counter',
         labels: ['reason'],
         read: () => [...this.#closed].map(([reason, value]) => ({ labels: { reason }, value })),
       },
       {
         name: 'raftmq_remoting_requests_refused_total',
-        help: 'Classic requests refused at a limit of their connection.',
+        help: 'Remoting requests rejected because their connection reached a limit.',
         kind: 'counter',
         read: () => this.refused,
       },
       {
         name: 'raftmq_remoting_buffered_bytes',
-        help: 'Classic answers that wait to be read, and requests of any protocol that have not come in whole.',
+        help: 'Bytes of unread remoting responses, and of partially received requests of any protocol.',
         kind: 'gauge',
         read: () => this.pendingBytes + this.partialMemory.usedBytes,
       },

@@ -8,23 +8,28 @@ const NOTHING = Buffer.alloc(0);
 /** Up to this size a frame gets all its memory at once; larger ones as their bytes come. */
 const WHOLE_BYTES_MAX = 64 * 1024;
 
-/** Cuts the bytes of a connection into frames, each with memory of its own. */
+/** Splits the byte stream of a connection into frames, and copies each to its own Buffer. */
 export class FrameReader {
   readonly #memory: ByteBudget;
   readonly #take: (frame: Frame) => void;
   readonly #prefix = Buffer.alloc(FRAME_PREFIX_BYTES);
   #frame = NOTHING;
-  /** Of the frame at hand: what came, and all of it; 0 while its prefix is not whole. */
+  /**
+   * The received and total size of the current frame. The total is 0 until its prefix is complete.
+   */
   #filledBytes = 0;
   #sizeBytes = 0;
 
-  /** @param memory for frames that have not come in whole */
+  /** @param memory the budget for partially received frames */
   constructor(memory: ByteBudget, take: (frame: Frame) => void) {
     this.#memory = memory;
     this.#take = take;
   }
 
-  /** @param bytes valid during the call only. @returns null while all is well */
+  /**
+   * @param bytes valid only during the call
+   * @returns null, or the fault that ends the connection
+   */
   read(bytes: Buffer): ReadFault | null {
     for (let at = 0; at < bytes.length;) {
       if (this.#sizeBytes === 0) {

@@ -1,5 +1,5 @@
 /*
- * Frames of RocketMQ's classic protocol ("remoting"), big-endian; drawn in docs/formats/remoting.md.
+ * Frames of RocketMQ's remoting protocol, big-endian; see docs/formats/remoting.md.
  *
  *   size field
  *      4 bytes that follow
@@ -13,33 +13,33 @@ import { CompactFields } from './compact-fields.js';
 
 /** Bytes in front of the header. */
 export const FRAME_PREFIX_BYTES = 8;
-/** Of a whole frame: clients hang up on more. */
+/** The limit on a whole frame. Clients disconnect when they receive a larger one. */
 export const FRAME_BYTES_MAX = 16 * 1024 * 1024;
-/** Has room for 32 KiB of properties, of which JSON may write each byte as six. */
+/** Fits 32 KiB of properties even if JSON escapes every byte as six characters. */
 const HEADER_BYTES_MAX = 256 * 1024;
 const COMPACT_FIXED_BYTES = 21;
-/** Of a field in a compact header. */
+/** The limit on a field name in a compact header. */
 const NAME_BYTES_MAX = 0xffff;
-/** So few are written sooner by a loop than by the runtime. */
+/** Up to this length, a loop writes a string faster than `Buffer.write`. */
 const LOOP_LENGTH_MAX = 48;
 
 /** Bits of {@link Frame.flag}. */
 export const frameFlag = { RESPONSE: 1, ONE_WAY: 2 } as const;
 
-/** Clients decide by this number what a server can do: that of RocketMQ 5.3.3. */
+/** The version code of RocketMQ 5.3.3. Clients infer a server's features from it. */
 export const REMOTING_VERSION = 479;
 
 /** By their number in a compact header. */
 const LANGUAGES =
   'JAVA CPP DOTNET PYTHON DELPHI ERLANG RUBY OTHER HTTP GO PHP OMS RUST NODE_JS'.split(' ');
 
-const PREFIX_ROOM = ' '.repeat(FRAME_PREFIX_BYTES);
+const PREFIX_PLACEHOLDER = ' '.repeat(FRAME_PREFIX_BYTES);
 const JSON_END = `,"serializeTypeCurrentRPC":"JSON","version":${REMOTING_VERSION}}`;
 const NO_BODY = Buffer.alloc(0);
-/** By the code of the request; a prime number of them. */
+/** Indexed by request code modulo a prime. */
 const fieldReaders = Array.from({ length: 17 }, () => new CompactFields());
 
-/** What a request or an answer says. */
+/** The content of a request or a response. */
 export interface FrameContent {
   readonly code: number;
   readonly remark?: string;
@@ -48,27 +48,28 @@ export interface FrameContent {
   readonly body?: Buffer | readonly Buffer[];
 }
 
-/** How a frame travels. */
+/** The header fields that the transport sets. */
 interface Envelope {
-  /** The sender's number of a request, which its answer repeats: 32 bits with a sign. */
+  /** The request id, which the response repeats: a signed 32-bit integer. */
   readonly opaque: number;
   readonly flag: number;
   /** The header is binary, not JSON. */
   readonly compact: boolean;
 }
 
-/** A frame as it came. */
+/** A received frame. */
 export interface Frame extends Required<FrameContent>, Envelope {
   readonly language: string;
   readonly version: number;
   readonly body: Buffer;
-  /** Of all of it. */
+  /** The size of the whole frame. */
   readonly sizeBytes: number;
 }
 
 /**
- * Size of the frame that begins at `bytes[at]`, of which {@link FRAME_PREFIX_BYTES} are there.
- * @returns all its bytes, or what is wrong with it
+ * Reads the size of the frame at `bytes[at]`. Needs {@link FRAME_PREFIX_BYTES} bytes.
+ *
+ * @returns the size of the whole frame, or why the frame is invalid
  */
 export function frameSizeBytes(bytes: Buffer, at: number): number | 'too_large' | 'malformed' {
   const sizeBytes = 4 + readUInt32(bytes, at);
@@ -82,7 +83,11 @@ export function headerSizeBytes(bytes: Buffer, at: number): number {
   return readInt32(bytes, at + 4) & 0xff_ffff;
 }
 
-/** Reads exactly one frame; its body is a view of `bytes`. @returns null for anything else */
+/**
+ * Decodes exactly one frame. Its body is a view of `bytes`.
+ *
+ * @returns null unless `bytes` is one valid frame
+ */
 export function decodeFrame(bytes: Buffer): Frame | null {
   if (bytes.length < FRAME_PREFIX_BYTES || frameSizeBytes(bytes, 0) !== bytes.length) return null;
   return decodeFrameStart(bytes);
@@ -161,10 +166,11 @@ function decodeCompact(bytes: Buffer, bodyAt: number): Frame | null {
 }
 
 /**
- * Writes a frame, in the name of Java: old clients know no newer language.
- * @param envelope left out: for a frame that brokers hand to each other
- * @returns a Buffer of its own
- * @throws MqError BAD_REQUEST for a name that does not fit into a compact header
+ * Encodes a frame with the language JAVA, because old clients do not know the newer languages.
+ *
+ * @param envelope omitted for a frame that one broker forwards to another
+ * @returns a new Buffer
+ * @throws MqError BAD_REQUEST for a field name that does not fit in a compact header
  */
 export function encodeFrame(
   content: FrameContent,
@@ -181,7 +187,7 @@ export function frameHead(content: FrameContent, envelope: Envelope): Buffer {
   return head;
 }
 
-/** Of all its parts. */
+/** The total size of all parts of the body. */
 export function bodySizeBytes({ body = NO_BODY }: FrameContent): number {
   return Buffer.isBuffer(body) ? body.length : body.reduce((sum, part) => sum + part.length, 0);
 }
@@ -192,7 +198,7 @@ function jsonHead(
 ): Buffer {
   const said = remark === '' ? '' : `,"remark":${JSON.stringify(remark)}`;
   return Buffer.from(
-    `${PREFIX_ROOM}{"code":${code},"extFields":${JSON.stringify(fields)},"flag":${flag},"language":"JAVA","opaque":${opaque}${said}${JSON_END}`,
+    `${PREFIX_PLACEHOLDER}{"code":${code},"extFields":${JSON.stringify(fields)},"flag":${flag},"language":"JAVA","opaque":${opaque}${said}${JSON_END}`,
   );
 }
 

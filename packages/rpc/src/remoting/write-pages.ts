@@ -1,14 +1,14 @@
 const PAGE_SIZE_BYTES = 512 * 1024;
 const PAGES_MAX = 4;
-/** Node.js has a pool for less. */
+/** Smaller writes use Node's own Buffer pool. */
 const PAGED_BYTES_MIN = 4 * 1024;
 
-/** Memory in which the answers of one write are put together, used again and again by all connections of a server. */
+/** A pool of buffers in which responses are assembled, shared by all connections of a server. */
 export class WritePages {
   readonly #free: Buffer[] = [];
   #count = 0;
 
-  /** @returns null for what is too small or too large for a page, and while all of them wait for their sockets */
+  /** @returns null if the size does not suit a page, or if all pages are in use */
   take(sizeBytes: number): Buffer | null {
     if (sizeBytes < PAGED_BYTES_MIN || sizeBytes > PAGE_SIZE_BYTES) return null;
     if (this.#free.length > 0) return this.#free.pop()!;
@@ -17,7 +17,7 @@ export class WritePages {
     return Buffer.allocUnsafeSlow(PAGE_SIZE_BYTES);
   }
 
-  /** The socket is done with it. */
+  /** Returns a page to the pool after the socket has written it. */
   give(page: Buffer): void {
     this.#free.push(page);
   }

@@ -22,7 +22,7 @@ export interface RpcServerProbe {
   calls: number;
   /** Calls that ended with a status other than OK, set by a handler. */
   callsFailed: number;
-  /** Calls that failed in a way that nobody planned for. */
+  /** Calls whose handler threw an unexpected error. */
   foreignErrors: number;
 }
 
@@ -30,20 +30,20 @@ interface CallRunnerOptions {
   readonly logger: Logger;
   /** Status of a call whose handler threw an MqError. */
   readonly errorStatus: ((error: MqError) => RpcStatus) | undefined;
-  /** Where callers of unknown services go, in sentences. */
+  /** The wrong-port hint for callers of unknown services. */
   readonly hint: (() => string) | undefined;
 }
 
 const LOG_INTERVAL_MS = 1_000;
 
-/** Runs the handlers of a server's methods, and makes statuses of their failures. */
+/** Runs the handlers of a server's methods, and converts their errors to gRPC statuses. */
 export class CallRunner implements ServerHandlers {
   readonly probe: RpcServerProbe = { calls: 0, callsFailed: 0, foreignErrors: 0 };
   readonly methods = new Map<string, RawMethod>();
   readonly #logger: Logger;
   readonly #errorStatus: (error: MqError) => RpcStatus;
   readonly #hint: (() => string) | undefined;
-  readonly #gate = new LogRateLimiter(LOG_INTERVAL_MS);
+  readonly #logRateLimiter = new LogRateLimiter(LOG_INTERVAL_MS);
 
   constructor({ logger, errorStatus, hint }: CallRunnerOptions) {
     this.#logger = logger;
@@ -60,7 +60,7 @@ export class CallRunner implements ServerHandlers {
   explainUnknown(path: string): string {
     const details = `this server has no method ${path}`;
     const service = path.slice(0, path.lastIndexOf('/') + 1);
-    // Who knows the service is at the right port, and asks for something newer or older than it.
+    // A caller of a known service is on the right port, but has a newer or older version.
     const isKnown = [...this.methods.keys()].some((known) => known.startsWith(service));
     return isKnown || this.#hint === undefined ? details : `${details}. ${this.#hint()}`;
   }
@@ -105,7 +105,7 @@ export class CallRunner implements ServerHandlers {
     }
   }
 
-  /** The status that a failure becomes. What nobody planned for is logged here and nowhere else. */
+  /** Converts an error to a status. Unexpected errors are logged here and nowhere else. */
   statusOf(path: string, error: unknown): StatusResponse {
     this.probe.callsFailed++;
     if (isRpcError(error))
@@ -120,14 +120,14 @@ export class CallRunner implements ServerHandlers {
         throw error;
       });
     }
-    const suppressed = this.#gate.pass(performance.now());
+    const suppressed = this.#logRateLimiter.pass(performance.now());
     if (suppressed !== null) {
       const stack = error instanceof Error ? error.stack : undefined;
       this.#logger.error({ path, error: errorText(error), stack, suppressed }, 'handler failed');
     }
     return {
       code: rpcStatus.INTERNAL,
-      details: 'the server failed in an unexpected way; its log says more',
+      details: 'internal server error; see the server log',
     };
   }
 }

@@ -12,13 +12,13 @@ import { isImpossible } from '../status.js';
 import { type ByteReceiver } from './protocol-sniffer.js';
 
 const LOG_INTERVAL_MS = 10_000;
-/** Deadlines are kept to this. */
+/** The timer resolution for call deadlines. */
 const DEADLINE_GRAIN_MS = 100;
-/** All other times are kept to this; smaller limits make it smaller. */
+/** The timer resolution for all other timeouts; short timeouts reduce it. */
 const TICK_MAX_MS = 1_000;
 const TICK_MIN_MS = 10;
 
-/** The HTTP/2 connections of a server: one clock and one turn for all of them. */
+/** The HTTP/2 connections of a server, which share one timer and one flush scheduler. */
 export class Connections implements ServerHost {
   readonly turn = new FlushTurn();
   readonly probe = new ConnectionProbe();
@@ -30,12 +30,12 @@ export class Connections implements ServerHost {
   readonly #logger: Logger;
   readonly #clock: ConnectionClock;
   readonly #open = new Set<ServerConnection>();
-  readonly #gate = new LogRateLimiter(LOG_INTERVAL_MS);
+  readonly #logRateLimiter = new LogRateLimiter(LOG_INTERVAL_MS);
   #draining = false;
 
   /**
    * @param limits of each connection
-   * @param all memory over all connections: for requests that have not come in whole, and for answers that are not read
+   * @param all memory limits over all connections, for partial requests and unread responses
    */
   constructor(
     handlers: ServerHandlers,
@@ -55,12 +55,13 @@ export class Connections implements ServerHost {
   }
 
   /**
-   * Serves a connection from now on.
-   * @param client `host:port` that a load balancer told; null = the socket knows
-   * @returns who gets its bytes
+   * Starts serving a connection.
+   *
+   * @param client `host:port` from a PROXY protocol header; null = use the socket's address
+   * @returns the function that receives the connection's bytes
    */
   add(socket: Socket, client: string | null): ByteReceiver {
-    // It would never say that it closed.
+    // A destroyed socket would never emit `close`.
     if (socket.destroyed) return () => undefined;
     const nowMs = performance.now();
     const connection = new ServerConnection(socket, client, this, this.#limits, nowMs);
@@ -74,7 +75,7 @@ export class Connections implements ServerHost {
     this.#clock.due(atMs);
   }
 
-  /** Tells all clients to go. */
+  /** Sends GOAWAY to all clients. */
   drain(): void {
     this.#draining = true;
     for (const connection of this.#open) connection.drain();
@@ -93,7 +94,7 @@ export class Connections implements ServerHost {
     const stack = error instanceof Error ? error.stack : undefined;
     this.#logger.error(
       { peer: connection.peer, error: errorText(error), stack },
-      'connection ended: the server failed in an unexpected way',
+      'connection ended: internal server error',
     );
   }
 
@@ -103,7 +104,7 @@ export class Connections implements ServerHost {
   }
 
   #log(fields: Record<string, unknown>, message: string): void {
-    const suppressed = this.#gate.pass(performance.now());
+    const suppressed = this.#logRateLimiter.pass(performance.now());
     if (suppressed !== null) this.#logger.warn({ ...fields, suppressed }, message);
   }
 }

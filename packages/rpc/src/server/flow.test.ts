@@ -60,7 +60,7 @@ const listener = {
   closed: (failure: Error | null): void => void heard.push(failure?.message ?? 'ok'),
 };
 
-/** Lets everything happen that is under way: what is asked for behind it is answered behind it. */
+/** Waits for all frames in flight: a PING is acknowledged only after the frames before it. */
 async function settle(peer: RawPeer): Promise<void> {
   const opaque = Buffer.from(`settle${String(peer.frames.length % 100).padStart(2, '0')}`);
   peer.send(rawFrame(PING, 0, 0, opaque));
@@ -70,7 +70,7 @@ async function settle(peer: RawPeer): Promise<void> {
 const NO_WINDOW = [[setting.INITIAL_WINDOW_SIZE, 0]] as const;
 const update = (id: number, size: number): Buffer => rawFrame(WINDOW_UPDATE, 0, id, uint32(size));
 
-test('an answer comes as far as the window of its stream goes', async () => {
+test('a response comes as far as the window of its stream goes', async () => {
   const peer = await start({}, NO_WINDOW);
   const message = grpcMessage(Buffer.from('0123456789'));
   peer.request(1, '/t/Echo', Buffer.from('0123456789'));
@@ -220,14 +220,14 @@ test('a writer is told to wait, and when to go on', async () => {
   expect([stream.pending, stream.pendingBytes, stream.closed]).toEqual([0, 0, true]);
 });
 
-test('a client that does not take its answers gets no more of them', async () => {
+test('a client that does not take its responses gets no more of them', async () => {
   const peer = await start({ pendingBytesPerConnectionMax: 100_000 }, NO_WINDOW);
   for (let id = 1; id < 7; id += 2) peer.request(id, '/t/Echo', Buffer.alloc(40_000));
   await settle(peer);
   peer.request(9, '/t/Echo', Buffer.from('x'));
   await peer.ended(9);
   expect(served!.server.connectionProbe.refusedSlowReader).toBe(1);
-  // It reads at last: everything comes, and new calls are answered again.
+  // It reads at last: everything comes, and new calls are served again.
   peer.send(settingsFrame([[setting.INITIAL_WINDOW_SIZE, 50_000]]), update(0, 200_000));
   for (let id = 1; id < 7; id += 2) await peer.ended(id);
   peer.request(11, '/t/Echo', Buffer.from('x'));
@@ -251,7 +251,7 @@ test('streams get no further message where too many wait, and end', async () => 
   expect(served!.server.connectionProbe.refusedSlowReader).toBe(2);
 });
 
-test('clients that read are answered while others together leave too much unread', async () => {
+test('clients that read are served while others together leave too much unread', async () => {
   const slow = await start({ pendingBytesMax: 2_500_000 }, NO_WINDOW);
   const reader = await another();
   const alsoSlow = await another(NO_WINDOW);
@@ -309,7 +309,7 @@ test('a call ends with its deadline, and its handler hears of it', async () => {
   expect(contexts[1]!.deadlineMs).toBeNull();
 });
 
-test('a request that never comes in whole ends, and so does an answer that is not read', async () => {
+test('a request that never comes in whole ends, and so does a response that is not read', async () => {
   const peer = await start({ callMsMax: 50, streamWindowBytes: 65_535 }, NO_WINDOW);
   peer.request(1, '/t/Echo');
   peer.send(rawFrame(DATA, 0, 1, grpcMessage('half').subarray(0, 7)));
@@ -321,7 +321,7 @@ test('a request that never comes in whole ends, and so does an answer that is no
   expect(streams[0]!.closed).toBe(false);
 });
 
-test('a server that closes warns, serves what is under way, and hangs up', async () => {
+test('a server that closes warns, serves what is in flight, and hangs up', async () => {
   const peer = await start();
   peer.request(1, '/t/Talk');
   await peer.until('the call', () => streams.length === 1);
@@ -329,7 +329,7 @@ test('a server that closes warns, serves what is under way, and hangs up', async
   const closed = served!.server.close(10_000);
   const warning = await peer.frame('GOAWAY', ({ type }) => type === GOAWAY);
   expect(warning.payload.readUInt32BE(0)).toBe(STREAM_ID_MAX);
-  // Under way before the client heard of it: served.
+  // In flight before the client received GOAWAY, so it is served.
   peer.request(3, '/t/Echo', Buffer.from('x'));
   const ping = await peer.frame('PING', ({ type }) => type === PING);
   peer.send(rawFrame(PING, ACK, 0, ping.payload));
@@ -352,7 +352,7 @@ test('a server that closes warns, serves what is under way, and hangs up', async
   await closed;
 });
 
-test('a connection that gives no sign of life is given up, with its calls', async () => {
+test('a keepalive timeout closes the connection and cancels its calls', async () => {
   const peer = await start({ keepaliveMs: 40, keepaliveTimeoutMs: 40 });
   peer.request(1, '/t/Talk');
   await peer.until('the call', () => streams.length === 1);

@@ -83,7 +83,7 @@ describe('Check', () => {
 
   test('of something else says what there is', async () => {
     expect(await check('other')).toBe(
-      '5 NOT_FOUND: no service other here; there are a.Service, readyz, livez',
+      '5 NOT_FOUND: unknown service other; known services: a.Service, readyz, livez',
     );
   });
 });
@@ -111,7 +111,7 @@ test('List has them all', async () => {
 describe('Watch', () => {
   test('tells how things are, and every change', async () => {
     const { told } = watch('');
-    await waitFor(() => told.length === 1, 'the first answer', WAIT_MS);
+    await waitFor(() => told.length === 1, 'the first response', WAIT_MS);
     ready = false;
     await waitFor(() => told.length === 2, 'the change', WAIT_MS);
     ready = true;
@@ -122,7 +122,7 @@ describe('Watch', () => {
   test('of a service that is not known goes on', async () => {
     const { told } = watch('other');
     const other = watch('');
-    await waitFor(() => told.length === 1, 'the answer', WAIT_MS);
+    await waitFor(() => told.length === 1, 'the response', WAIT_MS);
     ready = false;
     await waitFor(() => other.told.length === 2, 'a change elsewhere', WAIT_MS);
     expect(told).toEqual([SERVICE_UNKNOWN]);
@@ -130,7 +130,7 @@ describe('Watch', () => {
 
   test('ends with the server, and with the last word', async () => {
     const { told, end } = watch('');
-    await waitFor(() => told.length === 1, 'the first answer', WAIT_MS);
+    await waitFor(() => told.length === 1, 'the first response', WAIT_MS);
     ready = false;
     health.close();
     await end;

@@ -24,7 +24,7 @@ interface Watch {
 }
 
 const WATCHES_MAX = 10_000;
-/** While somebody watches, the state is looked at this often. */
+/** The polling interval while a Watch call is open. */
 const LOOK_MS = 500;
 
 interface HealthOptions {
@@ -36,8 +36,8 @@ interface HealthOptions {
 }
 
 /**
- * gRPC's health checks, with the answers of the metrics port: the server as a whole, its service and `readyz` are as ready as
- * `/readyz` says; `livez` serves for as long as the process answers.
+ * The gRPC health checks, which agree with the metrics port: the server as a whole, its service and
+ * `readyz` report the readiness of `/readyz`; `livez` is serving while the process responds.
  */
 export class Health {
   readonly handlers: ProtoHandlers = {
@@ -46,7 +46,7 @@ export class Health {
         const status = this.#status(service);
         if (status !== servingStatus.SERVICE_UNKNOWN) return { status };
         const known = [...this.#services.keys()].filter((name) => name !== '').join(', ');
-        throw new RpcError('NOT_FOUND', `no service ${service} here; there are ${known}`);
+        throw new RpcError('NOT_FOUND', `unknown service ${service}; known services: ${known}`);
       },
     },
     List: {
@@ -56,7 +56,7 @@ export class Health {
         ),
       }),
     },
-    // A call with one request would have to end after some minutes.
+    // Served as a bidirectional stream, because a call with a single request has a time limit.
     Watch: { bidi: (stream: RpcStream<Request, Response>) => this.#open(stream) },
   };
   readonly #clock: Clock;
@@ -75,7 +75,7 @@ export class Health {
     ]);
   }
 
-  /** Tells those who watch how things are now, and ends their calls. */
+  /** Sends the current status to all watchers and ends their calls. */
   close(): void {
     this.#closed = true;
     this.#cancelLook?.();
@@ -98,7 +98,9 @@ export class Health {
         if (watch !== null) {
           stream.fail(new RpcError('INVALID_ARGUMENT', 'a Watch call takes one request'));
         } else if (this.#watches.size >= WATCHES_MAX) {
-          stream.fail(new RpcError('RESOURCE_EXHAUSTED', `${WATCHES_MAX} calls watch already`));
+          stream.fail(
+            new RpcError('RESOURCE_EXHAUSTED', `too many Watch calls; the limit is ${WATCHES_MAX}`),
+          );
         } else {
           watch = { service, stream, told: null };
           this.#begin(watch);

@@ -162,7 +162,7 @@ test.each([
   ['gRPC-Web', { 'content-type': 'application/grpc-web' }, 415],
   ['no content type', { 'content-type': '' }, 415],
   ['a PUT', { ':method': 'PUT' }, 405],
-])('a request that is %s gets an answer of HTTP', async (_what, headers, status) => {
+])('a request that is %s gets a response of HTTP', async (_what, headers, status) => {
   await start();
   const session = nodeClient();
   const response = await request(session, '/t/Echo', Buffer.alloc(0), headers);
@@ -200,7 +200,7 @@ test.each<[string, string, Buffer, string]>([
 test.each([
   ['gzip', gzipSync(Buffer.alloc(50_000, 'g'))],
   ['deflate', deflateSync(Buffer.alloc(50_000, 'g'))],
-])('messages packed with %s are unpacked', async (encoding, packed) => {
+])('messages packed with %s are decompressed', async (encoding, packed) => {
   await start({ receiveBytesMax: 50_000 });
   const session = nodeClient();
   const headers = { 'grpc-encoding': encoding };
@@ -293,7 +293,7 @@ test.each([0, 1_000])('a client may keep a header table of %d bytes', async (hea
   await start();
   const session = nodeClient({ headerTableSize });
   const body = grpcMessage('x');
-  // The second call is refused at once: its answer leaves in front of the others.
+  // The second call is refused at once: its response leaves in front of the others.
   const paths = ['/t/Echo', '/t/None', '/t/Echo'];
   const together = await Promise.all(paths.map((path) => request(session, path, body)));
   expect(together.map(({ status }) => status)).toEqual(['0', '12', '0']);

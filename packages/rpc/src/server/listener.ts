@@ -13,16 +13,16 @@ interface ListenerOptions {
   /** A connection that has not shown its protocol by then is closed. */
   readonly peekTimeoutMs: number;
   readonly plain: TakePlain;
-  /** Left out: the classic protocol is not offered. */
+  /** Absent if the remoting protocol is not offered. */
   readonly remoting?: TakePlain | null;
   /** null = TLS is not offered. */
   readonly tls: TakeTls | null;
-  /** What others are told, in sentences; undefined = they are closed without an answer. */
+  /** The wrong-port hint for other protocols; undefined = close them without a response. */
   readonly hint: (() => string) | undefined;
   readonly logger: Logger;
 }
 
-/** Counters of a door; read at scrape. */
+/** The counters of a listener, read when metrics are scraped. */
 export interface ListenerProbe {
   accepted: number;
   refusedOverLimit: number;
@@ -31,14 +31,14 @@ export interface ListenerProbe {
 }
 
 const LOG_INTERVAL_MS = 10_000;
-/** All plaintext connections are read into one buffer, one after the other. It holds hundreds of small calls. */
+/** All plaintext connections share one read buffer, which holds hundreds of small calls. */
 const READ_BYTES = 64 * 1024;
 
 /**
- * One listening port for TLS and plaintext HTTP/2: looks at the first bytes of each connection and gives it away. 0x16
- * starts a TLS record, `PRI` the HTTP/2 preface, and in front of both may be the header of a load balancer. Whoever speaks
- * HTTP/1, or RocketMQ's classic protocol where that is not offered, is told where to go;
- * anything else is closed without an answer.
+ * Accepts connections and routes each by its first bytes: 0x16 starts a TLS record, `PRI` the
+ * HTTP/2 preface, and 0x00 a remoting frame. A PROXY protocol header may precede them. HTTP/1
+ * clients, and remoting clients where that protocol is not offered, get the wrong-port hint. Other
+ * connections are closed without a response.
  */
 export class Listener {
   readonly probe: ListenerProbe = { accepted: 0, refusedOverLimit: 0, refusedProtocol: 0 };
@@ -47,7 +47,7 @@ export class Listener {
   readonly #buffer = Buffer.allocUnsafeSlow(READ_BYTES);
   readonly #sockets = new Set<Socket>();
   readonly #perAddress = new Map<string, number>();
-  readonly #gate = new LogRateLimiter(LOG_INTERVAL_MS);
+  readonly #logRateLimiter = new LogRateLimiter(LOG_INTERVAL_MS);
   #port: number;
   #whenEmpty: (() => void) | null = null;
 
@@ -71,7 +71,12 @@ export class Listener {
     this.#port = await this.listenAt(this.#options.port);
   }
 
-  /** One more port that leads here. @returns its number. @throws as {@link listen} */
+  /**
+   * Listens on an additional port.
+   *
+   * @returns the port number
+   * @throws as {@link listen}
+   */
   listenAt(port: number): Promise<number> {
     const { host } = this.#options;
     const server = createServer({
@@ -96,7 +101,7 @@ export class Listener {
       server.once('error', failed);
       server.listen({ host, port, backlog: 1024 }, () => {
         server.removeListener('error', failed);
-        // Running out of file descriptors must not end the process: what is open goes on.
+        // Running out of file descriptors must not end the process or its open connections.
         server.on('error', (error) =>
           this.#log('cannot accept connections', { error: errorText(error) }),
         );
@@ -105,12 +110,12 @@ export class Listener {
     });
   }
 
-  /** Takes in a connection that was accepted elsewhere: paused, with all that it said still to be read. */
+  /** Takes over a connection that was accepted elsewhere. The socket must be paused and unread. */
   take(accepted: Socket): void {
     this.#arrived(accepted);
   }
 
-  /** Accepts no more. */
+  /** Stops accepting connections. */
   stopAccepting(): void {
     for (const server of this.#servers) server.close();
   }
@@ -157,7 +162,7 @@ export class Listener {
     const { socket } = sniffer;
     this.#sockets.add(socket);
     socket.on('close', () => this.#left(socket, address));
-    // Stays for the life of the connection: a reset between two owners must not become an uncaught error.
+    // Never removed: a reset while the socket changes owners must not become an uncaught error.
     socket.on('error', () => undefined);
   }
 
@@ -176,7 +181,7 @@ export class Listener {
   }
 
   #log(message: string, fields: Record<string, unknown>): void {
-    const suppressed = this.#gate.pass(performance.now());
+    const suppressed = this.#logRateLimiter.pass(performance.now());
     if (suppressed !== null) this.#options.logger.warn({ ...fields, suppressed }, message);
   }
 }

@@ -1,22 +1,25 @@
 import { readFileSync } from 'node:fs';
 import { type Logger } from '@raftmq/base';
 
-/** For files, and connections to other servers; half of a small limit. */
+/** Descriptors reserved for files and outgoing connections; at most half of the limit. */
 const RESERVED_MAX = 2_048;
 
-/** So many of `wanted` connections as leave the process descriptors for its own work: one that cannot open a file has to end. */
+/**
+ * Caps the connection limit so that file descriptors remain for the process's own work: a process
+ * that cannot open a file has to exit.
+ */
 export function affordableConnections(wanted: number, logger: Logger): number {
   const openFilesMax = openFilesLimit();
   const maxConnections = Math.max(Math.floor(openFilesMax / 2), openFilesMax - RESERVED_MAX);
   if (maxConnections >= wanted) return wanted;
   logger.info(
     { maxConnections, openFilesMax },
-    'the limit of open files allows fewer connections than maxConnections; raise "ulimit -n" for more',
+    'maxConnections reduced to fit the limit of open files; raise "ulimit -n" to allow more',
   );
   return maxConnections;
 }
 
-/** Only Linux tells. */
+/** The limit of open files on Linux; Infinity on other systems. */
 function openFilesLimit(): number {
   try {
     return Number(

@@ -6,26 +6,28 @@ import { readProxyHeader } from './proxy-header.js';
 export type ByteReceiver = (bytes: Buffer) => void;
 
 /**
- * Takes over a plaintext connection, and says who gets its bytes, those included that came already.
- * @param client `host:port` that a load balancer told; null = the socket knows
+ * Takes over a plaintext connection.
+ *
+ * @param client `host:port` from a PROXY protocol header; null = use the socket's address
+ * @returns the function that receives all bytes, including those already read
  */
 export type TakePlain = (socket: Socket, client: string | null) => ByteReceiver;
 
 /** Takes over a TLS connection whose first bytes were put back unread; `client` as with {@link TakePlain}. */
 export type TakeTls = (socket: Socket, client: string | null) => void;
 
-/** What becomes of a connection. */
+/** The handler for each protocol. */
 export interface ProtocolSnifferOptions {
-  /** It has to show its protocol within this time. */
+  /** A connection must reveal its protocol within this time. */
   readonly timeoutMs: number;
   readonly plain: TakePlain;
-  /** Those that speak the classic protocol; null = they are strangers. */
+  /** null = the remoting protocol is not offered. */
   readonly remoting: TakePlain | null;
   /** null = TLS is not offered. */
   readonly tls: TakeTls | null;
-  /** What a stranger is answered that begins like this, in its own protocol; 'partial' = more has to come. */
+  /** The response to a client of another protocol; 'partial' = more bytes are needed. */
   readonly respond: (seen: Buffer) => Buffer | 'partial' | null;
-  /** Nobody takes it. */
+  /** Called for a connection that no handler takes. */
   readonly refuse: (socket: Socket, reason: string) => void;
 }
 
@@ -33,15 +35,15 @@ const NOTHING = Buffer.alloc(0);
 const TLS_HANDSHAKE = 0x16;
 const HTTP2_PREFACE_START = 'PRI';
 
-/** A stranger has this long to hang up after its answer. */
+/** How long a client may take to disconnect after the wrong-port hint. */
 const LINGER_MS = 1_000;
 
-/** Time for connections that have more to read than a buffer full, in one turn of the event loop. */
+/** The time per event loop iteration for connections with more than one full buffer to read. */
 const READING_MS_MAX = 4;
 
 /**
- * How long connections have been read in this turn of the event loop. Node.js goes on with one as long as there is more:
- * that may be tens of thousands of calls, while all others wait.
+ * Measures the time spent reading in this event loop iteration. Node.js keeps reading one socket
+ * while it has data, which could starve all others for tens of thousands of calls.
  */
 const readingTurn = {
   sinceMs: -1,
@@ -55,21 +57,21 @@ const readingTurn = {
   },
 };
 
-/** A connection that has just arrived, until its first bytes say who gets it. */
+/** Detects the protocol of a new connection from its first bytes, and passes it to a handler. */
 export class ProtocolSniffer {
   readonly socket: Socket;
   readonly #options: ProtocolSnifferOptions;
   readonly #timer: NodeJS.Timeout;
-  /** Bytes that do not say enough yet: the start of a preface, or a header of a load balancer or of the classic protocol. */
+  /** An incomplete HTTP/2 preface, PROXY protocol header or remoting header. */
   #seen: Buffer = NOTHING;
-  /** What a load balancer said about the client; undefined = none did so far. */
+  /** The client address from a PROXY protocol header; undefined = no such header so far. */
   #client: string | null | undefined = undefined;
   #receiver: ByteReceiver | null = null;
   #gone = false;
 
   /**
-   * @param accepted paused, with all that it said still to be read
-   * @param buffer to read into; others use it too
+   * @param accepted a paused, unread socket
+   * @param buffer the read buffer, shared with other connections
    */
   constructor(accepted: Socket, buffer: Buffer, options: ProtocolSnifferOptions) {
     this.#options = options;
@@ -90,7 +92,7 @@ export class ProtocolSniffer {
 
   readonly #readable = (bytes: Buffer): void => void this.#received(bytes);
 
-  /** @returns false when it must be read from no more */
+  /** @returns false to stop reading from the socket */
   #received(bytes: Buffer): boolean {
     if (this.#receiver !== null) {
       this.#receiver(bytes);
@@ -127,7 +129,7 @@ export class ProtocolSniffer {
     }
     const start = seen.toString('latin1', 0, HTTP2_PREFACE_START.length);
     const { plain, remoting } = this.#options;
-    // A classic frame begins with its size, which is below 16 MiB.
+    // A remoting frame begins with its size, which is below 16 MiB.
     const take = start === HTTP2_PREFACE_START ? plain : seen[0] === 0 ? remoting : null;
     if (take !== null) {
       this.#handOver();
@@ -152,7 +154,7 @@ export class ProtocolSniffer {
     return false;
   }
 
-  /** Answers, and reads on until the other side has it: else its system throws the answer away. */
+  /** Responds and keeps reading: closing with unread data could make the peer drop the response. */
   #say(response: Buffer): void {
     const { socket } = this;
     this.#receiver = () => undefined;

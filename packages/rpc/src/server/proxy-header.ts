@@ -1,20 +1,23 @@
 import { isIP } from 'node:net';
 
-/** What a load balancer says in front of a connection (PROXY protocol): whose connection it passes on. */
+/** The PROXY protocol header, with which a load balancer names the real client of a connection. */
 interface ProxyHeader {
   readonly sizeBytes: number;
-  /** `host:port` of the client; null = the balancer speaks for itself, or does not say. */
+  /** `host:port` of the client; null for the load balancer's own connections, or if unknown. */
   readonly client: string | null;
 }
 
-/* Version 1 is a line of text, version 2 is binary: signature (12), version and command (1), family (1), size (2), rest. */
+/*
+ * Version 1 is a line of text. Version 2 is binary: signature (12), version and command (1), family
+ * (1), size (2), rest.
+ */
 
 const TEXT_START = Buffer.from('PROXY ', 'latin1');
 const TEXT_BYTES_MAX = 107;
 const TEXT = /^PROXY (?:UNKNOWN(?: [^\r]*)?|TCP[46] (\S+) \S+ ([0-9]{1,5}) [0-9]{1,5})\r\n/;
 const SIGNATURE = Buffer.from('\r\n\r\n\0\r\nQUIT\n', 'latin1');
 const FIXED_BYTES = 16;
-/** Of the rest: addresses, and extensions that are passed over. */
+/** The limit on the rest: addresses, and extensions that are skipped. */
 const REST_BYTES_MAX = 4 * 1024;
 const LOCAL = 0x20;
 const PROXY = 0x21;

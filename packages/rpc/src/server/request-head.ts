@@ -10,7 +10,7 @@ type RequestVerdict =
   /** HTTP, and not gRPC. */
   | 'method'
   | 'content-type'
-  /** gRPC that asks for what cannot be. */
+  /** gRPC with an invalid or unsupported header value. */
   | 'timeout'
   | 'encoding';
 

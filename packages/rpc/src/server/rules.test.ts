@@ -186,7 +186,7 @@ test.each<[string, () => Buffer[], string]>([
       ['WINDOW_UPDATE', rawFrame(WINDOW_UPDATE, 0, 1, uint32(1))],
       ['PRIORITY', rawFrame(2, 0, 1, Buffer.alloc(5))],
       ['acknowledgements', rawFrame(PING, ACK, 0, Buffer.alloc(8))],
-      ['frames that nobody knows', rawFrame(99, 0, 0, NOTHING)],
+      ['unknown frames', rawFrame(99, 0, 0, NOTHING)],
       ['RST_STREAM', rawFrame(RST_STREAM, 0, 3, uint32(8))],
       ['DATA of one byte', rawFrame(DATA, 0, 1, Buffer.alloc(1))],
     ] as const
@@ -201,7 +201,7 @@ test.each<[string, () => Buffer[], string]>([
   ]),
   [
     'DATA beyond the window of the connection',
-    // Nobody listens there: each stream keeps what it gets, within its own window.
+    // The handler does not listen: each stream keeps what it gets, within its own window.
     () =>
       Array.from({ length: 17 }, (_, i) => [
         rawFrame(HEADERS, END_HEADERS, 2 * i + 1, requestBlock('/t/Mute')),
@@ -349,7 +349,7 @@ test('a client that begins and takes back calls without end is cut off', async (
   await expectAlive();
 });
 
-test('frames of types that nobody knows, padding and priorities are passed over', async () => {
+test('frames of unknown types, padding and priorities are skipped', async () => {
   const peer = await start();
   const padded = Buffer.concat([Buffer.from([7, 0, 0, 0, 9, 1]), ECHO, Buffer.alloc(7)]);
   const message = grpcMessage('hello');
@@ -389,7 +389,7 @@ test('header fields may come in pieces, and a call may end with trailers', async
   expect(peer.data(1)).toEqual(grpcMessage('x'));
 });
 
-test('PING is answered with its own bytes, SETTINGS with an acknowledgement', async () => {
+test('PING is acknowledged with its own bytes, and SETTINGS is acknowledged', async () => {
   const peer = await start();
   peer.send(rawFrame(PING, 0, 0, Buffer.from('12345678')));
   const { payload } = await peer.frame('PING', ({ type, flags }) => type === PING && flags === ACK);

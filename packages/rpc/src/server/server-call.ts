@@ -23,39 +23,42 @@ export interface StatusResponse {
   readonly details: string;
 }
 
-/** Who runs the methods. */
+/** Runs the methods of a server. */
 export interface ServerHandlers {
   readonly methods: ReadonlyMap<string, RawMethod>;
   runUnary(method: RawMethodOf<'unary'>, request: Buffer, call: ServerCall): void;
   runServerStream(method: RawMethodOf<'server-stream'>, request: Buffer, call: ServerCall): void;
   runBidi(method: RawMethodOf<'bidi'>, call: ServerCall): void;
-  /** What the caller of a method reads that there is not. */
+  /** The status text for a call to an unknown method. */
   explainUnknown(path: string): string;
-  /** Counts the failure too, and logs it when nobody planned for it. */
+  /** Also counts the failure, and logs it if it is unexpected. */
   statusOf(path: string, error: unknown): StatusResponse;
 }
 
 /** The connection, as its calls see it. */
 export interface ServerCallOwner extends StreamOwner {
   readonly handlers: ServerHandlers;
-  /** For calls that are watched beyond their end. */
+  /** Tracks watched responses after their calls have ended. */
   readonly unheard: UnconfirmedResponses;
-  /** The client does not read what it was answered. */
+  /** The client has too many unread responses. */
   readonly isClogged: boolean;
   /** How long a call of this kind may last. */
   callMsMax(method: RawMethod): number;
-  /** A header block of an answer, as this client takes it; ask in the order in which they leave. */
+  /** Adapts a response header block to this client. Call it in the order of sending. */
   responseBlock(block: Buffer): Buffer;
-  /** What still comes for this stream was under way when it ended. */
+  /** Ignores frames that are still in flight for an ended stream. */
   skip(streamId: number): void;
-  /** Ends a stream without another word; what still comes for it is passed over. */
+  /** Resets a stream, and ignores frames that are still in flight for it. */
   resetStream(streamId: number, code: ErrorCodeName): void;
 }
 
-/** Why the last call lost its connection. Thousands do at once when a load balancer stops: an error for each takes too long. */
+/**
+ * Reused for all calls that lose their connection for the same reason. Thousands do at once when a
+ * load balancer stops, and creating an error for each would take too long.
+ */
 let lastLoss: RpcError | null = null;
 
-/** A call as its server has it: what handlers know about it, and both halves of its stream, in one object. */
+/** The server side of a call: its context and both halves of its stream, in one object. */
 export class ServerCall extends GrpcStream implements CallContext {
   declare readonly connection: ServerCallOwner;
   readonly #method: RawMethod;
@@ -66,7 +69,7 @@ export class ServerCall extends GrpcStream implements CallContext {
   #request: Buffer | null = null;
   /** The caller, its deadline or its connection ended the call. */
   #cancelled = false;
-  /** The outcome, when it is known; the code goes out behind what was written. */
+  /** The gRPC status, once known. It is sent after the queued messages. */
   #status = -1;
   #details = '';
   #failure: Error | null = null;
@@ -178,7 +181,7 @@ export class ServerCall extends GrpcStream implements CallContext {
     } else if (method.kind === 'unary') {
       this.connection.handlers.runUnary(method, request, this);
     } else {
-      // The call may wait for long: a request from Node's pool would keep the 8 KiB around it alive meanwhile.
+      // The call may wait for a long time, and a pooled Buffer would retain its whole 8 KiB slab.
       const own = Buffer.allocUnsafeSlow(request.length);
       own.set(request);
       this.connection.handlers.runServerStream(method, own, this);
@@ -193,7 +196,7 @@ export class ServerCall extends GrpcStream implements CallContext {
   override listen(listener: Parameters<GrpcStream['listen']>[0]): void {
     super.listen(listener);
     if (!this.#told) return;
-    // It came when the call was over.
+    // The call ended before it had a listener.
     this.#told = false;
     this.#tell();
   }
@@ -212,7 +215,7 @@ export class ServerCall extends GrpcStream implements CallContext {
     return false;
   }
 
-  /** The answer of a unary call. */
+  /** Sends the response of a unary call. */
   respond(message: Buffer): void {
     if (this.closed) return;
     this.enqueue(message);
@@ -263,7 +266,7 @@ export class ServerCall extends GrpcStream implements CallContext {
         : failedResponse(this.#status, this.#details);
     batch.headers(this.id, frameFlag.END_STREAM, this.connection.responseBlock(block));
     if (!this.remoteEnded) {
-      // The whole answer is there: the caller need not send the rest (RFC 9113, 8.1).
+      // The response is complete, so the caller need not send the rest (RFC 9113, 8.1).
       batch.resetStream(this.id, 0);
       this.connection.skip(this.id);
     }
@@ -308,7 +311,7 @@ export class ServerCall extends GrpcStream implements CallContext {
     this.#tell();
   }
 
-  /** The last word to the listener. */
+  /** Tells the listener, once, that the call has ended. */
   #tell(): void {
     if (this.#told) return;
     this.#told = true;

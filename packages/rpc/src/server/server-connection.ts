@@ -37,7 +37,7 @@ const RESPONSE_PING = Buffer.from('raftmq-a', 'latin1');
 /** What the connections of a server share. */
 export interface ServerHost extends ConnectionHost {
   readonly handlers: ServerHandlers;
-  /** Answers that all clients together may leave unread; beyond it each one gets a small share. */
+  /** The limit on unread response bytes over all clients. Beyond it, each gets a small share. */
   readonly pendingBytesMax: number;
 }
 
@@ -46,20 +46,22 @@ export function addressOf(socket: Socket): string {
   return `${socket.remoteAddress ?? ''}:${socket.remotePort ?? 0}`;
 }
 
-/** A connection as its server has it: header blocks begin calls. */
+/** The server side of a connection, where each new header block starts a call. */
 export class ServerConnection extends Connection implements ServerCallOwner {
   declare protected readonly host: ServerHost;
   readonly unheard = new UnconfirmedResponses();
   #prefaceBytes = 0;
   /** The last stream that the client began, served or not. */
   #seenStreamId = 0;
-  /** Streams that ended with a reset of ours lately. */
+  /** Streams that this server reset recently. */
   readonly #recentResets = new Set<number>();
-  /** When there was a call last; -1 = since the last tick. */
+  /** When a call was last open; -1 = since the last tick. */
   #busyMs: number;
   #drainingMs: number | null = null;
   #drained = false;
-  /** Of the table for our header fields: a client that made it smaller has to hear that we know (RFC 7541, 4.2). */
+  /**
+   * The HPACK table for responses. If a client shrinks it, the server must confirm (RFC 7541, 4.2).
+   */
   #table: 'unused' | 'smaller' | 'given up' = 'unused';
 
   /** @param client `host:port` of the client where the other end of the socket is a load balancer */
@@ -101,7 +103,7 @@ export class ServerConnection extends Connection implements ServerCallOwner {
     const size = Math.min(PREFACE.length - this.#prefaceBytes, chunk.length);
     const expected = PREFACE.subarray(this.#prefaceBytes, this.#prefaceBytes + size);
     if (!chunk.subarray(0, size).equals(expected)) {
-      this.abort(new ConnectionError('PROTOCOL_ERROR', 'this is not the preface of HTTP/2'));
+      this.abort(new ConnectionError('PROTOCOL_ERROR', 'invalid HTTP/2 preface'));
       return;
     }
     this.#prefaceBytes += size;
@@ -117,14 +119,15 @@ export class ServerConnection extends Connection implements ServerCallOwner {
   }
 
   protected settingsRead(): void {
-    // Streams are the client's to begin, so its limit of those is none of ours.
+    // Only the client opens streams, so its MAX_CONCURRENT_STREAMS does not matter.
     const isSmaller = this.peerSettings.headerTableBytes < HEADER_TABLE_BYTES;
     if (isSmaller && this.#table === 'unused') this.#table = 'smaller';
   }
 
   /**
-   * A header block of an answer, as this client takes it; ask in the order in which they leave. Answers use no table, yet
-   * clients that made theirs smaller end the connection when the next block does not begin with its new size.
+   * Adapts a response header block to this client; call it in the order of sending. Responses do
+   * not use the dynamic table, but a client that has shrunk its table closes the connection unless
+   * the next block starts with a table size update.
    */
   responseBlock(block: Buffer): Buffer {
     if (this.#table !== 'smaller') return block;
@@ -170,7 +173,7 @@ export class ServerConnection extends Connection implements ServerCallOwner {
   }
 
   override resetTooLate(streamId: number, code: number): void {
-    // Some clients end every stream with a reset, which then says that all is well.
+    // Some clients end every stream with a NO_ERROR reset, which is not a cancellation.
     if (code !== errorCode.NO_ERROR) this.unheard.takenBack(streamId);
   }
 
@@ -180,14 +183,15 @@ export class ServerConnection extends Connection implements ServerCallOwner {
       this.trailersReceived(open, ends);
       return;
     }
-    if (streamId % 2 === 0) throw new ConnectionError('PROTOCOL_ERROR', 'a stream of even number');
+    if (streamId % 2 === 0)
+      throw new ConnectionError('PROTOCOL_ERROR', 'a client stream with an even id');
     if (streamId <= this.#seenStreamId) {
       if (this.wasReset(streamId)) return;
       throw new ConnectionError('STREAM_CLOSED', `HEADERS on stream ${streamId}, which is closed`);
     }
     this.#seenStreamId = streamId;
     if (this.leaving) {
-      // It has our word that this stream is not served, and may try again elsewhere.
+      // GOAWAY has told the client that this stream is not served, so it may retry elsewhere.
       this.skip(streamId);
       this.outbox.control(resetFrame(streamId, errorCode.REFUSED_STREAM));
       return;
@@ -230,7 +234,7 @@ export class ServerConnection extends Connection implements ServerCallOwner {
     }
   }
 
-  /** Answers with header fields alone. */
+  /** Sends a response that consists only of headers. */
   #respond(streamId: number, ends: boolean, block: Buffer): void {
     this.outbox.control(headersFrame(streamId, true, this.responseBlock(block)));
     if (ends) return;
@@ -241,22 +245,23 @@ export class ServerConnection extends Connection implements ServerCallOwner {
   // ---- The end ---------------------------------------------------------------------------------------------------
 
   #left(how: 'broken' | 'hung up'): void {
-    // Whoever was told to go has gone, and that is all.
+    // After GOAWAY, a disconnect is expected and does not mean that responses were lost.
     if (!this.leaving) this.unheard.lost(how);
   }
 
-  /** Tells the client to go, serves what is under way, and closes. */
+  /** Shuts down gracefully: sends GOAWAY, finishes the calls in flight, and closes. */
   drain(): void {
     if (this.#drainingMs !== null || this.ended) return;
     this.#drainingMs = performance.now();
-    // First a warning, so that calls which are under way towards us are served too; then the word that holds.
+    // A first GOAWAY lets calls in flight arrive. The final GOAWAY follows the PING's
+    // acknowledgment.
     this.outbox.control(goAwayFrame(STREAM_ID_MAX, errorCode.NO_ERROR, ''));
     this.outbox.control(pingFrame(DRAIN_PING, false));
   }
 
-  override pingReceived(responses: boolean, opaque: Buffer): void {
-    super.pingReceived(responses, opaque);
-    if (!responses) return;
+  override pingReceived(isAck: boolean, opaque: Buffer): void {
+    super.pingReceived(isAck, opaque);
+    if (!isAck) return;
     if (opaque.equals(RESPONSE_PING)) this.unheard.heard();
     else if (this.#drainingMs !== null && opaque.equals(DRAIN_PING)) this.#drain();
   }

@@ -113,7 +113,7 @@ function startServer(): Promise<Served> {
   });
 }
 
-test('whatever a client sends, the server answers or hangs up, and goes on', async () => {
+test('whatever a client sends, the server responds or disconnects, and goes on', async () => {
   const { server, port, errors } = await startServer();
   let ended = 0;
   for (let seed = 1; seed <= SEEDS; seed++) {
@@ -126,7 +126,7 @@ test('whatever a client sends, the server answers or hangs up, and goes on', asy
       at += size;
       if (prng.withProbability(0.1)) await new Promise((resolve) => setImmediate(resolve));
     }
-    // What was sent may end in the middle of a frame: so much more is the rest of any, and the end of all patience.
+    // What was sent may end in the middle of a frame: this much completes any frame and exceeds every rate limit.
     const opaque = Buffer.from('the end!');
     peer.send(rawFrame(frameType.PING, 0, 0, opaque));
     const responded = (): boolean =>

@@ -79,7 +79,7 @@ describe('one port', () => {
     expect(readFileSync(path, 'utf8')).toBe(certificate);
   });
 
-  test('closes strangers without an answer and logs them once', async () => {
+  test('closes connections of unknown protocols without a response and logs them once', async () => {
     const warnings: string[] = [];
     const logger: Logger = { ...silentLogger, warn: (_fields, message) => warnings.push(message) };
     const { server, channel } = await start(echo, { logger });

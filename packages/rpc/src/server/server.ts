@@ -1,3 +1,11 @@
+/*
+ * The RPC server: gRPC and the remoting protocol on one port, with or without TLS.
+ * | `Listener` accepts connections and detects their protocol, `ServerConnection` and `ServerCall`
+ * implement gRPC over HTTP/2, and `CallRunner` runs the handlers. `RpcServerLimits` bounds the
+ * connections, calls and memory that clients can hold. Closing is graceful (GOAWAY). Brokers and
+ * NameServers use it through `GuardedServer` in `@raftmq/auth`.
+ */
+
 import { type Socket } from 'node:net';
 import {
   systemClock,
@@ -30,44 +38,49 @@ export interface RpcServerOptions {
   /** Status of a call whose handler threw an MqError. Default: {@link defaultErrorStatus}. */
   readonly errorStatus?: (error: MqError) => RpcStatus;
   /**
-   * Where those go who want something else than this port has: in sentences, for people. They read it as the status of a call to
-   * an unknown service, or in HTTP/1 or RocketMQ's classic protocol, whichever they speak. Default: these are closed without a word.
+   * Sentences that direct a client on the wrong port to the right one. They are sent as the status
+   * of a call to an unknown service, or as an HTTP/1 or remoting response. Without a hint, clients
+   * of other protocols are disconnected without a response.
    */
   readonly hint?: () => string;
-  /** Answers those who speak RocketMQ's classic protocol, at the same port. Left out: they read the directions. */
+  /** Handles remoting requests on the same port. Without it, remoting clients get the hint. */
   readonly remoting?: RemotingHandler;
   readonly clock?: Clock;
   readonly limits?: Partial<RpcServerLimits>;
 }
 
 export interface RpcServerLimits {
-  /** A larger request ends its call with RESOURCE_EXHAUSTED; also counted after unpacking. */
+  /** A larger request, before or after decompression, fails with RESOURCE_EXHAUSTED. */
   readonly receiveBytesMax: number;
   /** Open connections in all; more are closed at once. */
   readonly maxConnections: number;
   readonly connectionsPerAddressMax: number;
-  /** Calls open on one connection; the client waits with more. */
+  /** Concurrent calls on one connection; the client queues further calls. */
   readonly callsPerConnectionMax: number;
-  /** A call with one request is over after this long, even without a deadline: nobody holds memory for ever. */
+  /** The longest duration of a call with a single request, even if it has no deadline. */
   readonly callMsMax: number;
-  /** A connection without a call for this long is closed politely. */
+  /** A connection without a call for this long is closed with GOAWAY. */
   readonly idleMs: number;
   /** A new connection has to send its first bytes within this time. */
   readonly peekTimeoutMs: number;
   /**
-   * After this long without a word the client is asked for a sign of life, and given up when none comes within the second
-   * time: one whose machine vanished is noticed within 30 s. Clients with a Telemetry stream speak every 10 s by themselves.
+   * Sends a keepalive PING after this much silence, and closes the connection if nothing arrives
+   * within `keepaliveTimeoutMs`. By default a vanished client is noticed within 30 s. Clients with
+   * a Telemetry stream send something every 10 s anyway.
    */
   readonly keepaliveMs: number;
   readonly keepaliveTimeoutMs: number;
-  /** Request bytes that one connection may have under way before it waits for us to read. */
+  /** The flow-control window of one connection: request bytes that may be in flight unread. */
   readonly connectionWindowBytes: number;
   /** The same for one call. */
   readonly streamWindowBytes: number;
-  /** Memory for requests that have not come in whole, over all connections and for one; more calls are refused. */
+  /** Memory for partially received requests, in total and per connection. Beyond it, calls fail. */
   readonly partialBytesMax: number;
   readonly partialBytesPerConnectionMax: number;
-  /** Answers that wait for clients to read them, over all connections and for one; who has more waiting gets no others. */
+  /**
+   * Memory for unread responses, in total and per connection. Beyond it, a slow reader's calls
+   * fail.
+   */
   readonly pendingBytesMax: number;
   readonly pendingBytesPerConnectionMax: number;
 }
@@ -91,8 +104,8 @@ export const rpcServerLimits: RpcServerLimits = {
 };
 
 /**
- * A gRPC server on one port, for TLS and plaintext clients alike, on our own HTTP/2 (`http2/`). Register all methods, then
- * start. Handlers see Buffers or decoded messages and a {@link CallContext}.
+ * A gRPC server for TLS and plaintext clients on one port. Register all methods, then start it.
+ * Handlers receive Buffers or decoded messages, and a {@link CallContext}.
  */
 export class RpcServer {
   readonly probe: RpcServerProbe;
@@ -167,7 +180,7 @@ export class RpcServer {
     });
   }
 
-  /** When the certificate in use ends, by the wall clock; 0 = there is none. */
+  /** When the certificate in use expires, by the wall clock; 0 = there is none. */
   get certificateExpiresAtMs(): number {
     return this.#tls?.expiresAtMs ?? 0;
   }
@@ -187,17 +200,21 @@ export class RpcServer {
     return this.#listener.probe;
   }
 
-  /** Of the connections that speak the classic protocol. */
+  /** The metrics of the remoting connections. */
   remotingMetrics(): ProbedMetric[] {
     return this.#remoting?.metrics() ?? [];
   }
 
-  /** Serves at a second port too, after `start`. @throws MqError CONFIG_INVALID when it is taken */
+  /**
+   * Listens on an additional port, after `start`.
+   *
+   * @throws MqError CONFIG_INVALID if the port is in use
+   */
   async listenAt(port: number): Promise<void> {
     await this.#listener.listenAt(port);
   }
 
-  /** Serves a connection that came at another port: paused, with all that it said still to be read. Needs no `start`. */
+  /** Serves a paused, unread socket that was accepted on another port. Does not need `start`. */
   take(socket: Socket): void {
     this.#listener.take(socket);
   }
@@ -208,7 +225,8 @@ export class RpcServer {
   }
 
   /**
-   * Adds methods of a service that work on decoded messages; methods without a handler answer UNIMPLEMENTED.
+   * Adds methods that work on decoded messages. Methods without a handler respond UNIMPLEMENTED.
+   *
    * @param serviceName in full, such as `raftmq.namesrv.v1.NameServer`
    */
   registerProto(serviceName: string, handlers: ProtoHandlers): void {
@@ -225,8 +243,8 @@ export class RpcServer {
   }
 
   /**
-   * Accepts nothing new, tells clients to go, and waits for calls in progress; closes what is left after `graceMs`.
-   * Streams that would stay open are to be ended by their owners before.
+   * Stops accepting connections, sends GOAWAY, and waits for calls in progress. Closes the
+   * remaining connections after `graceMs`. Owners of long-lived streams must end them first.
    */
   close(graceMs: number): Promise<void> {
     this.#closing ??= this.#close(graceMs);

@@ -78,7 +78,7 @@ test('new connections get a renewed certificate', async () => {
   await renew('new', 180);
   expect(await shown()).toBe('new');
   expect(server.certificateExpiresAtMs - before).toBeCloseTo(90 * DAY_MS, -5);
-  expect(lines).toEqual([expect.stringContaining('the certificate was renewed')]);
+  expect(lines).toEqual([expect.stringContaining('TLS certificate reloaded')]);
 });
 
 test('the old one stays while the new one lacks its key, and the log says so once', async () => {
@@ -87,25 +87,27 @@ test('the old one stays while the new one lacks its key, and the log says so onc
   // The key may be written a moment later.
   expect(lines).toEqual([]);
   for (let times = 0; times < 3; times++) expect(await shown()).toBe('old');
-  expect(lines).toEqual([expect.stringMatching(/the old one stays: check both files.*key\.pem/)]);
+  expect(lines).toEqual([
+    expect.stringMatching(/keeping the old certificate; check both files.*key\.pem/),
+  ]);
 });
 
 test('the old one stays when the new one has ended already', async () => {
   await renew('new', -1);
   for (let times = 0; times < 2; times++) expect(await shown()).toBe('old');
-  expect(lines).toEqual([expect.stringMatching(/the old one stays.*it is valid from/)]);
+  expect(lines).toEqual([expect.stringMatching(/keeping the old certificate.*is valid only from/)]);
 });
 
 test('the old one stays while the files are gone', async () => {
   rmSync(at('cert'));
   for (let times = 0; times < 2; times++) expect(await shown()).toBe('old');
-  expect(lines).toEqual([expect.stringMatching(/the old one stays.*ENOENT/)]);
+  expect(lines).toEqual([expect.stringMatching(/keeping the old certificate.*ENOENT/)]);
 });
 
 test('a certificate that should have been renewed is mentioned once a day', async () => {
   await renew('late', 6);
   for (let times = 0; times < 3; times++) expect(await shown()).toBe('late');
-  expect(lines.slice(1)).toEqual([expect.stringContaining('the certificate ends soon')]);
+  expect(lines.slice(1)).toEqual([expect.stringContaining('TLS certificate expires soon')]);
 });
 
 test('a server that is closed looks at its files no more', async () => {

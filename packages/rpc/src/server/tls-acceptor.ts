@@ -17,9 +17,13 @@ interface TlsAcceptorOptions {
   readonly handshakeTimeoutMs: number;
   readonly logger: Logger;
   readonly clock: Clock;
-  /** A client that speaks HTTP/2. @param client `host:port` that a load balancer told; null = the socket knows */
+  /**
+   * Takes a client that negotiated HTTP/2.
+   *
+   * @param client `host:port` from a PROXY protocol header; null = use the socket's address
+   */
   readonly taken: (socket: TLSSocket, client: string | null) => void;
-  /** The same for one that names no protocol, as classic clients do. Left out: it is refused. */
+  /** Takes a client without ALPN, such as a remoting client. By default it is refused. */
   readonly unnamed?: TlsAcceptorOptions['taken'] | undefined;
   /** The handshake failed, or was for another protocol. */
   readonly refused: (socket: Socket) => void;
@@ -31,45 +35,46 @@ interface Validity {
   readonly throughMs: number;
 }
 
-/** Time between two looks at the files of the certificate. */
+/** The interval at which the certificate files are checked for changes. */
 const LOOK_MS = 10_000;
 const LOOKS_PER_HOUR = 360;
 const DAY_MS = 86_400_000;
-/** A certificate that ends within a week, or within a fifth of its life, should have been renewed. */
+/** Warn when a certificate expires within a week and within a fifth of its validity period. */
 const RENEWED_BEFORE_MS = 7 * DAY_MS;
 const RENEWED_BEFORE_SHARE = 0.2;
 
 /**
- * Makes the TLS handshake of connections that began with one. The files of a certificate are read again when they change:
- * new connections get the new one, and those that are open go on.
+ * Performs TLS handshakes. Reloads the certificate when its files change (certificate rotation):
+ * new connections get the new certificate, and open connections continue.
  */
 export class TlsAcceptor {
   readonly #options: TlsAcceptorOptions;
-  /** What load balancers told, by their own addresses: the socket that comes out of a handshake is another one. */
+  /** Real client addresses by load balancer address, because a handshake yields a new socket. */
   readonly #clients = new Map<string, string>();
   readonly #reminders = new LogRateLimiter(DAY_MS);
   #server: Server | null = null;
-  /** The certificate is being made for those who wait for it. */
+  /** Pending while the certificate is generated on demand. */
   #loading: Promise<void> | null = null;
   #certificate: Certificate | null = null;
   #validity: Validity = { fromMs: 0, throughMs: 0 };
   #cancelLook: CancelTimer = () => undefined;
   #closed = false;
-  /** Looks in a row that found files which cannot be used. */
+  /** Consecutive checks that found unusable files. */
   #failures = 0;
 
   constructor(options: TlsAcceptorOptions) {
     this.#options = options;
   }
 
-  /** When the certificate in use ends, by the wall clock; 0 = none is loaded yet. */
+  /** When the certificate in use expires, by the wall clock; 0 = none is loaded yet. */
   get expiresAtMs(): number {
     return this.#validity.throughMs;
   }
 
   /**
-   * Loads the certificate, or makes it if it is to be kept.
-   * @throws MqError CONFIG_INVALID when it cannot be used
+   * Loads or generates the certificate, unless it is generated on demand.
+   *
+   * @throws MqError CONFIG_INVALID if the certificate is unusable
    */
   async open(): Promise<void> {
     const { source } = this.#options;
@@ -126,7 +131,7 @@ export class TlsAcceptor {
     );
   }
 
-  /** Looks at the files no more. */
+  /** Stops checking the certificate files. */
   close(): void {
     this.#closed = true;
     this.#cancelLook();
@@ -147,42 +152,46 @@ export class TlsAcceptor {
       if (!found.certificate.equals(certificate) || !found.key.equals(key)) this.#renew(found);
       this.#failures = 0;
     } catch (error) {
-      // The two files are renewed one after the other: only when the next look finds no pair either is something wrong.
+      // The two files are not replaced atomically, so only a second failure in a row is an error.
       if (++this.#failures % LOOKS_PER_HOUR === 2)
         logger.error(
           { ...source, expiresAt: isoTime(this.expiresAtMs), error: errorText(error) },
-          'the renewed certificate cannot be used, and the old one stays: check both files',
+          'TLS certificate reload failed, keeping the old certificate; check both files',
         );
     }
     this.#remind();
   }
 
-  /** @throws when it is worse than the one in use, which stays */
+  /** @throws MqError if the new certificate is not valid now while the current one is */
   #renew(found: Certificate): void {
     const { clock, logger } = this.#options;
     const nowMs = clock.wallMs();
     const validity = validityOf(found);
     if (!isValid(validity, nowMs) && isValid(this.#validity, nowMs)) {
       const [from, through] = [isoTime(validity.fromMs), isoTime(validity.throughMs)];
-      throw new MqError('CONFIG_INVALID', `it is valid from ${from} to ${through} only`);
+      throw new MqError(
+        'CONFIG_INVALID',
+        `the certificate is valid only from ${from} to ${through}`,
+      );
     }
     this.#server!.setSecureContext({ cert: found.certificate, key: found.key });
     this.#certificate = found;
     this.#validity = validity;
     const expiresAt = isoTime(validity.throughMs);
-    logger.info({ expiresAt }, 'the certificate was renewed: new connections get it');
+    logger.info({ expiresAt }, 'TLS certificate reloaded');
   }
 
-  /** Says once a day that the certificate should have been renewed. */
+  /** Warns once a day that the certificate needs to be renewed. */
   #remind(): void {
     const { clock, logger } = this.#options;
     const { fromMs, throughMs } = this.#validity;
     const leftMs = throughMs - clock.wallMs();
     if (leftMs > Math.min(RENEWED_BEFORE_MS, (throughMs - fromMs) * RENEWED_BEFORE_SHARE)) return;
     if (this.#reminders.pass(clock.monotonicMs()) === null) return;
-    const what = leftMs > 0 ? 'ends soon' : 'has ended: clients that verify it do not connect';
-    const hint = 'put a new one into its files, they are read without a restart';
-    logger.warn({ expiresAt: isoTime(throughMs) }, `the certificate ${what}; ${hint}`);
+    const what =
+      leftMs > 0 ? 'expires soon' : 'has expired, so clients that verify it cannot connect';
+    const hint = 'replace its files, which are reloaded without a restart';
+    logger.warn({ expiresAt: isoTime(throughMs) }, `TLS certificate ${what}; ${hint}`);
   }
 }
 

@@ -47,7 +47,7 @@ async function responded(): Promise<void> {
   await peer.ended(1);
 }
 
-/** The PING that asks whether the answer came. */
+/** The PING that asks whether the response came. */
 async function asked(): Promise<Buffer> {
   const { payload } = await peer.frame('PING', ({ type, flags }) => type === PING && flags === 0);
   return payload;
@@ -58,7 +58,7 @@ async function gone(): Promise<void> {
   while (served.server.connections > 0) await new Promise((resolve) => setTimeout(resolve, 5));
 }
 
-test('an answer is lost when its connection breaks before another sign of life', async () => {
+test('a response is lost when its connection breaks before the client confirms it', async () => {
   await start();
   await responded();
   await asked();
@@ -75,7 +75,7 @@ test('and when the client is silent, which breaks no connection by itself', asyn
   expect(losses).toEqual(['broken']);
 });
 
-test('a client that answers the PING behind the answer has it', async () => {
+test('a response is confirmed when the client acknowledges the PING after it', async () => {
   await start();
   await responded();
   peer.send(rawFrame(PING, frameFlag.ACK, 0, await asked()));
@@ -95,7 +95,7 @@ test('one that hangs up may have it', async () => {
 });
 
 test.each([
-  ['gives the call up when its answer is on the way', errorCode.CANCEL, ['cut off']],
+  ['gives the call up when its response is on the way', errorCode.CANCEL, ['cut off']],
   ['resets every stream without a reason', errorCode.NO_ERROR, ['hung up']],
 ])('a client that %s', async (_, code, expected) => {
   await start();
@@ -106,7 +106,7 @@ test.each([
   expect(losses).toEqual(expected);
 });
 
-test('an answer whose end was not written is cut off, however the connection ends', async () => {
+test('a response whose end was not written is cut off, however the connection ends', async () => {
   await start();
   peer.request(1, '/t/Held', Buffer.from('x'));
   await peer.frame('a message', ({ streamId }) => streamId === 1);

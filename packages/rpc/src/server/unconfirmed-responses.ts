@@ -1,11 +1,11 @@
 import { type ResponseWatch } from '../call.js';
 
 /**
- * Answers that were written whole, and of which their client has given no sign yet: it may be gone without a word, and the
- * socket takes them all the same. A PING behind them is that sign once it is answered, one for all that left since the
- * last one. Only answers that are watched are here, so there is nothing to ask about for most connections.
+ * Watched responses that were written but that the client has not confirmed. A socket accepts
+ * writes even when its peer is gone, so only an acknowledged PING proves that the responses before
+ * it arrived. Most connections have no watched responses and send no such PING.
  *
- *   written ─► `#fresh` ─ PING sent ─► `#asked` ─ PING answered ─► forgotten
+ *   written ─► `#fresh` ─ PING sent ─► `#asked` ─ PING acknowledged ─► forgotten
  */
 export class UnconfirmedResponses {
   #fresh = new Map<number, ResponseWatch>();
@@ -15,19 +15,23 @@ export class UnconfirmedResponses {
     this.#fresh.set(streamId, watch);
   }
 
-  /** To be asked now and then. @returns whether a PING is to be sent now */
+  /**
+   * Called periodically.
+   *
+   * @returns whether to send a PING now
+   */
   ask(): boolean {
     if (this.#fresh.size === 0 || this.#asked.size > 0) return false;
     [this.#fresh, this.#asked] = [this.#asked, this.#fresh];
     return true;
   }
 
-  /** The PING was answered. */
+  /** The PING was acknowledged. */
   heard(): void {
     this.#asked.clear();
   }
 
-  /** The client gave the call up when its answer was on the way. */
+  /** The client canceled the call while its response was in flight. */
   takenBack(streamId: number): void {
     const watch = this.#fresh.get(streamId) ?? this.#asked.get(streamId);
     if (watch === undefined) return;
@@ -36,7 +40,7 @@ export class UnconfirmedResponses {
     watch('cut off');
   }
 
-  /** The connection is gone without a sign. */
+  /** The connection closed before the client confirmed the responses. */
   lost(how: 'broken' | 'hung up'): void {
     const watches = [...this.#asked.values(), ...this.#fresh.values()];
     this.#asked.clear();

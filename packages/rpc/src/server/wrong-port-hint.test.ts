@@ -13,7 +13,7 @@ const TEXT = 'Go to port 8081.';
 const opened = new Opened();
 afterEach(() => opened.close());
 
-/** A frame of the classic protocol; `compact` as its binary header has it. */
+/** A frame of the remoting protocol; `compact` as its binary header has it. */
 function remotingFrame(header: Buffer, compact: boolean): Buffer {
   const prefix = Buffer.alloc(8);
   prefix.writeUInt32BE(4 + header.length, 0);
@@ -40,7 +40,7 @@ function newServer(): RpcServer {
   return server;
 }
 
-test('HTTP/1 is answered with a page', async () => {
+test('an HTTP/1 client gets the hint as a page', async () => {
   const server = newServer();
   await server.start();
   const asked = request({ host: '127.0.0.1', port: server.port, path: '/metrics' });
@@ -56,7 +56,7 @@ test('HTTP/1 is answered with a page', async () => {
 test.each([
   ['JSON', inJson],
   ['compact', inBytes],
-])('a classic client is answered under the number of its request: %s', async (_kind, frame) => {
+])('a remoting client gets the hint with the id of its request: %s', async (_kind, frame) => {
   const server = newServer();
   await server.start();
   const socket = connect(server.port, '127.0.0.1');
@@ -106,7 +106,7 @@ test('who knows the service is at the right port, and is sent nowhere', async ()
   expect((await failureOf(call)).message).not.toContain(TEXT);
 });
 
-test('nobody knows what to say to others', () => {
+test('other protocols get no response', () => {
   for (const bytes of ['hello', 'Get /', '\0\0\0\x10\x02\0\0\x01', '\0\0\0\x05\0\0\0\x09', '\xff'])
     expect(wrongPortResponse(Buffer.from(bytes, 'latin1'), TEXT)).toBeNull();
   for (const bytes of ['GE', 'OPTIONS', '\0', '\0\0\0\x10\0\0\0\x04{"'])

@@ -2,15 +2,16 @@ import { type Socket } from 'node:net';
 import { type Logger } from '@raftmq/base';
 import { RpcServer } from './server.js';
 
-/** Lost clients served at once, of one port; more are closed: they must not take the connections that it has for others. */
+/** A low connection limit, so that misdirected clients cannot use up the port's connections. */
 const LOST_MAX = 16;
 const IDLE_MS = 5_000;
 
 /**
- * For ports that are not for messaging: answers clients that come there all the same, with TLS and without. Whatever they ask
- * for, they read where to go.
- * @param directions in sentences, for people
- * @returns takes over a connection: paused, with all that it said still to be read
+ * For ports that do not serve messaging: responds to every request of a misdirected client, with or
+ * without TLS, with the hint.
+ *
+ * @param hint sentences that name the right port
+ * @returns a function that takes over a paused, unread socket
  */
 export function newWrongPortResponder(
   hint: () => string,

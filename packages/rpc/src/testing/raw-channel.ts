@@ -36,7 +36,7 @@ export class Opened {
   }
 }
 
-/** A call whose answer does not matter. */
+/** A call whose response does not matter. */
 export function rawCall(channel: RpcChannel, body = 'x'): Promise<Buffer> {
   return channel.unary('/t/Echo', Buffer.from(body), { deadlineMs: null });
 }

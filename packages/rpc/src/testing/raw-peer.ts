@@ -115,7 +115,7 @@ export class RawPeer {
     }
   }
 
-  /** Waits for a frame, at most 5 s. */
+  /** Waits for a matching frame. */
   async frame(what: string, fits: (frame: ReceivedFrame) => boolean): Promise<ReceivedFrame> {
     await this.until(`a frame: ${what}`, () => this.frames.some(fits));
     return this.frames.find(fits)!;

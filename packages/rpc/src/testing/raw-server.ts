@@ -11,7 +11,7 @@ export function headers(streamId: number, block: Buffer, ends = false): Buffer {
   return rawFrame(frameType.HEADERS, flags, streamId, block);
 }
 
-/** A whole answer with one message. */
+/** A complete response with one message. */
 export function responseFrames(streamId: number, body: Buffer | string): Buffer {
   return Buffer.concat([
     headers(streamId, RESPONSE_START),
@@ -77,7 +77,7 @@ export function callIds(peer: RawPeer): number[] {
     .map(({ streamId }) => streamId);
 }
 
-/** Everything that the client had to say to what it got so far has come. */
+/** Waits until the client has reacted to all frames sent so far. */
 export async function settle(peer: RawPeer): Promise<void> {
   const opaque = Buffer.from(`settle${String(peer.frames.length % 100).padStart(2, '0')}`);
   peer.send(rawFrame(frameType.PING, 0, 0, opaque));

@@ -1,6 +1,6 @@
 import { FRAME_HEADER_BYTES, frameFlag, frameType } from './protocol.js';
 
-/* Whole frames that are rare enough to be buffers of their own. */
+/* Control frames, which are rare enough to get a Buffer each. */
 
 const DEBUG_BYTES_MAX = 128;
 
@@ -27,14 +27,14 @@ export function resetFrame(streamId: number, code: number): Buffer {
   return bytes;
 }
 
-/** @param opaque eight bytes; those of the PING that is answered when `answers` */
-export function pingFrame(opaque: Buffer, responses: boolean): Buffer {
-  const bytes = frame(frameType.PING, responses ? frameFlag.ACK : 0, 0, opaque.length);
+/** @param opaque eight bytes; an acknowledgment repeats those of the PING */
+export function pingFrame(opaque: Buffer, isAck: boolean): Buffer {
+  const bytes = frame(frameType.PING, isAck ? frameFlag.ACK : 0, 0, opaque.length);
   opaque.copy(bytes, FRAME_HEADER_BYTES);
   return bytes;
 }
 
-/** @param debug for a human at the other side; cut to a size that nobody minds */
+/** @param debug a human-readable reason, truncated to {@link DEBUG_BYTES_MAX} */
 export function goAwayFrame(lastStreamId: number, code: number, debug: string): Buffer {
   const text = Buffer.from(debug, 'utf8').subarray(0, DEBUG_BYTES_MAX);
   const bytes = frame(frameType.GOAWAY, 0, 0, 8 + text.length);

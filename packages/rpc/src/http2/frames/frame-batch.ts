@@ -1,13 +1,13 @@
 import { FRAME_HEADER_BYTES, frameFlag, frameType } from './protocol.js';
 
 const SLAB_BYTES = 64 * 1024;
-/** Larger pieces go to the socket as they are; up to here a copy is cheaper than a buffer more in the writev. */
+/** Up to this size, copying a piece is cheaper than passing one more buffer to writev. */
 const COPIED_BYTES_MAX = 4 * 1024;
 
 /**
- * Collects the frames of one connection for one write: small pieces side by side in a slab, large ones as references.
- * One batch serves all connections in turns. What `take` returned is never written to again: slabs are only filled, and
- * a new one is made when one is full.
+ * Collects the frames of one connection for one write: small pieces are copied into a slab, and
+ * large pieces are referenced. All connections share one batch. Buffers returned by `take` are
+ * never overwritten: a full slab is replaced, not reused.
  */
 export class FrameBatch {
   #slab = Buffer.allocUnsafeSlow(SLAB_BYTES);

@@ -49,7 +49,7 @@ function randomFrames(prng: Prng): { bytes: Buffer; lines: string[] } {
     } else {
       const type = prng.integer(1, 12);
       const flags = prng.integer(0, 255);
-      // The payload of a type that nobody knows is passed over.
+      // The payload of an unknown type is skipped.
       const seen = type > frameType.CONTINUATION ? '' : content.toString('hex');
       frames.push(rawFrame(type, flags, id, content));
       lines.push(`frame ${type} ${flags} ${id} ${seen}`);

@@ -1,3 +1,9 @@
+/*
+ * The HTTP/2 frame layer: this decoder, the frame writers, and the constants and limits.
+ * | The decoder checks only framing, accepts chunks of any size, and never buffers DATA.
+ * `Connection` feeds it, and `IncomingFrames` interprets the frames.
+ */
+
 import { ConnectionError, FRAME_HEADER_BYTES, frameFlag, frameType } from './protocol.js';
 
 /** Receives frames in order. Throwing a ConnectionError ends the connection: nothing is decoded after it. */
@@ -28,9 +34,9 @@ interface FrameLimits {
 const NOTHING = Buffer.alloc(0);
 
 /**
- * Cuts the bytes of a connection into frames, in chunks of any size. A frame within one chunk is passed on as a range of
- * it. DATA that spans chunks is passed on piece by piece, so nothing of it is copied here; other frames are put together.
- * Frames of unknown types are passed over.
+ * Splits the byte stream of a connection into frames. A frame within one chunk is delivered as a
+ * range of that chunk. DATA that spans chunks is delivered piece by piece without copying; other
+ * frames are reassembled. The payload of unknown frame types is skipped.
  */
 export class FrameDecoder {
   readonly #sink: FrameSink;
@@ -40,7 +46,7 @@ export class FrameDecoder {
   #type = 0;
   #flags = 0;
   #streamId = 0;
-  /** Payload bytes of the frame under way that are still to come; -1 = a header is next. */
+  /** The payload bytes left in the current frame; -1 = a frame header is next. */
   #rest = -1;
   /** How many of them are padding at the end. */
   #padding = 0;

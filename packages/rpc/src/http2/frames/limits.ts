@@ -1,33 +1,33 @@
 /** Limits of a connection; what is the same for both ends. */
 export interface ConnectionLimits {
-  /** A larger message ends its call with RESOURCE_EXHAUSTED; also counted after unpacking. */
+  /** A larger message, before or after decompression, fails with RESOURCE_EXHAUSTED. */
   readonly messageBytesMax: number;
-  /** Bytes that the peer may have under way on the connection before we read them; at least 65,535. */
+  /** The flow-control window of the connection; at least 65,535. */
   readonly connectionWindowBytes: number;
   /** The same for one call. */
   readonly streamWindowBytes: number;
   /** Calls that the peer may have open. */
   readonly streamsMax: number;
-  /** Silence after which the peer is asked for a sign of life, and how long it may take to give one. */
+  /** The silence before a keepalive PING, and how long its acknowledgment may take. */
   readonly keepaliveMs: number;
   readonly keepaliveTimeoutMs: number;
-  /** A connection without a call for this long is closed politely; Infinity = never. */
+  /** A connection without a call for this long is closed with GOAWAY; Infinity = never. */
   readonly idleMs: number;
   /** The peer has to send its first frame within this time. */
   readonly openingMs: number;
-  /** What a call with one request lasts at most, whatever its caller asks for; Infinity = no limit. */
+  /** The longest duration of a call with a single request; Infinity = no limit. */
   readonly callMsMax: number;
-  /** Memory for messages that have not come in whole, per connection. */
+  /** Memory for partially received messages, per connection. */
   readonly partialBytesMax: number;
-  /** Frames at once that say little; Infinity for a peer that we called ourselves. */
+  /** The burst limit for small frames (see {@link LIGHT_FRAMES_MAX}); Infinity on a client. */
   readonly lightFramesMax: number;
-  /** Messages that the peer does not take; with more of them it gets no further calls answered. */
+  /** When more response bytes than this are unread, further calls of the peer fail. */
   readonly pendingBytesMax: number;
 }
 
-/* What no operator has to set. */
+/* Fixed limits, which are not configurable. */
 
-/** Payload of a frame from the peer. DATA is not held back until it is whole, so this costs nothing. */
+/** The largest frame payload from the peer. DATA is not buffered, so a high limit costs nothing. */
 export const FRAME_BYTES_MAX = 256 * 1024;
 /** Size of the header fields of one call, as HPACK counts: what gRPC allows by default elsewhere. */
 export const HEADER_LIST_BYTES_MAX = 16 * 1024;
@@ -36,25 +36,30 @@ export const HEADER_BLOCK_BYTES_MAX = 32 * 1024;
 export const CONTINUATIONS_MAX = 16;
 export const HEADER_TABLE_BYTES = 4096;
 /**
- * Frames that ask for work and bring nothing (PING, SETTINGS, empty DATA): so many at once, and per second. Clients that
- * measure their bandwidth send a PING with each answer, so answers forgive them all.
+ * The rate limit (burst, and per second) for frames that cause work but carry no data: PING,
+ * SETTINGS and empty DATA. Clients that estimate bandwidth send a PING for each response, so every
+ * response refills this bucket.
  */
 export const IDLE_FRAMES_MAX = 1_000;
 export const IDLE_FRAMES_PER_SECOND = 20;
 /**
- * Frames that cost little and say little (WINDOW_UPDATE, PRIORITY, acknowledgements, DATA of a few bytes): so many from a
- * client at once, per second, and for each time that a call had something to send, which it may answer with some of them.
+ * The rate limit for small frames: WINDOW_UPDATE, PRIORITY, acknowledgments and short DATA. It has
+ * a burst, a rate per second, and a credit for each time that a call sends something, because the
+ * client may react with such frames.
  */
 export const LIGHT_FRAMES_MAX = 20_000;
 export const LIGHT_FRAMES_PER_SECOND = 1_000;
 export const LIGHT_FRAMES_PER_TURN = 32;
 export const LIGHT_DATA_BYTES = 64;
-/** Calls that the peer took back, or that we had to reset: a client may give up all its calls at once, not all the time. */
+/**
+ * The rate limit for stream resets by either end, against the rapid reset attack. A client may
+ * cancel all its calls at once, but not continuously.
+ */
 export const RESETS_MAX = 10_000;
 export const RESETS_PER_SECOND = 200;
-/** Calls that ended with a reset lately: what still comes for them was under way, and is passed over. */
+/** How many reset streams are remembered, so that frames in flight for them can be ignored. */
 export const RECENT_RESETS_MAX = 256;
-/** Bytes that may wait in a socket; answers then wait in their calls. */
+/** Bytes that may be queued in a socket. Beyond it, responses wait in their calls. */
 export const SOCKET_BYTES_MAX = 1024 * 1024;
 /** Bytes of one flush, and of one call in it. */
 export const FLUSH_BYTES_MAX = 1024 * 1024;
@@ -63,25 +68,25 @@ export const CALL_QUANTUM_BYTES = 128 * 1024;
 export const CONTROL_BYTES_MAX = 4 * 1024 * 1024;
 /** What a client may leave unread while all clients together leave too much. */
 export const FAIR_PENDING_BYTES = 1024 * 1024;
-/** Messages of a stream that may wait before its writer is asked to. */
+/** The high-water marks of a stream, above which `write` returns false. */
 export const STREAM_MESSAGES_HIGH = 256;
 export const STREAM_BYTES_HIGH = 256 * 1024;
-/** How long a peer may take to answer that it knows we are leaving, and to hang up after our last word. */
+/** How long a peer may take to acknowledge the PING after GOAWAY, and to close its socket. */
 export const DRAIN_PING_MS = 1_000;
 export const LINGER_MS = 1_000;
 
 /** Counters of connections; read at scrape. */
 export class ConnectionProbe {
-  /** Connections ended because the peer broke the protocol, and because it asked for too much. */
+  /** Connections closed for a protocol violation, and for exceeding a rate limit. */
   protocolErrors = 0;
   floods = 0;
   /** Calls reset because the peer broke the protocol in them alone. */
   malformedCalls = 0;
-  /** Calls refused: too many at once, answers not taken, too much of requests half received. */
+  /** Calls refused for too many streams, unread responses, and partially received requests. */
   refusedCalls = 0;
   refusedSlowReader = 0;
   refusedMemory = 0;
-  /** Calls that the peer took back. */
+  /** Calls that the peer canceled. */
   resetsReceived = 0;
   deadlinesPassed = 0;
   keepaliveTimeouts = 0;

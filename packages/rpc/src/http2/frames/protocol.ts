@@ -1,4 +1,7 @@
-/* Numbers of RFC 9113. Frame header: length (3 bytes), type (1), flags (1), stream id (4, top bit reserved). */
+/*
+ * Constants of RFC 9113. Frame header: length (3 bytes), type (1), flags (1), stream id (4, top bit
+ * reserved).
+ */
 
 export const FRAME_HEADER_BYTES = 9;
 
@@ -53,7 +56,7 @@ export const errorCode = {
 
 export type ErrorCodeName = keyof typeof errorCode;
 
-/** The name of a code; codes that nobody defined are numbers. */
+/** The name of an error code, or its number if the code is unknown. */
 export function errorCodeName(code: number): string {
   const found = Object.entries(errorCode).find(([, value]) => value === code);
   return found === undefined ? String(code) : found[0];
@@ -70,8 +73,8 @@ export const FRAME_BYTES_LIMIT = 2 ** 24 - 1;
 export const STREAM_ID_MAX = 2 ** 31 - 1;
 
 /**
- * The other side broke a rule that both need in order to go on: the connection ends with GOAWAY and this code. Thrown
- * inside `http2/` only.
+ * The peer committed a connection error (RFC 9113, 5.4.1): the connection ends with GOAWAY and this
+ * code. Never thrown to users of this package.
  */
 export class ConnectionError extends Error {
   override readonly name = 'ConnectionError';

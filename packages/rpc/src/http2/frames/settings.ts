@@ -25,7 +25,7 @@ export function settingsFrame(pairs: readonly (readonly [id: number, value: numb
   return frame;
 }
 
-/** What the other side asks us to keep to. */
+/** The limits that the peer has announced in SETTINGS. */
 export class PeerSettings {
   streamWindowBytes: number = DEFAULT_WINDOW_BYTES;
   frameBytesMax: number = DEFAULT_FRAME_BYTES_MAX;
@@ -70,7 +70,7 @@ export class PeerSettings {
         this.frameBytesMax = value;
         break;
       default:
-        // Among them MAX_HEADER_LIST_SIZE: what we send is below what anybody allows.
+        // Includes MAX_HEADER_LIST_SIZE: the headers sent are smaller than any limit in practice.
         break;
     }
   }

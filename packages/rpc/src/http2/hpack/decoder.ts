@@ -1,3 +1,10 @@
+/*
+ * HPACK header compression (RFC 7541): this decoder, two encoders, and the Huffman and static
+ * tables.
+ * | The dynamic table must stay in step with the peer's, so every header block of a connection is
+ * decoded, in order, even if its call is refused. `IncomingFrames` is the caller.
+ */
+
 import {
   FIELD_OVERHEAD_BYTES,
   fieldKind,
@@ -12,12 +19,12 @@ import { StringCache } from './string-cache.js';
 
 const SCRATCH_BYTES = 4096;
 const scratch = Buffer.allocUnsafe(SCRATCH_BYTES);
-/** Names, paths and little else: what comes with every call in the same bytes. */
+/** Caches header names and paths, whose bytes repeat in every call. */
 const cache = new StringCache();
 
 /**
- * Decodes the header blocks of one connection, in order (RFC 7541). Entries of the dynamic table are decoded and checked
- * once, when they come; a block that refers to them costs a look-up per field.
+ * Decodes the header blocks of one connection. An entry of the dynamic table is decoded and
+ * validated once, so a block that refers to such entries costs one lookup per field.
  *
  *   block   = *( 1xxxxxxx indexed | 01xxxxxx literal, kept | 0000xxxx or 0001xxxx literal | 001xxxxx new table size )
  *   literal = index of the name, or 0 and the name ; then the value; both as H|length (7+ bits), bytes
@@ -100,7 +107,7 @@ export class HpackDecoder {
       kind = kindOf(name);
     } else {
       ({ name, kind } = this.#entry(index));
-      // It may have been the value of that entry that is not allowed.
+      // The entry may have been forbidden only because of its value.
       if (kind === fieldKind.FORBIDDEN) kind = kindOf(name);
     }
     const value = this.#string(kind === fieldKind.PATH);
@@ -116,7 +123,7 @@ export class HpackDecoder {
     const size = this.#integer(0x7f);
     const from = this.#at;
     const end = from + size;
-    if (end > this.#end) throw broken('a string ends behind its block');
+    if (end > this.#end) throw broken('a string runs past the end of its block');
     this.#at = end;
     if (!repeats) return decodeString(this.#block, from, end, huffman);
     const known = cache.get(this.#block, from, end, huffman);
@@ -172,7 +179,9 @@ function decodeString(block: Buffer, from: number, end: number, huffman: boolean
   return target.toString('latin1', 0, decodeHuffman(block, from, end, target));
 }
 
-/** No NUL, CR or LF (RFC 9113, 8.2.1). Blanks at the ends are let pass: old clients send them, and they do no harm. */
+/**
+ * Rejects NUL, CR and LF (RFC 9113, 8.2.1). Tolerates surrounding spaces, which old clients send.
+ */
 function isValue(value: string): boolean {
   for (let i = 0; i < value.length; i++) {
     const char = value.charCodeAt(i);

@@ -1,9 +1,9 @@
-/* Header blocks without a table: the same bytes on every connection, so constant ones are made once. */
+/* Encodes headers without the dynamic table, so that all connections can share constant blocks. */
 
 /** Index of names in the static table that we write. */
 export const staticName = { STATUS: 8, CONTENT_TYPE: 31 } as const;
 
-/** In front of a block: the table of the sender has no room from now on. */
+/** A dynamic table size update to 0, placed at the start of a block. */
 export const NO_TABLE = Buffer.from([0x20]);
 
 /** An indexed field of the static table. */
@@ -12,8 +12,9 @@ export function indexedField(index: number): Buffer {
 }
 
 /**
- * A field that the peer is not to keep. Bytes only: strings of up to 255 characters are never worth a Huffman code here.
- * @param name a static index, or the name in lower-case letters
+ * A literal field without indexing. The strings are too short to be worth Huffman coding.
+ *
+ * @param name a static index, or the name in lower case
  * @param value characters up to 0xff
  */
 export function literalField(name: number | string, value: string): Buffer {

@@ -1,10 +1,10 @@
-/** What a field is to us, so that a request is checked by number and its names are looked at once. */
+/** Classifies header names once, so that requests are validated by comparing numbers. */
 export const fieldKind = {
   /** Belongs to the caller and the handler. */
   TEXT: 0,
-  /** Readable, not forwarded: it speaks about this hop. */
+  /** A hop-by-hop header: readable, but not forwarded. */
   HOP: 1,
-  /** A `-bin` header of gRPC: base64, for nobody here. */
+  /** A base64 `-bin` header of gRPC; ignored. */
   BINARY: 2,
   METHOD: 3,
   SCHEME: 4,

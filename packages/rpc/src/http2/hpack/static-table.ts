@@ -65,7 +65,7 @@ const ENTRIES = [
   'www-authenticate',
 ];
 
-/** By index; there is no index 0, its place holds a field that nobody reads. */
+/** Indexed from 1; index 0 holds an unused placeholder. */
 export const STATIC_TABLE: readonly HeaderField[] = ['', ...ENTRIES].map((entry) => {
   const [name = '', value = ''] = entry.split('=');
   return {

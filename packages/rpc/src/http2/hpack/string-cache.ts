@@ -9,9 +9,9 @@ interface Slot {
 }
 
 /**
- * Remembers what encoded strings mean: the same bytes give the same string object, without decoding. A fixed number of
- * slots, the newer string wins: a stranger can make it useless, not large. Strings that differ in one bit only of the
- * encoding are different ones here, so nobody can put a meaning under another's bytes.
+ * Caches decoded strings by their encoded bytes. The number of slots is fixed and the newer string
+ * wins, so a hostile client can defeat the cache but not grow it. A lookup compares all bytes and
+ * the Huffman flag, so a client cannot poison another client's entries.
  */
 export class StringCache {
   readonly #slots = new Array<Slot | undefined>(SLOTS).fill(undefined);

@@ -84,7 +84,7 @@ test('fields cost one byte when they come again', () => {
   expect(() => staticIndex(':method', 'PUT')).toThrow('not in the static table');
 });
 
-test('secrets, and what is different each time, are kept by nobody', () => {
+test('secrets and values that always change are not indexed', () => {
   const encoder = new HpackTableEncoder(block, 4096);
   const decoder = new HpackDecoder(4096);
   for (let i = 0; i < 4; i++) {

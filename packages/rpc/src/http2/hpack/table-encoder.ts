@@ -9,7 +9,7 @@ export const keepRule = {
   REPEATED: 1,
   /** It is different each time. */
   NEVER: 2,
-  /** A secret: nobody on the way keeps it either. */
+  /** A secret, which intermediaries must not index either. */
   SECRET: 3,
 } as const;
 
