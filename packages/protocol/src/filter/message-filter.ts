@@ -1,3 +1,10 @@
+/*
+ * Message filtering by tag expression or SQL92 expression.
+ * | Equal filters have equal keys, and a filter can be rebuilt from its key. Filters read the
+ * stored record directly. Expression length and evaluation cost are bounded (`sqlFilterLimits`).
+ * Brokers call it for every subscription and delivery.
+ */
+
 import { MqError } from '@raftmq/base';
 import { storedTag } from '../stored/stored-fields.js';
 import { javaStringHashCode } from '../model/fifo-queue.js';
@@ -13,14 +20,14 @@ export interface MessageFilter {
   readonly key: string;
   /** Null = the tag does not matter. */
   readonly tags: readonly string[] | null;
-  /** As the queue index has them: a message with another hash has none of the tags. */
+  /** The tag hashes as stored in the ConsumeQueue. A message with another hash cannot match. */
   readonly tagHashes: ReadonlySet<number> | null;
   readonly sql: SqlFilter | null;
 }
 
 export const ALL_MESSAGES: MessageFilter = { key: '*', tags: null, tagHashes: null, sql: null };
 
-/** Made once per compiled expression, so that long keys are not built with every call. */
+/** Cached per compiled expression, so that a long key is not rebuilt for every call. */
 const sqlFilters = new WeakMap<SqlFilter, MessageFilter>();
 
 /**
@@ -41,7 +48,7 @@ export function parseMessageFilter(type: number, expression: string): MessageFil
   if (type !== filterType.TAG && type !== filterType.UNSPECIFIED) {
     throw new MqError(
       'ILLEGAL_FILTER_EXPRESSION',
-      `the filter type ${type} is not known; use TAG or SQL`,
+      `the filter type ${type} is unknown; use TAG or SQL`,
     );
   }
   return tagFilter(parseTagExpression(expression));

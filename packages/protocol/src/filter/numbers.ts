@@ -4,7 +4,7 @@ import { sqlFilterLimits } from '../model/limits.js';
 const numberPattern = /^[ \t\r\n]*[+-]?(?:\d+\.?\d*|\.\d+)(?:[eE][+-]?\d+)?[ \t\r\n]*$/;
 const integerPattern = /^[ \t\r\n]*[+-]?\d+[ \t\r\n]*$/;
 
-/** Up to here a number stands for one integer only. */
+/** Below this value, a double represents every integer exactly. */
 const EXACT_MAX = 2 ** 53;
 
 /** The number that bytes of a property value spell out; NaN for anything else. */
@@ -32,9 +32,11 @@ export function textToNumber(text: string): number {
 }
 
 /**
- * Compares two numbers, neither NaN: negative, 0 or positive. Integers too large for a double are compared digit by
- * digit, as RocketMQ's 64-bit ones are.
- * @param leftText,rightText give what the numbers were read from
+ * Compares two numbers that are not NaN. Integers too large for a double are compared exactly, like
+ * RocketMQ's 64-bit integers.
+ *
+ * @param leftText,rightText return the source text of the numbers
+ * @returns a negative number, 0 or a positive number
  */
 export function compareNumbers(
   left: number,

@@ -7,8 +7,8 @@ const NOT_PARSED = 0;
 const PARSED = 1;
 
 /**
- * The properties that a filter names, as views into one stored message at a time. One walk over the properties finds
- * them all; strings are made only where a condition asks for one.
+ * The properties that a filter refers to, as byte ranges in one stored message at a time. One pass
+ * finds them all, and strings are created only when a condition needs them.
  */
 export class PropertySlots {
   readonly #names: readonly Buffer[];
@@ -29,7 +29,7 @@ export class PropertySlots {
     this.#numberStates = new Uint8Array(names.length);
   }
 
-  /** Looks at another message from here on; `record` starts with it, and must stay as it is until {@link release}. */
+  /** Selects the message at the start of `record`, which must not change until {@link release}. */
   bind(record: Buffer): void {
     this.#record = record;
     this.#starts.fill(-1);
@@ -42,7 +42,7 @@ export class PropertySlots {
       for (let slot = 0; slot < count; slot++) {
         if (hashes[slot] !== cursor.nameHash) continue;
         if (!cursor.nameIs(this.#names[slot]!, cursor.nameHash)) continue;
-        // Of equal names the last one counts, as for every reader of a message.
+        // For duplicate names the last value wins, as in every other reader.
         this.#starts[slot] = cursor.valueStart;
         this.#ends[slot] = cursor.valueEnd;
         break;

@@ -1,4 +1,4 @@
-/** What an expression says, after all checks. */
+/** The syntax tree of a validated SQL92 expression. */
 export type SqlCondition =
   | { readonly kind: 'constant'; readonly value: boolean }
   | { readonly kind: 'truth'; readonly of: SqlProperty }
@@ -37,7 +37,7 @@ export interface SqlSearch {
   readonly negated: boolean;
 }
 
-/** What stands beside a comparison. */
+/** An operand of a comparison. */
 export type SqlOperand = SqlProperty | SqlText | SqlNumber | SqlCondition;
 
 export interface SqlProperty {

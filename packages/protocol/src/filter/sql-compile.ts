@@ -10,7 +10,7 @@ import {
 } from './sql-ast.js';
 import { isCondition } from './sql-parser.js';
 
-/** Three-valued logic: what involves a missing value, or a text where a number is asked for, is unknown. */
+/** Three-valued logic: a missing value, or a string where a number is needed, yields UNKNOWN. */
 export const truth = { FALSE: 0, TRUE: 1, UNKNOWN: 2 } as const;
 type Truth = (typeof truth)[keyof typeof truth];
 
@@ -181,7 +181,7 @@ function membership({ of, texts, numbers }: SqlMembership, slots: PropertySlots)
 
 function search({ of, place, text, negated }: SqlSearch, slots: PropertySlots): Test {
   const { slot } = of;
-  // As in RocketMQ: an empty text is found nowhere, and not being found there is not true either.
+  // As in RocketMQ: a search for the empty string is false, even when it is negated.
   if (text === '') return () => FALSE;
   const bytes = Buffer.from(text);
   const found = negated ? FALSE : TRUE;

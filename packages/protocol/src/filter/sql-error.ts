@@ -1,8 +1,9 @@
 import { MqError } from '@raftmq/base';
 
 /**
- * What a bad expression is refused with.
- * @param at index of the first character that is wrong, -1 when it is the whole
+ * The error for an invalid SQL92 expression.
+ *
+ * @param at the index of the first invalid character; -1 for the whole expression
  */
 export function sqlError(what: string, at = -1): MqError {
   const where = at < 0 ? '' : `, at character ${at + 1}`;

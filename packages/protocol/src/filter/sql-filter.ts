@@ -8,11 +8,11 @@ import { parseSqlExpression } from './sql-parser.js';
 export interface SqlFilter {
   /** As the client wrote it, without spaces around. */
   readonly expression: string;
-  /** Whether a stored message passes: only what is true passes, not what is unknown. */
+  /** Whether the expression is TRUE for a stored message. UNKNOWN does not match. */
   matches(record: Buffer): boolean;
 }
 
-/** By expression, the one used longest ago first. */
+/** An LRU cache by expression, least recently used first. */
 const compiled = new Map<string, SqlFilter>();
 
 /**

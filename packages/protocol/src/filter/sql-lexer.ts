@@ -14,7 +14,7 @@ export interface Token {
 const keywords: ReadonlySet<string> = new Set(
   'NOT AND OR BETWEEN IN TRUE FALSE NULL IS CONTAINS STARTSWITH ENDSWITH'.split(' '),
 );
-/** Longer reserved words do not exist, so longer words need no look. */
+/** The length of the longest keyword. */
 const KEYWORD_LENGTH_MAX = 10;
 
 const TAB = 9;
@@ -36,7 +36,10 @@ export class SqlLexer {
     this.#source = source;
   }
 
-  /** @throws MqError ILLEGAL_FILTER_EXPRESSION at a character that begins nothing, or an open text or comment */
+  /**
+   * @throws MqError ILLEGAL_FILTER_EXPRESSION for an invalid token, or an unclosed string or
+   *   comment
+   */
   next(): Token {
     this.#skipBlank();
     const source = this.#source;

@@ -13,8 +13,8 @@ import { sqlError } from './sql-error.js';
 import { SqlLexer, type Token } from './sql-lexer.js';
 
 /**
- * Reads an SQL filter expression of bounded length. One token of look-ahead, no way back, and bounds on depth and number
- * of parts: whatever comes in is read or refused within a few milliseconds.
+ * Parses an SQL92 filter expression. One token of lookahead, no backtracking, and limits on depth
+ * and size ensure that any input is parsed or rejected within a few milliseconds.
  *
  *     condition  = and { OR and }
  *     and        = not { AND not }
@@ -234,7 +234,7 @@ class Parser {
   #asCondition(operand: SqlOperand, at: number): SqlCondition {
     if (operand.kind === 'property') return { kind: 'truth', of: operand };
     if (operand.kind === 'text' || operand.kind === 'number')
-      throw sqlError(`a ${operand.kind} alone is no condition; compare it with a property`, at);
+      throw sqlError(`a ${operand.kind} alone is not a condition; compare it with a property`, at);
     return operand;
   }
 

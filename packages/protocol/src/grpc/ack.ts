@@ -36,8 +36,8 @@ interface AckResponse {
 /**
  * Decodes an AckMessageRequest.
  *
- * @throws MqError BAD_REQUEST on malformed bytes; PAYLOAD_TOO_LARGE beyond 8192 entries; ILLEGAL_… or
- *   INVALID_RECEIPT_HANDLE for a text that is no UTF-8
+ * @throws MqError BAD_REQUEST on malformed bytes; PAYLOAD_TOO_LARGE beyond 8192 entries;
+ *   ILLEGAL_… or INVALID_RECEIPT_HANDLE for a string that is not UTF-8
  */
 export function decodeAckMessageRequest(frame: Buffer): AckRequest {
   const reader = new WireReader(frame);
@@ -92,7 +92,7 @@ export function encodeAckMessageRequest(request: AckRequest): Buffer {
 }
 
 /**
- * Encodes the answer to an AckMessage call; its status is the entries' common one.
+ * Encodes an AckMessageResponse, with the common status of its entries.
  *
  * @param entries of the request, in its order
  * @param outcomes one per entry; null = acknowledged

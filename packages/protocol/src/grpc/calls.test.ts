@@ -77,7 +77,7 @@ describe('AckMessage', () => {
     );
   });
 
-  test('request with a handle that is no UTF-8', () => {
+  test('request with a handle that is not UTF-8', () => {
     expect(() => decodeAckMessageRequest(Buffer.from('1a031201ff', 'hex'))).toThrow(
       expect.objectContaining({ code: 'INVALID_RECEIPT_HANDLE' }),
     );
@@ -287,7 +287,7 @@ describe('QueryRoute and QueryAssignment', () => {
     expect(decodeQueryAssignmentResponse(assignment)).toEqual({ status, queues });
   });
 
-  test('accept types are read packed and unpacked', () => {
+  test('accept types are read packed and decompressed', () => {
     const decompressed = Buffer.from('1204' + '28012803', 'hex');
     expect(decodeQueryRouteResponse(decompressed).queues[0]!.acceptMessageTypes).toEqual([1, 3]);
   });

@@ -18,11 +18,11 @@ export const clientType = {
 interface HeartbeatRequest {
   /** Consumers name their group. */
   readonly group: Resource | null;
-  /** A {@link clientType}, or a number that we do not know. */
+  /** A {@link clientType}, or an unknown number. */
   readonly clientType: number;
 }
 
-/** @throws MqError BAD_REQUEST on malformed bytes; ILLEGAL_CONSUMER_GROUP for a name that is no UTF-8 */
+/** @throws MqError BAD_REQUEST on malformed bytes; ILLEGAL_CONSUMER_GROUP for a name that is not UTF-8 */
 export function decodeHeartbeatRequest(frame: Buffer): HeartbeatRequest {
   const reader = new WireReader(frame);
   let group: Resource | null = null;

@@ -35,7 +35,7 @@ export interface ForwardToDeadLetterRequest {
   readonly liteTopic: string | null;
 }
 
-/** @throws MqError BAD_REQUEST on malformed bytes; the field's code for a text that is no UTF-8 */
+/** @throws MqError BAD_REQUEST on malformed bytes; the field's code for a text that is not UTF-8 */
 export function decodeChangeInvisibleDurationRequest(frame: Buffer): ChangeInvisibleRequest {
   const reader = new WireReader(frame);
   let group = NO_RESOURCE;
@@ -92,7 +92,7 @@ export function decodeChangeInvisibleDurationResponse(frame: Buffer): ChangeInvi
   return { status, receiptHandle };
 }
 
-/** @throws MqError BAD_REQUEST on malformed bytes; the field's code for a text that is no UTF-8 */
+/** @throws MqError BAD_REQUEST on malformed bytes; the field's code for a text that is not UTF-8 */
 export function decodeForwardToDeadLetterRequest(frame: Buffer): ForwardToDeadLetterRequest {
   const reader = new WireReader(frame);
   let group = NO_RESOURCE;

@@ -31,17 +31,17 @@ import { bodyForGrpc, isRecompressedForGrpc } from '../stored/recompress.js';
 interface Delivery {
   /** The record in the stored layout; read only. */
   readonly record: Buffer;
-  /** Empty when the message is shown, not handed out: fields of a delivery are left out then. */
+  /** Empty if the message is only shown, not delivered; the delivery fields are then omitted. */
   readonly receiptHandle: string;
   /** From 1. */
   readonly deliveryAttempt: number;
   readonly invisibleMs: number;
 }
 
-/** How a receiver learns whether a body came through whole. */
+/** The checksum with which a consumer verifies a body. */
 export type BodyDigestName = 'MD5' | 'STORED_CRC32';
 
-/** Where the properties that are no user properties go. */
+/** The slots of the system properties. */
 const slot = {
   TAG: 0,
   KEYS: 1,
@@ -87,7 +87,7 @@ const slotByName: ReadonlyMap<string, number> = new Map<string, number>([
   [propertyName.TIMER_DELAY_SEC, slot.DELAY],
 ]);
 
-/** Known names by their hash; names that share one stand in one list. */
+/** Known names by hash; colliding names share a list. */
 const knownNames: ReadonlyMap<number, readonly KnownName[]> = buildKnownNames();
 
 function buildKnownNames(): Map<number, KnownName[]> {
@@ -107,8 +107,8 @@ function buildKnownNames(): Map<number, KnownName[]> {
 }
 
 /**
- * The properties of the record in hand, as ranges of its bytes. One object for all records: encoding is synchronous, and
- * it makes no garbage.
+ * The properties of the current record, as byte ranges. Encoding is synchronous, so all records
+ * share one instance and no garbage is created.
  */
 class PropertyRanges {
   readonly starts = new Int32Array(SLOT_COUNT);
@@ -135,7 +135,7 @@ class PropertyRanges {
       this.user[at + 3] = cursor.valueEnd;
       this.userCount++;
     }
-    // One message with thousands of properties must not hold memory for ever.
+    // One message with thousands of properties must not retain memory forever.
     if (this.user.length > 4096 && this.userCount < 1024)
       this.user = this.user.slice(0, this.userCount * 4);
   }
@@ -165,8 +165,8 @@ const SLAB_SIZE_BYTES_MAX = 64 * 1024;
 const NO_BYTES = Buffer.alloc(0);
 
 /**
- * Memory for the messages of one answer, many at a time: Node's own pool is used up after five of 1 KiB. It is not shared
- * with other answers, which one that nobody reads would keep alive.
+ * Allocates the messages of one response from shared slabs, because Node's own pool holds only five
+ * messages of 1 KiB. Responses do not share slabs: an unread response would retain them.
  */
 export class ResponseBudget {
   #messagesLeft: number;
@@ -179,7 +179,7 @@ export class ResponseBudget {
 
   take(sizeBytes: number): Buffer {
     if (this.#usedBytes + sizeBytes > this.#slab.length) {
-      // No slab is given up for a large message among small ones.
+      // A large message among small ones does not discard the current slab.
       if (sizeBytes > SLAB_SIZE_BYTES_MAX / 8) return Buffer.allocUnsafe(sizeBytes);
       const count = Math.min(this.#messagesLeft, Math.floor(SLAB_SIZE_BYTES_MAX / sizeBytes));
       this.#slab = Buffer.allocUnsafe(sizeBytes * Math.max(1, count));
@@ -196,51 +196,52 @@ export function encodeTopicResource(topic: Resource): Buffer {
 }
 
 /**
- * Encodes a ReceiveMessageResponse that carries one message, straight from its stored record: texts are copied as bytes.
+ * Encodes a ReceiveMessageResponse with one message, copying bytes directly from the stored record.
  *
- * @param topicResource the topic as the receiver spelled it, from {@link encodeTopicResource}; null takes the record's
- *   own topic, split into namespace and name
- * @param digest MD5 is what every official SDK reads; the stored sum costs nothing, for those who are known to read it
- * @returns a Buffer of its own
+ * @param topicResource the topic as the consumer spelled it, from {@link encodeTopicResource}; null
+ *   uses the record's topic, split into namespace and name
+ * @param digest every official SDK can verify MD5; the stored CRC32 costs nothing, but only
+ *   RaftMQ's client can verify it
  */
 export function encodeReceiveMessagePart(
   delivery: Delivery,
   topicResource: Buffer | null,
   digest: BodyDigestName = 'MD5',
-  room = new ResponseBudget(1),
+  budget = new ResponseBudget(1),
 ): Buffer {
   ranges.scan(storedProperties(delivery.record));
   const writer = new WireWriter(
-    room.take(delivery.record.length + delivery.receiptHandle.length + 288 + ranges.userCount * 12),
+    budget.take(
+      delivery.record.length + delivery.receiptHandle.length + 288 + ranges.userCount * 12,
+    ),
   );
   writeMessage(writer, 2, delivery, topicResource, null, digest);
   return writer.finish();
 }
 
 /**
- * Encodes a PullMessageResponse that carries one message. It is nobody's: there is no receipt handle, no attempt and no
- * invisible time.
+ * Encodes a PullMessageResponse with one message. A pulled message is not leased, so it has no
+ * receipt handle, attempt or invisible time.
  */
 export function encodePullMessagePart(
   record: Buffer,
   topicResource: Buffer | null,
   digest: BodyDigestName = 'MD5',
-  room = new ResponseBudget(1),
+  budget = new ResponseBudget(1),
 ): Buffer {
   ranges.scan(storedProperties(record));
-  const writer = new WireWriter(room.take(record.length + 288 + ranges.userCount * 12));
+  const writer = new WireWriter(budget.take(record.length + 288 + ranges.userCount * 12));
   const shown: Delivery = { record, receiptHandle: '', deliveryAttempt: 0, invisibleMs: 0 };
   writeMessage(writer, 2, shown, topicResource, null, digest);
   return writer.finish();
 }
 
 /**
- * Encodes a TelemetryCommand that asks a producer what became of a transaction. The message is complete, as a consumer
- * would get it, but for what belongs to a delivery.
+ * Encodes the TelemetryCommand of a transaction check, which asks a producer for the outcome. The
+ * message has all fields except those of a delivery.
  *
- * @param record the half message, stored layout
- * @param recoveryMs orphaned transaction recovery duration as sent, null when it was not
- * @returns a Buffer of its own
+ * @param record the half message, in the stored layout
+ * @param recoveryMs the orphaned transaction recovery duration, or null if the producer set none
  */
 export function encodeRecoverOrphanedTransaction(
   record: Buffer,
@@ -258,11 +259,10 @@ export function encodeRecoverOrphanedTransaction(
 }
 
 /**
- * Encodes a TelemetryCommand that has a consumer try a stored message and say how it went. The message is complete, but
- * for what belongs to a delivery: it is nobody's.
+ * Encodes the TelemetryCommand that makes a consumer process a stored message as a test. The
+ * message has all fields except those of a delivery.
  *
- * @param nonce comes back with the answer
- * @returns a Buffer of its own
+ * @param nonce is repeated in the consumer's response
  */
 export function encodeVerifyMessage(record: Buffer, nonce: string): Buffer {
   ranges.scan(storedProperties(record));
@@ -358,7 +358,7 @@ function writeSenderFields(
   writeSlot(writer, 1, slot.TAG, record);
 }
 
-/** A committed transactional message comes as what it would be without the transaction, as RocketMQ has it. */
+/** As in RocketMQ, a committed transactional message has the type it would have otherwise. */
 function deliveredType(flags: number): MessageType {
   if ((flags & sysFlag.TRANSACTION_MASK) === sysFlag.TRANSACTION_PREPARED)
     return messageType.TRANSACTION;

@@ -12,16 +12,16 @@ export const transactionSource = { UNSPECIFIED: 0, CLIENT: 1, SERVER_CHECK: 2 } 
 export interface EndTransactionRequest {
   readonly topic: Resource;
   readonly messageId: string;
-  /** What the send answered; equal to the message id. */
+  /** From the send response; equal to the message id. */
   readonly transactionId: string;
-  /** A {@link transactionResolution}, or a number that we do not know. */
+  /** A {@link transactionResolution}, or an unknown number. */
   readonly resolution: number;
-  /** A {@link transactionSource}, or a number that we do not know. */
+  /** A {@link transactionSource}, or an unknown number. */
   readonly source: number;
   readonly traceContext: string;
 }
 
-/** @throws MqError BAD_REQUEST on malformed bytes; the field's code for a text that is no UTF-8 */
+/** @throws MqError BAD_REQUEST on malformed bytes; the field's code for a text that is not UTF-8 */
 export function decodeEndTransactionRequest(frame: Buffer): EndTransactionRequest {
   const reader = new WireReader(frame);
   let topic = NO_RESOURCE;

@@ -33,7 +33,7 @@ export interface LiteSubscriptionRequest {
 
 const startPolicies: readonly LiteStart[] = [{ kind: 'last' }, { kind: 'min' }, { kind: 'max' }];
 
-/** @throws MqError BAD_REQUEST on malformed bytes; the field's code for a text that is no UTF-8 */
+/** @throws MqError BAD_REQUEST on malformed bytes; the field's code for a text that is not UTF-8 */
 export function decodeSyncLiteSubscriptionRequest(frame: Buffer): LiteSubscriptionRequest {
   const reader = new WireReader(frame);
   let action = 0;

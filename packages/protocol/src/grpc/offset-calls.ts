@@ -14,7 +14,7 @@ import { WireReader, WireWriter } from './wire.js';
 /** Numbers of the wire enum QueryOffsetPolicy. */
 export const queryOffsetPolicy = { BEGINNING: 0, END: 1, TIMESTAMP: 2 } as const;
 
-/** A PullMessageRequest as it came. The queue is meant: its id and its broker's name count. */
+/** An unvalidated PullMessageRequest. Unlike in a receive, the queue id selects the queue. */
 export interface PullMessageRequest {
   readonly group: Resource;
   readonly topic: Resource;
@@ -40,7 +40,7 @@ export interface QueryOffsetRequest {
   readonly topic: Resource;
   readonly brokerName: string;
   readonly queueId: number;
-  /** A {@link queryOffsetPolicy}, or a number that we do not know. */
+  /** A {@link queryOffsetPolicy}, or an unknown number. */
   readonly policy: number;
   readonly timestampMs: number | null;
 }
@@ -54,7 +54,7 @@ interface OffsetResponse {
 const NO_QUEUE: QueueName = { topic: NO_RESOURCE, queueId: 0, brokerName: '' };
 const NO_FILTER: FilterName = { type: 0, expression: '' };
 
-/** @throws MqError BAD_REQUEST on malformed bytes; ILLEGAL_… for a name that is no UTF-8 */
+/** @throws MqError BAD_REQUEST on malformed bytes; ILLEGAL_… for a name that is not UTF-8 */
 export function decodePullMessageRequest(frame: Buffer): PullMessageRequest {
   const reader = new WireReader(frame);
   let group = NO_RESOURCE;
@@ -168,7 +168,7 @@ export function decodeOffsetResponse(frame: Buffer): OffsetResponse {
   return { status, offset };
 }
 
-/** The part of a PullMessage answer that says where to go on; also when it is 0. */
+/** Encodes the part of a PullMessage response that has the next offset, even if it is 0. */
 export function encodePullNextOffset(nextOffset: number): Buffer {
   const writer = new WireWriter(12);
   writer.presentInt(3, nextOffset);

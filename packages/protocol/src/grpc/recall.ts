@@ -16,7 +16,7 @@ export interface RecallResponse {
   readonly messageId: string;
 }
 
-/** @throws MqError BAD_REQUEST on malformed bytes; the field's code for a text that is no UTF-8 */
+/** @throws MqError BAD_REQUEST on malformed bytes; the field's code for a text that is not UTF-8 */
 export function decodeRecallMessageRequest(frame: Buffer): RecallRequest {
   const reader = new WireReader(frame);
   let topic = NO_RESOURCE;

@@ -8,7 +8,7 @@ export interface ReceiveMessageRequest {
   /** Topic of the message queue, as the client spelled it. */
   readonly topic: Resource;
   readonly brokerName: string;
-  /** Means nothing: RocketMQ and its clients disagree about queue ids. */
+  /** Ignored: RocketMQ and its clients disagree about queue ids. */
   readonly queueId: number;
   readonly filterType: number;
   readonly filterExpression: string;
@@ -29,7 +29,7 @@ export interface QueueName {
 /**
  * Decodes a ReceiveMessageRequest.
  *
- * @throws MqError BAD_REQUEST on malformed bytes; ILLEGAL_… for a name that is no UTF-8
+ * @throws MqError BAD_REQUEST on malformed bytes; ILLEGAL_… for a name that is not UTF-8
  */
 export function decodeReceiveMessageRequest(frame: Buffer): ReceiveMessageRequest {
   const reader = new WireReader(frame);
@@ -120,7 +120,7 @@ function readBrokerName(reader: WireReader): string {
 
 /** A FilterExpression. */
 export interface FilterName {
-  /** A `filterType`, or a number that we do not know. */
+  /** A `filterType`, or an unknown number. */
   readonly type: number;
   readonly expression: string;
 }

@@ -36,15 +36,15 @@ export interface ReceivedMessage {
   readonly priority: number | null;
 }
 
-/** One part of a ReceiveMessage answer; exactly one of the three is not null in a part that this protocol knows. */
+/** One part of a ReceiveMessage response. In a known part, exactly one field is not null. */
 interface ReceivePart {
   readonly status: Status | null;
   readonly message: ReceivedMessage | null;
-  /** When the server sent the answer, Unix milliseconds. */
+  /** When the server sent the response, in Unix milliseconds. */
   readonly deliveryTimestampMs: number | null;
 }
 
-/** The part that says when the answer was sent; the last of every answer. The status part is a status response. */
+/** Encodes the last part of every ReceiveMessage response: the time at which it was sent. */
 export function encodeReceiveDeliveryTimestamp(nowMs: number): Buffer {
   const writer = new WireWriter(24);
   writer.timeMs(3, nowMs);
@@ -72,7 +72,7 @@ export function decodeReceiveMessageResponse(frame: Buffer): ReceivePart {
 }
 
 /**
- * Reads the receipt handle of the message in a ReceiveMessageResponse, and nothing else; null when the part has no message.
+ * Reads only the receipt handle from a ReceiveMessageResponse; null if the part has no message.
  *
  * @throws MqError BAD_REQUEST on malformed bytes
  */
@@ -90,7 +90,7 @@ export function readReceiptHandle(frame: Buffer): string | null {
   return reader.text();
 }
 
-/** What a server asks a producer about a transaction that nobody ended. */
+/** A transaction check: the broker asks a producer about a transaction that was never ended. */
 export interface OrphanedTransaction {
   readonly message: ReceivedMessage;
   readonly transactionId: string;
@@ -107,10 +107,10 @@ export function decodeRecoverOrphanedTransaction(frame: Buffer): OrphanedTransac
   return found === null ? null : { message: found.message, transactionId: found.text };
 }
 
-/** A message that a broker wants tried, outside of any delivery. */
+/** A message that a consumer is asked to process as a test, outside of any delivery. */
 export interface MessageTrial {
   readonly message: ReceivedMessage;
-  /** Goes back with the answer. */
+  /** Repeated in the consumer's response. */
   readonly nonce: string;
 }
 
@@ -146,7 +146,7 @@ function readMessageCommand(
   return message === null ? null : { message, text };
 }
 
-/** One part of a PullMessage answer; exactly one of the three is not null in a part that this protocol knows. */
+/** One part of a PullMessage response. In a known part, exactly one field is not null. */
 interface PullPart {
   readonly status: Status | null;
   /** Without receipt handle: a pulled message is not leased. */
@@ -171,7 +171,7 @@ export function decodePullMessageResponse(frame: Buffer): PullPart {
 
 const EMPTY = Buffer.alloc(0);
 
-/** The mutable twin of {@link ReceivedMessage}: filled field by field, then handed out as it is. */
+/** A mutable {@link ReceivedMessage}: filled field by field, then returned without copying. */
 class ReceivedFields implements ReceivedMessage {
   topic: Resource = NO_RESOURCE;
   body: Buffer = EMPTY;

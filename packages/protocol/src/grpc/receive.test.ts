@@ -109,7 +109,7 @@ describe('ReceiveMessageResponse, message part', () => {
     expect(absent['keys']).toEqual([]);
   });
 
-  test('gives keys with spaces back as a list, and splits those of classic producers', () => {
+  test('gives keys with spaces back as a list, and splits those of remoting producers', () => {
     expect(deliver({ ...sent, keys: ['a b', ' c ', 'd'] })['keys']).toEqual(['a b', ' c ', 'd']);
     const remoting = deliver({ ...sent, keys: [] }, { brokerProperties: ['KEYS', ' x  y '] });
     expect(remoting['keys']).toEqual(['x', 'y']);
@@ -150,7 +150,7 @@ describe('ReceiveMessageResponse, message part', () => {
       { brokerProperties: ['TIMER_DELIVER_MS', '1700000009500'] },
       { messageType: 3, deliveryTimestamp: { seconds: 1_700_000_009, nanos: 500_000_000 } },
     ],
-    ['classic delay level', { brokerProperties: ['DELAY', '3'] }, { messageType: 3 }],
+    ['remoting delay level', { brokerProperties: ['DELAY', '3'] }, { messageType: 3 }],
     [
       'lite message',
       { brokerProperties: ['__LITE_TOPIC', 'l'] },

@@ -52,12 +52,12 @@ interface RouteResponse {
 
 const NO_ENDPOINTS: Endpoints = { scheme: addressScheme.UNSPECIFIED, addresses: [] };
 
-/** @throws MqError BAD_REQUEST on malformed bytes; ILLEGAL_TOPIC for a name that is no UTF-8 */
+/** @throws MqError BAD_REQUEST on malformed bytes; ILLEGAL_TOPIC for a name that is not UTF-8 */
 export function decodeQueryRouteRequest(frame: Buffer): RouteRequest {
   return decodeRequest(frame, 18, 0);
 }
 
-/** @throws MqError BAD_REQUEST on malformed bytes; ILLEGAL_… for a name that is no UTF-8 */
+/** @throws MqError BAD_REQUEST on malformed bytes; ILLEGAL_… for a name that is not UTF-8 */
 export function decodeQueryAssignmentRequest(frame: Buffer): RouteRequest {
   return decodeRequest(frame, 26, 18);
 }

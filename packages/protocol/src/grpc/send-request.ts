@@ -36,12 +36,12 @@ interface SendContext {
 const NOTHING: readonly string[] = [];
 
 /**
- * Decodes a SendMessageRequest. Checks only that the bytes are one, and that its texts are UTF-8 (a wrong one fails with
- * the code of its field); {@link validateSendContent} does the rest.
+ * Decodes a SendMessageRequest. Checks only the wire format, the size limits and that strings are
+ * UTF-8; {@link validateSendContent} does the rest.
  *
- * @param frame the request; bodies are views of it
- * @throws MqError BAD_REQUEST for malformed bytes; ILLEGAL_… for a text that is no UTF-8; PAYLOAD_TOO_LARGE for more than
- *   8192 messages, or bodies of more than 32 MiB together
+ * @param frame the request; the bodies are views of it
+ * @throws MqError BAD_REQUEST for malformed bytes; ILLEGAL_… for a string that is not UTF-8;
+ *   PAYLOAD_TOO_LARGE for more than 8192 messages, or more than 32 MiB of bodies
  */
 export function decodeSendMessageRequest(frame: Buffer, context: SendContext): SendRequest {
   const reader = new WireReader(frame);
@@ -74,7 +74,7 @@ export function decodeSendMessageRequest(frame: Buffer, context: SendContext): S
   return { topic, topicName, namespace, mixedTopics: fields.mixedTopics, messages };
 }
 
-/** The request with some of its messages only, in their order; `wanted` is asked by their place. */
+/** Copies a request with only the messages whose index `wanted` accepts, in their order. */
 export function partOfSendRequest(frame: Buffer, wanted: (i: number) => boolean): Buffer {
   const reader = new WireReader(frame);
   const parts: Buffer[] = [];
@@ -86,14 +86,14 @@ export function partOfSendRequest(frame: Buffer, wanted: (i: number) => boolean)
   return Buffer.concat(parts);
 }
 
-/** Collects the fields of one message after the other; one object per request. */
+/** Collects the fields of each message in turn; one instance per request. */
 class MessageFields {
   topic: Resource | null = null;
   mixedTopics = false;
   bodiesSizeBytes = 0;
 
   readonly #frame: Buffer;
-  /** Where the first message's Resource lies in the frame; equal bytes need no second look. */
+  /** The byte range of the first message's Resource. Identical bytes are not decoded again. */
   #topicStart = 0;
   #topicEnd = 0;
   #hasTopic = false;
@@ -189,7 +189,7 @@ class MessageFields {
     };
   }
 
-  /** Of `message_type` only TRANSACTION is believed; everything else follows from the fields. */
+  /** Only TRANSACTION is taken from `message_type`; the other types follow from the fields. */
   #actualType(): MessageType {
     if (this.#wireType === messageType.TRANSACTION) return messageType.TRANSACTION;
     if (this.#deliveryTimestampMs !== null) return messageType.DELAY;
@@ -209,7 +209,7 @@ class MessageFields {
     }
   }
 
-  /** Passes over the bytes at `start` when they are those of the first topic, their length included. */
+  /** Skips the bytes at `start` if they equal those of the first topic, including their length. */
   #skipEqualTopic(reader: WireReader, start: number): boolean {
     const frame = this.#frame;
     const size = this.#topicEnd - this.#topicStart;
@@ -237,7 +237,8 @@ class MessageFields {
     }
     reader.leave(outer);
     const properties = (this.#properties ??= []);
-    // In a map the last of equal keys wins. Beyond the limit nothing is kept: the message will be refused anyway.
+    // The last duplicate key wins. Properties beyond the limit are dropped, because the message
+    // will be rejected anyway.
     for (let i = 0; i < properties.length; i += 2) {
       if (properties[i] !== name) continue;
       properties[i + 1] = value;
@@ -303,7 +304,7 @@ class MessageFields {
         this.#priority = reader.int32();
         return;
       default:
-        // Store fields, queue id, delivery attempt: what a sender says about them does not count.
+        // Ignores the fields that the broker sets: store fields, queue id and delivery attempt.
         reader.skip(tag);
     }
   }

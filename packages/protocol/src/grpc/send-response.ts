@@ -22,7 +22,7 @@ export interface SendResponse {
 const OK_ENTRY_SIZE_BYTES = 40;
 
 /**
- * Encodes the answer to a call whose messages were all stored, in one queue and without a gap.
+ * Encodes the response for messages that were all stored at consecutive offsets of one queue.
  *
  * @param messages in the order of the request
  * @param firstQueueOffset offset of the first; the others follow
@@ -47,7 +47,7 @@ export function encodeSendOkResponse(
   return writer.finish();
 }
 
-/** Encodes any answer: for calls whose messages fared differently, or wait for their time. */
+/** Encodes any SendMessageResponse, such as one with mixed outcomes or with delayed messages. */
 export function encodeSendMessageResponse(response: SendResponse): Buffer {
   const writer = new WireWriter(64 + response.entries.length * 160);
   for (let i = response.entries.length - 1; i >= 0; i--) {
@@ -65,8 +65,8 @@ export function encodeSendMessageResponse(response: SendResponse): Buffer {
 }
 
 /**
- * The status above several outcomes: their common code, MULTIPLE_RESULTS when they differ, INTERNAL_SERVER_ERROR when
- * there is none.
+ * The overall status of several outcomes: their common code, MULTIPLE_RESULTS if they differ, or
+ * INTERNAL_SERVER_ERROR if there are none.
  */
 export function commonStatus(statuses: readonly Status[]): Status {
   const first = statuses[0];

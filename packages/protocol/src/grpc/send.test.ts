@@ -179,7 +179,7 @@ describe('SendMessageRequest', () => {
     ['property value', 'ILLEGAL_MESSAGE_PROPERTY_KEY', '0a0612041202e282'],
     ['digest', 'MESSAGE_CORRUPTED', '0a071a0522031201ff'],
     ['trace context', 'BAD_REQUEST', '0a061a04920101ff'],
-  ])('a %s that is no UTF-8 is %s', (_what, code, hex) => {
+  ])('a %s that is not UTF-8 is %s', (_what, code, hex) => {
     expect(() => decodeSendMessageRequest(Buffer.from(hex, 'hex'), context)).toThrow(
       expect.objectContaining({ code }),
     );

@@ -5,8 +5,8 @@ import { type ClientLanguage } from '../model/language.js';
 import { defaultRetryPolicy, retryWaitsMs, type RetryPolicy } from '../model/retry-policy.js';
 
 /*
- * The message Settings as the generic codec shows it. Absent messages are null or left out, enums are numbers. Telemetry
- * is rare, so plain objects do.
+ * The Settings message as the generic codec represents it: absent messages are null or omitted, and
+ * enums are numbers. Telemetry is rare, so plain objects are fast enough.
  */
 
 export interface DurationMessage {
@@ -153,8 +153,9 @@ function producerRetryPolicy(language: ClientLanguage): RetryPolicyMessage {
 }
 
 /**
- * Consumers get the waits of their group as a list, also those of an exponential policy: half of the SDKs know nothing
- * else. The Node.js client knows only the exponential form; it gets one that starts and ends like the list.
+ * Consumers get their group's retry delays as a list, even for an exponential policy, because half
+ * of the SDKs support only lists. The Node.js SDK supports only the exponential form, and gets one
+ * with the same first and largest delay as the list.
  */
 function consumerRetryPolicy(
   language: ClientLanguage,
@@ -178,7 +179,7 @@ function exponential(
   multiplier: number,
   language: ClientLanguage,
 ): RetryPolicyMessage {
-  // The Node.js client reads the seconds of both bounds, takes them for milliseconds, and drops the rest.
+  // The Node.js SDK reads only the `seconds` of both bounds, and treats them as milliseconds.
   const write =
     language === 'NODE_JS' ? (timeMs: number) => ({ seconds: timeMs, nanos: 0 }) : durationMessage;
   return {

@@ -2,7 +2,7 @@ import { type ErrorCode } from '@raftmq/base';
 import { type Resource } from '../model/message.js';
 import { type WireReader, WireWriter } from './wire.js';
 
-/** Reads a Resource { 1 resource_namespace, 2 name }; `code` is the error for a name that is no UTF-8. */
+/** Reads a Resource { 1 resource_namespace, 2 name }; `code` is the error for a name that is not UTF-8. */
 export function readResource(reader: WireReader, code: ErrorCode): Resource {
   const outer = reader.enter();
   let namespace = '';

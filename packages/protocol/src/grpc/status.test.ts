@@ -89,7 +89,7 @@ test('a status response fits every response of the protocol', () => {
   }
 });
 
-describe('reading the status of an answer', () => {
+describe('reading the status of a response', () => {
   test('finds the code at the front, whatever follows', () => {
     expect(peekStatusCode(encodeStatusResponse(OK_STATUS))).toBe(statusCode.OK);
     expect(peekStatusCode(encodeStatusResponse({ code: 40402, message: 'x'.repeat(300) }))).toBe(

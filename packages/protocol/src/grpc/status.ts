@@ -13,10 +13,10 @@ export interface Status {
 export const OK_STATUS: Status = { code: statusCode.OK, message: 'OK' };
 
 /**
- * The Status that a client sees for a thrown value. Expected failures carry their code and text; anything else is
- * INTERNAL_SERVER_ERROR with a text that tells nothing of our insides. Logging and counting it is the caller's part.
+ * The Status that a client sees for a thrown value. An MqError keeps its code and text. Anything
+ * else becomes INTERNAL_SERVER_ERROR without internal details; the caller logs and counts it.
  *
- * @param language from {@link parseClientLanguage}: the status has a code that clients of this kind understand
+ * @param language from {@link parseClientLanguage}; selects a code that this SDK understands
  */
 export function statusOf(error: unknown, language: ClientLanguage): Status {
   if (isMqError(error)) {
@@ -25,7 +25,7 @@ export function statusOf(error: unknown, language: ClientLanguage): Status {
   }
   return {
     code: statusCode.INTERNAL_SERVER_ERROR,
-    message: 'the broker failed in an unexpected way; its log says more',
+    message: 'the broker failed in an unexpected way; see the broker log',
   };
 }
 
@@ -34,7 +34,7 @@ export function statusWithName(code: number): Status {
   return { code, message: statusCodeName(code) ?? String(code) };
 }
 
-/** Codes that the official Rust client does not know: it panics on them. The nearest ones that it knows. */
+/** The official Rust SDK panics on these codes, so it gets the nearest code that it knows. */
 const rustSubstitutes: ReadonlyMap<number, number> = new Map([
   [statusCode.ILLEGAL_OFFSET, statusCode.BAD_REQUEST],
   [statusCode.ILLEGAL_LITE_TOPIC, statusCode.BAD_REQUEST],
@@ -72,10 +72,10 @@ export function readStatus(reader: WireReader): Status {
 }
 
 /**
- * A response that has nothing but its status. `status` is field 1 of every response of the protocol, so the bytes are
- * right for all of them.
+ * Encodes a response that has only a status. This is valid for every RPC, because `status` is field
+ * 1 of every response.
  *
- * @returns a Buffer of its own; the one for {@link OK_STATUS} is shared and must not be written to
+ * @returns a new Buffer, except for {@link OK_STATUS}, whose shared Buffer must not be modified
  */
 export function encodeStatusResponse(status: Status): Buffer {
   return status === OK_STATUS ? okResponseBytes : encodeStatus(status);
@@ -94,9 +94,10 @@ const okResponseBytes = encodeStatus(OK_STATUS);
 const okStatusBytes = okResponseBytes.subarray(2);
 
 /**
- * Reads the status code of an encoded answer without decoding the rest. All answers of the messaging service hold their
- * Status as field 1, and a Status its code as field 1.
- * @returns null when the bytes do not start that way: an answer without a status, or a part of a stream that has none
+ * Reads the status code of an encoded response without decoding the rest. The Status is field 1 of
+ * every response of the messaging service, and the code is field 1 of the Status.
+ *
+ * @returns null if the bytes do not start with a status, as in most parts of a stream
  */
 export function peekStatusCode(response: Buffer): number | null {
   if (response.length < 2 || response[0] !== 0x0a) return null;

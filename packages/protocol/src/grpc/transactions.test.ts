@@ -140,7 +140,7 @@ describe('RecoverOrphanedTransactionCommand', () => {
       expect(system[name] ?? null).toBeNull();
   });
 
-  test('our own client reads it, and passes over other commands', () => {
+  test('our own client reads it, and skips other commands', () => {
     const bytes = encodeRecoverOrphanedTransaction(record, 'tx', null);
     const orphan = decodeRecoverOrphanedTransaction(bytes)!;
     expect(orphan.transactionId).toBe('tx');

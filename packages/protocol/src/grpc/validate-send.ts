@@ -23,9 +23,10 @@ import {
 } from '../model/names.js';
 
 /**
- * All checks of a SendMessageRequest that need no topic, in RocketMQ's order; the first failure answers the whole request.
- * We go beyond it where it would store what it cannot give back: digests are verified, and no text may have control
- * characters. {@link validateSendTopic} does the rest.
+ * Runs all checks of a SendMessageRequest that do not need the topic, in RocketMQ's order. The
+ * first failure rejects the whole request. Stricter than RocketMQ, so that whatever is stored can
+ * be delivered: digests are verified, and strings must not contain control characters.
+ * {@link validateSendTopic} does the rest.
  *
  * @param nowMs Unix milliseconds
  * @throws MqError with the code of the first check that fails
@@ -203,7 +204,7 @@ function checkTimes(message: DecodedMessage, limits: SendLimits, nowMs: number):
   if (delayMs > limits.delayMsMax) {
     throw new MqError(
       'ILLEGAL_DELIVERY_TIME',
-      `the delivery time lies ${delayMs} ms ahead; the limit is ${limits.delayMsMax} ms (${daysText(limits.delayMsMax)}): choose an earlier one`,
+      `the delivery time is ${delayMs} ms ahead; the limit is ${limits.delayMsMax} ms (${daysText(limits.delayMsMax)}): choose an earlier one`,
     );
   }
   if (transaction) {

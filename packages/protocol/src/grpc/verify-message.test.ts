@@ -36,7 +36,7 @@ test('VerifyMessageCommand holds the nonce and the whole message, without a deli
   });
 });
 
-test('our own client reads it, and passes over other commands', () => {
+test('our own client reads it, and skips other commands', () => {
   const trial = decodeVerifyMessage(encodeVerifyMessage(record, 'n-1'))!;
   expect(trial.nonce).toBe('n-1');
   expect(trial.message).toMatchObject({ messageId: 'M1', receiptHandle: '', deliveryAttempt: 0 });

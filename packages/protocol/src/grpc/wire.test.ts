@@ -72,7 +72,7 @@ describe('numbers', () => {
 });
 
 describe('fields', () => {
-  test('unknown ones are passed over, whatever their kind', () => {
+  test('unknown ones are skipped, whatever their kind', () => {
     const reader = hex('0801 11 0102030405060708 1a02 ffff 25 01020304 f8ffffff0f 05 2801');
     const tags: number[] = [];
     for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {

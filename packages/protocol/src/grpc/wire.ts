@@ -1,24 +1,28 @@
 import { varintSizeBytes, writeVarint, type ErrorCode, MqError } from '@raftmq/base';
 
 /*
- * Protobuf's wire format, as much of it as our messages use. A tag is field number * 8 + wire type; decoders switch over
- * whole tags, so a known field with a foreign wire type counts as unknown and is skipped, as protobuf wants it.
+ * The protobuf reader and writer behind this folder's hand-written codecs for RocketMQ's gRPC API,
+ * which brokers and the client use on the message hot path instead of the generic codec.
  */
 
-/** Wire types. Groups (3 and 4) died with proto2: they are refused. */
+/** Wire types. The groups of proto2 (3 and 4) are rejected. */
 const wireType = { VARINT: 0, FIXED64: 1, LENGTH: 2, FIXED32: 5 } as const;
 
 const TWO_32 = 0x1_0000_0000;
-/** The largest time a JavaScript date can hold; longer ones are cut to it, so that range checks see them. */
+/**
+ * The largest time of a JavaScript Date. Larger values are clamped, and fail range checks later.
+ */
 const TIME_MS_MAX = 8.64e15;
-/** A text up to this length is copied or compared by a loop, which beats the call into the runtime. */
+/** Up to this length, a loop copies or compares a string faster than a native call. */
 const SHORT_TEXT_LENGTH = 48;
-/** Short ASCII texts that were read lately, by their length and last byte. */
+/** A cache of recently read short ASCII strings, indexed by length and last byte. */
 const usualTexts = new Array<string>(256).fill('');
 
 /**
- * Reads one protobuf message from a Buffer. Nested messages are read by the same reader between `enter` and `leave`;
- * nothing recurses, so depth costs nothing. Every method throws MqError BAD_REQUEST on bytes that are no protobuf.
+ * Reads one protobuf message from a Buffer. Nested messages use the same reader between `enter` and
+ * `leave`, without recursion. Every method throws MqError BAD_REQUEST for malformed bytes.
+ * | A tag is field number * 8 + wire type. Decoders switch on whole tags, so a known field with the
+ * wrong wire type is skipped as unknown, as protobuf requires.
  */
 export class WireReader {
   readonly #buffer: Buffer;
@@ -27,7 +31,7 @@ export class WireReader {
   #low = 0;
   #high = 0;
 
-  /** Reads all of `buffer`; views handed out by {@link bytes} belong to it. */
+  /** Reads all of `buffer`. {@link bytes} returns views of it. */
   constructor(buffer: Buffer) {
     this.#buffer = buffer;
     this.#end = buffer.length;
@@ -58,7 +62,7 @@ export class WireReader {
     return tag;
   }
 
-  /** Steps into a length-delimited field; give the result to {@link leave} once {@link tag} answered 0. */
+  /** Enters a nested message. Pass the result to {@link leave} after {@link tag} returns 0. */
   enter(): number {
     const size = this.#length();
     const outer = this.#end;
@@ -110,7 +114,8 @@ export class WireReader {
     const start = this.#at;
     this.#at = start + size;
     const text = this.#buffer.toString('utf8', start, start + size);
-    // Node writes U+FFFD for what it cannot decode; it may also stand there by right, which only this rare case asks.
+    // Node decodes invalid bytes as U+FFFD, which can also be genuine, so compare in this rare
+    // case.
     if (
       text.includes('\ufffd') &&
       Buffer.compare(Buffer.from(text), this.#buffer.subarray(start, start + size)) !== 0
@@ -120,7 +125,9 @@ export class WireReader {
     return text;
   }
 
-  /** As {@link text}, for what message after message says alike: topics, tags, hosts. */
+  /**
+   * Like {@link text}, but cached, for strings that repeat across messages: topics, tags, hosts.
+   */
   usualText(code?: ErrorCode): string {
     const buffer = this.#buffer;
     const start = this.#at + 1;
@@ -156,7 +163,7 @@ export class WireReader {
     return Math.max(-TIME_MS_MAX, Math.min(TIME_MS_MAX, timeMs));
   }
 
-  /** Passes over a field that we do not know. */
+  /** Skips an unknown field. */
   skip(tag: number): void {
     switch (tag & 7) {
       case wireType.VARINT:
@@ -222,7 +229,7 @@ export class WireReader {
   #malformed(what: string): MqError {
     return new MqError(
       'BAD_REQUEST',
-      `the request is no valid message: ${what} (at byte ${this.#at})`,
+      `the request is not a valid message: ${what} (at byte ${this.#at})`,
     );
   }
 }
@@ -230,21 +237,23 @@ export class WireReader {
 const SHORT_COPY_BYTES = 48;
 
 /**
- * Writes one protobuf message from its last byte to its first: so the length of a nested message is known when it is
- * needed, and nothing is written twice. Fields must be written in reverse order. Proto3 leaves out defaults: numbers of
- * 0 and empty texts are not written, except by the methods that say so.
+ * Writes one protobuf message backward, so that the length of a nested message is known when it is
+ * needed and nothing is copied twice. Write fields in reverse order. As in proto3, zeros and empty
+ * strings are omitted, except by the methods that say otherwise.
  */
 export class WireWriter {
   #buffer: Buffer;
   #at: number;
 
-  /** @param room the expected size in bytes, or so many bytes to write to; the writer grows when that is too little */
-  constructor(room: number | Buffer) {
-    this.#buffer = typeof room === 'number' ? Buffer.allocUnsafe(room) : room;
+  /**
+   * @param capacity the expected size in bytes, or a Buffer to write to; the writer grows as needed
+   */
+  constructor(capacity: number | Buffer) {
+    this.#buffer = typeof capacity === 'number' ? Buffer.allocUnsafe(capacity) : capacity;
     this.#at = this.#buffer.length;
   }
 
-  /** Bytes written so far; hand it to {@link message} to close a nested message that starts here. */
+  /** The bytes written so far. Pass it to {@link message} to close a nested message begun here. */
   get size(): number {
     return this.#buffer.length - this.#at;
   }
@@ -254,7 +263,9 @@ export class WireWriter {
     return this.#buffer.subarray(this.#at);
   }
 
-  /** Closes a nested message: everything written since `mark`, a former {@link size}. Written even when it is empty. */
+  /**
+   * Wraps everything written since `mark`, an earlier {@link size}, as a message, even if empty.
+   */
   message(field: number, mark: number): void {
     this.#varint(this.size - mark);
     this.#varint(field * 8 + wireType.LENGTH);
@@ -280,7 +291,9 @@ export class WireWriter {
     if (value !== '') this.presentText(field, value);
   }
 
-  /** A text that is written even when it is empty. Half surrogate pairs become U+FFFD: check names before. */
+  /**
+   * Writes a string even if it is empty. Lone surrogates become U+FFFD, so validate names first.
+   */
   presentText(field: number, value: string): void {
     const mark = this.size;
     this.#characters(value);

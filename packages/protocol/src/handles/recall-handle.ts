@@ -2,7 +2,7 @@ import { createHmac, timingSafeEqual } from 'node:crypto';
 import { assert } from '@raftmq/base';
 
 /**
- * A recall handle: base64url text of the bytes below (big-endian), drawn in docs/formats/recall-handle.md.
+ * A recall handle is the base64url text of these big-endian bytes (docs/formats/recall-handle.md).
  *
  *   size field
  *      1 format version (1)
@@ -12,7 +12,7 @@ import { assert } from '@raftmq/base';
  *      1 length of the message id, then the id in UTF-8
  *     16 tag: HMAC-SHA256(secret, "recall", 0, all bytes before, 0, topic), cut
  *
- * It is made with the secret of the receipt handles; the word in front keeps the two kinds apart.
+ * It uses the same secret as receipt handles; the prefix "recall" keeps the two kinds apart.
  */
 const VERSION = 1;
 const TAG_SIZE_BYTES = 16;
@@ -21,19 +21,19 @@ const TEXT_SIZE_BYTES_MAX = 255;
 /** A longer text is no handle. */
 const HANDLE_LENGTH_MAX = Math.ceil(((FIXED_SIZE_BYTES + 2 * TEXT_SIZE_BYTES_MAX) * 4) / 3);
 
-/** What a genuine handle says. */
+/** The content of a verified handle. */
 export interface RecallHandle {
   readonly dueMs: number;
   readonly timerId: number;
   readonly messageId: string;
 }
 
-/** What any handle claims, genuine or not. */
+/** The content of an unverified handle. */
 interface ClaimedRecall extends RecallHandle {
   readonly brokerGroup: string;
 }
 
-/** Makes and checks the recall handles of one broker group. All replicas have the same secret, from the log. */
+/** Creates and verifies the recall handles of one broker group. The secret is replicated. */
 export class RecallHandles {
   readonly #secret: Buffer;
   readonly #brokerGroup: Buffer;
@@ -114,7 +114,7 @@ export function peekRecallHandle(text: string): ClaimedRecall | null {
 function decode(text: string): Buffer | null {
   if (text.length > HANDLE_LENGTH_MAX || !/^[A-Za-z0-9_-]+$/.test(text)) return null;
   const bytes = Buffer.from(text, 'base64url');
-  // One text per handle: leftover bits of the last character must be what we write.
+  // Only the canonical encoding is valid: the unused bits of the last character must be zero.
   return bytes.toString('base64url') === text ? bytes : null;
 }
 

@@ -1,10 +1,17 @@
+/*
+ * Receipt handles: the tokens with which consumers acknowledge a message or change its invisible
+ * time. Recall handles, in this folder too, identify a delayed message.
+ * | Both are stateless and signed with the broker group's replicated secret, so any replica can
+ * verify them, also after a failover, and clients cannot forge them. Brokers are the callers.
+ */
+
 import { createHmac } from 'node:crypto';
 import { assert } from '@raftmq/base';
 import { sipHash128Key, SipHash } from './sip-hash.js';
 
 /**
- * A receipt handle: base64url text of the bytes below, drawn in docs/formats/receipt-handle.md. Everything up to the
- * padding is the same for all messages of one lease, so it is made once per lease.
+ * A receipt handle is the base64url text of these bytes (docs/formats/receipt-handle.md). All
+ * messages of one lease share the bytes up to the padding, which are encoded once per lease.
  *
  *   size field
  *      1 format version (1)
@@ -16,8 +23,8 @@ import { sipHash128Key, SipHash } from './sip-hash.js';
  *      3 attempt
  *      8 tag: SipHash-2-4 of queueOffset and attempt
  *
- * The key of the SipHash is HMAC-SHA256(secret, all bytes up to the padding, consumer group, topic), cut to 16 bytes: no
- * part of a handle can be changed, and none can be used for another group or topic, without the secret.
+ * The SipHash key is the first 16 bytes of HMAC-SHA256(secret, all bytes up to the padding,
+ * consumer group, topic). Without the secret, a handle cannot be altered or used elsewhere.
  */
 const VERSION = 1;
 const SUFFIX_SIZE_BYTES = 18;
@@ -31,7 +38,7 @@ const TWO_32 = 0x1_0000_0000;
 /** Size of the secret that handles are made with. */
 export const RECEIPT_SECRET_SIZE_BYTES = 32;
 
-/** What a genuine handle says. */
+/** The content of a verified handle. */
 export interface ReceiptHandle {
   readonly queueId: number;
   readonly queueOffset: number;
@@ -40,7 +47,7 @@ export interface ReceiptHandle {
   readonly attempt: number;
 }
 
-/** What any handle claims, genuine or not. */
+/** The content of an unverified handle. */
 interface ClaimedReceipt extends ReceiptHandle {
   readonly brokerGroup: string;
 }
@@ -50,10 +57,10 @@ const BASE64URL = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz012345678
 const DIGITS = Int8Array.from({ length: 128 }, (_, code) =>
   BASE64URL.indexOf(String.fromCharCode(code)),
 );
-/** That of the handle at hand. */
+/** Scratch space for the current handle. */
 const suffix = Buffer.alloc(SUFFIX_SIZE_BYTES);
 
-/** Whose a lease is. */
+/** Identifies a lease. */
 interface LeaseName {
   readonly group: string;
   readonly topic: string;
@@ -80,7 +87,11 @@ class ReceiptLease {
     return group === name.group && topic === name.topic && leaseOfHandle(text) === this.#prefix;
   }
 
-  /** @param text claims to be of this lease @returns null unless it is genuine */
+  /**
+   * Verifies a handle that claims to belong to this lease.
+   *
+   * @returns null if the handle is forged or malformed
+   */
   check(text: string): ReceiptHandle | null {
     for (let at = 0, from = this.#prefix.length; at < SUFFIX_SIZE_BYTES;) {
       let bits = 0;
@@ -95,7 +106,7 @@ class ReceiptLease {
     const attempt = suffix.readUIntBE(7, 3);
     const sip = this.#sip;
     sip.hash(queueOffset >>> 0, Math.floor(queueOffset / TWO_32), attempt, 0);
-    // No early exit: the time taken tells nothing about how much of the tag was right.
+    // A constant-time comparison, so that timing does not reveal how much of the tag matched.
     const wrong = (suffix.readInt32BE(10) ^ sip.high) | (suffix.readInt32BE(14) ^ sip.low);
     const { queueId, leaseId } = this.#name;
     return wrong === 0 ? { queueId, queueOffset, leaseId, attempt } : null;
@@ -120,10 +131,10 @@ class ReceiptLease {
   }
 }
 
-/** So many leases are remembered, for their acknowledgements. */
+/** The number of leases cached for verifying acknowledgments. */
 const LEASES_MAX = 1024;
 
-/** Makes and checks the receipt handles of one broker group. All replicas have the same secret, from the log. */
+/** Creates and verifies the receipt handles of one broker group. */
 export class ReceiptHandles {
   readonly #secret: Buffer;
   readonly #brokerGroup: Buffer;
@@ -198,7 +209,7 @@ export class ReceiptHandles {
     const claimed = peekReceiptHandle(text);
     if (claimed === null) return undefined;
     const lease = this.lease(group, topic, claimed.queueId, claimed.leaseId);
-    // That of another broker group begins differently.
+    // A handle of another broker group has a different prefix.
     return lease.isClaimed(text, group, topic) ? lease : undefined;
   }
 

@@ -12,8 +12,8 @@ export function sipHash128Key(bytes: Buffer): Uint32Array {
 }
 
 /**
- * SipHash-2-4 of 16-byte messages under one key: a keyed tag for a few numbers in a fraction of a microsecond, where an
- * HMAC takes several. All 64-bit words are kept as two 32-bit halves.
+ * SipHash-2-4 of 16-byte messages under one key. It authenticates a few numbers in a fraction of a
+ * microsecond, where an HMAC takes several. Each 64-bit word is kept as two 32-bit halves.
  * Source: Aumasson and Bernstein, "SipHash: a fast short-input PRF".
  */
 export class SipHash {

@@ -2,16 +2,16 @@ import { hash } from 'node:crypto';
 import { crc32 } from '@raftmq/base';
 import { type BodyDigest, digestType } from './message.js';
 
-/** The sum of a body in a stored message. */
+/** The body checksum of a stored message: CRC32 without its top bit. */
 export function bodyCrc(body: Buffer): number {
   return crc32(body) & 0x7fffffff;
 }
 
 /**
- * Whether a body is what its digest says. MD5 and SHA1 are hex in either case; a CRC32 may be decimal (Node.js client),
- * or hex with or without leading zeros (all others).
+ * Verifies a body against its digest. MD5 and SHA1 are hex in either case. A CRC32 is decimal (the
+ * Node.js SDK), or hex with or without leading zeros (all other SDKs).
  *
- * @returns false for a wrong sum, an unreadable one, and a type that we do not know
+ * @returns false for a wrong or unreadable checksum, and for an unknown digest type
  */
 export function bodyMatchesDigest(body: Buffer, digest: BodyDigest): boolean {
   const checksum = digest.checksum;

@@ -2,8 +2,8 @@
 export type BrokerGroupState = 'active' | 'retiring' | 'left';
 
 /**
- * What keeps a broker group from leaving. `unread`: messages of a topic that no consumer group reads; `old-routes`: classic
- * producers may not have heard of it yet.
+ * What keeps a broker group from leaving the cluster. `unread`: messages of a topic that no
+ * consumer group reads. `old-routes`: remoting producers may still have the old routes.
  */
 export const remainderKinds = [
   'backlog',
@@ -22,20 +22,20 @@ export interface TopicReader {
   readonly group: string;
 }
 
-/** Topic and consumer group are '' where it is not about one. */
+/** One obstacle to leaving. The topic and the consumer group are '' where they do not apply. */
 export interface Remainder extends TopicReader {
   readonly kind: RemainderKind;
   /** Messages, lite topics, or seconds. */
   readonly count: number;
 }
 
-/** How far a broker group is with joining or retiring. */
+/** The progress of a broker group that is joining the cluster or being decommissioned. */
 export interface MoveProgress {
   readonly brokerGroupState: BrokerGroupState;
-  /** Topics whose messages do not yet go where they are to go. */
+  /** Topics whose reassignment is not finished. */
   readonly topicsMoving: number;
   /** Broker groups that have yet to confirm a move. */
   readonly awaited: readonly string[];
-  /** The largest, 100 at most. */
+  /** The largest obstacles, at most 100. */
   readonly remains: readonly Remainder[];
 }

@@ -11,7 +11,7 @@ function codeOf(run: () => unknown): string {
   return 'none';
 }
 
-test('the classic levels', () => {
+test('the remoting levels', () => {
   const levels = parseDelayLevels(DEFAULT_DELAY_LEVELS);
   expect(levels).toHaveLength(18);
   expect(delayOfLevel(levels, 1)).toBe(1_000);

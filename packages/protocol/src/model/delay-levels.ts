@@ -42,7 +42,7 @@ export function delayOfLevel(levelsMs: readonly number[], level: number): number
   if (!Number.isSafeInteger(level) || level < 0) {
     throw new MqError(
       'ILLEGAL_DELIVERY_TIME',
-      `the delay level ${level} is no whole number from 0 on; 0 means no delay`,
+      `the delay level ${level} is not a non-negative integer; 0 means no delay`,
     );
   }
   return level === 0 ? 0 : levelsMs[Math.min(level, levelsMs.length) - 1]!;

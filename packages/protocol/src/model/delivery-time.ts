@@ -1,13 +1,13 @@
 import { type DecodedMessage } from './message.js';
 
-/** A request travels for less than this; what is further apart are clocks. */
+/** A request takes less time than this, so a larger difference means clock skew. */
 export const CLOCKS_DIFFER_MS = 5_000;
 
 /**
- * How long a message waits for its delivery time, from now on; 0 or less = not at all.
- *
- * Clients give a time of day, mostly some seconds ahead of their own clock. When that one is clearly another than the
- * broker's, because either is wrong, the wait counts from the moment at which the client says that it sends; 0 = it says nothing.
+ * How long a delayed message waits from now; 0 or less = not at all.
+ * | Clients send an absolute time, usually computed from their own clock. If that clock clearly
+ * differs from the broker's (clock skew), the delay is measured from the message's born timestamp
+ * instead. A born timestamp of 0 is unknown.
  */
 export function deliveryDelayMs(
   { bornTimestampMs }: Pick<DecodedMessage, 'bornTimestampMs'>,

@@ -32,11 +32,12 @@ export function jumpConsistentHash(key: bigint, buckets: number): number {
 }
 
 /**
- * The queue of a message group: the same on every broker, for every sender, as long as the number of queues stays.
+ * The queue of a FIFO message group. It is the same on every broker and for every producer, as long
+ * as the number of queues does not change.
  *
  * @param messageGroup not empty
- * @param queueCount writable queues of the topic, at least 1
- * @returns index into the writable queues in ascending order of their ids
+ * @param queueCount the number of writable queues of the topic, at least 1
+ * @returns an index into the writable queues, in ascending order of their ids
  */
 export function fifoQueueIndex(messageGroup: string, queueCount: number): number {
   if (queueCount === 1) return 0;
@@ -51,11 +52,12 @@ function mix(value: number): number {
 }
 
 /**
- * The broker group where a message group lives: the same for everybody who knows the same broker groups, in any order.
- * One that is added takes over its share, and moves nothing between the others.
+ * The broker group that owns a message group. The order of `brokerGroups` does not matter. An added
+ * broker group takes over its share, and nothing moves between the others.
+ * Source: rendezvous hashing (Thaler and Ravishankar, "A Name-Based Mapping Scheme for
+ * Rendezvous").
  *
  * @param brokerGroups names, at least one
- * Source: rendezvous hashing (Thaler and Ravishankar, "A Name-Based Mapping Scheme for Rendezvous").
  */
 export function fifoBrokerGroup(messageGroup: string, brokerGroups: readonly string[]): string {
   let owner = brokerGroups[0]!;

@@ -11,11 +11,11 @@ const byHeader: ReadonlyMap<string, ClientLanguage> = new Map<string, ClientLang
   ['PYTHON', 'PYTHON'],
   // The official Node.js client calls itself HTTP.
   ['HTTP', 'NODE_JS'],
-  // Ours.
+  // RaftMQ's own client.
   ['RAFTMQ_NODE', 'RAFTMQ'],
 ]);
 
-/** Reads the header `x-mq-language`. Any value is welcome, and none: these are OTHER. */
+/** Parses the header `x-mq-language`. An unknown or missing value is OTHER. */
 export function parseClientLanguage(header: string | null | undefined): ClientLanguage {
   return byHeader.get(header ?? '') ?? 'OTHER';
 }

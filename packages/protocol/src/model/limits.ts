@@ -5,8 +5,8 @@ const MINUTE_MS = 60 * SECOND_MS;
 const HOUR_MS = 60 * MINUTE_MS;
 
 /**
- * Every number that RocketMQ's v5 protocol fixes or that its clients rely on, and the bounds of our own where it names
- * none. A broker may serve with other values of the first block: {@link validateSendContent} takes them.
+ * The limits that RocketMQ's gRPC protocol defines or that its clients rely on. "Ours" marks a
+ * limit that RaftMQ adds. A broker may pass other values to {@link validateSendContent}.
  */
 export const protocolLimits = {
   /** Largest body of one message. */
@@ -24,7 +24,7 @@ export const protocolLimits = {
   /** Ours. */
   traceContextSizeBytesMax: 4 * KIB,
   liteTopicSizeBytesMax: 64,
-  /** How far ahead a delivery time may lie; a broker may set less, or more. */
+  /** The longest delay of a message; a broker may configure another. */
   delayMsMax: 40 * 24 * HOUR_MS,
   transactionRecoveryMsMax: HOUR_MS,
   /** Ours: messages in one SendMessage call. */
@@ -62,7 +62,7 @@ export const sqlFilterLimits = {
 /** Limits of consuming calls. */
 export const consumeLimits = {
   batchSizeMax: 32,
-  /** Messages of one PullMessage answer; ours. */
+  /** Messages in one PullMessage response; ours. */
   pullBatchSizeMax: 1024,
   /** Entries of one AckMessage call; ours. */
   ackEntriesMax: 8192,
@@ -75,16 +75,16 @@ export const consumeLimits = {
   invisibleMsMax: 12 * HOUR_MS,
   autoRenewInvisibleMs: MINUTE_MS,
   longPollingMsMax: 20 * SECOND_MS,
-  /** Time kept back before the caller's deadline, so that the answer arrives in time. */
+  /** Time reserved before the caller's deadline, so that the response arrives in time. */
   deadlineMarginMs: 300,
-  /** What an abandoned delivery waits until it is visible again. */
+  /** The delay before an abandoned delivery becomes visible again. */
   abandonedVisibleAfterMs: SECOND_MS,
-  /** Auto-renew: looks this often, renews when less than `renewAheadMs` is left. */
+  /** Auto-renew scans at this interval, and renews when less than `renewAheadMs` is left. */
   renewScanMs: 5 * SECOND_MS,
   renewAheadMs: 10 * SECOND_MS,
   renewStepsMs: [1, 3, 5, 10, 30, 60].map((minutes) => minutes * MINUTE_MS) as readonly number[],
   renewTotalMsMax: 3 * HOUR_MS,
-  /** Waiting polls per (topic, group, queue), and of the whole broker. */
+  /** Waiting long polls per (topic, group, queue), and per broker. */
   maxPollersPerQueue: 1024,
   maxPollers: 100_000,
 } as const;
@@ -113,7 +113,7 @@ export const settingsDefaults = {
 export const brokerDefaults = {
   grpcPort: 8081,
   remotingPort: 10_911,
-  /** How far the VIP port lies below the classic one. */
+  /** The VIP port is this much lower than the remoting port. */
   vipPortBelow: 2,
   inboundFrameSizeBytesMax: 130 * MIB,
   queuesPerTopic: 8,

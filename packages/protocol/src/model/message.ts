@@ -1,3 +1,9 @@
+/*
+ * The message model that both protocols and the store share. This folder also has the rules that do
+ * not depend on a wire format: names and namespaces, topic types, limits, delay levels, retry
+ * policies, and the hashing of FIFO message groups. It imports nothing else of this package.
+ */
+
 import { type MessageType } from './topic.js';
 
 /** A name on the wire: the namespace and the name exactly as the client spelled them. */
@@ -7,7 +13,7 @@ export interface Resource {
   readonly name: string;
 }
 
-/** A message as a producer handed it in, checked. `body` may be a view of the request. */
+/** A validated message from a producer. `body` may be a view of the request. */
 export interface PublishMessage {
   readonly messageId: string;
   readonly body: Buffer;
@@ -25,11 +31,14 @@ export interface PublishMessage {
   readonly bornHost: string;
   /** The body is gzip-compressed by the sender. */
   readonly gzip: boolean;
-  /** Not gzip but another kind of compression: the bits `sysFlag.COMPRESSION_MASK`. Only classic producers have these three; left out = 0. */
+  /**
+   * A compression other than gzip, as the bits `sysFlag.COMPRESSION_MASK`. Only remoting producers
+   * set this field and the next two; each defaults to 0.
+   */
   readonly compression?: number;
-  /** A number of the application's, 32 bits. */
+  /** An application-defined 32-bit flag. */
   readonly flag?: number;
-  /** Times that it was consumed in vain before this copy was made. */
+  /** RocketMQ's `reconsumeTimes`: the failed deliveries before this copy was sent. */
   readonly retries?: number;
 }
 
@@ -39,14 +48,14 @@ export const digestType = {
   CRC32: 1,
   MD5: 2,
   SHA1: 3,
-  /** Ours, for our own client alone: the lower 31 bits of CRC32 in hex, as a stored message has them. */
+  /** A RaftMQ extension for its own client: the lower 31 bits of the CRC32 in hex, as stored. */
   STORED_CRC32: 100,
 } as const;
 
 /** Numbers of the wire enum Encoding. */
 export const bodyEncoding = { UNSPECIFIED: 0, IDENTITY: 1, GZIP: 2 } as const;
 
-/** What a message says about its own body. `type` may be a number that we do not know. */
+/** The checksum that accompanies a body. `type` may be an unknown number. */
 export interface BodyDigest {
   readonly type: number;
   readonly checksum: string;

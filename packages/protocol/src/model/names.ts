@@ -6,7 +6,7 @@ import { type Resource } from './message.js';
 const RETRY_TOPIC_PREFIX = '%RETRY%';
 /** Topic of a group's dead letters: `%DLQ%group`. */
 const DLQ_TOPIC_PREFIX = '%DLQ%';
-/** Topic of transactional messages that were asked about as often as is allowed, without a decision. */
+/** The topic for transactional messages that stayed undecided after the last transaction check. */
 export const PARKED_TRANSACTIONS_TOPIC = 'TRANS_CHECK_MAX_TIME_TOPIC';
 const SYSTEM_TOPIC_PREFIX = 'rmq_sys_';
 const SYSTEM_GROUP_PREFIX = 'CID_RMQ_SYS_';
@@ -92,18 +92,18 @@ function isSystemTopic(name: string): boolean {
   return systemTopics.has(name) || name.startsWith(SYSTEM_TOPIC_PREFIX);
 }
 
-/** Whether the topic holds dead letters or retried messages of a group: these take messages of any type. */
+/** Whether this is a dead-letter or retry topic. Such topics accept messages of any type. */
 export function isGroupTopic(name: string): boolean {
   return name.startsWith(DLQ_TOPIC_PREFIX) || name.startsWith(RETRY_TOPIC_PREFIX);
 }
 
-/** The group whose dead letters or retried messages a topic holds, as a full name; null for other topics. */
+/** The full name of the group that owns a dead-letter or retry topic; null for other topics. */
 export function groupOfGroupTopic(name: string): string | null {
   const prefix = groupTopicPrefix(name);
   return prefix === '' || name.length === prefix.length ? null : name.slice(prefix.length);
 }
 
-/** Where the messages wait that classic consumers of a group get again: `%RETRY%group`. */
+/** The retry topic of a group's remoting consumers: `%RETRY%group`. */
 export function retryTopic(group: string): string {
   return RETRY_TOPIC_PREFIX + group;
 }
@@ -114,11 +114,11 @@ export function deadLetterTopic(group: string): string {
 }
 
 /**
- * The full name of a topic: `namespace%name` with a namespace, the prefix of dead-letter and retry topics in front.
- * The answer to a client must echo its own {@link Resource}, not this.
+ * The full name of a topic: `namespace%name`, after the prefix of a dead-letter or retry topic. A
+ * response must echo the client's own {@link Resource}, not this name.
  *
- * @param headerNamespace value of `x-mq-namespace`; counts when the resource has no namespace of its own
- * @throws MqError ILLEGAL_TOPIC when name, namespace or both together are not allowed
+ * @param headerNamespace the value of `x-mq-namespace`, used if the resource has no namespace
+ * @throws MqError ILLEGAL_TOPIC if the name, the namespace or their combination is invalid
  */
 export function resolveTopic(resource: Resource, headerNamespace = ''): string {
   checkTopicName(resource.name);
@@ -178,8 +178,8 @@ function groupTopicPrefix(name: string): string {
 }
 
 /**
- * UTF-8 length of a text, or -1 when it has what no field may have: control characters (U+0000 to U+001F, U+007F to
- * U+009F) or half a surrogate pair. One pass, no allocation: it runs over every string of every message.
+ * The UTF-8 length of a string, or -1 if it contains a control character (U+0000 to U+001F, U+007F
+ * to U+009F) or a lone surrogate. Does not allocate: it runs on every string of every message.
  */
 export function measureText(text: string): number {
   let size = text.length;
@@ -209,7 +209,7 @@ export function isBlank(text: string): boolean {
   return !(first > 0x20 && first < 0x7f) && text.trim() === '';
 }
 
-/** The error for a topic without a route; official clients look for the beginning of this text. */
+/** The error for a topic without a route. The official clients match the start of this text. */
 export function topicNotFound(topic: string): MqError {
   return new MqError(
     'TOPIC_NOT_FOUND',
@@ -217,12 +217,12 @@ export function topicNotFound(topic: string): MqError {
   );
 }
 
-/** A topic that is not there, for operators; clients look for the text of {@link topicNotFound}. */
+/** The error for operators about a missing topic. Clients need {@link topicNotFound}. */
 export function noTopic(name: string): MqError {
   return new MqError('TOPIC_NOT_FOUND', `there is no topic ${name}; "raftmq topic list" shows all`);
 }
 
-/** A consumer group that is not there, for operators. */
+/** The error for operators about a missing consumer group. */
 export function noGroup(name: string): MqError {
   return new MqError(
     'CONSUMER_GROUP_NOT_FOUND',

@@ -1,7 +1,7 @@
 import { MqError } from '@raftmq/base';
 import { consumeLimits, settingsDefaults } from './limits.js';
 
-/** How long a consumer group waits before it tries a failed message again. */
+/** The backoff before a consumer group receives a failed message again. */
 export type RetryPolicy =
   | {
       readonly kind: 'exponential';
@@ -12,7 +12,7 @@ export type RetryPolicy =
     }
   | {
       readonly kind: 'list';
-      /** Wait before delivery n + 2 by n from 0; the last one holds for all later deliveries. At least one. */
+      /** Entry n is the delay before delivery n + 2. The last entry repeats. Not empty. */
       readonly waitsMs: readonly number[];
     };
 
@@ -61,8 +61,8 @@ export function retryWaitMs(policy: RetryPolicy, attempt: number): number {
 }
 
 /**
- * The waits of a policy one by one, for clients that know only lists. It ends where the waits stop growing, or with the
- * last retry that a message can have.
+ * The delays of a policy as a list, for clients that support only lists. The list ends where the
+ * delays stop growing, or at the last possible retry.
  */
 export function retryWaitsMs(policy: RetryPolicy, maxAttempts: number): readonly number[] {
   if (policy.kind === 'list') return policy.waitsMs;

@@ -1,3 +1,9 @@
+/*
+ * Route discovery: queries NameServers over gRPC, with failover between them. NameServers are
+ * independent and may disagree for a short time, so an empty result is returned only if no
+ * reachable NameServer has routes. The registration messages are defined beside this file.
+ */
+
 import { errorText, MqError } from '@raftmq/base';
 import { RpcChannel, type CallSigner, type RpcService } from '@raftmq/rpc';
 import { NAMESRV_SERVICE, type GroupRoute } from './registration-messages.js';
@@ -5,9 +11,9 @@ import { NAMESRV_SERVICE, type GroupRoute } from './registration-messages.js';
 interface NameserverClientOptions {
   /** `host:port` of each NameServer; at least one. */
   readonly addresses: readonly string[];
-  /** Time for one NameServer to answer, before the next one is asked. Default 3 s. */
+  /** How long to wait for one NameServer before trying the next. Default 3 s. */
   readonly timeoutMs?: number;
-  /** Proves that a broker calls. */
+  /** Signs the calls of a broker. */
   readonly sign?: CallSigner | undefined;
 }
 
@@ -20,8 +26,8 @@ interface Asked {
 const TIMEOUT_MS = 3_000;
 
 /**
- * Asks NameServers, which know the same but never talk to each other: stays with the one that answered last, goes on to
- * the next when it fails, or when it knows nothing (it may have started a moment ago). The owner closes it.
+ * Prefers the NameServer that last returned routes. Tries the next one after a failure or an empty
+ * result, because a NameServer may have just started. The owner closes the client.
  */
 export class NameserverClient {
   readonly #timeoutMs: number;
@@ -31,7 +37,10 @@ export class NameserverClient {
   /** @throws MqError CONFIG_INVALID without an address */
   constructor(options: NameserverClientOptions) {
     if (options.addresses.length === 0) {
-      throw new MqError('CONFIG_INVALID', 'no NameServer is given: set NAMESRV_ADDR, or name one');
+      throw new MqError(
+        'CONFIG_INVALID',
+        'no NameServer is given: set NAMESRV_ADDR or pass an address',
+      );
     }
     this.#timeoutMs = options.timeoutMs ?? TIMEOUT_MS;
     this.#asked = options.addresses.map((address) => {
@@ -42,7 +51,7 @@ export class NameserverClient {
 
   /**
    * The groups that have a topic, leader first in each; [] = no NameServer knows it.
-   * @throws MqError HA_NOT_AVAILABLE when no NameServer answers
+   * @throws MqError HA_NOT_AVAILABLE if no NameServer responds
    */
   topicRoute(topic: string): Promise<readonly GroupRoute[]> {
     return this.#ask('GetTopicRoute', { topic });
@@ -50,7 +59,7 @@ export class NameserverClient {
 
   /**
    * All groups and replicas.
-   * @throws MqError HA_NOT_AVAILABLE when no NameServer answers
+   * @throws MqError HA_NOT_AVAILABLE if no NameServer responds
    */
   cluster(): Promise<readonly GroupRoute[]> {
     return this.#ask('GetCluster', {});
@@ -80,7 +89,7 @@ export class NameserverClient {
     if (failures.length < this.#asked.length) return [];
     throw new MqError(
       'HA_NOT_AVAILABLE',
-      `no NameServer answers (${failures.join('; ')}): check that one is running there`,
+      `no NameServer responds (${failures.join('; ')}): check that one is running there`,
     );
   }
 }

@@ -1,6 +1,4 @@
-/**
- * Messages of proto/raftmq/namesrv/v1/namesrv.proto, decoded: what brokers, NameServers and those who ask them share.
- */
+/** The decoded messages of proto/raftmq/namesrv/v1/namesrv.proto. */
 
 /** Full name of the NameServer's service. */
 export const NAMESRV_SERVICE = 'raftmq.namesrv.v1.NameServer';
@@ -16,7 +14,7 @@ export interface RouteTopic {
   readonly permission: number;
 }
 
-/** What a replica says about itself and, when it leads, about its group's topics. */
+/** A replica's addresses and Raft state and, if it is the leader, the topics of its group. */
 export interface BrokerRegistration {
   readonly cluster: string;
   readonly group: string;
@@ -36,14 +34,17 @@ export interface BrokerRegistration {
   readonly topics: readonly RouteTopic[];
   /** Topics that did not change are left out: the NameServer has them from this stream. */
   readonly topicsUnchanged: boolean;
-  /** With `topicsUnchanged`: those that did since that version. The ones that are not among `topics` are gone. */
+  /**
+   * With `topicsUnchanged`: the topics changed since `changedSinceVersion`. Those missing from
+   * `topics` were deleted.
+   */
   readonly changedTopics: readonly string[];
   readonly changedSinceVersion: number;
 }
 
 export interface RegistrationAck {
   readonly topicsVersion: number;
-  /** '' = taken over; else why not, and what to do. */
+  /** '' = accepted; otherwise the reason and the fix. */
   readonly refused: string;
 }
 
@@ -66,6 +67,6 @@ export interface GroupRoute {
   /** -1 while no leader is known. */
   readonly leaderId: number;
   readonly replicas: readonly RouteReplica[];
-  /** The topic asked for; null in answers about the whole cluster. */
+  /** The queried topic; null in a response about the whole cluster. */
   readonly topic: RouteTopic | null;
 }

@@ -1,7 +1,15 @@
+/*
+ * RocketMQ's remoting protocol (the 4.x protocol) above the framing: request and response codes,
+ * and the mapping from MqError to response codes. This folder also parses headers and sends, and
+ * has the typed client.
+ * | The names and numbers are RocketMQ's and cannot change. Framing is in `@raftmq/rpc`, and the
+ * handlers are in the broker and the NameServer.
+ */
+
 import { type ErrorCode, type MqError } from '@raftmq/base';
 import { type FrameContent } from '@raftmq/rpc';
 
-/** The requests of the classic protocol that RaftMQ answers or sends, by RocketMQ's names. */
+/** The remoting requests that RaftMQ handles or sends, by RocketMQ's names. */
 export const requestCode = {
   SEND_MESSAGE: 10,
   PULL_MESSAGE: 11,
@@ -74,7 +82,7 @@ export const requestCode = {
   CHANGE_MESSAGE_INVISIBLETIME: 200_053,
 } as const;
 
-/** What answers of the classic protocol say. */
+/** The response codes of the remoting protocol. */
 export const responseCode = {
   SUCCESS: 0,
   SYSTEM_ERROR: 1,
@@ -98,7 +106,7 @@ export const responseCode = {
   POLLING_TIMEOUT: 210,
 } as const;
 
-/** The answer that says nothing else. */
+/** An empty successful response. */
 export const SUCCESS: FrameContent = { code: responseCode.SUCCESS };
 
 const codeOfError: Partial<Record<ErrorCode, number>> = {
@@ -128,15 +136,19 @@ const codeOfError: Partial<Record<ErrorCode, number>> = {
 /** Errors may quote what a client sent. */
 const REMARK_LENGTH_MAX = 1_024;
 
-/** A failure as classic clients read it. Never one of the codes 10 to 12, which they take for a stored message. */
+/** Converts an error to a response. Never uses the codes 10 to 12, which mean "message stored". */
 export function failureResponse({ code, message }: MqError): FrameContent {
-  // They put code and "DESC" in front by themselves.
+  // Clients add the code and "DESC" themselves.
   const remark = message.slice(0, REMARK_LENGTH_MAX).replace(/^CODE: \d+ +DESC: /, '');
   return { code: codeOfError[code] ?? responseCode.SYSTEM_ERROR, remark };
 }
 
-/** The answer to a request that this server does not know. @param directions what it is, and where the others are */
+/**
+ * The response to an unknown request code.
+ *
+ * @param hint describes this server and its ports
+ */
 export function unsupportedResponse(code: number, hint: string): FrameContent {
-  const remark = `request type ${code} not supported; docs/remoting.md lists what is. ${hint}`;
+  const remark = `request type ${code} not supported. ${hint}`;
   return { code: responseCode.REQUEST_CODE_NOT_SUPPORTED, remark };
 }

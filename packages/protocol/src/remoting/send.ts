@@ -9,11 +9,11 @@ import { sysFlag } from '../stored/stored-message.js';
 import { requestCode } from './codes.js';
 import { Values } from './values.js';
 
-/** The header of a classic send, in either of its spellings. */
+/** The header of a remoting send, from the long (V1) or the short (V2) field names. */
 export interface SendHeader {
   readonly producerGroup: string;
   readonly topic: string;
-  /** Of the topic, should this send make it. */
+  /** The number of queues, if this send creates the topic. */
   readonly queues: number;
   /** Negative: any. */
   readonly queueId: number;
@@ -22,7 +22,7 @@ export interface SendHeader {
   readonly flag: number;
   readonly properties: string;
   readonly retries: number;
-  /** Negative: as the group says. */
+  /** Negative: use the consumer group's limit. */
   readonly retriesMax: number;
   readonly isBatch: boolean;
 }
@@ -34,11 +34,14 @@ export interface SendPart {
   readonly properties: Map<string, string>;
 }
 
-/** Ours: a message of a batch with a time of birth of its own, in Unix milliseconds. It is not stored as a property. */
+/**
+ * A RaftMQ extension: the born timestamp of one message in a batch, in Unix milliseconds. It is not
+ * stored as a property.
+ */
 export const BORN_AT_PROPERTY = '__RAFTMQ_BORN_MS';
 
 const INT32_MAX = 0x7fff_ffff;
-/** Of a message in a batch: size, two unused numbers, flag, size of the body. */
+/** The head of a message in a batch: size, two unused numbers, flag, body size. */
 const PART_HEAD_BYTES = 20;
 
 /** @throws MqError BAD_REQUEST, ILLEGAL_TOPIC */
@@ -60,7 +63,10 @@ export function decodeSendHeader({ code, fields }: Pick<Frame, 'code' | 'fields'
   };
 }
 
-/** Reads properties as classic clients do: one without a name or a value is none, and the last of equal names wins. */
+/**
+ * Parses properties as remoting clients do: empty names and values are dropped, and the last
+ * duplicate wins.
+ */
 export function parseProperties(text: string): Map<string, string> {
   const properties = new Map<string, string>();
   for (let from = 0, at = text.indexOf(NAME_END); at >= 0; at = text.indexOf(NAME_END, from)) {
@@ -73,7 +79,7 @@ export function parseProperties(text: string): Map<string, string> {
   return properties;
 }
 
-/** The other way round. */
+/** The inverse of {@link parseProperties}. */
 export function formatProperties(properties: ReadonlyMap<string, string>): string {
   return Array.from(properties, ([name, value]) => name + NAME_END + value + VALUE_END).join('');
 }
@@ -89,7 +95,11 @@ export function encodeSendPart({ flag, body, properties }: SendPart): Buffer {
   return part;
 }
 
-/** The messages of a send: at least one. @throws MqError MESSAGE_CORRUPTED, PAYLOAD_TOO_LARGE, and for a body's size */
+/**
+ * Splits a send into its messages, at least one.
+ *
+ * @throws MqError MESSAGE_CORRUPTED, PAYLOAD_TOO_LARGE, MESSAGE_BODY_EMPTY, MESSAGE_BODY_TOO_LARGE
+ */
 export function decodeSendParts(header: SendHeader, body: Buffer): SendPart[] {
   checkBody({ body }, protocolLimits);
   if (!header.isBatch)
@@ -120,7 +130,7 @@ export function decodeSendParts(header: SendHeader, body: Buffer): SendPart[] {
   return parts;
 }
 
-/** Fields of a message, and what brokers and consumers wrote into one that is sent once more. */
+/** Not kept as user properties: message fields, and leftovers in a message that is sent again. */
 const NOT_FORWARDED: ReadonlySet<string> = new Set([
   propertyName.UNIQ_KEY,
   propertyName.TAGS,
@@ -138,8 +148,9 @@ const NOT_FORWARDED: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * A classic message as it is stored. Its `userProperties` have reserved names too.
- * @param seed of the id for a message without one: the same at each try of a request, and for nothing else
+ * Converts a remoting message for storing. Its `userProperties` may include reserved names.
+ *
+ * @param seed derives the id of a message without one; unique to a request, and the same on retries
  * @throws MqError ILLEGAL_MESSAGE_ID
  */
 export function remotingMessage(
@@ -175,7 +186,7 @@ export function remotingMessage(
       Number.isSafeInteger(bornAtMs) && bornAtMs >= 0 ? bornAtMs : header.bornTimestampMs,
     bornHost,
     gzip: isCompressed,
-    // Old clients name no kind, and mean zlib.
+    // Old clients set no compression type and mean zlib.
     compression: isCompressed
       ? header.sysFlag & sysFlag.COMPRESSION_MASK || sysFlag.COMPRESSION_ZLIB
       : 0,

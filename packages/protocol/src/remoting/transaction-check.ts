@@ -3,9 +3,10 @@ import { storedMessageId, storedTopic } from '../stored/stored-fields.js';
 import { requestCode } from './codes.js';
 
 /**
- * The frame that asks a classic producer what became of a transaction.
- * @param record the half message, stored layout
- * @param number of the half message; the decision repeats it
+ * Encodes a transaction check, which asks a remoting producer for the outcome.
+ *
+ * @param record the half message, in the stored layout
+ * @param number identifies the half message; the producer's decision repeats it
  */
 export function encodeTransactionCheck(record: Buffer, number: number): Buffer {
   const id = storedMessageId(record) ?? '';

@@ -3,21 +3,21 @@ import { type FrameContent } from '@raftmq/rpc';
 import { checkGroupName, checkTopicName } from '../model/names.js';
 import { responseCode } from './codes.js';
 
-/** Where classic clients write their message traces. */
+/** The topic to which remoting clients write message traces. */
 export const TRACE_TOPIC = 'RMQ_SYS_TRACE_TOPIC';
 /** The group in whose name `mqadmin` reads messages. */
 export const TOOLS_GROUP = 'TOOLS_CONSUMER';
-/** Queues that a classic producer may ask for in a topic which its first message makes. */
+/** The most queues that a remoting producer may request for an auto-created topic. */
 export const TEMPLATE_QUEUES = 8;
 
-/** Parsing holds up everything else. A heartbeat with 5,000 subscriptions fits. */
+/** Parsing blocks the event loop. A heartbeat with 5,000 subscriptions fits. */
 const JSON_BODY_BYTES_MAX = 1024 * 1024;
 const LABEL_LENGTH_MAX = 255;
 const SETTING_BYTES_MAX = 1_024;
 
 /**
- * The fields of a classic header, or the members of an object in a JSON body. Every method throws MqError BAD_REQUEST, with
- * the name, for a value of another kind, and for a missing one unless it is told what to take then.
+ * Typed access to the fields of a remoting header or of an object in a JSON body. The methods throw
+ * MqError BAD_REQUEST for a value of the wrong type, or a missing value without a default.
  */
 export class Values {
   readonly #values: Readonly<Record<string, unknown>>;
@@ -37,7 +37,7 @@ export class Values {
     try {
       return new Values(JSON.parse(body.toString()));
     } catch {
-      throw new MqError('BAD_REQUEST', 'the body is no JSON object');
+      throw new MqError('BAD_REQUEST', 'the body is not a JSON object');
     }
   }
 
@@ -47,20 +47,20 @@ export class Values {
     throw wrong(name, 'a text');
   }
 
-  /** A text that is remembered, such as a client id. */
+  /** A string of limited length, for values that the server keeps, such as a client id. */
   label(name: string, otherwise?: string): string {
     const value = this.text(name, otherwise);
     if (value.length <= LABEL_LENGTH_MAX) return value;
     throw wrong(name, `at most ${LABEL_LENGTH_MAX} characters`);
   }
 
-  /** A value of an enum, which clients write by its name or its number; in capitals, and '' when it is missing. */
+  /** An enum value, which clients send by name or by number. In upper case; '' if missing. */
   word(name: string, byNumber: readonly string[]): string {
     const value = this.#values[name];
     return typeof value === 'number' ? (byNumber[value] ?? '') : this.label(name, '').toUpperCase();
   }
 
-  /** What lies beyond the safe integers, as Java's largest number does, is the nearest of them. */
+  /** An integer, clamped to the safe range: clients send Java's `Long.MAX_VALUE`. */
   integer(name: string, otherwise?: number): number {
     const given = this.#values[name] ?? otherwise;
     const value = typeof given === 'string' && given !== '' ? Number(given) : given;
@@ -91,7 +91,11 @@ export class Values {
     throw wrong(name, 'a list');
   }
 
-  /** Two of the reserved names are those that RocketMQ's own programs send to. @throws MqError ILLEGAL_TOPIC */
+  /**
+   * A topic name. Allows the two reserved topics that RocketMQ's own programs send to.
+   *
+   * @throws MqError ILLEGAL_TOPIC
+   */
   topic(name = 'topic'): string {
     const topic = this.text(name);
     if (topic !== TRACE_TOPIC && topic !== 'BenchmarkTest') checkTopicName(topic);
@@ -110,7 +114,7 @@ function wrong(name: string, kind: string): MqError {
   return new MqError('BAD_REQUEST', `the request needs ${kind} as ${name}`);
 }
 
-/** Success, with a JSON body. It has no white space: the Go client cuts it apart as text. */
+/** A successful response with a JSON body, without whitespace: the Go client parses it as text. */
 export function jsonResponse(body: object): FrameContent {
   return { code: responseCode.SUCCESS, body: Buffer.from(JSON.stringify(body)) };
 }

@@ -5,7 +5,7 @@ const HEX_DIGITS = Buffer.from('0123456789ABCDEF');
 const COMMA = 0x2c;
 
 /**
- * RocketMQ's own id of a stored message ("offset message id"), in upper-case hex: where it lies.
+ * RocketMQ's offset message id: the location of a stored message, in upper-case hex.
  *
  *   offset size field
  *        0    8 address of the broker that stored it: 4 IP, 4 port (with IPv6: 20 bytes, 16 IP, 4 port)
@@ -35,14 +35,14 @@ export function encodeOffsetMessageIds(
   return text.toString('latin1', 0, at - 1);
 }
 
-/** What an offset message id says; null for a text that is none. */
+/** Decodes an offset message id; null if the text is not one. */
 export function decodeOffsetMessageId(
   text: string,
 ): { readonly storeHost: string; readonly position: number } | null {
   if (!/^(?:[0-9A-Fa-f]{32}|[0-9A-Fa-f]{56})$/.test(text)) return null;
   const bytes = Buffer.from(text, 'hex');
   const hostSize = bytes.length - 8;
-  // Positions are far from 2^53, and ports from 2^16: anything else is an id of another kind.
+  // Real positions are below 2^53 and ports below 2^16. Anything else is another kind of id.
   if (bytes.readUInt32BE(hostSize) >= 0x20_0000 || bytes.readUInt32BE(hostSize - 4) > 65_535)
     return null;
   return {

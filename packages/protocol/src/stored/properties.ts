@@ -9,9 +9,9 @@ export const propertyName = {
   TRANSACTION_ID: '__transactionId__',
   TRANSACTION_PREPARED: 'TRAN_MSG',
   REAL_TOPIC: 'REAL_TOPIC',
-  /** The queue that the sender chose for a message that waits for its time, or for a decision. */
+  /** The queue that the producer chose for a delayed or half message. */
   CHOSEN_QUEUE: 'REAL_QID',
-  /** In a retry topic: where the message was first. */
+  /** In a retry topic: the original topic. */
   RETRY_TOPIC: 'RETRY_TOPIC',
   DELAY_LEVEL: 'DELAY',
   TIMER_DELIVER_MS: 'TIMER_DELIVER_MS',
@@ -26,9 +26,9 @@ export const propertyName = {
   EXACT_KEYS: '__RAFTMQ_KEYS',
 } as const;
 
-/** Properties that the broker adds to a dead letter. Its readers see them; a dead letter that is sent again loses them. */
+/** The properties that the broker adds to a dead letter. They are removed when it is resent. */
 export const deadLetterProperty = {
-  /** Why it is here; see {@link deadLetterReason}, or the consumer's own words. */
+  /** A {@link deadLetterReason}, or the consumer's own text. */
   REASON: 'DLQ_REASON',
   /** Deliveries to the group. */
   ATTEMPTS: 'DLQ_ATTEMPTS',
@@ -40,8 +40,8 @@ export const deadLetterProperty = {
 } as const;
 
 /**
- * Header of ForwardMessageToDeadLetterQueue with the consumer's reason, percent-encoded; ours, as the request has no field
- * for it.
+ * The header of ForwardMessageToDeadLetterQueue with the consumer's percent-encoded reason. A
+ * RaftMQ extension, because the request has no such field.
  */
 export const DEAD_LETTER_REASON_HEADER = 'x-mq-dead-letter-reason';
 
@@ -52,8 +52,9 @@ export const deadLetterReason = {
 } as const;
 
 /**
- * Property names that users may not set and never see. The first lines are RocketMQ's list, the last one ours.
- * `__SHARDINGKEY`, `__transactionId__` and `TRACE_CONTEXT` are not in it on purpose: users see them on delivery.
+ * Property names that users can neither set nor see: RocketMQ's list, plus `__RAFTMQ_KEYS`.
+ * `__SHARDINGKEY`, `__transactionId__` and `TRACE_CONTEXT` are left out on purpose, because users
+ * see them on delivery.
  */
 export const reservedPropertyNames: ReadonlySet<string> = new Set(
   `TRACE_ON MSG_REGION KEYS TAGS WAIT DELAY RETRY_TOPIC REAL_TOPIC REAL_QID TRAN_MSG PGROUP MIN_OFFSET MAX_OFFSET
@@ -76,8 +77,8 @@ export const VALUE_END = '\x02';
 export const KEY_SEPARATOR = '\x1f';
 
 /**
- * Walks over the properties inside a record without making strings. Unlike RocketMQ's reader it stops at empty values
- * too: v5 clients get every property back, also an empty one.
+ * Iterates over the properties of a record without creating strings. Unlike RocketMQ's reader it
+ * includes empty values, because gRPC clients get every property back.
  */
 export class PropertyCursor {
   nameStart = 0;
@@ -119,7 +120,7 @@ export class PropertyCursor {
         hash = (Math.imul(hash, 31) + byte) | 0;
         at++;
       }
-      // A NUL in a name is legal bytes here; it only cannot be one of the names that are looked up by hash.
+      // A NUL in a name is allowed, but such a name never matches a lookup by hash.
       while (at < end && (byte = bytes[at]!) !== 1 && byte !== 2) at++;
       const nameEnd = at;
       while (at < end && bytes[at]! !== 2) at++;

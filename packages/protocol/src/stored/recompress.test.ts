@@ -32,7 +32,7 @@ test('each protocol gets a body packed as it can read it', () => {
   );
 });
 
-test('what cannot be unpacked reaches classic consumers as plain bytes', () => {
+test('what cannot be decompressed reaches remoting consumers as plain bytes', () => {
   const body = Buffer.from('no gzip');
   expect(decodeStoredMessage(recordForRemoting(packed(body, 0)))).toMatchObject({
     body,

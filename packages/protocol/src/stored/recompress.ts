@@ -11,28 +11,29 @@ import {
 import { sysFlag } from './stored-message.js';
 
 /*
- * Classic producers pack large bodies with zlib, those of version 5 with gzip, and neither kind of consumer reads the other. A
- * body is stored as it came, and repacked for whoever reads by the other protocol. One that cannot be unpacked within the limit
- * goes out as it is, and the consumer says so.
+ * Remoting producers compress large bodies with zlib and gRPC producers with gzip, and neither kind
+ * of consumer reads the other format. A body is stored as received, and recompressed for consumers
+ * of the other protocol. A body that cannot be decompressed within the limit is delivered
+ * unchanged.
  */
 
 const DECOMPRESSION = { maxOutputLength: 4 * protocolLimits.bodySizeBytesMax };
 const GZIP_HEAD = Buffer.from('1f8b08000000000000ff', 'hex');
 const COMPRESSION_BITS = sysFlag.COMPRESSED | sysFlag.COMPRESSION_MASK;
 
-/** Whether consumers of version 5 get other bytes than those of the stored body. */
+/** Whether gRPC consumers get a recompressed body instead of the stored bytes. */
 export function isRecompressedForGrpc(record: Buffer): boolean {
   return (
     (storedSysFlag(record) & COMPRESSION_BITS) === (sysFlag.COMPRESSED | sysFlag.COMPRESSION_ZLIB)
   );
 }
 
-/** The body of a record for consumers of version 5; a view, unless it was packed with zlib. */
+/** The body of a record for gRPC consumers: a view, unless it was compressed with zlib. */
 export function bodyForGrpc(record: Buffer): Buffer {
   const body = storedBody(record);
   if (!isRecompressedForGrpc(record)) return body;
   try {
-    // Both wrap the same stream; only their checksums differ.
+    // zlib and gzip wrap the same deflate stream; only the header and the checksum differ.
     const plain = inflateSync(body, DECOMPRESSION);
     const tail = Buffer.allocUnsafe(8);
     tail.writeUInt32LE(crc32(plain) >>> 0, 0);
@@ -43,7 +44,7 @@ export function bodyForGrpc(record: Buffer): Buffer {
   }
 }
 
-/** A record for classic consumers: itself, unless its body was packed with gzip. */
+/** A record for remoting consumers: unchanged, unless its body was compressed with gzip. */
 export function recordForRemoting(record: Buffer): Buffer {
   const flags = storedSysFlag(record);
   if ((flags & COMPRESSION_BITS) !== sysFlag.COMPRESSED) return record;
@@ -52,7 +53,7 @@ export function recordForRemoting(record: Buffer): Buffer {
   try {
     body = deflateSync(unzipSync(body, DECOMPRESSION));
   } catch {
-    // A classic client that fails to unpack a body drops the rest of the answer without a word.
+    // A remoting client that fails to decompress a body silently drops the rest of the response.
     newFlags = flags & ~sysFlag.COMPRESSED;
   }
   const bodyAt = storedBodyStart(record);

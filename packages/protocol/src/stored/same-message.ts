@@ -7,7 +7,9 @@ import {
 import { propertyName, VALUE_END } from './properties.js';
 import { type PreparedMessage } from './stored-message.js';
 
-/** What tells a message from others with the same id: ids are made by clients, and two of them may make equal ones. */
+/**
+ * What deduplication compares besides the message id, because two clients can generate equal ids.
+ */
 interface Identity {
   readonly sender: number;
   readonly bodyCrc: number;
@@ -15,10 +17,10 @@ interface Identity {
   readonly properties: string;
 }
 
-/** What may be another at each try of one send: its trace, and the connection that it came by. */
+/** The properties that may differ between retries of one send: trace context and born host. */
 const CHANGING = [propertyName.TRACE_CONTEXT, propertyName.BORN_HOST].map((name) => `${name}\x01`);
 
-/** Whether a message that is sent is the one that is stored in `record`, and not only one with the same id. */
+/** Whether a sent message is a duplicate of the stored one, rather than only sharing its id. */
 export function isStoredAs(record: Buffer, sent: PreparedMessage): boolean {
   const stored = {
     sender: storedSender(record),
@@ -29,7 +31,7 @@ export function isStoredAs(record: Buffer, sent: PreparedMessage): boolean {
   return isSame(stored, identityOf(sent));
 }
 
-/** Whether two messages are tries of one send. */
+/** Whether two messages are attempts of the same send. */
 export function isSentAgain(first: PreparedMessage, second: PreparedMessage): boolean {
   return isSame(identityOf(first), identityOf(second));
 }

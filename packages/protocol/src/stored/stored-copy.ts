@@ -15,8 +15,9 @@ import {
 import { PROPERTIES_SIZE_BYTES_MAX } from './properties.js';
 
 /*
- * Messages that are finished before they have a place in a queue: half messages and the like are kept outside the log's
- * message records, and are written there later as they are, but for the few fields that say where and when.
+ * Records that are encoded before they have a place in a queue, such as half messages. They are
+ * later copied into the commit log unchanged, except for their position, time and transaction
+ * fields.
  */
 
 const NO_PLACE: StoredPlacement = {
@@ -26,14 +27,14 @@ const NO_PLACE: StoredPlacement = {
   storeTimestampMs: 0,
 };
 
-/** A record of its own, without a place. */
+/** Encodes a standalone record whose position fields are 0. */
 export function encodeStoredMessage(prepared: PreparedMessage): Buffer {
   const record = Buffer.allocUnsafe(prepared.sizeBytes);
   writeStoredMessage(record, 0, prepared, NO_PLACE);
   return record;
 }
 
-/** What changes in a record that gets its place later than its content. */
+/** The fields that are set when a transactional message is placed. */
 interface StoredTransition extends StoredPlacement {
   /** Replaces the bits of {@link sysFlag}.TRANSACTION_MASK. */
   transactionFlag: number;
@@ -41,7 +42,7 @@ interface StoredTransition extends StoredPlacement {
 }
 
 /**
- * Copies a record as {@link placeStoredMessage} does, and writes what its transaction came to.
+ * Copies a record like {@link placeStoredMessage}, and writes the outcome of its transaction.
  *
  * @returns the offset behind the copy
  */
@@ -66,9 +67,10 @@ export function stampStoredMessage(record: Buffer, storeTimestampMs: number): vo
 }
 
 /**
- * A copy of a record that tells of one delivery.
- * @param properties as stored; they are added
- * @returns null when the record has no room for them
+ * Copies a record and adds the details of one delivery.
+ *
+ * @param properties appended to those of the record, in the stored format
+ * @returns null if the properties would exceed their size limit
  */
 export function recordOfDelivery(
   record: Buffer,

@@ -12,8 +12,9 @@ import { formatStoredHost } from './stored-host.js';
 import { STORED_MESSAGE_MAGIC, sysFlag } from './stored-message.js';
 
 /*
- * Single fields of a stored message, read without looking at the rest. `record` starts with the record and may be
- * longer; it lies in a log entry whose checksum was verified, so structure is asserted, not reported.
+ * Reads single fields of a stored message without decoding the rest. `record` starts with the
+ * record and may be longer. It comes from a log entry with a verified checksum, so its structure is
+ * asserted instead of validated.
  */
 
 /** Whether a record with at least 8 bytes is a message, and not a command. */
@@ -58,7 +59,10 @@ export function storedReconsumeTimes(record: Buffer): number {
   return readInt32(record, bodyLengthAt(record) - 12);
 }
 
-/** Hash of the client id of its sender; 0 = unknown. A committed transactional message has a number here. */
+/**
+ * The hash of the producer's client id; 0 = unknown. A committed transactional message has its
+ * prepared transaction offset in this field instead.
+ */
 export function storedSender(record: Buffer): number {
   return readInt64(record, bodyLengthAt(record) - 8);
 }
@@ -98,7 +102,7 @@ export function storedStoreHost(record: Buffer): string {
   );
 }
 
-/** `ip:port` from the fixed part; what a v5 client wrote is the property `__BORNHOST` when that says more. */
+/** `ip:port` from the fixed fields. Any other born host is stored in the property `__BORNHOST`. */
 export function storedBornHost(record: Buffer): string {
   return formatStoredHost(record, 48, (storedSysFlag(record) & sysFlag.BORN_HOST_IPV6) !== 0);
 }
@@ -141,13 +145,13 @@ export function storedLiteTopic(record: Buffer): string | null {
   return findProperty(record, liteName, liteNameHash);
 }
 
-/** The queue that its sender chose for a message that waits; null = any. */
+/** The queue that the producer chose for a delayed or half message; null = any. */
 export function storedChosenQueue(record: Buffer): number | null {
   const text = findProperty(record, queueName, queueNameHash);
   return text === null ? null : Math.max(0, Number(text) | 0);
 }
 
-/** From when on nobody gets the message any more, Unix milliseconds; Infinity when its sender set no time to live. */
+/** When the message expires, in Unix milliseconds; Infinity if it has no time to live (TTL). */
 export function storedExpiryMs(record: Buffer): number {
   if (!mayHaveTtl(record)) return Infinity;
   const ttl = findProperty(record, ttlName, ttlNameHash);
@@ -155,11 +159,14 @@ export function storedExpiryMs(record: Buffer): number {
   return ttlMs === null ? Infinity : storedStoreTimestampMs(record) + ttlMs;
 }
 
-/** For each byte, how far the end of the name of the time to live is at least; 0 for its last. */
+/** The Horspool skip table for the name of the TTL property; 0 for its last byte. */
 const ttlSkips = new Uint8Array(256).fill(ttlName.length);
 ttlName.forEach((byte, i) => (ttlSkips[byte] = ttlName.length - 1 - i));
 
-/** Asked of every message that leaves, and few have one: looks at about every tenth byte of the properties (Horspool, 1980). */
+/**
+ * A fast pre-check, because it runs for every delivery and few messages have a TTL. Reads about
+ * every tenth byte of the properties (Horspool, 1980).
+ */
 function mayHaveTtl(record: Buffer): boolean {
   const from = propertiesLengthAt(record) + 2;
   const end = from + readUInt16(record, from - 2);
@@ -203,7 +210,7 @@ function topicLengthAt(record: Buffer): number {
   return topicAt;
 }
 
-/** Where the size of the properties stands; they follow it, and end the record. */
+/** The offset of the properties' length field. The properties follow it and end the record. */
 export function propertiesLengthAt(record: Buffer): number {
   const topicAt = topicLengthAt(record);
   const at = topicAt + 1 + record[topicAt]!;
@@ -211,7 +218,7 @@ export function propertiesLengthAt(record: Buffer): number {
   return at;
 }
 
-/** A stored message read as a whole: what a client sent, and what the broker made of it. */
+/** A fully decoded stored message: the producer's fields and the broker's. */
 export interface StoredMessage extends PublishMessage {
   readonly topic: string;
   readonly queueId: number;

@@ -2,7 +2,7 @@ import { isIPv4, isIPv6 } from 'node:net';
 import { MqError, readInt32, readUInt16, readUInt32, tryParseHostPort } from '@raftmq/base';
 import { IPv6 } from 'ipaddr.js';
 
-/** An address as it lies in a record: 4 or 16 bytes of IP, then the port as a 32-bit number. */
+/** An address as stored in a record: 4 or 16 bytes of IP, then the port as a 32-bit number. */
 export interface StoredHost {
   /** 8 bytes, or 20 with IPv6. */
   readonly bytes: Buffer;
@@ -41,7 +41,7 @@ function ipv6Bytes(text: string): number[] {
   return IPv6.parse(text.replace(/^::(?=\d+\.)/, '0::')).toByteArray();
 }
 
-/** The messages of a batch have one host: what was read and written last. */
+/** Caches the last address read and written, because the messages of a batch share one host. */
 let lastRead: { readonly text: string; readonly host: StoredHost | null } = {
   text: '',
   host: null,
@@ -49,8 +49,8 @@ let lastRead: { readonly text: string; readonly host: StoredHost | null } = {
 let lastWritten = { ip: 0, port: 0, text: '0.0.0.0:0' };
 
 /**
- * Reads an IPv4 address with a port, only when it is written exactly as {@link formatStoredHost} would write it.
- * Cheap for host names, which is what most clients send.
+ * Parses an IPv4 address and port, but only in the exact form that {@link formatStoredHost} writes.
+ * Returns null quickly for host names, which most clients send.
  */
 export function canonicalIpv4Host(text: string): StoredHost | null {
   if (text !== lastRead.text) lastRead = { text, host: readIpv4Host(text) };

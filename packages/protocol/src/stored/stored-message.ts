@@ -1,3 +1,10 @@
+/*
+ * The message record in the commit log: this file writes it, and the others in this folder read it.
+ * | The layout is RocketMQ's, so remoting consumers receive the stored bytes without re-encoding,
+ * and it must not change. The leader encodes a record once; the store and both APIs read single
+ * fields.
+ */
+
 import { assert, MqError, writeInt16, writeInt32, writeInt64 } from '@raftmq/base';
 import { bodyCrc } from '../model/body-digest.js';
 import { type PublishMessage } from '../model/message.js';
@@ -11,8 +18,8 @@ import {
 import { canonicalIpv4Host, type StoredHost, UNKNOWN_HOST } from './stored-host.js';
 
 /**
- * The stored message: RocketMQ's classic layout, big-endian, drawn in docs/formats/message.md. Offsets below hold for
- * IPv4 hosts; each IPv6 host shifts what follows by 12.
+ * The layout is big-endian; see docs/formats/message.md. The offsets below are for IPv4 hosts.
+ * Each IPv6 host shifts the following fields by 12.
  *
  *   offset size field                         offset size field
  *        0    4 totalSize                         56    8 storeTimestamp
@@ -45,10 +52,10 @@ export const sysFlag = {
 /** Everything but body, topic and properties, with two IPv4 hosts. */
 const FIXED_SIZE_BYTES = 91;
 const TOPIC_SIZE_BYTES_MAX = 127;
-/** So few are written sooner by a loop than by the runtime. */
+/** Up to this size, a loop writes a string faster than `Buffer.write`. */
 const LOOP_BYTES_MAX = 24;
 
-/** A message ready to be written: all that can be known before its batch is sealed. Holds a view of the body. */
+/** A message with everything computed that does not depend on its position. `body` is a view. */
 export interface PreparedMessage {
   /** Exact bytes that {@link writeStoredMessage} fills. */
   readonly sizeBytes: number;
@@ -78,15 +85,15 @@ export interface PrepareOptions {
   readonly sysFlag?: number;
   readonly reconsumeTimes?: number;
   /**
-   * Tells equal message ids of two clients apart: a hash of the client id, 0 = unknown. It lies in the field of the prepared
-   * transaction offset, which only committed transactional messages have a use for.
+   * A hash of the client id (0 = unknown), which distinguishes equal message ids of two clients. It
+   * is stored as the prepared transaction offset, which only committed transactional messages use.
    */
   readonly sender?: number;
 }
 
 const noOptions: PrepareOptions = {};
 
-/** What becomes known when the batch is sealed. May be one object that the caller changes from message to message. */
+/** The fields that become known when the batch is sealed. The caller may reuse one object. */
 export interface StoredPlacement {
   queueId: number;
   queueOffset: number;
@@ -190,10 +197,10 @@ export function writeStoredMessage(
 }
 
 /**
- * Copies a whole record to `target[at, …)` and gives the copy its place: for messages that waited, as records, until
- * they may enter their queue.
+ * Copies a whole record to `target` at `at` and sets its position, for messages that were held back
+ * as records before entering their queue.
  *
- * @returns the offset behind the copy
+ * @returns the offset after the copy
  */
 export function placeStoredMessage(
   record: Buffer,

@@ -20,11 +20,11 @@ interface NamedProperty {
 }
 
 /**
- * What has to be known of every message that is applied, found in one pass over its record, wherever that lies in a frame.
- * One view is used for message after message: nothing is allocated. It lies in a log entry whose checksum was verified,
- * so structure is asserted, not reported.
- *
- * Texts are given as ranges of `bytes`, `end` exclusive; an empty range is a text that is missing, or empty.
+ * The fields that are needed to apply and index a message, found in one scan of its record. One
+ * view is reused for many messages, so nothing is allocated. The record comes from a log entry with
+ * a verified checksum, so its structure is asserted instead of validated.
+ * | Strings are ranges of `bytes` with an exclusive end. An empty range is a missing or empty
+ * string.
  */
 export class StoredView {
   bytes: Buffer = NO_BYTES;
@@ -95,9 +95,10 @@ export class StoredView {
   }
 
   /**
-   * The hash that the queue index holds beside a message's place: of its lite topic on topics of type LITE, of its tag
-   * elsewhere, 0 without one.
-   * @param liteName the message's lite topic, null on topics of other types
+   * The hash in the message's ConsumeQueue entry: of its lite topic on a LITE topic, otherwise of
+   * its tag, or 0 without a tag.
+   *
+   * @param liteName the message's lite topic; null on topics of other types
    */
   indexHash(liteName: string | null): number {
     return liteName === null ? this.tagHash() : javaStringHashCode(liteName);
