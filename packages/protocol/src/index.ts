@@ -183,7 +183,7 @@ export {
 } from './filter/message-filter.js';
 export { brokerDefaults, consumeLimits, protocolLimits, settingsDefaults } from './model/limits.js';
 export { DEFAULT_DELAY_LEVELS, delayOfLevel, parseDelayLevels } from './model/delay-levels.js';
-export { fifoBrokerGroup, fifoQueueIndex, javaStringHashCode } from './model/fifo-queue.js';
+export { fifoBrokerGroup, fifoQueueId, javaStringHashCode } from './model/fifo-queue.js';
 export { parseClientLanguage, type ClientLanguage } from './model/language.js';
 export {
   digestType,

@@ -30,11 +30,11 @@ import { LiteService } from './lite/lite-service.js';
 import { PollRegistry } from './receive/poll-registry.js';
 import { type Messaging, type TopicConfig } from '../messaging.js';
 import { type BrokerStateMachine, type StateListener } from '../state/state-machine.js';
-import { type StateNews } from '../state/tables/tables.js';
+import { type ApplyEffects } from '../state/tables/tables.js';
 import { timerConfig, type TimerSettings } from './timers/settings.js';
 import { type MessagingServiceSettings } from './settings.js';
 import { TimerService } from './timers/timer-service.js';
-import { Attempts } from './receive/attempts.js';
+import { ReceiveDeduplicator } from './receive/receive-deduplicator.js';
 import { ConsumerCalls } from './receive/consumer-calls.js';
 import { DeadLetterResend } from './dead-letters/resend.js';
 import { DeadLetters } from './dead-letters/dead-letters.js';
@@ -45,23 +45,23 @@ import { offsetByTimestamp } from './offsets/offset-by-time.js';
 import { SendDeduplicator } from './send/send-deduplicator.js';
 import { createMessagingProbe, type MessagingProbe } from './common/probe.js';
 import { Puller } from './receive/puller.js';
-import { QueueChoice } from './send/queue-choice.js';
+import { QueueSelector } from './send/queue-selector.js';
 import { QueueShares } from './receive/queue-shares.js';
 import { RetryTopicDrainer } from './receive/retry-topic-drainer.js';
 import { ReceiptCalls } from './receive/receipt-calls.js';
 import { ReceiptSecret } from './common/receipt-secret.js';
 import { Receiver } from './receive/receiver.js';
-import { Renewals } from './receive/renewals.js';
+import { LeaseRenewer } from './receive/lease-renewer.js';
 import { TopicRetention } from './retention/topic-retention.js';
-import { KeptQueues } from '../state/kept-queues.js';
+import { TrimmedQueues } from '../state/trimmed-queues.js';
 import { Sends } from './send/sends.js';
 import { FenceManager } from './reassignment/fence-manager.js';
-import { GroupMoves } from './reassignment/group-moves.js';
-import { Placement, KINDS_OF_MOVES } from './placement/placement.js';
+import { GroupReassignment } from './reassignment/group-reassignment.js';
+import { Placement, PLACEMENT_RECORD_KINDS } from './placement/placement.js';
 import { ClusterMetadata } from './metadata/cluster-metadata.js';
 import { TopicsAndGroups } from './metadata/topics-and-groups.js';
 import { Transactions } from './transactions/transactions.js';
-import { KeptOffsets } from './offsets/kept-offsets.js';
+import { ClientManagedOffsets } from './offsets/client-managed-offsets.js';
 
 /** The dependencies of the messaging service. */
 export interface MessagingServiceOptions {
@@ -96,30 +96,30 @@ export class MessagingService implements Messaging, StateListener {
   readonly probe: MessagingProbe = createMessagingProbe();
   readonly metadata: TopicsAndGroups;
   readonly sends: Sends;
-  readonly queues: KeptQueues;
+  readonly queues: TrimmedQueues;
   readonly retention: TopicRetention;
   readonly timers: TimerService;
   /** The metadata shared with the other broker groups. */
   readonly cluster: ClusterMetadata;
   readonly placement: Placement;
   readonly fences: FenceManager;
-  readonly moves: GroupMoves;
+  readonly moves: GroupReassignment;
   readonly transactions: Transactions;
   readonly consumers: ConsumerCalls;
   readonly receipts: ReceiptCalls;
-  readonly keptOffsets: KeptOffsets;
+  readonly keptOffsets: ClientManagedOffsets;
   readonly shares: QueueShares;
   /** Lists and resends dead letters for operators. */
   readonly deadLetterResend: DeadLetterResend;
   readonly #state: BrokerStateMachine;
   readonly #leadership = new Leadership();
   readonly #offsets: NextOffsets;
-  readonly #queueChoice: QueueChoice;
+  readonly #queueSelector: QueueSelector;
   readonly #secret: ReceiptSecret;
   readonly #polls: PollRegistry;
-  readonly #attempts: Attempts;
+  readonly #attempts: ReceiveDeduplicator;
   readonly #receiver: Receiver;
-  readonly #renewals: Renewals;
+  readonly #renewals: LeaseRenewer;
   readonly #lite: LiteService;
   #groupsChanged: (groups: readonly string[]) => void = () => undefined;
 
@@ -127,7 +127,7 @@ export class MessagingService implements Messaging, StateListener {
   constructor(options: MessagingServiceOptions) {
     const { state, log, clock, logger, settings, brokerGroup } = options;
     const { tables } = state;
-    const consumeQueues = (this.queues = new KeptQueues(options.consumeQueues, tables));
+    const consumeQueues = (this.queues = new TrimmedQueues(options.consumeQueues, tables));
     const leadership = this.#leadership;
     const storeHost = options.storeHost ?? UNKNOWN_HOST;
     const offsets = new NextOffsets(tables);
@@ -163,20 +163,20 @@ export class MessagingService implements Messaging, StateListener {
       groupDeleted,
     });
     const moving = { ...shared, consumeQueues, names, cluster: this.cluster };
-    this.moves = new GroupMoves(moving);
+    this.moves = new GroupReassignment(moving);
     this.fences = new FenceManager({ ...moving, wake: (topic) => polls.wake(topic, null) });
-    for (const kind of KINDS_OF_MOVES)
+    for (const kind of PLACEMENT_RECORD_KINDS)
       tables.metadata.watchKind(kind, (name) => this.#recordChanged(kind, name.split('/')[0]!));
     const secret = new ReceiptSecret({
       ...shared,
       randomBytes: options.randomBytes ?? randomBytes,
     });
-    const queueChoice = new QueueChoice(shared);
+    const queueSelector = new QueueSelector(shared);
     const queueFor = (
       topic: TopicConfig,
       messageGroup: string | null,
       chosen: number | null,
-    ): number => queueChoice.next(topic, messageGroup, chosen);
+    ): number => queueSelector.next(topic, messageGroup, chosen);
     const deadLetters = new DeadLetters({ ...shared, consumeQueues: queues });
     const groupOffsets = new GroupOffsets({
       ...shared,
@@ -186,7 +186,7 @@ export class MessagingService implements Messaging, StateListener {
     this.#state = state;
     this.#offsets = offsets;
     this.metadata = names;
-    this.#queueChoice = queueChoice;
+    this.#queueSelector = queueSelector;
     this.#secret = secret;
     this.#polls = polls;
     const stored = {
@@ -206,7 +206,7 @@ export class MessagingService implements Messaging, StateListener {
     this.transactions = new Transactions({ ...shared, queueFor });
     this.sends = new Sends({
       ...shared,
-      queueChoice,
+      queueSelector,
       deduplicator: new SendDeduplicator(stored),
       timers: this.timers,
       transactions: this.transactions,
@@ -214,13 +214,13 @@ export class MessagingService implements Messaging, StateListener {
     });
     this.retention = new TopicRetention({ ...shared, consumeQueues, cluster: this.cluster });
     this.deadLetterResend = new DeadLetterResend({ ...shared, consumeQueues });
-    this.#renewals = new Renewals({
+    this.#renewals = new LeaseRenewer({
       ...shared,
       maxClients: settings.maxRenewClients,
       clientExpiryMs: settings.clientExpiryMs,
       unseenMs: settings.renewUnseenMs,
     });
-    this.#attempts = new Attempts(shared);
+    this.#attempts = new ReceiveDeduplicator(shared);
     const shares = (this.shares = new QueueShares({ ...shared, polls }));
     this.#receiver = new Receiver({
       ...shared,
@@ -248,13 +248,17 @@ export class MessagingService implements Messaging, StateListener {
       receiver: this.#receiver,
       puller: new Puller({ ...shared, consumeQueues, polls }),
       shares,
-      leftRetries: new RetryTopicDrainer({ ...shared, receiver: this.#receiver }),
+      retryDrainer: new RetryTopicDrainer({ ...shared, receiver: this.#receiver }),
       groupOffsets,
       lite: this.#lite,
       renewals: this.#renewals,
       confirmLeading: options.confirmLeading ?? (() => Promise.resolve()),
     });
-    this.keptOffsets = new KeptOffsets({ ...shared, groupOffsets, consumers: this.consumers });
+    this.keptOffsets = new ClientManagedOffsets({
+      ...shared,
+      groupOffsets,
+      consumers: this.consumers,
+    });
     this.receipts = new ReceiptCalls({ ...shared, secret, deadLetters });
     state.setListener(this);
   }
@@ -314,23 +318,23 @@ export class MessagingService implements Messaging, StateListener {
   }
 
   /** Called by the state machine. Long polls are woken after the Raft driver has returned. */
-  applied(news: StateNews): void {
-    for (const topic of news.topicsDeleted) {
+  applied(effects: ApplyEffects): void {
+    for (const topic of effects.topicsDeleted) {
       this.#offsets.forgetTopic(topic);
-      this.#queueChoice.forgetTopic(topic);
+      this.#queueSelector.forgetTopic(topic);
       this.#receiver.forgetTopic(topic);
       this.shares.forgetTopic(topic);
       this.#polls.failAll(new MqError('TOPIC_NOT_FOUND', `topic ${topic} was deleted`), topic);
     }
-    const { groupsChanged } = news;
+    const { groupsChanged } = effects;
     if (groupsChanged.length > 0) queueMicrotask(() => this.#groupsChanged(groupsChanged));
     if (!this.#leadership.role.writable) return;
-    const { timers, halves } = news;
+    const { timers, halves } = effects;
     if (timers !== null) this.timers.applied(timers);
     if (halves.length > 0) this.transactions.applied(halves);
-    this.#polls.applied(news);
-    this.retention.arrived(news.arrivals);
-    this.fences.applied(news);
+    this.#polls.applied(effects);
+    this.retention.arrived(effects.arrivals);
+    this.fences.applied(effects);
   }
 
   #recordChanged(kind: string, name: string): void {

@@ -46,7 +46,7 @@ import { Checkpoints } from '../state/checkpoints.js';
 import { RecentSends } from '../state/recent-sends.js';
 import { openBrokerState } from '../state/recovery.js';
 import { type BrokerStateMachine } from '../state/state-machine.js';
-import { collectTerms } from '../state/terms.js';
+import { collectTerms } from '../state/index-terms.js';
 import { goOnAlone, joinsGroup, leaveBackedUpGroup, namedPeers } from './first-members.js';
 
 export interface ReplicaOptions {

@@ -4,7 +4,7 @@ import { isStoredMessage, StoredView } from '@raftmq/protocol';
 import { ENTRY_HEADER_SIZE_BYTES, entryType, type Entry } from '@raftmq/raft';
 import { decodeCommand, isCommandOfKind } from './commands/index.js';
 import { type RecentSends } from './recent-sends.js';
-import { SendHistory } from './remember-sends.js';
+import { SendHistory } from './rebuild-dedup-window.js';
 import { type Tables } from './tables/tables.js';
 
 export interface QueueFillOptions {
@@ -55,7 +55,7 @@ export class QueueFill {
       );
     }
     sends?.end(entry.storeTimestampMs);
-    goOnBehindGone(tables, consumeQueues);
+    resumeEmptyQueues(tables, consumeQueues);
   }
 }
 
@@ -95,7 +95,7 @@ export function fillQueues(
 }
 
 /** Moves each empty ConsumeQueue, whose messages the log has deleted, to its row's end offset. */
-export function goOnBehindGone(tables: Tables, consumeQueues: ConsumeQueueStore): void {
+export function resumeEmptyQueues(tables: Tables, consumeQueues: ConsumeQueueStore): void {
   for (const [name, topic] of tables.topics) {
     for (const queue of topic.queues) {
       if (queue === undefined || queue.endOffset === 0) continue;

@@ -6,7 +6,7 @@ const TABLE_SIZE_MIN = 1024;
  * The maximum number of matches returned for one id. A remoting producer that sends one message
  * object in a loop never changes its id.
  */
-const NAMESAKES_MAX = 64;
+const MATCHES_MAX = 64;
 const GROWTH = 4;
 
 /** Separates the entries that hold timer ids from those that hold command positions. */
@@ -154,8 +154,7 @@ export class RecentSends {
     for (const table of this.#tables) {
       for (let found = table.newest(high, low); found !== 0; found = table.earlier(found)) {
         if (this.#isOver(table.stamp(found), nowMs)) return places;
-        if (places.push(table.value(found), table.extra(found)) === 2 * NAMESAKES_MAX)
-          return places;
+        if (places.push(table.value(found), table.extra(found)) === 2 * MATCHES_MAX) return places;
       }
     }
     return places;
@@ -185,12 +184,12 @@ export class RecentSends {
   #put(storeTimestampMs: number, extra: number, value: number): void {
     const { high, low } = this.#hash;
     let table = this.#tables[0]!;
-    if (table.isFull) table = this.#tableWithRoom(storeTimestampMs);
+    if (table.isFull) table = this.#writableTable(storeTimestampMs);
     table.add(high, low, Math.floor(storeTimestampMs / 1000), extra, value);
   }
 
   /** Called when the first table is full: overwrites its oldest entry, or starts a larger table. */
-  #tableWithRoom(nowMs: number): IdTable {
+  #writableTable(nowMs: number): IdTable {
     const full = this.#tables[0]!;
     const isOver = this.#isOver(full.oldestStamp, nowMs);
     if (isOver || full.capacity >= this.#countMax) {

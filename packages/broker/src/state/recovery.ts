@@ -5,9 +5,9 @@ import {
   type StateStore,
 } from '@raftmq/broker-store';
 import { type LogStorage } from '@raftmq/raft';
-import { fillQueues, goOnBehindGone, QueueFill, type QueueFillOptions } from './queue-fill.js';
+import { fillQueues, resumeEmptyQueues, QueueFill, type QueueFillOptions } from './queue-fill.js';
 import { type RecentSends } from './recent-sends.js';
-import { rememberSends } from './remember-sends.js';
+import { rebuildDedupWindow } from './rebuild-dedup-window.js';
 import { BrokerStateMachine } from './state-machine.js';
 import { Tables } from './tables/tables.js';
 
@@ -66,7 +66,7 @@ export async function openBrokerState(options: RecoveryOptions): Promise<BrokerS
   await fillShortQueues(tables, options, appliedIndex);
   if (recentSends !== null) {
     const bytesMax = options.sendDedupRebuildBytes ?? 0;
-    rememberSends(recentSends, { tables, log, logger, throughIndex: appliedIndex, bytesMax });
+    rebuildDedupWindow(recentSends, { tables, log, logger, throughIndex: appliedIndex, bytesMax });
   }
   logger.info(
     { appliedIndex, topics: tables.topics.size, groups: tables.groups.size },
@@ -97,7 +97,7 @@ async function beginFill(
   for (const [topic] of [...consumeQueues.queues()]) await consumeQueues.deleteTopic(topic);
   const { throughIndex } = rows;
   if (throughIndex < log.firstIndex) {
-    goOnBehindGone(tables, consumeQueues);
+    resumeEmptyQueues(tables, consumeQueues);
     return null;
   }
   const fromIndex = log.firstIndex;
@@ -123,7 +123,7 @@ async function fillShortQueues(
     'ConsumeQueues are shorter than the checkpoint; rebuilding them from the log',
   );
   await refillQueues(short, tables, log, consumeQueues, appliedIndex);
-  if (log.firstIndex > 1 && log.lastIndex >= appliedIndex) goOnBehindGone(tables, consumeQueues);
+  if (log.firstIndex > 1 && log.lastIndex >= appliedIndex) resumeEmptyQueues(tables, consumeQueues);
   const left = shortQueues(tables, consumeQueues);
   if (left.size > 0)
     logger.error(

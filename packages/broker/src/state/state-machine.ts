@@ -36,15 +36,20 @@ import { digestSteps, type StateDigest } from './digest.js';
 import { createStateProbe, type StateProbe } from './probe.js';
 import { type QueueFill } from './queue-fill.js';
 import { type RecentSends } from './recent-sends.js';
-import { collectTerms, type AppliedTermSink } from './terms.js';
+import { collectTerms, type AppliedTermSink } from './index-terms.js';
 import { TopicChanges } from './topic-changes.js';
-import { type ChangedRows, type StateNews, type Tables, type TopicRow } from './tables/tables.js';
+import {
+  type ChangedRows,
+  type ApplyEffects,
+  type Tables,
+  type TopicRow,
+} from './tables/tables.js';
 
 /** Receives role changes and the effects of applied entries. */
 export interface StateListener {
   roleChanged(status: RoleStatus): void;
   /** Called once after each batch of applied entries. The listener may keep the lists. */
-  applied(news: StateNews): void;
+  applied(effects: ApplyEffects): void;
 }
 
 /**
@@ -53,7 +58,7 @@ export interface StateListener {
  */
 export interface StateCapture extends ChangedRows {
   readonly appliedIndex: number;
-  readonly doomedTopics: readonly string[];
+  readonly deletedTopics: readonly string[];
 }
 
 /**
@@ -75,14 +80,14 @@ export class BrokerStateMachine implements StateMachine {
   #fill: QueueFill | null;
   #appliedBytes = 0;
   readonly topicChanges: TopicChanges;
-  #toldVersion: number;
+  #notifiedVersion: number;
   /** The role last reported by the Raft driver. Only {@link roleChanged} sets it. */
   role: RoleStatus = { role: 'follower', term: 0, leaderId: null, writable: false };
   #listener: StateListener | null = null;
   #onRoute: () => void = () => undefined;
   #terms: AppliedTermSink | null = null;
   /** Deleted topics whose ConsumeQueue files stay until the next checkpoint, for crash recovery. */
-  #doomed = new Set<string>();
+  #deletedTopics = new Set<string>();
   #unsavedMax = Infinity;
   #onUnsaved: () => void = () => undefined;
   #digest: StateDigest | null = null;
@@ -105,7 +110,7 @@ export class BrokerStateMachine implements StateMachine {
     this.#consumeQueues = consumeQueues;
     this.#appliedIndex = appliedIndex;
     this.topicChanges = new TopicChanges(appliedIndex);
-    this.#toldVersion = appliedIndex;
+    this.#notifiedVersion = appliedIndex;
     this.#fill = fill;
     this.#onFatal = onFatal;
     const topicChanged = (name: string, deleted: boolean): void =>
@@ -186,12 +191,12 @@ export class BrokerStateMachine implements StateMachine {
   }
 
   applied(): void {
-    const news = this.tables.takeNews();
+    const effects = this.tables.takeEffects();
     const isFull = this.tables.unsavedCount >= this.#unsavedMax;
-    if (news !== null) this.#listener?.applied(news);
+    if (effects !== null) this.#listener?.applied(effects);
     if (isFull) this.#onUnsaved();
-    if (this.#toldVersion === this.topicChanges.version) return;
-    this.#toldVersion = this.topicChanges.version;
+    if (this.#notifiedVersion === this.topicChanges.version) return;
+    this.#notifiedVersion = this.topicChanges.version;
     this.#onRoute();
   }
 
@@ -212,8 +217,8 @@ export class BrokerStateMachine implements StateMachine {
 
   /** Takes the changes since the last capture. The caller must save them or stop the process. */
   capture(): StateCapture {
-    const doomedTopics = [...this.#doomed];
-    return { appliedIndex: this.#appliedIndex, ...this.tables.takeChanged(), doomedTopics };
+    const deletedTopics = [...this.#deletedTopics];
+    return { appliedIndex: this.#appliedIndex, ...this.tables.takeChanged(), deletedTopics };
   }
 
   /**
@@ -222,8 +227,8 @@ export class BrokerStateMachine implements StateMachine {
    */
   captureSaved(capture: StateCapture): void {
     this.tables.cold.saved();
-    for (const topic of capture.doomedTopics) {
-      if (this.#doomed.has(topic)) this.#dropQueueFiles(topic);
+    for (const topic of capture.deletedTopics) {
+      if (this.#deletedTopics.has(topic)) this.#dropQueueFiles(topic);
     }
   }
 
@@ -351,14 +356,14 @@ export class BrokerStateMachine implements StateMachine {
     this.#lastTopic = null;
     this.topicChanges.note(name, this.#context.index);
     if (deleted) {
-      this.#doomed.add(name);
-    } else if (this.#doomed.has(name)) {
+      this.#deletedTopics.add(name);
+    } else if (this.#deletedTopics.has(name)) {
       this.#dropQueueFiles(name);
     }
   }
 
   #dropQueueFiles(topic: string): void {
-    this.#doomed.delete(topic);
+    this.#deletedTopics.delete(topic);
     this.#consumeQueues.deleteTopic(topic).catch(this.#onFatal);
   }
 }

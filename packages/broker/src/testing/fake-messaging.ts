@@ -28,7 +28,7 @@ import {
   type TransactionMessaging,
   type TransactionStatus,
 } from '../messaging.js';
-import { sendInParts, wayOf } from '../leader/send/sends.js';
+import { sendInParts, sendPathOf } from '../leader/send/sends.js';
 
 /* Test fixture: a messaging service that remembers what it was asked. Imported by tests only. */
 
@@ -101,7 +101,7 @@ export class FakeMessaging
     messages: readonly SentMessage[],
     clientId: string = '',
   ): Promise<SendResult> {
-    const way = wayOf(topic, this.topicMap.get(topic), messages);
+    const way = sendPathOf(topic, this.topicMap.get(topic), messages);
     if (way === 'parts')
       return sendInParts(messages, async (part, timed) => this.#store(topic, part, timed));
     if (way === 'one queue') return this.#store(topic, messages, false);

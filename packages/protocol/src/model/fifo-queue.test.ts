@@ -1,7 +1,7 @@
 import { describe, expect, test } from '@jest/globals';
 import {
   fifoBrokerGroup,
-  fifoQueueIndex,
+  fifoQueueId,
   javaStringHashCode,
   jumpConsistentHash,
 } from './fifo-queue.js';
@@ -47,9 +47,9 @@ describe('jumpConsistentHash', () => {
 
 test('groups spread over all queues', () => {
   const used = new Set<number>();
-  for (let i = 0; i < 200; i++) used.add(fifoQueueIndex(`order-${i}`, 8));
+  for (let i = 0; i < 200; i++) used.add(fifoQueueId(`order-${i}`, 8));
   expect([...used].sort()).toEqual([0, 1, 2, 3, 4, 5, 6, 7]);
-  expect(fifoQueueIndex('anything', 1)).toBe(0);
+  expect(fifoQueueId('anything', 1)).toBe(0);
 });
 
 describe('the broker group of a message group', () => {
@@ -68,7 +68,7 @@ describe('the broker group of a message group', () => {
   test('spreads message groups evenly, also over the queues there', () => {
     const counts = new Map<string, number>();
     for (const group of groups) {
-      const place = `${fifoBrokerGroup(group, names.slice(0, 3))}/${fifoQueueIndex(group, 4)}`;
+      const place = `${fifoBrokerGroup(group, names.slice(0, 3))}/${fifoQueueId(group, 4)}`;
       counts.set(place, (counts.get(place) ?? 0) + 1);
     }
     expect(counts.size).toBe(12);

@@ -39,7 +39,7 @@ export function jumpConsistentHash(key: bigint, buckets: number): number {
  * @param queueCount the number of writable queues of the topic, at least 1
  * @returns an index into the writable queues, in ascending order of their ids
  */
-export function fifoQueueIndex(messageGroup: string, queueCount: number): number {
+export function fifoQueueId(messageGroup: string, queueCount: number): number {
   if (queueCount === 1) return 0;
   return jumpConsistentHash(BigInt(javaStringHashCode(messageGroup)), queueCount);
 }

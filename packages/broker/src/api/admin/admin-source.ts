@@ -3,7 +3,7 @@ import { type ReplicaChanges } from './replica-changes.js';
 import { type CommitLog } from '@raftmq/broker-store';
 import { type RaftStatus, type StateSource } from '@raftmq/raft';
 import { type DeadLetterResend } from '../../leader/dead-letters/resend.js';
-import { type GroupMoves } from '../../leader/reassignment/group-moves.js';
+import { type GroupReassignment } from '../../leader/reassignment/group-reassignment.js';
 import { type Messaging } from '../../messaging.js';
 import { type MessageQueries } from '../../leader/query/message-queries.js';
 import { type MessageTraces } from '../../leader/query/message-trace.js';
@@ -73,7 +73,7 @@ export interface AdminSource {
   readonly deadLetterResend: Pick<DeadLetterResend, 'page' | 'resend'>;
   readonly groupProgress: (group: string) => Promise<readonly GroupProgress[]>;
   readonly queries: QuerySource;
-  readonly moves: Pick<GroupMoves, 'readers' | 'join' | 'decommission'>;
+  readonly moves: Pick<GroupReassignment, 'readers' | 'join' | 'decommission'>;
   /** @throws MqError PRECONDITION_FAILED while this broker group cannot take part in a move */
   readonly needMoves: () => Promise<void>;
   readonly metadataExchange: Pick<MetadataExchange, 'respond'>;

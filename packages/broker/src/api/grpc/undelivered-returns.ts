@@ -30,7 +30,7 @@ const RETURN_TIMEOUT_MS = 5_000;
 
 /**
  * SDKs that make a call again, under the name of its attempt, whenever its answer is lost: the leader gives the messages back
- * then (`Attempts`). The others do so after a timeout alone, or never.
+ * then (`ReceiveDeduplicator`). The others do so after a timeout alone, or never.
  */
 const REPEATING: ReadonlySet<ClientLanguage> = new Set([
   'JAVA',

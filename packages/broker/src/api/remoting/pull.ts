@@ -123,7 +123,7 @@ async function pull(services: RemotingServices, call: Call): Promise<FrameConten
     await metadata.putGroup(groupBehavior(services, group));
   if (fields.text('messageModel', '') === 'CLUSTERING')
     services.subscriptions.used(call.peer, group, topic, filter.key);
-  const resetTo = keptOffsets.hearReset(queue);
+  const resetTo = keptOffsets.announceReset(queue);
   if (resetTo !== null)
     return pullResponse(services, queue, responseCode.PULL_OFFSET_MOVED, resetTo, []);
   if ((flags & pullFlag.COMMITS) !== 0) {
@@ -175,7 +175,7 @@ async function committedOffset(services: RemotingServices, call: Call): Promise<
   const queue = await consumedQueue(services, call);
   const offset = await consumers.committedOffset(queue);
   // Who asks begins here.
-  keptOffsets.hearReset(queue);
+  keptOffsets.announceReset(queue);
   if (offset !== null) return fieldsResponse({ offset });
   // Members of version 5 read such a queue from its first message: the client must not choose its end.
   if (services.messaging.shares.isShared(queue))

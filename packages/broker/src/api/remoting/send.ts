@@ -76,7 +76,7 @@ async function store(services: RemotingServices, call: Call): Promise<FrameConte
   const header = decodeSendHeader(call.request);
   // At once, and with a code after which clients try another broker group: no leader of this one will take it.
   if (
-    !messaging.placement.takes({ chosenQueueId: chosenQueueOf(header) }) &&
+    !messaging.placement.accepts({ chosenQueueId: chosenQueueOf(header) }) &&
     !isGroupTopic(header.topic)
   )
     throw new MqError('FORBIDDEN', `broker group ${ownGroup} retires; send to another one`);

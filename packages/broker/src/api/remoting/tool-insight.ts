@@ -97,7 +97,7 @@ async function consumeStats(services: RemotingServices, { fields }: Call): Promi
   } of await services.admin.groupProgress(group)) {
     if (topics.length > 0 && !topics.includes(topic)) continue;
     const lastTimestamp = await services.stored.storedAtMs(topic, queueId, committedOffset - 1);
-    const pulledTo = services.messaging.keptOffsets.isUnheard({ group, topic, queueId })
+    const pulledTo = services.messaging.keptOffsets.hasUnannouncedReset({ group, topic, queueId })
       ? 0
       : Math.min(traffic.reader(topic, group)?.pulledTo.get(queueId) ?? 0, maxOffset);
     rows.push([

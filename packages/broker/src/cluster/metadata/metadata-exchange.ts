@@ -71,7 +71,7 @@ export class MetadataExchange {
     const { table } = metadata;
     let records: readonly WireRecord[] = [];
     for (let fromBucket = 0; ;) {
-      const sums = encodeSums(table.sums);
+      const sums = encodeSums(table.checksums);
       const { forgotten } = table;
       const response = await ask({ cluster, brokerGroup, sums, fromBucket, records, forgotten });
       if (!response.open) return 'closed';
@@ -102,7 +102,7 @@ export class MetadataExchange {
     const { isOpen: open } = table;
     if (!open) return { open, joined: false, buckets: [], records: [], forgotten: 0 };
     await this.#take(request.records.map(fromWire), request.forgotten);
-    const sums = encodeSums(table.sums);
+    const sums = encodeSums(table.checksums);
     const buckets: number[] = [];
     const records: WireRecord[] = [];
     for (let at = request.fromBucket; at < METADATA_BUCKETS; at++) {

@@ -15,7 +15,7 @@ export class Leadership {
   }
 
   /** @throws MqError HA_NOT_AVAILABLE unless this replica serves clients */
-  need(): void {
+  requireLeader(): void {
     const refusal = this.refusal();
     if (refusal !== null) throw refusal;
   }

@@ -9,7 +9,7 @@
 
 import { isMqError, MqError, InFlightMap } from '@raftmq/base';
 import {
-  fifoQueueIndex,
+  fifoQueueId,
   placeTransactionalMessage,
   storedTopic,
   writeStoredMessage,
@@ -256,7 +256,7 @@ export class NextOffsets {
   queueOf(name: string, queueId: number, messageGroup: string | null): number {
     const { config, moved } = this.#topic(name);
     if (config === null) return queueId;
-    if (moved && messageGroup !== null) return fifoQueueIndex(messageGroup, config.queues);
+    if (moved && messageGroup !== null) return fifoQueueId(messageGroup, config.queues);
     return Math.min(queueId, config.queues - 1);
   }
 

@@ -52,7 +52,10 @@ export interface DeadLetterCause {
   readonly attempts: number;
 }
 
-const USED_UP: DeadLetterCause = { reason: deadLetterReason.ATTEMPTS_USED_UP, attempts: 0 };
+const ATTEMPTS_EXHAUSTED: DeadLetterCause = {
+  reason: deadLetterReason.ATTEMPTS_USED_UP,
+  attempts: 0,
+};
 /** The size limit per proposal, which must fit into one entry. The first message may exceed it. */
 const MOVE_SIZE_BYTES_MAX = 4 * 1024 * 1024;
 const addedNames: ReadonlySet<string> = new Set(Object.values(deadLetterProperty));
@@ -88,7 +91,7 @@ export class DeadLetters {
   async move(
     from: DeliveryName,
     wanted: readonly number[],
-    cause: DeadLetterCause = USED_UP,
+    cause: DeadLetterCause = ATTEMPTS_EXHAUSTED,
   ): Promise<void> {
     const moves = new Set<Promise<void>>();
     const own: number[] = [];
@@ -142,7 +145,7 @@ export class DeadLetters {
   ): Promise<void> {
     const { proposer, probe } = this.#options;
     // The messages may have been acknowledged while they were being read.
-    const letters = read.filter(({ offset }) => this.#isOut(from, offset));
+    const letters = read.filter(({ offset }) => this.#isUnacknowledged(from, offset));
     if (letters.length === 0) return;
     const topic = deadLetterTopic(from.group);
     const records: ProposedRecord[] = [
@@ -167,7 +170,7 @@ export class DeadLetters {
     probe.deadLetters += copies;
   }
 
-  #isOut(from: DeliveryName, offset: number): boolean {
+  #isUnacknowledged(from: DeliveryName, offset: number): boolean {
     const { state } = this.#options.tables.delivery(from.group, from.topic, from.queueId) ?? {};
     if (state === undefined || state.history(offset) === null) return false;
     return state.check(offset, Infinity) !== 'done';
@@ -195,7 +198,7 @@ export class DeadLetters {
       ...stored,
       userProperties: withoutDeadLetterProperties(stored.userProperties),
     };
-    const brokerProperties = this.#cardOf(stored, from, offset, cause);
+    const brokerProperties = this.#originProperties(stored, from, offset, cause);
     const options = { storeHost, brokerProperties, reconsumeTimes: message.reconsumeTimes };
     try {
       return prepareStoredMessage(message, topic, options);
@@ -211,7 +214,7 @@ export class DeadLetters {
   }
 
   /** The properties that record a dead letter's origin and delivery history. */
-  #cardOf(
+  #originProperties(
     message: StoredMessage,
     from: DeliveryName,
     offset: number,
@@ -224,17 +227,17 @@ export class DeadLetters {
       from.topic === retryTopic(from.group)
         ? message.properties.get(propertyName.RETRY_TOPIC)
         : undefined;
-    const card = [propertyName.DLQ_ORIGIN_TOPIC, failedIn ?? from.topic];
-    card.push(propertyName.DLQ_ORIGIN_MESSAGE_ID, message.messageId);
-    card.push(deadLetterProperty.REASON, cause.reason);
-    card.push(deadLetterProperty.ATTEMPTS, String(attempts));
+    const properties = [propertyName.DLQ_ORIGIN_TOPIC, failedIn ?? from.topic];
+    properties.push(propertyName.DLQ_ORIGIN_MESSAGE_ID, message.messageId);
+    properties.push(deadLetterProperty.REASON, cause.reason);
+    properties.push(deadLetterProperty.ATTEMPTS, String(attempts));
     if (history !== null) {
-      card.push(deadLetterProperty.FIRST_DELIVERY, String(history.firstAtMs));
-      card.push(deadLetterProperty.LAST_DELIVERY, String(history.lastAtMs));
+      properties.push(deadLetterProperty.FIRST_DELIVERY, String(history.firstAtMs));
+      properties.push(deadLetterProperty.LAST_DELIVERY, String(history.lastAtMs));
     }
-    card.push(deadLetterProperty.ORIGIN_QUEUE_ID, String(message.queueId));
-    card.push(deadLetterProperty.ORIGIN_QUEUE_OFFSET, String(message.queueOffset));
-    return card;
+    properties.push(deadLetterProperty.ORIGIN_QUEUE_ID, String(message.queueId));
+    properties.push(deadLetterProperty.ORIGIN_QUEUE_OFFSET, String(message.queueOffset));
+    return properties;
   }
 }
 

@@ -4,7 +4,7 @@ import {
   deadLetterProperty,
   deadLetterTopic,
   decodeStoredMessage,
-  fifoQueueIndex,
+  fifoQueueId,
   prepareStoredMessage,
   propertyName,
   type StoredHost,
@@ -14,7 +14,7 @@ import { type Tables, type TopicRow } from '../../state/tables/tables.js';
 import { withoutDeadLetterProperties } from './dead-letters.js';
 import { groupGone } from '../metadata/group-behavior.js';
 import { type MessagingProbe } from '../common/probe.js';
-import { type ReadableQueues } from '../../state/kept-queues.js';
+import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { notLeading } from '../common/leadership.js';
 import { type RecordsProposer, OpenProposals, type LogProgress } from '../common/proposals.js';
 
@@ -94,7 +94,7 @@ export class DeadLetterResend {
    * @throws MqError CONSUMER_GROUP_NOT_FOUND if neither the group nor its dead-letter topic exists
    */
   async page(group: string, fromOffset: number, countMax: number): Promise<DeadLetterPage> {
-    this.#needLeader();
+    this.#requireLeader();
     const { consumeQueues } = this.#options;
     const row = this.#topicOf(group);
     if (row === null) return { letters: [], nextOffset: 0, endOffset: 0 };
@@ -120,7 +120,7 @@ export class DeadLetterResend {
    * @returns one outcome per offset, in order
    */
   async resend(group: string, offsets: readonly number[]): Promise<readonly ResendOutcome[]> {
-    this.#needLeader();
+    this.#requireLeader();
     if (offsets.length > deadLetterLimits.resendMax) {
       throw new MqError(
         'BAD_REQUEST',
@@ -206,7 +206,7 @@ export class DeadLetterResend {
     });
     const { messageGroup } = letter;
     if (messageGroup !== null)
-      return { message, queueId: fifoQueueIndex(messageGroup, queues), messageGroup };
+      return { message, queueId: fifoQueueId(messageGroup, queues), messageGroup };
     const origin = numberIn(letter, deadLetterProperty.ORIGIN_QUEUE_ID, 0);
     const queueId = origin < queues ? origin : letter.queueOffset % queues;
     return { message, queueId, messageGroup };
@@ -228,7 +228,7 @@ export class DeadLetterResend {
     return row;
   }
 
-  #needLeader(): void {
+  #requireLeader(): void {
     const refusal = this.#options.refusal();
     if (refusal !== null) throw refusal;
   }

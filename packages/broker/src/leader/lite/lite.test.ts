@@ -2,7 +2,7 @@ import { beforeEach, describe, expect, test } from '@jest/globals';
 import { createPrng, defaultsOf, isMqError, silentLogger } from '@raftmq/base';
 import {
   ALL_MESSAGES,
-  fifoQueueIndex,
+  fifoQueueId,
   liteAction,
   storedBody,
   storedLiteTopic,
@@ -185,8 +185,8 @@ describe('lite topics', () => {
   test('an in-flight message to a topic recreated with other queues is rejected and stops no replica', async () => {
     const { node, service } = leader;
     const names = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h'];
-    const moved = names.filter((name) => fifoQueueIndex(name, 2) !== fifoQueueIndex(name, 3));
-    expect(new Set(moved.map((name) => fifoQueueIndex(name, 2))).size).toBe(2);
+    const moved = names.filter((name) => fifoQueueId(name, 2) !== fifoQueueId(name, 3));
+    expect(new Set(moved.map((name) => fifoQueueId(name, 2))).size).toBe(2);
     node.hold = true;
     const remade = [
       service.metadata.deleteTopic('L'),

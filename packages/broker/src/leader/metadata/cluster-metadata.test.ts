@@ -6,7 +6,7 @@ import { codeOf, ServiceFixture, testMessage } from '../../testing/service-fixtu
 import { settle } from '../../testing/single-node.js';
 
 const orders: TopicConfig = { name: 'orders', type: 'FIFO', queues: 2, permission: 6 };
-const news: TopicConfig = { name: 'news', type: 'NORMAL', queues: 2, permission: 6 };
+const effects: TopicConfig = { name: 'news', type: 'NORMAL', queues: 2, permission: 6 };
 
 const message = testMessage('body');
 
@@ -66,11 +66,11 @@ beforeEach(async () => {
 
 describe('topics and consumer groups of several broker groups', () => {
   test('one that was away has and serves what the others have', async () => {
-    await a.service.metadata.putTopic(news);
+    await a.service.metadata.putTopic(effects);
     await a.service.metadata.putGroup({ name: 'billing', fifo: true, maxAttempts: 5 });
     await tell(a, b);
     expect(served(b)).toBe(served(a));
-    await a.service.metadata.putTopic({ ...news, queues: 4, permission: 4 });
+    await a.service.metadata.putTopic({ ...effects, queues: 4, permission: 4 });
     await a.service.metadata.deleteGroup('billing');
     await tell(a, b);
     expect(served(b)).toBe(served(a));
@@ -78,12 +78,12 @@ describe('topics and consumer groups of several broker groups', () => {
   });
 
   test('a topic gets fewer queues in all, and in one with an older replica once that is updated', async () => {
-    await a.service.metadata.putTopic({ ...news, queues: 4 });
+    await a.service.metadata.putTopic({ ...effects, queues: 4 });
     await tell(a, b);
     let refusal: MqError | null = new MqError('PRECONDITION_FAILED', 'an older replica');
     b.service.cluster.askBeforeShrinking(() => Promise.resolve(refusal));
-    expect(await codeOf(b.service.metadata.putTopic(news))).toBe('PRECONDITION_FAILED');
-    await a.service.metadata.putTopic(news);
+    expect(await codeOf(b.service.metadata.putTopic(effects))).toBe('PRECONDITION_FAILED');
+    await a.service.metadata.putTopic(effects);
     await agree(a, b);
     const queues = () => [a, b].map(({ service }) => service.metadata.topic('news')?.queues);
     expect(queues()).toEqual([2, 4]);
@@ -94,15 +94,15 @@ describe('topics and consumer groups of several broker groups', () => {
   });
 
   test('a topic that is changed while an older change of another broker group is followed keeps its own', async () => {
-    await a.service.metadata.putTopic({ ...news, queues: 4 });
+    await a.service.metadata.putTopic({ ...effects, queues: 4 });
     await tell(a, b);
     const { cluster, metadata } = b.service;
     cluster.askBeforeShrinking(() => Promise.resolve(new MqError('PRECONDITION_FAILED', 'wait')));
-    await a.service.metadata.putTopic(news);
+    await a.service.metadata.putTopic(effects);
     await tell(a, b);
     cluster.askBeforeShrinking(() => Promise.resolve(null));
     b.node.hold = true;
-    const changes = [metadata.putTopic({ ...news, queues: 5 }), cluster.follow()];
+    const changes = [metadata.putTopic({ ...effects, queues: 5 }), cluster.follow()];
     await settle();
     b.node.hold = false;
     b.node.commit();
@@ -129,11 +129,11 @@ describe('topics and consumer groups of several broker groups', () => {
   });
 
   test('a topic recreated while a broker group was away starts empty there', async () => {
-    await a.service.metadata.putTopic(news);
+    await a.service.metadata.putTopic(effects);
     await tell(a, b);
     await b.publish({ ...message, body: Buffer.from('old') }, 'news');
     await a.service.metadata.deleteTopic('news');
-    await a.service.metadata.putTopic(news);
+    await a.service.metadata.putTopic(effects);
     await tell(a, b);
     expect(await b.receive({ topic: 'news' })).toEqual([]);
     await b.publish({ ...message, messageId: '2', body: Buffer.from('new') }, 'news');
@@ -142,8 +142,8 @@ describe('topics and consumer groups of several broker groups', () => {
   });
 
   test('one that is made at both at once keeps the messages of both', async () => {
-    await a.service.metadata.putTopic(news);
-    await b.service.metadata.putTopic({ ...news, queues: 3 });
+    await a.service.metadata.putTopic(effects);
+    await b.service.metadata.putTopic({ ...effects, queues: 3 });
     await a.publish(message, 'news');
     await b.publish(message, 'news');
     await agree(a, b);
@@ -161,7 +161,7 @@ describe('topics and consumer groups of several broker groups', () => {
       topic: orders,
       brokerGroups: ['broker-a'],
     });
-    await b.service.metadata.putTopic({ ...news, name: 'orders' }, { onDemand: true });
+    await b.service.metadata.putTopic({ ...effects, name: 'orders' }, { onDemand: true });
     expect(b.service.metadata.topic('orders')).toEqual(orders);
     await agree(a, b);
     expect(a.service.metadata.clusterTopic('orders')?.brokerGroups).toEqual([
@@ -171,7 +171,7 @@ describe('topics and consumer groups of several broker groups', () => {
   });
 
   test('a group that begins at "last" gets all that comes to queues added later elsewhere', async () => {
-    await a.service.metadata.putTopic(news, { here: true });
+    await a.service.metadata.putTopic(effects, { here: true });
     await a.service.metadata.putGroup({
       name: 'g',
       fifo: false,
@@ -181,7 +181,7 @@ describe('topics and consumer groups of several broker groups', () => {
     await a.publish(message, 'news');
     expect(await a.receive({ topic: 'news' })).toEqual([]);
     await tell(a, b);
-    await b.service.metadata.putTopic(news);
+    await b.service.metadata.putTopic(effects);
     await b.publish(message, 'news');
     expect(await b.receive({ topic: 'news' })).toHaveLength(1);
   });
@@ -225,11 +225,11 @@ describe('topics and consumer groups of several broker groups', () => {
   });
 
   test('what is recreated while a broker group reconciles its deletion still exists', async () => {
-    await a.service.metadata.putTopic(news);
+    await a.service.metadata.putTopic(effects);
     await tell(a, b);
     await a.service.metadata.deleteTopic('news');
-    await follows(b, () => a.service.metadata.putTopic(news));
-    expect(b.service.metadata.topic('news')).toEqual(news);
+    await follows(b, () => a.service.metadata.putTopic(effects));
+    expect(b.service.metadata.topic('news')).toEqual(effects);
   });
 });
 

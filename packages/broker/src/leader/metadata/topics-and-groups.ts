@@ -102,7 +102,7 @@ export class TopicsAndGroups implements Metadata {
   }
 
   async forgetBrokerGroup(name: string): Promise<void> {
-    this.#need();
+    this.#requireWritable();
     const known = this.brokerGroups().map((group) => group.name);
     const { metadata } = this.#options.tables;
     if (!known.includes(name) || name === metadata.brokerGroup) {
@@ -123,7 +123,7 @@ export class TopicsAndGroups implements Metadata {
 
   async putTopic(topic: TopicConfig, reach: TopicReach = {}): Promise<void> {
     const { proposer, tables, cluster, placement } = this.#options;
-    this.#need();
+    this.#requireWritable();
     const { here = false, onDemand = false } = reach;
     const known = onDemand ? this.clusterTopic(topic.name) : null;
     const shrinks = !onDemand && topic.queues < (this.topic(topic.name)?.queues ?? 0);
@@ -148,19 +148,19 @@ export class TopicsAndGroups implements Metadata {
   }
 
   async deleteTopic(name: string): Promise<void> {
-    this.#need();
+    this.#requireWritable();
     if (this.topic(name) === null && this.clusterTopic(name) === null)
       throw new MqError('TOPIC_NOT_FOUND', `topic ${name} does not exist`);
     await this.#options.proposer.command({ kind: 'delete-topic', name });
   }
 
   async putGroup(group: GroupConfig): Promise<void> {
-    this.#need();
+    this.#requireWritable();
     await this.#options.proposer.command({ kind: 'put-group', group, ifMissing: false });
   }
 
   async deleteGroup(name: string): Promise<void> {
-    this.#need();
+    this.#requireWritable();
     if (this.group(name) === null) throw groupGone(name);
     await this.#options.proposer.command({ kind: 'delete-group', name });
     this.#options.groupDeleted(name);
@@ -173,7 +173,7 @@ export class TopicsAndGroups implements Metadata {
    */
   async createGroup(name: string): Promise<void> {
     const { settings, proposer, tables } = this.#options;
-    this.#need();
+    this.#requireWritable();
     if (!settings.autoCreateGroup) {
       throw new MqError(
         'CONSUMER_GROUP_NOT_FOUND',
@@ -204,8 +204,8 @@ export class TopicsAndGroups implements Metadata {
     return isDone && readers.length > 0;
   }
 
-  #need(): void {
-    this.#options.leadership.need();
+  #requireWritable(): void {
+    this.#options.leadership.requireLeader();
     const refusal = this.#refusal();
     if (refusal !== null) throw refusal;
   }

@@ -5,7 +5,7 @@
  * Invariants: every change is a command in the log. A commit only moves an offset forward; only a
  * reset moves it back. Commands carry an epoch, so they do not apply to a recreated topic or group.
  *
- * Callers: receive/consumer-calls.ts and, for remoting consumers, kept-offsets.ts.
+ * Callers: receive/consumer-calls.ts and, for remoting consumers, client-managed-offsets.ts.
  */
 
 import { MqError } from '@raftmq/base';
@@ -21,7 +21,7 @@ import { type PlacedQueue, type QueuePlace } from '../../state/commands/index.js
 import { decodeStart, startKey } from '../../state/tables/config-codec.js';
 import { namesEpoch } from '../../state/deliveries/group-deliveries.js';
 import { type Tables, type TopicRow } from '../../state/tables/tables.js';
-import { type ReadableQueues } from '../../state/kept-queues.js';
+import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { groupGone } from '../metadata/group-behavior.js';
 import { offsetByTimestamp } from './offset-by-time.js';
 import { type MessagingProbe } from '../common/probe.js';

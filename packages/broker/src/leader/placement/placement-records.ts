@@ -34,13 +34,13 @@ export interface Fences {
    */
   readonly topicEpoch: number;
   /** Whether older fences were dropped from the list. */
-  readonly isCut: boolean;
+  readonly isTruncated: boolean;
   /** Oldest first. */
   readonly list: readonly Fence[];
 }
 
 /** Replaces the consumer group name in {@link finishedKey}: the record applies to all groups. */
-export const EVERYBODY = '*';
+export const ALL_GROUPS = '*';
 
 /** The kind of placement records. It is part of their stored keys, so it cannot be renamed. */
 export const PLACEMENT_KIND = 'homes';
@@ -90,10 +90,10 @@ export function decodePlacement(value: Buffer): PlacementLists {
   return { first: readNames(reader), wanted: readNames(reader) };
 }
 
-export function encodeFences({ topicEpoch, isCut, list }: Fences): Buffer {
+export function encodeFences({ topicEpoch, isTruncated, list }: Fences): Buffer {
   const writer = new BinaryWriter();
   writer.varint(topicEpoch);
-  writer.flag(isCut);
+  writer.flag(isTruncated);
   writer.varint(list.length);
   for (const { move, owners, ends } of list) {
     writer.bytes(encodeMove(move));
@@ -108,7 +108,7 @@ export function decodeFences(value: Buffer): Fences {
   const reader = readerOf(value);
   return {
     topicEpoch: reader.varint(),
-    isCut: reader.flag(),
+    isTruncated: reader.flag(),
     list: Array.from({ length: reader.count(3) }, () => ({
       move: decodeMove(reader.bytes()),
       owners: readNames(reader),

@@ -32,11 +32,11 @@ import {
   brokerGroupStateIn,
   PLACEMENT_KIND,
 } from './placement-records.js';
-import { OldRoutes } from './old-routes.js';
+import { StaleRouteGrace } from './stale-route-grace.js';
 import { isGone, TopicMoves } from './topic-moves.js';
 
 /** The kinds of metadata records whose changes must be reported to {@link Placement.changed}. */
-export const KINDS_OF_MOVES = [
+export const PLACEMENT_RECORD_KINDS = [
   'topic',
   'group',
   'broker',
@@ -57,8 +57,8 @@ export class Placement {
    * By topic, the owners named in a fence that is proposed but not yet applied. Sends must respect
    * them from the moment of the proposal.
    */
-  readonly promised = new Map<string, readonly string[]>();
-  readonly oldRoutes: OldRoutes;
+  readonly proposedOwners = new Map<string, readonly string[]>();
+  readonly staleRouteGrace: StaleRouteGrace;
   readonly #table: MetadataTable;
   /** Cache by topic; null if the topic's message groups never moved. */
   readonly #moves = new Map<string, TopicMoves | null>();
@@ -67,7 +67,7 @@ export class Placement {
   #brokerGroupState: BrokerGroupState | null = null;
 
   constructor(table: MetadataTable, clock: Clock) {
-    this.oldRoutes = new OldRoutes(clock);
+    this.staleRouteGrace = new StaleRouteGrace(clock);
     this.#table = table;
   }
 
@@ -130,11 +130,11 @@ export class Placement {
   }
 
   /** Whether this broker group accepts a message that has no message group. */
-  takes(message: Pick<SentMessage, 'chosenQueueId'>): boolean {
+  accepts(message: Pick<SentMessage, 'chosenQueueId'>): boolean {
     const brokerGroupState = this.brokerGroupState();
     return (
       brokerGroupState === 'active' ||
-      (brokerGroupState === 'retiring' && this.oldRoutes.lets(message))
+      (brokerGroupState === 'retiring' && this.staleRouteGrace.allows(message))
     );
   }
 
@@ -145,16 +145,16 @@ export class Placement {
    */
   refusal(topic: TopicConfig, messages: readonly SentMessage[]): MqError | null {
     const brokerGroupState = this.brokerGroupState();
-    this.oldRoutes.note(messages[0]!);
+    this.staleRouteGrace.recordSend(messages[0]!);
     if (!hasPlacement(topic) && brokerGroupState === 'active') return null;
     const moves = this.of(topic.name);
     const wanted = this.wanted(topic.name);
     const { brokerGroup } = this.#table;
-    const promised = this.promised.get(topic.name);
+    const proposedOwners = this.proposedOwners.get(topic.name);
     for (const message of messages) {
       const { messageGroup } = message;
       if (messageGroup === null || brokerGroupState === 'left') {
-        if (this.takes(message) || groupOfGroupTopic(topic.name) !== null) continue;
+        if (this.accepts(message) || groupOfGroupTopic(topic.name) !== null) continue;
         return new MqError(
           'HA_NOT_AVAILABLE',
           `broker group ${brokerGroup} is being decommissioned and accepts no more messages; refresh the route`,
@@ -163,9 +163,10 @@ export class Placement {
       if (wanted === null) continue;
       // Check the owner even if no move is known here: the producer may have newer metadata.
       const owner = fifoBrokerGroup(messageGroup, wanted);
-      const isPromised =
-        promised !== undefined && fifoBrokerGroup(messageGroup, promised) !== brokerGroup;
-      if (owner === brokerGroup && !isPromised && moves?.takes(messageGroup) !== false) continue;
+      const isFencedOff =
+        proposedOwners !== undefined &&
+        fifoBrokerGroup(messageGroup, proposedOwners) !== brokerGroup;
+      if (owner === brokerGroup && !isFencedOff && moves?.accepts(messageGroup) !== false) continue;
       return new MqError(
         'HA_NOT_AVAILABLE',
         `message group ${messageGroup} belongs to broker group ${owner}, or is being reassigned; try again`,

@@ -10,7 +10,7 @@ import {
   decodeFences,
   decodePlacement,
   decodeMove,
-  EVERYBODY,
+  ALL_GROUPS,
   type Fence,
   type Fences,
   fencesKey,
@@ -19,7 +19,7 @@ import {
   brokerGroupStateIn,
 } from './placement-records.js';
 
-const NO_FENCES: Fences = { topicEpoch: 0, isCut: false, list: [] };
+const NO_FENCES: Fences = { topicEpoch: 0, isTruncated: false, list: [] };
 
 /** A move that brought message groups here, and the broker groups that may hold older messages. */
 interface Arrival {
@@ -68,7 +68,7 @@ export class TopicMoves {
     this.record = record;
     this.placement = decodePlacement(record.value!);
     this.own = this.#fencesOf(brokerGroup);
-    let binding = this.own.isCut ? null : [this.placement.first];
+    let binding = this.own.isTruncated ? null : [this.placement.first];
     for (const fence of this.own.list) {
       const from = this.#others(fence.move);
       if (!from.every((other) => this.#hasFence(other, fence.move))) {
@@ -91,7 +91,7 @@ export class TopicMoves {
   }
 
   /** Rule 1: whether this broker group may store messages of the message group. */
-  takes(messageGroup: string): boolean {
+  accepts(messageGroup: string): boolean {
     if (this.#binding === null) return false;
     for (const owners of this.#binding)
       if (fifoBrokerGroup(messageGroup, owners) !== this.#table.brokerGroup) return false;
@@ -104,7 +104,7 @@ export class TopicMoves {
     if (barrier !== undefined) return barrier;
     const waits = ({ fence: { move }, from }: Arrival): boolean =>
       from.some((other) =>
-        [group, EVERYBODY].every((name) => isNewer(move, this.finished(other, name))),
+        [group, ALL_GROUPS].every((name) => isNewer(move, this.finished(other, name))),
       );
     barrier = this.#arrivals.find(waits)?.fence ?? null;
     this.#barriers.set(group, barrier);

@@ -18,7 +18,7 @@ import {
   unexpectedFatal,
 } from '../../testing/single-node.js';
 import { type BrokerStateMachine } from '../../state/state-machine.js';
-import { collectTerms } from '../../state/terms.js';
+import { collectTerms } from '../../state/index-terms.js';
 import { MessageQueries } from './message-queries.js';
 import { MessageTraces, type TraceEvent } from './message-trace.js';
 

@@ -7,13 +7,13 @@ import {
   type MetadataRecord,
   VALUE_BYTES_MAX,
 } from '../../state/tables/metadata-table.js';
-import { type StateNews, type Tables } from '../../state/tables/tables.js';
+import { type ApplyEffects, type Tables } from '../../state/tables/tables.js';
 import { type Leadership } from '../common/leadership.js';
 import { alsoAt, type ClusterMetadata } from '../metadata/cluster-metadata.js';
 import {
   encodeFences,
   encodeMove,
-  EVERYBODY,
+  ALL_GROUPS,
   type Fence,
   fencesKey,
   finishedKey,
@@ -64,11 +64,11 @@ export class FenceManager {
 
   /** Called when leadership begins. Every earlier proposal is applied by now or never will be. */
   start(): void {
-    this.#options.placement.promised.clear();
-    this.#lookAtAll();
+    this.#options.placement.proposedOwners.clear();
+    this.#checkAll();
   }
 
-  #lookAtAll(): void {
+  #checkAll(): void {
     for (const { key } of this.#options.tables.metadata.records(PLACEMENT_KIND)) {
       const topic = placementTopicOf(key)!;
       this.#due.add(topic);
@@ -89,14 +89,14 @@ export class FenceManager {
     const { leadership, placement } = this.#options;
     if (!leadership.serves) return;
     // A broker group that has left is no longer waited for, which can unblock any topic.
-    if (kind === 'broker' || kind === 'standing') return this.#lookAtAll();
+    if (kind === 'broker' || kind === 'standing') return this.#checkAll();
     if (placement.of(topic) === null) return;
     this.#opened.add(topic);
     this.#due.add(topic);
     this.#arm(0);
   }
 
-  applied({ touched }: StateNews): void {
+  applied({ touched }: ApplyEffects): void {
     for (const { topic } of touched)
       if (this.#options.placement.of(topic) !== null) this.#due.add(topic);
     if (this.#cancelTimer === null) this.#arm(PAUSE_MS);
@@ -135,7 +135,7 @@ export class FenceManager {
   #isObsolete({ key, version, deletion }: MetadataRecord): boolean {
     const { metadata } = this.#options.tables;
     const [, topicName, , groupName] = key.split('/');
-    const group = metadata.row(`group/${groupName ?? EVERYBODY}`)?.record;
+    const group = metadata.row(`group/${groupName ?? ALL_GROUPS}`)?.record;
     if (group?.value === null && isNewer(group.version, version)) return true;
     const topic = metadata.row(`topic/${topicName}`)?.record;
     if (topic === undefined) return false;
@@ -161,7 +161,7 @@ export class FenceManager {
     }
     let pauseMs = 0;
     try {
-      await this.#look(topics);
+      await this.#checkTopics(topics);
     } catch (error) {
       logger.debug({ error: errorText(error) }, 'fences could not be written');
       for (const topic of topics) this.#due.add(topic);
@@ -171,14 +171,14 @@ export class FenceManager {
     this.#arm(pauseMs);
   }
 
-  async #look(topics: readonly string[]): Promise<void> {
+  async #checkTopics(topics: readonly string[]): Promise<void> {
     const { placement, cluster } = this.#options;
     const before = topics.map((topic) => placement.of(topic));
-    if (placement.promised.size > 0 || before.some((moves) => moves?.isFenced === false)) {
+    if (placement.proposedOwners.size > 0 || before.some((moves) => moves?.isFenced === false)) {
       // Wait until every send accepted before the move was known is applied, so that the fence
       // covers it.
       await cluster.settle();
-      placement.promised.clear();
+      placement.proposedOwners.clear();
     }
     const records = topics.flatMap((topic, i) => {
       const moves = placement.of(topic);
@@ -186,11 +186,11 @@ export class FenceManager {
       if (moves === null || moves.record !== before[i]?.record) return [];
       if (moves.isFenced)
         return [...this.#queuesHere(topic, moves), ...this.#finished(topic, moves)];
-      placement.promised.set(topic, moves.placement.wanted);
+      placement.proposedOwners.set(topic, moves.placement.wanted);
       return [this.#fence(topic, moves)];
     });
     await cluster.publish(records);
-    placement.promised.clear();
+    placement.proposedOwners.clear();
   }
 
   /** This broker group's fences. If the topic was recreated, no message precedes them. */
@@ -205,8 +205,8 @@ export class FenceManager {
     const topic = topics.get(name);
     const ends = Array.from(topic?.queues ?? [], (queue) => queue?.endOffset ?? 0);
     const list = [...this.#ownFences(name, moves), { move, owners: moves.placement.wanted, ends }];
-    for (let { isCut } = moves.own; ; isCut = true) {
-      const value = encodeFences({ topicEpoch: topic?.epoch ?? 0, isCut, list });
+    for (let { isTruncated: isCut } = moves.own; ; isCut = true) {
+      const value = encodeFences({ topicEpoch: topic?.epoch ?? 0, isTruncated: isCut, list });
       if (list.length <= FENCES_MAX && value.length <= VALUE_BYTES_MAX)
         return newRecord(metadata, fencesKey(name, metadata.brokerGroup), value, deletion);
       list.shift();
@@ -232,7 +232,10 @@ export class FenceManager {
     const queues = tables.topics.get(name)?.queues ?? [];
     const fences = this.#ownFences(name, moves);
     const records: MetadataRecord[] = [];
-    const tell = (group: string, committed: (queueId: number) => number): Fence | undefined => {
+    const recordProgress = (
+      group: string,
+      committed: (queueId: number) => number,
+    ): Fence | undefined => {
       const isReached = (end: number, id: number): boolean =>
         Math.max(committed(id), consumeQueues.minOffset(name, id)) >=
         Math.min(end, queues[id]?.endOffset ?? 0);
@@ -244,10 +247,10 @@ export class FenceManager {
       }
       return reached;
     };
-    if (tell(EVERYBODY, () => 0) === fences.at(-1)) return records;
+    if (recordProgress(ALL_GROUPS, () => 0) === fences.at(-1)) return records;
     for (const { config, deliveries } of tables.groups.values()) {
       if (config.fifo && deliveries.has(name))
-        tell(config.name, (id) => deliveries.progress(name, id).committedOffset);
+        recordProgress(config.name, (id) => deliveries.progress(name, id).committedOffset);
     }
     return records;
   }

@@ -21,7 +21,7 @@ import { type Puller } from './puller.js';
 import { type QueueShares } from './queue-shares.js';
 import { type ReceiptSecret } from '../common/receipt-secret.js';
 import { type Receiver } from './receiver.js';
-import { type Renewals } from './renewals.js';
+import { type LeaseRenewer } from './lease-renewer.js';
 import { type TopicsAndGroups } from '../metadata/topics-and-groups.js';
 import { type Tables } from '../../state/tables/tables.js';
 
@@ -34,10 +34,10 @@ export interface ConsumerCallsOptions {
   readonly receiver: Receiver;
   readonly puller: Puller;
   readonly shares: QueueShares;
-  readonly leftRetries: RetryTopicDrainer;
+  readonly retryDrainer: RetryTopicDrainer;
   readonly groupOffsets: GroupOffsets;
   readonly lite: LiteService;
-  readonly renewals: Renewals;
+  readonly renewals: LeaseRenewer;
   /** See `MessagingServiceOptions.confirmLeading`. */
   readonly confirmLeading: () => Promise<unknown>;
 }
@@ -53,7 +53,7 @@ export class ConsumerCalls implements ConsumerMessaging {
   async receive(request: ReceiveRequest): Promise<readonly DeliveredMessage[]> {
     const { tables, leadership, secret, receiver, clock, renewals, lite, groupOffsets } =
       this.#options;
-    leadership.need();
+    leadership.requireLeader();
     const sinceMs = clock.monotonicMs();
     const row = tables.topics.get(request.topic);
     if (row === undefined)
@@ -74,11 +74,11 @@ export class ConsumerCalls implements ConsumerMessaging {
       await secret.ensure();
       await this.#begin(request.group, request.topic);
     }
-    const { leftRetries } = this.#options;
-    if (leftRetries.mayHaveSome(request)) {
-      const retries = await leftRetries.receive(request, sinceMs);
+    const { retryDrainer } = this.#options;
+    if (retryDrainer.mayHaveSome(request)) {
+      const retries = await retryDrainer.receive(request, sinceMs);
       if (retries.length > 0) return retries;
-      leadership.need();
+      leadership.requireLeader();
     }
     if (hasBegun) return receiver.receive(request, sinceMs);
     const messages = await receiver.receive(request, sinceMs);
@@ -93,7 +93,7 @@ export class ConsumerCalls implements ConsumerMessaging {
 
   async syncLiteSubscription(change: LiteSubscriptionChange): Promise<void> {
     const { names, leadership, lite } = this.#options;
-    leadership.need();
+    leadership.requireLeader();
     if (names.topic(change.topic)?.type !== 'LITE') {
       throw new MqError(
         'TOPIC_NOT_FOUND',
@@ -126,20 +126,20 @@ export class ConsumerCalls implements ConsumerMessaging {
 
   async pull(request: PullRequest): Promise<PullResult> {
     const { names, leadership, groupOffsets, puller } = this.#options;
-    leadership.need();
+    leadership.requireLeader();
     const { config } = groupOffsets.queueRow(request.topic, request.queueId);
     if ((config.permission & READABLE) === 0) throw notAllowed(request.topic, 'readable');
     assert(request.batchSize > 0, 'a pull call asks for messages');
     if (names.group(request.group) === null) {
       await names.createGroup(request.group);
-      leadership.need();
+      leadership.requireLeader();
     }
     return await this.#options.shares.pull(request, puller);
   }
 
   async updateOffset(queue: GroupQueue, offset: number): Promise<number> {
     const { names, leadership, groupOffsets } = this.#options;
-    leadership.need();
+    leadership.requireLeader();
     groupOffsets.queueRow(queue.topic, queue.queueId);
     if (names.group(queue.group) === null) await names.createGroup(queue.group);
     return groupOffsets.update(queue, offset);
@@ -147,7 +147,7 @@ export class ConsumerCalls implements ConsumerMessaging {
 
   async committedOffset(queue: GroupQueue): Promise<number | null> {
     const { leadership, groupOffsets, confirmLeading } = this.#options;
-    leadership.need();
+    leadership.requireLeader();
     await confirmLeading();
     groupOffsets.queueRow(queue.topic, queue.queueId);
     return groupOffsets.committed(queue);
@@ -155,7 +155,7 @@ export class ConsumerCalls implements ConsumerMessaging {
 
   async queryOffset(topic: string, queueId: number, query: OffsetQuery): Promise<number> {
     const { leadership, groupOffsets, confirmLeading } = this.#options;
-    leadership.need();
+    leadership.requireLeader();
     await confirmLeading();
     return groupOffsets.query(topic, queueId, query);
   }
@@ -168,7 +168,7 @@ export class ConsumerCalls implements ConsumerMessaging {
     dryRun: boolean,
   ): Promise<readonly ResetQueue[]> {
     const { leadership, groupOffsets } = this.#options;
-    leadership.need();
+    leadership.requireLeader();
     return groupOffsets.reset(group, topic, queueId, target, dryRun);
   }
 
@@ -179,6 +179,6 @@ export class ConsumerCalls implements ConsumerMessaging {
     const { consumeFrom } = names.group(name) ?? {};
     if (consumeFrom !== undefined && consumeFrom.kind !== 'first')
       await groupOffsets.open(name, topic);
-    leadership.need();
+    leadership.requireLeader();
   }
 }

@@ -62,7 +62,7 @@ export class FilterSkipTracker {
     const records: ProposedRecord[] = [];
     for (const [lock, place] of places) {
       if (records.length === QUEUES_MAX || lock.locked) this.moved(lock, place);
-      else if (this.#isNews(lock, place)) {
+      else if (this.#hasUnwrittenProgress(lock, place)) {
         records.push(skipRecord(lock, place));
         locks.push(lock);
       }
@@ -83,7 +83,7 @@ export class FilterSkipTracker {
     }
   }
 
-  #isNews({ queueId, scanFrom }: QueueLock, { group, topic }: Place): boolean {
+  #hasUnwrittenProgress({ queueId, scanFrom }: QueueLock, { group, topic }: Place): boolean {
     const state = this.#options.tables.delivery(group, topic, queueId)?.state;
     if (state === undefined) return scanFrom > 0;
     // A FIFO queue restarts at its first unacknowledged message.

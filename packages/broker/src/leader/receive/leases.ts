@@ -1,12 +1,16 @@
 import { isMqError, type Logger } from '@raftmq/base';
 import { type DeliveredMessage } from '../../messaging.js';
 import { type DeliveryGrant, type DeliveryRun } from '../../state/deliveries/delivery.js';
-import { returnRecord, type Attempts, type PlacedLease } from './attempts.js';
+import {
+  returnRecord,
+  type ReceiveDeduplicator,
+  type PlacedLease,
+} from './receive-deduplicator.js';
 import { type MessagingProbe } from '../common/probe.js';
 import { type ProposedRecord, type RecordsProposer } from '../common/proposals.js';
 import { type ReceiptSecret } from '../common/receipt-secret.js';
 import { type QueuePlan } from './queue-locks.js';
-import { type Renewals } from './renewals.js';
+import { type LeaseRenewer } from './lease-renewer.js';
 import { type LoadedRecords } from './selected-records.js';
 import { type ReceiveCall } from './waiting-calls.js';
 
@@ -22,8 +26,8 @@ export interface LoadedCall {
 
 export interface LeasesOptions {
   readonly proposer: RecordsProposer;
-  readonly attempts: Attempts;
-  readonly renewals: Renewals;
+  readonly attempts: ReceiveDeduplicator;
+  readonly renewals: LeaseRenewer;
   readonly secret: ReceiptSecret;
   readonly probe: MessagingProbe;
   readonly logger: Logger;
@@ -54,7 +58,7 @@ export class Leases {
     let from = 0;
     return calls.map(({ call, plans }) => {
       const own = grants.slice(from, (from += plans.length));
-      return this.#hand(call, plans, own);
+      return this.#respondWith(call, plans, own);
     });
   }
 
@@ -74,13 +78,13 @@ export class Leases {
     }
   }
 
-  #hand(
+  #respondWith(
     call: ReceiveCall,
     plans: readonly LoadedPlan[],
     grants: readonly DeliveryGrant[],
   ): boolean {
     if (call.settled) {
-      this.#giveBack(call, plans, grants);
+      this.#returnMessages(call, plans, grants);
       return true;
     }
     const messages: DeliveredMessage[] = [];
@@ -109,8 +113,8 @@ export class Leases {
   #returnAll(calls: readonly LoadedCall[], grants: readonly DeliveryGrant[]): void {
     let from = 0;
     for (const { call, plans } of calls) {
-      this.#giveBack(call, plans, grants.slice(from, (from += plans.length)));
-      call.landed();
+      this.#returnMessages(call, plans, grants.slice(from, (from += plans.length)));
+      call.proposalSettled();
     }
   }
 
@@ -142,7 +146,7 @@ export class Leases {
    * Returns the messages of a call that was canceled while its leases were being committed. Another
    * consumer gets them, and the delivery attempt does not count.
    */
-  #giveBack(
+  #returnMessages(
     call: ReceiveCall,
     plans: readonly LoadedPlan[],
     grants: readonly DeliveryGrant[],
@@ -167,7 +171,7 @@ export class Leases {
         'failed to return undelivered messages; they become visible when their lease expires',
       );
     });
-    void returned.then(() => call.landed());
+    void returned.then(() => call.proposalSettled());
   }
 }
 

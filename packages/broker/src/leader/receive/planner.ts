@@ -16,11 +16,11 @@ import {
 } from './queue-locks.js';
 import { type QueueShares } from './queue-shares.js';
 import {
-  EFFORT_MAX,
+  SCAN_BUDGET,
   SKIP_RECORD_MIN,
   select,
-  type Effort,
-  type RecordAtHand,
+  type ScanBudget,
+  type CachedRecordLookup,
   type SelectRequest,
   type TakenBefore,
 } from './selection.js';
@@ -37,12 +37,12 @@ export interface PlannerOptions {
 }
 
 /** The running totals of a multi-queue scan when it reaches the next queue. */
-interface LookSoFar {
-  readonly effort: Effort;
+interface ScanTotals {
+  readonly scanBudget: ScanBudget;
   readonly messages: number;
   readonly sizeBytes: number;
   readonly behind: TakenBefore | null;
-  readonly recordAtHand: RecordAtHand;
+  readonly cachedRecordLookup: CachedRecordLookup;
   /** See {@link openEnd}. */
   readonly openEnd: number;
 }
@@ -77,11 +77,11 @@ export class Planner {
     topic: TopicRow,
     group: GroupRow,
     own: GroupQueues,
-    recordAtHand: RecordAtHand,
+    cachedRecordLookup: CachedRecordLookup,
   ): readonly QueuePlan[] | number {
     const { queues, first } = this.#inOrder(call, topic, group, own);
     const batchSize = call.batchSizeMax;
-    const effort = { left: EFFORT_MAX };
+    const scanBudget = { left: SCAN_BUDGET };
     const isLarge = queues.length > QUEUES_OF_SMALL_TOPICS;
     const heldFor = this.#options.shares.heldFor(call);
     const plans: QueuePlan[] = [];
@@ -89,18 +89,18 @@ export class Planner {
     let together: readonly PlannedCall[] | null = null;
     let messages = 0;
     let sizeBytes = 0;
-    let lookAgainAtMs = Infinity;
+    let recheckAtMs = Infinity;
     let limitedQueues = 0;
-    for (let i = 0; i < queues.length && messages < batchSize && effort.left > 0; i++) {
+    for (let i = 0; i < queues.length && messages < batchSize && scanBudget.left > 0; i++) {
       const lock = queues[(first + i) % queues.length]!;
       const heldMs = heldFor?.(lock.queueId) ?? 0;
       if (heldMs > 0) {
-        lookAgainAtMs = Math.min(lookAgainAtMs, this.#options.clock.wallMs() + heldMs);
+        recheckAtMs = Math.min(recheckAtMs, this.#options.clock.wallMs() + heldMs);
         continue;
       }
-      const restsUntilMs = isLarge ? this.#restsUntil(topic, group, lock) : null;
-      if (restsUntilMs !== null) {
-        lookAgainAtMs = Math.min(lookAgainAtMs, restsUntilMs);
+      const idleUntilMs = isLarge ? this.#idleUntil(topic, group, lock) : null;
+      if (idleUntilMs !== null) {
+        recheckAtMs = Math.min(recheckAtMs, idleUntilMs);
         continue;
       }
       const behind = lock.open;
@@ -111,10 +111,10 @@ export class Planner {
       const end = group.config.fifo ? this.#openEnd(call, topic, group, own, lock) : Infinity;
       if (end !== Infinity) {
         const lookAtMs = this.#options.clock.wallMs() + OTHER_QUEUES_LOOK_MS;
-        lookAgainAtMs = Math.min(lookAgainAtMs, lookAtMs);
+        recheckAtMs = Math.min(recheckAtMs, lookAtMs);
       }
-      const so = { effort, messages, sizeBytes, behind, recordAtHand, openEnd: end };
-      const plan = this.#planQueue(call, topic, group, lock, so);
+      const totals = { scanBudget, messages, sizeBytes, behind, cachedRecordLookup, openEnd: end };
+      const plan = this.#planQueue(call, topic, group, lock, totals);
       const { selection } = plan;
       if (behind !== null) {
         // The earlier calls' proposal may still fail, so this call must scan again afterwards.
@@ -122,7 +122,7 @@ export class Planner {
         if (!selection.hasWork) continue;
         together = behind.calls;
       }
-      lookAgainAtMs = Math.min(lookAgainAtMs, selection.lookAgainAtMs);
+      recheckAtMs = Math.min(recheckAtMs, selection.recheckAtMs);
       if (selection.limited) limitedQueues++;
       if (!selection.hasWork) {
         this.#scanned(call, lock, selection.endOffset);
@@ -139,21 +139,21 @@ export class Planner {
     if (plans.length > 0) return plans;
     if (unread !== null) return [unread];
     // If the filter used up the scan budget, serve other calls and then continue immediately.
-    return effort.left <= 0 ? this.#options.clock.wallMs() : lookAgainAtMs;
+    return scanBudget.left <= 0 ? this.#options.clock.wallMs() : recheckAtMs;
   }
 
   /** Scans a locked queue again after more records were loaded for the filter. */
-  planAgain(call: ReceiveCall, plan: QueuePlan, recordAtHand: RecordAtHand): void {
+  planAgain(call: ReceiveCall, plan: QueuePlan, cachedRecordLookup: CachedRecordLookup): void {
     const { lock, topic, group, openEnd: end } = plan;
-    const so = {
-      effort: { left: EFFORT_MAX },
+    const totals = {
+      scanBudget: { left: SCAN_BUDGET },
       messages: 0,
       sizeBytes: 0,
       behind: null,
-      recordAtHand,
+      cachedRecordLookup,
       openEnd: end,
     };
-    const request = this.#request(call, topic, group, lock, so);
+    const request = this.#request(call, topic, group, lock, totals);
     const row = this.#options.tables.delivery(call.group, call.topic, lock.queueId);
     plan.selection = select(request, row?.state ?? null, lock.scanFrom);
     if (!plan.selection.hasWork) this.#scanned(call, lock, plan.selection.endOffset);
@@ -171,7 +171,7 @@ export class Planner {
    * @returns the wall-clock time at which a message may become visible again; null if the queue
    *   must be scanned
    */
-  #restsUntil(topic: TopicRow, group: GroupRow, lock: QueueLock): number | null {
+  #idleUntil(topic: TopicRow, group: GroupRow, lock: QueueLock): number | null {
     const { clock, settings } = this.#options;
     if (lock.lite || lock.locked) return null;
     const { name } = topic.config;
@@ -179,7 +179,7 @@ export class Planner {
     const row = group.deliveries.get(name, lock.queueId, group.config.fifo);
     if (row === undefined) return endOffset === 0 ? Infinity : null;
     const { state } = row;
-    const scanFrom = isLeaving(topic, lock) ? 0 : lock.scanFrom;
+    const scanFrom = isBeingRemoved(topic, lock) ? 0 : lock.scanFrom;
     const isPast = endOffset <= Math.max(state.nextOffset, scanFrom);
     if (!isPast || lock.epoch !== deliveryEpoch(topic, group, row)) return null;
     if (state.quiet) return Infinity;
@@ -209,7 +209,7 @@ export class Planner {
     topic: TopicRow,
     group: GroupRow,
     lock: QueueLock,
-    so: LookSoFar,
+    totals: ScanTotals,
   ): QueuePlan {
     const { fifo } = group.config;
     const row = group.deliveries.get(call.topic, lock.queueId, fifo);
@@ -219,9 +219,9 @@ export class Planner {
     lock.epoch = epoch;
     const state = row?.state ?? null;
     const shareable = !fifo && state?.kind !== 'ordered' && !lock.lite;
-    const request = this.#request(call, topic, group, lock, so);
+    const request = this.#request(call, topic, group, lock, totals);
     const selection = select(request, state, lock.scanFrom);
-    return { lock, topic, group, epoch, shareable, openEnd: so.openEnd, selection };
+    return { lock, topic, group, epoch, shareable, openEnd: totals.openEnd, selection };
   }
 
   #request(
@@ -229,7 +229,7 @@ export class Planner {
     topic: TopicRow,
     group: GroupRow,
     lock: QueueLock,
-    so: LookSoFar,
+    totals: ScanTotals,
   ): SelectRequest {
     const { tables, consumeQueues, clock, settings, placement } = this.#options;
     const { filter, attemptId } = call.request;
@@ -241,19 +241,19 @@ export class Planner {
       topic: call.topic,
       queueId: lock.queueId,
       group: group.config,
-      behind: so.behind,
+      behind: totals.behind,
       filter: askRecords ? { ...filter, tagHashes: null } : filter,
-      recordAtHand: so.recordAtHand,
-      openEnd: so.openEnd,
+      cachedRecordLookup: totals.cachedRecordLookup,
+      openEnd: totals.openEnd,
       skipRecordMin:
-        isLeaving(topic, lock) || placement.isAwaited(topic, lock.queueId, committedOffset)
+        isBeingRemoved(topic, lock) || placement.isAwaited(topic, lock.queueId, committedOffset)
           ? 1
           : SKIP_RECORD_MIN,
-      effort: so.effort,
+      scanBudget: totals.scanBudget,
       attemptId,
-      countMax: call.batchSizeMax - so.messages,
-      bytesMax: consumeLimits.receiveFrameSizeBytesMax - so.sizeBytes,
-      firstAlways: so.messages === 0,
+      countMax: call.batchSizeMax - totals.messages,
+      bytesMax: consumeLimits.receiveFrameSizeBytesMax - totals.sizeBytes,
+      firstAlways: totals.messages === 0,
       openMax: settings.maxOpenMessages,
       nowMs: Math.max(clock.wallMs(), tables.appliedAtMs),
       preferFresh: lock.deliveries % 4 === 3,
@@ -319,7 +319,7 @@ export class Planner {
  * Whether the queue is being removed from its topic. Removal waits until every consumer group has
  * committed the queue's end, so progress from skipped messages must be written immediately.
  */
-function isLeaving({ config }: TopicRow, { queueId, lite }: QueueLock): boolean {
+function isBeingRemoved({ config }: TopicRow, { queueId, lite }: QueueLock): boolean {
   return queueId >= config.queues && !lite;
 }
 

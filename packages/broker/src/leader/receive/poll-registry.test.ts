@@ -18,7 +18,7 @@ class TestPoll implements Poll {
   clientId: string | null = null;
   readonly queueId: number | null;
   readonly filterKey: string;
-  lookAgainAtMs = Infinity;
+  recheckAtMs = Infinity;
 
   constructor(
     name: string,
@@ -36,7 +36,7 @@ class TestPoll implements Poll {
 
   attempt(): number | null {
     attempts++;
-    if (messages === 0) return this.lookAgainAtMs;
+    if (messages === 0) return this.recheckAtMs;
     messages--;
     events.push(`${this.name} served`);
     return null;
@@ -51,8 +51,8 @@ class TestPoll implements Poll {
   }
 }
 
-function park(poll: TestPoll, forMs = 1_000, lookAgainAtMs = Infinity): TestPoll {
-  polls.park(poll, clock.monotonicMs() + forMs, lookAgainAtMs);
+function park(poll: TestPoll, forMs = 1_000, recheckAtMs = Infinity): TestPoll {
+  polls.park(poll, clock.monotonicMs() + forMs, recheckAtMs);
   return poll;
 }
 
@@ -144,7 +144,7 @@ describe('the poll registry', () => {
 
   test('a wake-up moves the next look to what the attempt found', async () => {
     const poll = park(new TestPoll('a'), 60_000);
-    poll.lookAgainAtMs = clock.wallMs() + 3_000;
+    poll.recheckAtMs = clock.wallMs() + 3_000;
     polls.wake('t', 'g');
     messages = 1;
     await clock.advance(2_999);

@@ -1,6 +1,6 @@
 import { MqError, type Clock } from '@raftmq/base';
 import { type DueItem } from '../../state/common/due-queue.js';
-import { type StateNews } from '../../state/tables/tables.js';
+import { type ApplyEffects } from '../../state/tables/tables.js';
 import { Alarm } from '../common/alarm.js';
 
 /** A long polling receive or pull call that waits for messages. */
@@ -30,7 +30,7 @@ export interface Poll {
 /** The position of a waiting poll in the registry. */
 export interface PollPlace extends DueItem {
   readonly poll: Poll;
-  readonly line: Line;
+  readonly waitQueue: WaitQueue;
 }
 
 /** A consumer of lite topics. */
@@ -47,26 +47,26 @@ export interface PollLimits {
 }
 
 /** Polls that the same messages can serve, oldest first. */
-interface Line extends DueItem {
+interface WaitQueue extends DueItem {
   readonly key: string;
-  readonly party: Party;
+  readonly pollGroup: PollGroup;
   readonly polls: Set<Poll>;
 }
 
 /** All wait queues on one topic of one consumer group, or of one consumer of lite topics. */
-interface Party {
+interface PollGroup {
   readonly topic: string;
   readonly group: string;
   readonly clientId: string | null;
-  readonly lines: Map<string, Line>;
+  readonly waitQueues: Map<string, WaitQueue>;
   /** Counts of waiting polls: index 0 for polls on all queues, then one index per queue. */
   readonly counts: number[];
 }
 
 /** The waiters on one topic: groups by name, and consumers of lite topics by {@link clientKey}. */
-interface Parties {
-  readonly groups: Map<string, Party>;
-  readonly clients: Map<string, Party>;
+interface TopicWaiters {
+  readonly groups: Map<string, PollGroup>;
+  readonly clients: Map<string, PollGroup>;
 }
 
 /**
@@ -79,15 +79,15 @@ interface Parties {
 export class PollRegistry {
   readonly #clock: Clock;
   readonly #limits: PollLimits;
-  readonly #topics = new Map<string, Parties>();
+  readonly #topics = new Map<string, TopicWaiters>();
   readonly #deadlines: Alarm<PollPlace>;
-  readonly #lookAgain: Alarm<Line>;
+  readonly #recheck: Alarm<WaitQueue>;
   #size = 0;
   /** Changed topics and the affected consumer groups; null means all groups. */
-  #news = new Map<string, Set<string> | null>();
+  #changedTopics = new Map<string, Set<string> | null>();
   /** Consumer groups whose polls must be retried in all topics. */
-  #groupNews = new Set<string>();
-  #clientNews: LiteClient[] = [];
+  #changedGroups = new Set<string>();
+  #changedClients: LiteClient[] = [];
 
   constructor(clock: Clock, limits: PollLimits) {
     this.#clock = clock;
@@ -96,7 +96,7 @@ export class PollRegistry {
       this.remove(place.poll);
       place.poll.timedOut();
     });
-    this.#lookAgain = new Alarm(clock, (line) => this.#serve(line));
+    this.#recheck = new Alarm(clock, (waitQueue) => this.#serve(waitQueue));
   }
 
   /** The number of waiting polls. */
@@ -107,30 +107,30 @@ export class PollRegistry {
   /**
    * Suspends a poll until it is woken or times out.
    * @param deadlineMs the long polling timeout, on the monotonic clock
-   * @param lookAgainAtMs the wall-clock time that the poll's last attempt returned
+   * @param recheckAtMs the wall-clock time that the poll's last attempt returned
    * @throws MqError TOO_MANY_REQUESTS if too many polls are waiting
    */
-  park(poll: Poll, deadlineMs: number, lookAgainAtMs: number): void {
-    const party = this.#party(poll);
+  park(poll: Poll, deadlineMs: number, recheckAtMs: number): void {
+    const pollGroup = this.#pollGroup(poll);
     const queueKey = (poll.queueId ?? -1) + 1;
-    const waiting = party.counts[queueKey] ?? 0;
+    const waiting = pollGroup.counts[queueKey] ?? 0;
     if (this.#size >= this.#limits.maxPollers || waiting >= this.#limits.maxPollersPerQueue) {
-      this.#dropIfEmpty(party);
+      this.#dropIfEmpty(pollGroup);
       throw new MqError(
         'TOO_MANY_REQUESTS',
         `polling full: ${waiting} polls of group ${poll.group} wait on topic ${poll.topic}, ${this.#size} in all; ` +
           'use fewer polling threads or a larger batch size',
       );
     }
-    party.counts[queueKey] = waiting + 1;
+    pollGroup.counts[queueKey] = waiting + 1;
     this.#size++;
-    const line = lineOf(party, poll.filterKey);
-    line.polls.add(poll);
-    const place: PollPlace = { poll, line, dueMs: deadlineMs, heapIndex: -1 };
+    const waitQueue = waitQueueOf(pollGroup, poll.filterKey);
+    waitQueue.polls.add(poll);
+    const place: PollPlace = { poll, waitQueue, dueMs: deadlineMs, heapIndex: -1 };
     poll.place = place;
     this.#deadlines.set(place, deadlineMs);
-    const dueMs = this.#monotonic(lookAgainAtMs);
-    if (line.heapIndex < 0 || dueMs < line.dueMs) this.#lookAgain.set(line, dueMs);
+    const dueMs = this.#monotonic(recheckAtMs);
+    if (waitQueue.heapIndex < 0 || dueMs < waitQueue.dueMs) this.#recheck.set(waitQueue, dueMs);
   }
 
   /** Removes a poll. Does nothing if the poll is not waiting. */
@@ -139,34 +139,34 @@ export class PollRegistry {
     if (place === null) return;
     poll.place = null;
     this.#deadlines.clear(place);
-    const { line } = place;
-    const { party } = line;
-    line.polls.delete(poll);
+    const { waitQueue } = place;
+    const { pollGroup } = waitQueue;
+    waitQueue.polls.delete(poll);
     this.#size--;
-    party.counts[(poll.queueId ?? -1) + 1]!--;
-    if (line.polls.size > 0) return;
-    this.#lookAgain.clear(line);
-    party.lines.delete(line.key);
-    this.#dropIfEmpty(party);
+    pollGroup.counts[(poll.queueId ?? -1) + 1]!--;
+    if (waitQueue.polls.size > 0) return;
+    this.#recheck.clear(waitQueue);
+    pollGroup.waitQueues.delete(waitQueue.key);
+    this.#dropIfEmpty(pollGroup);
   }
 
   /**
    * Wakes the polls affected by applied entries. The wake-up runs in a microtask after the Raft
    * driver returns, so each poll is retried once for any number of entries.
    */
-  applied({ arrivals, groupsChanged, touched }: StateNews): void {
+  applied({ arrivals, groupsChanged, touched }: ApplyEffects): void {
     if (this.#size === 0) return;
-    if (this.#news.size + this.#groupNews.size + this.#clientNews.length === 0)
-      queueMicrotask(() => this.#tellNews());
-    for (const topic of arrivals) this.#news.set(topic.config.name, null);
-    for (const group of groupsChanged) this.#groupNews.add(group);
+    if (this.#changedTopics.size + this.#changedGroups.size + this.#changedClients.length === 0)
+      queueMicrotask(() => this.#wakeAffected());
+    for (const topic of arrivals) this.#changedTopics.set(topic.config.name, null);
+    for (const group of groupsChanged) this.#changedGroups.add(group);
     for (const { topic, group, clientId } of touched) {
       if (clientId !== undefined) {
-        this.#clientNews.push({ topic, group, clientId });
+        this.#changedClients.push({ topic, group, clientId });
         continue;
       }
-      const groups = this.#news.get(topic);
-      if (groups === undefined) this.#news.set(topic, new Set([group]));
+      const groups = this.#changedTopics.get(topic);
+      if (groups === undefined) this.#changedTopics.set(topic, new Set([group]));
       else groups?.add(group);
     }
   }
@@ -175,20 +175,22 @@ export class PollRegistry {
   wake(topic: string, group: string | null): void {
     const groups = this.#topics.get(topic)?.groups;
     if (groups === undefined) return;
-    if (group === null) for (const party of [...groups.values()]) this.#serveParty(party);
-    else this.#serveParty(groups.get(group));
+    if (group === null)
+      for (const pollGroup of [...groups.values()]) this.#servePollGroup(pollGroup);
+    else this.#servePollGroup(groups.get(group));
   }
 
   /** Retries the polls of a consumer of lite topics. */
   wakeClient({ topic, group, clientId }: LiteClient): void {
-    this.#serveParty(this.#topics.get(topic)?.clients.get(clientKey(group, clientId)));
+    this.#servePollGroup(this.#topics.get(topic)?.clients.get(clientKey(group, clientId)));
   }
 
   /** Retries all polls of a consumer group after its configuration changed. */
   wakeGroup(group: string): void {
     for (const { groups, clients } of [...this.#topics.values()]) {
-      this.#serveParty(groups.get(group));
-      for (const party of [...clients.values()]) if (party.group === group) this.#serveParty(party);
+      this.#servePollGroup(groups.get(group));
+      for (const pollGroup of [...clients.values()])
+        if (pollGroup.group === group) this.#servePollGroup(pollGroup);
     }
   }
 
@@ -196,8 +198,8 @@ export class PollRegistry {
   failAll(error: MqError, topic: string | null = null): void {
     for (const [name, { groups, clients }] of [...this.#topics]) {
       if (topic !== null && name !== topic) continue;
-      const polls = [...groups.values(), ...clients.values()].flatMap((party) =>
-        [...party.lines.values()].flatMap((line) => [...line.polls]),
+      const polls = [...groups.values(), ...clients.values()].flatMap((pollGroup) =>
+        [...pollGroup.waitQueues.values()].flatMap((waitQueue) => [...waitQueue.polls]),
       );
       for (const poll of polls) {
         this.remove(poll);
@@ -209,34 +211,34 @@ export class PollRegistry {
   /** Cancels all timers. Call {@link failAll} first. */
   stop(): void {
     this.#deadlines.stop();
-    this.#lookAgain.stop();
+    this.#recheck.stop();
   }
 
-  #tellNews(): void {
-    const news = this.#news;
-    const groupNews = this.#groupNews;
-    this.#news = new Map();
-    this.#groupNews = new Set();
-    const clientNews = this.#clientNews;
-    this.#clientNews = [];
-    for (const [topic, groups] of news) {
+  #wakeAffected(): void {
+    const changedTopics = this.#changedTopics;
+    const changedGroups = this.#changedGroups;
+    this.#changedTopics = new Map();
+    this.#changedGroups = new Set();
+    const changedClients = this.#changedClients;
+    this.#changedClients = [];
+    for (const [topic, groups] of changedTopics) {
       if (groups === null) this.wake(topic, null);
       else for (const group of groups) this.wake(topic, group);
     }
-    for (const group of groupNews) this.wakeGroup(group);
-    for (const client of clientNews) this.wakeClient(client);
+    for (const group of changedGroups) this.wakeGroup(group);
+    for (const client of changedClients) this.wakeClient(client);
   }
 
-  #serveParty(party: Party | undefined): void {
-    if (party === undefined) return;
-    for (const line of [...party.lines.values()]) this.#serve(line);
+  #servePollGroup(pollGroup: PollGroup | undefined): void {
+    if (pollGroup === undefined) return;
+    for (const waitQueue of [...pollGroup.waitQueues.values()]) this.#serve(waitQueue);
   }
 
-  #serve(line: Line): void {
-    for (const poll of line.polls) {
-      const lookAgainAtMs = poll.attempt();
-      if (lookAgainAtMs !== null) {
-        this.#lookAgain.set(line, this.#monotonic(lookAgainAtMs));
+  #serve(waitQueue: WaitQueue): void {
+    for (const poll of waitQueue.polls) {
+      const recheckAtMs = poll.attempt();
+      if (recheckAtMs !== null) {
+        this.#recheck.set(waitQueue, this.#monotonic(recheckAtMs));
         return;
       }
       this.remove(poll);
@@ -248,35 +250,35 @@ export class PollRegistry {
     return this.#clock.monotonicMs() + Math.max(0, atWallMs - this.#clock.wallMs());
   }
 
-  #party({ topic, group, clientId }: Poll): Party {
-    let parties = this.#topics.get(topic);
-    if (parties === undefined) {
-      parties = { groups: new Map(), clients: new Map() };
-      this.#topics.set(topic, parties);
+  #pollGroup({ topic, group, clientId }: Poll): PollGroup {
+    let waiters = this.#topics.get(topic);
+    if (waiters === undefined) {
+      waiters = { groups: new Map(), clients: new Map() };
+      this.#topics.set(topic, waiters);
     }
-    const [among, key] = placeOf(parties, group, clientId);
-    let party = among.get(key);
-    if (party === undefined) {
-      party = { topic, group, clientId, lines: new Map(), counts: [0] };
-      among.set(key, party);
+    const [among, key] = placeOf(waiters, group, clientId);
+    let pollGroup = among.get(key);
+    if (pollGroup === undefined) {
+      pollGroup = { topic, group, clientId, waitQueues: new Map(), counts: [0] };
+      among.set(key, pollGroup);
     }
-    return party;
+    return pollGroup;
   }
 
-  #dropIfEmpty({ topic, group, clientId, lines }: Party): void {
-    const parties = this.#topics.get(topic);
-    if (lines.size > 0 || parties === undefined) return;
-    const [among, key] = placeOf(parties, group, clientId);
+  #dropIfEmpty({ topic, group, clientId, waitQueues }: PollGroup): void {
+    const waiters = this.#topics.get(topic);
+    if (waitQueues.size > 0 || waiters === undefined) return;
+    const [among, key] = placeOf(waiters, group, clientId);
     among.delete(key);
-    if (parties.groups.size + parties.clients.size === 0) this.#topics.delete(topic);
+    if (waiters.groups.size + waiters.clients.size === 0) this.#topics.delete(topic);
   }
 }
 
 function placeOf(
-  { groups, clients }: Parties,
+  { groups, clients }: TopicWaiters,
   group: string,
   clientId: string | null,
-): readonly [among: Map<string, Party>, key: string] {
+): readonly [among: Map<string, PollGroup>, key: string] {
   return clientId === null ? [groups, group] : [clients, clientKey(group, clientId)];
 }
 
@@ -284,11 +286,11 @@ function clientKey(group: string, clientId: string): string {
   return `${group}/${clientId}`;
 }
 
-function lineOf(party: Party, key: string): Line {
-  let line = party.lines.get(key);
-  if (line === undefined) {
-    line = { key, party, polls: new Set(), dueMs: Infinity, heapIndex: -1 };
-    party.lines.set(key, line);
+function waitQueueOf(pollGroup: PollGroup, key: string): WaitQueue {
+  let waitQueue = pollGroup.waitQueues.get(key);
+  if (waitQueue === undefined) {
+    waitQueue = { key, pollGroup, polls: new Set(), dueMs: Infinity, heapIndex: -1 };
+    pollGroup.waitQueues.set(key, waitQueue);
   }
-  return line;
+  return waitQueue;
 }

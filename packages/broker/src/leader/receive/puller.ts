@@ -5,7 +5,7 @@ import { type PullRequest, type PullResult } from '../../messaging.js';
 import { type Tables } from '../../state/tables/tables.js';
 import { groupGone, isPaused } from '../metadata/group-behavior.js';
 import { type MessagingProbe } from '../common/probe.js';
-import { type ReadableQueues } from '../../state/kept-queues.js';
+import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { scanQueue, type Candidate } from './selection.js';
 import { isExpired, readRecords, type RecordLog } from './selected-records.js';
 import { WaitingCall, type WaitingCaller } from './waiting-calls.js';
@@ -88,11 +88,11 @@ export class Puller {
     const { clock, polls, probe } = this.#options;
     const refusal = this.#options.refusal();
     if (refusal !== null) return call.failed(refusal);
-    const lookAgainAtMs = this.attempt(call);
-    if (lookAgainAtMs === null) return;
+    const recheckAtMs = this.attempt(call);
+    if (recheckAtMs === null) return;
     if (call.deadlineMs <= clock.monotonicMs()) return call.timedOut();
     try {
-      polls.park(call, call.deadlineMs, lookAgainAtMs);
+      polls.park(call, call.deadlineMs, recheckAtMs);
     } catch (error) {
       probe.receivesRefused++;
       call.failed(error);
@@ -109,9 +109,9 @@ export class Puller {
       const read = readRecords(log, candidates);
       const records = Array.isArray(read) ? read : await read;
       const nowMs = clock.wallMs();
-      const mayLeave = (record: Buffer): boolean =>
+      const isDeliverable = (record: Buffer): boolean =>
         passesFilter(call.request.filter, record) && !isExpired(record, call.topic, nowMs, probe);
-      const wanted = pick(call, candidates, records, endOffset, mayLeave);
+      const wanted = pick(call, candidates, records, endOffset, isDeliverable);
       if (wanted.length > 0) {
         probe.messagesPulled += wanted.length;
         call.found(wanted);
@@ -131,14 +131,14 @@ function pick(
   candidates: readonly Candidate[],
   records: readonly (Buffer | null)[],
   endOffset: number,
-  mayLeave: (record: Buffer) => boolean,
+  isDeliverable: (record: Buffer) => boolean,
 ): Buffer[] {
   const { batchSize } = call.request;
   const wanted: Buffer[] = [];
   for (let i = 0; i < candidates.length; i++) {
     const record = records[i]!;
     // null means that retention deleted the record after the ConsumeQueue was read.
-    if (record === null || !mayLeave(record)) continue;
+    if (record === null || !isDeliverable(record)) continue;
     if (wanted.length === batchSize) {
       call.nextOffset = candidates[i]!.offset;
       return wanted;

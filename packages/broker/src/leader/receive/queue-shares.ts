@@ -94,7 +94,7 @@ export class QueueShares {
     for (const name of group === null ? this.#groups.keys() : [group]) {
       const topics = [...(this.#groups.get(name)?.values() ?? [])];
       if (topics.filter(({ receivers }) => receivers.delete(clientId)).length > 0)
-        this.#tellChange(name);
+        this.#notifyChange(name);
     }
   }
 
@@ -207,10 +207,10 @@ export class QueueShares {
       if (receivers.size >= RECEIVERS_MAX) return;
     }
     receivers.set(clientId, Math.max(knownUntilMs, untilMs));
-    if (knownUntilMs <= nowMs) this.#tellChange(group);
+    if (knownUntilMs <= nowMs) this.#notifyChange(group);
   }
 
-  #tellChange(group: string): void {
+  #notifyChange(group: string): void {
     this.#options.probe.sharesChanged++;
     this.#changed(group);
   }

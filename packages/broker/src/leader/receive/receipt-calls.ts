@@ -36,7 +36,7 @@ export class ReceiptCalls implements ReceiptMessaging {
     targets: readonly AckTarget[],
   ): Promise<readonly (MqError | null)[]> {
     const { leadership, secret, proposer, probe } = this.#options;
-    leadership.need();
+    leadership.requireLeader();
     const responses: (MqError | null)[] = new Array<MqError | null>(targets.length).fill(null);
     /** Keyed by queue id, or by its bitwise complement for the group's retry topic. */
     const byQueue = new Map<number, { readonly at: number[]; readonly targets: LeasedOffset[] }>();
@@ -86,7 +86,7 @@ export class ReceiptCalls implements ReceiptMessaging {
     suspend: boolean,
   ): Promise<string> {
     const { leadership, secret, proposer, probe } = this.#options;
-    leadership.need();
+    leadership.requireLeader();
     const { receipt, topic } = this.#parse(target, group, named);
     const { queueId, queueOffset, leaseId, attempt } = receipt;
     const result = (await proposer.command({
@@ -115,7 +115,7 @@ export class ReceiptCalls implements ReceiptMessaging {
     cause?: DeadLetterCause,
   ): Promise<void> {
     const { leadership, tables, deadLetters, probe } = this.#options;
-    leadership.need();
+    leadership.requireLeader();
     if (!tables.groups.has(group)) {
       throw new MqError('CONSUMER_GROUP_NOT_FOUND', `consumer group ${group} does not exist`);
     }

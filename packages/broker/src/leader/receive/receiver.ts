@@ -23,16 +23,16 @@ import { type MessagingSettings } from '../common/settings.js';
 import { type DeadLetters } from '../dead-letters/dead-letters.js';
 import { type Placement } from '../placement/placement.js';
 import { groupGone, isPaused } from '../metadata/group-behavior.js';
-import { type Attempts } from './attempts.js';
+import { type ReceiveDeduplicator } from './receive-deduplicator.js';
 import { Leases, type LoadedCall, type LoadedPlan } from './leases.js';
 import { FilterSkipTracker } from './filter-skip-tracker.js';
 import { Planner } from './planner.js';
 import { type PollRegistry } from './poll-registry.js';
 import { QueueLocks, type PlannedCall, type QueuePlan } from './queue-locks.js';
 import { type QueueShares } from './queue-shares.js';
-import { type Renewals } from './renewals.js';
+import { type LeaseRenewer } from './lease-renewer.js';
 import { SelectedRecords, type RecordLog } from './selected-records.js';
-import { type RecordAtHand } from './selection.js';
+import { type CachedRecordLookup } from './selection.js';
 import { ReceiveCall, type ReceiveServer } from './waiting-calls.js';
 
 export interface ReceiverOptions {
@@ -42,8 +42,8 @@ export interface ReceiverOptions {
   readonly proposer: RecordsProposer;
   readonly deadLetters: DeadLetters;
   readonly secret: ReceiptSecret;
-  readonly attempts: Attempts;
-  readonly renewals: Renewals;
+  readonly attempts: ReceiveDeduplicator;
+  readonly renewals: LeaseRenewer;
   readonly placement: Placement;
   readonly shares: QueueShares;
   readonly polls: PollRegistry;
@@ -65,13 +65,13 @@ const READ_ROUNDS_MAX = 16;
  * after that, or finds no message, long polls in the {@link PollRegistry}.
  */
 export class Receiver implements ReceiveServer {
-  readonly attempts: Attempts;
+  readonly attempts: ReceiveDeduplicator;
   readonly #options: ReceiverOptions;
   readonly #locks = new QueueLocks();
   readonly #skipped: FilterSkipTracker;
   readonly #planner: Planner;
   readonly #leases: Leases;
-  readonly #cached: RecordAtHand = (position, sizeBytes) =>
+  readonly #cached: CachedRecordLookup = (position, sizeBytes) =>
     this.#options.log.cachedRecord(position, sizeBytes) ?? undefined;
 
   constructor(options: ReceiverOptions) {
@@ -118,7 +118,7 @@ export class Receiver implements ReceiveServer {
           break;
         }
         await before;
-        leadership.need();
+        leadership.requireLeader();
       }
     } catch (error) {
       call.failed(error);
@@ -135,7 +135,7 @@ export class Receiver implements ReceiveServer {
       () => call.respond([]),
       (error: unknown) => call.failed(error),
     );
-    void responded.then(() => call.landed());
+    void responded.then(() => call.proposalSettled());
   }
 
   attempt(call: ReceiveCall): number | null {
@@ -191,8 +191,8 @@ export class Receiver implements ReceiveServer {
   /** Tries to serve the call now, and starts long polling if there is no message. */
   #serve(call: ReceiveCall): void {
     const { clock, polls, probe, settings } = this.#options;
-    const lookAgainAtMs = this.attempt(call);
-    if (lookAgainAtMs === null) return;
+    const recheckAtMs = this.attempt(call);
+    if (recheckAtMs === null) return;
     let { deadlineMs } = call;
     if (call.sawLocked && call.request.pollingMs === 0) deadlineMs += settings.queueLockWaitMs;
     if (call.sawLimit) {
@@ -201,7 +201,7 @@ export class Receiver implements ReceiveServer {
     }
     if (deadlineMs <= clock.monotonicMs()) return call.timedOut();
     try {
-      polls.park(call, deadlineMs, lookAgainAtMs);
+      polls.park(call, deadlineMs, recheckAtMs);
     } catch (error) {
       probe.receivesRefused++;
       call.failed(error);
@@ -231,8 +231,8 @@ export class Receiver implements ReceiveServer {
     }
     for (let i = 0; i < calls.length; i++) {
       const { call } = calls[i]!;
-      if (delivered[i] !== true) this.#goOn(call);
-      call.landed();
+      if (delivered[i] !== true) this.#retry(call);
+      call.proposalSettled();
     }
     // Wake the calls that found the queues locked.
     const { topic, group, clientId } = calls[0]!.call;
@@ -251,7 +251,7 @@ export class Receiver implements ReceiveServer {
   }
 
   /** Retries a call whose delivery contained no message. */
-  #goOn(call: ReceiveCall): void {
+  #retry(call: ReceiveCall): void {
     if (call.settled) return;
     const { clock, leadership } = this.#options;
     // A filter can skip messages indefinitely, so stop here. The next call resumes the scan.
@@ -295,7 +295,7 @@ export class Receiver implements ReceiveServer {
       const { unread, hasWork } = plan.selection;
       if (unread.length === 0 || hasWork || call.settled) return;
       await records.read(unread);
-      this.#planner.planAgain(call, plan, records.atHand);
+      this.#planner.planAgain(call, plan, records.lookUpCached);
     }
   }
 

@@ -7,7 +7,7 @@ import {
   type MessageFilter,
 } from '@raftmq/protocol';
 import { type MessagingProbe } from '../common/probe.js';
-import { type Candidate, type RecordAtHand, type Selection } from './selection.js';
+import { type Candidate, type CachedRecordLookup, type Selection } from './selection.js';
 
 export type RecordLog = Pick<CommitLogReader, 'cachedRecord' | 'readRecord'>;
 
@@ -45,7 +45,7 @@ export class SelectedRecords {
     this.#probe = probe;
   }
 
-  readonly atHand: RecordAtHand = (position, sizeBytes) => {
+  readonly lookUpCached: CachedRecordLookup = (position, sizeBytes) => {
     const read = this.#read.get(position);
     return read === undefined ? (this.#log.cachedRecord(position, sizeBytes) ?? undefined) : read;
   };
@@ -67,7 +67,7 @@ export class SelectedRecords {
     const keep = ({ offset }: Candidate, record: Buffer | null, passes: boolean): void => {
       if (
         record !== null &&
-        this.#mayLeave(record, wanted) &&
+        this.#isDeliverable(record, wanted) &&
         (passes || passesFilter(filter, record))
       )
         records.set(offset, record);
@@ -77,7 +77,7 @@ export class SelectedRecords {
       // The scan has already applied the SQL filter to new messages.
       const passes = filter.sql !== null && candidates === fresh;
       for (const candidate of candidates) {
-        const record = this.atHand(candidate.position, candidate.sizeBytes);
+        const record = this.lookUpCached(candidate.position, candidate.sizeBytes);
         if (record === undefined) missing.push(candidate);
         else keep(candidate, record, passes);
       }
@@ -90,7 +90,7 @@ export class SelectedRecords {
     return { records, dropped };
   }
 
-  #mayLeave(record: Buffer, { topic, lite, nowMs }: WantedRecords): boolean {
+  #isDeliverable(record: Buffer, { topic, lite, nowMs }: WantedRecords): boolean {
     if (lite !== null && storedLiteTopic(record) !== lite) return false;
     return !isExpired(record, topic, nowMs, this.#probe);
   }

@@ -9,7 +9,7 @@ import { newDelivery, type Delivery } from '../../state/deliveries/rows.js';
  * Returns a record without I/O: null if the log no longer has it, undefined if it must be read from
  * disk.
  */
-export type RecordAtHand = (position: number, sizeBytes: number) => Buffer | null | undefined;
+export type CachedRecordLookup = (position: number, sizeBytes: number) => Buffer | null | undefined;
 
 /** A message that may be delivered. Its record has not been read yet. */
 export interface Candidate {
@@ -30,7 +30,7 @@ export interface Selection {
   readonly endOffset: number;
   /** Whether there are messages to deliver, drop or dead-letter, or enough skipped ones to log. */
   readonly hasWork: boolean;
-  readonly lookAgainAtMs: number;
+  readonly recheckAtMs: number;
   readonly limited: boolean;
   readonly sizeBytes: number;
   /** Whether the call must not read more queues, because of a {@link isSuspectedPoison} message. */
@@ -54,7 +54,7 @@ export interface SelectRequest {
   /** What earlier calls in the same proposal take; null for the first call and for FIFO queues. */
   readonly behind: TakenBefore | null;
   readonly filter: MessageFilter;
-  readonly recordAtHand: RecordAtHand;
+  readonly cachedRecordLookup: CachedRecordLookup;
   /**
    * New messages at or after this offset may not be delivered yet; Infinity if there is no limit.
    */
@@ -62,7 +62,7 @@ export interface SelectRequest {
   /** The number of skipped messages from which the progress is written to the log. */
   readonly skipRecordMin: number;
   /** The scan budget, shared by all queues of one call. */
-  readonly effort: Effort;
+  readonly scanBudget: ScanBudget;
   readonly attemptId: string | null;
   readonly countMax: number;
   /** The limit for all records together. With `firstAlways`, the first record may exceed it. */
@@ -78,10 +78,10 @@ export interface SelectRequest {
 const SCAN_CHUNK = 256;
 /**
  * The budget of one scan, about 1 ms. A ConsumeQueue entry costs 1, and a record that the filter
- * evaluates costs `RECORD_EFFORT`.
+ * evaluates costs `RECORD_SCAN_COST`.
  */
-export const EFFORT_MAX = 20_000;
-const RECORD_EFFORT = 10;
+export const SCAN_BUDGET = 20_000;
+const RECORD_SCAN_COST = 10;
 /** The count and size limits for one disk read by a filter. At least one record is read. */
 const READ_MAX = 64;
 const READ_BYTES_MAX = 2 * 1024 * 1024;
@@ -92,7 +92,7 @@ export const SKIP_RECORD_MIN = 1_024;
 const ATTEMPTS_TOGETHER_MAX = 2;
 
 /** The remaining scan budget; exhausted at 0 or below. */
-export interface Effort {
+export interface ScanBudget {
   left: number;
 }
 
@@ -123,12 +123,13 @@ export function select(
   const dropped: number[] = [];
   const ordered = state.kind === 'ordered';
   let again = plan.exhausted.length > 0 ? [] : lookUp(request, plan.retries, dropped);
-  const goesAlone = ({ offset }: Candidate): boolean => isDoubtful(state, offset, maxAttempts);
-  const doubtful = !ordered && again.some(goesAlone);
+  const goesAlone = ({ offset }: Candidate): boolean =>
+    isSuspectedPoison(state, offset, maxAttempts);
+  const hasPoison = !ordered && again.some(goesAlone);
   // Other messages go first periodically, and whenever the call already has messages.
-  const onlyDoubtful = doubtful && request.firstAlways && !preferFresh;
-  if (doubtful) again = again.filter((candidate) => goesAlone(candidate) === onlyDoubtful);
-  const countMax = onlyDoubtful ? 1 : request.countMax;
+  const onlyPoison = hasPoison && request.firstAlways && !preferFresh;
+  if (hasPoison) again = again.filter((candidate) => goesAlone(candidate) === onlyPoison);
+  const countMax = onlyPoison ? 1 : request.countMax;
   const share = countMax === 1 ? (preferFresh ? 0 : 1) : Math.ceil(countMax / 2);
   let used = 0;
   const takeRetries = (max: number): void => {
@@ -147,7 +148,7 @@ export function select(
       ? retries[retries.length - 1]!.offset + 1
       : scan.end;
   const nothing = retries.length + fresh.length + dropped.length === 0;
-  if (nothing && doubtful && preferFresh && request.firstAlways)
+  if (nothing && hasPoison && preferFresh && request.firstAlways)
     return select({ ...request, preferFresh: false }, delivery, scanFrom);
   const exhausted =
     nothing && scan.exhausted !== null ? [...plan.exhausted, scan.exhausted] : plan.exhausted;
@@ -164,10 +165,10 @@ export function select(
     exhausted,
     endOffset,
     hasWork: !nothing || exhausted.length > 0 || (newMax > 0 && behind === null && skipped()),
-    lookAgainAtMs: plan.lookAgainAtMs,
+    recheckAtMs: plan.recheckAtMs,
     limited: plan.limited,
     sizeBytes: budget.usedBytes,
-    isLast: doubtful || scan.metDoubtful,
+    isLast: hasPoison || scan.metPoison,
     unread: nothing ? scan.unread : [],
   };
 }
@@ -177,7 +178,7 @@ export function select(
  * several times, or has one attempt left. A client that fails to decode one message loses the whole
  * response, so such a message is delivered alone.
  */
-function isDoubtful(state: Delivery, offset: number, maxAttempts: number): boolean {
+function isSuspectedPoison(state: Delivery, offset: number, maxAttempts: number): boolean {
   const attempts = state.history(offset)?.attempts ?? 0;
   return attempts > 0 && attempts >= Math.min(ATTEMPTS_TOGETHER_MAX, maxAttempts - 1);
 }
@@ -189,13 +190,13 @@ function planBehind(
   state: Delivery,
   request: SelectRequest,
 ): DeliveryPlan {
-  const room = request.openMax - state.openCount - behind.freshCount;
+  const capacity = request.openMax - state.openCount - behind.freshCount;
   return {
     ...plan,
     retries: plan.retries.filter((offset) => !behind.again.has(offset)),
     exhausted: [],
     newFromOffset: Math.max(plan.newFromOffset, behind.endOffset),
-    newMax: Math.max(0, Math.min(request.countMax, room)),
+    newMax: Math.max(0, Math.min(request.countMax, capacity)),
   };
 }
 
@@ -249,7 +250,7 @@ class Scan {
   /** The offset of a message that matches the filter but has no attempts left. It ends the scan. */
   exhausted: number | null = null;
   /** Whether the scan ended at or just before a suspected poison message. */
-  metDoubtful = false;
+  metPoison = false;
   /** The next scan may begin where this one ends. */
   readonly remembers: boolean;
   readonly #request: SelectRequest;
@@ -264,14 +265,14 @@ class Scan {
 
   /** Whether the scan stopped early, for lack of budget or of records in memory. */
   get cut(): boolean {
-    return this.#request.effort.left <= 0 || this.unread.length > 0;
+    return this.#request.scanBudget.left <= 0 || this.unread.length > 0;
   }
 
   run(countMax: number, budget: Budget): Candidate[] {
-    const { consumeQueues, topic, queueId, filter, effort } = this.#request;
+    const { consumeQueues, topic, queueId, filter, scanBudget } = this.#request;
     const found: Candidate[] = [];
     const chunk = filter === ALL_MESSAGES ? countMax : SCAN_CHUNK;
-    while (effort.left > 0 && found.length < countMax) {
+    while (scanBudget.left > 0 && found.length < countMax) {
       const slice = consumeQueues.read(topic, queueId, this.end, chunk);
       if (slice.count === 0) {
         // Retention may have gone past everything that the group has seen.
@@ -281,7 +282,7 @@ class Scan {
         );
         break;
       }
-      effort.left -= slice.count;
+      scanBudget.left -= slice.count;
       for (let i = 0; i < slice.count && found.length < countMax; i++) {
         const step = this.#step(slice, i, found, budget);
         if (step === 'stop') return found;
@@ -291,7 +292,7 @@ class Scan {
         }
         this.end = slice.fromOffset + i + 1;
         if (step === 'last') return found;
-        if (filter.sql !== null && effort.left <= 0) break;
+        if (filter.sql !== null && scanBudget.left <= 0) break;
       }
     }
     return found;
@@ -316,8 +317,8 @@ class Scan {
     }
     const candidate = candidateOf(slice, i);
     const alone =
-      state.kind === 'ordered' && isDoubtful(state, candidate.offset, group.maxAttempts);
-    this.metDoubtful = alone;
+      state.kind === 'ordered' && isSuspectedPoison(state, candidate.offset, group.maxAttempts);
+    this.metPoison = alone;
     if (alone && (found.length > 0 || !this.#request.firstAlways)) return 'stop';
     if (!budget.take(candidate)) return 'stop';
     found.push(candidate);
@@ -325,9 +326,9 @@ class Scan {
   }
 
   #passes(filter: MessageFilter, slice: QueueSlice, i: number): boolean | undefined {
-    const { recordAtHand, effort } = this.#request;
-    effort.left -= RECORD_EFFORT;
-    const record = recordAtHand(slice.positions[i]!, slice.sizesBytes[i]!);
+    const { cachedRecordLookup, scanBudget } = this.#request;
+    scanBudget.left -= RECORD_SCAN_COST;
+    const record = cachedRecordLookup(slice.positions[i]!, slice.sizesBytes[i]!);
     if (record === undefined) return undefined;
     return record !== null && passesFilter(filter, record);
   }
@@ -368,13 +369,13 @@ export function scanQueue(request: ScanRequest): {
   const { consumeQueues, topic, queueId, filter, countMax } = request;
   const candidates: Candidate[] = [];
   const budget = new Budget({ bytesMax: request.bytesMax, firstAlways: true });
-  const effort = { left: EFFORT_MAX };
+  const scanBudget = { left: SCAN_BUDGET };
   const chunk = filter === ALL_MESSAGES ? countMax : SCAN_CHUNK;
   let endOffset = request.fromOffset;
-  while (effort.left > 0) {
+  while (scanBudget.left > 0) {
     const slice = consumeQueues.read(topic, queueId, endOffset, chunk);
     if (slice.count === 0) return { candidates, endOffset, more: false };
-    effort.left -= slice.count;
+    scanBudget.left -= slice.count;
     for (let i = 0; i < slice.count; i++) {
       if (hasTag(filter, slice, i)) {
         const candidate = candidateOf(slice, i);

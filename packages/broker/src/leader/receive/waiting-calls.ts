@@ -108,7 +108,7 @@ export interface ReceiveServer {
 export class ReceiveCall extends WaitingCall<readonly DeliveredMessage[]> {
   readonly request: ReceiveRequest;
   /** The estimated time at which the client created the call, on the monotonic clock. */
-  readonly madeAtMs: number;
+  readonly createdAtMs: number;
   readonly clientId: string | null;
   readonly queueId: number | null;
   readonly filterKey: string;
@@ -142,7 +142,7 @@ export class ReceiveCall extends WaitingCall<readonly DeliveredMessage[]> {
   ) {
     super(request, sinceMs + request.pollingMs, polls, caller);
     this.request = request;
-    this.madeAtMs = sinceMs - (request.ageMs ?? 0);
+    this.createdAtMs = sinceMs - (request.ageMs ?? 0);
     this.queueId = request.queueId;
     this.batchSizeMax = request.batchSize;
     this.attemptKey = attemptKey(request);
@@ -172,11 +172,11 @@ export class ReceiveCall extends WaitingCall<readonly DeliveredMessage[]> {
    */
   replaced(): void {
     this.leave();
-    this.failed(madeAgain());
+    this.failed(supersededError());
   }
 
   /** Called when one of the {@link inFlight} proposals has settled. */
-  landed(): void {
+  proposalSettled(): void {
     this.inFlight--;
     this.ended();
   }
@@ -187,7 +187,7 @@ export class ReceiveCall extends WaitingCall<readonly DeliveredMessage[]> {
 }
 
 /** The error for a call that was superseded by a retry with the same attempt id. */
-export function madeAgain(): MqError {
+export function supersededError(): MqError {
   return new MqError(
     'REQUEST_TIMEOUT',
     'the call was superseded by a retry with the same attempt id',

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { atOnce, MqError } from '@raftmq/base';
-import { type ReadableQueues } from '../../state/kept-queues.js';
+import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { Tables, type TopicRow } from '../../state/tables/tables.js';
 import { codeOf, ServiceFixture } from '../../testing/service-fixture.js';
 import { MemoryStateStore, settle } from '../../testing/single-node.js';

@@ -20,7 +20,7 @@ import {
 } from '@raftmq/base';
 import { noTopic, storedStoreTimestampMs } from '@raftmq/protocol';
 import { type DueItem } from '../../state/common/due-queue.js';
-import { type ReadableQueues } from '../../state/kept-queues.js';
+import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { type Tables, type TopicRow } from '../../state/tables/tables.js';
 import { Alarm } from '../common/alarm.js';
 import { type Leadership } from '../common/leadership.js';
@@ -65,7 +65,7 @@ export class TopicRetention {
   readonly #alarm: Alarm<Watched>;
   readonly #watched = new Map<string, Watched>();
   readonly #due = new Set<string>();
-  readonly #gate = new LogRateLimiter(60_000);
+  readonly #logLimiter = new LogRateLimiter(60_000);
   #isWorking = false;
   #needReplicas = (): Promise<void> => Promise.resolve();
   /** The last term in which all replicas were found to support the `trim-topic` command. */
@@ -173,7 +173,7 @@ export class TopicRetention {
       this.#due.delete(name);
       await this.#look(name).catch((error: unknown) => {
         this.#lookWithin(name, INTERVAL_MS);
-        if (leadership.serves && this.#gate.pass(clock.monotonicMs()) !== null)
+        if (leadership.serves && this.#logLimiter.pass(clock.monotonicMs()) !== null)
           logger.warn(
             { topic: name, error: errorText(error) },
             'failed to enforce topic retention; will retry',
@@ -238,7 +238,7 @@ export class TopicRetention {
   #countBelow(topic: TopicRow, starts: readonly number[]): number {
     return this.#sizes
       .starts(topic)
-      .reduce((sum, start, id) => sum + Math.max(0, (starts[id] ?? 0) - start), 0);
+      .reduce((blockBytes, start, id) => blockBytes + Math.max(0, (starts[id] ?? 0) - start), 0);
   }
 
   async #trim(topic: TopicRow, startOffsets: readonly number[]): Promise<number> {

@@ -1,6 +1,6 @@
 import { Heap, type HeapItem, type Steps } from '@raftmq/base';
 import { type QueueSlice } from '@raftmq/broker-store';
-import { type ReadableQueues } from '../../state/kept-queues.js';
+import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { type TopicRow } from '../../state/tables/tables.js';
 
 /** ConsumeQueue entries read in one step. */
@@ -25,7 +25,7 @@ class OldestFirst extends Heap<Head> {
 export class TopicSizes {
   readonly #queues: ReadableQueues;
   /** Total bytes by queue row and block number. */
-  readonly #sums = new WeakMap<object, Map<number, number>>();
+  readonly #totals = new WeakMap<object, Map<number, number>>();
 
   constructor(queues: ReadableQueues) {
     this.#queues = queues;
@@ -35,7 +35,7 @@ export class TopicSizes {
   *estimate(topic: TopicRow): Steps<{ sizeBytes: number; sizeEstimated: boolean }> {
     const starts = this.starts(topic);
     const messages = starts.reduce(
-      (sum, start, id) => sum + (topic.queues[id]?.endOffset ?? start) - start,
+      (blockBytes, start, id) => blockBytes + (topic.queues[id]?.endOffset ?? start) - start,
       0,
     );
     const stride = Math.max(1, Math.ceil(messages / BLOCK / SAMPLES_MAX));
@@ -88,24 +88,26 @@ export class TopicSizes {
     const queue = topic.queues[queueId];
     if (queue === undefined) return 0;
     const { endOffset } = queue;
-    const before = this.#sums.get(queue);
-    const sums = new Map<number, number>();
+    const before = this.#totals.get(queue);
+    const totals = new Map<number, number>();
     let total = 0;
     for (let block = Math.floor(start / BLOCK); block * BLOCK < endOffset; block += stride) {
       const from = Math.max(start, block * BLOCK);
       const count = Math.min(endOffset, (block + 1) * BLOCK) - from;
       if (count <= 0) continue;
-      let sum = count === BLOCK ? before?.get(block) : undefined;
-      if (sum === undefined || block % BLOCK === 0) yield;
-      if (sum === undefined) {
+      let blockBytes = count === BLOCK ? before?.get(block) : undefined;
+      if (blockBytes === undefined || block % BLOCK === 0) yield;
+      if (blockBytes === undefined) {
         const slice = this.#queues.read(topic.config.name, queueId, from, count);
         if (slice.fromOffset !== from) continue;
-        sum = slice.sizesBytes.reduce((bytes, size) => bytes + size, 0);
+        blockBytes = slice.sizesBytes.reduce((bytes, size) => bytes + size, 0);
       }
-      if (count === BLOCK) sums.set(block, sum);
-      total += Math.round((sum / count) * (Math.min(endOffset, (block + stride) * BLOCK) - from));
+      if (count === BLOCK) totals.set(block, blockBytes);
+      total += Math.round(
+        (blockBytes / count) * (Math.min(endOffset, (block + stride) * BLOCK) - from),
+      );
     }
-    if (stride === 1 && sums.size > 0) this.#sums.set(queue, sums);
+    if (stride === 1 && totals.size > 0) this.#totals.set(queue, totals);
     return total;
   }
 }

@@ -110,11 +110,11 @@ export class SendDeduplicator {
     if (recent === null) return this.#propose(call).response;
     const hashes = this.#hash(call, recent);
     const isKnown = this.#isKnown(hashes, call.messages.length, recent);
-    return isKnown ? this.#sendAgain(call, recent) : this.#store(call, hashes);
+    return isKnown ? this.#sendWithDuplicates(call, recent) : this.#store(call, hashes);
   }
 
   /** The slow path, taken when an id hash matches: resolves the duplicates and stores the rest. */
-  async #sendAgain(call: SendCall, recent: RecentSends): Promise<SendResult> {
+  async #sendWithDuplicates(call: SendCall, recent: RecentSends): Promise<SendResult> {
     const { messages, prepared } = call;
     const offsets = new Array<number>(messages.length).fill(-1);
     const others = messages.map(() => new Set<number>());

@@ -34,13 +34,13 @@ import { type MessagingProbe } from '../common/probe.js';
 import { type ReceiptSecret } from '../common/receipt-secret.js';
 import { type Placement } from '../placement/placement.js';
 import { type SendDeduplicator } from './send-deduplicator.js';
-import { type QueueChoice } from './queue-choice.js';
+import { type QueueSelector } from './queue-selector.js';
 
 export interface SendsOptions {
   readonly tables: Tables;
   readonly leadership: Leadership;
   readonly placement: Pick<Placement, 'refusal'>;
-  readonly queueChoice: QueueChoice;
+  readonly queueSelector: QueueSelector;
   readonly deduplicator: SendDeduplicator;
   /** Stores delayed messages. A message that is already due goes directly to its queue. */
   readonly timers: {
@@ -85,7 +85,7 @@ export class Sends implements SendMessaging {
     if (!leadership.serves) throw notLeading();
     const topic = tables.topics.get(name);
     const sender = nameSalt(clientId) >>> 0;
-    const way = wayOf(name, topic?.config, messages);
+    const way = sendPathOf(name, topic?.config, messages);
     const refusal = placement.refusal(topic!.config, messages);
     if (refusal !== null) throw refusal;
     switch (way) {
@@ -105,13 +105,13 @@ export class Sends implements SendMessaging {
     messages: readonly SentMessage[],
     sender: number,
   ): Promise<SendResult> {
-    const { deduplicator, queueChoice, storeHost, probe } = this.#options;
+    const { deduplicator, queueSelector, storeHost, probe } = this.#options;
     const options = { storeHost, sender };
     const prepared = new Array<PreparedMessage>(messages.length);
     for (let i = 0; i < messages.length; i++)
       prepared[i] = prepareStoredMessage(messages[i]!, topic.config.name, options);
     probe.messageBytesSent += sendSizeBytes(prepared);
-    const queueId = queueChoice.forCall(topic.config, messages);
+    const queueId = queueSelector.forCall(topic.config, messages);
     try {
       const result = await deduplicator.send({ topic, queueId, messages, prepared });
       probe.messagesSent += countNew(messages, result.outcomes);
@@ -127,12 +127,12 @@ export class Sends implements SendMessaging {
     messages: readonly SentMessage[],
     sender: number,
   ): Promise<SendResult> {
-    const { tables, secret, queueChoice, timers, probe } = this.#options;
+    const { tables, secret, queueSelector, timers, probe } = this.#options;
     // Recall handles are signed with the secret. The topic may be deleted during this await.
     if (!secret.ready) await secret.ensure();
     const topic = tables.topics.get(name);
     if (topic === undefined) throw topicNotFound(name);
-    const queueId = queueChoice.forCall(topic.config, messages);
+    const queueId = queueSelector.forCall(topic.config, messages);
     try {
       const outcomes = await timers.send(topic, messages, queueId, sender);
       const stored = countNew(messages, outcomes);
@@ -173,7 +173,7 @@ function countNew(messages: readonly unknown[], outcomes: SendResult['outcomes']
  * Validates a send call and decides how its messages are stored.
  * @throws MqError if the topic does not accept the messages, or only some of them are transactional
  */
-export function wayOf(
+export function sendPathOf(
   name: string,
   topic: TopicConfig | undefined,
   messages: readonly SentMessage[],
@@ -192,7 +192,7 @@ export function wayOf(
         'some messages of the call are transactional and some are not; send them in separate calls',
       );
     }
-    needsParts ||= isTimed(message) || !goTogether(message, first);
+    needsParts ||= isTimed(message) || !shareQueue(message, first);
   }
   if (isHalf) return 'transaction';
   return needsParts ? 'parts' : 'one queue';
@@ -203,7 +203,7 @@ function isTimed({ deliveryTimestampMs = null, delayMs = 0 }: SentMessage): bool
 }
 
 /** Whether two messages have the same message group, lite topic and priority. */
-function goTogether(a: SentMessage, b: SentMessage): boolean {
+function shareQueue(a: SentMessage, b: SentMessage): boolean {
   return (
     a.messageGroup === b.messageGroup && a.liteTopic === b.liteTopic && a.priority === b.priority
   );

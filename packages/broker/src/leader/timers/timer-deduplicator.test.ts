@@ -246,16 +246,16 @@ describe('a repeated message with a delivery time', () => {
 
 describe('a message that is sent again when its topic is new, and was sent first when it was the old one, is stored once', () => {
   /** The first send comes into the log behind the new topic, and the second one before it is applied. */
-  async function sendTwice(once: () => Promise<unknown>): Promise<readonly string[]> {
+  async function sendTwice(deduplicator: () => Promise<unknown>): Promise<readonly string[]> {
     node.hold = true;
     const remade = [service.metadata.deleteTopic('T'), service.metadata.putTopic(topic)];
-    const first = codeOf(once());
+    const first = codeOf(deduplicator());
     await settle();
     const [deletion, making, sending] = node.take();
     for (const proposal of [deletion!, making!]) node.propose(proposal);
     node.commit();
     await Promise.all(remade);
-    const second = codeOf(once());
+    const second = codeOf(deduplicator());
     await settle();
     for (const proposal of [sending!, ...node.take()]) node.propose(proposal);
     node.hold = false;

@@ -101,10 +101,10 @@ export class TimerDeduplicator {
       found = false;
       for (let i = 0; i < messages.length; i++) {
         if (places[i] !== null) continue;
-        const look = this.#candidate(call, i, recent, others[i]!);
-        if (look === null) continue;
+        const scheduleCheck = this.#candidate(call, i, recent, others[i]!);
+        if (scheduleCheck === null) continue;
         found = true;
-        places[i] = await look();
+        places[i] = await scheduleCheck();
       }
     }
     const left = messages.map((_, i) => i).filter((i) => places[i] === null);

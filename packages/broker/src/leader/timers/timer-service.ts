@@ -25,7 +25,7 @@ import { type SendOutcome, type SentMessage, type TopicConfig } from '../../mess
 import { type NextOffsets, type Proposer, type RecordsProposer } from '../common/proposals.js';
 import { sendSizeBytes } from '../send/sends.js';
 import { type Tables, type TopicRow } from '../../state/tables/tables.js';
-import { type TimerNews } from '../../state/tables/timers-row.js';
+import { type TimerEffects } from '../../state/tables/timers-row.js';
 import { countFired, createTimerProbe, type TimerProbe } from './probe.js';
 import { Recalls } from './recalls.js';
 import { type TimerSettings } from './settings.js';
@@ -67,15 +67,15 @@ export interface TimerServiceOptions extends Omit<TimerDeduplicatorOptions, 'put
 const BATCH_COUNT_MAX = 1_024;
 const BATCH_BYTES_MAX = 512 * 1024;
 /** The limits for all in-flight proposals together. */
-const FLYING_COUNT_MAX = 8 * BATCH_COUNT_MAX;
-const FLYING_BYTES_MAX = 4 * BATCH_BYTES_MAX;
+const IN_FLIGHT_COUNT_MAX = 8 * BATCH_COUNT_MAX;
+const IN_FLIGHT_BYTES_MAX = 4 * BATCH_BYTES_MAX;
 /** The longest sleep while timers are pending, because the wall clock may jump. */
 const SLEEP_MS_MAX = 1_000;
 const RETRY_MS = 100;
 const LOAD_RETRY_MS = 1_000;
 
 /** Timers of one proposal. */
-interface Flight {
+interface FiringBatch {
   readonly timers: readonly WaitingTimer[];
   readonly sizeBytes: number;
   /** The number of these timers that have not ended yet. */
@@ -94,10 +94,10 @@ export class TimerService {
   readonly #options: TimerServiceOptions;
   readonly #window: TimerWindow;
   readonly #recalls: Recalls;
-  readonly #once: TimerDeduplicator;
+  readonly #deduplicator: TimerDeduplicator;
   /** By timer id. */
-  readonly #flights = new Map<number, Flight>();
-  #flyingBytes = 0;
+  readonly #firing = new Map<number, FiringBatch>();
+  #firingBytes = 0;
   /** Delayed messages that are proposed but not yet counted in the state. */
   #putting = 0;
   #leading = false;
@@ -117,7 +117,7 @@ export class TimerService {
       countMax: settings.maxLoadedTimers,
       bytesMax: settings.maxLoadedTimerBytes,
     });
-    this.#once = new TimerDeduplicator({ ...options, put: (call) => this.#put(call) });
+    this.#deduplicator = new TimerDeduplicator({ ...options, put: (call) => this.#put(call) });
     this.#recalls = new Recalls({
       tables,
       state: options.state,
@@ -126,7 +126,7 @@ export class TimerService {
       probe: this.probe,
       recallEnable: settings.recallEnable,
       brokerGroup: options.brokerGroup,
-      released: () => this.#look(),
+      released: () => this.#scheduleCheck(),
     });
   }
 
@@ -149,7 +149,7 @@ export class TimerService {
   start(): void {
     this.stop();
     this.#leading = true;
-    this.#look();
+    this.#scheduleCheck();
   }
 
   stop(): void {
@@ -157,17 +157,17 @@ export class TimerService {
     this.#term++;
     this.#disarm();
     this.#window.reset();
-    this.#flights.clear();
-    this.#flyingBytes = 0;
+    this.#firing.clear();
+    this.#firingBytes = 0;
     this.#retryAtMs = 0;
   }
 
   /** Called by the state machine. Any proposal is deferred until the Raft driver has returned. */
-  applied(news: TimerNews): void {
+  applied(effects: TimerEffects): void {
     if (!this.#leading) return;
-    for (const timer of news.put) this.#window.put(timer);
-    for (const id of news.over) this.#over(id);
-    if (news.over.length > 0 || this.#nextLookMs() < this.#armedForMs) this.#look();
+    for (const timer of effects.put) this.#window.put(timer);
+    for (const id of effects.over) this.#over(id);
+    if (effects.over.length > 0 || this.#nextLookMs() < this.#armedForMs) this.#scheduleCheck();
   }
 
   /**
@@ -186,7 +186,7 @@ export class TimerService {
     const timed = messages.map((message) => this.#prepare(name, message, sender));
     sendSizeBytes(timed.map(({ prepared }) => prepared));
     const call = { topic, queueId, messages, timed };
-    const places = await this.#once.send(call, (waiting) => this.#checkCapacity(waiting));
+    const places = await this.#deduplicator.send(call, (waiting) => this.#checkCapacity(waiting));
     return places.map((place, i) => this.#sent(name, messages[i]!, place));
   }
 
@@ -265,7 +265,7 @@ export class TimerService {
   }
 
   /** Schedules a check for due timers in a microtask. */
-  #look(): void {
+  #scheduleCheck(): void {
     if (!this.#leading || this.#armedForMs === -Infinity) return;
     this.#disarm();
     this.#armedForMs = -Infinity;
@@ -291,12 +291,14 @@ export class TimerService {
 
   #mayFire(): boolean {
     return (
-      this.#leading && this.#roomInFlight() && this.#options.clock.monotonicMs() >= this.#retryAtMs
+      this.#leading &&
+      this.#hasInFlightCapacity() &&
+      this.#options.clock.monotonicMs() >= this.#retryAtMs
     );
   }
 
-  #roomInFlight(): boolean {
-    return this.#flights.size < FLYING_COUNT_MAX && this.#flyingBytes < FLYING_BYTES_MAX;
+  #hasInFlightCapacity(): boolean {
+    return this.#firing.size < IN_FLIGHT_COUNT_MAX && this.#firingBytes < IN_FLIGHT_BYTES_MAX;
   }
 
   #claimBatch(nowMs: number): readonly WaitingTimer[] {
@@ -327,9 +329,9 @@ export class TimerService {
     }
     const dropped = timers.length - messages.length;
     const sizeBytes = timers.reduce((sum, { record }) => sum + record.length, 0);
-    const flight: Flight = { timers, sizeBytes, left: timers.length };
-    for (const { id } of timers) this.#flights.set(id, flight);
-    this.#flyingBytes += sizeBytes;
+    const batch: FiringBatch = { timers, sizeBytes, left: timers.length };
+    for (const { id } of timers) this.#firing.set(id, batch);
+    this.#firingBytes += sizeBytes;
     const term = this.#term;
     const outcome = {
       fired: (results: readonly unknown[]): void => {
@@ -342,14 +344,14 @@ export class TimerService {
       },
       early: (): void => {
         this.probe.early++;
-        if (term === this.#term) this.#giveBack(flight);
+        if (term === this.#term) this.#returnMessages(batch);
       },
       // With an unknown outcome, the timers stay claimed until the entry is applied or the term
       // ends.
       rejected: (reason: RejectReason): void => {
         if (term !== this.#term || reason === 'unknown') return;
         this.#retryAtMs = clock.monotonicMs() + RETRY_MS;
-        this.#giveBack(flight);
+        this.#returnMessages(batch);
       },
     };
     proposer.propose(new FireProposal(messages, timers, offsets, outcome));
@@ -361,21 +363,21 @@ export class TimerService {
     return topic?.epoch === storedQueueOffset(record) ? topic : null;
   }
 
-  #giveBack(flight: Flight): void {
-    for (const timer of flight.timers) {
-      this.#flights.delete(timer.id);
+  #returnMessages(batch: FiringBatch): void {
+    for (const timer of batch.timers) {
+      this.#firing.delete(timer.id);
       this.#window.release(timer);
     }
-    this.#flyingBytes -= flight.sizeBytes;
-    this.#look();
+    this.#firingBytes -= batch.sizeBytes;
+    this.#scheduleCheck();
   }
 
   #over(id: number): void {
     this.#window.over(id);
-    const flight = this.#flights.get(id);
-    if (flight === undefined) return;
-    this.#flights.delete(id);
-    if (--flight.left === 0) this.#flyingBytes -= flight.sizeBytes;
+    const batch = this.#firing.get(id);
+    if (batch === undefined) return;
+    this.#firing.delete(id);
+    if (--batch.left === 0) this.#firingBytes -= batch.sizeBytes;
   }
 
   #load(nowMs: number): void {
@@ -385,18 +387,18 @@ export class TimerService {
     if (loaded === null) return;
     this.probe.loads++;
     loaded.then(
-      () => this.#look(),
+      () => this.#scheduleCheck(),
       (error: unknown) => {
         logger.error({ error: errorText(error) }, 'failed to load delayed messages');
         this.#loadAgainAtMs = clock.monotonicMs() + LOAD_RETRY_MS;
-        clock.setTimer(LOAD_RETRY_MS, () => this.#look());
+        clock.setTimer(LOAD_RETRY_MS, () => this.#scheduleCheck());
       },
     );
   }
 
   /** The wall-clock time of the next firing or load; Infinity if only an event can cause work. */
   #nextLookMs(): number {
-    const dueMs = this.#roomInFlight() ? this.#window.nextDueMs : Infinity;
+    const dueMs = this.#hasInFlightCapacity() ? this.#window.nextDueMs : Infinity;
     return Math.min(dueMs, this.#window.nextLoadMs);
   }
 

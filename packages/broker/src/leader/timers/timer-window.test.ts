@@ -3,7 +3,7 @@ import { atOnce } from '@raftmq/base';
 import { type ColdRow } from '@raftmq/broker-store';
 import { ColdRows } from '../../state/tables/cold-rows.js';
 import { MemoryStateStore, settle } from '../../testing/single-node.js';
-import { timerKey, TimersRow, type PutTimerNews } from '../../state/tables/timers-row.js';
+import { timerKey, TimersRow, type StoredTimer } from '../../state/tables/timers-row.js';
 import { TimerWindow } from './timer-window.js';
 
 const NOW_MS = 1_000_000;
@@ -40,7 +40,7 @@ beforeEach(() => {
 });
 
 /** As apply does it; the window hears of it unless told otherwise. */
-function put(dueMs: number, heard = true): PutTimerNews {
+function put(dueMs: number, heard = true): StoredTimer {
   const timer = { dueMs, id: ++timers.lastId, record: Buffer.alloc(100, 1) };
   timers.put(timer);
   cold.put(timerKey(dueMs, timer.id), timer.record);
@@ -48,7 +48,7 @@ function put(dueMs: number, heard = true): PutTimerNews {
   return timer;
 }
 
-function over({ dueMs, id }: PutTimerNews): void {
+function over({ dueMs, id }: StoredTimer): void {
   timers.over(id);
   cold.delete(timerKey(dueMs, id));
   window.over(id);

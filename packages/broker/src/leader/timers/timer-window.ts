@@ -5,7 +5,7 @@ import {
   timerKey,
   timerKeyFrom,
   timerOfKey,
-  type PutTimerNews,
+  type StoredTimer,
   type TimerName,
   type TimersRow,
 } from '../../state/tables/timers-row.js';
@@ -86,7 +86,7 @@ export class TimerWindow {
 
   /** When the next load is due; Infinity if all timers are in memory or the window is full. */
   get nextLoadMs(): number {
-    if (this.#loading || this.#complete || !this.#roomy) return Infinity;
+    if (this.#loading || this.#complete || !this.#hasCapacity) return Infinity;
     return this.#end.dueMs - PREFETCH_MS;
   }
 
@@ -104,11 +104,11 @@ export class TimerWindow {
   }
 
   /** Called when a timer was stored. */
-  put(news: PutTimerNews): void {
-    if (isBefore(news, this.#end)) {
-      this.#add({ dueMs: news.dueMs, id: news.id, record: news.record, heapIndex: -1 });
+  put(effects: StoredTimer): void {
+    if (isBefore(effects, this.#end)) {
+      this.#add({ dueMs: effects.dueMs, id: effects.id, record: effects.record, heapIndex: -1 });
       this.#shrink();
-    } else if (this.#loading) this.#lowerFloor(news);
+    } else if (this.#loading) this.#lowerFloor(effects);
   }
 
   /** Called when a timer has fired or was recalled. */
@@ -157,7 +157,7 @@ export class TimerWindow {
       if (this.#end.dueMs < nowMs + AHEAD_MS) this.#end = { dueMs: nowMs + AHEAD_MS, id: 0 };
       return null;
     }
-    if (!this.#roomy || this.#end.dueMs - PREFETCH_MS > nowMs) return null;
+    if (!this.#hasCapacity || this.#end.dueMs - PREFETCH_MS > nowMs) return null;
     return this.#load(nowMs + AHEAD_MS);
   }
 
@@ -166,7 +166,7 @@ export class TimerWindow {
     return this.#held === this.#options.timers.pending;
   }
 
-  get #roomy(): boolean {
+  get #hasCapacity(): boolean {
     const { countMax, bytesMax } = this.#options;
     return this.#heap.size * 2 <= countMax && this.#bytes * 2 <= bytesMax;
   }

@@ -68,7 +68,7 @@ interface TopicProducers {
  * producer, or waiting for its check to be recorded, which puts it back into the alarm. A row whose
  * parking has an unknown outcome is in none of them until the entry is applied or the term ends.
  */
-export class OrphanChecker {
+export class TransactionChecker {
   readonly #options: CheckerOptions;
   readonly #alarm: Alarm<HalfRow>;
   #producers: ProducerLink = noProducers;

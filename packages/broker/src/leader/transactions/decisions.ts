@@ -100,7 +100,7 @@ export class Decisions {
     const wanted = commit ? outcomeCode.COMMITTED : outcomeCode.ROLLED_BACK;
     if (outcome?.outcome === wanted) return 0;
     this.#options.probe.decisionsRefused++;
-    throw outcome === null ? unknownTransaction(id) : contrary(outcome);
+    throw outcome === null ? unknownTransaction(id) : conflictingDecision(outcome);
   }
 
   #decide(row: HalfRow, commit: boolean, source: number): Promise<number> {
@@ -163,7 +163,7 @@ function unknownTransaction(id: string): MqError {
   );
 }
 
-function contrary(outcome: TransactionOutcome): MqError {
+function conflictingDecision(outcome: TransactionOutcome): MqError {
   const how = {
     [outcomeCode.COMMITTED]: 'committed',
     [outcomeCode.ROLLED_BACK]: 'rolled back',

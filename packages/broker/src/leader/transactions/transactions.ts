@@ -50,7 +50,7 @@ import {
   type RecordsProposer,
 } from '../common/proposals.js';
 import { sendSizeBytes } from '../send/sends.js';
-import { OrphanChecker } from './checker.js';
+import { TransactionChecker } from './checker.js';
 import { Decisions } from './decisions.js';
 import { OutcomeCleaner } from './outcome-cleaner.js';
 import { createTransactionProbe, type TransactionProbe } from './probe.js';
@@ -93,7 +93,7 @@ export class Transactions implements TransactionMessaging {
   readonly probe: TransactionProbe = createTransactionProbe();
   readonly #options: TransactionsOptions;
   readonly #decisions: Decisions;
-  readonly #checker: OrphanChecker;
+  readonly #checker: TransactionChecker;
   readonly #outcomes: OutcomeCleaner;
   /** Half messages that were proposed and are not applied yet. */
   #arriving = 0;
@@ -102,7 +102,7 @@ export class Transactions implements TransactionMessaging {
     this.#options = options;
     const { probe } = this;
     this.#decisions = new Decisions({ ...options, probe });
-    this.#checker = new OrphanChecker({ ...options, probe, decisions: this.#decisions });
+    this.#checker = new TransactionChecker({ ...options, probe, decisions: this.#decisions });
     this.#outcomes = new OutcomeCleaner(options);
   }
 
@@ -137,7 +137,7 @@ export class Transactions implements TransactionMessaging {
     messages: readonly SentMessage[],
     clientId: string,
   ): Promise<readonly StoredHalf[]> {
-    this.#needLeader();
+    this.#requireLeader();
     assert(messages.length > 0, 'a send call has messages');
     const { tables } = this.#options;
     const halves = messages.map((message) => {
@@ -172,21 +172,21 @@ export class Transactions implements TransactionMessaging {
 
   /** The open transaction whose half message has this number; null if it has ended. */
   byNumber(number: number): TransactionStatus | null {
-    this.#needLeader();
+    this.#requireLeader();
     const row = this.#options.tables.halves.get(number);
     return row === undefined ? null : statusOfRow(row);
   }
 
   async find(id: string): Promise<readonly TransactionStatus[]> {
-    this.#needLeader();
+    this.#requireLeader();
     const { cold, halves } = this.#options.tables;
     const prefix = outcomeKeyPrefix(id);
     // List the open transactions first, so that none is missed if it ends during the search.
-    const open = [...halves.rows()].filter((row) => isMeant(id, row));
+    const open = [...halves.rows()].filter((row) => matchesId(id, row));
     const over = await cold.range(prefix, `${prefix}~`, OUTCOMES_PER_ID_MAX);
     const found = over
       .map(({ value }) => decodeOutcome(value))
-      .filter((outcome) => isMeant(id, outcome))
+      .filter((outcome) => matchesId(id, outcome))
       .map(statusOfOutcome);
     for (const row of open) {
       const decided =
@@ -200,14 +200,14 @@ export class Transactions implements TransactionMessaging {
   }
 
   message(topic: string, transactionId: string): Promise<Buffer | null> {
-    this.#needLeader();
+    this.#requireLeader();
     const { cold, halves } = this.#options.tables;
     const row = halves.find(topic, transactionId);
     return row === undefined ? Promise.resolve(null) : cold.get(halfKey(row.number));
   }
 
   list(filter: TransactionFilter): readonly TransactionStatus[] {
-    this.#needLeader();
+    this.#requireLeader();
     const found: TransactionStatus[] = [];
     for (const row of this.#options.tables.halves.rows()) {
       if (filter.topic !== null && row.topic !== filter.topic) continue;
@@ -219,19 +219,19 @@ export class Transactions implements TransactionMessaging {
   }
 
   async resume(topic: string | null, transactionId: string | null): Promise<number> {
-    this.#needLeader();
+    this.#requireLeader();
     const { tables, proposer, settings } = this.#options;
     const numbers: number[] = [];
     for (const row of tables.halves.rows()) {
       if (!row.parked) continue;
       if (topic !== null && row.topic !== topic) continue;
-      if (transactionId === null || isMeant(transactionId, row)) numbers.push(row.number);
+      if (transactionId === null || matchesId(transactionId, row)) numbers.push(row.number);
     }
-    const room = settings.maxPendingTransactions - tables.halves.pendingCount - this.#arriving;
-    if (numbers.length > 0 && room <= 0) throw this.#tooMany();
+    const capacity = settings.maxPendingTransactions - tables.halves.pendingCount - this.#arriving;
+    if (numbers.length > 0 && capacity <= 0) throw this.#tooMany();
     let resumed = 0;
-    for (let at = 0; at < Math.min(numbers.length, room); at += RESUME_MAX) {
-      const some = numbers.slice(at, Math.min(at + RESUME_MAX, room));
+    for (let at = 0; at < Math.min(numbers.length, capacity); at += RESUME_MAX) {
+      const some = numbers.slice(at, Math.min(at + RESUME_MAX, capacity));
       resumed += (await proposer.command({
         kind: 'resume-halves',
         firstCheckAfterMs: 0,
@@ -264,7 +264,7 @@ export class Transactions implements TransactionMessaging {
     halves: readonly { readonly transactionId: string; number: number }[],
   ): Promise<void> {
     const { tables, proposer, settings } = this.#options;
-    this.#needLeader();
+    this.#requireLeader();
     const open = tables.halves.pendingCount + this.#arriving;
     if (open + places.length > settings.maxPendingTransactions) {
       this.probe.halvesRefused += places.length;
@@ -325,7 +325,7 @@ export class Transactions implements TransactionMessaging {
     );
   }
 
-  #needLeader(): void {
+  #requireLeader(): void {
     const refusal = this.#options.refusal();
     if (refusal !== null) throw refusal;
   }
@@ -343,7 +343,7 @@ function withoutTransactionId(message: SentMessage): SentMessage {
 }
 
 /** Whether `id` is the transaction's id or the id of its message. */
-function isMeant(id: string, { transactionId }: HalfMessage): boolean {
+function matchesId(id: string, { transactionId }: HalfMessage): boolean {
   return transactionId === id || messageIdOf(transactionId) === id;
 }
 

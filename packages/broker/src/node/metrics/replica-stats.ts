@@ -6,7 +6,7 @@ import { type GroupProgress, type QueueStats } from '../../api/admin/admin-sourc
 import { isLiteQueueId } from '../../state/lite/lite-queue-ids.js';
 import { type Delivery } from '../../state/deliveries/rows.js';
 import { type Tables, type TopicRow } from '../../state/tables/tables.js';
-import { type ReadableQueues } from '../../state/kept-queues.js';
+import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { type SubscriptionWatch } from '../../cluster/clients/subscription-watch.js';
 import { FilteredBacklog, Looks, tagHashesOf, type QueueRun } from './filtered-backlog.js';
 

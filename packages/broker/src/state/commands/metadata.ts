@@ -179,14 +179,14 @@ function namesOf(
 export function noteFollowed(
   metadata: MetadataTable,
   key: string,
-  made: TopicConfig | GroupConfig | null,
+  actual: TopicConfig | GroupConfig | null,
 ): void {
   const row = metadata.row(key);
   if (row === undefined) return;
   const wanted = wantedHere(metadata, row.record);
   // The old topic or group must still be deleted first, whatever its configuration is now.
-  if (made !== null && row.pending === pendingWork.RECREATE) return;
-  metadata.follow(key, isSame(made, wanted) ? pendingWork.NONE : pendingWork.CHANGE);
+  if (actual !== null && row.pending === pendingWork.RECREATE) return;
+  metadata.follow(key, isSame(actual, wanted) ? pendingWork.NONE : pendingWork.CHANGE);
 }
 
 function wantedHere(
@@ -200,18 +200,18 @@ function wantedHere(
 }
 
 function isSame(
-  made: TopicConfig | GroupConfig | null,
+  actual: TopicConfig | GroupConfig | null,
   wanted: TopicConfig | GroupConfig | null,
 ): boolean {
-  if (made === null || wanted === null) return made === wanted;
-  if (!('type' in made))
-    return encodeClusterGroup(made).equals(encodeClusterGroup(wanted as GroupConfig));
+  if (actual === null || wanted === null) return actual === wanted;
+  if (!('type' in actual))
+    return encodeClusterGroup(actual).equals(encodeClusterGroup(wanted as GroupConfig));
   const { type, permission, queues } = wanted as TopicConfig;
   // A topic of type LITE keeps its queue count.
   return (
-    made.type === type &&
-    made.permission === permission &&
-    (type === 'LITE' || made.queues === queues)
+    actual.type === type &&
+    actual.permission === permission &&
+    (type === 'LITE' || actual.queues === queues)
   );
 }
 

@@ -4,7 +4,7 @@ import {
   DeliverySnapshot,
   type SavedLease,
   type SavedSlot,
-  type Tenure,
+  type LeaseExpiry,
 } from './concurrent-row.js';
 import {
   type DeliveryGrant,
@@ -23,7 +23,7 @@ import { DueQueue, type DueItem } from '../common/due-queue.js';
 /** Offsets that were delivered together, or whose invisible duration was changed together. */
 interface Lease extends SavedLease, DueItem {
   /** Its `visibleAtMs` equals `dueMs`. */
-  tenure: Tenure;
+  expiry: LeaseExpiry;
   /** May name offsets that have left the lease since. */
   readonly offsets: number[];
   openCount: number;
@@ -100,7 +100,7 @@ export class ConcurrentDelivery implements DeliveryState {
   }
 
   plan(request: PlanRequest): DeliveryPlan {
-    const room = Math.max(0, request.openMax - this.#open.size);
+    const capacity = Math.max(0, request.openMax - this.#open.size);
     const retries: number[] = [];
     const exhausted: number[] = [];
     const looked: Lease[] = [];
@@ -115,16 +115,16 @@ export class ConcurrentDelivery implements DeliveryState {
         if (list.length < request.batchSize) list.push(offset);
       }
     }
-    const lookAgainAtMs = this.#due.peek()?.dueMs ?? Infinity;
+    const recheckAtMs = this.#due.peek()?.dueMs ?? Infinity;
     for (const lease of looked) this.#due.push(lease);
     retries.sort((a, b) => a - b);
     return {
       retries,
       exhausted,
       newFromOffset: this.#nextOffset,
-      newMax: Math.min(request.batchSize, room),
-      lookAgainAtMs: Math.max(lookAgainAtMs, request.nowMs + 1),
-      limited: room === 0,
+      newMax: Math.min(request.batchSize, capacity),
+      recheckAtMs: Math.max(recheckAtMs, request.nowMs + 1),
+      limited: capacity === 0,
     };
   }
 
@@ -175,8 +175,8 @@ export class ConcurrentDelivery implements DeliveryState {
     // The receipt handle belongs to an earlier delivery of the message.
     if (leaseId < slot.lease.firstId) return 'stale';
     const { lease } = slot;
-    this.#snapshot?.keepTenure(lease);
-    if (lease.openCount > 1 && !lease.tenure.known) lease.tenure = { ...lease.tenure, known: true };
+    this.#snapshot?.keepExpiry(lease);
+    if (lease.openCount > 1 && !lease.expiry.known) lease.expiry = { ...lease.expiry, known: true };
     this.#close(offset, slot);
     return 'done';
   }
@@ -243,15 +243,15 @@ export class ConcurrentDelivery implements DeliveryState {
   renew(leaseIds: readonly number[], visibleAtMs: number, release: boolean, known: boolean): void {
     for (const id of leaseIds) {
       const lease = this.#leases.get(id);
-      if (lease?.tenure.autoRenew !== true) continue;
-      const { tenure } = lease;
-      this.#snapshot?.keepTenure(lease);
-      lease.tenure = {
+      if (lease?.expiry.autoRenew !== true) continue;
+      const { expiry } = lease;
+      this.#snapshot?.keepExpiry(lease);
+      lease.expiry = {
         visibleAtMs,
         autoRenew: !release,
-        renewals: tenure.renewals + 1,
-        known: tenure.known || known,
-        attemptId: release ? null : tenure.attemptId,
+        renewals: expiry.renewals + 1,
+        known: expiry.known || known,
+        attemptId: release ? null : expiry.attemptId,
       };
       this.#due.move(lease, visibleAtMs);
     }
@@ -270,9 +270,9 @@ export class ConcurrentDelivery implements DeliveryState {
 
   *renewable(): Iterable<RenewableLease> {
     for (const lease of this.#leases.values()) {
-      if (!lease.tenure.autoRenew) continue;
+      if (!lease.expiry.autoRenew) continue;
       const { id: leaseId, clientId, grantedAtMs } = lease;
-      const { visibleAtMs, renewals, known, attemptId } = lease.tenure;
+      const { visibleAtMs, renewals, known, attemptId } = lease.expiry;
       const attempt = this.#attemptOf(lease);
       const times = { grantedAtMs, visibleAtMs, renewals };
       yield { leaseId, clientId, ...times, known, attemptId, attempt };
@@ -386,7 +386,7 @@ function newLease(
     clientId: owner.clientId,
     grantedAtMs,
     suspended,
-    tenure: {
+    expiry: {
       visibleAtMs,
       autoRenew: owner.autoRenew,
       renewals: 0,
@@ -411,6 +411,6 @@ function readLease(reader: BinaryReader): Lease {
   const visibleAtMs = reader.varint();
   const owner = { clientId, autoRenew: (flags & 1) !== 0, attemptId };
   const lease = newLease(id, firstId, owner, grantedAtMs, visibleAtMs, (flags & 2) !== 0);
-  lease.tenure = { ...lease.tenure, known: (flags & 4) !== 0, renewals: reader.varint() };
+  lease.expiry = { ...lease.expiry, known: (flags & 4) !== 0, renewals: reader.varint() };
   return lease;
 }

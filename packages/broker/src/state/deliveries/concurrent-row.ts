@@ -2,7 +2,7 @@ import { type Steps } from '@raftmq/base';
 import { type BinaryWriter } from '../common/binary.js';
 
 /** The expiry and renewal state of a lease. It is immutable, so that snapshots can share it. */
-export interface Tenure {
+export interface LeaseExpiry {
   readonly visibleAtMs: number;
   readonly autoRenew: boolean;
   readonly renewals: number;
@@ -20,7 +20,7 @@ export interface SavedLease {
   readonly grantedAtMs: number;
   /** The next delivery does not count as one more attempt. */
   readonly suspended: boolean;
-  readonly tenure: Tenure;
+  readonly expiry: LeaseExpiry;
 }
 
 /** Shared by offsets of one lease with the same attempt and the same first delivery. */
@@ -37,7 +37,7 @@ interface FrozenDelivery {
   readonly nextOffset: number;
   readonly offsets: readonly number[];
   readonly slots: readonly SavedSlot[];
-  readonly tenures: readonly Tenure[];
+  readonly expiries: readonly LeaseExpiry[];
 }
 
 /**
@@ -49,7 +49,7 @@ export class DeliverySnapshot {
   readonly #nextOffset: number;
   readonly #open: ReadonlyMap<number, SavedSlot>;
   readonly #slotsBefore = new Map<number, SavedSlot>();
-  readonly #tenuresBefore = new Map<SavedLease, Tenure>();
+  readonly #expiriesBefore = new Map<SavedLease, LeaseExpiry>();
   readonly #copied: () => void;
   #frozen: FrozenDelivery | null = null;
 
@@ -74,8 +74,8 @@ export class DeliverySnapshot {
       this.#slotsBefore.set(offset, this.#open.get(offset)!);
   }
 
-  keepTenure(lease: SavedLease): void {
-    if (!this.#tenuresBefore.has(lease)) this.#tenuresBefore.set(lease, lease.tenure);
+  keepExpiry(lease: SavedLease): void {
+    if (!this.#expiriesBefore.has(lease)) this.#expiriesBefore.set(lease, lease.expiry);
   }
 
   /** Takes a millisecond or two for a queue at its limit. */
@@ -83,11 +83,11 @@ export class DeliverySnapshot {
     if (this.#frozen !== null) return this.#frozen;
     const offsets: number[] = [];
     const slots: SavedSlot[] = [];
-    const tenures: Tenure[] = [];
+    const expiries: LeaseExpiry[] = [];
     const add = (offset: number, slot = this.#slotsBefore.get(offset)!): void => {
       offsets.push(offset);
       slots.push(slot);
-      tenures.push(this.#tenuresBefore.get(slot.lease) ?? slot.lease.tenure);
+      expiries.push(this.#expiriesBefore.get(slot.lease) ?? slot.lease.expiry);
     };
     const changed = [...this.#slotsBefore.keys()].sort((a, b) => a - b);
     let at = 0;
@@ -103,7 +103,7 @@ export class DeliverySnapshot {
       nextOffset: this.#nextOffset,
       offsets,
       slots,
-      tenures,
+      expiries,
     });
   }
 }
@@ -122,7 +122,7 @@ const STEP = 128;
  */
 export function* writeSnapshot(writer: BinaryWriter, snapshot: DeliverySnapshot): Steps<void> {
   const frozen = snapshot.copy();
-  const { offsets, slots, tenures } = frozen;
+  const { offsets, slots, expiries } = frozen;
   const numbers = new Map<SavedLease, number>();
   /** List indexes of the first use of each lease, and of the start of each run. */
   const named: number[] = [];
@@ -141,7 +141,7 @@ export function* writeSnapshot(writer: BinaryWriter, snapshot: DeliverySnapshot)
   writer.varint(frozen.nextOffset);
   writer.varint(named.length);
   for (let n = 0; n < named.length; n++) {
-    writeLease(writer, slots[named[n]!]!.lease, tenures[named[n]!]!);
+    writeLease(writer, slots[named[n]!]!.lease, expiries[named[n]!]!);
     if (n % STEP === STEP - 1) yield;
   }
   writer.varint(runs.length);
@@ -164,15 +164,15 @@ function sameSlot(a: SavedSlot, b: SavedSlot): boolean {
   return a.lease === b.lease && a.attempt === b.attempt && a.firstAtMs === b.firstAtMs;
 }
 
-function writeLease(writer: BinaryWriter, lease: SavedLease, tenure: Tenure): void {
+function writeLease(writer: BinaryWriter, lease: SavedLease, expiry: LeaseExpiry): void {
   writer.varint(lease.id);
   writer.varint(lease.id - lease.firstId);
   writer.text(lease.clientId);
-  const { autoRenew, known, attemptId } = tenure;
+  const { autoRenew, known, attemptId } = expiry;
   const flags = (autoRenew ? 1 : 0) | (lease.suspended ? 2 : 0) | (known ? 4 : 0);
   writer.byte(flags | (attemptId !== null ? 8 : 0));
   if (attemptId !== null) writer.text(attemptId);
   writer.varint(lease.grantedAtMs);
-  writer.varint(tenure.visibleAtMs);
-  writer.varint(tenure.renewals);
+  writer.varint(expiry.visibleAtMs);
+  writer.varint(expiry.renewals);
 }

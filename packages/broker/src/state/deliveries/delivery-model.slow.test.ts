@@ -81,7 +81,7 @@ class World {
     expect(plan.limited).toBe(open.length >= openMax);
     const waiting = open.filter((m) => m.visibleAtMs > this.nowMs);
     if (due.length === 0 && waiting.length > 0)
-      expect(plan.lookAgainAtMs).toBe(Math.min(...waiting.map((m) => m.visibleAtMs)));
+      expect(plan.recheckAtMs).toBe(Math.min(...waiting.map((m) => m.visibleAtMs)));
     for (const offset of plan.exhausted) {
       expect(this.delivery.complete(offset)).toBe('done');
       this.messages[offset]!.state = 'done';

@@ -55,7 +55,7 @@ export interface DeliveryPlan {
   readonly newFromOffset: number;
   readonly newMax: number;
   /** The wall-clock time at which the plan may change; Infinity if only an event can change it. */
-  readonly lookAgainAtMs: number;
+  readonly recheckAtMs: number;
   /** New messages are held back because too many are unacknowledged. */
   readonly limited: boolean;
 }

@@ -39,7 +39,7 @@ function plan(nowMs: number, attemptId: string | null = null, maxAttempts = 3, b
 describe('ordered delivery', () => {
   test('a batch blocks until its last ack', () => {
     const { leaseId } = deliver([0, 1, 2], T0);
-    expect(plan(T0)).toMatchObject({ newMax: 0, retries: [], lookAgainAtMs: T0 + 10_000 });
+    expect(plan(T0)).toMatchObject({ newMax: 0, retries: [], recheckAtMs: T0 + 10_000 });
     expect(state.ack(0, leaseId)).toBe('done');
     expect(state.committedOffset).toBe(1);
     expect(state.ack(2, leaseId)).toBe('done');
@@ -144,7 +144,7 @@ describe('ordered delivery', () => {
     const sooner = state.changeInvisible([0], leaseId, T0 + 100, false, sequence);
     expect(sooner.outcome).toBe('done');
     expect(sooner.leaseId).not.toBe(leaseId);
-    expect(plan(T0 + 99).lookAgainAtMs).toBe(T0 + 100);
+    expect(plan(T0 + 99).recheckAtMs).toBe(T0 + 100);
     expect(plan(T0 + 100).newMax).toBe(8);
     expect(state.ack(0, sooner.leaseId)).toBe('done');
     expect(state.changeInvisible([0], leaseId, T0, false, sequence).outcome).toBe('ignored');

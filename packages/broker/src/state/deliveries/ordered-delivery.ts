@@ -65,7 +65,7 @@ export class OrderedDelivery implements DeliveryState {
    * Offsets from the committed offset on that are never redelivered: dead letters, and acknowledged
    * messages with no attempt left.
    */
-  readonly #buried = new Set<number>();
+  readonly #finished = new Set<number>();
 
   constructor(committedOffset = 0, epoch = 0) {
     this.#committedOffset = committedOffset;
@@ -79,12 +79,12 @@ export class OrderedDelivery implements DeliveryState {
   get nextOffset(): number {
     let next = this.#batch?.endOffset ?? this.#committedOffset;
     for (const offset of this.#counts.keys()) next = Math.max(next, offset + 1);
-    for (const offset of this.#buried) next = Math.max(next, offset + 1);
+    for (const offset of this.#finished) next = Math.max(next, offset + 1);
     return next;
   }
 
   isConsumed(offset: number): boolean {
-    return offset < this.#committedOffset || this.#buried.has(offset);
+    return offset < this.#committedOffset || this.#finished.has(offset);
   }
 
   get openCount(): number {
@@ -94,23 +94,23 @@ export class OrderedDelivery implements DeliveryState {
   }
 
   get quiet(): boolean {
-    return this.#batch === null && this.#counts.size === 0 && this.#buried.size === 0;
+    return this.#batch === null && this.#counts.size === 0 && this.#finished.size === 0;
   }
 
   plan(request: PlanRequest): DeliveryPlan {
     const batch = this.#batch;
     const blockedUntilMs = this.#blockedUntilMs();
     const blocked = blockedUntilMs > request.nowMs;
-    const plan = { newFromOffset: this.#committedOffset, lookAgainAtMs: Infinity, limited: false };
+    const plan = { newFromOffset: this.#committedOffset, recheckAtMs: Infinity, limited: false };
     // A batch whose invisible duration was changed is not repeated; it waits for its retry backoff.
     const isHidden = batch?.items.some((item) => item.changed && !item.acked) ?? false;
     if (blocked && (isHidden || !this.#repeats(request.attemptId))) {
-      return { ...plan, retries: [], exhausted: [], newMax: 0, lookAgainAtMs: blockedUntilMs };
+      return { ...plan, retries: [], exhausted: [], newMax: 0, recheckAtMs: blockedUntilMs };
     }
     if (blocked && batch !== null) {
       const again = batch.items.filter((item) => !this.isConsumed(item.offset));
       const retries = again.slice(0, request.batchSize).map((item) => item.offset);
-      return { ...plan, retries, exhausted: [], newMax: 0, lookAgainAtMs: blockedUntilMs };
+      return { ...plan, retries, exhausted: [], newMax: 0, recheckAtMs: blockedUntilMs };
     }
     const exhausted = this.#exhausted(request.maxAttempts, request.batchSize);
     if (exhausted.length > 0) return { ...plan, retries: [], exhausted, newMax: 0 };
@@ -122,7 +122,7 @@ export class OrderedDelivery implements DeliveryState {
    * or acknowledged with no attempt left), or stop before it because it must be dead-lettered.
    */
   admission(offset: number, maxAttempts: number): 'deliver' | 'skip' | 'stop' {
-    if (this.#buried.has(offset)) return 'skip';
+    if (this.#finished.has(offset)) return 'skip';
     if (this.#nextAttempt(offset, false) <= maxAttempts) return 'deliver';
     return this.#item(offset)?.acked === true ? 'skip' : 'stop';
   }
@@ -167,7 +167,7 @@ export class OrderedDelivery implements DeliveryState {
     const end = Math.max(order.endOffset, this.#committedOffset, behindLast);
     const endOffset = Math.min(end, stopAt);
     const counts = this.#countsBehind(endOffset);
-    this.#burySkipped(items, endOffset);
+    this.#finishSkipped(items, endOffset);
     this.#commit(items[0]?.offset ?? endOffset);
     this.#counts = counts;
     this.#batch =
@@ -205,13 +205,13 @@ export class OrderedDelivery implements DeliveryState {
     const item = this.#item(offset);
     if (item !== undefined) {
       item.acked = true;
-      this.#buried.add(offset);
+      this.#finished.add(offset);
       this.#advance(this.#batch!);
       return 'done';
     }
     const counted = this.#counts.delete(offset);
     if (offset === this.#committedOffset) this.#commit(offset + 1);
-    else if (counted) this.#buried.add(offset);
+    else if (counted) this.#finished.add(offset);
     else return 'stale';
     return 'done';
   }
@@ -353,8 +353,8 @@ export class OrderedDelivery implements DeliveryState {
       writer.varint(firstAtMs);
       writer.varint(lastAtMs - firstAtMs);
     }
-    writer.varint(this.#buried.size);
-    for (const offset of [...this.#buried].sort((a, b) => a - b))
+    writer.varint(this.#finished.size);
+    for (const offset of [...this.#finished].sort((a, b) => a - b))
       writer.varint(offset - this.#committedOffset);
   }
 
@@ -387,7 +387,7 @@ export class OrderedDelivery implements DeliveryState {
       state.#counts.set(offset, { attempts, firstAtMs, lastAtMs: firstAtMs + reader.varint() });
     }
     for (let left = reader.count(1); left > 0; left--)
-      state.#buried.add(state.#committedOffset + reader.varint());
+      state.#finished.add(state.#committedOffset + reader.varint());
     return state;
   }
 
@@ -421,7 +421,7 @@ export class OrderedDelivery implements DeliveryState {
     for (let offset = this.#committedOffset; exhausted.length < countMax; offset++) {
       const item = this.#item(offset);
       // Skip dead letters, and messages that the filter skipped when the batch was selected.
-      if (this.#buried.has(offset) || (item === undefined && offset < batchEnd)) continue;
+      if (this.#finished.has(offset) || (item === undefined && offset < batchEnd)) continue;
       if (item === undefined && !this.#counts.has(offset)) break;
       if (this.#nextAttempt(offset, false) <= maxAttempts) break;
       if (item?.acked !== true) exhausted.push(offset);
@@ -444,10 +444,10 @@ export class OrderedDelivery implements DeliveryState {
   }
 
   /** Marks acknowledged messages that the new batch omits as never to be redelivered. */
-  #burySkipped(items: readonly Item[], endOffset: number): void {
+  #finishSkipped(items: readonly Item[], endOffset: number): void {
     const again = new Set(items.map((item) => item.offset));
     for (const { acked, offset } of this.#batch?.items ?? []) {
-      if (acked && offset < endOffset && !again.has(offset)) this.#buried.add(offset);
+      if (acked && offset < endOffset && !again.has(offset)) this.#finished.add(offset);
     }
   }
 
@@ -459,7 +459,7 @@ export class OrderedDelivery implements DeliveryState {
 
   #commit(offset: number): void {
     this.#committedOffset = offset;
-    for (const buried of this.#buried) if (buried < offset) this.#buried.delete(buried);
+    for (const finished of this.#finished) if (finished < offset) this.#finished.delete(finished);
   }
 }
 

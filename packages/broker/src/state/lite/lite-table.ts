@@ -8,7 +8,7 @@
  * Callers: the state machine and state/commands/lite.ts; leader/lite and leader/receive read it.
  */
 
-import { fifoQueueIndex } from '@raftmq/protocol';
+import { fifoQueueId } from '@raftmq/protocol';
 import { LITE_QUEUE_ID_MIN } from './lite-queue-ids.js';
 import { LiteClientRow, LiteParentRow, LiteTopicRow } from './lite-rows.js';
 
@@ -37,13 +37,13 @@ interface LiteParent {
 
 /** All lite topics and their subscribers. */
 export class LiteTable {
-  readonly #keeper: RowTracker;
+  readonly #tracker: RowTracker;
   readonly #parents = new Map<string, LiteParent>();
   /** The subscriptions of a client in all topics and groups. */
   readonly #ofClient = new Map<string, readonly LiteClientRow[]>();
 
-  constructor(keeper: RowTracker) {
-    this.#keeper = keeper;
+  constructor(tracker: RowTracker) {
+    this.#tracker = tracker;
   }
 
   /** For metrics. */
@@ -107,22 +107,22 @@ export class LiteTable {
     const known = parent.byName.get(name);
     if (known !== undefined) return known;
     const id = parent.row.nextId++;
-    this.#keeper.changed(parent.row);
-    const row = new LiteTopicRow(topic, id, fifoQueueIndex(name, queues), name, nowMs);
+    this.#tracker.changed(parent.row);
+    const row = new LiteTopicRow(topic, id, fifoQueueId(name, queues), name, nowMs);
     parent.byName.set(name, row);
     parent.byId.set(id, row);
-    this.#keeper.changed(row);
+    this.#tracker.changed(row);
     return row;
   }
 
   /** A message of a lite topic was stored. */
   append(lite: LiteTopicRow, offset: number, nowMs: number): void {
     lite.append(offset, nowMs);
-    this.#keeper.changed(lite);
+    this.#tracker.changed(lite);
     const { subscribers } = lite;
     for (let i = 0; i < subscribers.length; i++) {
       subscribers[i]!.ready.add(lite.id);
-      this.#keeper.touched(subscribers[i]!);
+      this.#tracker.touched(subscribers[i]!);
     }
   }
 
@@ -141,7 +141,7 @@ export class LiteTable {
     }
     for (const id of client.ids) if (!ids.has(id)) leave(parent, client, id);
     for (const id of ids) if (!client.ids.has(id)) join(parent, client, id);
-    this.#keeper.changed(client);
+    this.#tracker.changed(client);
     return client;
   }
 
@@ -160,7 +160,7 @@ export class LiteTable {
     const parent = this.#parents.get(lite.topic);
     parent?.byName.delete(lite.name);
     parent?.byId.delete(lite.id);
-    this.#keeper.dropped(lite);
+    this.#tracker.dropped(lite);
   }
 
   /** Removes all lite topics and subscriptions of a deleted parent topic. */
@@ -168,8 +168,8 @@ export class LiteTable {
     const parent = this.#parents.get(topic);
     if (parent === undefined) return;
     this.#parents.delete(topic);
-    this.#keeper.dropped(parent.row);
-    for (const lite of parent.byId.values()) this.#keeper.dropped(lite);
+    this.#tracker.dropped(parent.row);
+    for (const lite of parent.byId.values()) this.#tracker.dropped(lite);
     for (const client of parent.clients.values()) this.#clientDropped(client);
   }
 
@@ -221,14 +221,14 @@ export class LiteTable {
     const others = this.subscriptionsOf(client.clientId).filter((other) => other !== client);
     if (others.length > 0) this.#ofClient.set(client.clientId, others);
     else this.#ofClient.delete(client.clientId);
-    this.#keeper.dropped(client);
+    this.#tracker.dropped(client);
   }
 
   /** Returns the parent. Its row is saved from first use on, even if it has no lite topics. */
   #open(topic: string): LiteParent {
     const isNew = !this.#parents.has(topic);
     const parent = this.#parent(topic);
-    if (isNew) this.#keeper.changed(parent.row);
+    if (isNew) this.#tracker.changed(parent.row);
     return parent;
   }
 

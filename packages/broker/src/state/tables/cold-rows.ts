@@ -28,8 +28,8 @@ export class ColdRows {
   #saving = new Map<string, Buffer | null>();
   #saves = 0;
   #count = 0;
-  #sumA = 0;
-  #sumB = 0;
+  #checksumA = 0;
+  #checksumB = 0;
 
   /** @param onChange called on each change, because the count and checksums must be saved too */
   constructor(store: ColdStore, onChange: () => void) {
@@ -150,16 +150,16 @@ export class ColdRows {
     const writer = new BinaryWriter();
     writer.byte(rowVersion);
     writer.varint(this.#count);
-    writer.varint(this.#sumA);
-    writer.varint(this.#sumB);
+    writer.varint(this.#checksumA);
+    writer.varint(this.#checksumB);
     return writer.finish();
   }
 
   decode(row: Buffer): void {
     const reader = openRow(row, this.key);
     this.#count = reader.varint();
-    this.#sumA = reader.varint();
-    this.#sumB = reader.varint();
+    this.#checksumA = reader.varint();
+    this.#checksumB = reader.varint();
     reader.finish();
   }
 
@@ -177,8 +177,8 @@ export class ColdRows {
       a = Math.imul(a ^ unit, 0x01000193);
       b = Math.imul(b ^ unit, 0x85ebca6b) ^ (b >>> 15);
     }
-    this.#sumA = (this.#sumA + sign * (a >>> 0)) >>> 0;
-    this.#sumB = (this.#sumB + sign * (b >>> 0)) >>> 0;
+    this.#checksumA = (this.#checksumA + sign * (a >>> 0)) >>> 0;
+    this.#checksumB = (this.#checksumB + sign * (b >>> 0)) >>> 0;
     this.#onChange();
   }
 }

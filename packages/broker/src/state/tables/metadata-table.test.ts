@@ -8,10 +8,10 @@ import {
   type MetadataRecord,
 } from './metadata-table.js';
 
-const keeper = { changed: () => undefined, dropped: () => undefined };
+const tracker = { changed: () => undefined, dropped: () => undefined };
 
 function table(brokerGroup: string): MetadataTable {
-  const made = new MetadataTable(keeper);
+  const made = new MetadataTable(tracker);
   made.open(brokerGroup);
   return made;
 }
@@ -45,13 +45,13 @@ describe('records of several broker groups', () => {
     const [first, ...others] = tables;
     for (const other of others) {
       expect(all(other)).toEqual(all(first!));
-      expect(other.sums).toEqual(first!.sums);
+      expect(other.checksums).toEqual(first!.checksums);
     }
     expect(all(first!).filter(({ value }) => value === null).length).toBeGreaterThan(0);
     for (const each of tables) {
-      const loaded = new MetadataTable(keeper);
+      const loaded = new MetadataTable(tracker);
       for (const row of each.rows()) loaded.load(row.key, row.encode());
-      expect(loaded.sums).toEqual(each.sums);
+      expect(loaded.checksums).toEqual(each.checksums);
       expect([...loaded.rows()].map((row) => row.encode())).toEqual(
         [...each.rows()].map((row) => row.encode()),
       );
@@ -98,6 +98,6 @@ describe('records of several broker groups', () => {
     expect(a.deletions).toBeGreaterThan(DELETIONS_MAX / 2);
     b.forget(a.forgotten);
     for (const record of all(a)) b.merge(record, 1);
-    expect(b.sums).toEqual(a.sums);
+    expect(b.checksums).toEqual(a.checksums);
   });
 });

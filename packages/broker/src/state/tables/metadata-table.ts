@@ -107,11 +107,11 @@ export class MetadataRow implements Row {
 export class MetadataTable implements Row {
   readonly key = 'shared/metadata';
   changed = false;
-  readonly #keeper: RowTracker;
+  readonly #tracker: RowTracker;
   /** By key, for each kind. */
   readonly #kinds = new Map<string, Map<string, MetadataRow>>();
   readonly #buckets = Array.from({ length: METADATA_BUCKETS }, () => new Set<MetadataRow>());
-  readonly #sums = new Uint32Array(METADATA_BUCKETS * 2);
+  readonly #checksums = new Uint32Array(METADATA_BUCKETS * 2);
   readonly #pending = new Set<MetadataRow>();
   readonly #watchers = new Map<string, (name: string) => void>();
   #brokerGroup = '';
@@ -120,8 +120,8 @@ export class MetadataTable implements Row {
   #deletions = 0;
   #forgotten = 0;
 
-  constructor(keeper: RowTracker) {
-    this.#keeper = keeper;
+  constructor(tracker: RowTracker) {
+    this.#tracker = tracker;
   }
 
   get isOpen(): boolean {
@@ -149,8 +149,8 @@ export class MetadataTable implements Row {
   }
 
   /** A live view of the checksums, two numbers per bucket. Equal checksums imply equal records. */
-  get sums(): Readonly<Uint32Array> {
-    return this.#sums;
+  get checksums(): Readonly<Uint32Array> {
+    return this.#checksums;
   }
 
   /** Records from other broker groups that are not yet reconciled locally. */
@@ -188,12 +188,12 @@ export class MetadataTable implements Row {
   /** Begins to keep records. */
   open(brokerGroup: string): void {
     this.#brokerGroup = brokerGroup;
-    this.#keeper.changed(this);
+    this.#tracker.changed(this);
   }
 
   join(): void {
     this.#joined = true;
-    this.#keeper.changed(this);
+    this.#tracker.changed(this);
   }
 
   /**
@@ -263,7 +263,7 @@ export class MetadataTable implements Row {
       const { value, version } = row.record;
       if (value === null && version.counter <= throughCounter) this.#drop(row);
     }
-    this.#keeper.changed(this);
+    this.#tracker.changed(this);
   }
 
   *rows(): Iterable<Row> {
@@ -315,7 +315,7 @@ export class MetadataTable implements Row {
   #advance(counter: number): void {
     if (counter <= this.#clock) return;
     this.#clock = counter;
-    this.#keeper.changed(this);
+    this.#tracker.changed(this);
   }
 
   #set(record: MetadataRecord, pending: PendingWork, index: number): void {
@@ -323,14 +323,14 @@ export class MetadataTable implements Row {
     if (before !== undefined) this.#take(before);
     const row = new MetadataRow(record, pending, index);
     this.#add(row);
-    this.#keeper.changed(row);
+    this.#tracker.changed(row);
     const kind = kindOf(record.key);
     this.#watchers.get(kind)?.(record.key.slice(kind.length + 1));
   }
 
   #drop(row: MetadataRow): void {
     this.#take(row);
-    this.#keeper.dropped(row);
+    this.#tracker.dropped(row);
   }
 
   #add(row: MetadataRow): void {
@@ -340,26 +340,26 @@ export class MetadataTable implements Row {
     rows.set(key, row);
     if (row.record.value === null) this.#deletions++;
     if (row.pending !== pendingWork.NONE) this.#pending.add(row);
-    this.#buckets[this.#sum(row.record, 1)]!.add(row);
+    this.#buckets[this.#updateChecksum(row.record, 1)]!.add(row);
   }
 
   #take(row: MetadataRow): void {
     this.#kinds.get(kindOf(row.record.key))!.delete(row.record.key);
     if (row.record.value === null) this.#deletions--;
     this.#pending.delete(row);
-    this.#buckets[this.#sum(row.record, -1)]!.delete(row);
+    this.#buckets[this.#updateChecksum(row.record, -1)]!.delete(row);
   }
 
   /**
    * Adds a record to its bucket's checksum, or subtracts it.
    * @returns the bucket, which depends only on the key
    */
-  #sum({ key, version }: MetadataRecord, sign: 1 | -1): number {
+  #updateChecksum({ key, version }: MetadataRecord, sign: 1 | -1): number {
     const salt = nameSalt(key);
     const bucket = (salt >>> 0) % METADATA_BUCKETS;
     recordHash.ofText(salt, `${version.counter}\n${version.brokerGroup}\n${key}`);
-    this.#sums[bucket * 2]! += sign * recordHash.high;
-    this.#sums[bucket * 2 + 1]! += sign * recordHash.low;
+    this.#checksums[bucket * 2]! += sign * recordHash.high;
+    this.#checksums[bucket * 2 + 1]! += sign * recordHash.low;
     return bucket;
   }
 

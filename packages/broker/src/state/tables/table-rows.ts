@@ -25,8 +25,8 @@ export class QueueRow implements Row {
   endOffset = 0;
   /** Messages below this offset were deleted by a purge or by per-topic retention. */
   startOffset = 0;
-  #sumA = 0x811c9dc5;
-  #sumB = 0x9e3779b9;
+  #checksumA = 0x811c9dc5;
+  #checksumB = 0x9e3779b9;
 
   constructor(topic: string, queueId: number) {
     this.key = `queue/${topic}/${queueId}`;
@@ -37,12 +37,12 @@ export class QueueRow implements Row {
   append(position: number, sizeBytes: number, tagHash: number): void {
     const low = position | 0;
     const high = (position / 0x1_0000_0000) | 0;
-    let a = Math.imul(this.#sumA ^ low, 0x01000193) ^ sizeBytes;
+    let a = Math.imul(this.#checksumA ^ low, 0x01000193) ^ sizeBytes;
     a = Math.imul(a ^ (a >>> 15) ^ high, 0x85ebca6b);
-    let b = Math.imul(this.#sumB ^ tagHash, 0xc2b2ae35) ^ (this.endOffset | 0);
+    let b = Math.imul(this.#checksumB ^ tagHash, 0xc2b2ae35) ^ (this.endOffset | 0);
     b = Math.imul(b ^ (b >>> 13) ^ low, 0x27d4eb2f);
-    this.#sumA = (a ^ (a >>> 16)) >>> 0;
-    this.#sumB = (b ^ (b >>> 16)) >>> 0;
+    this.#checksumA = (a ^ (a >>> 16)) >>> 0;
+    this.#checksumB = (b ^ (b >>> 16)) >>> 0;
     this.endOffset++;
   }
 
@@ -50,8 +50,8 @@ export class QueueRow implements Row {
     const writer = new BinaryWriter();
     writer.byte(rowVersion);
     writer.varint(this.endOffset);
-    writer.varint(this.#sumA);
-    writer.varint(this.#sumB);
+    writer.varint(this.#checksumA);
+    writer.varint(this.#checksumB);
     if (this.startOffset > 0) writer.varint(this.startOffset);
     return writer.finish();
   }
@@ -59,8 +59,8 @@ export class QueueRow implements Row {
   decode(row: Buffer): void {
     const reader = openRow(row, this.key);
     this.endOffset = reader.varint();
-    this.#sumA = reader.varint();
-    this.#sumB = reader.varint();
+    this.#checksumA = reader.varint();
+    this.#checksumB = reader.varint();
     if (reader.remainingBytes > 0) this.startOffset = reader.varint();
     reader.finish();
   }

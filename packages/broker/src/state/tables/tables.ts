@@ -20,7 +20,7 @@ import { HalfTable, type HalfRow } from './half-table.js';
 import { MetadataTable, type RowTracker } from './metadata-table.js';
 import { openRow } from '../common/row-format.js';
 import { GroupRow, QueueRow, SharedRow, TopicRow, type Row } from './table-rows.js';
-import { TimersRow, type TimerNews } from './timers-row.js';
+import { TimersRow, type TimerEffects } from './timers-row.js';
 import { UnsavedRows } from './unsaved-rows.js';
 
 export { type DeliveryRow } from '../deliveries/group-deliveries.js';
@@ -39,7 +39,7 @@ export interface Touchable {
 /**
  * The effects of a batch of applied entries, for the leader's services. They may keep the lists.
  */
-export interface StateNews {
+export interface ApplyEffects {
   /** Topics that got messages. */
   readonly arrivals: readonly TopicRow[];
   /** Queues whose leases changed or that were unblocked, and clients of changed lite topics. */
@@ -48,7 +48,7 @@ export interface StateNews {
   /** Consumer groups that were created or updated. */
   readonly groupsChanged: readonly string[];
   /** null if no timer changed. */
-  readonly timers: TimerNews | null;
+  readonly timers: TimerEffects | null;
   /** Half messages that were added, changed or removed. */
   readonly halves: readonly HalfRow[];
 }
@@ -94,15 +94,15 @@ export class Tables {
 
   constructor(coldStore: ColdStore) {
     this.cold = new ColdRows(coldStore, () => this.changed(this.cold));
-    const keeper: RowTracker = {
+    const tracker: RowTracker = {
       changed: (row) => {
         this.unsaved.made(row.key);
         this.changed(row);
       },
       dropped: (row) => this.#drop(row),
     };
-    this.metadata = new MetadataTable(keeper);
-    this.lite = new LiteTable({ ...keeper, touched: (row) => this.touched(row) });
+    this.metadata = new MetadataTable(tracker);
+    this.lite = new LiteTable({ ...tracker, touched: (row) => this.touched(row) });
     this.halves = new HalfTable({
       cold: this.cold,
       changed: (row) => this.changed(row),
@@ -168,7 +168,7 @@ export class Tables {
   }
 
   /** Takes the effects collected since the last call; null if there are none. */
-  takeNews(): StateNews | null {
+  takeEffects(): ApplyEffects | null {
     const arrivals = this.#arrived;
     const touched = this.#touched;
     const topicsDeleted = this.#topicsDeleted;
@@ -179,9 +179,9 @@ export class Tables {
     if (groupsChanged.length > 0) this.#groupsChanged = [];
     for (const topic of arrivals) topic.arrived = false;
     for (const row of touched) row.touched = false;
-    const timers = this.timers.news;
+    const timers = this.timers.effects;
     const halves = this.halves.touched;
-    if (timers !== null) this.timers.news = null;
+    if (timers !== null) this.timers.effects = null;
     if (halves.length > 0) this.halves.touched = [];
     for (const row of halves) row.touched = false;
     const forWaiting = arrivals.length + touched.length + groupsChanged.length;

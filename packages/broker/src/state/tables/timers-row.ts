@@ -14,14 +14,14 @@ export interface TimerName {
 }
 
 /** A newly stored timer. */
-export interface PutTimerNews extends TimerName {
+export interface StoredTimer extends TimerName {
   /** The delayed message. Do not modify it. */
   readonly record: Buffer;
 }
 
 /** What happened to timers while entries were applied. */
-export interface TimerNews {
-  readonly put: readonly PutTimerNews[];
+export interface TimerEffects {
+  readonly put: readonly StoredTimer[];
   /** The ids of the timers that fired or were recalled. */
   readonly over: readonly number[];
 }
@@ -58,20 +58,20 @@ export class TimersRow {
   /** An upper bound on the size of pending messages, which bounds the size of a bulk read. */
   recordBytesMax = 0;
   /** The changes since this field was last taken; null if there are none. */
-  news: { readonly put: PutTimerNews[]; readonly over: number[] } | null = null;
+  effects: { readonly put: StoredTimer[]; readonly over: number[] } | null = null;
 
   /** Counts a new timer. */
-  put(timer: PutTimerNews): void {
+  put(timer: StoredTimer): void {
     this.pending++;
     this.recordBytesMax = Math.max(this.recordBytesMax, timer.record.length);
-    (this.news ??= { put: [], over: [] }).put.push(timer);
+    (this.effects ??= { put: [], over: [] }).put.push(timer);
   }
 
   /** Counts a timer that fired or was recalled. */
   over(id: number): void {
     assert(this.pending > 0, 'there is a timer to end');
     if (--this.pending === 0) this.recordBytesMax = 0;
-    (this.news ??= { put: [], over: [] }).over.push(id);
+    (this.effects ??= { put: [], over: [] }).over.push(id);
   }
 
   encode(): Buffer {

@@ -194,7 +194,7 @@ export class TwoGroups {
     );
     if (a === undefined || b === undefined || !a.joined || !b.joined) return false;
     if (a.pending.size + b.pending.size > 0) return false;
-    return a.sums.every((sum, at) => sum === b.sums[at]);
+    return a.checksums.every((sum, at) => sum === b.checksums[at]);
   }
 
   /** Describes how a broker group differs from its own metadata records; null = no difference. */

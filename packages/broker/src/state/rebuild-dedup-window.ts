@@ -5,7 +5,7 @@ import { decodeCommand, isCommandOfKind, type PutTimer } from './commands/index.
 import { type RecentSends, type SendHash } from './recent-sends.js';
 import { type Tables } from './tables/tables.js';
 
-export interface RememberOptions {
+export interface RebuildOptions {
   readonly tables: Tables;
   readonly log: LogTail;
   readonly logger: Logger;
@@ -25,7 +25,7 @@ interface LogTail {
 const READ_BYTES = 4 * 1024 * 1024;
 
 /** Rebuilds the deduplication window from the end of the log, up to `bytesMax`. */
-export function rememberSends(recent: RecentSends, options: RememberOptions): void {
+export function rebuildDedupWindow(recent: RecentSends, options: RebuildOptions): void {
   const { logger } = options;
   try {
     const entries = readTail(recent, options);
@@ -43,7 +43,7 @@ export function rememberSends(recent: RecentSends, options: RememberOptions): vo
 }
 
 /** @returns how many entries were read */
-function readTail(recent: RecentSends, options: RememberOptions): number {
+function readTail(recent: RecentSends, options: RebuildOptions): number {
   const { tables, log, bytesMax } = options;
   const throughIndex = Math.min(options.throughIndex, log.lastIndex);
   if (throughIndex < log.firstIndex) return 0;

@@ -1,20 +1,20 @@
 import { MqError } from '@raftmq/base';
-import { fifoQueueIndex } from '@raftmq/protocol';
+import { fifoQueueId } from '@raftmq/protocol';
 import { type SentMessage, type TopicConfig } from '../../messaging.js';
 import { type Tables } from '../../state/tables/tables.js';
 
-export interface QueueChoiceOptions {
+export interface QueueSelectorOptions {
   readonly tables: Tables;
   readonly settings: { readonly maxLiteTopics: number };
 }
 
 /** Selects the queue of a topic that a message is stored in. */
-export class QueueChoice {
-  readonly #options: QueueChoiceOptions;
+export class QueueSelector {
+  readonly #options: QueueSelectorOptions;
   /** Next queue of the round robin, by topic. */
   readonly #rotation = new Map<string, number>();
 
-  constructor(options: QueueChoiceOptions) {
+  constructor(options: QueueSelectorOptions) {
     this.#options = options;
   }
 
@@ -48,7 +48,7 @@ export class QueueChoice {
   /** Uses the producer's choice, else the hash of the message group, else round robin. */
   next(topic: TopicConfig, messageGroup: string | null, chosen: number | null = null): number {
     if (chosen !== null) return Math.min(chosen, topic.queues - 1);
-    if (messageGroup !== null) return fifoQueueIndex(messageGroup, topic.queues);
+    if (messageGroup !== null) return fifoQueueId(messageGroup, topic.queues);
     const turn = this.#rotation.get(topic.name) ?? 0;
     this.#rotation.set(topic.name, turn + 1);
     return turn % topic.queues;
@@ -59,7 +59,7 @@ export class QueueChoice {
     const known = lite.byName(topic.name, name);
     if (known !== undefined) return known.queueId;
     const limit = this.#options.settings.maxLiteTopics;
-    if (lite.count(topic.name) < limit) return fifoQueueIndex(name, topic.queues);
+    if (lite.count(topic.name) < limit) return fifoQueueId(name, topic.queues);
     throw new MqError(
       'LITE_TOPIC_QUOTA_EXCEEDED',
       `topic ${topic.name} has ${limit} lite topics, which is the limit (setting maxLiteTopics); use an existing lite topic or raise the limit`,

@@ -33,7 +33,10 @@ export function* readersOf(tables: Tables): Steps<TopicReader[]> {
  * first, then queues, then dead-letter queues.
  * @param elsewhere consumer groups at other broker groups, which also need the messages stored here
  */
-export function* remainsOf(store: Store, elsewhere: readonly TopicReader[]): Steps<Remainder[]> {
+export function* countRemainingData(
+  store: Store,
+  elsewhere: readonly TopicReader[],
+): Steps<Remainder[]> {
   const { tables } = store;
   const { timers, halves } = tables;
   const remains: Remainder[] = [

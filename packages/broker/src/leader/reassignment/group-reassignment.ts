@@ -1,7 +1,7 @@
 /*
  * Reassignment: a broker group joins the cluster (scale out) or is decommissioned (scale in). This
  * file moves the topics, fence-manager.ts writes the fences that preserve FIFO order, and
- * remains.ts counts the data that still blocks a decommission.
+ * remaining-data.ts counts the data that still blocks a decommission.
  *
  * Invariant: all progress is in replicated metadata records, so every step is idempotent and
  * continues after a failover.
@@ -30,10 +30,10 @@ import {
   brokerGroupStateKey,
 } from '../placement/placement-records.js';
 import { hasPlacement, type Placement } from '../placement/placement.js';
-import { readersOf, remainsOf } from './remains.js';
+import { readersOf, countRemainingData } from './remaining-data.js';
 import { isGone } from '../placement/topic-moves.js';
 
-interface GroupMovesOptions {
+interface GroupReassignmentOptions {
   readonly tables: Tables;
   readonly placement: Placement;
   readonly names: Pick<Metadata, 'clusterTopic' | 'owners'>;
@@ -58,10 +58,10 @@ const REMAINS_MAX = 100;
  * metadata records currently allow, and the caller repeats it until nothing is left. A new leader
  * resumes where the previous leader stopped, and each operation reverses the other.
  */
-export class GroupMoves {
-  readonly #options: GroupMovesOptions;
+export class GroupReassignment {
+  readonly #options: GroupReassignmentOptions;
 
-  constructor(options: GroupMovesOptions) {
+  constructor(options: GroupReassignmentOptions) {
     this.#options = options;
   }
 
@@ -79,15 +79,15 @@ export class GroupMoves {
   async join(): Promise<MoveProgress> {
     const { metadata } = this.#options.tables;
     const { brokerGroup } = metadata;
-    this.#need();
-    const heirs = this.#heirs();
+    this.#requireJoined();
+    const successors = this.#successors();
     // A broker group that has not seen this one return takes over its message groups without
     // waiting for a fence. This broker group must therefore own nothing when it becomes active.
-    if (this.#options.placement.brokerGroupState() === 'left' && heirs.length > 0) {
-      const progress = await this.#change((topic) => this.#handOver(topic, heirs));
+    if (this.#options.placement.brokerGroupState() === 'left' && successors.length > 0) {
+      const progress = await this.#change((topic) => this.#handOver(topic, successors));
       if (progress.topicsMoving > 0) return { brokerGroupState: 'left', ...progress, remains: [] };
     }
-    await this.#become('active');
+    await this.#setState('active');
     // While this broker group counts as removed, the others would not wait for its fences.
     if (isGone(metadata, brokerGroup))
       return { brokerGroupState: 'active', topicsMoving: 1, awaited: [brokerGroup], remains: [] };
@@ -110,31 +110,33 @@ export class GroupMoves {
   ): Promise<MoveProgress> {
     const { placement, tables, cluster } = this.#options;
     const { brokerGroup } = tables.metadata;
-    this.#need();
-    const heirs = this.#heirs();
-    if (heirs.length === 0) {
+    this.#requireJoined();
+    const successors = this.#successors();
+    if (successors.length === 0) {
       // The last two broker groups may have started to decommission at the same time.
-      if (placement.brokerGroupState() === 'retiring') await this.#become('active');
+      if (placement.brokerGroupState() === 'retiring') await this.#setState('active');
       throw new MqError(
         'PRECONDITION_FAILED',
         `broker group ${brokerGroup} cannot be decommissioned: there is no other active broker group; start another broker group first`,
       );
     }
-    const progress = await this.#change((topic) => this.#handOver(topic, heirs));
+    const progress = await this.#change((topic) => this.#handOver(topic, successors));
     if (progress.topicsMoving > 0)
       return { brokerGroupState: placement.brokerGroupState(), ...progress, remains: [] };
     if (placement.brokerGroupState() === 'active') {
-      placement.oldRoutes.begin();
-      await this.#become('retiring');
+      placement.staleRouteGrace.begin();
+      await this.#setState('retiring');
     }
-    if (abandon.includes('old-routes')) placement.oldRoutes.end();
+    if (abandon.includes('old-routes')) placement.staleRouteGrace.end();
     const since = tables.metadata.row(brokerGroupStateKey(brokerGroup));
     // Read the grace period before settling: if it is over, every send that it admitted is applied
     // before the remaining data is counted.
-    const seconds = Math.ceil(placement.oldRoutes.leftMs / 1_000);
+    const seconds = Math.ceil(placement.staleRouteGrace.leftMs / 1_000);
     await cluster.settle();
     // A topic may have been created just before this broker group stopped being active.
-    const late = await this.#runYielding(this.#survey((topic) => this.#handOver(topic, heirs)));
+    const late = await this.#runYielding(
+      this.#survey((topic) => this.#handOver(topic, successors)),
+    );
     if (late.waiting.length > 0)
       return {
         brokerGroupState: placement.brokerGroupState(),
@@ -142,7 +144,7 @@ export class GroupMoves {
         awaited: [],
         remains: [],
       };
-    const all = await this.#runYielding(remainsOf(this.#options, readers));
+    const all = await this.#runYielding(countRemainingData(this.#options, readers));
     const remains = all
       .filter(({ kind }) => !abandon.includes(kind))
       .sort((a, b) => b.count - a.count);
@@ -153,25 +155,25 @@ export class GroupMoves {
       since === tables.metadata.row(brokerGroupStateKey(brokerGroup)) &&
       placement.brokerGroupState() !== 'active'
     )
-      await this.#become(remains.length === 0 ? 'left' : 'retiring');
+      await this.#setState(remains.length === 0 ? 'left' : 'retiring');
     return { brokerGroupState: placement.brokerGroupState(), ...progress, remains };
   }
 
-  #heirs(): readonly string[] {
+  #successors(): readonly string[] {
     const { placement, tables } = this.#options;
     return placement.brokerGroups.filter(
       (name) => name !== tables.metadata.brokerGroup && placement.isActive(name),
     );
   }
 
-  #handOver(name: string, heirs: readonly string[]): readonly MetadataRecord[] {
+  #handOver(name: string, successors: readonly string[]): readonly MetadataRecord[] {
     const { names, tables } = this.#options;
     const { brokerGroup } = tables.metadata;
     const known = names.clusterTopic(name);
     const now = names.owners(name) ?? [];
     if (known === null || !now.includes(brokerGroup) || groupOfGroupTopic(name) !== null) return [];
-    const rest = now.filter((other) => heirs.includes(other));
-    const wanted = rest.length > 0 ? rest : [fifoBrokerGroup(name, heirs)];
+    const rest = now.filter((other) => successors.includes(other));
+    const wanted = rest.length > 0 ? rest : [fifoBrokerGroup(name, successors)];
     return hasPlacement(known.topic)
       ? this.#move(name, () => wanted)
       : this.#queuesAt(name, wanted);
@@ -217,7 +219,7 @@ export class GroupMoves {
     return { waiting, inFlight, awaited: [...awaited].sort() };
   }
 
-  async #become(brokerGroupState: BrokerGroupState): Promise<void> {
+  async #setState(brokerGroupState: BrokerGroupState): Promise<void> {
     const { placement, tables, cluster, logger } = this.#options;
     const { metadata } = tables;
     const { brokerGroup } = metadata;
@@ -232,8 +234,8 @@ export class GroupMoves {
     logger.info({ brokerGroupState }, 'broker group state changed');
   }
 
-  #need(): void {
-    this.#options.leadership.need();
+  #requireJoined(): void {
+    this.#options.leadership.requireLeader();
     if (this.#options.tables.metadata.joined) return;
     throw new MqError(
       'HA_NOT_AVAILABLE',

@@ -17,7 +17,7 @@ const RECORDS_MAX = 256;
 /** Rows and leases scanned before yielding to the event loop. */
 const LOOKS_PER_STEP = 64;
 
-export interface RenewalsOptions {
+export interface LeaseRenewerOptions {
   readonly tables: Tables;
   readonly proposer: RecordsProposer;
   readonly clock: Clock;
@@ -46,21 +46,21 @@ export interface RenewalsOptions {
  * Responses lost on a dead connection are not handled here: the code that monitors the response
  * returns its messages, which ends the lease.
  */
-export class Renewals {
-  readonly #options: RenewalsOptions;
+export class LeaseRenewer {
+  readonly #options: LeaseRenewerOptions;
   /** The last activity of each client on the monotonic clock, oldest first. */
   readonly #seen = new Map<string, number>();
   #startedAtMs = 0;
   /** Leases that this leader sent to clients and that are not yet confirmed in the log. */
   #responded = new Set<number>();
   /** The clients that left since the last scan. */
-  #goodbyes = new Map<string, Goodbye>();
+  #departures = new Map<string, Departure>();
   #cancel: CancelTimer = () => undefined;
   #busy = false;
   /** A local counter that changes with leadership, to cancel scans from an earlier term. */
   #term = 0;
 
-  constructor(options: RenewalsOptions) {
+  constructor(options: LeaseRenewerOptions) {
     this.#options = options;
   }
 
@@ -68,7 +68,7 @@ export class Renewals {
   start(): void {
     this.stop();
     this.#responded = new Set();
-    this.#goodbyes = new Map();
+    this.#departures = new Map();
     this.#busy = false;
     this.#startedAtMs = this.#options.clock.monotonicMs();
     // Scan immediately: the previous leader may have left leases that are about to expire.
@@ -99,8 +99,11 @@ export class Renewals {
   /** Releases the client's leases in one consumer group, or (with null) in all groups. */
   gone(clientId: string, group: string | null): void {
     if (group === null) this.#seen.delete(clientId);
-    const groups = this.#goodbyes.get(clientId)?.groups ?? new Set();
-    this.#goodbyes.set(clientId, { groups: groups.add(group), atMs: this.#options.clock.wallMs() });
+    const groups = this.#departures.get(clientId)?.groups ?? new Set();
+    this.#departures.set(clientId, {
+      groups: groups.add(group),
+      atMs: this.#options.clock.wallMs(),
+    });
     // One scan handles all clients that leave in the meantime.
     if (!this.#busy) this.#arm(0);
   }
@@ -127,7 +130,7 @@ export class Renewals {
     await this.#propose(batch);
     if (term !== this.#term) return;
     this.#busy = false;
-    if (this.#goodbyes.size > 0) this.#arm(0);
+    if (this.#departures.size > 0) this.#arm(0);
   }
 
   /** Scans all renewable leases. Leases may be added or removed between the steps. */
@@ -139,15 +142,15 @@ export class Renewals {
     const responded = this.#responded;
     // Carry over only the leases that still exist and are still unconfirmed.
     this.#responded = new Set();
-    const goodbyes = this.#goodbyes;
-    this.#goodbyes = new Map();
+    const departures = this.#departures;
+    this.#departures = new Map();
     let looks = 0;
     for (const row of tables.deliveries()) {
       if (++looks % LOOKS_PER_STEP === 0) yield;
       for (const lease of row.state.renewable()) {
         if (++looks % LOOKS_PER_STEP === 0) yield;
         const seenAtMs = this.#seen.get(lease.clientId) ?? this.#startedAtMs;
-        const left = saidGoodbye(goodbyes.get(lease.clientId), row.group, lease);
+        const left = leftAfterGrant(departures.get(lease.clientId), row.group, lease);
         if (left || nowMs - seenAtMs >= clientExpiryMs) {
           batch.add(row, lease.leaseId, consumeLimits.abandonedVisibleAfterMs, 'release');
           continue;
@@ -162,7 +165,7 @@ export class Renewals {
           ? confirmForMs(lease, nowWallMs)
           : renewForMs(lease, nowWallMs, totalMs);
         if (forMs !== null) batch.add(row, lease.leaseId, forMs, confirm ? 'confirm' : 'renew');
-        else if (isGivenUp(lease, nowWallMs, totalMs)) {
+        else if (reachedRenewalLimit(lease, nowWallMs, totalMs)) {
           const policy = tables.groups.get(row.group)?.config.retryPolicy ?? defaultRetryPolicy;
           const leftMs = Math.max(0, lease.visibleAtMs - nowWallMs);
           // No retry backoff for messages that the client may never have received.
@@ -190,7 +193,7 @@ export class Renewals {
 }
 
 /** A client that left. */
-interface Goodbye {
+interface Departure {
   /** The consumer groups that the client left; a null entry means all groups. */
   readonly groups: Set<string | null>;
   /** On the wall clock. */
@@ -198,9 +201,13 @@ interface Goodbye {
 }
 
 /** Whether the client left the consumer group after the lease was granted. */
-function saidGoodbye(goodbye: Goodbye | undefined, group: string, lease: RenewableLease): boolean {
-  if (goodbye === undefined || lease.grantedAtMs > goodbye.atMs) return false;
-  return goodbye.groups.has(null) || goodbye.groups.has(group);
+function leftAfterGrant(
+  departure: Departure | undefined,
+  group: string,
+  lease: RenewableLease,
+): boolean {
+  if (departure === undefined || lease.grantedAtMs > departure.atMs) return false;
+  return departure.groups.has(null) || departure.groups.has(group);
 }
 
 /** The lease's new invisible duration, counted from now; null if it is not renewed. */
@@ -221,7 +228,7 @@ function stepMs(lease: RenewableLease): number {
 }
 
 /** Whether the lease has reached its total renewal limit and is about to expire. */
-function isGivenUp(lease: RenewableLease, nowWallMs: number, totalMs: number): boolean {
+function reachedRenewalLimit(lease: RenewableLease, nowWallMs: number, totalMs: number): boolean {
   return (
     lease.visibleAtMs - nowWallMs < consumeLimits.renewAheadMs &&
     lease.visibleAtMs >= lease.grantedAtMs + totalMs

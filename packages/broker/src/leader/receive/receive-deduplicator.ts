@@ -3,7 +3,7 @@ import { type DeliveryName } from '../../state/commands/index.js';
 import { type Tables } from '../../state/tables/tables.js';
 import { type MessagingProbe } from '../common/probe.js';
 import { type ProposedRecord, type RecordsProposer } from '../common/proposals.js';
-import { attemptKey, madeAgain, type ReceiveCall } from './waiting-calls.js';
+import { attemptKey, supersededError, type ReceiveCall } from './waiting-calls.js';
 
 /** A lease and the queue it is in. */
 export interface PlacedLease {
@@ -17,7 +17,7 @@ interface Response {
   readonly topic: string;
   readonly firstQueueId: number;
   /** See `ReceiveCall.createdAtMs`; -Infinity for a response of an earlier leader. */
-  readonly madeAtMs: number;
+  readonly createdAtMs: number;
   /** The number of non-empty responses for this attempt id, including this response. */
   readonly times: number;
   /** The leases that have not been returned. */
@@ -30,7 +30,7 @@ interface OpenCall {
   readonly over: (() => void)[];
 }
 
-export interface AttemptsOptions {
+export interface ReceiveDeduplicatorOptions {
   readonly tables: Tables;
   readonly proposer: RecordsProposer;
   readonly probe: MessagingProbe;
@@ -40,7 +40,7 @@ export interface AttemptsOptions {
  * Calls created within this interval are ordered by arrival, because the time spent forwarding a
  * call between replicas is not measured.
  */
-const TOGETHER_MS = 100;
+const ORDERING_TOLERANCE_MS = 100;
 
 /**
  * Consecutive responses that are assumed to be lost in transit. Beyond this number, it is more
@@ -72,13 +72,13 @@ const RESPONSES_MAX = 32 * 1024;
  * leases are being committed. An empty response ends an attempt id, so the client would never ask
  * for those messages again.
  */
-export class Attempts {
-  readonly #options: AttemptsOptions;
+export class ReceiveDeduplicator {
+  readonly #options: ReceiveDeduplicatorOptions;
   #responses = new Map<string, Response>();
   #before = new Map<string, Response>();
   readonly #open = new Map<string, OpenCall>();
 
-  constructor(options: AttemptsOptions) {
+  constructor(options: ReceiveDeduplicatorOptions) {
     this.#options = options;
   }
 
@@ -95,7 +95,7 @@ export class Attempts {
         const known = this.#find(key);
         if (known !== null) known.leases.push(place);
         else {
-          const call = { group, topic, firstQueueId: queueId, madeAtMs: -Infinity, times: 1 };
+          const call = { group, topic, firstQueueId: queueId, createdAtMs: -Infinity, times: 1 };
           this.#put(key, { ...call, leases: [place] });
         }
       }
@@ -127,11 +127,11 @@ export class Attempts {
 
   /** Records the leases of the call's response. */
   responded(call: ReceiveCall, leases: PlacedLease[]): void {
-    const { attemptKey: key, group, topic, madeAtMs } = call;
+    const { attemptKey: key, group, topic, createdAtMs } = call;
     const firstQueueId = leases[0]!.queueId;
     if (key === null) return;
     const times = (this.#find(key)?.times ?? 0) + 1;
-    this.#put(key, { group, topic, firstQueueId, madeAtMs, times, leases });
+    this.#put(key, { group, topic, firstQueueId, createdAtMs, times, leases });
   }
 
   /**
@@ -143,15 +143,15 @@ export class Attempts {
    *   keeps its messages
    */
   begin(call: ReceiveCall): Promise<void> | null {
-    const { attemptKey: key, madeAtMs } = call;
+    const { attemptKey: key, createdAtMs } = call;
     if (key === null) return null;
     const open = this.#open.get(key);
     const response = this.#find(key);
-    const lastMadeAtMs = Math.max(
-      open?.call.madeAtMs ?? -Infinity,
-      response?.madeAtMs ?? -Infinity,
+    const lastCreatedAtMs = Math.max(
+      open?.call.createdAtMs ?? -Infinity,
+      response?.createdAtMs ?? -Infinity,
     );
-    if (lastMadeAtMs > madeAtMs + TOGETHER_MS) throw madeAgain();
+    if (lastCreatedAtMs > createdAtMs + ORDERING_TOLERANCE_MS) throw supersededError();
     if (open !== undefined) {
       open.call.replaced();
       // If the earlier call was only long polling, `replaced` has already ended it.
@@ -160,7 +160,7 @@ export class Attempts {
     }
     if (response !== null) {
       const isUnread = response.times > LOST_MAX;
-      const given = this.#giveBack(
+      const given = this.#returnMessages(
         response,
         isUnread ? response.leases : this.#notRepeated(response),
         isUnread,
@@ -179,7 +179,7 @@ export class Attempts {
    */
   ended(call: ReceiveCall): Promise<void> | null {
     const response = this.#find(call.attemptKey);
-    return response === null ? null : this.#giveBack(response, response.leases);
+    return response === null ? null : this.#returnMessages(response, response.leases);
   }
 
   /** The leases to return: all except those of a FIFO queue that redelivers its batch by itself. */
@@ -200,7 +200,7 @@ export class Attempts {
    * @param failed whether the delivery attempt counts and retry backoff applies
    * @returns null if the leases have no unacknowledged message
    */
-  #giveBack(
+  #returnMessages(
     response: Response,
     leases: readonly PlacedLease[],
     failed = false,

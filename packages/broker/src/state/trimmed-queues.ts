@@ -8,7 +8,7 @@ export type ReadableQueues = Pick<
 >;
 
 /** A view of the ConsumeQueues that hides messages trimmed by purge or per-topic retention. */
-export class KeptQueues implements ReadableQueues {
+export class TrimmedQueues implements ReadableQueues {
   readonly #index: ReadableQueues;
   readonly #tables: Tables;
 

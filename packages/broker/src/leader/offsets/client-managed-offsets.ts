@@ -2,14 +2,14 @@ import { type ConsumerMessaging, type GroupQueue } from '../../messaging.js';
 import { type Leadership } from '../common/leadership.js';
 import { type GroupOffsets } from './group-offsets.js';
 
-export interface KeptOffsetsOptions {
+export interface ClientManagedOffsetsOptions {
   readonly groupOffsets: GroupOffsets;
   readonly consumers: ConsumerMessaging;
   readonly leadership: Leadership;
 }
 
 /** The limit on unannounced resets. The oldest are dropped first. */
-const UNHEARD_MAX = 65_536;
+const UNANNOUNCED_MAX = 65_536;
 
 /**
  * Offset commits of consumers that track their own offsets, as remoting consumers do.
@@ -18,30 +18,30 @@ const UNHEARD_MAX = 65_536;
  * been announced to the consumer. Only the leader that performed the reset knows that it is
  * unannounced.
  */
-export class KeptOffsets {
-  readonly #options: KeptOffsetsOptions;
-  readonly #unheard = new Set<string>();
+export class ClientManagedOffsets {
+  readonly #options: ClientManagedOffsetsOptions;
+  readonly #unannounced = new Set<string>();
 
-  constructor(options: KeptOffsetsOptions) {
+  constructor(options: ClientManagedOffsetsOptions) {
     this.#options = options;
   }
 
   wasReset(queue: GroupQueue): void {
-    this.#unheard.add(queueKey(queue));
-    if (this.#unheard.size > UNHEARD_MAX)
-      this.#unheard.delete(this.#unheard.values().next().value!);
+    this.#unannounced.add(queueKey(queue));
+    if (this.#unannounced.size > UNANNOUNCED_MAX)
+      this.#unannounced.delete(this.#unannounced.values().next().value!);
   }
 
   /** Whether the queue has a reset that has not been announced to a consumer. */
-  isUnheard(queue: GroupQueue): boolean {
-    return this.#unheard.has(queueKey(queue));
+  hasUnannouncedReset(queue: GroupQueue): boolean {
+    return this.#unannounced.has(queueKey(queue));
   }
 
   /**
    * Returns the offset after an unannounced reset and marks it announced; null if there is none.
    */
-  hearReset(queue: GroupQueue): number | null {
-    const wasReset = this.#unheard.size > 0 && this.#unheard.delete(queueKey(queue));
+  announceReset(queue: GroupQueue): number | null {
+    const wasReset = this.#unannounced.size > 0 && this.#unannounced.delete(queueKey(queue));
     return wasReset ? this.#options.groupOffsets.committed(queue) : null;
   }
 
@@ -56,9 +56,9 @@ export class KeptOffsets {
     mayGoBack?: () => Promise<boolean>,
   ): Promise<void> {
     const { groupOffsets, consumers, leadership } = this.#options;
-    leadership.need();
+    leadership.requireLeader();
     const committed = groupOffsets.committed(queue);
-    if (committed === offset || this.isUnheard(queue)) return;
+    if (committed === offset || this.hasUnannouncedReset(queue)) return;
     if (committed === null || committed < offset) await consumers.updateOffset(queue, offset);
     else if ((await mayGoBack?.()) === true && groupOffsets.committed(queue) === committed)
       await groupOffsets.goBack(queue, offset);
@@ -66,7 +66,7 @@ export class KeptOffsets {
 
   /** Called when leadership ends. */
   stop(): void {
-    this.#unheard.clear();
+    this.#unannounced.clear();
   }
 }
 

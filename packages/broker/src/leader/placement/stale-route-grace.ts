@@ -12,7 +12,7 @@ const GRACE_MS = 35_000;
  * producers have refreshed their routes. The period is not replicated: a new leader rejects these
  * sends immediately.
  */
-export class OldRoutes {
+export class StaleRouteGrace {
   readonly #clock: Clock;
   #hasSenders = false;
   #untilMs = -Infinity;
@@ -27,12 +27,12 @@ export class OldRoutes {
   }
 
   /** Called for every send, to learn whether any producer chooses its own queues. */
-  note({ chosenQueueId }: SentMessage): void {
+  recordSend({ chosenQueueId }: SentMessage): void {
     this.#hasSenders ||= chosenQueueId !== undefined;
   }
 
   /** Whether the producer chose the message's queue and the grace period is still running. */
-  lets({ chosenQueueId }: Pick<SentMessage, 'chosenQueueId'>): boolean {
+  allows({ chosenQueueId }: Pick<SentMessage, 'chosenQueueId'>): boolean {
     return chosenQueueId !== undefined && this.leftMs > 0;
   }
 
