@@ -1,4 +1,7 @@
-/** The least that a replicated log in Node.js can do: bytes go to three files, and are answered when two have synced them. */
+/*
+ * A minimal replicated log, as a baseline: a write is acknowledged when two of three files are
+ * synced.
+ */
 import { fork, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { open } from 'node:fs/promises';
@@ -10,7 +13,7 @@ import { useOf } from './peers/loads.js';
 
 const HOST = '127.0.0.1';
 
-/** An answer is a line with the number of bytes that are safe. */
+/** A response is a line with the number of durable bytes. */
 function link(port: number, responded: (safeBytes: number) => void): Socket {
   const socket = connect({ host: HOST, port, noDelay: true });
   createInterface(socket)
@@ -44,14 +47,14 @@ async function replica(path: string, followerPorts: readonly number[]): Promise<
   }
 }
 
-/** What a bare log did with a load. */
+/** The result of a load on the minimal log. */
 interface BareResult {
   readonly batchesPerSecond: number;
-  /** Of its three processes together. */
+  /** The total of its three processes. */
   readonly cpuUsPerBatch: number;
 }
 
-/** Either so many batches are under way, or one is sent every so often. */
+/** The load is either a number of batches in flight, or a fixed interval between batches. */
 type BareLoad = { readonly concurrency: number } | { readonly intervalMs: number };
 
 export async function bareLog(

@@ -2,7 +2,7 @@ import { type DevCluster } from '@raftmq/simulator';
 
 const MIB = 1024 * 1024;
 
-/** MiB of the brokers' processes, by broker: resident, JavaScript heap in use of heap taken, and buffers outside of it. */
+/** The memory of each broker in MiB: resident, heap used and allocated, and off-heap buffers. */
 export async function brokerMemory(cluster: DevCluster): Promise<string> {
   const texts = cluster.brokers().map(async ({ id, metrics }) => {
     const page = await (await fetch(`http://${metrics}/metrics`)).text();

@@ -1,11 +1,14 @@
-/**
- * What a broker pays for all that it knows: single sends at an empty cluster and at one with many topics, delivery rows and
- * waiting lite consumers, turn about, both on this machine. Prints the rates, the CPU per message and the longest pauses.
- * Ends with 1 when the full cluster is slower, or its leader pauses longer, than the budgets below allow.
+/*
+ * Measures what a large state costs a broker. It alternates single sends between an empty cluster
+ * and one with many topics, delivery rows and waiting lite consumers, and prints the rates, the CPU
+ * time per message and the longest pauses. Exits with code 1 if the full cluster exceeds the
+ * budgets below.
  *
- *   npm run bench -- crowd [--topics 20000] [--rows 100000] [--waiting 10000] [--rounds 9] [--together]
+ *   npm run bench -- crowd [--topics 20000] [--rows 100000] [--waiting 10000] [--rounds 9]
+ *     [--together]
  *
- * The polls of the consumers end evenly spread over time; with `--together` all within two seconds, as after a new leader.
+ * The long polls of the consumers expire evenly over time. With `--together`, they all expire
+ * within two seconds, as after a leader election.
  */
 import { readdirSync } from 'node:fs';
 import { constants, setPriority } from 'node:os';
@@ -76,7 +79,8 @@ async function fillRows(address: string, endpoints: string): Promise<void> {
   const used = Math.ceil(perGroup / QUEUES);
   const producer = new Producer({ endpoints });
   await producer.start();
-  // An offset can only be committed where messages are; those that come one after the other go round the queues.
+  // An offset can be committed only in a queue with messages. Consecutive sends rotate the
+  // queues.
   await inParallel(used, 64, async (i) => {
     for (let n = 0; n < QUEUES; n++) await producer.send({ topic: `t-${i}`, body: 'x' });
   });
@@ -151,7 +155,7 @@ async function wait(address: string, signal: AbortSignal): Promise<void> {
 
 const refused = new Set<string>();
 
-/** One run of single sends. @returns messages per second, and what the command told about the brokers */
+/** Runs single sends, and returns the message rate and the command's report on the brokers. */
 async function sends(cluster: DevCluster): Promise<{ perSecond: number; brokers: string }> {
   const { code, stdout, stderr } = await raftmq([
     ...['bench', 'produce', '--json', '--duration', `${values.seconds}s`],
@@ -163,7 +167,7 @@ async function sends(cluster: DevCluster): Promise<{ perSecond: number; brokers:
   return { perSecond: result.messagesPerSecond, brokers: brokers.join() };
 }
 
-/** In earnest a leader has cores of its own: its time in line behind clients and followers is no pause of its making. */
+/** In production a leader has its own cores, so waiting for the CPU must not count as its pause. */
 async function giveWayToLeaders(clusters: readonly DevCluster[]): Promise<void> {
   const leaders = await Promise.all(clusters.map(async (one) => (await one.leader()).pid));
   const all = [process.pid, ...clusters.flatMap((one) => one.brokers().map(({ pid }) => pid))];

@@ -1,5 +1,6 @@
-/**
- * RaftMQ beside what the machine allows, in one run of three minutes, on Linux; docs/performance.md explains the lines.
+/*
+ * Compares RaftMQ with the limits of the machine. It takes three minutes and needs Linux;
+ * docs/performance.md explains the output.
  *
  *   npm run bench -- limits
  */
@@ -20,7 +21,7 @@ const SECONDS = 5;
 const LOAD = { topic: 'bench', duration: `${SECONDS}s` };
 const BATCHES = { ...LOAD, size: 1024, batch: 100, concurrency: 16 };
 
-/** @returns the result of a load in words, with the CPU time of these processes */
+/** Describes the result of a load, with the CPU time of these processes. */
 async function timed(pids: readonly number[], load: Parameters<typeof bench>[1]): Promise<string> {
   const before = pids.map(cpuUs);
   const { ok, messagesPerSecond, failed, latencyMs } = await bench('produce', load);
@@ -67,7 +68,7 @@ async function threeReplicas(cluster: DevCluster, directory: string): Promise<vo
   await bench('produce', { ...BATCHES, endpoints });
   for (const concurrency of [4, 16, 64, 256]) {
     say(
-      `${concurrency} batches under way: ${await timed(pids, { ...BATCHES, endpoints, concurrency })}`,
+      `${concurrency} batches in flight: ${await timed(pids, { ...BATCHES, endpoints, concurrency })}`,
     );
     const bare = await bareLog(directory, BATCHES.batch * BATCHES.size, { concurrency }, 2);
     say(`  a bare log: ${bare.batchesPerSecond * BATCHES.batch}/s`);
@@ -79,7 +80,7 @@ async function threeReplicas(cluster: DevCluster, directory: string): Promise<vo
   say(`afterwards: MiB ${await brokerMemory(cluster)}`);
 }
 
-/** Groups of one replica, so that the cores are theirs. */
+/** Uses single-replica groups, so that no follower competes for the cores. */
 async function threads(machines: Machines, groups: number): Promise<void> {
   await machines.startNameserver();
   const machine = await (await machines.broker(0)).start(`--groups=${groups}`);

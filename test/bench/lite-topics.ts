@@ -1,8 +1,9 @@
-/**
- * What lite topics cost: memory of the brokers and the time of plain sends, without any and with 100,000 of them, each
- * subscribed to and with messages consumed. A real 3-replica cluster, real clients.
+/*
+ * Measures what lite topics cost: broker memory and the latency of normal sends, with none and with
+ * 100,000 lite topics, each subscribed to and consumed. It uses a real three-replica cluster.
  *
- *   npm run bench -- lite-topics [--topics 100000] [--per-client 2000] [--messages 1] [--sends 3000]
+ *   npm run bench -- lite-topics [--topics 100000] [--per-client 2000] [--messages 1]
+ *     [--sends 3000]
  *     [--settle-seconds 60]
  */
 import { parseArgs } from 'node:util';
@@ -34,7 +35,7 @@ function name(i: number): string {
   return `session-${i}`;
 }
 
-/** Sends one after the other, so that each has the brokers to itself. */
+/** Sends sequentially, so that no send waits for another. */
 async function sendTimes(producer: Producer, count: number): Promise<string> {
   const times: number[] = [];
   for (let i = 0; i < count; i++) {
@@ -59,7 +60,7 @@ async function inParallel(
   await Promise.all(Array.from({ length: Math.min(width, count) }, lane));
 }
 
-/** As many messages as the lite topics will get, through a plain topic: what traffic costs by itself is no news. */
+/** The baseline: as many messages as the lite topics will get, sent to a normal topic. */
 async function plainTraffic(endpoints: string, producer: Producer): Promise<void> {
   const count = topics * messagesEach;
   await inParallel(count, 256, async (i) => {

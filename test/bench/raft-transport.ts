@@ -1,6 +1,6 @@
-/**
- * CPU that raft's transport costs, per MiB of entries, on the sending and on the receiving side, each in a process of
- * its own; and the same bytes over bare sockets, for comparison.
+/*
+ * Measures the CPU cost of the Raft transport per MiB of entries, for a sender and a receiver in
+ * separate processes. For comparison, it sends the same bytes over plain sockets.
  *
  *   npm run bench -- raft-transport [--frame-kib 100] [--mib 2000]
  */
@@ -36,7 +36,7 @@ type Report =
   | { readonly kind: 'listening'; readonly address: string }
   | { readonly kind: 'done'; readonly cpuMicros: number; readonly elapsedMs: number };
 
-/** Frames under way at most, so that nothing is dropped and the sockets stay busy. */
+/** The maximum number of frames in flight: none is dropped, and the sockets stay busy. */
 const WINDOW_FRAMES = 64;
 
 function tell(report: Report): void {
@@ -174,7 +174,7 @@ async function runBare(settings: Settings): Promise<void> {
   tell({ kind: 'listening', address: `127.0.0.1:${(server.address() as AddressInfo).port}` });
 }
 
-/** Copies each frame into a Buffer of its own, as a receiver has to that keeps it. */
+/** Copies each frame into its own Buffer, as a receiver that keeps frames must. */
 function take(socket: Socket, frames: number, frameBytes: number): void {
   const size = 16 + frameBytes;
   let frame = Buffer.allocUnsafe(size);
@@ -196,7 +196,7 @@ function take(socket: Socket, frames: number, frameBytes: number): void {
   });
 }
 
-/** Starts one side; `onTaken` hears how many frames the receiver has. */
+/** Starts one side. `onTaken` is called with the number of frames received. */
 function side(settings: Settings, onTaken: (frames: number) => void) {
   const child: ChildProcess = fork(__filename, [JSON.stringify(settings)]);
   const waiting = new Map<string, (report: Report) => void>();

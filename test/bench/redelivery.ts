@@ -1,12 +1,13 @@
-/**
- * How late a message comes again after its invisible time of 5 s, and how late an empty receive of 1 s comes back, with
- * the official Node.js SDK and with our client, against a cluster of three replicas on this machine.
+/*
+ * Measures how late a message is redelivered after an invisible duration of 5 s, and how late an
+ * empty 1 s long poll returns. It uses the official Node.js SDK and `@raftmq/client` against three
+ * replicas.
  *
  *   npm run bench -- redelivery [--messages 400] [--rate 40] [--json]
  *
- * Each message is received, its invisible time changed to 5 s, and received again. Lateness counts from the moment the
- * change was asked for, so that it contains both calls. `waiting` holds long polls open, `polling` asks for messages 20
- * times a second.
+ * Each message is received, its invisible duration is changed to 5 s, and it is received again.
+ * Lateness counts from the start of the change request, so it includes both calls. `waiting` uses
+ * long polls, and `polling` receives 20 times a second.
  */
 import { parseArgs } from 'node:util';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -22,7 +23,7 @@ const EMPTY_AWAIT_MS = 1_000;
 const LATE_BUDGET_MS = 100;
 const EMPTY_TOPIC = 'RedeliveryBenchEmpty';
 
-/** A received message, whoever's client it came with. */
+/** A received message, from either client. */
 interface Received {
   readonly id: string;
   readonly attempt: number;
@@ -78,7 +79,7 @@ async function openOfficial(
   const quiet = { debug() {}, info() {}, warn() {}, error() {} };
   const consumer = new OfficialConsumer({
     consumerGroup: group,
-    // It takes one endpoint, whatever its documentation says.
+    // The SDK accepts only one endpoint, contrary to its documentation.
     endpoints: endpoints.split(';')[0]!,
     namespace: '',
     subscriptions: new Map([[topic, '*']]),

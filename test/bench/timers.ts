@@ -1,10 +1,12 @@
-/**
- * Messages with a delivery time, on a cluster of three real processes:
+/*
+ * Measures delayed messages on a three-replica cluster.
  *
- *   lateness   100,000 messages due within 100 s, one a millisecond; the leader is killed in between (SIGKILL). Prints how
- *              late they entered their queues and reached a consumer; none may be early, missing, or there twice.
- *              With --count 500000 --seconds 0 --no-kill --consumers 32: a burst, all due at the same instant
- *   memory     resident memory of the brokers with none, 10,000 and 1,000,000 waiting messages
+ * `lateness`: 100,000 messages are due within 100 s, and the leader is killed in between. Prints
+ * how late they entered their queues and reached a consumer; none may be early, missing or
+ * duplicated. `--count 500000 --seconds 0 --no-kill --consumers 32` makes them all due at the same
+ * instant.
+ *
+ * `memory`: the resident memory of the brokers with 0, 10,000 and 1,000,000 pending messages.
  *
  *   npm run bench -- timers [lateness|memory] [--count 100000] [--seconds 100] [--no-kill]
  *     [--consumers 4] [--pending 1000000]
@@ -91,7 +93,7 @@ async function lateness(settings: Settings): Promise<boolean> {
     const endMs = (): number => Math.max(startMs + seconds * 1000, seen.lastArrivedMs) + SILENCE_MS;
     while (seen.places.size < count && Date.now() < endMs()) await sleepUntil(Date.now() + 500);
     say(`load average ${loadavg()[0]!.toFixed(1)} on ${availableParallelism()} cores`);
-    // Whatever comes twice has time to do so.
+    // Leaves time for duplicates to arrive.
     await sleepUntil(Date.now() + 5_000);
     stop.abort();
     await Promise.all(consumers);

@@ -73,23 +73,23 @@ describeWith('cc')('a round of faults under all workloads', () => {
   const without = (...gone: Stored[]) =>
     events.filter((event) => event.op !== 'stored' || !gone.some(({ id }) => id === event.id));
 
-  test('breaks no promise, and leaves a report with each fault in its timeline', () => {
+  test('violates no guarantee, and leaves a report with each fault in its timeline', () => {
     expect(broken(events)).toEqual([]);
     const report = readFileSync(join(out, 'report.html'), 'utf8');
     const kinds = process.platform === 'linux' ? [...ANYWHERE, 'power-loss-all'] : ANYWHERE;
     expect(kinds.filter((kind) => !report.includes(`<title>${kind}: `))).toEqual([]);
   });
 
-  test('a loss that is planted in its history is found', () => {
+  test('a loss injected into its history is found', () => {
     expect(broken(without(ends()[1]))).toContain('lost');
   });
 
-  test('a planted duplicate is found', () => {
+  test('an injected duplicate is found', () => {
     const [, last] = ends();
     expect(broken([...events, { ...last, offset: last.offset + 1 }])).toContain('duplicated');
   });
 
-  test('a planted swap is found', () => {
+  test('an injected swap is found', () => {
     const [a, b] = ends();
     expect(broken([...without(a, b), { ...a, id: b.id }, { ...b, id: a.id }])).toContain(
       'reordered',
@@ -97,14 +97,14 @@ describeWith('cc')('a round of faults under all workloads', () => {
   });
 });
 
-test('a misspelt fault starts nothing', () => {
+test('a misspelled fault starts nothing', () => {
   expect(chaos('--mix', 'kill-leder')).toMatchObject({
     status: 2,
     stderr: expect.stringContaining('did you mean "kill-leader"'),
   });
 });
 
-test('brokers that do not start end the run with their last words', () => {
+test('brokers that do not start end the run with their last output', () => {
   const out = mkdtempSync(join(tmpdir(), 'raftmq-chaos-'));
   const { status, stderr } = chaos('--set', 'cacheBytes=1', '--out', out);
   rmSync(out, { recursive: true });

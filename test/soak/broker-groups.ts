@@ -1,11 +1,12 @@
-/**
- * A broker group joins under load, then the first one retires and is stopped. Each change begins with a backlog, so that newer
- * messages could overtake.
+/*
+ * Adds a broker group under load, then decommissions and stops the first one. Each change starts
+ * with a backlog, so that newer messages could overtake older ones.
  *
  *   npm run soak -- broker-groups [--rate 500] [--replicas 3]
  *
- * Ends with 0 when no send failed, nothing was lost or out of order, and the p99 of sends at most doubled. A change lasts from its
- * command until clients have new routes. Sends are not timed while processes start or stop, which share this machine with the load.
+ * Exits with code 0 if no send failed, no message was lost or reordered, and the p99 send latency
+ * at most doubled. A change lasts from its command until the clients have the new routes. Sends are
+ * not timed while processes start or stop, because those share this machine with the load.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';

@@ -1,4 +1,4 @@
-/** For `node --require`: SIGUSR2 collects all garbage, so that the size of the heap is that of what lives. */
+/* For `node --require`: SIGUSR2 runs a full garbage collection, to measure the live heap. */
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 

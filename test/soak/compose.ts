@@ -1,11 +1,13 @@
-/**
- * Runs `deploy/compose.yaml`. The official Node.js SDK sends on the host and in a container, while the leader of one broker
- * group is killed, and then that of the other is cut off from the network. Then each side receives what the other has sent.
+/*
+ * Runs `deploy/compose.yaml`. The official Node.js SDK sends from the host and from a container
+ * while the leader of one broker group is killed, and then the leader of the other is disconnected
+ * from the network. Afterwards each side receives what the other side sent.
  *
  *   npm run soak -- compose [--fault-seconds 10] [--image NAME] [--no-dashboard]
  *
- * Needs Linux, Docker with Compose, and the ports of that file. Without `--image` one is built. With `REWRITE=1` the dashboard
- * for Perses is made anew. Ends with 0 only when no acknowledged message is missing.
+ * Needs Linux, Docker with Compose, and the ports of that file. Without `--image`, it builds an
+ * image. `REWRITE=1` regenerates the Perses dashboard. Exits with code 0 only if no acknowledged
+ * message is missing.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -30,7 +32,7 @@ const { values } = parseArgs({
   },
 });
 
-/** Where the SDK runs. It sends to the topic of its name. */
+/** A place where the SDK runs. It sends to the topic of the same name. */
 class Side {
   readonly name: string;
   readonly acknowledged: string[] = [];
@@ -43,7 +45,7 @@ class Side {
     this.#endpoint = endpoint;
   }
 
-  /** @returns what ends it */
+  /** Returns a function that stops the sender. */
   send(): () => Promise<unknown> {
     const [command, ...args] = this.#program('send.cjs', this.name);
     const child = spawn(command, [...args, '--senders', '4'], {
@@ -84,7 +86,7 @@ class Side {
   }
 }
 
-/** The service that leads a group, once that is not `former`. */
+/** Waits until a service other than `former` leads the group, and returns that service. */
 function leaderOf(admin: AdminClient, group: string, former = ''): Promise<string> {
   return waitFor(async () => {
     const status = (await admin.raftStatus().catch(() => [])).find((one) => one.group === group);

@@ -3,7 +3,7 @@ import { SimpleConsumer, type MessageView } from '@raftmq/client';
 const POLLS = 16;
 const EMPTY_POLLS_MAX = 4;
 
-/** Receives and acknowledges until nothing comes any more, or about `countMax` messages came. */
+/** Receives and acknowledges until the topic is drained, or about `countMax` messages arrived. */
 export async function consumeAll(
   endpoints: string,
   group: string,

@@ -1,14 +1,13 @@
-/**
- * Order under fire: messages of many message groups go through an ordered consumer group whose members come and go,
- * while the leader is killed again and again. Every batch is checked here before it is acknowledged: a message whose
- * predecessor in its group was not handed out before is a broken order. At the end nothing may be missing.
+/*
+ * Checks FIFO order under faults. Messages of many message groups go through an ordered consumer
+ * group whose members join and leave, while the leader is killed repeatedly. Every batch is checked
+ * before it is acknowledged: a message delivered before its predecessor violates the order.
  *
  *   npm run soak -- fifo-order [--messages 1000000] [--groups 1000] [--consumers 8] [--queues 64]
  *     [--kill-every 10] [--restart-every 5]
  *
- * Consumers are processes of their own; every eighth end is a SIGKILL of the process, the others a clean goodbye of the
- * member. Ends with exit
- * code 0 only when the order held and nothing was lost.
+ * Consumers are separate processes. Every eighth restart is a SIGKILL; the others are clean
+ * shutdowns. Exits with code 0 only if the order held and no message was lost.
  */
 import { fork, type ChildProcess } from 'node:child_process';
 import { parseArgs } from 'node:util';
@@ -19,13 +18,13 @@ import { say } from '../say.js';
 const TOPIC = 'OrderSoak';
 const GROUP = 'order-soak';
 const RECEIVE_LOOPS = 2;
-/** Every so many ends of a member one is a SIGKILL: what it held is out of reach until its invisible time is over. */
+/** One in this many restarts is a SIGKILL. Its messages stay invisible until they time out. */
 const HARD_END_EVERY = 8;
 /** Messages of each group that are sent together: they share a request. */
 const BURST = 16;
 const INVISIBLE_MS = 10_000;
 
-/** What a consumer was handed, in order: message group and sequence number, alternating. */
+/** A delivered batch, in order: message group and sequence number, alternating. */
 interface Report {
   readonly id: number;
   readonly handed: readonly number[];
@@ -46,8 +45,8 @@ const messages = Number(values.messages);
 const groups = Number(values.groups);
 
 /**
- * The consumer process: hands every batch to the checker, and acknowledges it when the checker has seen it. Told to leave,
- * the member says goodbye and a new one begins, with an id of its own.
+ * The consumer process. It sends every batch to the checker, and acknowledges the batch when the
+ * checker has seen it. On a restart request, it closes its consumer and starts one with a new id.
  */
 async function consume(endpoints: string): Promise<void> {
   const seen = new Map<number, () => void>();
@@ -71,7 +70,7 @@ async function consume(endpoints: string): Promise<void> {
         seen.set(id, resolve);
         process.send!({ id, handed } satisfies Report, () => undefined);
       });
-      // An ack that fails leaves the batch to be handed out again, which the checker allows.
+      // After a failed ack the batch is redelivered, which the checker allows.
       await consumer.ackAll(batch).catch(() => undefined);
     }
   };
@@ -90,9 +89,9 @@ async function consume(endpoints: string): Promise<void> {
   }
 }
 
-/** Knows how far each message group has come. */
+/** Tracks the progress of each message group. */
 class Checker {
-  /** Newest sequence number handed out, by group. */
+  /** The highest sequence number delivered, by message group. */
   readonly #newest = new Int32Array(groups).fill(-1);
   readonly broken: string[] = [];
   delivered = 0;
@@ -110,7 +109,7 @@ class Checker {
     }
   }
 
-  /** Messages that were handed out at least once, without a gap before them. */
+  /** Messages that were delivered at least once, without a gap before them. */
   get done(): number {
     let done = 0;
     for (const newest of this.#newest) done += newest + 1;
@@ -118,7 +117,7 @@ class Checker {
   }
 }
 
-/** Members of the consumer group that never live long, in processes of their own. */
+/** Short-lived members of the consumer group, each in its own process. */
 class Members {
   readonly #endpoints: () => string;
   readonly #checker: Checker;
@@ -136,7 +135,7 @@ class Members {
     for (let i = 0; i < count; i++) this.#start();
   }
 
-  /** Ends the oldest member, now and then the hard way; another takes its place. */
+  /** Replaces the oldest member, sometimes with SIGKILL. */
   replaceOne(): void {
     const oldest = this.#ready.shift();
     if (oldest === undefined) return;
@@ -168,7 +167,7 @@ class Members {
         return;
       }
       this.#checker.see(report.handed);
-      // A member that was killed meanwhile gets no answer.
+      // A member that was killed in the meantime gets no response.
       if (child.connected) child.send(report.id, () => undefined);
     });
     child.on('exit', () => {
@@ -186,7 +185,7 @@ async function produce(producer: Producer, stopped: () => boolean): Promise<void
   let sent = 0;
   while (sent < messages && !stopped()) {
     const sends: Promise<unknown>[] = [];
-    // The producer keeps the messages of a group in the order of these calls, however many are under way.
+    // The producer keeps each message group in call order, however many sends are in flight.
     for (let i = 0; i < BURST * groups && sent < messages; i++, sent++) {
       const group = sent % groups;
       const head = Buffer.alloc(8);
@@ -238,7 +237,7 @@ async function check(): Promise<void> {
     timers.push(
       setInterval(() => {
         say(
-          `${seconds()} s: ${checker.done} of ${messages} done, ${checker.again} handed out again, ` +
+          `${seconds()} s: ${checker.done} of ${messages} done, ${checker.again} redelivered, ` +
             `${leaderKills} leader kills, ${members!.killed} consumers killed, ${members!.left} left, ${checker.broken.length} broken`,
         );
       }, 10_000),
@@ -258,14 +257,14 @@ async function check(): Promise<void> {
   const elapsed = seconds();
   say(
     `${messages} messages of ${groups} groups in ${elapsed} s (${Math.round(messages / Number(elapsed))}/s): ` +
-      `${checker.done} done in order, ${checker.delivered - checker.done} handed out again, ${leaderKills} leader kills, ` +
+      `${checker.done} done in order, ${checker.delivered - checker.done} redelivered, ${leaderKills} leader kills, ` +
       `${members?.killed} consumers killed, ${members?.left} left; order broken ${checker.broken.length} times, ${messages - checker.done} lost`,
   );
   for (const line of checker.broken.slice(0, 10)) say(`  ${line}`);
   process.exitCode = checker.done === messages && checker.broken.length === 0 ? 0 : 1;
 }
 
-// A member that finds no broker ends; its successor tries again.
+// A member that finds no broker exits, and its successor retries.
 void (values.consume === undefined
   ? check()
   : consume(values.consume).catch(() => process.exit(1)));

@@ -1,11 +1,13 @@
-/**
- * Fills a broker group, takes a backup, removes the group, and begins a new one of three replicas with the backup.
+/*
+ * Fills a broker group, takes a backup, removes the group, and restores the backup into a new group
+ * of three replicas.
  *
  *   npm run soak -- large-backup [--gb 10] [--size 16384]
  *
- * Needs Linux, and four times that room in TMPDIR. The speed of the disk is that of `dd`, which reads the backup once and writes
- * as much as the restore does; neither finds the backup in memory. Ends with 0 only when the restore has 60 % of that speed, the
- * replicas are equal, and each consumer group gets exactly what it had not acknowledged.
+ * Needs Linux, and four times that much free space in TMPDIR. The reference speed is that of `dd`
+ * reading the backup once and writing as much as the restore does, both without the page cache.
+ * Exits with code 0 only if the restore reaches 60% of that speed, the replicas are equal, and each
+ * consumer group receives exactly the messages that it had not acknowledged.
  */
 import { randomBytes } from 'node:crypto';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -30,7 +32,7 @@ const { values } = parseArgs({
 const allMb = Number(values.gb) * 1e3;
 const filling = randomBytes(Number(values.size));
 const count = Math.ceil((allMb * 1e6) / filling.length);
-/** How often each group got each message whole. */
+/** How often each consumer group received each message intact. */
 const times = new Map(Object.keys(GROUPS).map((group) => [group, new Uint8Array(count)]));
 const folder = mkdtempSync(join(tmpdir(), 'raftmq-backup-'));
 const backup = join(folder, 'backup');
@@ -60,7 +62,7 @@ async function fill(endpoints: string): Promise<void> {
   await Promise.all(Array.from({ length: 256 }, send)).finally(() => producer.close());
 }
 
-/** @returns how many came */
+/** Returns the number of messages received. */
 async function consume(endpoints: string, group: string, countMax?: number): Promise<number> {
   let came = 0;
   const take = ({ body }: { body: Buffer }): void => {

@@ -1,6 +1,7 @@
-/**
- * Whether the memory of brokers stays flat: batches are sent as fast as they are answered, and a group consumes what it can, so
- * that its backlog grows to all that retention leaves. Needs Linux, and 20 GB of disk.
+/*
+ * Checks that broker memory stays flat. Batches are sent as fast as they are acknowledged, and a
+ * consumer group consumes what it can, so that its backlog grows to the retention limit. Needs
+ * Linux and 20 GB of disk.
  *
  *   npm run soak -- memory [--minutes 60]
  */
@@ -12,7 +13,9 @@ import { bench, verdict } from './programs.js';
 
 const MEMORY_MB_MAX = 300;
 const PARTS = 6;
-/** By so much the most of the last part may be above that of the second: the first one fills the caches. */
+/**
+ * The allowed growth of the peak from the second period to the last. The first fills the caches.
+ */
 const GROWTH_MAX = 1.1;
 
 async function run(cluster: DevCluster, minutes: number): Promise<void> {

@@ -1,10 +1,11 @@
-/**
- * Mutated frames of the classic protocol against three replicas and their NameServer.
+/*
+ * Fuzzes the remoting protocol of three replicas and their NameServer with mutated frames.
  *
  *   npm run soak -- mutated-frames [--frames 1000000] [--seed 1]
  *
- * Ends with exit code 0 only when no process ended, no failure was unforeseen, every connection was closed with a counted
- * reason, no bytes or polls are left, and the heaps have hardly grown: they are collected before each look.
+ * Exits with code 0 only if no process exited, no error was unexpected, every closed connection was
+ * counted with a reason, no buffered bytes or long polls remain, and the heaps have hardly grown.
+ * The heaps are garbage-collected before each measurement.
  */
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
@@ -16,7 +17,7 @@ import { say } from '../say.js';
 
 const ROUNDS = 10;
 const SENDERS = 8;
-/** Of four processes together, between the smallest of the first rounds and the smallest of the last ones. */
+/** The total for four processes, from the minimum of the first rounds to that of the last. */
 const GROWTH_MIB_MAX = 24;
 
 async function collectGarbage({ pid, metrics }: { pid: number; metrics: string }): Promise<void> {

@@ -1,8 +1,11 @@
-/**
- * Operators' commands against real processes. Two broker groups: leaders are killed and paused, and the doctor has to say so; a
- * broker group that was down has to follow settings and retention. Ends with exit code 0 only when all of that held.
- * It wants a quiet machine: on a starved one leaders change by themselves, and the doctor rightly says so.
- * With --crowd instead: the longest pause of a broker with 20,000 topics and 10,000 clients while it answers them.
+/*
+ * Runs operator commands against two broker groups. Leaders are killed and paused, and `raftmq
+ * doctor` must report it. A broker group that was down must catch up on settings and retention.
+ * Exits with code 0 only if all checks pass. It needs an idle machine: on an overloaded one,
+ * leaders change by themselves, and `raftmq doctor` reports that too.
+ *
+ * With `--crowd`, it instead measures the longest pause of a broker with 20,000 topics and 10,000
+ * clients while the broker serves those commands.
  *
  *   npm run soak -- operators [--crowd]
  */

@@ -1,10 +1,12 @@
-/**
- * Three replicas in containers with little memory get twice the load that they can carry, from clients that do not slow down.
+/*
+ * Checks backpressure: three replicas in containers with little memory get twice the load that they
+ * can handle, from clients that do not slow down.
  *
  *   npm run soak -- overload [--seconds 600] [--memory-mib 512] [--size 65536] [--image NAME]
  *
- * Needs what compose.ts needs. Ends with 0 only when no broker ended, refusals were counted, sends went on, and afterwards the group refuses
- * nothing and carries about what it did before.
+ * Needs Linux and Docker with Compose. Exits with code 0 only if no broker exited, rejections were
+ * counted, sends continued, and afterwards the group rejects nothing and has about its former
+ * throughput.
  */
 import { once } from 'node:events';
 import { get, type IncomingMessage } from 'node:http';
@@ -18,15 +20,15 @@ import { bench, compareReplicas, secondsSince, verdict } from './programs.js';
 import { say } from '../say.js';
 
 const BROKERS = ['broker-a-0', 'broker-a-1', 'broker-a-2'];
-/** Each has a connection. A few would be held back by TCP, and their load would never reach a broker. */
+/** Each client has one connection. With few connections, TCP flow control would limit the load. */
 const CLIENTS = 200;
 const TOPIC = 'bench';
 const CALM = '20s';
-/** Two runs on one machine differ by as much. */
+/** The variation between two runs on one machine. */
 const AFTERWARDS_SHARE_MIN = 0.8;
-/** With more, something else had slowed it before, and the flood was too small. */
+/** A higher ratio means that the baseline was slowed down, so the overload was too small. */
 const AFTERWARDS_SHARE_MAX = 1.5;
-/** What is refused has to be read, too. */
+/** A broker also has to read the requests that it rejects. */
 const MEANWHILE_SHARE_MIN = 0.4;
 const REPORT_INTERVAL_MS = 30_000;
 
@@ -39,7 +41,7 @@ const { values } = parseArgs({
   },
 });
 
-/** Sends by the clock, and repeats nothing. @returns how many sends ended in which way */
+/** Sends at a fixed rate without retries, and returns the number of sends by outcome. */
 async function flood(
   endpoints: string,
   messagesPerSecond: number,
@@ -85,7 +87,11 @@ async function refusals(addresses: readonly string[]): Promise<number> {
   return count;
 }
 
-/** The most that each process has ever had. @throws when one has ended */
+/**
+ * The peak memory of each process.
+ *
+ * @throws if a process has exited
+ */
 async function peaksMib(): Promise<string> {
   const all = await Promise.all(
     BROKERS.map((one) => docker('exec', containerOf(one), 'grep', 'VmHWM', '/proc/1/status')),
@@ -160,6 +166,6 @@ async function main(): Promise<void> {
     );
 }
 
-// Node.js ends with 0 when it waits for something that can never come.
+// Node.js exits with code 0 when it waits for a promise that can never settle.
 process.once('beforeExit', () => verdict(false, 'the program did not come to its end'));
 void main().then(() => process.exit());

@@ -11,13 +11,18 @@ export const RAFTMQ = join(CHECKOUT, 'packages', 'cli', 'bin', 'raftmq.js');
 const ending = new AbortController();
 process.on('exit', () => ending.abort());
 
-/** Runs a program in the checkout to its end, or to that of this one. @returns its output @throws when it fails */
+/**
+ * Runs a program in the root of the repository, and kills it if this process exits first.
+ *
+ * @returns its standard output
+ * @throws if it fails
+ */
 export async function output(command: string, ...args: string[]): Promise<string> {
   const options = { cwd: CHECKOUT, maxBuffer: 2 ** 28, signal: ending.signal };
   return (await promisify(execFile)(command, args, options)).stdout.trim();
 }
 
-/** Prints a finding; one that does not hold makes the program end with 1. */
+/** Prints the result of a check. A failed check sets the exit code to 1. */
 export function verdict(holds: boolean, finding: string): void {
   say(`${holds ? 'ok    ' : 'FAILED'} ${finding}`);
   if (!holds) process.exitCode = 1;
@@ -35,7 +40,7 @@ export interface BenchResult {
   readonly latencyMs: { readonly p50: number; readonly p99: number };
 }
 
-/** What `raftmq bench` finds with these flags. */
+/** Runs `raftmq bench` with these flags, and returns its result. */
 export async function bench(
   command: 'produce' | 'consume' | 'pull',
   flags: Readonly<Record<string, string | number>>,
@@ -46,7 +51,7 @@ export async function bench(
   ) as never;
 }
 
-/** Waits until the replicas of each broker group have applied the same entries, and says whether they hold the same. */
+/** Waits until each broker group's replicas have applied the same entries, and compares digests. */
 export async function compareReplicas(endpoints: string): Promise<void> {
   const admin = new AdminClient({ endpoints });
   try {

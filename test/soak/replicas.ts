@@ -1,13 +1,15 @@
-/**
- * A broker group goes from one replica to three, to five and back to three; then a follower is killed and gets
- * a successor at another address. Clients send and consume all the time, and no other broker is restarted.
+/*
+ * Scales a broker group from one replica to three, to five and back to three; then kills a follower
+ * and replaces it at another address. Clients send and consume throughout, and no other broker
+ * restarts.
  *
  *   npm run soak -- replicas [--rate 500] [--seconds 30] [--flush SYNC_FLUSH] [--leader]
  *
- * With `--leader` the leader is one of the two that are removed, so that sends wait for a hand-over too.
- * Each change is timed from its beginning for `--seconds`, by default until all clients have new routes, and compared with the
- * middle one of the three calm times between the changes. Ends with exit code 0 only when no send failed, nothing was lost or out of order,
- * the p99 of sends at most doubled, and the replicas are equal in the end.
+ * With `--leader`, the leader is one of the two removed replicas, so sends also wait for a
+ * leadership transfer. Each change is timed for `--seconds` (by default until all clients have new
+ * routes) and compared with the median of the three idle phases. Exits with code 0 only if no send
+ * failed, no message was lost or reordered, the p99 send latency at most doubled, and the replicas
+ * end up equal.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
@@ -31,7 +33,7 @@ async function run(machines: Machines): Promise<boolean> {
   await machines.startNameserver();
   const first = await (await machines.broker(0)).start();
   await machines.agree(first);
-  // Started beforehand: on machines of their own that would take nothing from the others.
+  // Started in advance: on separate machines, their startup would not take CPU from the others.
   const all = [first, ...(await Promise.all([1, 2, 3, 4].map((id) => machines.newcomer(id))))];
   const endpoints = all.map(({ endpoint }) => endpoint).join(';');
   const load = await SteadyLoad.start({ endpoints, messagesPerSecond: Number(values.rate) });
@@ -47,7 +49,7 @@ async function run(machines: Machines): Promise<boolean> {
     });
   const leaderId = async (): Promise<number> => (await admin.raftStatus())[0]!.leader;
 
-  // Until the code is compiled.
+  // Warms up the JIT compiler.
   await pause(CALM_MS);
   await calm('calm, 1');
   await change('1 to 3', 'add', [all[1]!.line, all[2]!.line]);

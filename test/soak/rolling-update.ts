@@ -1,11 +1,13 @@
-/**
- * Runs the pods of the Kubernetes manifests as processes, each in a network namespace and under its name, and replaces all of
- * them as an update does, while the official Go, Java and Node.js SDKs send. Every tenth message is an ordered one.
+/*
+ * Runs the pods of the Kubernetes manifests as processes, each in its own network namespace, and
+ * replaces them as a rolling update does, while the official Go, Java and Node.js SDKs send. Every
+ * tenth message is a FIFO message.
  *
  *   npm run soak -- rolling-update [--rate 5000] [--manifests FILE] [--min-ready-seconds 30]
  *
- * Needs Linux, `ip`, `iptables`, Go, Java and Maven. Other manifests: `helm template raftmq deploy/helm/raftmq -n raftmq …`.
- * Ends with 0 only when no send failed, the rate was kept, and all messages are there. Nothing outlives it but logs of a failure.
+ * Needs Linux, root, `ip`, `iptables`, Go, Java and Maven. For other manifests, use `helm template
+ * raftmq deploy/helm/raftmq -n raftmq`. Exits with code 0 only if no send failed, the rate was
+ * kept, and no message is missing. It leaves nothing behind except the logs of a failure.
  */
 import { spawn, spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
@@ -27,7 +29,7 @@ import { output, secondsSince, verdict } from './programs.js';
 import { say } from '../say.js';
 
 const ENDPOINTS = 'raftmq.raftmq.svc.cluster.local:8081';
-/** Of the rate. A send of Go takes the least CPU, which clients and nine nodes have to share. */
+/** Each SDK's share of the rate. Go needs the least CPU, which clients and nine nodes share. */
 const SHARES = new Map([
   [goSdk, 0.99],
   [javaSdk, 0.006],
@@ -41,7 +43,7 @@ const { values } = parseArgs({
     rate: { type: 'string', default: '5000' },
     manifests: { type: 'string', default: join(CHECKOUT, 'deploy', 'kubernetes', 'raftmq.yaml') },
     'min-ready-seconds': { type: 'string', default: '30' },
-    // Given by the program to itself, once it has namespaces of its own.
+    // Internal: set when the program restarts itself in new namespaces.
     'isolated-in': { type: 'string' },
   },
 });
@@ -129,7 +131,7 @@ async function update(folder: string): Promise<void> {
   say(await pods.raftmq('raft', 'status'));
 }
 
-/** Builds the senders, and runs this program again where nothing of it touches the machine. */
+/** Builds the senders, and restarts this program in namespaces that isolate it from the host. */
 function isolate(): number {
   if (process.getuid?.() !== 0) throw new Error('network namespaces need root: run it with sudo');
   for (const sdk of SHARES.keys()) sdk.prepare();
@@ -146,6 +148,6 @@ function isolate(): number {
 }
 
 if (values['isolated-in'] === undefined) process.exit(isolate());
-// The first process of a namespace ends by no signal unless it says so.
+// The first process of a PID namespace ignores signals for which it has no handler.
 process.on('SIGINT', () => process.exit(1));
 void update(values['isolated-in']).then(() => process.exit());

@@ -1,10 +1,11 @@
-/**
- * Clients behind one address, a load balancer as a rule: each has a connection of its own with a Telemetry stream, on which
- * nothing is said, and a heartbeat now and then, as the SDKs do it. Tells how many streams stood until the end.
+/*
+ * Opens many idle clients to one address, usually a load balancer. Like an SDK, each client has its
+ * own connection with a silent Telemetry stream and periodic heartbeats.
  *
  *   npm run soak -- silent-clients --endpoint 127.0.0.1:8081 [--clients 10000] [--minutes 5]
  *
- * Ends with exit code 0 only when all of them stood. Each client takes a file descriptor here, and two at a balancer.
+ * Exits with code 0 only if all streams stayed open. Each client needs one file descriptor here,
+ * and two at a load balancer.
  */
 import { parseArgs } from 'node:util';
 import { RpcChannel } from '@raftmq/rpc';
@@ -31,12 +32,12 @@ let connected = 0;
 let heartbeats = 0;
 
 function failed(what: string, error: Error | null): void {
-  // Ports and times differ from one to the next.
+  // Removes ports and times, so that equal reasons are counted together.
   const reason = `${what}: ${error?.message ?? 'ended by the other side'}`.replace(/\d{4,}/g, '…');
   failures.set(reason, (failures.get(reason) ?? 0) + 1);
 }
 
-/** Connects, and resolves when the broker has answered on the stream. */
+/** Connects, and resolves when the broker has responded on the stream. */
 async function client(id: number): Promise<void> {
   const channel = new RpcChannel({ address, tls: null });
   const service = channel.service(SERVICE);

@@ -1,10 +1,7 @@
-/**
- * A load that goes on while something is done to a cluster, and says afterwards what clients noticed of it.
- *
- *   const load = await SteadyLoad.start({ endpoints });
- *   await load.phase('before', () => pause(10_000));
- *   await load.phase('change', change);
- *   process.exitCode = judge(await load.finish(), 'before') ? 0 : 1;
+/*
+ * A constant load that runs while a test changes a cluster, and then reports the failures, losses,
+ * reordering and latency that clients saw. Call `SteadyLoad.start`, wrap each period in `phase`,
+ * and pass the result of `finish` to `check`.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { errorText } from '@raftmq/base';
@@ -16,7 +13,7 @@ const ORDERED = 'steady-ordered';
 const MESSAGE_GROUPS = 64;
 const BODY_BYTES = 256;
 const TICK_MS = 2;
-/** What has not come when nothing came for so long is lost: longer than a lease of a push consumer. */
+/** After this long without a delivery, missing messages count as lost. It exceeds a push lease. */
 const SILENCE_MS = 70_000;
 
 interface SteadyLoadOptions {
@@ -37,7 +34,7 @@ interface PhaseReport {
 interface LoadReport {
   readonly phases: readonly PhaseReport[];
   readonly acknowledged: number;
-  /** Why, for each send that failed. */
+  /** The error of each failed send. */
   readonly failures: readonly string[];
   /** Acknowledged, and never consumed. */
   readonly lost: number;
@@ -52,7 +49,7 @@ interface Phase {
   readonly latenciesMs: number[];
 }
 
-/** Sends by the clock, whether answers come or not. Messages are numbered; the odd ones are ordered. */
+/** Sends at a fixed rate, without waiting for responses. Odd-numbered messages are FIFO. */
 export class SteadyLoad {
   readonly #producer: Producer;
   readonly #consumers: readonly PushConsumer[];
@@ -85,7 +82,7 @@ export class SteadyLoad {
     );
   }
 
-  /** Makes its topics and consumer groups, and begins. Sends outside of phases are checked, but not timed. */
+  /** Creates the topics and groups, and starts. Sends outside a phase are checked but not timed. */
   static async start(options: SteadyLoadOptions): Promise<SteadyLoad> {
     const { endpoints, messagesPerSecond = 1_000 } = options;
     const admin = new AdminClient({ endpoints });
@@ -182,8 +179,11 @@ function summarize(name: string, { durationMs, latenciesMs }: Phase): PhaseRepor
 
 /**
  * Prints a report.
- * @param calm names of phases in which nothing was done to the cluster; the middle one is the yardstick, of two the slower
- * @returns whether no send failed, nothing was lost or out of order, and no other phase has more than twice the p99 of the yardstick
+ *
+ * @param calm the phases without a cluster change; their median (of two, the slower) is the
+ * baseline
+ * @returns whether no send failed, no message was lost or reordered, and no other phase has more
+ * than twice the p99 of the baseline
  */
 export function check(report: LoadReport, ...calm: readonly [string, ...string[]]): boolean {
   const { phases, acknowledged, failures, lost, outOfOrder, repeated } = report;

@@ -1,7 +1,7 @@
-/**
- * A NameServer and broker in one that does the least: it counts what is sent, and answers a pull with as many bytes of a file,
- * read straight into its answer. It has no index, checks no sum, and has no replica. So it shows what the classic client and the
- * machine allow.
+/*
+ * A minimal NameServer and broker in one process, which shows the limits of the remoting client and
+ * the machine. It counts sends, and serves a pull by reading bytes from a file straight into the
+ * response. It has no index, no checksums and no replicas.
  */
 import { once } from 'node:events';
 import { openSync, readSync, writeSync } from 'node:fs';
@@ -22,12 +22,12 @@ const PORT = 9876;
 export const QUEUES = 8;
 /** Pulls read the same number of messages everywhere, over and over. */
 export const BACKLOG = { topic: 'backlog', messages: 400_000 };
-/** Holds the answers to all that the client can have under way. */
+/** Large enough for the responses to all pulls that the client can have in flight. */
 const RESPONSES_BYTES = 1024 * 1024;
 /** In a compact frame. */
 const OPAQUE_END = 17;
 
-/** As small as one of 1 KiB can be: without properties but its id. */
+/** The smallest stored message with a 1 KiB body: its only property is its id. */
 function record(): Buffer {
   const part = { flag: 0, body: Buffer.alloc(1024), properties: new Map<string, string>() };
   const header = { sysFlag: 0, bornTimestampMs: 1, retries: 0 };
@@ -39,7 +39,7 @@ function record(): Buffer {
   return bytes;
 }
 
-/** A file of equal messages, and the answers to pulls that are not sent yet. */
+/** A file of identical messages, and a buffer for pull responses that are not sent yet. */
 class Backlog {
   readonly #file = openSync('backlog', 'w+');
   readonly #record = record();
@@ -88,7 +88,7 @@ class Backlog {
 
 const BROKER = { brokerName: 'a', brokerAddrs: { 0: `127.0.0.1:${PORT}` } };
 const SENT = fieldsResponse({ msgId: '0'.repeat(32), queueId: 0, queueOffset: 0 });
-/** Messages, by topic: all count as those of its first queue. */
+/** The message count by topic. All messages are attributed to the first queue. */
 const sent = new Map<string, number>();
 
 function sendResponse(request: Frame): FrameContent {

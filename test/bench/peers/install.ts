@@ -8,7 +8,7 @@ import { runTool } from '../../tools.js';
 export const PEERS_DIR = join(CHECKOUT, '.build', 'peers');
 const SOURCES = join(CHECKOUT, 'test', 'bench', 'peers', 'java');
 
-/** Classes in `java/`, and the version of their jars. Those of Kafka and RocketMQ have the server, too. */
+/** The classes in `java/`, and their jar versions. Kafka's and RocketMQ's include the server. */
 export const JARS = {
   Kafka: '4.4.0',
   Remoting: '5.5.0',

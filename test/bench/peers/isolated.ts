@@ -15,8 +15,10 @@ export const NAMESPACES = [
 ];
 
 /**
- * Runs this program once more, with these further words, in Linux namespaces and a directory of its own: no port of it is open
- * to the machine, and no process outlives it. @returns what its {@link workIsolated} gave
+ * Restarts this program with further arguments, in new Linux namespaces and a temporary directory.
+ * Its ports are not reachable from the host, and none of its processes outlives it.
+ *
+ * @returns the result of its {@link workIsolated}
  */
 export function runIsolated<T>(...words: string[]): T {
   const cwd = mkdtempSync(join(tmpdir(), 'raftmq-peers-'));
@@ -29,8 +31,10 @@ export function runIsolated<T>(...words: string[]): T {
 }
 
 /**
- * As {@link runIsolated}, for one that stays until this process ends; inside, its work is {@link respondIsolated}.
- * @returns how to ask it, one question at a time
+ * Like {@link runIsolated}, but the child calls {@link respondIsolated} and runs until this process
+ * exits.
+ *
+ * @returns a function that sends the child one request at a time
  */
 export async function startIsolated<Question extends object, Response>(
   ...words: string[]
@@ -53,7 +57,7 @@ export async function startIsolated<Question extends object, Response>(
   };
 }
 
-/** Says that it is ready, and answers for ever. */
+/** Reports that the child is ready, then serves requests forever. */
 export async function respondIsolated<Question>(
   respond: (question: Question) => Promise<unknown>,
 ): Promise<never> {
@@ -63,7 +67,7 @@ export async function respondIsolated<Question>(
   }
 }
 
-/** The inside of {@link runIsolated}. */
+/** The child's side of {@link runIsolated}. */
 export function workIsolated(work: () => Promise<unknown>): void {
   process.on('SIGINT', () => process.exit(1));
   execFileSync('sh', ['-ec', 'ip link set lo up; hostname localhost']);

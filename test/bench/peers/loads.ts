@@ -6,7 +6,7 @@ import { bench, type BenchResult } from '../../soak/programs.js';
 import { type JavaClient } from './install.js';
 import { java, type System } from './systems.js';
 
-/** As the flags of `raftmq bench produce`. What `batches` leaves is read afterwards. */
+/** Flags of `raftmq bench produce`. The backlog that `batches` leaves is consumed afterwards. */
 const SENDS = {
   light: { size: 1024, batch: 1, concurrency: 64, rate: 500 },
   single: { size: 1024, batch: 1, concurrency: 256, rate: 0 },
@@ -84,13 +84,13 @@ export function useOf(pids: readonly string[]): Use {
   return use;
 }
 
-/** For the first process of a namespace. @returns the processes of the system */
+/** Returns the server processes. The caller must be the first process of a PID namespace. */
 export async function started(system: System): Promise<string[]> {
   await system.start();
   return readdirSync('/proc').filter((name) => Number(name) > process.pid);
 }
 
-/** Starts a system, and puts all loads on it twice: the first time for its compilers. */
+/** Starts a system and runs all loads twice. The first run warms up the JIT compilers. */
 export async function measure(system: System, seconds: number): Promise<Measurements> {
   const servers = await started(system);
   const { address } = system;

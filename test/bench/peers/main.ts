@@ -1,9 +1,11 @@
-/**
- * RaftMQ and other brokers, one after the other under the same loads; docs/performance.md says how they are set up.
+/*
+ * Runs the same loads on RaftMQ and on other brokers, sequentially. docs/performance.md describes
+ * the setups.
  *
  *   npm run bench -- peers [--seconds 10] [--write] [SYSTEM …]
  *
- * Needs Linux with `unshare` and `ip`, Java 17, Maven, Go and micromamba. `--write` puts table and picture into the docs.
+ * Needs Linux with `unshare` and `ip`, Java 17, Maven, Go and micromamba. `--write` updates the
+ * table and the chart in the docs.
  */
 import { writeFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
@@ -22,7 +24,7 @@ const { values, positionals } = parseArgs({
   options: {
     seconds: { type: 'string', default: '10' },
     write: { type: 'boolean', default: false },
-    // Given by the program to itself.
+    // Internal: set when the program restarts itself in new namespaces.
     isolated: { type: 'string' },
   },
 });

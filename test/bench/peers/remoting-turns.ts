@@ -1,4 +1,4 @@
-/** One of the systems that classic.ts compares, with a client of its own: both work for one short turn at a time. */
+/* One system that `remoting.ts` compares, with its own client. Both run in short time slices. */
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
@@ -11,18 +11,18 @@ import { BACKLOG, QUEUES } from './bare-server.js';
 import { java } from './systems.js';
 
 const NAMESRV = '127.0.0.1:9876';
-/** The turns of all others have to be over before a client gives up on a call, which is after 3 s. */
+/** The other systems' turns must end before a paused client's call times out, after 3 s. */
 export const TURN_MS = 500;
-/** Servers go on for so long behind their client, so that no work is left for the turn of the next. */
+/** Servers run this much longer than their client, so that no work spills into the next turn. */
 const SETTLING_MS = 100;
-/** All clients begin at once, and are left alone for so long: one that is stopped while it connects gives up. */
+/** All clients start together and run this long: a client paused while it connects would fail. */
 export const BEGINNING_MS = 10_000;
 /** It takes less than a minute. */
 const BACKLOG_MS_MAX = 600_000;
 
 interface Load {
   readonly program: readonly string[];
-  /** What it sends is counted there; null = it pulls, and counts by itself. */
+  /** The topic whose messages are counted, or null if the client pulls and counts for itself. */
   readonly topic: string | null;
 }
 
@@ -50,9 +50,9 @@ export const LOADS: Readonly<Record<string, Load>> = {
 /** Of one load since it began. */
 export interface Tally {
   readonly messages: number;
-  /** Sends, as the client has told them so far, which it does every 10 s. */
+  /** The sends that the client has reported so far. It reports every 10 s. */
   readonly failures: number;
-  /** That the client was running. */
+  /** How long the client was running. */
   readonly seconds: number;
   readonly serversCpuUs: number;
   readonly clientCpuUs: number;

@@ -1,11 +1,13 @@
-/**
- * RocketMQ's own benchmark programs and classic client against RaftMQ, against Apache RocketMQ with small heaps and with those of its
- * release, and against a bare server. A shared machine changes its speed within seconds, so all run at once and take
- * turns of half a second. Takes 25 minutes, and 16 GiB of memory.
+/*
+ * Runs RocketMQ's benchmark programs and remoting client against RaftMQ, against Apache RocketMQ
+ * (with small heaps and with the release's heaps), and against a minimal server. The speed of a
+ * shared machine changes within seconds, so all systems stay up and take turns of half a second.
+ * Needs 25 minutes and 16 GiB of memory.
  *
  *   npm run bench -- peers-remoting [--rounds 3] [--only WORD] [--write]
  *
- * Needs what main.ts needs. `--only` leaves out the loads whose names lack the word; `--write` puts the table into docs/performance.md.
+ * Needs Linux with `unshare` and `ip`, Java 17 and Maven. `--only` selects the loads whose names
+ * contain the word. `--write` updates the table in docs/performance.md.
  */
 import { availableParallelism } from 'node:os';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -19,9 +21,9 @@ import { started } from './loads.js';
 import { putInto, rounded } from './report.js';
 import { RELEASED_HEAP, rocketMq, SYNC_GROUP, SYSTEMS } from './systems.js';
 
-/** That each system works in a round. */
+/** How long each system runs in a round. */
 const ROUND_MS = 10_000;
-/** Not counted: they are for the compilers, of which that of Java needs half a minute on two busy cores. */
+/** Not counted: the JIT compilers warm up, which takes Java half a minute on two busy cores. */
 const WARM_UP_ROUNDS = 3;
 
 const THEIRS = SYSTEMS['rocketmq']!;
@@ -56,7 +58,8 @@ type Rates = ReadonlyMap<string, readonly Rate[][]>;
 async function serve(place: number): Promise<never> {
   const servers = await started(COMPARED[place]!);
   if (place === CEILING) servers.push(String(process.pid));
-  // Without load RocketMQ takes a quarter of a core, and RaftMQ a thirtieth. Stopped, our replicas would elect a leader in each turn.
+  // Idle, RocketMQ uses a quarter of a core and RaftMQ a thirtieth. RaftMQ is not paused,
+  // because its replicas would elect a leader in each turn.
   const contender = new Contender(servers, place === RELEASED || place === SMALL);
   await contender.prepare();
   return respondIsolated(
@@ -106,7 +109,7 @@ async function measure(loads: readonly string[], rounds: number): Promise<Rates>
 }
 
 function table(rates: Rates): string {
-  /** The middle one of the rounds; of two the better. */
+  /** The median of the rounds; of two rounds, the better one. */
   const cell = (rounds: readonly Rate[]): string => {
     const rate = [...rounds].sort((a, b) => a.messagesPerSecond - b.messagesPerSecond)[
       rounds.length >> 1
@@ -152,7 +155,7 @@ const { values } = parseArgs({
     rounds: { type: 'string', default: '3' },
     only: { type: 'string', default: '' },
     write: { type: 'boolean' },
-    // Given by the program to itself.
+    // Internal: set when the program restarts itself in new namespaces.
     isolated: { type: 'string' },
   },
 });
@@ -166,7 +169,7 @@ if (values.write === true && values.only !== '') {
   void measure(loads, rounds).then((rates) => {
     const text = `${table(rates)}\n\n${rounds} rounds on ${new Date().toISOString().slice(0, 10)}, with ${THEIRS.title}: ${availableParallelism()} cores for servers and client together.`;
     say(text);
-    if (values.write === true) putInto('docs/performance.md', 'classic', text);
+    if (values.write === true) putInto('docs/performance.md', 'remoting', text);
     process.exit();
   });
 } else workIsolated(() => serve(Number(values.isolated)));

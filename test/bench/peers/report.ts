@@ -7,9 +7,9 @@ import { type LoadName, type Measured, type Measurements } from './loads.js';
 type Results = readonly (readonly [title: string, found: Measurements])[];
 
 const RATES: readonly (readonly [LoadName, string])[] = [
-  ['batches', 'send 1 KiB, 16 batches of 100 under way'],
-  ['small', 'send 128 B, 16 batches of 500 under way'],
-  ['single', 'send 1 KiB, 256 single ones under way'],
+  ['batches', 'send 1 KiB, 16 batches of 100 in flight'],
+  ['small', 'send 128 B, 16 batches of 500 in flight'],
+  ['single', 'send 1 KiB, 256 single ones in flight'],
   ['consume', 'consume 1 KiB, each acknowledged'],
   ['pull', 'read 1 KiB by offset'],
 ];

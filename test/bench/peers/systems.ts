@@ -1,4 +1,4 @@
-/** The brokers that are compared. Each runs in namespaces and a working directory of its own, which end with it. */
+/* Starts the brokers that are compared. Each runs in its own namespaces and working directory. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { openSync, readFileSync, writeFileSync } from 'node:fs';
@@ -18,7 +18,7 @@ export interface System {
   readonly title: string;
   /** null = `raftmq bench`. */
   readonly client: JavaClient | null;
-  /** Where the client goes first. */
+  /** The client's bootstrap address. */
   readonly address: string;
   /** `consume` acknowledges each message, `pull` none. */
   readonly reads: readonly ('consume' | 'pull')[];
@@ -29,7 +29,9 @@ const IDS = [0, 1, 2];
 const HOST = '127.0.0.1';
 const START_MS_MAX = 180_000;
 
-/** Starts a program that writes to `NAME.log`, and waits until it has said that, or else has ended well. */
+/**
+ * Starts a program that logs to `NAME.log`. Waits for `ready`, or for exit code 0 if it is null.
+ */
 async function launch(
   name: string,
   words: readonly string[],
@@ -79,7 +81,7 @@ async function kafka(id: number): Promise<void> {
   });
   const format = ['format', '-t', 'cmFmdG1xLWJlbmNoLXBlZQ', '-c', file];
   await launch(name, java('Kafka', 'kafka.tools.StorageTool', ...format), null);
-  // It keeps no log: its client waits for it.
+  // Kafka logs nothing here, so its client waits until it is ready.
   await launch(name, java('Kafka', 'kafka.Kafka', file), /^/);
 }
 
@@ -92,7 +94,7 @@ async function nats(id: number): Promise<void> {
     cluster: `{ name: peers, listen: ${HOST}:${6222 + id}, routes: ${routes} }`,
   });
   await launch(`nats-${id}`, [join(PEERS_DIR, 'nats-server'), '-c', file], /metadata leader/);
-  // Until the leader knows how much room each has.
+  // Waits until the leader knows the storage capacity of each server.
   await pause(3_000);
 }
 
@@ -114,7 +116,7 @@ async function rabbit(): Promise<void> {
   }
 }
 
-/** A master and two slaves: with DLedger it would answer before it has synced. */
+/** A master and two slaves. With DLedger, RocketMQ would acknowledge a send before syncing it. */
 export const SYNC_GROUP = IDS.map((brokerId) => ({
   brokerName: 'broker-a',
   brokerId,
@@ -127,7 +129,7 @@ export const SYNC_GROUP = IDS.map((brokerId) => ({
   maxTransferBytesOnMessageInMemory: 1024 * 1024,
 }));
 
-/** What RocketMQ's `runbroker.sh` gives a broker, but for `AlwaysPreTouch`: only what it uses of its heap counts. */
+/** The heap of RocketMQ's `runbroker.sh`, without `AlwaysPreTouch`, so only used memory counts. */
 export const RELEASED_HEAP = [
   ...['-Xms8g', '-Xmx8g', '-XX:+UseG1GC', '-XX:G1HeapRegionSize=16m', '-XX:G1ReservePercent=25'],
   ...['-XX:InitiatingHeapOccupancyPercent=30', '-XX:SoftRefLRUPolicyMSPerMB=0'],
@@ -174,7 +176,7 @@ export const SYSTEMS: Readonly<Record<string, System>> = {
     start: raftMq,
   },
   'raftmq-remoting': {
-    title: 'RaftMQ, classic client',
+    title: 'RaftMQ, remoting client',
     client: 'Remoting',
     address: `${HOST}:9876`,
     reads: ['pull'],

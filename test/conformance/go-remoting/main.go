@@ -1,4 +1,5 @@
-// The classic Go client sends, consumes with a retry, and does transactions. Prints OK when exactly what should come has come.
+// Uses the Go remoting client to send, consume with a retry, and run transactions. Prints OK if
+// exactly the expected messages arrived.
 package main
 
 import (

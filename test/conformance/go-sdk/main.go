@@ -1,7 +1,7 @@
 // Programs for the official Go SDK: conform SCENARIO --endpoints E --topic T --group G.
 //
-// It prints its facts as one JSON line and judges nothing: the tests do. With --halt it prints {"mark":"middle"} half way
-// and goes on when a line arrives on its standard input: that is when the test has killed the leader.
+// It prints its results as one JSON line, which the test checks. With --halt, it prints
+// {"mark":"middle"} halfway and waits for a line on standard input while the test kills the leader.
 package main
 
 import (
@@ -50,7 +50,7 @@ func codeOf(err error) int32 {
 	return 0
 }
 
-// persist does the operation until it succeeds, as an application would.
+// persist retries the operation until it succeeds, as an application would.
 func persist(operation func() error, failed func()) error {
 	endsAt := time.Now().Add(time.Duration(*timeout) * time.Millisecond)
 	for {

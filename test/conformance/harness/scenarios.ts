@@ -144,7 +144,7 @@ const checkOrphan = checked<OrphanFacts>((facts, verdict) => {
   const committed = numbers(0, facts.count).filter((i) => i % 2 === 0);
   verdict.cameOnce(facts.received, committed, 'messages received');
   const responded = facts.asked.filter((times) => times >= 2).length;
-  verdict.equal(responded, facts.count, 'half messages asked about again after no answer');
+  verdict.equal(responded, facts.count, 'half messages checked again after no response');
 });
 
 interface SimpleFacts {
@@ -176,7 +176,7 @@ const checkSimple = checked<SimpleFacts>((facts, verdict, { killed }) => {
   }
   verdict.equal(facts.again.length, kinds.length * facts.perKind, 'messages that came again');
   verdict.equal(facts.left, [], 'messages that came a third time');
-  verdict.equal(facts.stale, 'INVALID_RECEIPT_HANDLE', 'the answer to a stale receipt handle');
+  verdict.equal(facts.stale, 'INVALID_RECEIPT_HANDLE', 'the response to a stale receipt handle');
 });
 
 interface PushFacts {

@@ -7,7 +7,7 @@ import org.apache.rocketmq.client.producer.*;
 import org.apache.rocketmq.common.consumer.ConsumeFromWhere;
 import org.apache.rocketmq.common.message.*;
 
-/** The classic side of crossed.ts: does what each line of its input says, tells what happens, and judges nothing. */
+/** The remoting side of crossed.ts: runs one command per input line, and prints what happens. */
 public class Crossed {
   static final Map<String, DefaultMQPushConsumer> members = new ConcurrentHashMap<>();
   static final TransactionMQProducer producer = new TransactionMQProducer("crossed");
@@ -40,7 +40,9 @@ public class Crossed {
     return Run.number(message) % 2 == 0 ? LocalTransactionState.COMMIT_MESSAGE : LocalTransactionState.ROLLBACK_MESSAGE;
   }
 
-  /** The words are a number for the answer, a verb, a name that topic and group have, and what the verb needs. */
+  /**
+   * The words are a request id, a verb, the name of the topic and group, and the verb's arguments.
+   */
   static String obey(String[] words) throws Exception {
     String name = words[2];
     if (words[1].equals("send")) return send(name, words[3], Integer.parseInt(words[4]), Integer.parseInt(words[5]));

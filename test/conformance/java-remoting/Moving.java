@@ -7,7 +7,10 @@ import org.apache.rocketmq.common.TopicConfig;
 import org.apache.rocketmq.common.message.*;
 import org.apache.rocketmq.tools.admin.DefaultMQAdminExt;
 
-/** Applications that run on one cluster, stop at a line of input, and go on at the next line with the cluster in the argument. */
+/**
+ * Applications that run on the old cluster, stop at the first input line, and continue on the
+ * cluster in the argument at the second.
+ */
 public class Moving {
   static final int KEYS = 7, DEAD = 3, RETRIED = 5, BACKLOG = 300;
   static final Run plain = new Run("plain"), ordered = new Run("ordered");
@@ -41,7 +44,7 @@ public class Moving {
     input.nextLine();
     for (var consumer : consumers) consumer.shutdown();
     send(producer, BACKLOG);
-    // All three outlast the calm that the migration waits for.
+    // All three last longer than the idle period that the migration waits for.
     Message level = plain.message(-1), timed = plain.message(-2);
     level.setDelayTimeLevel(5);
     timed.setDelayTimeSec(75);
@@ -55,10 +58,10 @@ public class Moving {
     consumers(fresh);
     Run.until("all messages", () -> ordered.got.size() >= next && plain.got.size() >= next + 2);
     Thread.sleep(3_000);
-    judge();
+    checkDeliveries();
   }
 
-  static void judge() {
+  static void checkDeliveries() {
     List<Integer> numbers = plain.got.stream().map(Run::number).toList();
     for (int n = -3; n < next; n++) Run.check(Collections.frequency(numbers, n) == (n == DEAD ? 0 : 1), "message " + n + " came once");
     plain.each("it is as it was sent", one -> {
@@ -69,7 +72,7 @@ public class Moving {
     ordered.each("it is the next of its key", one -> Run.number(one) / KEYS == counts[Run.number(one) % KEYS]++);
   }
 
-  /** The client packs every tenth. */
+  /** The client compresses every tenth message. */
   static byte[] body(int number) {
     return ("body" + number).repeat(number % 10 == 0 ? 2_000 : 1).getBytes();
   }

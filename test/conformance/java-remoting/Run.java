@@ -9,8 +9,8 @@ import org.apache.rocketmq.common.consumer.ConsumeFromWhere;
 import org.apache.rocketmq.common.message.*;
 
 /**
- * One scenario under way. All run at once, and meet half way: "HALF" is printed, and they go on when a line comes in.
- * Clients have their default settings.
+ * One running scenario. All scenarios run at once and wait for each other halfway. The program then
+ * prints "HALF", and continues after a line of input. Clients use their default settings.
  */
 public class Run {
   interface Scenario {
@@ -67,7 +67,10 @@ public class Run {
     }
   }
 
-  /** The first message makes the topic, and the connections, which takes long among so many clients. No subscription asks for it. */
+  /**
+   * The first send creates the topic and the connections, which is slow among so many clients. No
+   * subscription matches its tag.
+   */
   void start(DefaultMQProducer sender) throws Exception {
     sender.start();
     until("a first send", () -> sender.send(new Message(name, "first", new byte[1])) != null);

@@ -10,8 +10,9 @@ import org.apache.rocketmq.tools.admin.DefaultMQAdminExt;
 import org.apache.rocketmq.tools.command.MQAdminStartup;
 
 /**
- * Commands of mqadmin beside a producer and a consumer, and what each has to print: the same for RaftMQ and RocketMQ.
- * What a step has printed follows a line "OK title" or "FAILED title".
+ * Runs mqadmin commands beside a producer and a consumer, and checks the output of each against a
+ * pattern that holds for both RaftMQ and RocketMQ. Prints "OK title" or "FAILED title", then the
+ * output.
  */
 public class Tools {
   static final PrintStream OUT = System.out;
@@ -131,7 +132,7 @@ public class Tools {
     });
   }
 
-  /** Tries again for a while: clients commit, and brokers register, in their own time. */
+  /** Retries for a while, because offset commits and broker registrations are asynchronous. */
   static void step(String title, String pattern, Callable<String> take) throws Exception {
     for (int tries = 1; ; tries++) {
       String printed = take.call();

@@ -7,7 +7,7 @@ import org.apache.rocketmq.client.utils.MessageUtil;
 import org.apache.rocketmq.common.message.*;
 import org.apache.rocketmq.tools.admin.DefaultMQAdminExt;
 
-/** What classic clients can do since version 4. */
+/** The scenarios that remoting clients support since release 4. */
 public class Version4 {
   public static void main(String[] args) throws Exception {
     Run.all(scenarios());
@@ -58,7 +58,8 @@ public class Version4 {
     run.consume();
     run.steps(n -> {
       CompletableFuture<SendResult> result = new CompletableFuture<>();
-      // Nobody promises a one-way message: none is under way when the leader dies.
+      // One-way messages have no delivery guarantee, so none is in flight when the leader is
+      // killed.
       if (n % 4 == 1) run.producer.sendOneway(run.message(n));
       else run.producer.send(run.message(n), new SendCallback() {
         public void onSuccess(SendResult sent) { result.complete(sent); }
@@ -231,7 +232,7 @@ public class Version4 {
     Run.until("its commit", () -> consumer.committed(queue) >= Run.COUNT / 2);
   }
 
-  /** A consumer that runs is put back, and gets everything once more. */
+  /** Resets the offsets of a running consumer, which then receives everything again. */
   static void reset(Run run) throws Exception {
     run.consume();
     run.steps(n -> run.producer.send(run.message(n)));
@@ -244,7 +245,7 @@ public class Version4 {
     run.expect(n -> true);
   }
 
-  /** Clients promise no trace, and write it later: that of the last message is looked for, again and again. */
+  /** Clients write traces later and without a guarantee, so this retries with new messages. */
   static void trace(Run run) throws Exception {
     DefaultMQProducer producer = new DefaultMQProducer(run.name + "-traced", true, null);
     run.start(producer);

@@ -1,6 +1,7 @@
-// Sends and consumes without pause while somebody else kills leaders; stops at a line "stop" on standard input, then
-// drains. Prints {"acknowledged":100} after each hundred; at the end what was lost, what came again after its ack was
-// answered, failed sends, and the longest gap between two sends.
+// Sends and consumes continuously while the test kills leaders. Stops at the input line "stop",
+// then drains. Prints {"acknowledged":100} after each hundred messages, and at the end: lost
+// messages, redeliveries after a successful ack, failed sends, and the longest gap between two
+// sends.
 // usage: node failover.cjs --endpoints host:port --topic T
 const {
   Producer,

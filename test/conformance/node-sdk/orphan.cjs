@@ -1,5 +1,6 @@
-// Half messages of a producer process that is killed before it decides: another producer of the topic is asked, leaves
-// its first answer open, then commits every second one. With --role orphan this is the process that is killed.
+// Half messages of a producer that is killed before it decides. The broker checks them with
+// another producer of the topic, which does not decide the first time and then commits every second
+// one. With --role orphan, this is the process that is killed.
 const { spawn } = require('node:child_process');
 const {
   TransactionResolution,

@@ -1,8 +1,9 @@
-// What the programs here share: the official SDK, arguments, the halt in the middle, one JSON line as the result.
+// Shared code of the programs: the official SDK, arguments, the halfway halt, and the result
+// line.
 //
-// Every program takes --endpoints, --topic and --group, prints its facts as one JSON line and judges nothing: the tests
-// do (harness/scenarios.ts). With --halt it prints {"mark":"middle"} half way and goes on when a line arrives on its
-// standard input: that is when the test has killed the leader.
+// Every program takes --endpoints, --topic and --group, and prints its results as one JSON line,
+// which harness/scenarios.ts checks. With --halt, it prints {"mark":"middle"} halfway and waits for
+// a line on standard input while the test kills the leader.
 const sdk = require('rocketmq-client-nodejs');
 const readline = require('node:readline');
 
@@ -46,7 +47,7 @@ async function until(done, timeoutMs = TIMEOUT_MS) {
   return true;
 }
 
-/** Whether it is of no use to try again: the server answered that the request itself is wrong. */
+/** Whether a retry is pointless, because the server rejected the request as invalid. */
 const isFinal = ({ code }) =>
   (code >= 40000 && code < 42900 && code !== REQUEST_TIMEOUT) || code === NOT_IMPLEMENTED;
 
@@ -64,7 +65,7 @@ async function persist(operation, count = () => {}) {
   }
 }
 
-/** Acknowledges until it is answered; false when the receipt handle is no longer valid: the message comes again. */
+/** Retries an ack until the broker responds. Returns false if the receipt handle has expired. */
 async function ack(consumer, view) {
   try {
     await persist(() => consumer.ack(view));
@@ -79,13 +80,13 @@ async function ack(consumer, view) {
 async function middle() {
   if (!halt) return;
   const input = readline.createInterface({ input: process.stdin });
-  const answered = new Promise((resolve) => input.once('line', resolve));
+  const resumed = new Promise((resolve) => input.once('line', resolve));
   console.log(JSON.stringify({ mark: 'middle' }));
-  await answered;
+  await resumed;
   input.close();
 }
 
-/** Starts what `make` makes. The one broker that a client knows at its start may just be down. */
+/** Starts the client that `make` creates, with retries: its only endpoint may be down. */
 const start = (make) =>
   persist(async () => {
     const client = make();
@@ -147,7 +148,7 @@ async function receiveUntil(consumer, done, take, options = {}) {
 const receiveOnce = (consumer, batch = 32, invisibleMs = 15_000) =>
   persist(() => consumer.receive(batch, invisibleMs));
 
-/** Sends and, where the SDK gives up, sends again; `message` is made anew for each try. */
+/** Sends, and retries when the SDK gives up. `message` is called for each attempt. */
 const send = (producer, message, count) => persist(() => producer.send(message()), count);
 
 /** Runs `program`, prints its facts as one JSON line, ends the process with 0 or 1. */

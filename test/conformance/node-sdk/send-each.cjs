@@ -1,4 +1,5 @@
-// Sends messages one after the other. Reports how many sends the SDK had to repeat, and how many places were answered.
+// Sends messages sequentially. Reports how many sends the SDK retried, and how many distinct
+// queue positions the responses named.
 // usage: node send-each.cjs --endpoints host:port --topic T --count N [--groups G] [--delay-ms D]
 const { Producer, run, argument } = require('./sdk.cjs');
 

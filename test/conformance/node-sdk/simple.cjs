@@ -49,7 +49,7 @@ run(async () => {
   };
   await Promise.all([...first.values()].map(treat));
   await middle();
-  /** The answer to an ack with a receipt handle that ran out. */
+  /** The response to an ack with an expired receipt handle. */
   const ackStale = (view) =>
     persist(() => consumer.ack(view)).then(
       () => 'accepted',

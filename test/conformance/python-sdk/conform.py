@@ -1,7 +1,7 @@
 """Programs for the official Python SDK: conform.py SCENARIO --endpoints E --topic T --group G.
 
-Each prints its facts as one JSON line and judges nothing: the tests do. With --halt it prints {"mark":"middle"} half way
-and goes on when a line arrives on its standard input: that is when the test has killed the leader.
+Each prints its results as one JSON line, which the test checks. With --halt, it prints
+{"mark":"middle"} halfway and waits for a line on standard input while the test kills the leader.
 """
 
 import json

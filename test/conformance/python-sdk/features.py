@@ -22,7 +22,7 @@ def send_halves(producer, made):
     send_all(producer, made[half:])
 
 
-def answer(operation):
+def outcome_of(operation):
     try:
         operation()
         return "accepted"
@@ -55,7 +55,7 @@ def recall():
         take_back(i)
 
     def refusal(handle):
-        given = answer(lambda: producer.recall_message(options.topic, handle))
+        given = outcome_of(lambda: producer.recall_message(options.topic, handle))
         return given if given == "accepted" else "refused"
 
     garbage = refusal("bm90IGEgaGFuZGxl")
@@ -189,7 +189,7 @@ def sql():
     send_halves(start_producer(), [lambda i=i: make(i) for i in range(count)])
     facts = filtered(count, cases, FilterType.SQL, take_of)
     bad = start_simple("-bad", {options.topic: FilterExpression("price >> AND", FilterType.SQL)})
-    refused = answer(lambda: bad.receive(1, 10))
+    refused = outcome_of(lambda: bad.receive(1, 10))
     return {**facts, "retried": len(retried), "groups": len(cases),
             "refused": refused if refused == "accepted" else "refused"}
 
@@ -272,7 +272,7 @@ def refusals():
         "delay too long": lambda: good(0, delivery_timestamp=int(time.time()) + 10 * 365 * 86_400),
     }
     send_all(producer, [lambda: good(0)])
-    responses = {what: answer(lambda: producer.send(make())) for what, make in bad.items()}
+    responses = {what: outcome_of(lambda: producer.send(make())) for what, make in bad.items()}
     middle()
     send_all(producer, [lambda: good(1)])
     received = []

@@ -3,14 +3,14 @@ import { CHECKOUT } from '../../checkout.js';
 import { output } from '../programs.js';
 import { say } from '../../say.js';
 
-/** Not that of `compose.yaml`: its volumes are removed at the end. */
+/** Differs from the project name in `compose.yaml`, because the volumes are removed at the end. */
 const PROJECT = 'raftmq-trial';
 export const NETWORK = `${PROJECT}_default`;
 
 export const containerOf = (service: string): string => `${PROJECT}-${service}-1`;
 export const docker = (...args: string[]): Promise<string> => output('docker', ...args);
 
-/** Builds the image as docs/operating.md says. @returns its name */
+/** Builds the image as described in docs/operating.md, and returns its name. */
 export async function buildImage(): Promise<string> {
   say('building the image');
   await output(process.execPath, 'scripts/pack.mjs', '--as-built');

@@ -24,7 +24,7 @@ async function ask<T>(url: string, body?: object): Promise<T> {
   return (await response.json()) as T;
 }
 
-/** Perses reads the dashboard in Grafana's format, serves what it makes of it, and gets data for each query. */
+/** Checks that Perses imports the Grafana dashboard, serves it, and gets data for each query. */
 export async function checkDashboard(): Promise<void> {
   const source = JSON.parse(readFileSync(join(FOLDER, 'raftmq.json'), 'utf8')) as GrafanaDashboard;
   // Compose has one Prometheus: there is nothing to choose.

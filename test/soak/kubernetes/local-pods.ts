@@ -9,7 +9,7 @@ import { environmentOf, podOf, type Manifests, type Pod, type Probe } from './ma
 import { PodNetwork } from './pod-network.js';
 import { say } from '../../say.js';
 
-/** Names and Services follow pods this late. */
+/** The delay until DNS names and Services reflect a pod change. */
 const PUBLISH_DELAY_MS = 1_000;
 
 interface Running {
@@ -20,7 +20,10 @@ interface Running {
   terminating: boolean;
 }
 
-/** What kubelet and the controller of StatefulSets do, with processes for containers. Users and limits are not applied. */
+/**
+ * Emulates the kubelet and the StatefulSet controller, with processes instead of containers. Users
+ * and resource limits are not applied.
+ */
 export class LocalPods {
   readonly #network: PodNetwork;
   readonly #folder: string;
@@ -43,7 +46,7 @@ export class LocalPods {
     await pause(PUBLISH_DELAY_MS);
   }
 
-  /** As after `helm upgrade`: all StatefulSets at once, in each one pod after the other, from the last. */
+  /** Emulates `helm upgrade`: all StatefulSets at once, each replacing its pods from the last. */
   async roll(minReadySeconds: number): Promise<void> {
     const rollSet = async (pods: readonly Pod[]): Promise<void> => {
       for (const pod of [...pods].reverse()) {
@@ -96,7 +99,9 @@ export class LocalPods {
     return running;
   }
 
-  /** Commands that put its volumes in place, for it alone. A Secret has a new certificate. */
+  /**
+   * Commands that mount the pod's volumes in its own namespace. A Secret gets a new certificate.
+   */
   async #mounts(pod: Pod): Promise<readonly string[]> {
     const commands = ['mount -t tmpfs none /var/lib'];
     for (const { name, mountPath } of pod.container.volumeMounts ?? []) {

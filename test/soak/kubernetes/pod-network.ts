@@ -3,7 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { selects, type Pod, type Service } from './manifests.js';
 
-/** The file is written over in place, and never shorter: a reader must not find it empty. */
+/** The file is overwritten in place and never shrinks, so a reader never finds it empty. */
 const HOSTS_SIZE_BYTES = 16_384;
 
 export interface Endpoint {
@@ -16,8 +16,9 @@ const shell = (script: string, input = ''): void =>
   void execFileSync('sh', ['-ec', script], { input });
 
 /**
- * What the network plugin, kube-proxy and DNS do: a namespace and a new address for each pod, Services as rules of iptables,
- * and names. For a process that has network and mounts of its own; clients of Services run beside it.
+ * Emulates the network plugin, kube-proxy and DNS: a namespace and a new address for each pod,
+ * iptables rules for Services, and host names. The calling process needs its own network and mount
+ * namespaces, in which the clients of the Services also run.
  */
 export class PodNetwork {
   readonly #services: readonly Service[];
@@ -37,7 +38,7 @@ export class PodNetwork {
       ip route add 10.96.0.0/24 dev pods`);
   }
 
-  /** Makes a network namespace of this name. @returns its address, which nobody had before */
+  /** Creates a network namespace with this name, and returns its previously unused address. */
   attach(name: string): string {
     const host = ++this.#lastHost;
     shell(`ip netns add ${name}
@@ -48,12 +49,12 @@ export class PodNetwork {
     return `10.244.0.${host}`;
   }
 
-  /** From here on nothing answers at its address, not even with a refusal. */
+  /** Afterwards, packets to the pod's address are dropped; connections are not even refused. */
   detach(name: string): void {
     shell(`ip -n ${name} link delete eth0; ip netns delete ${name}`);
   }
 
-  /** Makes names and Services lead to these pods. Open connections stay where they are. */
+  /** Points names and Services at these pods. Open connections are not affected. */
   publish(endpoints: readonly Endpoint[]): void {
     const hosts = ['127.0.0.1 localhost clients'];
     const rules: string[] = [];

@@ -12,7 +12,7 @@ import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.serialization.ByteArrayDeserializer;
 import org.apache.kafka.common.serialization.ByteArraySerializer;
 
-/** One partition, as each has a log of its own to sync, where the others have one for all queues. */
+/** Uses one partition: Kafka syncs a log per partition, the others one log for all queues. */
 public class Kafka extends Load {
   private final String address;
   private final KafkaProducer<byte[], byte[]> producer;
@@ -21,7 +21,8 @@ public class Kafka extends Load {
     this.address = address;
     producer = new KafkaProducer<>(
         Map.of("bootstrap.servers", address, "acks", "all", "linger.ms", 0, "batch.size", 1000 * 1000,
-            // Each request costs a sync, one after the other: more under way would only make them smaller.
+            // Requests are synced sequentially, so more requests in flight would only make each
+            // one smaller.
             "max.in.flight.requests.per.connection", 1),
         new ByteArraySerializer(), new ByteArraySerializer());
   }

@@ -10,8 +10,9 @@ import java.util.function.IntConsumer;
 import java.util.stream.LongStream;
 
 /**
- * What `raftmq bench` does, with the official Java client of another broker. It stays for all loads, so that its code stays
- * compiled: one line of standard input is an order, and is answered with one line of JSON.
+ * The loads of `raftmq bench`, with the official Java client of another broker. One process runs
+ * all loads, to stay JIT-compiled. It reads one command per input line, and responds with one JSON
+ * line.
  */
 abstract class Load {
   static final int QUEUES = 8;
@@ -21,7 +22,7 @@ abstract class Load {
   /** Done when the broker has acknowledged all of them. */
   abstract CompletableFuture<?> send(String topic, byte[] body, int count) throws Exception;
 
-  /** Reads from the beginning, and tells how many it got, until it is closed. */
+  /** Reads from the beginning and reports message counts, until it is closed. */
   abstract AutoCloseable read(String topic, IntConsumer got) throws Exception;
 
   void serve() throws Exception {
@@ -58,7 +59,7 @@ abstract class Load {
         places.release();
       });
     }
-    if (!places.tryAcquire(concurrency, 60, TimeUnit.SECONDS)) throw new IllegalStateException("sends are not answered");
+    if (!places.tryAcquire(concurrency, 60, TimeUnit.SECONDS)) throw new IllegalStateException("sends timed out");
     long[] all = latenciesNs.build().toArray();
     print((long) all.length * batch, failed.get(), startNs, all);
   }

@@ -10,7 +10,7 @@ import org.apache.rocketmq.client.producer.SendResult;
 import org.apache.rocketmq.client.producer.SendStatus;
 import org.apache.rocketmq.common.message.Message;
 
-/** RocketMQ's classic client, for Apache RocketMQ and for RaftMQ. */
+/** RocketMQ's remoting client, for Apache RocketMQ and for RaftMQ. */
 @SuppressWarnings("deprecation")
 public class Remoting extends Load {
   private final DefaultMQProducer producer = new DefaultMQProducer("load");
@@ -26,7 +26,7 @@ public class Remoting extends Load {
     load.serve();
   }
 
-  /** By its first message, which is refused until the replicas have found each other. */
+  /** Creates the topic with a first send, which is rejected until the replicas are connected. */
   void createTopic(String topic) throws Exception {
     for (int second = 0; send(topic, new byte[1], 1).handle((ok, error) -> error != null).get(); second++) {
       if (second == 90) throw new IllegalStateException("the broker takes no message");
@@ -36,7 +36,7 @@ public class Remoting extends Load {
 
   CompletableFuture<?> send(String topic, byte[] body, int count) throws Exception {
     CompletableFuture<?> done = new CompletableFuture<>();
-    SendCallback answered = new SendCallback() {
+    SendCallback callback = new SendCallback() {
       public void onSuccess(SendResult result) {
         if (result.getSendStatus() == SendStatus.SEND_OK) done.complete(null);
         else onException(new IllegalStateException(result.getSendStatus().name()));
@@ -47,8 +47,8 @@ public class Remoting extends Load {
       }
     };
     List<Message> messages = Stream.generate(() -> new Message(topic, body)).limit(count).toList();
-    if (count == 1) producer.send(messages.get(0), answered);
-    else producer.send(messages, answered);
+    if (count == 1) producer.send(messages.get(0), callback);
+    else producer.send(messages, callback);
     return done;
   }
 
@@ -59,7 +59,8 @@ public class Remoting extends Load {
         try {
           for (long offset = 0; !over.get(); ) {
             long next = consumer.pull(queue, "*", offset, 512).getNextBeginOffset();
-            // Apache RocketMQ fills its queues behind the answers to sends.
+            // Apache RocketMQ builds its ConsumeQueues asynchronously, after it has responded to
+            // the sends.
             if (next == offset) Thread.sleep(20);
             got.accept((int) (next - offset));
             offset = next;

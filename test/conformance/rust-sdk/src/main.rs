@@ -1,10 +1,9 @@
 //! Programs for the official Rust SDK: conform SCENARIO --endpoints E --topic T --group G.
 //!
-//! Each prints its facts as one JSON line and judges nothing: the tests do. With --halt it prints
-//! {"mark":"middle"} half way and goes on when a line arrives on its standard input: that is when the
-//! test has killed the leader. Version 5.0.0 of the SDK has a producer and a SimpleConsumer; it has no
-//! PushConsumer, no recall, no change of the invisible duration and no namespaces, and counts in
-//! whole seconds.
+//! Each prints its results as one JSON line, which the test checks. With --halt, it prints
+//! {"mark":"middle"} halfway and waits for a line on standard input while the test kills the
+//! leader. Version 5.0.0 of the SDK has a producer and a SimpleConsumer. It has no PushConsumer, no
+//! recall, no change of the invisible duration and no namespaces, and counts in whole seconds.
 
 mod filters;
 mod refusals;

@@ -36,8 +36,8 @@ fn good(i: usize) -> Draft {
     draft
 }
 
-fn word<T>(answer: Result<T, Failure>) -> String {
-    match answer {
+fn word<T>(response: Result<T, Failure>) -> String {
+    match response {
         Ok(_) => "accepted".to_string(),
         Err(failure) if failure.panicked => "panic".to_string(),
         Err(failure) if failure.code.is_empty() => failure.text,
@@ -99,9 +99,9 @@ pub async fn refusals() -> Value {
     let view = received.lock().unwrap()[0].clone();
     let mut responses = provoke(&producer, &consumer, &view).await;
     middle();
-    for (case, answer) in provoke(&producer, &consumer, &view).await {
-        if responses.insert(case, answer.clone()) != Some(answer.clone()) {
-            complain(format!("second answer to {case}: {answer}"));
+    for (case, response) in provoke(&producer, &consumer, &view).await {
+        if responses.insert(case, response.clone()) != Some(response.clone()) {
+            complain(format!("second response to {case}: {response}"));
         }
     }
     send(&producer, good(1)).await;

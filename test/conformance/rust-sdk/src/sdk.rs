@@ -81,7 +81,7 @@ pub fn now_seconds() -> i64 {
 pub struct Failure {
     /// Name of the status code; empty when the server gave none.
     pub code: String,
-    /// The SDK did not know what to do with the answer.
+    /// The SDK could not handle the response.
     pub panicked: bool,
     pub text: String,
 }

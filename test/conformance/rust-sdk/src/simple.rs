@@ -8,8 +8,8 @@ use serde_json::{json, Value};
 
 use crate::sdk::*;
 
-/// Of the messages received every second one is acknowledged; prints when and as which attempt the others came again,
-/// and the answer to an ack with a receipt handle that ran out.
+/// Acknowledges every second message. Prints when and as which attempt the others were
+/// redelivered, and the response to an ack with an expired receipt handle.
 pub async fn simple() -> Value {
     const PER_KIND: usize = 3;
     const COUNT: usize = 2 * PER_KIND;
@@ -51,7 +51,7 @@ pub async fn simple() -> Value {
             ack(&consumer, &view).await.expect("an ack");
         }
     }
-    let left = persist(|| try_receive(&consumer, &reading), || {}).await.expect("an answer");
+    let left = persist(|| try_receive(&consumer, &reading), || {}).await.expect("a response");
     let left: Vec<_> = left.iter().map(number_of).collect();
     json!({ "perKind": PER_KIND, "kinds": ["left"], "again": again, "left": left, "stale": stale })
 }

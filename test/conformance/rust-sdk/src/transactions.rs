@@ -26,8 +26,8 @@ fn resolution(i: usize) -> TransactionResolution {
     }
 }
 
-/// Every second half message is committed, the others are rolled back. This SDK gives no second try to a commit that
-/// fails: then the producer is started anew, and asked.
+/// Commits every second half message and rolls back the others. This SDK does not retry a
+/// failed commit, so the producer is then restarted to receive the transaction check.
 pub async fn transaction() -> Value {
     const COUNT: usize = 8;
     let decided = Arc::new(Mutex::new(HashMap::<String, usize>::new()));
@@ -112,7 +112,8 @@ async fn killed_producer() -> bool {
     line.as_deref() == Some("sent")
 }
 
-/// Half messages of a killed producer: another one is asked, leaves its first answer open, then decides.
+/// Half messages of a killed producer: another producer does not decide at the first check, but
+/// does at the next.
 pub async fn orphan() -> Value {
     let halves = if killed_producer().await { ORPHANS } else { 0 };
     middle();

@@ -13,8 +13,9 @@ import org.apache.rocketmq.client.apis.producer.Producer;
 import org.apache.rocketmq.client.apis.producer.TransactionResolution;
 
 /**
- * Half messages of a producer process that is killed before it decides: another producer of the topic is asked, leaves
- * its first answer open, then commits every second one. With --role orphan this is the process that is killed.
+ * Half messages of a producer that is killed before it decides. The broker checks them with another
+ * producer of the topic, which leaves the first check open and then commits every second one. With
+ * --role orphan, this is the process that is killed.
  */
 public final class Orphan {
   static Map<String, Object> orphan(int count) throws Exception {

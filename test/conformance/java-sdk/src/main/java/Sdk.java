@@ -31,9 +31,10 @@ import org.apache.rocketmq.client.apis.producer.SendReceipt;
 import org.apache.rocketmq.client.apis.producer.TransactionChecker;
 
 /**
- * What the programs share. Each takes --endpoints, --topic and --group, prints its facts as one JSON line and judges
- * nothing: the tests do. With --halt it prints {"mark":"middle"} half way and goes on when a line arrives on its
- * standard input: that is when the test has killed the leader. With --tls it connects with TLS.
+ * Shared code of the programs. Each takes --endpoints, --topic and --group, and prints its results
+ * as one JSON line, which the test checks. With --halt, it prints {"mark":"middle"} halfway and
+ * waits for a line on standard input while the test kills the leader. With --tls, it connects with
+ * TLS.
  */
 final class Sdk {
   static final String INVALID_RECEIPT_HANDLE = "response-code=40013";
@@ -165,7 +166,7 @@ final class Sdk {
     return persist(operation, () -> {});
   }
 
-  /** Whether it is of no use to try again: the server answered that the request itself is wrong. */
+  /** Whether a retry is pointless, because the server rejected the request as invalid. */
   private static boolean isFinal(Exception error) {
     String text = String.valueOf(error);
     return text.contains("response-code=400") || text.contains("response-code=404") || text.contains("response-code=50100");
@@ -240,7 +241,7 @@ final class Sdk {
     return startPush("", group, Collections.singletonMap(topic(), FilterExpression.SUB_ALL), listener);
   }
 
-  /** Acknowledges until it is answered; false when the receipt handle is no longer valid: the message comes again. */
+  /** Retries an ack until the broker responds. Returns false if the receipt handle has expired. */
   static boolean ack(SimpleConsumer consumer, MessageView view) {
     try {
       persist(() -> {

@@ -21,7 +21,7 @@ public final class Simple {
     return KINDS.get(Sdk.numberOf(view) % KINDS.size());
   }
 
-  /** The answer to an ack with a receipt handle that ran out. */
+  /** The response to an ack with an expired receipt handle. */
   static String ackStale(SimpleConsumer consumer, MessageView view) {
     return Sdk.ack(consumer, view) ? "accepted" : "INVALID_RECEIPT_HANDLE";
   }
