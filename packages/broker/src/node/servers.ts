@@ -33,7 +33,8 @@ import { type DiskWatermark } from './operations/disk-watermark.js';
 import { type MemoryWatermark } from './operations/memory-watermark.js';
 import { brokerMetrics } from './metrics/metrics.js';
 import { type MetricsSource } from './metrics/metrics-source.js';
-import { operatorMethods } from './operator-methods.js';
+import { operatorMethods, type OperatorSource } from '../api/admin/operator-methods.js';
+import { findings, type Vitals } from './operations/findings.js';
 import { Readiness } from './operations/readiness.js';
 import { ConsumerProgress, queueStats } from './metrics/replica-stats.js';
 import { MessageQueries } from '../leader/query/message-queries.js';
@@ -48,6 +49,7 @@ import { RemotingApi } from '../api/remoting/remoting-api.js';
 const CLOSE_GRACE_MS = 1_000;
 /** Of all connections: those from one address, which may be that of a load balancer, leave room for others. */
 const ONE_ADDRESS_SHARE = 0.75;
+const MINUTE_MS = 60_000;
 
 /** What a broker has opened before it listens. */
 interface ServedParts {
@@ -138,17 +140,7 @@ export class Servers {
       ...server.remotingMetrics(),
       ...authorizer.metrics(),
     ]);
-    const forOperators = operatorMethods({
-      settings: this.#parts.live,
-      messaging: this.#parts.messaging,
-      services,
-      metrics,
-      readiness,
-      replica: this.#parts.replica,
-      groupClock: this.#parts.groupClock,
-      unregistered: this.#parts.unregistered,
-    });
-    apis.open(adminApi, forOperators);
+    apis.open(adminApi, operatorMethods(services, this.#operatorSource(metrics)));
     this.#observability = new ObservabilityServer({
       host: settings.metricsHost === '' ? settings.host : settings.metricsHost,
       port: settings.metricsPort,
@@ -325,6 +317,37 @@ export class Servers {
       needMoves: () => this.#parts.metadataSync.needMoves(),
       metadataExchange: this.#parts.metadataSync.exchange,
       copies: { state: this.#parts.replica.stateSource, log: this.#parts.replica.log },
+    };
+  }
+
+  #operatorSource(metrics: MetricsSource): OperatorSource {
+    const { live, messaging, replica, groupClock } = this.#parts;
+    return {
+      settings: live,
+      cluster: messaging.cluster,
+      retention: messaging.retention,
+      findings: async () => findings(await this.#vitals(metrics)),
+      leaderChanges: () => replica.driver.leaderChanges,
+      deliveries: () => (messaging.role.writable ? replica.state.tables.deliveries() : []),
+      nowMs: () => groupClock.wallMs(),
+    };
+  }
+
+  async #vitals(metrics: MetricsSource): Promise<Vitals> {
+    const { services, groupClock, live, clock } = this.#parts;
+    return {
+      dividedGroup: await runYielding(services.subscriptions.findDivided(), () => setImmediate()),
+      unready: this.readiness.reasons(),
+      raft: metrics.raftStatus(),
+      monotonicMs: groupClock.monotonicMs(),
+      settings: live.current,
+      diskUsedPercent: metrics.disk.usedPercent,
+      refusedForMemory: metrics.memory.hasRefused(MINUTE_MS),
+      certificateLeftMs: metrics.certificateExpiresAtMs() - clock.wallMs(),
+      clockDifferenceMs: metrics.clock.differenceMs,
+      unregistered: this.#parts.unregistered(),
+      holdsOldFiles: metrics.log.holdsOldFiles,
+      parkedTransactions: metrics.transactions.parkedCount,
     };
   }
 

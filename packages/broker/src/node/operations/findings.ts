@@ -1,14 +1,6 @@
 import { type RaftStatus } from '@raftmq/raft';
+import { type Finding } from '../../api/admin/operator-methods.js';
 import { type UnreadyReason } from './readiness.js';
-
-/** Something that is wrong at one replica; `docs/troubleshooting.md` lists the codes. */
-interface Finding {
-  readonly code: string;
-  /** Clients are refused because of it. */
-  readonly failing: boolean;
-  readonly what: string;
-  readonly remedy: string;
-}
 
 /** How one replica is. */
 export interface Vitals {

@@ -1,0 +1,79 @@
+import { setImmediate } from 'node:timers/promises';
+import { runYielding } from '@raftmq/base';
+import { type RawMethod } from '@raftmq/rpc';
+import { type ClientQuery, listClients } from '../../cluster/clients/client-list.js';
+import { type LiveSettings } from '../../config/live-settings.js';
+import { type MessagingService } from '../../leader/messaging-service.js';
+import { type DeliveryRow } from '../../state/tables/tables.js';
+import { type ApiServices } from '../common/services.js';
+import { adminContext, asResult, atLeader, here, inResult } from './admin-method.js';
+
+/** A problem that a replica reports to `raftmq doctor`; `docs/troubleshooting.md` lists the codes. */
+export interface Finding {
+  readonly code: string;
+  /** Client requests fail because of this problem. */
+  readonly failing: boolean;
+  readonly what: string;
+  readonly remedy: string;
+}
+
+/** What the operator methods need from the broker. */
+export interface OperatorSource {
+  readonly settings: Pick<LiveSettings, 'current' | 'list' | 'recordOf'>;
+  readonly cluster: Pick<MessagingService['cluster'], 'put'>;
+  readonly retention: Pick<MessagingService['retention'], 'storage' | 'limit' | 'purge'>;
+  readonly findings: () => Promise<Iterable<Finding>>;
+  readonly leaderChanges: () => number;
+  /** Delivery state per consumer group and queue; empty unless this replica is the leader. */
+  readonly deliveries: () => Iterable<DeliveryRow>;
+  /** The broker group's time, in Unix milliseconds. */
+  readonly nowMs: () => number;
+}
+
+/** The methods of `raftmq.admin.v1.Admin` for health, clients, settings and topic retention. */
+export function operatorMethods(
+  services: ApiServices,
+  source: OperatorSource,
+): readonly RawMethod[] {
+  const { settings, cluster, retention } = source;
+  const { registry, subscriptions } = services;
+  const context = adminContext(services);
+  return [
+    here(context, 'GetHealth', async () => ({
+      findings: await source.findings(),
+      leaderChanges: source.leaderChanges(),
+      nowMs: Math.round(source.nowMs()),
+    })),
+    here<ClientQuery>(context, 'ListClients', (query) => {
+      const deliveries = source.deliveries();
+      const clients = { registry, subscriptions, deliveries, nowMs: source.nowMs() };
+      return runYielding(listClients(clients, query), () => setImmediate());
+    }),
+    here(context, 'ListSettings', () => ({ settings: settings.list() })),
+    atLeader<{ name: string; value: string }>(context, 'PutSetting', asResult, ({ name, value }) =>
+      cluster.put(...settings.recordOf(name, value)),
+    ),
+    atLeader<{ topic: string }>(context, 'GetTopicStorage', inResult, ({ topic }) =>
+      retention.storage(topic),
+    ),
+    atLeader<{ topic: string; retentionMs: number; retentionBytes: number }>(
+      context,
+      'PutTopicRetention',
+      asResult,
+      ({ topic, ...limits }) =>
+        retention.limit(topic, limits, settings.current.retentionMs),
+    ),
+    atLeader<{ topic: string; beforeMs: number; dryRun: boolean }>(
+      context,
+      'PurgeTopic',
+      inResult,
+      async ({ topic, beforeMs, dryRun }) => ({
+        messages: await retention.purge(
+          topic,
+          beforeMs === -1 ? Infinity : beforeMs,
+          dryRun,
+        ),
+      }),
+    ),
+  ];
+}
