@@ -6,8 +6,8 @@ tests:
     interval: 1m
     input_series:
       - { series: 'up{job="raftmq-broker",instance="down"}', values: 0x800 }
-      - { series: 'raftmq_raft_writable{group="a",instance="a-0"}', values: 0x800 }
-      - { series: 'raftmq_raft_writable{group="a",instance="a-1"}', values: 0x800 }
+      - { series: 'raftmq_raft_writable{broker_group="a",instance="a-0"}', values: 0x800 }
+      - { series: 'raftmq_raft_writable{broker_group="a",instance="a-1"}', values: 0x800 }
       - { series: 'raftmq_disk_used_ratio{instance="a-0"}', values: 0.85x800 }
       - { series: 'raftmq_memory_refused_total{instance="a-0"}', values: 0+1x800 }
       - { series: 'raftmq_store_log_held{instance="a-0"}', values: 1x800 }
@@ -15,13 +15,19 @@ tests:
           series: 'raftmq_raft_follower_lag_entries{instance="a-0",replica="1"}',
           values: 20000+1000x800,
         }
-      - { series: 'raftmq_delivery_dead_letters_total{group="a",instance="a-0"}', values: 0+1x800 }
+      - {
+          series: 'raftmq_delivery_dead_letters_total{broker_group="a",instance="a-0"}',
+          values: 0+1x800,
+        }
       - { series: 'raftmq_metadata_pending{instance="a-0"}', values: 1x800 }
       - { series: 'raftmq_tls_certificate_expiry_seconds{instance="a-0"}', values: 60000x800 }
-      - { series: 'raftmq_transaction_parked{group="a",instance="a-0"}', values: 2x800 }
+      - { series: 'raftmq_transaction_parked{broker_group="a",instance="a-0"}', values: 2x800 }
       - { series: 'raftmq_rpc_unexpected_errors_total{instance="a-0"}', values: 0+1x800 }
       - { series: 'raftmq_clock_difference_ms{instance="a-0"}', values: -70000x800 }
-      - { series: 'raftmq_raft_elections_by_all_total{group="a",instance="a-0"}', values: 0+1x800 }
+      - {
+          series: 'raftmq_raft_elections_by_all_total{broker_group="a",instance="a-0"}',
+          values: 0+1x800,
+        }
     promql_expr_test:
       - expr: count(count by (alertname) (ALERTS{alertstate="firing"}))
         eval_time: 700m
@@ -31,13 +37,16 @@ tests:
     input_series:
       - { series: 'up{job="raftmq-broker",instance="a-0"}', values: 1x800 }
       - { series: 'raftmq_ready{instance="a-0"}', values: 1x800 }
-      - { series: 'raftmq_raft_writable{group="a",instance="a-0"}', values: 1x800 }
-      - { series: 'raftmq_raft_writable{group="a",instance="a-1"}', values: 0x800 }
+      - { series: 'raftmq_raft_writable{broker_group="a",instance="a-0"}', values: 1x800 }
+      - { series: 'raftmq_raft_writable{broker_group="a",instance="a-1"}', values: 0x800 }
       - { series: 'raftmq_disk_used_ratio{instance="a-0"}', values: 0.5x800 }
       - { series: 'raftmq_memory_refused_total{instance="a-0"}', values: 9x800 }
       - { series: 'raftmq_store_log_held{instance="a-0"}', values: 0x800 }
       - { series: 'raftmq_raft_follower_lag_entries{instance="a-0",replica="1"}', values: 12x800 }
-      - { series: 'raftmq_delivery_dead_letters_total{group="a",instance="a-0"}', values: 7x800 }
+      - {
+          series: 'raftmq_delivery_dead_letters_total{broker_group="a",instance="a-0"}',
+          values: 7x800,
+        }
       - { series: 'raftmq_tls_certificate_expiry_seconds{instance="a-0"}', values: 0x800 }
       - { series: 'raftmq_clock_difference_ms{instance="a-0"}', values: 20x800 }
     promql_expr_test:

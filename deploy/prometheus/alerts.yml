@@ -3,11 +3,11 @@ groups:
   - name: raftmq
     rules:
       - alert: RaftmqTakesNoMessages
-        expr: sum by (group) (raftmq_raft_writable) == 0
+        expr: sum by (broker_group) (raftmq_raft_writable) == 0
         for: 30s
         labels: { severity: critical }
         annotations:
-          summary: Broker group {{ $labels.group }} takes no messages
+          summary: Broker group {{ $labels.broker_group }} takes no messages
           description: No majority of its replicas is there. `raftmq raft status` names those that are missing; start them again.
       - alert: RaftmqNotReady
         expr: raftmq_ready == 0 or up{job=~"raftmq.*"} == 0
@@ -44,10 +44,10 @@ groups:
           summary: A replica falls further behind its leader {{ $labels.instance }}
           description: It is too slow, or away.
       - alert: RaftmqDeadLetters
-        expr: sum by (group) (increase(raftmq_delivery_dead_letters_total[10m])) > 0
+        expr: sum by (broker_group) (increase(raftmq_delivery_dead_letters_total[10m])) > 0
         labels: { severity: warning }
         annotations:
-          summary: Messages were given up in broker group {{ $labels.group }}
+          summary: Messages were given up in broker group {{ $labels.broker_group }}
           description: '`raftmq dlq list GROUP` shows them and says why; `raftmq dlq resend` sends them again.'
       - alert: RaftmqMetadataPending
         expr: raftmq_metadata_pending > 0
@@ -63,11 +63,11 @@ groups:
           summary: The certificate of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}
           description: Write the new one into the same files; it is read within 10 s.
       - alert: RaftmqTransactionsParked
-        expr: sum by (group) (raftmq_transaction_parked) > 0
+        expr: sum by (broker_group) (raftmq_transaction_parked) > 0
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: No producer decides about {{ $value }} transactions of broker group {{ $labels.group }}
+          summary: No producer decides about {{ $value }} transactions of broker group {{ $labels.broker_group }}
           description: '`raftmq transaction list --state parked` shows them.'
       - alert: RaftmqUnexpectedErrors
         expr: increase(raftmq_rpc_unexpected_errors_total[10m]) > 0
@@ -86,5 +86,5 @@ groups:
         expr: increase(raftmq_raft_elections_by_all_total[1h]) > 0
         labels: { severity: critical }
         annotations:
-          summary: Broker group {{ $labels.group }} went on after a power cut of a majority
+          summary: Broker group {{ $labels.broker_group }} went on after a power cut of a majority
           description: Acknowledged messages of the last moment may be missing; docs/durability.md says which.

@@ -138,7 +138,7 @@ describe('a policy', () => {
     // Twice: once with each kind of header.
     for (const name of names.flatMap((one) => [one, one]))
       expect(await client.call(name)).toMatchObject({ code: 16, remark: `not ${name}` });
-    expect(await refused(node, 'classic')).toBe(2 * names.length);
+    expect(await refused(node, 'remoting')).toBe(2 * names.length);
   });
 
   test('learns who calls, and what for', async () => {

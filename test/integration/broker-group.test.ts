@@ -116,7 +116,7 @@ async function ack(channel: RpcChannel, messages: readonly ReceivedMessage[]): P
 
 /** Waits until the leader holds so many polls. */
 async function waiting(count: number): Promise<void> {
-  const polls = `raftmq_poll_waiting{group="broker-a"} ${count}\n`;
+  const polls = `raftmq_poll_waiting{broker_group="broker-a"} ${count}\n`;
   await waitFor(async () => {
     const { metricsPort } = group.broker(await group.leader());
     return (await (await fetch(`http://127.0.0.1:${metricsPort}/metrics`)).text()).includes(polls);

@@ -537,7 +537,7 @@ test('health and metrics are served, names of RocketMQ included', async () => {
 
 /** Waits until the broker holds so many polls. */
 async function waiting(count: number): Promise<void> {
-  const polls = `raftmq_poll_waiting{group="broker-a"} ${count}\n`;
+  const polls = `raftmq_poll_waiting{broker_group="broker-a"} ${count}\n`;
   await waitFor(async () => (await metrics()).includes(polls), `${count} polls wait`);
 }
 

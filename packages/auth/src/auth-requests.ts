@@ -93,7 +93,7 @@ for (const [name, code] of Object.entries(requestCode) as [keyof typeof requestC
 
 /** A remoting request. It never comes from a broker: brokers forward requests over gRPC. */
 export class RemotingAuthRequest implements AuthRequest {
-  readonly api = 'classic';
+  readonly api = 'remoting';
   readonly needsBroker = false;
   readonly isBroker = false;
   readonly address: string;

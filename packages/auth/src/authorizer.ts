@@ -26,7 +26,7 @@ export const accessSettings = {
 } as const;
 
 /** The APIs that a broker or a NameServer serves. */
-export type ApiName = 'grpc' | 'classic' | 'admin' | 'peer' | 'raft' | 'namesrv' | 'health';
+export type ApiName = 'grpc' | 'remoting' | 'admin' | 'peer' | 'raft' | 'namesrv' | 'health';
 
 /** One call to authorize. Valid only until the authorizer returns. */
 export interface AuthRequest {
@@ -135,7 +135,7 @@ export class Authorizer {
         name: 'raftmq_access_refused_total',
         help: 'Calls that were not allowed, by the door that they came to.',
         kind: 'counter',
-        labels: ['door'],
+        labels: ['api'],
         read: () => Array.from(this.#refused, ([api, value]) => ({ labels: { api }, value })),
       },
       {

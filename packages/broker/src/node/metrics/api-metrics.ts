@@ -80,44 +80,44 @@ export function apiMetrics({
       ['reason'],
     ),
     gauge(
-      'raftmq_edge_clients',
+      'raftmq_api_clients',
       'Clients heard of lately, by the number of their type.',
       () => clientsByType(registry),
       ['type'],
     ),
     gauge(
-      'raftmq_edge_divided_groups',
+      'raftmq_api_inconsistent_subscription_groups',
       'Consumer groups whose members subscribe differently, as far as this replica knows; "raftmq group describe" names them.',
       () => subscriptions.dividedGroups,
     ),
     counter(
-      'raftmq_edge_subscription_mismatches_total',
+      'raftmq_api_subscription_mismatches_total',
       'Times a member of a consumer group was found to subscribe differently from another one.',
       () => subscriptions.mismatches,
     ),
-    gauge('raftmq_edge_telemetry_streams', 'Open Telemetry streams.', () => registry.streams),
+    gauge('raftmq_api_telemetry_streams', 'Open Telemetry streams.', () => registry.streams),
     counter(
-      'raftmq_edge_settings_pushed_total',
+      'raftmq_api_settings_pushed_total',
       'Settings sent to consumers whose group had changed.',
       () => api.settingsPushed,
     ),
     counter(
-      'raftmq_edge_telemetry_ignored_total',
+      'raftmq_api_telemetry_ignored_total',
       'Telemetry commands without a meaning here.',
       () => api.telemetryIgnored,
     ),
     counter(
-      'raftmq_edge_telemetry_refused_total',
+      'raftmq_api_telemetry_refused_total',
       'Telemetry streams ended for what the client sent.',
       () => api.telemetryRefused,
     ),
     counter(
-      'raftmq_edge_receive_aborted_total',
+      'raftmq_api_receive_aborted_total',
       'Deliveries given back because the client had gone.',
       () => api.receiveAborted,
     ),
     counter(
-      'raftmq_edge_receive_lost_total',
+      'raftmq_api_receive_lost_total',
       'Answers that did not reach their client, whose messages were given back.',
       () => api.receiveLost,
     ),
@@ -238,7 +238,7 @@ function connectionsEnded(api: ListenerProbe, probe: ConnectionProbe): Sample[] 
     unknown_protocol: api.refusedProtocol,
     protocol_error: probe.protocolErrors,
     flood: probe.floods,
-    no_sign_of_life: probe.keepaliveTimeouts,
+    keepalive_timeout: probe.keepaliveTimeouts,
     idle: probe.idleClosed,
   });
 }
@@ -247,7 +247,7 @@ function callsRefused(probe: ConnectionProbe): Sample[] {
   return byReason({
     malformed: probe.malformedCalls,
     too_many_calls: probe.refusedCalls,
-    answers_not_read: probe.refusedSlowReader,
+    slow_reader: probe.refusedSlowReader,
     unfinished_requests: probe.refusedMemory,
   });
 }

@@ -8,14 +8,14 @@ export function clockMetrics({ clock, group }: MetricsSource): ProbedMetric[] {
     gauge(
       'raftmq_clock_difference_ms',
       "What this machine's wall clock is ahead of the time that its broker group goes by; negative = behind.",
-      () => [{ labels: { group }, value: clock.differenceMs }],
-      ['group'],
+      () => [{ labels: { broker_group: group }, value: clock.differenceMs }],
+      ['broker_group'],
     ),
     counter(
       'raftmq_clock_jumps_total',
       'Times that the wall clock of this machine jumped by a second or more.',
-      () => [{ labels: { group }, value: clock.jumps }],
-      ['group'],
+      () => [{ labels: { broker_group: group }, value: clock.jumps }],
+      ['broker_group'],
     ),
   ];
 }

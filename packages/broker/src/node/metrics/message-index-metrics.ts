@@ -4,8 +4,10 @@ import { type MetricsSource } from './metrics-source.js';
 
 /** Metrics of the index that finds messages by id and key. */
 export function messageIndexMetrics({ messageIndex, group }: MetricsSource): ProbedMetric[] {
-  const labels = ['group'] as const;
-  const one = (read: () => number) => (): Sample[] => [{ labels: { group }, value: read() }];
+  const labels = ['broker_group'] as const;
+  const one = (read: () => number) => (): Sample[] => [
+    { labels: { broker_group: group }, value: read() },
+  ];
   const { counters } = messageIndex;
   return [
     gauge(

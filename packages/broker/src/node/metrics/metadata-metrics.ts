@@ -4,8 +4,10 @@ import { type MetricsSource } from './metrics-source.js';
 
 /** Metrics of topics and consumer groups that broker groups share; the last three count on the leader. */
 export function metadataMetrics({ metadata, metadataProbe, group }: MetricsSource): ProbedMetric[] {
-  const labels = ['group'] as const;
-  const one = (read: () => number) => (): Sample[] => [{ labels: { group }, value: read() }];
+  const labels = ['broker_group'] as const;
+  const one = (read: () => number) => (): Sample[] => [
+    { labels: { broker_group: group }, value: read() },
+  ];
   return [
     gauge(
       'raftmq_metadata_joined',
@@ -26,7 +28,7 @@ export function metadataMetrics({ metadata, metadataProbe, group }: MetricsSourc
       labels,
     ),
     gauge(
-      'raftmq_metadata_silent_groups',
+      'raftmq_metadata_unreachable_broker_groups',
       'Other broker groups that did not answer when they were last compared with.',
       one(() => metadataProbe.silent),
       labels,

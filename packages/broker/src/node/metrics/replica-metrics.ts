@@ -5,8 +5,10 @@ import { type MetricsSource } from './metrics-source.js';
 
 /** Metrics of this replica's part in Raft. */
 export function raftMetrics({ raft, raftStatus, group }: MetricsSource): ProbedMetric[] {
-  const labels = ['group'] as const;
-  const one = (read: () => number) => (): Sample[] => [{ labels: { group }, value: read() }];
+  const labels = ['broker_group'] as const;
+  const one = (read: () => number) => (): Sample[] => [
+    { labels: { broker_group: group }, value: read() },
+  ];
   const status = (read: (status: RaftStatus) => number): Read => one(() => read(raftStatus()));
   const seconds = (read: () => number): Read => one(() => read() / 1000);
   return [
@@ -20,7 +22,7 @@ export function raftMetrics({ raft, raftStatus, group }: MetricsSource): ProbedM
       'raftmq_raft_role',
       '1 for the role that this replica has.',
       () => roles(group, raftStatus()),
-      ['group', 'role'],
+      ['broker_group', 'role'],
     ),
     gauge(
       'raftmq_raft_leader',
@@ -50,7 +52,7 @@ export function raftMetrics({ raft, raftStatus, group }: MetricsSource): ProbedM
       'raftmq_raft_recovering',
       '1 while this replica has no full vote: log-unverified after a power cut or disk error with ASYNC_FLUSH, lost-disk when new.',
       () => recovering(group, raftStatus()),
-      ['group', 'kind'],
+      ['broker_group', 'kind'],
     ),
     gauge(
       'raftmq_raft_installed_bytes',
@@ -92,13 +94,13 @@ export function raftMetrics({ raft, raftStatus, group }: MetricsSource): ProbedM
       'raftmq_raft_follower_lag_entries',
       'Entries that a follower lacks, as its leader sees it.',
       () => followers(group, raftStatus(), (peer, now) => now.lastIndex - peer.matchIndex),
-      ['group', 'peer'],
+      ['broker_group', 'peer'],
     ),
     gauge(
       'raftmq_raft_link_window_bytes',
       'Entry bytes that may be on the link to a follower, as its leader measured it.',
       () => followers(group, raftStatus(), (peer) => peer.linkWindowBytes),
-      ['group', 'peer'],
+      ['broker_group', 'peer'],
     ),
     counter(
       'raftmq_raft_entries_total',
@@ -176,15 +178,17 @@ export function raftMetrics({ raft, raftStatus, group }: MetricsSource): ProbedM
       'raftmq_raft_rejected_total',
       'Proposals that were refused or lost, by reason.',
       () => rejected(group, raft),
-      ['group', 'reason'],
+      ['broker_group', 'reason'],
     ),
   ];
 }
 
 /** Metrics of the log, the state and the disk below them. */
 export function storeMetrics({ log, state, disk, group }: MetricsSource): ProbedMetric[] {
-  const labels = ['group'] as const;
-  const one = (read: () => number) => (): Sample[] => [{ labels: { group }, value: read() }];
+  const labels = ['broker_group'] as const;
+  const one = (read: () => number) => (): Sample[] => [
+    { labels: { broker_group: group }, value: read() },
+  ];
   const { counters } = log;
   return [
     gauge(
@@ -268,8 +272,10 @@ export function storeMetrics({ log, state, disk, group }: MetricsSource): Probed
 /** Metrics of sending and delivery; they count on the leader. */
 export function deliveryMetrics(source: MetricsSource): ProbedMetric[] {
   const { messaging, waitingPolls, rememberedSends, lite, group } = source;
-  const labels = ['group'] as const;
-  const one = (read: () => number) => (): Sample[] => [{ labels: { group }, value: read() }];
+  const labels = ['broker_group'] as const;
+  const one = (read: () => number) => (): Sample[] => [
+    { labels: { broker_group: group }, value: read() },
+  ];
   return [
     gauge(
       'raftmq_poll_waiting',
@@ -380,7 +386,7 @@ export function deliveryMetrics(source: MetricsSource): ProbedMetric[] {
       labels,
     ),
     counter(
-      'raftmq_classic_retries_received_total',
+      'raftmq_remoting_retries_received_total',
       'Messages that classic members sent back, handed to members of version 5.',
       one(() => messaging.remotingRetriesReceived),
       labels,
@@ -408,14 +414,14 @@ export function deliveryMetrics(source: MetricsSource): ProbedMetric[] {
 
 function roles(group: string, status: RaftStatus): Sample[] {
   return (['follower', 'pre-candidate', 'candidate', 'leader'] as const).map((role) => ({
-    labels: { group, role },
+    labels: { broker_group: group, role },
     value: status.role === role ? 1 : 0,
   }));
 }
 
 function recovering(group: string, status: RaftStatus): Sample[] {
   return (['log-unverified', 'lost-disk'] as const).map((kind) => ({
-    labels: { group, kind },
+    labels: { broker_group: group, kind },
     value: status.recovery === kind ? 1 : 0,
   }));
 }
@@ -426,7 +432,7 @@ function followers(
   valueOf: (peer: RaftStatus['peers'][number], status: RaftStatus) => number,
 ): Sample[] {
   return status.peers.map((peer) => ({
-    labels: { group, peer: String(peer.id) },
+    labels: { broker_group: group, peer: String(peer.id) },
     value: Math.max(0, valueOf(peer, status)),
   }));
 }
@@ -439,5 +445,8 @@ function rejected(group: string, raft: RaftProbe): Sample[] {
     lost: raft.rejectedLost,
     unknown: raft.rejectedUnknown,
   };
-  return Object.entries(by).map(([reason, value]) => ({ labels: { group, reason }, value }));
+  return Object.entries(by).map(([reason, value]) => ({
+    labels: { broker_group: group, reason },
+    value,
+  }));
 }

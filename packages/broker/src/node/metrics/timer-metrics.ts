@@ -4,9 +4,11 @@ import { type MetricsSource } from './metrics-source.js';
 
 /** Metrics of messages that wait for their delivery time; all but the first count on the leader. */
 export function timerMetrics({ timers, group, cluster, nodeId }: MetricsSource): ProbedMetric[] {
-  const labels = ['group'] as const;
+  const labels = ['broker_group'] as const;
   const { probe } = timers;
-  const one = (read: () => number) => (): Sample[] => [{ labels: { group }, value: read() }];
+  const one = (read: () => number) => (): Sample[] => [
+    { labels: { broker_group: group }, value: read() },
+  ];
   const node = { cluster, node_type: 'broker', node_id: String(nodeId) };
   const compatible = (read: () => number) => (): Sample[] => [{ labels: node, value: read() }];
   const nodeLabels = ['cluster', 'node_type', 'node_id'] as const;
@@ -65,7 +67,7 @@ export function timerMetrics({ timers, group, cluster, nodeId }: MetricsSource):
     histogram(
       'raftmq_timers_lateness_seconds',
       'How much after their time messages were delivered, until their commit.',
-      () => [{ labels: { group }, durations: probe.lateness }],
+      () => [{ labels: { broker_group: group }, durations: probe.lateness }],
       labels,
     ),
     gauge(

@@ -6,8 +6,10 @@ import { type MetricsSource } from './metrics-source.js';
 export function transactionMetrics(source: MetricsSource): ProbedMetric[] {
   const { transactions, raftStatus, cluster, nodeId, group } = source;
   const { probe } = transactions;
-  const labels = ['group'] as const;
-  const one = (read: () => number) => (): Sample[] => [{ labels: { group }, value: read() }];
+  const labels = ['broker_group'] as const;
+  const one = (read: () => number) => (): Sample[] => [
+    { labels: { broker_group: group }, value: read() },
+  ];
   const leading = (): boolean => raftStatus().role === 'leader';
   const broker = { cluster, node_type: 'broker', node_id: String(nodeId) };
   const names = ['cluster', 'node_type', 'node_id'] as const;
@@ -39,7 +41,8 @@ export function transactionMetrics(source: MetricsSource): ProbedMetric[] {
     gauge(
       'raftmq_transaction_parked',
       'Transactions that wait for an operator.',
-      () => (leading() ? [{ labels: { group }, value: transactions.parkedCount }] : []),
+      () =>
+        leading() ? [{ labels: { broker_group: group }, value: transactions.parkedCount }] : [],
       labels,
     ),
     counter(
