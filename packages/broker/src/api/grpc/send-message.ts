@@ -15,7 +15,7 @@ import {
 import { type RawMethod } from '@raftmq/rpc';
 import { type SendOutcome } from '../../messaging.js';
 import { type ApiCall } from '../../cluster/forwarding/api-call.js';
-import { createOnDemand } from '../common/find-topic.js';
+import { admitSend, countStored, releaseMemory, reserveMemory } from '../common/send-admission.js';
 import { unaryMethod } from './pipeline.js';
 import { ownersOf, isWrongPlace, otherWritable, sendApart } from './send-placement.js';
 import { reportUnexpected, type ApiServices } from '../common/services.js';
@@ -54,12 +54,12 @@ export function sendMessage(services: ApiServices): RawMethod {
     const hasMoved = (): boolean =>
       moves < MOVES_MAX && isWrongPlace(metadata, topic, send.messages, group);
     const store = async (): Promise<Buffer> => {
-      if (services.disk.refusal !== null) throw services.disk.refusal;
       const { messages } = send;
-      if (!isHere) await createOnDemand(services, topic, topicTypeFor(messages[0]!.messageType));
+      const creation = admitSend(services, topic, topicTypeFor(messages[0]!.messageType));
+      if (creation !== null) await creation;
       const result = await services.messaging.sends.send(topic, messages, call.clientId);
       const { firstQueueOffset, outcomes } = result;
-      count(services, topic, messages, outcomes);
+      countStored(services, topic, messages, outcomes);
       return outcomes === null
         ? encodeSendOkResponse(messages, firstQueueOffset)
         : encodeOutcomes(services, call, messages, outcomes);
@@ -73,11 +73,11 @@ export function sendMessage(services: ApiServices): RawMethod {
     }
   };
   return unaryMethod(services, 'SendMessage', async (call, request) => {
-    services.memory.enter(request.length);
+    reserveMemory(services, request.length);
     try {
       return await handle(call, request, null);
     } finally {
-      services.memory.leave(request.length);
+      releaseMemory(services, request.length);
     }
   });
 }
@@ -101,20 +101,4 @@ function encodeOutcomes(
   });
   const status = commonStatus(entries.map((entry) => entry.status));
   return encodeSendMessageResponse({ status, entries });
-}
-
-function count(
-  services: ApiServices,
-  topic: string,
-  messages: readonly DecodedMessage[],
-  outcomes: readonly SendOutcome[] | null,
-): void {
-  let stored = 0;
-  let sizeBytes = 0;
-  for (let i = 0; i < messages.length; i++) {
-    if (outcomes !== null && !outcomes[i]!.isNew) continue;
-    stored++;
-    sizeBytes += messages[i]!.body.length;
-  }
-  if (stored > 0) services.probe.sent(topic, stored, sizeBytes);
 }

@@ -18,6 +18,7 @@ import {
   type SendPart,
 } from '@raftmq/protocol';
 import { type FrameContent } from '@raftmq/rpc';
+import { checkDiskSpace } from '../common/send-admission.js';
 import { groupBehavior } from '../common/services.js';
 import {
   needOwnQueue,
@@ -44,10 +45,10 @@ export const retryMethods: Methods = {
 };
 
 async function sendBack(services: RemotingServices, call: Call): Promise<FrameContent> {
-  const { messaging, disk } = services;
+  const { messaging } = services;
   const { fields } = call;
   needOwnQueue(services, call);
-  if (disk.refusal !== null) throw disk.refusal;
+  checkDiskSpace(services);
   const group = fields.group('group');
   const level = fields.integer('delayLevel', 0);
   const failed = decodeStoredMessage(
@@ -106,6 +107,7 @@ export async function topicOfRetry(
   header: SendHeader,
   parts: readonly SendPart[],
 ): Promise<string> {
+  checkDiskSpace(services);
   const group = groupOfGroupTopic(header.topic) ?? '';
   const isDead =
     header.topic === retryTopic(group) &&

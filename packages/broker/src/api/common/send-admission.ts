@@ -1,0 +1,64 @@
+/*
+ * Send admission: what the gRPC and remoting APIs do around storing messages.
+ *
+ * 1. The replica that receives a request reserves memory for it until it responds (backpressure).
+ * 2. The leader checks disk space and auto-creates the topic.
+ * 3. After the commit, the leader counts the new messages.
+ *
+ * This is the hot path: sending to an existing topic allocates nothing here.
+ */
+
+import { type TopicType } from '@raftmq/protocol';
+import { type SendOutcome, type SentMessage } from '../../messaging.js';
+import { createOnDemand } from './find-topic.js';
+import { type ApiServices } from './services.js';
+
+/**
+ * Reserves memory for a request. Pair every successful call with {@link releaseMemory}.
+ * @throws MqError TOO_MANY_REQUESTS
+ */
+export function reserveMemory({ memory }: ApiServices, sizeBytes: number): void {
+  memory.enter(sizeBytes);
+}
+
+export function releaseMemory({ memory }: ApiServices, sizeBytes: number): void {
+  memory.leave(sizeBytes);
+}
+
+/** @throws MqError DISK_FULL while disk usage is above the watermark */
+export function checkDiskSpace({ disk }: ApiServices): void {
+  if (disk.refusal !== null) throw disk.refusal;
+}
+
+/**
+ * Admits a send at the leader. `type` and `queues` apply only if the topic has to be created.
+ * @returns null if the topic exists; otherwise its creation, which the caller must await
+ * @throws MqError DISK_FULL; the promise rejects with TOPIC_NOT_FOUND if auto-creation is off
+ */
+export function admitSend(
+  services: ApiServices,
+  topic: string,
+  type: TopicType,
+  queues?: number,
+): Promise<void> | null {
+  checkDiskSpace(services);
+  if (services.messaging.metadata.topic(topic) !== null) return null;
+  return createOnDemand(services, topic, type, queues);
+}
+
+/** Counts the new messages of a send: not duplicates, half messages or failures. */
+export function countStored(
+  { probe }: ApiServices,
+  topic: string,
+  messages: readonly SentMessage[],
+  outcomes: readonly SendOutcome[] | null,
+): void {
+  let stored = 0;
+  let sizeBytes = 0;
+  for (let i = 0; i < messages.length; i++) {
+    if (outcomes !== null && !outcomes[i]!.isNew) continue;
+    stored++;
+    sizeBytes += messages[i]!.body.length;
+  }
+  if (stored > 0) probe.sent(topic, stored, sizeBytes);
+}
