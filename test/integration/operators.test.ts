@@ -82,7 +82,7 @@ test('client list shows SDK, filter and what is held, until it is acknowledged',
     const consumer = await consumerOf(name, 'held', 'a');
     const message = await waitFor(async () => (await consumer.receive(1, 600_000))[0], 'a message');
     expect(await run(`client list --group ${name}`)).toMatch(
-      /^0 CLIENT.*\n\S+ +SIMPLE_CONSUMER +RAFTMQ \S+ +127.0.0.1:\d+ +\w+ +held +1 +\S+s +TAG a\n$/,
+      /^0 CLIENT.*\n\S+ +SIMPLE_CONSUMER +grpc +RAFTMQ \S+ +127.0.0.1:\d+ +\w+ +held +1 +\S+s +TAG a\n$/,
     );
     await consumer.ack(message);
   }
@@ -184,7 +184,7 @@ test('settings, limits and a purge reach a replica that was away, and outlast it
     'it leads',
   );
   expect(await kept()).toBe(0);
-  expect(await run('config list')).toMatch(/\nqueryMessagesMax +cluster +all +3\n/);
+  expect(await run('config list')).toMatch(/\nmaxQueryMessages +cluster +all +3\n/);
   expect(await run('config unset maxQueryMessages')).toMatch(/^0 /);
   expect(
     (await admin.listMessages({ topic: 'live', start: { kind: 'newest' } })).messages,

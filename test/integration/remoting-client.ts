@@ -71,6 +71,8 @@ export class TestRemotingClient {
   readonly asked: Frame[] = [];
   /** For tests that write raw bytes or close the connection. */
   readonly socket: Socket;
+  /** The response to requests from the server. */
+  respond = (): FrameContent => SUCCESS;
   readonly #client: TypedRemotingClient;
 
   constructor(address: string) {
@@ -78,7 +80,7 @@ export class TestRemotingClient {
       idleMs: NO_TIMEOUT_MS,
       handler: (request) => {
         this.asked.push(request);
-        return Promise.resolve(SUCCESS);
+        return Promise.resolve(this.respond());
       },
     });
     let requests = 0;

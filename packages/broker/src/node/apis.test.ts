@@ -24,7 +24,7 @@ test('a client that calls at another replica by now keeps what it works on', asy
     lifecycle,
     draining: () => false,
   });
-  registry.seen('client', { group: 'g' });
+  registry.grpc.seen('client', { group: 'g' });
   await clock.advance(200_000);
   expect(registry.size).toBe(0);
   // The leader hears of every client, and knows better when one is silent.

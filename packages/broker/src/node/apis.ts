@@ -42,6 +42,7 @@ export interface Apis extends ApiServices {
   readonly leaderWatch: LeaderWatch;
   readonly disk: DiskWatermark;
   readonly remoting: RemotingFinder;
+  readonly producers: ProducerFinder;
   readonly channel: (address: string) => RpcChannel;
   /** null without NameServers. */
   readonly nameservers: NameserverClient | null;
@@ -103,14 +104,15 @@ export function openApis(options: ApisOptions): Apis {
     lost: (clientId) => lostClients.add(clientId),
   });
   lifecycle.opened('client registry', () => registry.close());
-  const questions = new ClientQuestions(registry, clock);
+  const questions = new ClientQuestions(registry.grpc, clock);
   const peers = new PeerCalls({
     nodeId: settings.nodeId,
     replicas: () => addresses.forPeers(),
     channel: (address) => channels.to(address),
     logger,
   });
-  const lostClients = new LostClients({ registry, messaging, role, peers, clock });
+  const lostClients = new LostClients({ registry: registry.grpc, messaging, role, peers, clock });
+  const remoting = new RemotingFinder(registry.remoting, peers);
   return {
     peers,
     leaderWatch: watch,
@@ -121,9 +123,9 @@ export function openApis(options: ApisOptions): Apis {
     messaging,
     forwarder,
     directory,
-    producers: new ProducerFinder(registry, peers),
-    members: new MemberFinder(registry, questions, peers),
-    remoting: new RemotingFinder(peers),
+    producers: new ProducerFinder(registry.grpc, remoting, peers),
+    members: new MemberFinder(registry.grpc, questions, remoting, peers),
+    remoting,
     questions,
     lostClients,
     topicSpread: new TopicSpread({

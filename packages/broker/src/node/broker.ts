@@ -229,7 +229,7 @@ export class Broker {
       draining: () => this.#draining,
     });
     this.#services = services;
-    this.#messaging.transactions.connect(services.remoting.producersWith(services.producers));
+    this.#messaging.transactions.connect(services.producers);
     const metadataSync = openMetadataSync({
       settings,
       addresses: this.#addresses,
@@ -242,7 +242,7 @@ export class Broker {
     });
     this.#metadataSync = metadataSync;
     this.#messaging.watchGroups((groups) => {
-      pushGroupSettings(services.registry, groups);
+      pushGroupSettings(services.registry.grpc, groups);
       metadataSync.changed();
     });
     this.#servers = new Servers({
@@ -349,7 +349,7 @@ export class Broker {
     await this.#handOver();
     this.#services.forwarder.drain();
     this.#messaging.stop();
-    endTelemetry(this.#services.registry);
+    endTelemetry(this.#services.registry.grpc);
     await this.#lifecycle.close(this.#settings.shutdownTimeoutMs);
   }
 

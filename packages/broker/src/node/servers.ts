@@ -167,8 +167,8 @@ export class Servers {
 
   #remotingApi(api: Apis, admin: AdminSource): RemotingApi {
     const { shares } = this.#parts.messaging;
-    api.remoting.here.watchSharing((group, isSharing) => shares.setRemoting(group, isSharing));
-    shares.watch((group) => api.remoting.here.notify(group));
+    api.registry.remoting.watchSharing((group, isSharing) => shares.setRemoting(group, isSharing));
+    shares.watch((group) => api.registry.remoting.notify(group));
     return new RemotingApi({
       ...api,
       admin,

@@ -12,7 +12,7 @@ import { MemberFinder } from '../cluster/peers/member-finder.js';
 import { PeerCalls } from '../cluster/peers/peer-calls.js';
 import { LeaderWatch } from '../cluster/forwarding/leader-watch.js';
 import { type Messaging, type ReplicaAddress, type TopicConfig } from '../messaging.js';
-import { noProducers } from '../leader/transactions/producers.js';
+import { RemotingFinder } from '../cluster/clients/remoting-finder.js';
 import { ApiProbe } from '../api/common/api-probe.js';
 import { ClientQuestions } from '../cluster/clients/client-questions.js';
 import { ClientRegistry } from '../cluster/clients/client-registry.js';
@@ -194,7 +194,7 @@ export class ApiFixture {
       expired: (clientId) => this.expired.push(clientId),
       lost: (clientId) => this.lostClients.add(clientId),
     });
-    const questions = new ClientQuestions(this.registry, clock);
+    const questions = new ClientQuestions(this.registry.grpc, clock);
     const peers = new PeerCalls({
       nodeId: 0,
       replicas: () => replicas,
@@ -204,7 +204,7 @@ export class ApiFixture {
       logger: silentLogger,
     });
     this.lostClients = new LostClients({
-      registry: this.registry,
+      registry: this.registry.grpc,
       messaging: options.lostFrom ?? messaging,
       role,
       peers,
@@ -227,12 +227,15 @@ export class ApiFixture {
       messaging,
       forwarder: this.forwarder,
       directory: this.directory,
-      remoting: { members: () => Promise.resolve([]) },
       topicSpread: { create: options.spread ?? (async () => []) },
       registry: this.registry,
       subscriptions: this.subscriptions,
-      producers: noProducers,
-      members: new MemberFinder(this.registry, questions, peers),
+      members: new MemberFinder(
+        this.registry.grpc,
+        questions,
+        new RemotingFinder(this.registry.remoting, peers),
+        peers,
+      ),
       questions,
       lostClients: this.lostClients,
       clock,

@@ -30,7 +30,18 @@ export const clientListCommand: Command = {
     const clients = all.clients.slice(0, limit);
     const more = all.more || all.clients.length > limit;
     if (options.flag('json')) return printJson(output, { ...all, clients, more });
-    const heads = ['CLIENT', 'TYPE', 'SDK', 'ADDRESS', 'GROUP', 'TOPIC', 'HELD', 'FOR', 'FILTER'];
+    const heads = [
+      'CLIENT',
+      'TYPE',
+      'PROTOCOL',
+      'SDK',
+      'ADDRESS',
+      'GROUP',
+      'TOPIC',
+      'HELD',
+      'FOR',
+      'FILTER',
+    ];
     for (const line of table(heads, clients.flatMap(rowsOf))) output.data(line);
     for (const sentence of all.outstanding) output.note(sentence);
     if (more)
@@ -42,12 +53,13 @@ export const clientListCommand: Command = {
 function rowsOf({
   clientId,
   type,
+  protocol,
   sdk,
   address,
   group,
   topics,
 }: ConnectedClient): (string | number)[][] {
-  const client = [clientId, type, sdk, sdk === '' ? 'not connected' : address, group].map(
+  const client = [clientId, type, protocol, sdk, sdk === '' ? 'not connected' : address, group].map(
     (text) => printable(text) || '-',
   );
   if (topics.length === 0) return [[...client, '-', 0, '-', '-']];

@@ -15,7 +15,9 @@ export interface ConnectedClient {
   readonly clientId: string;
   /** `PRODUCER`, `PUSH_CONSUMER`, `SIMPLE_CONSUMER` and so on; `UNSPECIFIED` when it has not said. */
   readonly type: string;
-  /** '' of producers. */
+  /** `grpc` or `remoting`; '' for a lease holder that no replica knows. */
+  readonly protocol: string;
+  /** The consumer or producer group; '' for gRPC producers. A remoting client is listed per group. */
   readonly group: string;
   /** Language and version; '' = it is not connected, but holds messages. */
   readonly sdk: string;
@@ -47,15 +49,23 @@ export function mergeClients(
   // Leaders first: they see the filter of each call, the others only what a client declared.
   const leads = ({ status }: ReplicaResponse<WireClients>): number =>
     Number(status?.role === 'leader');
-  for (const { response } of [...replicas].sort((a, b) => leads(b) - leads(a))) {
-    for (const client of response?.clients ?? []) {
-      const before = merged.get(client.clientId) ?? { ...client, topics: [] };
-      merged.set(client.clientId, {
-        ...(before.sdk === '' ? client : before),
-        group: before.group || client.group,
-        topics: mergeTopics([...before.topics, ...client.topics]),
-      });
-    }
+  const all = [...replicas]
+    .sort((a, b) => leads(b) - leads(a))
+    .flatMap(({ response }) => response?.clients ?? []);
+  // The leader knows a POP consumer that is connected to another replica only by its address.
+  const byAddress = new Map(
+    all
+      .filter((one) => one.protocol === 'remoting' && one.clientType !== clientType.PRODUCER)
+      .map((one) => [`${one.address} ${one.group}`, one]),
+  );
+  for (const client of all) {
+    const key = keyOf(byAddress.get(`${client.clientId} ${client.group}`) ?? client);
+    const before = merged.get(key) ?? { ...client, topics: [] };
+    merged.set(key, {
+      ...(before.sdk === '' ? client : before),
+      group: before.group || client.group,
+      topics: mergeTopics([...before.topics, ...client.topics]),
+    });
   }
   const types = new Map<number, string>(
     Object.entries(clientType).map(([name, number]) => [number, name]),
@@ -72,6 +82,11 @@ export function mergeClients(
     more: clients.length > countMax || replicas.some(({ response }) => response?.more),
     outstanding: outstanding(replicas),
   };
+}
+
+function keyOf(client: WireClients['clients'][number]): string {
+  if (client.protocol !== 'remoting') return client.clientId;
+  return `${client.clientId} ${client.clientType === clientType.PRODUCER} ${client.group}`;
 }
 
 function heldBy({ topics }: ConnectedClient): number {

@@ -170,7 +170,9 @@ describe('topics', () => {
 describe('groups', () => {
   it('stay while members are connected, which would make them again', async () => {
     await call('PutGroup', { group: { name: 'workers' } });
-    const members = [{ clientId: 'c1', clientType: 2, language: 'JAVA', nodeId: 1 }];
+    const members = [
+      { protocol: 'grpc' as const, clientId: 'c1', clientType: 2, language: 'JAVA', nodeId: 1 },
+    ];
     api.services.members.find = () => Promise.resolve(members);
     const refused = { code: 42800, message: expect.stringContaining('such as c1') };
     expect(await call('DeleteGroup', { name: 'workers', dryRun: true })).toMatchObject(refused);

@@ -20,7 +20,7 @@ import {
   type SubscriptionConflict,
   type SubscriptionWatch,
 } from '../../cluster/clients/subscription-watch.js';
-import { type ConnectedMember } from '../../cluster/clients/client-registry.js';
+import { type ConnectedClient } from '../../cluster/clients/connected-client.js';
 import { type ChangeReplicasRequest } from './replica-changes.js';
 import { adminContext, asResult, atLeader, here, inResult } from './admin-method.js';
 import { type AdminSource } from './admin-source.js';
@@ -94,7 +94,6 @@ export function adminMethods(services: ApiServices, source: AdminSource): readon
         checkGroupName(name);
         if (messaging.metadata.group(name) === null) throw noGroup(name);
         needNoMembers(name, await services.members.find(name));
-        needNoMembers(name, await services.remoting.members(name));
         if (!dryRun) await messaging.metadata.deleteGroup(name);
       },
     ),
@@ -226,7 +225,7 @@ function byName<T extends { readonly name: string }>(configs: Iterable<T>): T[] 
 /** Members that go on would make the group again: with other settings, and everything in the topic to be consumed again. */
 export function needNoMembers(
   group: string,
-  members: readonly Pick<ConnectedMember, 'clientId'>[],
+  members: readonly Pick<ConnectedClient, 'clientId'>[],
 ): void {
   if (members.length === 0) return;
   throw new MqError(

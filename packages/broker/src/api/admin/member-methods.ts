@@ -9,13 +9,19 @@ import {
   statusCodeName,
 } from '@raftmq/protocol';
 import { type RawMethod } from '@raftmq/rpc';
-import { type MemberLink, type ReachableMember } from '../../cluster/peers/member-finder.js';
+import { type MemberFinder, type ReachableMember } from '../../cluster/peers/member-finder.js';
 import { type FoundMessage } from '../../leader/query/found-message.js';
 import { type ClientResponse } from '../../cluster/clients/client-questions.js';
 import { telemetryCommandCodec } from '../../cluster/clients/telemetry-command.js';
 import { atLeader, inResult, type AdminContext } from './admin-method.js';
 import { type QuerySource } from './admin-source.js';
 import { checkMessageId } from './message-methods.js';
+import {
+  parseResponse,
+  stackCommand,
+  verifyCommand,
+  type RemotingCommand,
+} from './remoting-members.js';
 
 interface MemberRequest {
   readonly group: string;
@@ -35,6 +41,12 @@ interface MemberResponse extends ClientResponse {
   readonly clientIds: readonly string[];
 }
 
+/** One command to a consumer, in both protocols. */
+interface MemberCommand {
+  readonly grpc: (nonce: string) => Buffer;
+  readonly remoting: () => RemotingCommand;
+}
+
 const CLIENT_IDS_NAMED_MAX = 5;
 
 /** SDKs that are known to do what they are asked; others are chosen when there is none of these. */
@@ -52,7 +64,7 @@ export function memberMethods(
   context: AdminContext,
   messages: QuerySource['messages'],
 ): readonly RawMethod[] {
-  const { members } = context.services;
+  const { members, ownGroup } = context.services;
   return [
     atLeader<VerifyRequest>(context, 'VerifyMessage', inResult, async (request) => {
       const { messageId, topic } = request;
@@ -61,9 +73,10 @@ export function memberMethods(
       const { entry, position, sizeBytes } = await messageInQueue(messages, messageId, topic);
       const start = position - entry.position;
       const record = entry.frame.subarray(start, start + sizeBytes);
-      const response = await ask(members, request, able.verify, (nonce) =>
-        encodeVerifyMessage(record, nonce),
-      );
+      const response = await ask(members, request, able.verify, {
+        grpc: (nonce) => encodeVerifyMessage(record, nonce),
+        remoting: () => verifyCommand(record, messageId, ownGroup),
+      });
       if (response.code !== statusCode.OK && response.code !== statusCode.FAILED_TO_CONSUME_MESSAGE)
         throw refusal(response);
       return {
@@ -74,9 +87,11 @@ export function memberMethods(
       };
     }),
     atLeader<MemberRequest>(context, 'PrintStack', inResult, async (request) => {
-      const response = await ask(members, request, able.stack, (nonce) =>
-        telemetryCommandCodec().encode({ printThreadStackTraceCommand: { nonce } }),
-      );
+      const response = await ask(members, request, able.stack, {
+        grpc: (nonce) =>
+          telemetryCommandCodec().encode({ printThreadStackTraceCommand: { nonce } }),
+        remoting: () => stackCommand,
+      });
       if (response.code !== statusCode.OK) throw refusal(response);
       const { member, clientIds, text } = response;
       return { clientId: member.clientId, stack: text, clientIds };
@@ -111,17 +126,26 @@ async function messageInQueue(
 }
 
 async function ask(
-  members: MemberLink,
+  members: MemberFinder,
   { group, clientId, timeoutMs }: MemberRequest,
   languages: ReadonlySet<string>,
-  command: (nonce: string) => Buffer,
+  command: MemberCommand,
 ): Promise<MemberResponse> {
   checkGroupName(group);
   const connected = await members.find(group);
   const member = choose(connected, group, clientId, languages);
-  const nonce = randomUUID();
-  const question = { clientId: member.clientId, nonce, command: command(nonce), timeoutMs };
-  const response = await members.ask(member.nodeId, question);
+  const id = member.clientId;
+  let response: ClientResponse;
+  if (member.protocol === 'grpc') {
+    const nonce = randomUUID();
+    const question = { clientId: id, nonce, command: command.grpc(nonce), timeoutMs };
+    response = await members.ask(member.nodeId, question);
+  } else {
+    const remoting = command.remoting();
+    const fields = { ...remoting.request.fields, consumerGroup: group, clientId: id };
+    const frame = await members.invoke(member, { ...remoting.request, fields }, timeoutMs);
+    response = parseResponse(remoting, frame, id);
+  }
   return { ...response, member, clientIds: connected.map((one) => one.clientId) };
 }
 

@@ -1,5 +1,6 @@
 import { setImmediate } from 'node:timers/promises';
 import { runYielding } from '@raftmq/base';
+import { type RaftDriver } from '@raftmq/raft';
 import { type RawMethod } from '@raftmq/rpc';
 import { type ClientQuery, listClients } from '../../cluster/clients/client-list.js';
 import { type LiveSettings } from '../../config/live-settings.js';
@@ -23,7 +24,7 @@ export interface OperatorSource {
   readonly cluster: Pick<MessagingService['cluster'], 'put'>;
   readonly retention: Pick<MessagingService['retention'], 'storage' | 'limit' | 'purge'>;
   readonly findings: () => Promise<Iterable<Finding>>;
-  readonly leaderChanges: () => number;
+  readonly leaderChanges: () => RaftDriver['leaderChanges'];
   /** Delivery state per consumer group and queue; empty unless this replica is the leader. */
   readonly deliveries: () => Iterable<DeliveryRow>;
   /** The broker group's time, in Unix milliseconds. */
@@ -60,19 +61,14 @@ export function operatorMethods(
       context,
       'PutTopicRetention',
       asResult,
-      ({ topic, ...limits }) =>
-        retention.limit(topic, limits, settings.current.retentionMs),
+      ({ topic, ...limits }) => retention.limit(topic, limits, settings.current.retentionMs),
     ),
     atLeader<{ topic: string; beforeMs: number; dryRun: boolean }>(
       context,
       'PurgeTopic',
       inResult,
       async ({ topic, beforeMs, dryRun }) => ({
-        messages: await retention.purge(
-          topic,
-          beforeMs === -1 ? Infinity : beforeMs,
-          dryRun,
-        ),
+        messages: await retention.purge(topic, beforeMs === -1 ? Infinity : beforeMs, dryRun),
       }),
     ),
   ];

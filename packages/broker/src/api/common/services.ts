@@ -7,16 +7,14 @@ import {
   type RemoteGroupRoute,
 } from '../../cluster/nameservers/group-directory.js';
 import { type LostClients } from '../../cluster/peers/lost-clients.js';
-import { type MemberLink } from '../../cluster/peers/member-finder.js';
+import { type MemberFinder } from '../../cluster/peers/member-finder.js';
 import { type GroupConfig, type Messaging, type TopicConfig } from '../../messaging.js';
 import { newGroup } from '../../leader/metadata/group-behavior.js';
-import { type ProducerLink } from '../../leader/transactions/producers.js';
 import { type ApiProbe } from './api-probe.js';
 import { type ClientQuestions } from '../../cluster/clients/client-questions.js';
 import { type ClientRegistry } from '../../cluster/clients/client-registry.js';
 import { type SubscriptionWatch } from '../../cluster/clients/subscription-watch.js';
 import { type ApiCall } from '../../cluster/forwarding/api-call.js';
-import { type RemotingFinder } from '../../cluster/clients/remoting-finder.js';
 
 /** Everything that handlers work with. Made once by the wiring. */
 export interface ApiServices {
@@ -43,12 +41,8 @@ export interface ApiServices {
   };
   readonly registry: ClientRegistry;
   readonly subscriptions: SubscriptionWatch;
-  /** The way to producers that are connected to any replica of this group. */
-  readonly producers: ProducerLink;
-  /** The same for members of consumer groups. */
-  readonly members: MemberLink;
-  /** The same for those that speak the classic protocol. */
-  readonly remoting: Pick<RemotingFinder, 'members'>;
+  /** Finds and calls consumers that are connected to any replica of this broker group. */
+  readonly members: MemberFinder;
   /** What clients that are connected here are asked. */
   readonly questions: ClientQuestions;
   /** Those whose connections to a replica of this group went silent and broke. */

@@ -22,10 +22,10 @@ export function heartbeat(
 ): RawMethod {
   return unaryMethod(services, 'Heartbeat', async (call, request) => {
     const { group, clientType: told } = decodeHeartbeatRequest(request);
-    const type = typeOf(told, services.registry.describe(call.clientId)?.clientType ?? 0);
+    const type = typeOf(told, services.registry.grpc.describe(call.clientId)?.clientType ?? 0);
     const consumer = type !== clientType.PRODUCER;
     const groupName = consumer && group !== null ? groupOf(group, call) : null;
-    services.registry.seen(call.clientId, {
+    services.registry.grpc.seen(call.clientId, {
       clientType: type,
       ...(groupName === null ? {} : { group: groupName }),
     });

@@ -6,7 +6,7 @@ import { waitFor } from '@raftmq/base/testing';
 import { encodeReceiveMessageRequest } from '@raftmq/protocol';
 import { RpcChannel, RpcServer } from '@raftmq/rpc';
 import { ApiFixture } from '../../testing/api-fixture.js';
-import { LOST_SILENCE_MS } from '../../cluster/clients/client-registry.js';
+import { LOST_SILENCE_MS } from '../../cluster/clients/grpc-clients.js';
 import { ServiceFixture } from '../../testing/service-fixture.js';
 import { receiveMessage } from './receive-message.js';
 import { changeInvisibleDuration } from './change-invisible-duration.js';
@@ -208,7 +208,7 @@ test('a machine that vanished holds nothing any more', async () => {
   channel.bidi(TELEMETRY, { deadlineMs: null, headers }).listen(deaf);
   await waitFor(
     () => {
-      return store.service.waitingPolls === 1 && leader.registry.streams === 1;
+      return store.service.waitingPolls === 1 && leader.registry.grpc.streams === 1;
     },
     'poll and stream',
     WAIT_MS,
@@ -222,7 +222,7 @@ test('a machine that vanished holds nothing any more', async () => {
   relay.swallowsRequests = true;
   await waitFor(
     () => {
-      return store.service.waitingPolls === 0 && leader.registry.streams === 0;
+      return store.service.waitingPolls === 0 && leader.registry.grpc.streams === 0;
     },
     'the end of both',
     WAIT_MS,

@@ -733,20 +733,24 @@ describe('clients', () => {
 
   it('knows a client by its heartbeat alone, and tells who delivers', async () => {
     expect(await beat(2, group)).toBe(statusCode.OK);
-    expect(api.registry.describe('c1')).toEqual({ clientType: 2, group: 'workers', topics: [] });
+    expect(api.registry.grpc.describe('c1')).toEqual({
+      clientType: 2,
+      group: 'workers',
+      topics: [],
+    });
     expect(api.messaging.seen).toEqual(['c1']);
   });
 
   it('takes the type from what is known, and refuses when nothing is', async () => {
     expect(await beat(0, null)).toBe(statusCode.UNRECOGNIZED_CLIENT_TYPE);
     expect(await beat(9, null)).toBe(statusCode.UNRECOGNIZED_CLIENT_TYPE);
-    api.registry.seen('c1', { clientType: 1 });
+    api.registry.grpc.seen('c1', { clientType: 1 });
     expect(await beat(0, null)).toBe(statusCode.OK);
     expect(api.messaging.seen).toEqual([]);
   });
 
   it('lets a client go once', async () => {
-    api.registry.seen('c1', { clientType: 2, group: 'workers' });
+    api.registry.grpc.seen('c1', { clientType: 2, group: 'workers' });
     const bye = async () =>
       decodeStatusResponse(
         await callUnary(

@@ -14,7 +14,7 @@ export function notifyClientTermination(services: ApiServices): RawMethod {
   return unaryMethod(services, 'NotifyClientTermination', async (call, request) => {
     const group = decodeNotifyClientTerminationRequest(request);
     const told = group === null ? null : groupOf(group, call);
-    const known = services.registry.terminate(call.clientId);
+    const known = services.registry.grpc.terminate(call.clientId);
     const groupName = told ?? known?.group ?? null;
     if (groupName !== null) services.subscriptions.gone(call.clientId, groupName);
     const atLeader = async (): Promise<Buffer> => {

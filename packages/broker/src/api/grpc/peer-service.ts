@@ -16,17 +16,17 @@ export function peerHandlers({
     GetFeatures: { unary: () => ({ features: FEATURES }) },
     FindProducers: {
       unary: ({ topic, countMax }: { topic: string; countMax: number }) => ({
-        clientIds: registry.producersOf(topic, Math.min(countMax, PRODUCERS_MAX)),
+        clientIds: registry.grpc.producersOf(topic, Math.min(countMax, PRODUCERS_MAX)),
       }),
     },
     HandCommand: {
       unary: ({ clientId, command }: { clientId: string; command: Buffer }) => ({
-        written: registry.streamOf(clientId)?.send(command) ?? false,
+        written: registry.grpc.streamOf(clientId)?.send(command) ?? false,
       }),
     },
     FindMembers: {
       unary: ({ group, countMax }: { group: string; countMax: number }) => ({
-        members: registry.membersOf(group, Math.min(countMax, MEMBERS_MAX)),
+        members: registry.grpc.membersOf(group, Math.min(countMax, MEMBERS_MAX)),
       }),
     },
     AskClient: {

@@ -2,7 +2,8 @@ import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { FakeClock } from '../../testing/api-fixture.js';
 import { peerHandlers } from './peer-service.js';
 import { ClientQuestions } from '../../cluster/clients/client-questions.js';
-import { ClientRegistry, type ClientStream } from '../../cluster/clients/client-registry.js';
+import { ClientRegistry } from '../../cluster/clients/client-registry.js';
+import { type ClientStream } from '../../cluster/clients/grpc-clients.js';
 
 class FakeStream implements ClientStream {
   readonly language = 'JAVA';
@@ -38,8 +39,8 @@ afterEach(() => registry.close());
 
 function producer(clientId: string, ...topics: readonly string[]): FakeStream {
   const stream = new FakeStream();
-  registry.attach(clientId, stream);
-  registry.seen(clientId, { clientType: 1, group: null, topics });
+  registry.grpc.attach(clientId, stream);
+  registry.grpc.seen(clientId, { clientType: 1, group: null, topics });
   return stream;
 }
 
@@ -48,23 +49,23 @@ describe('producers that can be asked', () => {
     producer('a', 'orders', 'other');
     producer('b', 'other');
     const gone = producer('c', 'orders');
-    registry.detach('c', gone);
-    registry.attach('d', new FakeStream());
-    registry.seen('d', { clientType: 2, group: 'workers', topics: ['orders'] });
-    expect(registry.producersOf('orders', 10)).toEqual(['a']);
-    expect(registry.producersOf('other', 10)).toEqual(['a', 'b']);
-    expect(registry.producersOf('other', 1)).toEqual(['a']);
+    registry.grpc.detach('c', gone);
+    registry.grpc.attach('d', new FakeStream());
+    registry.grpc.seen('d', { clientType: 2, group: 'workers', topics: ['orders'] });
+    expect(registry.grpc.producersOf('orders', 10)).toEqual(['a']);
+    expect(registry.grpc.producersOf('other', 10)).toEqual(['a', 'b']);
+    expect(registry.grpc.producersOf('other', 1)).toEqual(['a']);
     await clock.advance(100_000);
-    registry.seen('b');
+    registry.grpc.seen('b');
     await clock.advance(40_000);
-    expect(registry.producersOf('other', 10)).toEqual(['b']);
+    expect(registry.grpc.producersOf('other', 10)).toEqual(['b']);
   });
 
   test('are asked through the replica that holds their stream', () => {
     const stream = producer('a', 'orders');
     const { FindProducers, HandCommand } = peerHandlers({
       registry,
-      questions: new ClientQuestions(registry, clock),
+      questions: new ClientQuestions(registry.grpc, clock),
       lostClients: { take: () => undefined },
     }) as unknown as Record<string, { unary: (request: object) => object }>;
     expect(FindProducers!.unary({ topic: 'orders', countMax: 5 })).toEqual({ clientIds: ['a'] });

@@ -118,7 +118,7 @@ describe('settings', () => {
     stream.receive(consumer());
     stream.receive(consumer('a || b'));
     expect(stream.sent.map((response) => response.status.code)).toEqual([20000, 20000]);
-    expect(api.registry.describe('c1')).toEqual({
+    expect(api.registry.grpc.describe('c1')).toEqual({
       clientType: 2,
       group: 'workers',
       topics: ['orders'],
@@ -169,7 +169,7 @@ describe('settings', () => {
       status: 'INVALID_ARGUMENT',
       message: expect.stringMatching(/^process client telemetryCommand failed\. /),
     });
-    expect(api.registry.streams).toBe(0);
+    expect(api.registry.grpc.streams).toBe(0);
   });
 
   it('with an illegal filter are refused to Java alone: the starts of other SDKs would wait for ever', () => {
@@ -263,7 +263,7 @@ describe('streams', () => {
     const first = open();
     open();
     open();
-    expect([first.ended, api.registry.streams]).toEqual([true, 2]);
+    expect([first.ended, api.registry.grpc.streams]).toEqual([true, 2]);
     for (const clientId of ['c2', 'c3']) open({ 'x-mq-client-id': clientId });
     const refused = open({ 'x-mq-client-id': 'c4' });
     expect([refused.sent[0]?.status.code, refused.ended]).toEqual([42900, true]);
@@ -274,7 +274,7 @@ describe('streams', () => {
     stream.listener!.ended!();
     expect(stream.ended).toBe(true);
     const other = open({ 'x-mq-client-id': 'c2' });
-    endTelemetry(api.registry);
+    endTelemetry(api.registry.grpc);
     expect(other.ended).toBe(true);
   });
 
@@ -295,7 +295,7 @@ describe('a group that changes', () => {
   const list = { kind: 'list', waitsMs: [1_000, 2_000] } as const;
   const put = (config: GroupConfig): void => {
     api.messaging.groupMap.set(config.name, config);
-    pushGroupSettings(api.registry, [config.name]);
+    pushGroupSettings(api.registry.grpc, [config.name]);
   };
 
   it('is told to its connected clients, once for each change, and to nobody else', () => {
@@ -304,7 +304,7 @@ describe('a group that changes', () => {
     const others = open({ 'x-mq-client-id': 'p1' });
     others.receive(producer);
     const silent = open({ 'x-mq-client-id': 'c2' });
-    api.registry.seen('c2', { group: 'workers' });
+    api.registry.grpc.seen('c2', { group: 'workers' });
     put(workers);
     expect(stream.sent).toHaveLength(1);
     put({ ...workers, retryPolicy: list });
@@ -359,12 +359,12 @@ describe('a group that changes', () => {
 
 describe('silent clients', () => {
   it('expire after two minutes, once', async () => {
-    api.registry.seen('c1', { clientType: 2, group: 'workers' });
+    api.registry.grpc.seen('c1', { clientType: 2, group: 'workers' });
     await api.clock.advance(115_000);
-    api.registry.seen('c2');
+    api.registry.grpc.seen('c2');
     await api.clock.advance(20_000);
     expect(api.expired).toEqual(['c1']);
-    expect([api.registry.describe('c1'), api.registry.size]).toEqual([null, 1]);
+    expect([api.registry.grpc.describe('c1'), api.registry.size]).toEqual([null, 1]);
   });
 
   it('keep an open stream, and are known again when they speak', async () => {
@@ -372,7 +372,7 @@ describe('silent clients', () => {
     stream.receive(producer);
     await api.clock.advance(140_000);
     expect([api.expired, stream.ended]).toEqual([['c1'], false]);
-    api.registry.seen('c1');
+    api.registry.grpc.seen('c1');
     await api.clock.advance(140_000);
     expect(api.expired).toEqual(['c1', 'c1']);
     stream.listener!.closed(null);

@@ -28,9 +28,9 @@ import {
 import { countCall } from '../common/api-probe.js';
 import {
   type ClientDescription,
-  type ClientRegistry,
+  type GrpcClients,
   type ClientStream,
-} from '../../cluster/clients/client-registry.js';
+} from '../../cluster/clients/grpc-clients.js';
 import { fitBackoff } from './node-backoff.js';
 import {
   decodeTelemetryCommand,
@@ -86,19 +86,19 @@ export function telemetry(services: ApiServices): RawMethod {
 
 /** Sends a Node.js client its Settings again; for everyone else it does nothing. */
 export function repeatSettings(services: ApiServices, clientId: string): void {
-  const stream = services.registry.streamOf(clientId);
+  const stream = services.registry.grpc.streamOf(clientId);
   if (stream instanceof TelemetrySession) stream.repeat();
 }
 
 /** Tells the clients of consumer groups that have a stream open here what their groups' settings are now. */
-export function pushGroupSettings(registry: ClientRegistry, groups: readonly string[]): void {
+export function pushGroupSettings(registry: GrpcClients, groups: readonly string[]): void {
   for (const stream of registry.streamsOfGroups(new Set(groups))) {
     if (stream instanceof TelemetrySession) stream.groupChanged();
   }
 }
 
 /** Ends all open streams: the process stops, and clients have to open them elsewhere. */
-export function endTelemetry(registry: ClientRegistry): void {
+export function endTelemetry(registry: GrpcClients): void {
   for (const stream of registry.openStreams()) stream.displace();
 }
 
@@ -135,7 +135,7 @@ class TelemetrySession implements ClientStream {
   open(): void {
     try {
       requireClientId(this.#call);
-      this.#services.registry.attach(this.#call.clientId, this);
+      this.#services.registry.grpc.attach(this.#call.clientId, this);
       this.#attached = true;
     } catch (error) {
       // As for a caller that may not come in: a command that says why, then the end.
@@ -197,7 +197,7 @@ class TelemetrySession implements ClientStream {
     for (const cancel of this.#cancelRepeats) cancel();
     this.#cancelRepeats = [];
     this.#services.questions.failed(this.#call.clientId, this);
-    this.#services.registry.detach(this.#call.clientId, this);
+    this.#services.registry.grpc.detach(this.#call.clientId, this);
     this.#attached = false;
   }
 
@@ -221,7 +221,7 @@ class TelemetrySession implements ClientStream {
     }
     this.#countSettings();
     const { filters, ...description } = describe(settings, this.#call);
-    registry.seen(this.#call.clientId, description);
+    registry.grpc.seen(this.#call.clientId, description);
     if (filters !== null && description.group !== null && filters.size > 0)
       this.#services.subscriptions.declared(this.#call.clientId, description.group, filters);
     this.#settings = settings;
@@ -273,7 +273,7 @@ class TelemetrySession implements ClientStream {
     this.#services.probe.telemetryRefused++;
     if (!isMqError(error)) reportUnexpected(this.#services, 'Telemetry', error);
     this.#attached = false;
-    this.#services.registry.detach(this.#call.clientId, this);
+    this.#services.registry.grpc.detach(this.#call.clientId, this);
     const client = status.code >= 40000 && status.code < 50000;
     this.#stream.fail(
       new RpcError(

@@ -9,9 +9,9 @@ import { openGroupTopic, type Call, type Methods, type RemotingServices } from '
 export const clientMethods: Methods = {
   HEART_BEAT: { here: heartbeat },
   UNREGISTER_CLIENT: {
-    here({ remoting, subscriptions }, { fields, peer }) {
+    here({ registry, subscriptions }, { fields, peer }) {
       const group = fields.text('consumerGroup', '');
-      remoting.here.unregister(peer, fields.text('producerGroup', ''), group);
+      registry.remoting.unregister(peer, fields.text('producerGroup', ''), group);
       subscriptions.gone(peer, group);
       return SUCCESS;
     },
@@ -77,7 +77,7 @@ async function heartbeat(
   };
   const consumers = body.objects('consumerDataSet').map(membershipOf);
   const producers = body.objects('producerDataSet').map((one) => one.label('groupName'));
-  services.remoting.here.heartbeat(connection, identity, { consumers, producers, sizeBytes });
+  services.registry.remoting.heartbeat(connection, identity, { consumers, producers, sizeBytes });
   // Consumers send it to every replica. Tools find a group by its retry topic.
   for (const { group, messageModel } of services.messaging.role.writable ? consumers : []) {
     if (messageModel === 'BROADCASTING' || group === TOOLS_GROUP) continue;

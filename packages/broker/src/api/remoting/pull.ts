@@ -82,13 +82,13 @@ export function deliver(
 
 /** Most pulls mean the filter of their client's last heartbeat. An older one would pass over messages that it wants now. */
 function subscriptionOf(
-  { remoting }: RemotingServices,
+  { registry, remoting }: RemotingServices,
   { request, fields, peer }: Call,
 ): Frame['fields'] | Promise<Frame['fields']> | void {
   if ((fields.integer('sysFlag') & pullFlag.NAMES_FILTER) !== 0) return;
   const [group, topic, version] = [fields.group(), fields.topic(), fields.integer('subVersion', 0)];
   const fits = (one: Subscription): boolean => one.topic === topic && one.subVersion >= version;
-  const membership = remoting.here.membership(peer, group);
+  const membership = registry.remoting.membership(peer, group);
   const fieldsOf = (found: Subscription): Frame['fields'] => ({
     subscription: found.subString,
     expressionType: found.expressionType,
@@ -200,7 +200,8 @@ async function commitOffset(services: RemotingServices, call: Call): Promise<Fra
   await keptOffsets.commit(
     queue,
     offset,
-    async () => !shares.isShared(queue) && (await services.members.find(queue.group)).length === 0,
+    async () =>
+      !shares.isShared(queue) && (await services.members.findGrpc(queue.group)).length === 0,
   );
   return SUCCESS;
 }

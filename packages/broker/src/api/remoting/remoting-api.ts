@@ -28,6 +28,7 @@ import { apiCall } from '../../cluster/forwarding/api-call.js';
 import { isNotAvailable } from '../../cluster/forwarding/forwarder.js';
 import { PEER_SERVICE } from '../../cluster/peers/peer-calls.js';
 import { countCall } from '../common/api-probe.js';
+import { releaseMemory, reserveMemory } from '../common/send-admission.js';
 import { reportUnexpected } from '../common/services.js';
 import { type Call, type Method, type Methods, type RemotingServices } from './call.js';
 import { clientMethods } from './clients.js';
@@ -87,13 +88,13 @@ export class RemotingApi {
 
   /** This door's part of `raftmq.peer.v1.Peer`. */
   peerHandlers(): ProtoHandlers {
-    const { remoting, owners } = this.#services;
+    const { registry, remoting, owners } = this.#services;
     return {
       AnswerFrame: {
         unary: ({ frame }: { frame: Buffer }, context) => this.#forwarded(frame, context),
       },
       FindClassicClients: {
-        unary: (search: ClientSearch) => ({ clients: remoting.here.find(search) }),
+        unary: (search: ClientSearch) => ({ clients: registry.remoting.find(search) }),
       },
       AskClassicClient: {
         async unary(question: FrameQuestion): Promise<object> {
@@ -113,7 +114,7 @@ export class RemotingApi {
   /** @param connection null = another replica passed it on */
   async #respond(call: Call, connection: RemotingConnection | null): Promise<FrameContent> {
     const services = this.#services;
-    const { clock, memory, probe } = services;
+    const { clock, probe } = services;
     const { code, sizeBytes } = call.request;
     const known = this.#known.get(code);
     if (known === undefined) {
@@ -126,7 +127,7 @@ export class RemotingApi {
     let hasCapacity = false;
     try {
       if ('stores' in method || sizeBytes > SMALL_BYTES_MAX) {
-        memory.enter(sizeBytes);
+        reserveMemory(services, sizeBytes);
         hasCapacity = true;
       }
       return await this.#run(method, call, connection);
@@ -141,7 +142,7 @@ export class RemotingApi {
       status = statusOf(failure, 'OTHER').code;
       return failureResponse(failure);
     } finally {
-      if (hasCapacity) memory.leave(sizeBytes);
+      if (hasCapacity) releaseMemory(services, sizeBytes);
       countCall(probe.method(name), status, clock.monotonicMs() - startedMs);
     }
   }

@@ -29,7 +29,7 @@ import { encodeFrame, type FrameContent, type RemotingConnection } from '@raftmq
 import { producerGroupOf } from '../../leader/transactions/producers.js';
 import { READ_WRITE, type SendResult, type SentMessage } from '../../messaging.js';
 import { messageIdOf } from '../../state/tables/transaction-ids.js';
-import { createOnDemand } from '../common/find-topic.js';
+import { admitSend, checkDiskSpace, countStored } from '../common/send-admission.js';
 import { senderOf, type Call, type Method, type Methods, type RemotingServices } from './call.js';
 import { topicOfRetry } from './retries.js';
 
@@ -52,7 +52,7 @@ export const sendMethods: Methods = {
 };
 
 function noteProducer(
-  { remoting, clock }: RemotingServices,
+  { registry, clock }: RemotingServices,
   { request }: Call,
   connection: RemotingConnection,
 ): void {
@@ -63,7 +63,7 @@ function noteProducer(
     REPLY_TO,
     '',
   );
-  remoting.here.produces(
+  registry.remoting.produces(
     connection,
     { clientId, language, version, seenAtMs: clock.wallMs() },
     decodeSendHeader(request).producerGroup,
@@ -71,8 +71,7 @@ function noteProducer(
 }
 
 async function store(services: RemotingServices, call: Call): Promise<FrameContent> {
-  const { messaging, disk, probe, ownGroup } = services;
-  if (disk.refusal !== null) throw disk.refusal;
+  const { messaging, ownGroup } = services;
   const header = decodeSendHeader(call.request);
   // At once, and with a code after which clients try another broker group: no leader of this one will take it.
   if (
@@ -89,20 +88,18 @@ async function store(services: RemotingServices, call: Call): Promise<FrameConte
     sentMessage(services, header, part, call.peer, `${sender}/${i}`),
   );
   const type = messaging.metadata.topic(topic)?.type;
-  if (type === undefined) await createTopic(services, header);
+  const creation =
+    type === undefined && isSystemTopic(services, topic)
+      ? createSystemTopic(services, topic)
+      : admitSend(services, topic, 'MIXED', Math.max(1, Math.min(header.queues, TEMPLATE_QUEUES)));
+  if (creation !== null) await creation;
   if (type === 'LITE')
     throw new MqError(
       'MESSAGE_PROPERTY_CONFLICT_WITH_TYPE',
       `topic ${topic} is of type LITE, which needs a client of version 5`,
     );
   const result = await messaging.sends.send(topic, messages, sender);
-  const fresh = messages.filter((_, i) => result.outcomes?.[i]!.isNew ?? true);
-  if (fresh.length > 0)
-    probe.sent(
-      topic,
-      fresh.length,
-      fresh.reduce((sum, { body }) => sum + body.length, 0),
-    );
+  countStored(services, topic, messages, result.outcomes);
   return sendResponse(services, topic, messages, result);
 }
 
@@ -110,17 +107,17 @@ function chosenQueueOf({ queueId }: SendHeader): number | undefined {
   return queueId < 0 ? undefined : queueId;
 }
 
-function createTopic(
-  services: RemotingServices,
-  { topic: name, queues }: SendHeader,
-): Promise<void> {
-  // `mqadmin clusterRT` sends to the name of each broker group.
-  const here = name === services.ownGroup;
-  if (name !== TRACE_TOPIC && !here)
-    return createOnDemand(services, name, 'MIXED', Math.max(1, Math.min(queues, TEMPLATE_QUEUES)));
+/** The trace topic, and the topic named after the broker group, which `mqadmin clusterRT` uses. */
+function isSystemTopic({ ownGroup }: RemotingServices, name: string): boolean {
+  return name === TRACE_TOPIC || name === ownGroup;
+}
+
+/** System topics are created on first use even if `autoCreateTopic` is off. */
+function createSystemTopic(services: RemotingServices, name: string): Promise<void> {
+  checkDiskSpace(services);
   return services.messaging.metadata.putTopic(
     { name, type: 'NORMAL', queues: 1, permission: READ_WRITE },
-    { onDemand: true, here },
+    { onDemand: true, here: name === services.ownGroup },
   );
 }
 

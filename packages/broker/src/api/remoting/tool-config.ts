@@ -54,9 +54,9 @@ export const configMethods: Methods = {
   },
   UPDATE_AND_CREATE_SUBSCRIPTIONGROUP: { atLeader: putGroup },
   DELETE_SUBSCRIPTIONGROUP: {
-    async atLeader({ messaging: { metadata }, members, remoting }, { fields }) {
+    async atLeader({ messaging: { metadata }, members }, { fields }) {
       const group = fields.group('groupName');
-      needNoMembers(group, [...(await members.find(group)), ...(await remoting.members(group))]);
+      needNoMembers(group, await members.find(group));
       if (metadata.group(group) !== null) await metadata.deleteGroup(group);
       return SUCCESS;
     },

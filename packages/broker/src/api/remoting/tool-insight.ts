@@ -205,9 +205,9 @@ async function producerConnections(
   return jsonResponse({ connectionSet: producers.map(connectionOf) });
 }
 
-function allProducers({ remoting }: RemotingServices): FrameContent {
+function allProducers({ registry }: RemotingServices): FrameContent {
   const groups = new Map<string, object[]>();
-  for (const { group, clientId, address, language, version, seenAtMs } of remoting.here.find({
+  for (const { group, clientId, address, language, version, seenAtMs } of registry.remoting.find({
     kind: 'producer',
     name: '',
   })) {

@@ -1,6 +1,8 @@
 import { type Steps } from '@raftmq/base';
+import { clientType } from '@raftmq/protocol';
 import { type DeliveryRow } from '../../state/tables/tables.js';
 import { type ClientRegistry } from './client-registry.js';
+import { type ConnectedClient } from './connected-client.js';
 import { type SubscriptionWatch } from './subscription-watch.js';
 
 /** `ListClientsRequest`; '' = any. */
@@ -29,6 +31,8 @@ interface ClientTopic {
 
 /** As `KnownClient` of the administration service. */
 interface KnownClient {
+  /** '' for a lease holder that this replica does not know. */
+  readonly protocol: string;
   readonly clientId: string;
   readonly clientType: number;
   readonly group: string;
@@ -48,32 +52,36 @@ export function* listClients(
   const clients = new Map<string, KnownClient>();
   let more = false;
   let looks = 0;
-  const take = (client: KnownClient): void => {
-    if (clients.size < Math.min(query.countMax, COUNT_MAX)) clients.set(client.clientId, client);
+  const add = (key: string, client: KnownClient): void => {
+    if (clients.size < Math.min(query.countMax, COUNT_MAX)) clients.set(key, client);
     else more = true;
   };
   for (const { group, topic, state } of source.deliveries) {
     if (++looks % LOOKS_PER_STEP === 0) yield;
     if (!fits(query.group, group) || !fits(query.topic, topic)) continue;
-    for (const { clientId, count, grantedAtMs } of state.holdings(source.nowMs)) {
+    for (const { clientId: holder, count, grantedAtMs } of state.holdings(source.nowMs)) {
       if (++looks % LOOKS_PER_STEP === 0) yield;
-      if (count === 0 || !fits(query.clientId, clientId)) continue;
-      if (!clients.has(clientId)) take(describe(source, query, clientId, group));
-      const topics = clients.get(clientId)?.topics ?? [];
+      if (count === 0) continue;
+      const client = source.registry.leaseHolder(holder, group);
+      if (!fits(query.clientId, client?.clientId ?? holder)) continue;
+      const key = client === null ? holder : keyOf(client);
+      if (!clients.has(key))
+        add(key, describe(source, query, { ...(client ?? unknown(holder)), group }));
+      const topics = clients.get(key)?.topics ?? [];
       let entry = topics.find((one) => one.topic === topic);
       if (entry === undefined) topics.push((entry = { topic, filter: '', held: 0, heldMs: 0 }));
       entry.held += count;
       entry.heldMs = Math.max(entry.heldMs, Math.round(source.nowMs - grantedAtMs));
     }
   }
-  for (const clientId of source.registry.ids()) {
+  for (const client of source.registry.clients()) {
     if (++looks % LOOKS_PER_STEP === 0) yield;
     if (more) break;
-    const group = source.registry.describe(clientId)?.group ?? '';
-    if (clients.has(clientId) || !fits(query.clientId, clientId) || !fits(query.group, group))
-      continue;
-    const client = describe(source, query, clientId, group);
-    if (query.topic === '' || client.topics.length > 0) take(client);
+    if (!fits(query.clientId, client.clientId) || !fits(query.group, client.group)) continue;
+    const key = keyOf(client);
+    if (clients.has(key)) continue;
+    const described = describe(source, query, client);
+    if (query.topic === '' || described.topics.length > 0) add(key, described);
   }
   return { clients: [...clients.values()], more };
 }
@@ -82,23 +90,31 @@ function fits(wanted: string, name: string): boolean {
   return wanted === '' || wanted === name;
 }
 
+/** A remoting client is listed once per role. */
+function keyOf({ protocol, clientId, clientType: type, group }: ConnectedClient): string {
+  return protocol === 'grpc' ? clientId : `${clientId} ${type === clientType.PRODUCER} ${group}`;
+}
+
+type ListedClient = Omit<ConnectedClient, 'protocol'> & Pick<KnownClient, 'protocol'>;
+
+/** A lease holder that is disconnected, or connected only to another replica. */
+function unknown(clientId: string): ListedClient {
+  const blank = { protocol: '', group: '', language: '', version: '', address: '' };
+  return { ...blank, clientId, clientType: clientType.UNSPECIFIED, subscriptions: new Map() };
+}
+
 function describe(
-  { registry, subscriptions }: ClientSource,
+  source: ClientSource,
   query: ClientQuery,
-  clientId: string,
-  group: string,
+  { language, version, subscriptions, ...client }: ListedClient,
 ): KnownClient {
-  const { clientType = 0, topics = [] } = registry.describe(clientId) ?? {};
-  const stream = registry.streamOf(clientId);
-  const filters = subscriptions.ofMember(clientId, group);
+  // The filters in recent requests take precedence over the declared ones.
+  const used = source.subscriptions.ofMember(client.clientId, client.group);
   return {
-    clientId,
-    clientType,
-    group,
-    sdk: `${stream?.language ?? ''} ${stream?.origin?.clientVersion ?? ''}`.trim(),
-    address: stream?.origin?.peer ?? '',
-    topics: [...new Set([...topics, ...filters.keys()])]
-      .filter((topic) => fits(query.topic, topic))
-      .map((topic) => ({ topic, filter: filters.get(topic) ?? '', held: 0, heldMs: 0 })),
+    ...client,
+    sdk: `${language} ${version}`.trim(),
+    topics: [...new Map([...subscriptions, ...used])]
+      .filter(([topic]) => fits(query.topic, topic))
+      .map(([topic, filter]) => ({ topic, filter, held: 0, heldMs: 0 })),
   };
 }

@@ -1,6 +1,6 @@
 import { MqError, type CancelTimer, type Clock } from '@raftmq/base';
 import { statusCode } from '@raftmq/protocol';
-import { type ClientRegistry, type ClientStream } from './client-registry.js';
+import { type GrpcClients, type ClientStream } from './grpc-clients.js';
 import { type TelemetryCommand } from './telemetry-command.js';
 
 /** A command to a client that wants an answer. */
@@ -33,11 +33,11 @@ const TIMEOUT_MAX_MS = 50_000;
 
 /** Asks clients that have a Telemetry stream here, each about one thing at a time. */
 export class ClientQuestions {
-  readonly #registry: ClientRegistry;
+  readonly #registry: GrpcClients;
   readonly #clock: Clock;
   readonly #open = new Map<string, OpenQuestion>();
 
-  constructor(registry: ClientRegistry, clock: Clock) {
+  constructor(registry: GrpcClients, clock: Clock) {
     this.#registry = registry;
     this.#clock = clock;
   }
@@ -47,12 +47,7 @@ export class ClientQuestions {
    *   does not read it or loses it, REQUEST_TIMEOUT, PAYLOAD_TOO_LARGE for its answer
    */
   async ask({ clientId, nonce, command, timeoutMs }: ClientQuestion): Promise<ClientResponse> {
-    if (timeoutMs < 1 || timeoutMs > TIMEOUT_MAX_MS) {
-      throw new MqError(
-        'BAD_REQUEST',
-        `a client is given 1 to ${TIMEOUT_MAX_MS} ms to answer, not ${timeoutMs}`,
-      );
-    }
+    checkCommandTimeout(timeoutMs);
     if (this.#open.has(clientId)) {
       throw new MqError(
         'TOO_MANY_REQUESTS',
@@ -63,8 +58,7 @@ export class ClientQuestions {
     if (stream?.send(command) !== true) throw disconnected(clientId);
     return new Promise((resolve, reject) => {
       const cancelTimeout = this.#clock.setTimer(timeoutMs, () => {
-        const text = `client ${clientId} did not answer within ${timeoutMs} ms: it is busy, it hangs, or its SDK does not know the command`;
-        this.#close(clientId)?.reject(new MqError('REQUEST_TIMEOUT', text));
+        this.#close(clientId)?.reject(commandTimedOut(clientId, timeoutMs));
       });
       this.#open.set(clientId, { nonce, stream, cancelTimeout, resolve, reject });
     });
@@ -97,6 +91,22 @@ export class ClientQuestions {
     this.#open.delete(clientId);
     return question;
   }
+}
+
+/** @throws MqError BAD_REQUEST */
+export function checkCommandTimeout(timeoutMs: number): void {
+  if (timeoutMs >= 1 && timeoutMs <= TIMEOUT_MAX_MS) return;
+  throw new MqError(
+    'BAD_REQUEST',
+    `the timeout of a client command must be 1 to ${TIMEOUT_MAX_MS} ms, not ${timeoutMs}`,
+  );
+}
+
+export function commandTimedOut(clientId: string, timeoutMs: number): MqError {
+  return new MqError(
+    'REQUEST_TIMEOUT',
+    `client ${clientId} did not respond within ${timeoutMs} ms: it is busy, blocked or disconnected, or its SDK does not support the command`,
+  );
 }
 
 function disconnected(clientId: string): MqError {

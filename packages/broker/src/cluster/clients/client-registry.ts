@@ -1,247 +1,66 @@
-import { MqError, type CancelTimer, type Clock } from '@raftmq/base';
-import { type ClientLanguage } from '@raftmq/protocol';
-
-/** What a client has told about itself. */
-export interface ClientDescription {
-  /** Wire number of ClientType, 0 = not told. */
-  readonly clientType: number;
-  /** Full name of the consumer group, null for producers. */
-  readonly group: string | null;
-  /** Full names of the topics it declared. */
-  readonly topics: readonly string[];
-}
-
-/** An open Telemetry stream, as the registry needs it. */
-export interface ClientStream {
-  /** Of the SDK at the other end. */
-  readonly language: ClientLanguage;
-  /** The version of that SDK, and the `host:port` that it connects from. */
-  readonly origin?: { readonly clientVersion: string; readonly peer: string };
-  /** The registry has no room for it any more; a newer stream of the same client took its place. */
-  displace(): void;
-  /** Writes an encoded TelemetryCommand. @returns false when the client is gone, or does not read what it was sent */
-  send(command: Buffer): boolean;
-}
-
-/** A member of a consumer group that has a stream open here. */
-export interface ConnectedMember {
-  readonly clientId: string;
-  /** Wire number of ClientType. */
-  readonly clientType: number;
-  readonly language: string;
-}
-
-interface Client {
-  lastSeenMs: number;
-  description: ClientDescription;
-  /** Newest last. */
-  streams: ClientStream[];
-  /** Reported as expired; still here because a stream is open. */
-  expired: boolean;
-  /** Its last stream ended, and nothing was heard since. */
-  cutOff: boolean;
-}
-
-export interface ClientRegistryOptions {
-  readonly clock: Clock;
-  readonly maxClients: number;
-  readonly streamsMax: number;
-  readonly expiryMs: number;
-  readonly scanIntervalMs: number;
-  /** Called once when a client was not heard of for `expiryMs`. */
-  readonly expired: (clientId: string, group: string | null) => void;
-  /** The last stream of a client ended, and it was silent before or after: it was killed, or its machine vanished, or the way to it. */
-  readonly lost: (clientId: string) => void;
-}
-
-/** Clients send a heartbeat every 10 s; a connection that went silent is given up a little later than this. */
-export const LOST_SILENCE_MS = 20_000;
-/** A client that lives has reconnected by then, or sent a heartbeat. */
-const CUT_OFF_SILENCE_MS = 30_000;
-
-const unknown: ClientDescription = { clientType: 0, group: null, topics: [] };
-
-/**
- * Who is out there: every client this replica has heard of lately, directly or through another replica. Nothing that
- * moves messages depends on it; it lets auto-renew live with the client, and carries commands to it.
+/*
+ * The client registry: the gRPC and remoting clients that this replica knows.
+ *
+ * `GrpcClients` and `RemotingClients` track liveness and connections, which differ by protocol.
+ * The admin API, metrics and the `maxClients` limit see both through `ClientRegistry`, as
+ * `ConnectedClient`s. `MemberFinder` and `ProducerFinder` extend the lookup to the other replicas.
+ *
+ * The registry is in memory and local to the replica; heartbeats rebuild it after a restart.
  */
-export class ClientRegistry {
-  readonly #options: ClientRegistryOptions;
-  readonly #clients = new Map<string, Client>();
-  #streams = 0;
-  #cancelScan: CancelTimer | null = null;
 
-  constructor(options: ClientRegistryOptions) {
-    this.#options = options;
-    this.#schedule();
+import { MqError } from '@raftmq/base';
+import { type ConnectedClient } from './connected-client.js';
+import { GrpcClients, type GrpcClientsOptions } from './grpc-clients.js';
+import { RemotingClients } from './remoting-clients.js';
+
+export interface ClientRegistryOptions extends Omit<GrpcClientsOptions, 'checkCapacity'> {
+  /** The limit on gRPC clients and remoting connections together. */
+  readonly maxClients: number;
+}
+
+/** The clients of both protocols at one replica. */
+export class ClientRegistry {
+  readonly grpc: GrpcClients;
+  readonly remoting: RemotingClients;
+
+  constructor({ maxClients, ...options }: ClientRegistryOptions) {
+    const checkCapacity = (): void => {
+      if (this.size < maxClients) return;
+      throw new MqError(
+        'TOO_MANY_REQUESTS',
+        `${maxClients} clients are registered here, which is the limit (setting maxClients)`,
+      );
+    };
+    this.grpc = new GrpcClients({ ...options, checkCapacity });
+    this.remoting = new RemotingClients(checkCapacity);
   }
 
   get size(): number {
-    return this.#clients.size;
+    return this.grpc.size + this.remoting.size;
   }
 
-  get streams(): number {
-    return this.#streams;
+  /** Every client, once per role. The view is live: clients may come and go during iteration. */
+  *clients(): Iterable<ConnectedClient> {
+    yield* this.grpc.clients();
+    yield* this.remoting.clients();
   }
 
-  /**
-   * Notes a sign of life, and what it told about the client; fields not told keep their value.
-   * @throws MqError TOO_MANY_REQUESTS for a client beyond the limit
-   */
-  seen(clientId: string, told?: Partial<ClientDescription>): void {
-    const client = this.#client(clientId);
-    client.lastSeenMs = this.#options.clock.monotonicMs();
-    client.expired = false;
-    client.cutOff = false;
-    if (told !== undefined) client.description = { ...client.description, ...told };
+  /** The client that holds leases as `holder`: a gRPC client id, or a remoting client's address. */
+  leaseHolder(holder: string, group: string): ConnectedClient | null {
+    return this.grpc.client(holder) ?? this.remoting.consumerAt(holder, group);
   }
 
-  /** Live: clients may come and go while it is walked. */
-  ids(): Iterable<string> {
-    return this.#clients.keys();
-  }
-
-  /** What is known of a client; null when nothing is. */
-  describe(clientId: string): ClientDescription | null {
-    return this.#clients.get(clientId)?.description ?? null;
-  }
-
-  /**
-   * Adds a stream as the client's newest; at the limit the oldest one is displaced.
-   * @throws MqError TOO_MANY_REQUESTS for a client beyond the limit
-   */
-  attach(clientId: string, stream: ClientStream): void {
-    const client = this.#client(clientId);
-    client.lastSeenMs = this.#options.clock.monotonicMs();
-    client.expired = false;
-    client.cutOff = false;
-    client.streams.push(stream);
-    this.#streams++;
-    if (client.streams.length > this.#options.streamsMax) {
-      const oldest = client.streams.shift();
-      this.#streams--;
-      oldest?.displace();
-    }
-  }
-
-  /** The stream ended. The client stays known until it says goodbye or expires. */
-  detach(clientId: string, stream: ClientStream): void {
-    const client = this.#clients.get(clientId);
-    const at = client?.streams.indexOf(stream) ?? -1;
-    if (client === undefined || at < 0) return;
-    client.streams.splice(at, 1);
-    this.#streams--;
-    if (client.streams.length > 0) return;
-    if (client.expired) this.#clients.delete(clientId);
-    const { clock, lost } = this.#options;
-    if (clock.monotonicMs() - client.lastSeenMs >= LOST_SILENCE_MS) lost(clientId);
-    else client.cutOff = true;
-  }
-
-  /** The stream that carries commands to a client: the newest one. */
-  streamOf(clientId: string): ClientStream | null {
-    return this.#clients.get(clientId)?.streams.at(-1) ?? null;
-  }
-
-  /** Ids of living producers that declared the topic (full name) and have a stream open here; at most `countMax`. */
-  producersOf(topic: string, countMax: number): readonly string[] {
-    const found: string[] = [];
-    for (const [clientId, { description, streams, expired }] of this.#clients) {
-      if (found.length >= countMax) break;
-      if (expired || streams.length === 0 || description.group !== null) continue;
-      if (description.topics.includes(topic)) found.push(clientId);
-    }
-    return found;
-  }
-
-  /** Living members of a consumer group (full name) with a stream open here; at most `countMax`. */
-  membersOf(group: string, countMax: number): readonly ConnectedMember[] {
-    const found: ConnectedMember[] = [];
-    for (const [clientId, { description, streams, expired }] of this.#clients) {
-      const stream = streams.at(-1);
-      if (stream === undefined || expired || description.group !== group) continue;
-      if (found.length >= countMax) break;
-      const { clientType } = description;
-      found.push({ clientId, clientType, language: stream.language });
-    }
-    return found;
-  }
-
-  /** The newest stream of each client of these groups that has one open here. */
-  streamsOfGroups(groups: ReadonlySet<string>): readonly ClientStream[] {
-    const found: ClientStream[] = [];
-    for (const { description, streams } of this.#clients.values()) {
-      const stream = streams.at(-1);
-      if (stream !== undefined && groups.has(description.group ?? '')) found.push(stream);
-    }
-    return found;
-  }
-
-  /** All open streams, as of now. */
-  openStreams(): readonly ClientStream[] {
-    return [...this.#clients.values()].flatMap((client) => client.streams);
-  }
-
-  /** Forgets a client that said goodbye; its streams end by themselves. Returns what was known, null for a stranger. */
-  terminate(clientId: string): ClientDescription | null {
-    const client = this.#clients.get(clientId);
-    if (client === undefined) return null;
-    this.#clients.delete(clientId);
-    this.#streams -= client.streams.length;
-    return client.description;
-  }
-
-  /** Clients by type, for metrics. */
-  countByType(): Map<number, number> {
-    const counts = new Map<number, number>();
-    for (const { description } of this.#clients.values()) {
-      counts.set(description.clientType, (counts.get(description.clientType) ?? 0) + 1);
-    }
-    return counts;
-  }
-
-  close(): void {
-    this.#cancelScan?.();
-    this.#cancelScan = null;
-  }
-
-  #client(clientId: string): Client {
-    let client = this.#clients.get(clientId);
-    if (client === undefined) {
-      if (this.#clients.size >= this.#options.maxClients) {
-        throw new MqError(
-          'TOO_MANY_REQUESTS',
-          `${this.#options.maxClients} clients are registered here, which is the limit (setting maxClients)`,
-        );
-      }
-      client = { lastSeenMs: 0, description: unknown, streams: [], expired: false, cutOff: false };
-      this.#clients.set(clientId, client);
-    }
-    return client;
-  }
-
-  #schedule(): void {
-    const { clock, scanIntervalMs } = this.#options;
-    this.#cancelScan = clock.setTimer(scanIntervalMs, () => {
-      this.#scan();
-      this.#schedule();
+  /** The number of client roles by protocol and client type. Cheaper than {@link clients}. */
+  counts(): readonly (Pick<ConnectedClient, 'protocol' | 'clientType'> & { count: number })[] {
+    return (['grpc', 'remoting'] as const).flatMap((protocol) => {
+      const counts = new Map<number, number>();
+      for (const type of this[protocol].clientTypes())
+        counts.set(type, (counts.get(type) ?? 0) + 1);
+      return [...counts].map(([clientType, count]) => ({ protocol, clientType, count }));
     });
   }
 
-  #scan(): void {
-    const nowMs = this.#options.clock.monotonicMs();
-    const oldestMs = nowMs - this.#options.expiryMs;
-    for (const [clientId, client] of this.#clients) {
-      if (client.cutOff && nowMs - client.lastSeenMs >= CUT_OFF_SILENCE_MS) {
-        client.cutOff = false;
-        this.#options.lost(clientId);
-      }
-      // An open stream alone proves nothing: a half-open connection looks the same. Heartbeats come every 10 to 30 s.
-      if (client.lastSeenMs > oldestMs || client.expired) continue;
-      // The stream stays: one SDK never opens a second one, and may just have been suspended.
-      client.expired = true;
-      if (client.streams.length === 0) this.#clients.delete(clientId);
-      this.#options.expired(clientId, client.description.group);
-    }
+  close(): void {
+    this.grpc.close();
   }
 }

@@ -1,6 +1,7 @@
 import { MqError } from '@raftmq/base';
-import { requestCode } from '@raftmq/protocol';
+import { clientType, requestCode, retryTopic } from '@raftmq/protocol';
 import { type RemotingConnection } from '@raftmq/rpc';
+import { type ConnectedClient } from './connected-client.js';
 
 /** What a classic consumer takes from one topic. */
 export interface Subscription {
@@ -53,6 +54,8 @@ interface Client {
 const HEARTBEATS_BYTES_MAX = 64 * 1024 * 1024;
 /** Groups of a connection beyond which a send adds none. */
 const PRODUCER_GROUPS_MAX = 64;
+/** The Java client registers this producer group in every process, for its own use. */
+const INNER_PRODUCER_GROUP = 'CLIENT_INNER_PRODUCER';
 const NO_MEMBERSHIP = {
   consumeType: '',
   messageModel: '',
@@ -64,8 +67,42 @@ const NO_MEMBERSHIP = {
 export class RemotingClients {
   readonly #byAddress = new Map<string, Client>();
   readonly #members = new Map<string, Set<Client>>();
+  readonly #checkCapacity: () => void;
   #sizeBytes = 0;
   #sharing: (group: string, isSharing: boolean) => void = () => undefined;
+
+  /** @param checkCapacity called before a new client is added; throws to reject the client */
+  constructor(checkCapacity: () => void) {
+    this.#checkCapacity = checkCapacity;
+  }
+
+  get size(): number {
+    return this.#byAddress.size;
+  }
+
+  /** Every client, once per consumer group and producer group. */
+  *clients(): Iterable<ConnectedClient> {
+    for (const client of this.#byAddress.values()) {
+      for (const membership of client.consumers.values()) yield asConsumer(client, membership);
+      for (const group of client.producers)
+        if (group !== INNER_PRODUCER_GROUP) yield inRole(client, clientType.PRODUCER, group, []);
+    }
+  }
+
+  /** The type of each entry of {@link clients}. */
+  *clientTypes(): Iterable<number> {
+    for (const { consumers, producers } of this.#byAddress.values()) {
+      for (const membership of consumers.values()) yield consumerTypeOf(membership);
+      for (const group of producers) if (group !== INNER_PRODUCER_GROUP) yield clientType.PRODUCER;
+    }
+  }
+
+  /** The member of `group` that is connected from `address`. */
+  consumerAt(address: string, group: string): ConnectedClient | null {
+    const client = this.#byAddress.get(address);
+    const membership = client?.consumers.get(group);
+    return membership === undefined ? null : asConsumer(client!, membership);
+  }
 
   /** Who wants to know whether a group has members here that share queues out; it may hear the same twice. */
   watchSharing(changed: (group: string, isSharing: boolean) => void): void {
@@ -158,6 +195,7 @@ export class RemotingClients {
   #client(connection: RemotingConnection, identity: Identity): Client {
     const known = this.#byAddress.get(connection.peer);
     if (known?.connection === connection) return known;
+    this.#checkCapacity();
     const client: Client = {
       connection,
       identity,
@@ -180,4 +218,50 @@ export class RemotingClients {
     if (members.size === 0) this.#members.delete(group);
     this.notify(group);
   }
+}
+
+/** The gRPC client type that corresponds to a remoting consumer. */
+export function consumerTypeOf({ consumeType }: Membership): number {
+  return consumeType === 'CONSUME_ACTIVELY' ? clientType.PULL_CONSUMER : clientType.PUSH_CONSUMER;
+}
+
+function asConsumer(client: Client, membership: Membership): ConnectedClient {
+  const { group, subscriptions } = membership;
+  // The SDK subscribes to the retry topic by itself.
+  const own = subscriptions.filter(({ topic }) => topic !== retryTopic(group));
+  return inRole(client, consumerTypeOf(membership), group, own);
+}
+
+function inRole(
+  { identity, connection }: Client,
+  type: number,
+  group: string,
+  subscriptions: readonly Subscription[],
+): ConnectedClient {
+  return {
+    protocol: 'remoting',
+    // A producer has no id until its first heartbeat.
+    clientId: identity.clientId || connection.peer,
+    clientType: type,
+    group,
+    language: identity.language,
+    version: versionText(identity.version),
+    address: connection.peer,
+    subscriptions: new Map(subscriptions.map((one) => [one.topic, filterText(one)])),
+  };
+}
+
+function filterText({ expressionType, subString }: Subscription): string {
+  if (expressionType === 'SQL92') return `SQL ${subString}`;
+  return subString === '' || subString === '*' ? '*' : `TAG ${subString}`;
+}
+
+/**
+ * Formats an ordinal of RocketMQ's `MQVersion`. From 4.0.0-SNAPSHOT (212) through 5.9.9, each digit
+ * runs from 0 to 9 and each release follows its snapshot. Other ordinals are printed as they are.
+ */
+function versionText(ordinal: number): string {
+  const digits = 400 + Math.floor((ordinal - 212) / 2);
+  if (digits < 400 || digits > 599) return String(ordinal);
+  return `${[...String(digits)].join('.')}${ordinal % 2 === 0 ? '-SNAPSHOT' : ''}`;
 }

@@ -1,8 +1,11 @@
 import { SUCCESS } from '@raftmq/protocol';
 import { decodeFrame, type FrameContent } from '@raftmq/rpc';
-import { producerGroupOf, type ProducerLink } from '../../leader/transactions/producers.js';
 import { type PeerCalls } from '../peers/peer-calls.js';
-import { RemotingClients, type RemotingClientInfo, type ClientSearch } from './remoting-clients.js';
+import {
+  type RemotingClients,
+  type RemotingClientInfo,
+  type ClientSearch,
+} from './remoting-clients.js';
 
 /** A classic client, and the replica that it is connected to. */
 export interface ReachableClient extends RemotingClientInfo {
@@ -21,17 +24,18 @@ const WAY_MS = 1_000;
 
 /** The way to classic clients at all replicas of the group: one that started again has had no heartbeat yet. */
 export class RemotingFinder {
-  readonly here = new RemotingClients();
+  readonly #local: RemotingClients;
   readonly #peers: PeerCalls;
 
-  constructor(peers: PeerCalls) {
+  constructor(local: RemotingClients, peers: PeerCalls) {
+    this.#local = local;
     this.#peers = peers;
   }
 
   /** Each client once for each group, here if it is connected here; replicas that do not answer are left out. */
   async find(search: ClientSearch): Promise<ReachableClient[]> {
     const { nodeId } = this.#peers;
-    const isHere = search.kind === 'client' && this.here.find(search).length > 0;
+    const isHere = search.kind === 'client' && this.#local.find(search).length > 0;
     const others = isHere
       ? []
       : await this.#peers.askOthers<{ clients: RemotingClientInfo[] }>(
@@ -40,7 +44,10 @@ export class RemotingFinder {
           WAY_MS,
         );
     const found = new Map<string, ReachableClient>();
-    for (const replica of [...others, { nodeId, response: { clients: this.here.find(search) } }]) {
+    for (const replica of [
+      ...others,
+      { nodeId, response: { clients: this.#local.find(search) } },
+    ]) {
       for (const client of replica.response.clients)
         found.set(`${client.group} ${client.clientId || client.address}`, {
           ...client,
@@ -74,27 +81,10 @@ export class RemotingFinder {
 
   /** As {@link ask}, for a client of this replica. */
   async askHere({ address, frame, timeoutMs }: FrameQuestion): Promise<FrameContent | null> {
-    const connection = this.here.connection(address);
+    const connection = this.#local.connection(address);
     const request = decodeFrame(frame);
     if (connection === undefined || request === null) return null;
     if (timeoutMs > 0) return connection.invoke(request, timeoutMs);
     return connection.invokeOneway(request) ? SUCCESS : null;
-  }
-
-  /** The way to producers of both protocols. */
-  producersWith(others: ProducerLink): ProducerLink {
-    return {
-      find: async (audience) => {
-        const name = producerGroupOf(audience);
-        if (name === null) return others.find(audience);
-        const found = await this.find({ kind: 'producer', name });
-        return found.filter(({ group }) => group === name);
-      },
-      hand: async (producer, command) => {
-        const { nodeId, address } = producer;
-        if (address === undefined) return others.hand(producer, command);
-        return (await this.ask({ nodeId, address }, command, 0)) !== null;
-      },
-    };
   }
 }

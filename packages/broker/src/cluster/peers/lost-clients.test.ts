@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
-import { type ClientStream, LOST_SILENCE_MS } from '../clients/client-registry.js';
+import { type ClientStream, LOST_SILENCE_MS } from '../clients/grpc-clients.js';
 import { ApiFixture } from '../../testing/api-fixture.js';
 import { LostClients } from './lost-clients.js';
 import { type PeerCalls } from './peer-calls.js';
@@ -23,14 +23,14 @@ test('those whose last connection broke after a silence are told of together, at
   } as unknown as PeerCalls;
   const { registry, messaging, clock } = api;
   const role = () => messaging.role;
-  const lost = new LostClients({ registry, messaging, role, peers, clock });
+  const lost = new LostClients({ registry: registry.grpc, messaging, role, peers, clock });
   api.follow(2);
   lost.add('a');
   lost.add('b');
   await clock.advance(1_000);
   expect(asked).toEqual([[2, 'ClientsLost', { clientIds: ['a', 'b'] }]]);
   api.lead();
-  registry.attach('b', stream());
+  registry.grpc.attach('b', stream());
   lost.add('a');
   lost.add('b');
   await clock.advance(1_000);
@@ -40,12 +40,12 @@ test('those whose last connection broke after a silence are told of together, at
 test('who spoke lately, or has another connection here, is not lost', async () => {
   api.lead();
   const [first, second] = [stream(), stream()];
-  api.registry.attach('c', first);
-  api.registry.attach('c', second);
+  api.registry.grpc.attach('c', first);
+  api.registry.grpc.attach('c', second);
   await api.clock.advance(LOST_SILENCE_MS);
-  api.registry.detach('c', first);
-  api.registry.seen('c');
-  api.registry.detach('c', second);
+  api.registry.grpc.detach('c', first);
+  api.registry.grpc.seen('c');
+  api.registry.grpc.detach('c', second);
   await api.clock.advance(1_000);
   expect(api.messaging.lost).toEqual([]);
 });

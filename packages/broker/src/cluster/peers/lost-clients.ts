@@ -1,11 +1,11 @@
 import { type Clock } from '@raftmq/base';
 import { type RoleStatus } from '@raftmq/raft';
 import { type Messaging } from '../../messaging.js';
-import { LOST_SILENCE_MS, type ClientRegistry } from '../clients/client-registry.js';
+import { LOST_SILENCE_MS, type GrpcClients } from '../clients/grpc-clients.js';
 import { type PeerCalls } from './peer-calls.js';
 
 export interface LostClientsOptions {
-  readonly registry: ClientRegistry;
+  readonly registry: GrpcClients;
   readonly messaging: Messaging;
   readonly role: () => RoleStatus;
   readonly peers: PeerCalls;

@@ -1,7 +1,8 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { peerHandlers } from '../../api/grpc/peer-service.js';
 import { ClientQuestions } from '../clients/client-questions.js';
-import { ClientRegistry, type ClientStream } from '../clients/client-registry.js';
+import { ClientRegistry } from '../clients/client-registry.js';
+import { type ClientStream } from '../clients/grpc-clients.js';
 import { FakeClock } from '../../testing/api-fixture.js';
 import { MemberFinder } from './member-finder.js';
 import { type PeerCalls } from './peer-calls.js';
@@ -27,7 +28,7 @@ beforeEach(() => {
       }),
   );
   const [own, other] = registries as [ClientRegistry, ClientRegistry];
-  there = new ClientQuestions(other, clock);
+  there = new ClientQuestions(other.grpc, clock);
   const handlers = peerHandlers({
     registry: other,
     questions: there,
@@ -42,7 +43,8 @@ beforeEach(() => {
       { nodeId: 1, response: await ask(1, method, request) },
     ],
   } as unknown as PeerCalls;
-  finder = new MemberFinder(own, new ClientQuestions(own, clock), peers);
+  const remoting = { members: async () => [], ask: async () => null };
+  finder = new MemberFinder(own.grpc, new ClientQuestions(own.grpc, clock), remoting, peers);
 });
 afterEach(() => {
   for (const registry of registries) registry.close();
@@ -56,8 +58,8 @@ function connect(replica: number, clientId: string, group: string | null): void 
     return true;
   };
   const stream: ClientStream = { language: 'JAVA', displace: () => undefined, send };
-  registries[replica]!.attach(clientId, stream);
-  registries[replica]!.seen(clientId, { clientType: 2, group, topics: [] });
+  registries[replica]!.grpc.attach(clientId, stream);
+  registries[replica]!.grpc.seen(clientId, { clientType: 2, group, topics: [] });
 }
 
 const question = (clientId: string) => ({
@@ -78,7 +80,13 @@ test('members are found at all replicas, each once', async () => {
     ['a', 0],
     ['d', 1],
   ]);
-  expect(found[1]).toEqual({ clientId: 'd', nodeId: 1, clientType: 2, language: 'JAVA' });
+  expect(found[1]).toEqual({
+    protocol: 'grpc',
+    clientId: 'd',
+    nodeId: 1,
+    clientType: 2,
+    language: 'JAVA',
+  });
 });
 
 test('a member is asked through its replica, whose failures come back as they are', async () => {

@@ -1,10 +1,16 @@
 import { errorTable, MqError, type ErrorCode } from '@raftmq/base';
+import { encodeFrame, type FrameContent } from '@raftmq/rpc';
 import {
+  checkCommandTimeout,
+  commandTimedOut,
   type ClientResponse,
   type ClientQuestion,
   type ClientQuestions,
 } from '../clients/client-questions.js';
-import { type ClientRegistry, type ConnectedMember } from '../clients/client-registry.js';
+import { type GrpcClients, type GrpcMember } from '../clients/grpc-clients.js';
+import { type ConnectedClient } from '../clients/connected-client.js';
+import { consumerTypeOf } from '../clients/remoting-clients.js';
+import { type RemotingFinder } from '../clients/remoting-finder.js';
 import { type PeerCalls } from './peer-calls.js';
 
 /** Members of one consumer group that a replica names. */
@@ -14,20 +20,14 @@ const FIND_TIMEOUT_MS = 1_000;
 /** What the way to the replica that holds the client's stream may add. */
 const WAY_MS = 1_000;
 
-/** A member of a consumer group, and the replica that holds its stream. */
-export interface ReachableMember extends ConnectedMember {
+/** A member of a consumer group, and the replica that it is connected to. */
+export interface ReachableMember extends Pick<
+  ConnectedClient,
+  'protocol' | 'clientId' | 'clientType' | 'language'
+> {
   readonly nodeId: number;
-}
-
-/** The way from the leader to consumers, wherever in the group their Telemetry streams end. */
-export interface MemberLink {
-  /** Members with an open stream, each once; replicas that do not answer are left out. */
-  find(group: string): Promise<readonly ReachableMember[]>;
-  /**
-   * Hands a member a command and waits for its answer.
-   * @throws MqError as {@link ClientQuestions.ask}; HA_NOT_AVAILABLE when the replica does not answer
-   */
-  ask(nodeId: number, question: ClientQuestion): Promise<ClientResponse>;
+  /** Identifies the connection of a remoting member. */
+  readonly address?: string;
 }
 
 /** What a replica answers to AskClient: `error` is the code of the failure, '' when the client answered. */
@@ -35,20 +35,45 @@ export interface AskClientResponse extends ClientResponse {
   readonly error: string;
 }
 
-export class MemberFinder implements MemberLink {
-  readonly #registry: ClientRegistry;
+/** Finds the consumers of both protocols at all replicas of the broker group, and calls them. */
+export class MemberFinder {
+  readonly #registry: GrpcClients;
   readonly #questions: ClientQuestions;
+  readonly #remoting: Pick<RemotingFinder, 'members' | 'ask'>;
   readonly #peers: PeerCalls;
 
-  constructor(registry: ClientRegistry, questions: ClientQuestions, peers: PeerCalls) {
+  constructor(
+    registry: GrpcClients,
+    questions: ClientQuestions,
+    remoting: Pick<RemotingFinder, 'members' | 'ask'>,
+    peers: PeerCalls,
+  ) {
     this.#registry = registry;
     this.#questions = questions;
+    this.#remoting = remoting;
     this.#peers = peers;
   }
 
+  /** The connected members of a group, each once. Replicas that do not respond are skipped. */
   async find(group: string): Promise<readonly ReachableMember[]> {
+    const [grpc, remoting] = await Promise.all([
+      this.findGrpc(group),
+      this.#remoting.members(group),
+    ]);
+    return [
+      ...grpc,
+      ...remoting.map((member): ReachableMember => {
+        const { clientId, language, nodeId, address } = member;
+        const clientType = consumerTypeOf(member);
+        return { protocol: 'remoting', clientId, clientType, language, nodeId, address };
+      }),
+    ];
+  }
+
+  /** Like {@link find}, but only the members with an open Telemetry stream. */
+  async findGrpc(group: string): Promise<readonly ReachableMember[]> {
     const own = this.#registry.membersOf(group, MEMBERS_MAX);
-    const others = await this.#peers.askOthers<{ members: readonly ConnectedMember[] }>(
+    const others = await this.#peers.askOthers<{ members: readonly GrpcMember[] }>(
       'FindMembers',
       { group, countMax: MEMBERS_MAX },
       FIND_TIMEOUT_MS,
@@ -56,11 +81,32 @@ export class MemberFinder implements MemberLink {
     const found = new Map<string, ReachableMember>();
     // A client that changed to another replica may be known at both for a moment.
     for (const { nodeId, response } of others)
-      for (const member of response.members) found.set(member.clientId, { ...member, nodeId });
-    for (const member of own) found.set(member.clientId, { ...member, nodeId: this.#peers.nodeId });
+      for (const member of response.members)
+        found.set(member.clientId, { ...member, protocol: 'grpc', nodeId });
+    for (const member of own)
+      found.set(member.clientId, { ...member, protocol: 'grpc', nodeId: this.#peers.nodeId });
     return [...found.values()];
   }
 
+  /**
+   * Sends a request to a remoting member and waits for the response.
+   * @throws MqError BAD_REQUEST for an invalid timeout; REQUEST_TIMEOUT
+   */
+  async invoke(
+    { clientId, nodeId, address = '' }: ReachableMember,
+    request: FrameContent,
+    timeoutMs: number,
+  ): Promise<FrameContent> {
+    checkCommandTimeout(timeoutMs);
+    const response = await this.#remoting.ask({ nodeId, address }, encodeFrame(request), timeoutMs);
+    if (response === null) throw commandTimedOut(clientId, timeoutMs);
+    return response;
+  }
+
+  /**
+   * Sends a Telemetry command to a gRPC member and waits for the response.
+   * @throws MqError as {@link ClientQuestions.ask}; HA_NOT_AVAILABLE if the replica is unreachable
+   */
   async ask(nodeId: number, question: ClientQuestion): Promise<ClientResponse> {
     if (nodeId === this.#peers.nodeId) return this.#questions.ask(question);
     const timeoutMs = question.timeoutMs + WAY_MS;

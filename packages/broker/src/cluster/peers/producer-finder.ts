@@ -1,5 +1,10 @@
-import { type ProducerLink, type ReachableProducer } from '../../leader/transactions/producers.js';
-import { type ClientRegistry } from '../clients/client-registry.js';
+import {
+  producerGroupOf,
+  type ProducerLink,
+  type ReachableProducer,
+} from '../../leader/transactions/producers.js';
+import { type GrpcClients } from '../clients/grpc-clients.js';
+import { type RemotingFinder } from '../clients/remoting-finder.js';
 import { type PeerCalls } from './peer-calls.js';
 
 /** Producers of one topic that are worth knowing. */
@@ -10,15 +15,24 @@ const HAND_TIMEOUT_MS = 3_000;
 
 /** Finds producers at all replicas of the group, and hands them commands through the replica that holds their stream. */
 export class ProducerFinder implements ProducerLink {
-  readonly #registry: ClientRegistry;
+  readonly #registry: GrpcClients;
+  readonly #remoting: RemotingFinder;
   readonly #peers: PeerCalls;
 
-  constructor(registry: ClientRegistry, peers: PeerCalls) {
+  constructor(registry: GrpcClients, remoting: RemotingFinder, peers: PeerCalls) {
+    this.#remoting = remoting;
     this.#registry = registry;
     this.#peers = peers;
   }
 
-  async find(topic: string): Promise<readonly ReachableProducer[]> {
+  async find(audience: string): Promise<readonly ReachableProducer[]> {
+    const name = producerGroupOf(audience);
+    if (name === null) return this.#findGrpc(audience);
+    const found = await this.#remoting.find({ kind: 'producer', name });
+    return found.filter(({ group }) => group === name);
+  }
+
+  async #findGrpc(topic: string): Promise<readonly ReachableProducer[]> {
     const { nodeId } = this.#peers;
     const own = this.#registry.producersOf(topic, PRODUCERS_MAX);
     const others = await this.#peers.askOthers<{ clientIds: readonly string[] }>(
@@ -31,7 +45,9 @@ export class ProducerFinder implements ProducerLink {
     );
   }
 
-  async hand({ clientId, nodeId }: ReachableProducer, command: Buffer): Promise<boolean> {
+  async hand({ clientId, nodeId, address }: ReachableProducer, command: Buffer): Promise<boolean> {
+    if (address !== undefined)
+      return (await this.#remoting.ask({ nodeId, address }, command, 0)) !== null;
     if (nodeId === this.#peers.nodeId)
       return this.#registry.streamOf(clientId)?.send(command) ?? false;
     const request = { clientId, command };

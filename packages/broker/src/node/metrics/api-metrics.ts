@@ -83,7 +83,7 @@ export function apiMetrics({
       'raftmq_api_clients',
       'Clients heard of lately, by the number of their type.',
       () => clientsByType(registry),
-      ['type'],
+      ['protocol', 'type'],
     ),
     gauge(
       'raftmq_api_inconsistent_subscription_groups',
@@ -95,7 +95,7 @@ export function apiMetrics({
       'Times a member of a consumer group was found to subscribe differently from another one.',
       () => subscriptions.mismatches,
     ),
-    gauge('raftmq_api_telemetry_streams', 'Open Telemetry streams.', () => registry.streams),
+    gauge('raftmq_api_telemetry_streams', 'Open Telemetry streams.', () => registry.grpc.streams),
     counter(
       'raftmq_api_settings_pushed_total',
       'Settings sent to consumers whose group had changed.',
@@ -253,8 +253,8 @@ function callsRefused(probe: ConnectionProbe): Sample[] {
 }
 
 function clientsByType(registry: ClientRegistry): Sample[] {
-  return [...registry.countByType()].map(([type, value]) => ({
-    labels: { type: String(type) },
-    value,
+  return registry.counts().map(({ protocol, clientType, count }) => ({
+    labels: { protocol, type: String(clientType) },
+    value: count,
   }));
 }

@@ -1,18 +1,18 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { FakeClock } from '../../testing/api-fixture.js';
-import { ClientRegistry, type ClientStream } from './client-registry.js';
+import { GrpcClients, type ClientStream } from './grpc-clients.js';
 
 const stream: ClientStream = { language: 'JAVA', displace: () => undefined, send: () => true };
 let clock: FakeClock;
-let registry: ClientRegistry;
+let registry: GrpcClients;
 let lost: string[];
 
 beforeEach(() => {
   clock = new FakeClock();
   lost = [];
-  registry = new ClientRegistry({
+  registry = new GrpcClients({
     clock,
-    maxClients: 10,
+    checkCapacity: () => undefined,
     streamsMax: 2,
     expiryMs: 120_000,
     scanIntervalMs: 10_000,
