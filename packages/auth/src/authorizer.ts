@@ -133,7 +133,7 @@ export class Authorizer {
     return [
       {
         name: 'raftmq_access_refused_total',
-        help: 'Calls that were not allowed, by the door that they came to.',
+        help: 'Requests that were denied, by API.',
         kind: 'counter',
         labels: ['api'],
         read: () => Array.from(this.#refused, ([api, value]) => ({ labels: { api }, value })),

@@ -17,7 +17,7 @@ interface Result {
 
 export const DONE: Result = { code: statusCode.OK, message: 'OK' };
 
-/** The door of operators. A call that is refused ends with a gRPC status: not all answers have room for a result. */
+/** Authorization of the admin API. A denial is a gRPC status: not every response has a result. */
 export const adminApi: GrpcApi = {
   name: 'admin',
   needOf(method) {
@@ -38,12 +38,12 @@ export function adminContext(services: ApiServices): AdminContext {
   return { services, methods: loadService(SERVICE) };
 }
 
-/** How an outcome is put into the answer: these carry nothing else, … */
+/** For responses that are just an `AdminResult`. */
 export const asResult = (result: Result): object => result;
-/** … these a list beside it. */
+/** For responses with a `result` field next to their data. */
 export const inResult = (result: Result, lists: object | void): object => ({ result, ...lists });
 
-/** A method that the group's leader answers, wherever it is called. */
+/** A method that runs on the leader; other replicas forward the request. */
 export function atLeader<Request extends object>(
   { services, methods }: AdminContext,
   name: AdminMethod,
@@ -77,7 +77,7 @@ export function atLeader<Request extends object>(
   };
 }
 
-/** A method that the replica which was asked answers for itself. */
+/** A method that runs on the replica that was called. */
 export function here<Request extends object>(
   { services, methods }: AdminContext,
   name: AdminMethod,
@@ -107,20 +107,20 @@ export function decodeRequest<Request extends object>(
   } catch (error) {
     throw new MqError(
       'BAD_REQUEST',
-      `the request is no ${name}Request: ${(error as Error).message}`,
+      `the request is not a valid ${name}Request: ${(error as Error).message}`,
       { cause: error },
     );
   }
 }
 
 function failure(services: ApiServices, name: string, call: ApiCall, error: unknown): Result {
-  // To the replica that passed the call on this says: find another leader. It reads the gRPC status, not the result.
+  // The forwarding replica reads the gRPC status; UNAVAILABLE makes it find another leader.
   if (isMqError(error) && error.code === 'HA_NOT_AVAILABLE' && call.hops > 0)
     throw new RpcError('UNAVAILABLE', error.message, { cause: error });
   return asFailure(services, name, error);
 }
 
-/** The result that tells of `error`; one that nobody expects is logged. */
+/** Converts an error into a result, and logs it if it is unexpected. */
 export function asFailure(services: ApiServices, name: string, error: unknown): Result {
   if (!isMqError(error)) reportUnexpected(services, `Admin.${name}`, error);
   const { code, message } = statusOf(error, 'RAFTMQ');

@@ -1,3 +1,12 @@
+/*
+ * The admin API: `raftmq.admin.v1.Admin`, which `AdminClient` and the `raftmq` CLI call to manage
+ * topics, consumer groups, offsets, dead letters, transactions, replicas and backups.
+ *
+ * An `atLeader` method is forwarded to the leader and may be retried, so it must be idempotent. A
+ * `here` method reports on the replica that was called. Every method declares its permissions in
+ * `permissions.ts`. `node/servers.ts` supplies the `AdminSource` and registers the methods.
+ */
+
 import { formatHostPort, measureProcess, MqError } from '@raftmq/base';
 import {
   brokerDefaults,
@@ -40,7 +49,7 @@ import {
 } from './offset-methods.js';
 
 const QUEUES_MAX = 1_024;
-/** Deliveries of one message that a group may ask for. */
+/** The upper limit of a consumer group's `maxAttempts`. */
 export const MAX_ATTEMPTS_MAX = 1_000;
 const MEASURE_MS_MAX = 10_000;
 
@@ -147,9 +156,9 @@ export function adminMethods(services: ApiServices, source: AdminSource): readon
   ];
 }
 
-/** @param queuesLeftOut how many it has when the request does not say */
+/** @param queuesLeftOut the number of queues if the request specifies none */
 export function checkTopic(topic: WireTopic | null, queuesLeftOut: number): TopicConfig {
-  if (topic === null) throw new MqError('BAD_REQUEST', 'the request holds no topic');
+  if (topic === null) throw new MqError('BAD_REQUEST', 'the request contains no topic');
   checkTopicName(topic.name);
   const type = parseTopicType(topic.type === '' ? 'NORMAL' : topic.type);
   if (type === null) {
@@ -186,13 +195,13 @@ function checkTopicChange(old: TopicConfig | null, config: TopicConfig, createOn
 }
 
 function checkGroup(group: WireGroup | null, defaultMaxAttempts: number): GroupConfig {
-  if (group === null) throw new MqError('BAD_REQUEST', 'the request holds no group');
+  if (group === null) throw new MqError('BAD_REQUEST', 'the request contains no group');
   checkGroupName(group.name);
   const maxAttempts = group.maxAttempts === 0 ? defaultMaxAttempts : group.maxAttempts;
   if (maxAttempts < 1 || maxAttempts > MAX_ATTEMPTS_MAX) {
     throw new MqError(
       'BAD_REQUEST',
-      `a message is delivered 1 to ${MAX_ATTEMPTS_MAX} times, not ${maxAttempts}`,
+      `the maximum number of attempts must be 1 to ${MAX_ATTEMPTS_MAX}, not ${maxAttempts}`,
     );
   }
   return groupFromWire(group, maxAttempts);
@@ -222,7 +231,11 @@ function byName<T extends { readonly name: string }>(configs: Iterable<T>): T[] 
   return [...configs].sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
-/** Members that go on would make the group again: with other settings, and everything in the topic to be consumed again. */
+/**
+ * Connected members would recreate a deleted group with default settings and consume everything
+ * again.
+ * @throws MqError PRECONDITION_FAILED
+ */
 export function needNoMembers(
   group: string,
   members: readonly Pick<ConnectedClient, 'clientId'>[],
@@ -230,12 +243,12 @@ export function needNoMembers(
   if (members.length === 0) return;
   throw new MqError(
     'PRECONDITION_FAILED',
-    `consumer group ${group} has connected members, such as ${members[0]!.clientId}: they would make it again and consume ` +
+    `consumer group ${group} has connected members, such as ${members[0]!.clientId}: they would recreate it and consume ` +
       'everything a second time; stop them first',
   );
 }
 
-/** The progress of every group on every queue would be a large answer: it comes with a single group. */
+/** Progress is included only for a single group; for all groups the response would be too large. */
 async function listGroups(
   source: AdminSource,
   watch: SubscriptionWatch,
@@ -297,7 +310,7 @@ async function raftStatus(
     leaderId: status.leaderId ?? -1,
     firstIndex: status.firstIndex,
     lastIndex: status.lastIndex,
-    // After a restart Raft hears of it again, and what is applied was committed.
+    // After a restart the commit index lags until the leader sends it; applied implies committed.
     commitIndex: Math.max(status.commitIndex, appliedIndex),
     appliedIndex,
     digest,

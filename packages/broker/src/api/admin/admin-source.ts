@@ -22,13 +22,15 @@ export interface GroupProgress {
   /** Everything below is acknowledged. */
   readonly committedOffset: number;
   readonly maxOffset: number;
-  /** Handed out and not yet acknowledged. */
+  /** Delivered and not yet acknowledged. */
   readonly inFlight: number;
-  /** Messages that the group will get, or has without an ack. */
+  /** Matching messages that are undelivered or unacknowledged. */
   readonly lag: number;
   /** The lag comes from samples: see `FilteredBacklog`. */
   readonly lagEstimated: boolean;
-  /** The newest messages, 1,000 at most, when none of them has a tag that the group asks for; else 0. */
+  /**
+   * The number of recent messages checked (at most 1,000) if none matches the group's tags; else 0.
+   */
   readonly refused: number;
 }
 
@@ -38,7 +40,7 @@ interface ReplicaAddresses {
   readonly raftAddress: string;
 }
 
-/** What the replica says about its part in Raft. */
+/** The replica's Raft status and controls. */
 interface RaftStatusSource {
   status(): RaftStatus;
   readonly appliedIndex: number;
@@ -53,7 +55,7 @@ export interface QuerySource {
   readonly traces: Pick<MessageTraces, 'trace'>;
 }
 
-/** What a backup is made of. */
+/** The data that a backup copies. */
 export interface CopySource {
   readonly state: StateSource;
   readonly log: Pick<CommitLog, 'base' | 'lastIndex' | 'read' | 'termAt'>;
@@ -74,7 +76,9 @@ export interface AdminSource {
   readonly groupProgress: (group: string) => Promise<readonly GroupProgress[]>;
   readonly queries: QuerySource;
   readonly moves: Pick<GroupReassignment, 'readers' | 'join' | 'decommission'>;
-  /** @throws MqError PRECONDITION_FAILED while this broker group cannot take part in a move */
+  /**
+   * @throws MqError PRECONDITION_FAILED while this broker group cannot take part in a reassignment
+   */
   readonly needMoves: () => Promise<void>;
   readonly metadataExchange: Pick<MetadataExchange, 'respond'>;
   readonly copies: CopySource;

@@ -4,13 +4,13 @@ import { type RawMethod, type StreamWriter } from '@raftmq/rpc';
 import { asFailure, DONE, decodeRequest, here, type AdminContext } from './admin-method.js';
 import { type AdminSource } from './admin-source.js';
 
-/** Read in one go: some milliseconds of the event loop. */
+/** The size of one synchronous read, which blocks the event loop for a few milliseconds. */
 const READ_BYTES = 1024 * 1024;
-/** Entries in one answer, unless one alone is larger. */
+/** The target size of a response; a single larger entry is still sent. */
 const RESPONSE_BYTES = 4 * READ_BYTES;
-/** At once: each keeps old files of the log, and a snapshot of the rows. */
+/** The limit on concurrent copies. Each retains old log segments and a state snapshot. */
 const STATE_COPIES_MAX = 2;
-/** How long a replica may take until it has applied what the caller asks for. */
+/** How long to wait for this replica to apply the requested index. */
 const CATCH_UP_MS = 60_000;
 const CATCH_UP_STEP_MS = 50;
 
@@ -25,8 +25,8 @@ interface CopyLogRequest {
 }
 
 /**
- * What `raftmq backup` reads: the saved state of this replica, then its log up to there, piece by piece. Between two pieces
- * of the log nothing is kept for the caller, so it may go on whenever it wants, and at any other replica.
+ * The methods for `raftmq backup`: a snapshot of this replica's state, then its log in chunks. The
+ * server keeps nothing between chunks, so the caller can resume later or at another replica.
  */
 export function copyMethods(context: AdminContext, source: AdminSource): readonly RawMethod[] {
   return [
@@ -54,7 +54,7 @@ function copyState({ services, methods }: AdminContext, source: AdminSource): Ra
         if (open > STATE_COPIES_MAX)
           throw new MqError(
             'TOO_MANY_REQUESTS',
-            `${STATE_COPIES_MAX} backups read the state of this replica already: wait, or ask another replica`,
+            `${STATE_COPIES_MAX} backups are already reading from this replica; wait, or use another replica`,
           );
         await caughtUp(source, services.clock, throughIndex);
         await writeState(source, writer, (block) => response.encode({ result: DONE, block }));
@@ -78,7 +78,7 @@ async function caughtUp(
       throw new MqError(
         'HA_NOT_AVAILABLE',
         `this replica has applied entry ${raft.appliedIndex}, and the backup needs ${throughIndex}: it is too far behind, ` +
-          'or cut off; ask another replica',
+          'or disconnected; use another replica',
       );
     await new Promise<void>((resolve) => clock.setTimer(CATCH_UP_STEP_MS, resolve));
   }
@@ -109,12 +109,12 @@ async function readLog(
   const { log } = copies;
   const last = Math.min(throughIndex, raft.appliedIndex, log.lastIndex);
   if (afterIndex >= last)
-    throw new MqError('BAD_REQUEST', `this replica has applied nothing behind entry ${afterIndex}`);
+    throw new MqError('BAD_REQUEST', `this replica has applied nothing after entry ${afterIndex}`);
   if (afterIndex < log.base.index || log.termAt(afterIndex) !== afterTerm) return { gone: true };
   const frames: Buffer[] = [];
   let sizeBytes = 0;
   for (let index = afterIndex; index < last && sizeBytes < RESPONSE_BYTES;) {
-    // Retention goes on between two reads.
+    // Retention may delete entries between two reads.
     if (index < log.base.index) break;
     for (const { frame } of log.read(index + 1, last, READ_BYTES)) {
       frames.push(frame);

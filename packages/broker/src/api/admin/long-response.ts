@@ -1,13 +1,13 @@
 import { type Clock } from '@raftmq/base';
 import { type ProtoMethod } from '@raftmq/rpc';
 
-/** Entries of a list that are written in one go: under a millisecond of work. */
+/** List entries per part; encoding them takes less than a millisecond. */
 const ENTRIES_PER_PART = 64;
 
 /**
- * Writes an answer whose lists may be long, and lets the event loop turn between their parts. Parts of one protobuf message
- * make that message when they stand one behind the other, and a list grows with each.
- * @param answer its lists may be made while they are written
+ * Encodes a response with long lists in parts, yielding to the event loop between them. Protobuf
+ * merges concatenated messages and appends their repeated fields.
+ * @param response its lists may be generators
  */
 export async function writeLongResponse(
   codec: ProtoMethod['response'],

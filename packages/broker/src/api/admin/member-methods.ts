@@ -49,7 +49,7 @@ interface MemberCommand {
 
 const CLIENT_IDS_NAMED_MAX = 5;
 
-/** SDKs that are known to do what they are asked; others are chosen when there is none of these. */
+/** The SDKs that support each command. Others are chosen only if none of these is connected. */
 const able = {
   verify: new Set(['RAFTMQ', 'JAVA', 'CPP']),
   stack: new Set(['RAFTMQ', 'JAVA', 'GO']),
@@ -59,7 +59,9 @@ const pushTypes: ReadonlySet<number> = new Set([
   clientType.LITE_PUSH_CONSUMER,
 ]);
 
-/** The methods that ask one member of a consumer group to do something, and give its answer; they change nothing here. */
+/**
+ * The methods that send a command to one consumer and return its response. They change no state.
+ */
 export function memberMethods(
   context: AdminContext,
   messages: QuerySource['messages'],
@@ -99,7 +101,7 @@ export function memberMethods(
   ];
 }
 
-/** The oldest message with the id that consumers can get: copies in dead-letter queues come later. */
+/** The oldest consumable message with this id; dead-letter copies are newer. */
 async function messageInQueue(
   messages: QuerySource['messages'],
   messageId: string,
@@ -112,13 +114,13 @@ async function messageInQueue(
   if (other !== undefined) {
     throw new MqError(
       'PRECONDITION_FAILED',
-      `message ${messageId} is in no queue: no consumer would get it now (state ${other.state}, see "raftmq message get")`,
+      `message ${messageId} is not in a queue, so it cannot be consumed now (state ${other.state}, see "raftmq message get")`,
     );
   }
   const unsearched =
     response.missingBytes === 0
       ? ''
-      : `; but ${response.missingBytes} bytes of the log could not be searched, because their index is being made again`;
+      : `; but ${response.missingBytes} bytes of the log could not be searched, because their index is being rebuilt`;
   throw new MqError(
     'MESSAGE_NOT_FOUND',
     `message ${messageId} is not here: it was never stored, or retention has deleted it${unsearched}`,
@@ -149,7 +151,7 @@ async function ask(
   return { ...response, member, clientIds: connected.map((one) => one.clientId) };
 }
 
-/** The client that was named; else a push consumer rather than another one, of an SDK that can do it. */
+/** The named client; otherwise preferably a push consumer whose SDK supports the command. */
 function choose(
   connected: readonly ReachableMember[],
   group: string,
@@ -173,7 +175,7 @@ function choose(
   );
 }
 
-/** A client that answered something else than what it was asked for. */
+/** The error for a client that rejected the command. */
 function refusal({ member, code, text }: MemberResponse): MqError {
   const { clientId, language } = member;
   const words = text === '' ? '' : `: ${text}`;
@@ -181,7 +183,7 @@ function refusal({ member, code, text }: MemberResponse): MqError {
     case statusCode.VERIFY_FIFO_MESSAGE_UNSUPPORTED:
       return new MqError(
         'UNSUPPORTED',
-        `client ${clientId} consumes in order, and takes no single message out of turn (VERIFY_FIFO_MESSAGE_UNSUPPORTED)${words}`,
+        `client ${clientId} consumes in order, and cannot verify a single message (VERIFY_FIFO_MESSAGE_UNSUPPORTED)${words}`,
       );
     case statusCode.MESSAGE_CORRUPTED:
       return new MqError(

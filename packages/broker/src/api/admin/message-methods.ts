@@ -29,7 +29,7 @@ interface QueryRequest {
   readonly bodySizeMax: number;
 }
 
-/** The methods that find messages; the leader answers them, and nothing changes. */
+/** The message queries. They are read-only and run on the leader. */
 export function messageMethods(
   context: AdminContext,
   { messages, traces }: QuerySource,
@@ -95,7 +95,7 @@ function countOf(countMax: number): number {
 
 function startOf({ start, startValue, offsets }: ListRequest): ListQuery['start'] {
   if (startValue < 0)
-    throw new MqError('BAD_REQUEST', `an offset or a time is not negative: ${startValue}`);
+    throw new MqError('BAD_REQUEST', `an offset or a time must not be negative: ${startValue}`);
   switch (start) {
     case 'OFFSET':
       return { kind: 'offset', offset: startValue };

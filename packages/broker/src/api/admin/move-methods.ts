@@ -8,7 +8,7 @@ interface DecommissionRequest {
   readonly abandon: readonly RemainderKind[];
 }
 
-/** The methods by which a broker group joins its cluster and retires. */
+/** The methods that add a broker group to its cluster and decommission it. */
 export function moveMethods(context: AdminContext, source: AdminSource): readonly RawMethod[] {
   return [
     atLeader<{ brokerGroup: string }>(context, 'PrepareMove', inResult, async ({ brokerGroup }) => {

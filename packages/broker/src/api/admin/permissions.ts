@@ -1,6 +1,6 @@
 import { onCluster, onGroup, onTopic, type Action, type RequiredPermissions } from '@raftmq/auth';
 
-/** Each method knows which of these its request has. */
+/** Resource names in a request. Each method reads only those that its request has. */
 export interface Names {
   readonly name: string;
   readonly topic: string;
@@ -16,7 +16,7 @@ const topic =
 const group =
   (action: Action): RequiredPermissions<Names> =>
   (request) => [onGroup(request.group, action)];
-/** Ids and positions lead to messages of any topic, whichever the request names. */
+/** An id or a position can identify a message of any topic, whichever topic the request names. */
 const anyTopic =
   (action: Action): RequiredPermissions<Names> =>
   () => [onTopic('', action)];
@@ -24,7 +24,7 @@ const anyTopic =
 /** The name in a request that holds a whole topic or group. */
 const nameIn = (config: unknown): string => (config as Names | null)?.name ?? '';
 
-/** What each method of `raftmq.admin.v1.Admin` needs. */
+/** The permissions that each method of `raftmq.admin.v1.Admin` requires. */
 export const ADMIN_NEEDS = {
   PutTopic: (request) => [onTopic(nameIn(request.topic), 'Create')],
   DeleteTopic: ({ name }) => [onTopic(name, 'Delete')],
@@ -64,11 +64,11 @@ export const ADMIN_NEEDS = {
   JoinCluster: cluster('Update'),
   RetireFromCluster: cluster('Update'),
   ForgetBrokerGroup: cluster('Update'),
-  // A copy holds everything, also the key of receipt handles.
+  // A backup contains everything, including the key that signs receipt handles.
   CopyState: cluster('Update'),
   CopyLog: cluster('Update'),
   SyncMetadata: 'broker',
 } satisfies Record<string, RequiredPermissions<Names>>;
 
-/** The methods of which it is said what they need: no other can be made. */
+/** The methods with declared permissions. No other method can be registered. */
 export type AdminMethod = keyof typeof ADMIN_NEEDS;

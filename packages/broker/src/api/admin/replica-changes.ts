@@ -18,7 +18,7 @@ import {
 import { type PeerCalls } from '../../cluster/peers/peer-calls.js';
 
 const ASK_TIMEOUT_MS = 2_000;
-/** A replica that has not answered for so long is shown as such. */
+/** A replica that has not responded for this long is reported as `connecting`. */
 const SILENT_MS = 1_000;
 
 /** `ChangeReplicasRequest` of `admin.proto`. */
@@ -36,7 +36,7 @@ interface ChangeProgress {
   readonly voters: readonly number[];
 }
 
-/** What a broker says of itself to `GetRaftStatus`. */
+/** A joining broker's response to `GetRaftStatus`. */
 interface Newcomer extends Pick<NodeSettings, 'cluster' | 'group' | 'nodeId'> {
   readonly recovery: string;
   readonly lastIndex: number;
@@ -53,13 +53,13 @@ export interface ReplicaChangesOptions {
   readonly grpcPort: () => number;
   readonly peers: Pick<PeerCalls, 'askOthers'>;
   readonly channel: (address: string) => RpcChannel;
-  /** That of the driver. */
+  /** The Raft driver's clock. */
   readonly clock: Clock;
 }
 
 /**
- * Adds, removes and replaces replicas, at the leader. It keeps nothing: a request says what shall be, and is repeated, at whoever
- * leads by then, until that is so.
+ * Raft membership changes at the leader: add, remove or replace a replica. Stateless: the caller
+ * repeats the same request, at whichever replica is the leader, until the change is done.
  */
 export class ReplicaChanges {
   readonly #options: ReplicaChangesOptions;
@@ -69,15 +69,15 @@ export class ReplicaChanges {
   }
 
   /**
-   * Begins the change unless the log has it, and says how far it is.
-   * @throws MqError BAD_REQUEST, PRECONDITION_FAILED: nothing was changed
+   * Starts the change unless it is already in the log, and reports its progress.
+   * @throws MqError BAD_REQUEST, PRECONDITION_FAILED; nothing was changed
    */
   async pursue({ kind, replica }: ChangeReplicasRequest): Promise<ChangeProgress> {
     if (kind === 'remove') {
       if (/^\d{1,2}$/.test(replica)) return this.#remove(Number(replica));
       throw new MqError(
         'BAD_REQUEST',
-        `"${replica}" is no id of a replica: see "raftmq raft status"`,
+        `"${replica}" is not a replica id: see "raftmq raft status"`,
       );
     }
     if (kind !== 'add' && kind !== 'replace')
@@ -109,13 +109,13 @@ export class ReplicaChanges {
     if (member?.address === address) return this.#progressOf(id);
     if (settings.forgetPeers)
       throw refused(
-        `replica ${settings.nodeId} runs with forgetPeers, and would forget the new one at its next start: start it without that first`,
+        `replica ${settings.nodeId} runs with forgetPeers, and would forget the new replica at its next start; restart it without forgetPeers first`,
       );
     if (removed().includes(id)) throw this.#refusal('id-used-before', id);
     if (kind === 'add' && member?.voter === true) throw this.#refusal('known-id', id);
     if (kind === 'replace' && member === undefined) throw this.#refusal('unknown-id', id);
     await this.#checkNewcomer(peer, member === undefined);
-    // A learner that is added once more had a wrong address.
+    // Adding an existing learner again corrects its address.
     return this.#begin(
       { kind: member === undefined ? 'add' : 'replace', id, address },
       'connecting',
@@ -136,7 +136,7 @@ export class ReplicaChanges {
     throw this.#refusal(refusal, change.id);
   }
 
-  /** A group of one gets a raft port only now. */
+  /** A single-replica group opens its Raft port only now. */
   async #knownAddresses({ kind }: MemberChange): Promise<ReadonlyMap<number, string>> {
     const { addresses, transport, settings, grpcPort } = this.#options;
     const known = new Map(addresses.peers.map((peer) => [peer.nodeId, memberAddress(peer)]));
@@ -156,7 +156,7 @@ export class ReplicaChanges {
     return known.has(nodeId) ? known : known.set(nodeId, memberAddress(own));
   }
 
-  /** An older version would end at the first entry about members. */
+  /** An older broker version would crash on the first membership entry. */
   async #checkVersions(): Promise<void> {
     const { peers, driver } = this.#options;
     if (driver.status().members.some(({ address }) => address !== '')) return;
@@ -168,11 +168,11 @@ export class ReplicaChanges {
     const old = responses.find(({ response }) => !response.features.includes(feature.MEMBERS));
     if (old !== undefined)
       throw refused(
-        `replica ${old.nodeId} has a version with which replicas cannot change: update it first`,
+        `replica ${old.nodeId} runs a version without membership changes; upgrade it first`,
       );
   }
 
-  /** A slip of the pen must not cost an id, nor bring in a broker with a log of its own. */
+  /** Verifies the new broker, so that a typo neither uses up an id nor adds a foreign log. */
   async #checkNewcomer({ nodeId, grpcHost, grpcPort }: Peer, isNew: boolean): Promise<void> {
     const { cluster, group } = this.#options.settings;
     const address = formatHostPort(grpcHost, grpcPort);
@@ -187,17 +187,17 @@ export class ReplicaChanges {
       )
       .catch((error: unknown) => {
         throw refused(
-          `the leader reaches no broker at ${address} (${errorText(error)}): ${advice}`,
+          `the leader cannot reach a broker at ${address} (${errorText(error)}): ${advice}`,
         );
       });
     if (found.cluster !== cluster || found.group !== group || found.nodeId !== nodeId)
       throw refused(
         `the broker at ${address} is replica ${found.nodeId} of ${found.group} in ${found.cluster}: correct the address, or ${advice}`,
       );
-    // A successor may have the disk of the lost machine.
+    // A replacement may reuse the lost machine's disk.
     const isOwnGroup = found.recovery !== 'lost-disk' && (isNew || found.voters.length === 1);
     if (isOwnGroup || (isNew && found.voters.includes(nodeId) && found.lastIndex > 0))
-      throw refused(`the broker at ${address} has begun a group of its own: ${advice}`);
+      throw refused(`the broker at ${address} has already formed its own broker group: ${advice}`);
   }
 
   #progressOf(id: number): ChangeProgress {
@@ -226,16 +226,16 @@ export class ReplicaChanges {
     const { members } = this.#options.driver.status();
     const ids = members.map((member) => member.id).join(', ');
     const learner = members.find(({ voter }) => !voter)?.id;
-    const stillThere = `replica ${id} still answers: stop it first; or add the new machine with a new id, and then remove this one`;
+    const stillThere = `replica ${id} is still running: stop it first; or add the new machine with a new id, and then remove this one`;
     const reasons = {
-      'change-in-progress': `replica ${learner} is still being added: wait for it, or take it back with "raftmq raft remove"`,
+      'change-in-progress': `replica ${learner} is still being added: wait for it, or cancel that with "raftmq raft remove"`,
       'unknown-id': `replica ${id} is not in this group; its replicas are ${ids}`,
-      'known-id': `the group has a replica ${id}: give the new one another id, or use "raftmq raft replace" if it succeeds a lost machine`,
-      'id-used-before': `replica ${id} was removed, and its id does not come again: take none of ${[...this.#options.removed(), ids].join(', ')}`,
-      'no-majority': `without replica ${id} those that answer would be no majority: first start, replace or remove those that "raftmq raft status" shows as down`,
+      'known-id': `the group has a replica ${id}: give the new one another id, or use "raftmq raft replace" if it replaces a lost machine`,
+      'id-used-before': `replica ${id} was removed, and its id cannot be reused: choose an id other than ${[...this.#options.removed(), ids].join(', ')}`,
+      'no-majority': `without replica ${id} the reachable replicas would not be a majority: first start, replace or remove those that "raftmq raft status" shows as down`,
       leads: stillThere,
       'still-there': stillThere,
-      'too-many': `the group has ${members.length} replicas, and takes no more: remove one first`,
+      'too-many': `the group has ${members.length} replicas, which is the maximum: remove one first`,
       'address-too-long': `the addresses of replica ${id} are too long: use shorter host names`,
     };
     return refused(reasons[refusal]);

@@ -56,7 +56,7 @@ export function transactionMethods(context: AdminContext): readonly RawMethod[] 
         await transactions.end(topic, transactionId, commit, transactionSource.UNSPECIFIED);
         context.services.logger.info(
           { topic, transactionId, commit },
-          'an operator decided a transaction',
+          'transaction decided by an operator',
         );
       },
     ),
@@ -75,7 +75,7 @@ function checkFilter({
   if (state !== '' && state !== 'pending' && state !== 'parked') {
     throw new MqError(
       'BAD_REQUEST',
-      `transactions with the state "${state}" cannot be listed; use pending or parked, and get for one that is over`,
+      `transactions with the state "${state}" cannot be listed; use pending or parked, or "raftmq transaction get" for a finished transaction`,
     );
   }
   if (countMax < 0 || countMax > LIST_MAX) {

@@ -73,6 +73,6 @@ function consumeFromOf({
     return { kind, timestampMs };
   throw new MqError(
     'BAD_REQUEST',
-    `a group begins at "first", "last" or "timestamp" with a time, not at "${kind}"`,
+    `the start position must be "first", "last" or "timestamp" with a time, not "${kind}"`,
   );
 }

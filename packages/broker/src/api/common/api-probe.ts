@@ -1,27 +1,27 @@
 import { DurationHistogram, type Clock } from '@raftmq/base';
 import { Traffic } from './traffic.js';
 
-/** Calls of one method by the code they were answered with. */
+/** The requests of one method, counted by status code. */
 export interface MethodProbe {
   readonly method: string;
   readonly byCode: Map<number, number>;
-  /** From arrival to answer. Long polls count their waiting. */
+  /** From arrival to response, including the wait of long polls. */
   readonly durations: DurationHistogram;
 }
 
-/** Counters of the front door: plain fields, read when metrics are scraped. */
+/** Request counters of all APIs: plain fields that are read when metrics are scraped. */
 export class ApiProbe {
   readonly methods = new Map<string, MethodProbe>();
   readonly traffic: Traffic;
-  /** Messages taken in and handed out, by topic; only topics that exist get a row. */
+  /** Messages stored and delivered, by topic. Only existing topics get an entry. */
   readonly inByTopic = new Map<string, number>();
   readonly outByTopic = new Map<string, number>();
-  /** Failures that no rule foresaw; each is logged with its cause. */
+  /** Unexpected errors; see `reportUnexpected`. */
   unexpectedErrors = 0;
   receiveAborted = 0;
   receiveLost = 0;
   telemetryIgnored = 0;
-  /** Settings that nobody asked for, because a group changed. */
+  /** Settings pushed to consumers because their group's configuration changed. */
   settingsPushed = 0;
   telemetryRefused = 0;
 
@@ -38,7 +38,7 @@ export class ApiProbe {
     return probe;
   }
 
-  /** Drops the counts of topics that are gone: over the months they are many. */
+  /** Drops the counters of deleted topics, which would otherwise accumulate. */
   keepTopics(exists: (topic: string) => boolean): void {
     for (const counts of [this.inByTopic, this.outByTopic]) {
       for (const topic of counts.keys()) if (!exists(topic)) counts.delete(topic);
@@ -58,7 +58,7 @@ export class ApiProbe {
   }
 }
 
-/** Counts one answered call. */
+/** Counts one completed request. */
 export function countCall(probe: MethodProbe, code: number, tookMs: number): void {
   probe.byCode.set(code, (probe.byCode.get(code) ?? 0) + 1);
   probe.durations.add(tookMs);

@@ -3,14 +3,15 @@ import { type TopicGroup } from '../../cluster/nameservers/group-directory.js';
 import { READ_WRITE, type TopicConfig } from '../../messaging.js';
 import { type ApiServices } from './services.js';
 
-/** Queues of a topic that belongs to a consumer group. */
+/** The number of queues of a retry or dead-letter topic. */
 const GROUP_TOPIC_QUEUES = 1;
 
 /**
- * Creates an unknown topic at all broker groups when the settings say so; the dead-letter and the retry topic of a group that exists always, so
- * that one can subscribe to them before there is anything in them. Only at a writable leader; two calls at once create it once, as the
- * second finds the same settings.
- * @throws MqError TOPIC_NOT_FOUND when topics are not created on demand, or the name is that of a group's own topic
+ * Auto-creates a missing topic, at all broker groups, if `autoCreateTopic` is on. The retry and
+ * dead-letter topics of an existing group are always created, so that clients can subscribe before
+ * the first message. Leader only. Concurrent calls create the topic once.
+ * @throws MqError TOPIC_NOT_FOUND if auto-creation is off, or the topic's consumer group does not
+ *   exist
  */
 export async function createOnDemand(
   services: ApiServices,
@@ -31,7 +32,7 @@ export async function createOnDemand(
     permission: READ_WRITE,
   };
   if (group === null) {
-    // The others first: whoever finds the topic here finds it everywhere.
+    // Other broker groups first: a client that finds the topic here then finds it everywhere.
     services.directory.created(name, await services.topicSpread.create(topic));
     if (services.messaging.metadata.topic(name) !== null) return;
   }
@@ -40,8 +41,8 @@ export async function createOnDemand(
 }
 
 /**
- * The group that has to take a message for, or give one from, a topic that this group does not have: another group, or
- * this one, whose leader may know better or create the topic.
+ * The broker group that should serve a topic: this one if it has the topic, otherwise another that
+ * has it. Falls back to this one, whose leader may know the topic or create it.
  */
 export async function groupWithTopic(
   services: ApiServices,

@@ -1,3 +1,11 @@
+/*
+ * Code shared by the gRPC, remoting and admin APIs: the dependencies of their handlers, send
+ * admission, topic auto-creation, and request and traffic counters.
+ *
+ * Nothing here depends on a wire protocol or imports one of the three APIs. `node/apis.ts` creates
+ * the `ApiServices` once per replica.
+ */
+
 import { errorText, LogRateLimiter, type Clock, type Logger, type MqError } from '@raftmq/base';
 import { resolveGroup, resolveTopic, type Resource } from '@raftmq/protocol';
 import { type BrokerSettings } from '../../config/settings.js';
@@ -16,7 +24,7 @@ import { type ClientRegistry } from '../../cluster/clients/client-registry.js';
 import { type SubscriptionWatch } from '../../cluster/clients/subscription-watch.js';
 import { type ApiCall } from '../../cluster/forwarding/api-call.js';
 
-/** Everything that handlers work with. Made once by the wiring. */
+/** The dependencies of the request handlers. */
 export interface ApiServices {
   readonly ownGroup: string;
   readonly settings: Pick<
@@ -36,25 +44,28 @@ export interface ApiServices {
   readonly forwarder: Forwarder;
   readonly directory: GroupDirectory;
   readonly topicSpread: {
-    /** Creates a topic at the other broker groups. @returns those that have it now; never rejects */
+    /**
+     * Creates a topic at the other broker groups. Never rejects.
+     * @returns the broker groups that have the topic now
+     */
     readonly create: (topic: TopicConfig) => Promise<readonly RemoteGroupRoute[]>;
   };
   readonly registry: ClientRegistry;
   readonly subscriptions: SubscriptionWatch;
   /** Finds and calls consumers that are connected to any replica of this broker group. */
   readonly members: MemberFinder;
-  /** What clients that are connected here are asked. */
+  /** Sends Telemetry commands to this replica's gRPC clients and awaits their responses. */
   readonly questions: ClientQuestions;
-  /** Those whose connections to a replica of this group went silent and broke. */
+  /** Receives reports of clients whose connections went silent and then closed. */
   readonly lostClients: Pick<LostClients, 'take'>;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly probe: ApiProbe;
-  /** The process stops: polls end early, so that clients go elsewhere. */
+  /** True during shutdown: long polls end early so that clients reconnect elsewhere. */
   readonly draining: () => boolean;
-  /** Why sends are refused now, null when they are not. */
+  /** The error for sends while the disk is full; otherwise null. */
   readonly disk: { readonly refusal: MqError | null };
-  /** Room for sends. */
+  /** The memory budget of in-flight requests. */
   readonly memory: {
     /** @throws MqError TOO_MANY_REQUESTS */
     readonly enter: (sizeBytes: number) => void;
@@ -62,31 +73,37 @@ export interface ApiServices {
   };
 }
 
-/** How a group behaves: as stored, else as it will be created at its first receive. */
+/** A consumer group's configuration, or the defaults if the group does not exist yet. */
 export function groupBehavior(services: ApiServices, group: string): GroupConfig {
   return services.messaging.metadata.group(group) ?? newGroup(group, services.settings);
 }
 
-/** Full name of the topic a call names, checked. @throws MqError ILLEGAL_TOPIC */
+/**
+ * The validated full name of a request's topic.
+ * @throws MqError ILLEGAL_TOPIC
+ */
 export function topicOf(resource: Resource, call: ApiCall): string {
   return resolveTopic(resource, call.namespace);
 }
 
-/** Full name of the group a call names, checked. @throws MqError ILLEGAL_CONSUMER_GROUP */
+/**
+ * The validated full name of a request's consumer group.
+ * @throws MqError ILLEGAL_CONSUMER_GROUP
+ */
 export function groupOf(resource: Resource, call: ApiCall): string {
   return resolveGroup(resource, call.namespace);
 }
 
-const authorizer = new LogRateLimiter(1_000);
+const logLimiter = new LogRateLimiter(1_000);
 
-/** Logs and counts a failure that no rule foresaw, at most one line a second. */
+/** Counts an unexpected error and logs it, at most once per second. */
 export function reportUnexpected(services: ApiServices, method: string, error: unknown): void {
   services.probe.unexpectedErrors++;
-  const suppressed = authorizer.pass(services.clock.monotonicMs());
+  const suppressed = logLimiter.pass(services.clock.monotonicMs());
   if (suppressed === null) return;
   const stack = error instanceof Error ? error.stack : undefined;
   services.logger.error(
     { method, error: errorText(error), stack, suppressed },
-    'request failed in an unexpected way',
+    'unexpected error in request handler',
   );
 }

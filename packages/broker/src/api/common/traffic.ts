@@ -6,22 +6,22 @@ import { type GroupQueue } from '../../messaging.js';
 export const MINUTE = { spanMs: 60_000, stepMs: 10_000 };
 export const HOUR = { spanMs: 3_600_000, stepMs: 600_000 };
 export const DAY = { spanMs: 86_400_000, stepMs: 3_600_000 };
-/** Those of the rates of a whole broker. */
+/** The windows of broker-wide rates. */
 export const BROKER_WINDOWS = [
   { spanMs: 10_000, stepMs: 1_000 },
   MINUTE,
   { spanMs: 600_000, stepMs: 10_000 },
 ];
-/** Reaches the midnight before the last one, in any time zone. */
+/** Long enough to reach the start of yesterday in any time zone. */
 const TWO_DAYS = { spanMs: 50 * 3_600_000, stepMs: 900_000 };
 
-/** Topics, and groups in a topic, together. One that is busy all day takes 2 KiB. */
+/** The limit on topic rows and reader rows together. A row that is busy all day takes 2 KiB. */
 const ROWS_MAX = 20_000;
 
 interface ReaderRow {
   readonly received: Meter;
   readonly sentBack: Meter;
-  /** By queue id: where its next pull begins. */
+  /** The offset of the next pull, by queue id. */
   readonly pulledTo: Map<number, number>;
 }
 
@@ -30,15 +30,18 @@ interface TopicRow {
   readonly readers: Map<string, ReaderRow>;
 }
 
-/** What went through this replica lately, by both protocols: in all, by topic, and by group in a topic. In memory, for tools. */
+/**
+ * Recent traffic of both protocols at this replica: in total, by topic, and by topic and consumer
+ * group. Kept in memory for `mqadmin`, the Dashboard and the exporter.
+ */
 export class Traffic {
   readonly sent = new Meter([...BROKER_WINDOWS, HOUR, DAY, TWO_DAYS]);
-  /** Among the sent ones: message traces, which daily sums leave out. */
+  /** The part of `sent` that is message traces, which daily totals exclude. */
   readonly traces = new Meter([TWO_DAYS]);
   readonly received = new Meter([...BROKER_WINDOWS, HOUR, DAY, TWO_DAYS]);
   /** Pulls and receives that found nothing. */
   readonly missed = new Meter(BROKER_WINDOWS);
-  /** Calls that are only in the sums of the broker, as there was no room for their row. */
+  /** Requests counted only in the broker totals, because the row limit was reached. */
   unlisted = 0;
   readonly #clock: Pick<Clock, 'wallMs'>;
   readonly #topics = new Map<string, TopicRow>();
@@ -117,7 +120,7 @@ export class Traffic {
     return hasCapacity;
   }
 
-  /** Drops what has been idle for a day; looks once an hour at most. */
+  /** Drops rows that were idle for a day. Runs at most once per hour. */
   #sweep(): void {
     const nowMs = this.#clock.wallMs();
     if (nowMs < this.#nextSweepMs) return;

@@ -15,7 +15,7 @@ import { groupOfHandle, nameOwnGroup, requireTopic } from './consume-target.js';
 import { unaryMethod } from './pipeline.js';
 import { groupOf, topicOf, type ApiServices } from '../common/services.js';
 
-/** AckMessage: the consumer is done with these messages. Each entry has an outcome of its own, in the order of the request. */
+/** AckMessage: acknowledges messages. The response has one status per entry, in request order. */
 export function ackMessage(services: ApiServices): RawMethod {
   return unaryMethod(services, 'AckMessage', async (call, bytes) => {
     const { topic, group, entries } = decodeAckMessageRequest(bytes);
@@ -36,7 +36,7 @@ export function ackMessage(services: ApiServices): RawMethod {
       const [brokerGroup] = byBroker.keys();
       return services.forwarder.unary(call, bytes, brokerGroup!, () => atLeader(entries));
     }
-    // Handles of several broker groups in one call: each group gets its own, and the answers are put back in order.
+    // The handles belong to several broker groups: split the request, then merge the responses.
     const outcomes = new Map<AckEntry, Status>();
     await Promise.all(
       [...byBroker].map(async ([brokerGroup, own]) => {
@@ -57,7 +57,7 @@ async function byGroup(
   entries: readonly AckEntry[],
   topic: string,
 ): Promise<Map<string, AckEntry[]>> {
-  // Almost always: every handle names this group, which takes no waiting to find out.
+  // Fast path: every handle belongs to this broker group.
   if (nameOwnGroup(services, entries)) return new Map([[services.ownGroup, [...entries]]]);
   const groups = new Map<string, AckEntry[]>();
   for (const entry of entries) {

@@ -10,7 +10,7 @@ import { groupOfHandle, requireTopic } from './consume-target.js';
 import { unaryMethod } from './pipeline.js';
 import { groupOf, topicOf, type ApiServices } from '../common/services.js';
 
-/** ChangeInvisibleDuration: the message comes back after another time than the one it was handed out with; 0 = now. */
+/** ChangeInvisibleDuration: sets when a delivered message becomes visible again; 0 = now. */
 export function changeInvisibleDuration(services: ApiServices): RawMethod {
   return unaryMethod(services, 'ChangeInvisibleDuration', async (call, bytes) => {
     const request = decodeChangeInvisibleDurationRequest(bytes);

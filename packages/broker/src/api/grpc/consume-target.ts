@@ -3,8 +3,8 @@ import { groupWithTopic } from '../common/find-topic.js';
 import { type ApiServices } from '../common/services.js';
 
 /**
- * The broker group that granted a receipt handle. A handle that names no group that is known, or is no handle at all, is
- * left to the group that has the topic: it answers what is wrong with it.
+ * The broker group that issued a receipt handle. An invalid handle, or one of an unknown broker
+ * group, goes to a broker group that has the topic, which reports the error.
  */
 export async function groupOfHandle(
   services: ApiServices,
@@ -17,7 +17,7 @@ export async function groupOfHandle(
   return named !== null && services.directory.knows(named) ? named : fallback;
 }
 
-/** Whether all receipt handles say that this broker group made them; they may still be forged. */
+/** Whether all receipt handles name this broker group. Does not verify them. */
 export function nameOwnGroup(services: ApiServices, entries: readonly AckEntry[]): boolean {
   let before: string | null = null;
   for (const { receiptHandle } of entries) {

@@ -22,8 +22,8 @@ import { unaryMethod } from './pipeline.js';
 import { topicOf, type ApiServices } from '../common/services.js';
 
 /**
- * EndTransaction, at any replica of any group: nothing in the request says which group took the message, so all groups
- * that have the topic are asked at once, and the one that knows the transaction decides.
+ * EndTransaction: commits or rolls back a half message. The request does not name a broker group,
+ * so it goes to all that have the topic, in parallel; the one that knows the transaction decides.
  */
 export function endTransaction(services: ApiServices): RawMethod {
   return unaryMethod(services, 'EndTransaction', async (call, bytes) => {
@@ -53,14 +53,14 @@ async function decide(
 }
 
 /**
- * Whether an error may end the client's process: the official C# producer answers checks in an `async void` method that
- * lets exceptions through. It never says that a decision is the answer to a check.
+ * Whether an error could crash the client. The official C# producer handles transaction checks in
+ * an `async void` method that does not catch exceptions, and never sets the transaction source.
  */
 function isFragile({ language, hops }: ApiCall, { source }: EndTransactionRequest): boolean {
   return language === 'DOTNET' && hops === 0 && source === transactionSource.UNSPECIFIED;
 }
 
-/** A decision that comes too late, or to a transaction that is gone, is answered with OK, and the text says what is true. */
+/** Turns the error for a late or unknown decision into OK, keeping the error text. */
 async function withoutLateness(pending: Promise<Buffer>): Promise<Buffer> {
   let status: Status;
   try {
@@ -81,7 +81,7 @@ function checkRequest(request: EndTransactionRequest): void {
   if (isBlank(request.transactionId)) {
     throw new MqError(
       'INVALID_TRANSACTION_ID',
-      'the transaction id is blank; it is in the answer to the send',
+      'the transaction id is blank; use the one from the send response',
     );
   }
   const { resolution } = request;
@@ -93,7 +93,7 @@ function checkRequest(request: EndTransactionRequest): void {
   }
 }
 
-/** Groups that have the topic. A request that was passed on is meant for this one. */
+/** The broker groups that have the topic. A forwarded request is for this broker group only. */
 async function groupsToAsk(
   services: ApiServices,
   call: ApiCall,
@@ -102,7 +102,7 @@ async function groupsToAsk(
   if (call.hops > 0) return [services.ownGroup];
   const groups = (await services.directory.groupsOf(topic)).map(({ group }) => group);
   if (groups.length > 0) return groups;
-  // This replica may be behind its leader, but a cluster without the topic has no transactions in it either.
+  // A follower may not know the topic yet, so only the leader reports it as missing.
   if (services.messaging.role.writable) throw topicNotFound(topic);
   return [services.ownGroup];
 }
@@ -130,8 +130,8 @@ function askGroup(
 }
 
 /**
- * The answer of the group that knows the transaction. Without one, a group that failed may be the one that knows, so its
- * failure comes before the word of those that do not.
+ * The response of the broker group that knows the transaction. If none does, a failure takes
+ * precedence over "unknown transaction": the broker group that failed may be the owner.
  */
 async function firstToKnow(
   asked: readonly Promise<Buffer>[],
@@ -154,7 +154,7 @@ async function firstToKnow(
     }
     if (!isUnknown(response)) return response;
     unknownPeer = response;
-    throw new MqError('INVALID_TRANSACTION_ID', 'not known there');
+    throw new MqError('INVALID_TRANSACTION_ID', 'unknown transaction');
   });
   try {
     return await Promise.any(knowing);

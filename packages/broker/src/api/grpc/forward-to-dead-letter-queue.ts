@@ -12,7 +12,7 @@ import { type ApiCall } from '../../cluster/forwarding/api-call.js';
 import { unaryMethod } from './pipeline.js';
 import { groupOf, topicOf, type ApiServices } from '../common/services.js';
 
-/** ForwardMessageToDeadLetterQueue: the consumer gives the message up. A repeated call has no further effect. */
+/** ForwardMessageToDeadLetterQueue: moves a message to the dead-letter queue. Idempotent. */
 export function forwardMessageToDeadLetterQueue(services: ApiServices): RawMethod {
   return unaryMethod(services, 'ForwardMessageToDeadLetterQueue', async (call, bytes) => {
     const request = decodeForwardToDeadLetterRequest(bytes);
@@ -37,7 +37,7 @@ export function forwardMessageToDeadLetterQueue(services: ApiServices): RawMetho
 const REASON_LENGTH_MAX = 512;
 const ATTEMPTS_MAX = 1_000_000;
 
-/** The consumer's own words, or what its count of attempts says. That count is for people: it decides nothing. */
+/** The reason that the consumer gave, or one derived from its attempt count. Informational only. */
 function causeOf(
   call: ApiCall,
   request: ForwardToDeadLetterRequest,
@@ -51,7 +51,7 @@ function causeOf(
   };
 }
 
-/** Headers are ASCII: a reason comes percent-encoded. One that cannot be read is none; control characters become blanks. */
+/** Decodes the percent-encoded reason; '' if malformed. Control characters become spaces. */
 function reasonOf(header: string): string {
   try {
     const reason = decodeURIComponent(header)

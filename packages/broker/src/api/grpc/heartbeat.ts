@@ -11,10 +11,10 @@ import { unaryMethod } from './pipeline.js';
 import { groupOf, type ApiServices } from '../common/services.js';
 
 /**
- * Heartbeat: the client lives. The replica that it talks to remembers it, and tells the leader, which keeps auto-renewed
- * leases alive for as long. A client whose Settings were lost, with a restart of this process for instance, is known
- * again by its heartbeat alone: several SDKs never send them a second time.
- * @param pushSettings sends the client its Settings again where that helps it
+ * Heartbeat: registers the client at this replica and notifies the leader, which keeps renewing the
+ * client's leases. A heartbeat alone must restore a client after a broker restart, because several
+ * SDKs never resend their Settings.
+ * @param pushSettings resends the Settings to SDKs that need them
  */
 export function heartbeat(
   services: ApiServices,
@@ -50,7 +50,7 @@ function tellLeader(services: ApiServices, call: ApiCall, request: Buffer): void
     return;
   }
   if (call.hops >= FORWARD_HOPS_MAX) return;
-  // The client has its answer already: a heartbeat that does not reach the leader is followed by the next one.
+  // Do not wait for the leader: if this heartbeat is lost, the next one follows soon.
   services.forwarder
     .unary(call, request, services.ownGroup, async () => {
       services.messaging.consumers.clientSeen(call.clientId);

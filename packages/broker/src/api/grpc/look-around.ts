@@ -2,16 +2,18 @@ import { isMqError } from '@raftmq/base';
 import { peekStatusCode, statusCode } from '@raftmq/protocol';
 import { type StreamWriter } from '@raftmq/rpc';
 
-/** How long one broker group is waited at before the next one gets its turn. */
+/** How long to poll one broker group before moving to the next. */
 const LOOK_MS = 1_000;
 
 /**
- * Receives from one broker group after the other, until one has messages: first without waiting, then for a second each. A
- * SimpleConsumer asks one of them per call, and would hear of what comes to another one only with the next.
- * @param groups the one that was asked first; what goes wrong there goes wrong for the call, others are left out then
- * @param waitMs for all of them together
- * @param receive receives from a group, waits there so long, and writes its answer
- * @returns the status code of the answer that was written; null = none had a message, and nothing was written
+ * Polls broker groups round-robin until one has messages: first without waiting, then for one
+ * second each. A SimpleConsumer addresses one broker group per call and would otherwise miss
+ * messages at the others until its next call.
+ * @param groups the addressed broker group first; its failure fails the call, while others that
+ *   fail are skipped
+ * @param waitMs the total long polling time
+ * @param receive polls one broker group and writes its response
+ * @returns the status code that was written; null if there was no message and nothing was written
  */
 export async function lookAround(
   groups: readonly string[],
@@ -30,7 +32,7 @@ export async function lookAround(
     const response = new WriterOfFinds(writer, group === first);
     try {
       const code = await receive(group, pollingMs, response);
-      // Without a word: the client is gone.
+      // No response at all means that the client disconnected.
       if (response.passes || response.isSilent) return code;
       if (response.isEmpty) turns.push(group);
     } catch (error) {
@@ -40,7 +42,7 @@ export async function lookAround(
   return null;
 }
 
-/** Passes an answer on if it has messages, or says what is wrong at the group that was asked first. */
+/** Forwards a response only if it has messages, or is a failure of the addressed broker group. */
 class WriterOfFinds implements StreamWriter<Buffer> {
   readonly #writer: StreamWriter<Buffer>;
   readonly #tellsFailure: boolean;

@@ -1,3 +1,13 @@
+/*
+ * The gRPC API: `apache.rocketmq.v2.MessagingService`, the protocol of RocketMQ 5 SDKs, with one
+ * file per method.
+ *
+ * Any replica accepts any request; the `Forwarder` takes it to the leader of the right broker
+ * group. Handlers must therefore tolerate retries. Failures are returned as a RocketMQ status in a
+ * normal response, not as a gRPC status (see `pipeline.ts`). `node/servers.ts` registers the
+ * methods.
+ */
+
 import { type RawMethod } from '@raftmq/rpc';
 import { repeatSettings, telemetry } from './telemetry.js';
 import { ackMessage } from './ack-message.js';
@@ -16,7 +26,7 @@ import { sendMessage } from './send-message.js';
 import { type ApiServices } from '../common/services.js';
 import { syncLiteSubscription } from './sync-lite-subscription.js';
 
-/** The methods of `apache.rocketmq.v2.MessagingService` that this version offers; gRPC answers UNIMPLEMENTED for others. */
+/** The supported methods. The server responds to others with UNIMPLEMENTED. */
 export function messagingServiceMethods(services: ApiServices): readonly RawMethod[] {
   return [
     queryRoute(services),

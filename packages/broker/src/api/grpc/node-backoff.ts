@@ -5,11 +5,11 @@ import { type ApiCall } from '../../cluster/forwarding/api-call.js';
 const LAST_MISREADING_PATCH = 8;
 
 /**
- * Writes the back-off of a Settings reply as the client's own version reads it.
+ * Adapts the backoff in a Settings response to the client's SDK version.
  *
- * The Node.js SDK takes the `seconds` of a back-off for milliseconds and drops the rest, so 1 s would become 1 ms; the
- * reply is made for that, with 1000 "seconds" for 1 s. But only the versions known to do so may get it: a corrected SDK
- * would wait for a quarter of an hour, while one that is missed here merely retries too fast.
+ * The Node.js SDK reads the `seconds` of a backoff as milliseconds, so the response encodes 1 s as
+ * 1000 "seconds". Only versions known to have this bug may get that encoding: a fixed SDK would
+ * wait 17 minutes, whereas an affected SDK that is missed here only retries too fast.
  */
 export function fitBackoff(
   reply: SettingsMessage,

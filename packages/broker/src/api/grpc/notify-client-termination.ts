@@ -9,7 +9,7 @@ import { FORWARD_HOPS_MAX } from '../../cluster/forwarding/api-call.js';
 import { unaryMethod } from './pipeline.js';
 import { groupOf, type ApiServices } from '../common/services.js';
 
-/** NotifyClientTermination: the client says goodbye; what was renewed for it becomes visible a second later. */
+/** NotifyClientTermination: unregisters a client. Its auto-renewed messages reappear after 1 s. */
 export function notifyClientTermination(services: ApiServices): RawMethod {
   return unaryMethod(services, 'NotifyClientTermination', async (call, request) => {
     const group = decodeNotifyClientTerminationRequest(request);
@@ -23,13 +23,13 @@ export function notifyClientTermination(services: ApiServices): RawMethod {
     };
     if (services.messaging.role.writable) await atLeader();
     else if (call.hops < FORWARD_HOPS_MAX) {
-      // A leader that cannot be told now finds out when the client stays silent.
+      // If the leader is unreachable, it expires the client later.
       await services.forwarder
         .unary(call, request, services.ownGroup, atLeader)
         .catch((error: unknown) => {
           services.logger.debug(
             { error: errorText(error) },
-            'the goodbye of a client did not reach the leader',
+            'client termination did not reach the leader',
           );
         });
     }

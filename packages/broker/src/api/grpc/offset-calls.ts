@@ -17,8 +17,8 @@ import { unaryMethod } from './pipeline.js';
 import { groupOf, topicOf, type ApiServices } from '../common/services.js';
 
 /**
- * UpdateOffset: the group has consumed everything of the queue below the offset. Repeated or late calls with a lower one
- * are answered with OK and change nothing: only a reset moves a group back.
+ * UpdateOffset: commits a consumer offset. A lower offset than the committed one succeeds without
+ * effect; only a reset moves a group back.
  */
 export function updateOffset(services: ApiServices): RawMethod {
   return unaryMethod(services, 'UpdateOffset', async (call, bytes) => {
@@ -40,7 +40,7 @@ export function updateOffset(services: ApiServices): RawMethod {
   });
 }
 
-/** GetOffset: where the group stands in the queue. */
+/** GetOffset: the group's committed offset in a queue. */
 export function getOffset(services: ApiServices): RawMethod {
   return unaryMethod(services, 'GetOffset', async (call, bytes) => {
     const request = decodeGroupOffsetRequest(bytes);
@@ -54,7 +54,7 @@ export function getOffset(services: ApiServices): RawMethod {
       if (offset !== null) return encodeOffsetResponse({ status: OK_STATUS, offset });
       throw new MqError(
         'OFFSET_NOT_FOUND',
-        `group ${group} has no offset in queue ${queueId} of topic ${topic} yet; begin at one that QueryOffset gives`,
+        `group ${group} has no offset in queue ${queueId} of topic ${topic} yet; start at an offset from QueryOffset`,
       );
     });
   });

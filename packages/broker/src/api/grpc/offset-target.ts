@@ -4,9 +4,10 @@ import { groupOfBrokerName } from './route-entries.js';
 import { type ApiServices } from '../common/services.js';
 
 /**
- * The broker group whose queue is meant: offsets belong to one queue, so unlike a receive nothing falls back to another
- * group. An empty broker name stands for the only group that has the topic.
- * @throws MqError TOPIC_NOT_FOUND, BAD_REQUEST when the name says nothing or names a group without the topic
+ * The broker group that owns a queue. Offsets are per queue, so there is no fallback to another
+ * broker group. An empty broker name is allowed if only one broker group has the topic.
+ * @throws MqError TOPIC_NOT_FOUND; BAD_REQUEST if the name is ambiguous or its broker group lacks
+ *   the topic
  */
 export async function groupOfQueue(
   services: ApiServices,
@@ -14,7 +15,7 @@ export async function groupOfQueue(
   topic: string,
 ): Promise<string> {
   const named = groupOfBrokerName(brokerName);
-  // This group's own leader knows best, also about a topic that was just created.
+  // Let this broker group's leader decide: it also knows a topic that was just created.
   if (named === services.ownGroup) return named;
   const groups = (await services.directory.groupsOf(topic)).map(({ group }) => group);
   if (groups.length === 0) {

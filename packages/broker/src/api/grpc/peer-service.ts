@@ -6,7 +6,7 @@ import { PRODUCERS_MAX } from '../../cluster/peers/producer-finder.js';
 import { type ClientQuestion } from '../../cluster/clients/client-questions.js';
 import { type ApiServices } from '../common/services.js';
 
-/** The methods of `raftmq.peer.v1.Peer`: what other replicas of the group ask about clients that are connected here. */
+/** The methods of `raftmq.peer.v1.Peer` that give other replicas access to local gRPC clients. */
 export function peerHandlers({
   registry,
   questions,

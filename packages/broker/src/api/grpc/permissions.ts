@@ -31,13 +31,13 @@ import {
 } from '@raftmq/protocol';
 import { decodeTelemetryCommand, resourceOf } from '../../cluster/clients/telemetry-command.js';
 
-/** What a request names. */
+/** The resources that a request names. */
 interface Named {
   readonly group?: Resource | null;
   readonly topic?: Resource;
 }
 
-/** The same actions on the group and the topic of a request, by the names that handlers give them. */
+/** Requires the same actions on a request's group and topic, resolved as the handlers do. */
 function on(
   decode: (bytes: Buffer) => Named,
   ...actions: Action[]
@@ -52,7 +52,7 @@ function on(
   };
 }
 
-/** Of one command of the stream: Settings name resources, answers to our questions do not. */
+/** The permissions for one Telemetry command. Only Settings name resources. */
 function telemetry(request: GrpcRequest): Permission[] {
   const { publishing, subscription } = decodeTelemetryCommand(request.bytes).settings ?? {};
   const need = (named: Named, action: Action): Permission[] => on(() => named, action)(request);
@@ -88,10 +88,10 @@ const NEEDS = {
   QueryOffset: on(decodeQueryOffsetRequest, 'Sub', 'Get'),
 };
 
-/** The methods of the messaging service of which it is said what they need: no other can be made. */
+/** The methods with declared permissions. No other method can be registered. */
 export type MessagingMethod = keyof typeof NEEDS;
 
-/** The door of version 5 clients. Every answer of the service begins with a Status, and that is where they look. */
+/** Authorization of the gRPC API. A denial is a Status in the response, where SDKs look for it. */
 export const messagingApi: GrpcApi = {
   name: 'grpc',
   needOf: (method) => NEEDS[method as MessagingMethod],

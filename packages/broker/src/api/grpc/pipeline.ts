@@ -20,8 +20,8 @@ export function methodPath(method: MessagingMethod): string {
 }
 
 /**
- * A method with one answer. Whatever `handle` throws travels as a Status inside a normal answer, as clients expect it:
- * expected failures by their code, anything else as an internal error that is logged here.
+ * Wraps a unary handler. An error becomes a Status in a normal response, as SDKs expect: an
+ * `MqError` with its code, anything else as a logged internal error.
  */
 export function unaryMethod(
   services: ApiServices,
@@ -51,8 +51,8 @@ export function unaryMethod(
 }
 
 /**
- * A method with a stream of answers. `handle` throws only before its first write; `fail` then writes what a failed call
- * looks like.
+ * Wraps a server-streaming handler. `handle` may throw only before its first write; `fail` then
+ * writes the error response.
  */
 export function streamMethod(
   services: ApiServices,

@@ -32,14 +32,14 @@ interface CheckedPull {
   readonly group: string;
   readonly filter: MessageFilter;
   readonly batchSize: number;
-  /** As the client asked, within the limit. */
+  /** The requested long polling time, capped at the limit. */
   readonly pollingMs: number;
 }
 
 /**
- * PullMessage: reads one queue from an offset on, and leases nothing. The answer is a status, a part per message, and the
- * offset to go on at, which every answer of the leader has: an empty one may have passed over messages that the filter
- * refuses, and an offset outside of the queue is answered with the nearest one inside.
+ * PullMessage: reads one queue from an offset, without leases. The response is a status, one part
+ * per message, and the next offset. The leader always includes the next offset: an empty response
+ * may have skipped filtered messages, and an out-of-range offset yields the nearest valid one.
  */
 export function pullMessage(services: ApiServices): RawMethod {
   return streamMethod(
@@ -56,7 +56,7 @@ export function pullMessage(services: ApiServices): RawMethod {
         });
       } catch (error) {
         if (!services.draining()) throw error;
-        // An empty answer is asked for again at once, over a new connection: this process is going away.
+        // Shutting down: after an empty response the client retries at once, on a new connection.
         writer.write(encodeStatusResponse(NO_MESSAGE));
         writer.write(encodePullNextOffset(request.offset));
         code = NO_MESSAGE.code;
@@ -129,7 +129,7 @@ function statusOfPull(
     return statusOf(
       new MqError(
         'OFFSET_NOT_FOUND',
-        `offset ${offset} of queue ${queueId} is not kept any more; go on at ${result.nextOffset}`,
+        `offset ${offset} of queue ${queueId} was deleted by retention; continue at ${result.nextOffset}`,
       ),
       language,
     );

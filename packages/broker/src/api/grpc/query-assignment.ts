@@ -13,8 +13,8 @@ import { assignedQueues, atRouteAddress } from './route-entries.js';
 import { groupBehavior, groupOf, topicOf, type ApiServices } from '../common/services.js';
 
 /**
- * QueryAssignment: which queues a consumer polls. Never an empty list, which would make most SDKs drop everything they
- * have: a failure instead.
+ * QueryAssignment: the queues that a consumer polls. Fails instead of returning an empty list,
+ * which would make most SDKs drop all their queues.
  */
 export function queryAssignment(services: ApiServices): RawMethod {
   return unaryMethod(services, 'QueryAssignment', async (call, request) => {

@@ -14,8 +14,8 @@ import { atRouteAddress, routeQueues } from './route-entries.js';
 import { topicOf, type ApiServices } from '../common/services.js';
 
 /**
- * QueryRoute: where a topic's queues are. Any replica answers for the topics it knows; about one it has never heard of
- * the leader decides, which may just have created it, or does so now.
+ * QueryRoute: the queues of a topic. Any replica responds for topics that it knows. An unknown
+ * topic goes to the leader, which may just have created it, or auto-creates it now.
  */
 export function queryRoute(services: ApiServices): RawMethod {
   return unaryMethod(services, 'QueryRoute', async (call, request) => {
@@ -23,7 +23,8 @@ export function queryRoute(services: ApiServices): RawMethod {
     const name = topicOf(topic, call);
     const groups = await services.directory.groupsOf(name);
     const { role, metadata } = services.messaging;
-    // A follower hears of a commit later than the NameServers do: its route would lack its own broker group.
+    // A follower may learn of a new topic after the NameServers, and would omit its own broker
+    // group.
     const mayLag =
       role.role === 'follower' &&
       role.leaderId !== null &&

@@ -13,7 +13,7 @@ import { groupWithTopic } from '../common/find-topic.js';
 import { unaryMethod } from './pipeline.js';
 import { topicOf, type ApiServices } from '../common/services.js';
 
-/** RecallMessage: takes back a message that waits for its delivery time. A repeated call has no further effect. */
+/** RecallMessage: cancels a delayed message before its delivery time. Idempotent. */
 export function recallMessage(services: ApiServices): RawMethod {
   return unaryMethod(services, 'RecallMessage', async (call, bytes) => {
     const request = decodeRecallMessageRequest(bytes);
@@ -36,8 +36,8 @@ export function recallMessage(services: ApiServices): RawMethod {
 }
 
 /**
- * The broker group that gave the handle out. One that names no group that is known, or is no handle at all, is left to
- * the group that has the topic: it answers what is wrong with it.
+ * The broker group that issued a recall handle. An invalid handle, or one of an unknown broker
+ * group, goes to a broker group that has the topic, which reports the error.
  */
 async function groupOfHandle(
   services: ApiServices,

@@ -29,9 +29,11 @@ import { streamMethod } from './pipeline.js';
 import { groupOfBrokerName } from './route-entries.js';
 import { groupOf, topicOf, type ApiServices } from '../common/services.js';
 
-/** Another broker group may answer so much later than it was to wait, if that leaves time to answer the client. */
+/**
+ * How long past its polling time another broker group may respond, within the client's deadline.
+ */
 const LATE_MS = 1_000;
-/** While so many calls are at other replicas, those that would only look around stay here. */
+/** At this many forwarded requests, receives stop polling other broker groups. */
 const FORWARDED_MAX = 1_000;
 const NO_MESSAGE: Status = { code: statusCode.MESSAGE_NOT_FOUND, message: 'no new message' };
 
@@ -43,17 +45,17 @@ interface CheckedReceive {
   readonly batchSize: number;
   readonly invisibleMs: number;
   readonly autoRenew: boolean;
-  /** As the client asked, within the limit; what is left of its deadline is looked at when the poll starts. */
+  /** The requested long polling time, capped at the limit. The deadline is applied when polling. */
   readonly pollingMs: number;
   readonly attemptId: string | null;
 }
 
 /**
- * ReceiveMessage: hands out messages, waiting for them as long as the client likes and its deadline allows. The answer is
- * a status, a part per message, and the time of sending; nothing is sent before the outcome is known.
+ * ReceiveMessage: delivers messages under a lease, with long polling. The response is a status, one
+ * part per message, and the delivery timestamp. Nothing is written before the outcome is known.
  *
- * The queue id of the request is ignored, as RocketMQ does: clients know several ideas of what it means. A poll takes from
- * all queues of the topic in the group that the broker name stands for.
+ * Like RocketMQ, it ignores the request's queue id, which SDKs use inconsistently. A poll reads all
+ * queues of the topic in the broker group that the request names.
  */
 export function receiveMessage(services: ApiServices): RawMethod {
   return streamMethod(
@@ -89,8 +91,8 @@ export function receiveMessage(services: ApiServices): RawMethod {
 }
 
 /**
- * Receives from one broker group, here or at another replica. Tens of thousands may wait in it: a function that awaits would
- * keep half a kilobyte for each.
+ * Receives from one broker group, locally or by forwarding. Not `async`: tens of thousands of long
+ * polls may wait here, and a suspended function would retain about 500 bytes for each.
  */
 function receiveFrom(
   services: ApiServices,
@@ -114,16 +116,16 @@ function receiveFrom(
       return code;
     },
     (error: unknown) => {
-      // Where it is not known what the call was given, "nothing" would hide that.
+      // If the outcome is unknown, an empty response would hide a possible delivery.
       if (!services.draining() || !isNotAvailable(error)) throw error;
-      // An empty answer is polled again at once, over a new connection: this process is going away.
+      // Shutting down: after an empty response the client polls again, on a new connection.
       writeFailure(writer, NO_MESSAGE, services.clock.wallMs());
       return NO_MESSAGE.code;
     },
   );
 }
 
-/** Where else there may be messages for a call whose client does not poll all broker groups at once. */
+/** The other broker groups to poll, for a client that addresses only one per call. */
 async function otherGroups(
   services: ApiServices,
   call: ApiCall,
@@ -144,7 +146,7 @@ function timeToWaitMs({ clock }: ApiServices, call: ApiCall): number {
   return Math.max(0, call.deadlineMs - clock.wallMs() - consumeLimits.deadlineMarginMs);
 }
 
-/** What a failed receive looks like: a status, and the time of sending. */
+/** Writes a response without messages: a status and the delivery timestamp. */
 function writeFailure(writer: StreamWriter<Buffer>, status: Status, nowMs: number): void {
   writer.write(encodeStatusResponse(status));
   writer.write(encodeReceiveDeliveryTimestamp(nowMs));

@@ -23,20 +23,19 @@ export interface ShownBroker {
 }
 
 /**
- * The brokers that a group shows to a client. Any replica answers for any queue, the leader is only the shortest way, so
- * all of them are listed, the leader first:
+ * The brokers that represent a broker group in a route. Any replica serves any queue, so all are
+ * listed, with the leader first to save a hop:
  *
- * - literal addresses of one kind: one broker with several addresses;
- * - host names, or mixed kinds: one broker per replica with one address each, because the protocol allows a single
- *   address with the scheme DOMAIN_NAME. The leader's carries the group's name, the others' `<group>@<id>`.
+ * - IP addresses of one family: one broker with several addresses.
+ * - Host names or mixed families: one broker per replica, because the scheme DOMAIN_NAME allows
+ *   only one address. The leader's has the broker group's name, the others `<group>@<id>`.
  *
- * Replicas that advertise one address, that of a load balancer, are one.
+ * Replicas that advertise the same address (a load balancer) are listed once. Every broker has id
+ * 0, because clients send and receive only at id 0.
  *
- * Every broker has id 0: clients send and receive at brokers with id 0 only.
- *
- * The Node.js SDK joins the addresses of a broker with commas into one target for its gRPC library, which takes several
- * plain addresses for a host name and fails; with the scheme in front of the first host it reads the list as it is meant,
- * and moves to the next address when one fails.
+ * The Node.js SDK joins a broker's addresses with commas into one gRPC target, which grpc-js
+ * mistakes for a host name. With the scheme before the first host, grpc-js reads a list and fails
+ * over between the addresses.
  */
 export function groupBrokers(group: TopicGroup, nodeSdk: boolean): readonly ShownBroker[] {
   const replicas = leaderFirst(group);
@@ -76,7 +75,7 @@ export function groupBrokers(group: TopicGroup, nodeSdk: boolean): readonly Show
   }));
 }
 
-/** The groups with the setting `routeAddress` in the place of their replicas; as they are when it is empty. */
+/** Replaces each broker group's replicas with its `routeAddress`, if that setting is not empty. */
 export function atRouteAddress(
   groups: readonly TopicGroup[],
   routeAddress: string,
@@ -88,7 +87,7 @@ export function atRouteAddress(
   }));
 }
 
-/** The group that a broker name of a route stands for: with or without `@id`. */
+/** The broker group of a broker name from a route, with or without `@id`. */
 export function groupOfBrokerName(name: string): string {
   const at = name.indexOf('@');
   return at < 0 ? name : name.slice(0, at);
@@ -169,7 +168,7 @@ function shownQueue(
   return {
     topic,
     queueId,
-    // One that is on its way out takes nothing new.
+    // A queue that is being removed is read-only.
     permission: wirePermission(queueId < queues ? permission : permission & READABLE),
     brokerName: broker.name,
     brokerId: MASTER_ID,

@@ -20,10 +20,10 @@ import { unaryMethod } from './pipeline.js';
 import { ownersOf, isWrongPlace, otherWritable, sendApart } from './send-placement.js';
 import { reportUnexpected, type ApiServices } from '../common/services.js';
 
-/** Times that one call follows its messages to another broker group. */
+/** How often one request is redirected to another broker group during a reassignment. */
 const MOVES_MAX = 3;
 
-/** SendMessage: stores the messages of one call, and answers when a majority of the replicas has them. */
+/** SendMessage: stores a request's messages and responds when a majority of replicas has them. */
 export function sendMessage(services: ApiServices): RawMethod {
   const limits = { ...protocolLimits, delayMsMax: services.settings.maxTimerDelayMs };
   let turn = 0;
@@ -38,7 +38,7 @@ export function sendMessage(services: ApiServices): RawMethod {
     validateSendContent(send, limits, nowMs);
     const topic = resolveTopic(send.topic, call.namespace);
     let owners: readonly string[] | null = owner === null ? null : [owner];
-    // What another broker passed on was decided there.
+    // A forwarded request was already routed by the broker that forwarded it.
     if (owner === null && call.hops === 0 && send.messages.some(hasMessageGroup))
       owners = await ownersOf(services, topic, send.messages);
     if (owners?.some((other) => other !== owners[0]) === true)

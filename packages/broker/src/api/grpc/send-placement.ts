@@ -15,7 +15,7 @@ import { WRITABLE, type Metadata } from '../../messaging.js';
 import { groupWithTopic } from '../common/find-topic.js';
 import { reportUnexpected, type ApiServices } from '../common/services.js';
 
-/** What is asked about a topic: the records of the cluster, and the routes of NameServers. */
+/** The sources of a topic's placement: cluster metadata and NameServer routes. */
 export interface PlacementSources {
   readonly messaging: { readonly metadata: Pick<Metadata, 'owners'> };
   readonly directory: {
@@ -24,18 +24,18 @@ export interface PlacementSources {
 }
 
 /**
- * The broker group where each message belongs: that of its message group, which is the same whichever broker is asked and
- * whichever SDK chose it.
- * @returns null when nobody has the topic
+ * The owning broker group of each message, by message group. The result is the same at every broker
+ * and for every SDK.
+ * @returns null if no broker group has the topic
  */
 export async function ownersOf(
   { messaging, directory }: PlacementSources,
   topic: string,
   messages: readonly Pick<DecodedMessage, 'messageGroup'>[],
 ): Promise<readonly string[] | null> {
-  // Also to know who leads them.
+  // This lookup also refreshes the leaders of the broker groups.
   const groups = await directory.groupsOf(topic);
-  // Routes forget a broker group that is down; it keeps its message groups.
+  // A broker group that is down drops out of the routes but still owns its message groups.
   const names =
     messaging.metadata.owners(topic) ??
     groups.flatMap(({ group, topic: { permission } }) => (permission & WRITABLE ? [group] : []));
@@ -43,7 +43,10 @@ export async function ownersOf(
   return messages.map(({ messageGroup }) => fifoBrokerGroup(messageGroup ?? '', names));
 }
 
-/** Where messages without a home go that this broker group has no queue for, or takes no more of. */
+/**
+ * The broker group for messages without a message group, when this one lacks the topic or is being
+ * decommissioned.
+ */
 export async function otherWritable(
   services: ApiServices,
   topic: string,
@@ -57,7 +60,7 @@ export async function otherWritable(
   return chosen?.group ?? groupWithTopic(services, topic, () => true);
 }
 
-/** Whether a broker group is the wrong one for some of the messages, by all that this replica knows. */
+/** Whether, as far as this replica knows, some of the messages belong to another broker group. */
 export function isWrongPlace(
   metadata: Pick<Metadata, 'owners' | 'brokerGroupState'>,
   topic: string,
@@ -72,7 +75,7 @@ export function isWrongPlace(
   );
 }
 
-/** Sends each broker group its part of a call, and puts the answers together. */
+/** Splits a request by owning broker group, sends the parts and merges the responses. */
 export async function sendApart(
   services: ApiServices,
   { language }: ApiCall,

@@ -13,8 +13,8 @@ import { unaryMethod } from './pipeline.js';
 import { groupOf, topicOf, type ApiServices } from '../common/services.js';
 
 /**
- * SyncLiteSubscription: tells which lite topics a client takes messages from. Most SDKs send it to one endpoint only, so
- * it goes to every broker group that has the topic from here; it may be repeated at will.
+ * SyncLiteSubscription: sets the lite topics that a client consumes. Most SDKs send it to only one
+ * endpoint, so it is forwarded to every broker group that has the topic. Idempotent.
  */
 export function syncLiteSubscription(services: ApiServices): RawMethod {
   return unaryMethod(services, 'SyncLiteSubscription', async (call, bytes) => {

@@ -40,10 +40,11 @@ import {
 } from '../../cluster/clients/telemetry-command.js';
 
 /**
- * The Node.js SDK starts to listen for Settings only after the route of its last topic arrived, but opens the stream at
- * the first: an answer in between is lost, and its start hangs until its own re-sync five minutes later. So it gets the
- * same Settings again, these times after the first answer of a stream, and with each heartbeat. No other SDK needs it,
- * and one of them appends the list of back-off steps anew with each Settings it reads.
+ * The Node.js SDK opens the stream after its first route arrives but listens for Settings only
+ * after the last. A response in between is lost, and startup hangs until the re-sync five minutes
+ * later. So it gets its Settings again at these times after the first response, and with each
+ * heartbeat. Other SDKs must not: the C++ SDK appends the backoff steps of every Settings that it
+ * reads.
  */
 const NODE_REPEAT_AFTER_MS: readonly number[] = [200, 500, 2_000, 5_000];
 const MINUTE_MS = 60_000;
@@ -90,14 +91,14 @@ export function repeatSettings(services: ApiServices, clientId: string): void {
   if (stream instanceof TelemetrySession) stream.repeat();
 }
 
-/** Tells the clients of consumer groups that have a stream open here what their groups' settings are now. */
+/** Pushes the current Settings to the connected members of these consumer groups. */
 export function pushGroupSettings(registry: GrpcClients, groups: readonly string[]): void {
   for (const stream of registry.streamsOfGroups(new Set(groups))) {
     if (stream instanceof TelemetrySession) stream.groupChanged();
   }
 }
 
-/** Ends all open streams: the process stops, and clients have to open them elsewhere. */
+/** Ends all Telemetry streams at shutdown, so that clients reconnect to another replica. */
 export function endTelemetry(registry: GrpcClients): void {
   for (const stream of registry.openStreams()) stream.displace();
 }
@@ -111,7 +112,7 @@ class TelemetrySession implements ClientStream {
   readonly #stream: RpcStream<Buffer, Buffer>;
   #attached = false;
   #reply: Buffer | null = null;
-  /** What the client told last, and what it was told; null until then. */
+  /** The last Settings from the client, and the response to them; null before the first. */
   #settings: SettingsMessage | null = null;
   #told: SettingsMessage | null = null;
   #cancelRepeats: CancelTimer[] = [];
@@ -138,7 +139,7 @@ class TelemetrySession implements ClientStream {
       this.#services.registry.grpc.attach(this.#call.clientId, this);
       this.#attached = true;
     } catch (error) {
-      // As for a caller that may not come in: a command that says why, then the end.
+      // Same as for an unauthorized client: send the status, then end the stream.
       const status = statusOf(error, this.#call.language);
       this.code = status.code;
       this.#services.probe.telemetryRefused++;
@@ -163,8 +164,8 @@ class TelemetrySession implements ClientStream {
   }
 
   /**
-   * The consumer's group may have other settings now: it is told if they are. The C++ client appends the waits of every
-   * Settings to those that it has, where they have no effect: for them alone it is left to its own next question.
+   * Pushes the Settings if the group's configuration changed them. The C++ SDK appends backoff
+   * steps instead of replacing them, so a change of only the backoff is not pushed to it.
    */
   groupChanged(): void {
     const { probe } = this.#services;
@@ -208,14 +209,14 @@ class TelemetrySession implements ClientStream {
         'PAYLOAD_TOO_LARGE',
         `a command on the Telemetry stream has ${bytes.length} bytes; at most ${limits.maxSettingsBytes} are allowed (setting maxSettingsBytes)`,
       );
-      // We asked for it: the client has done nothing wrong.
+      // An oversized response to our own command fails that command, not the stream.
       if (questions.failed(this.#call.clientId, this, error)) return;
       throw error;
     }
     const command = decodeTelemetryCommand(bytes);
     const { settings } = command;
     if (command.command !== 'settings' || settings === null || settings === undefined) {
-      // Answers to commands that were never sent, or too late, and commands of newer clients.
+      // Ignores unsolicited or late responses, and commands of newer SDKs.
       if (!questions.responded(this.#call.clientId, command)) probe.telemetryIgnored++;
       return;
     }
@@ -292,8 +293,8 @@ function differsBeyondWaits(before: SettingsMessage | null, now: SettingsMessage
 }
 
 /**
- * Checks Settings and takes out what is remembered of a client.
- * @throws MqError by the first thing that is wrong
+ * Validates Settings and extracts what the registry stores.
+ * @throws MqError for the first invalid field
  */
 function describe(
   settings: NonNullable<TelemetryCommand['settings']>,
@@ -326,10 +327,10 @@ function describe(
 }
 
 /**
- * The key of a filter that a client declares; null for one that is wrong, of which the client hears when it receives: every
- * SDK hands that error to its user. Told here, the starts of the Node.js, Go, Python and C++ SDKs wait for ever; only
- * Java's fails with the text.
- * @throws MqError ILLEGAL_FILTER_EXPRESSION to a Java client
+ * The key of a declared filter; null if it is invalid. The client then gets the error from its
+ * first receive, which every SDK reports to the application. An error here would hang the startup
+ * of the Node.js, Go, Python and C++ SDKs; only the Java SDK fails with the text.
+ * @throws MqError ILLEGAL_FILTER_EXPRESSION for a Java client
  */
 function filterKey(
   expression: SubscriptionEntryMessage['expression'],
@@ -344,7 +345,6 @@ function filterKey(
   }
 }
 
-/** A name as the generic codec gives it; an absent one has no name, which no check lets through. */
 function checkClientProperties(properties: Readonly<Record<string, string>>): void {
   const entries = Object.entries(properties);
   let total = 0;

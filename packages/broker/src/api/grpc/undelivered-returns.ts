@@ -13,15 +13,15 @@ import { callOnBehalf, type ApiCall } from '../../cluster/forwarding/api-call.js
 import { methodPath } from './pipeline.js';
 import { groupOf, topicOf, type ApiServices } from '../common/services.js';
 
-/** How messages go back that their client does not have. */
+/** How undelivered messages are released. */
 interface Return {
   readonly invisibleMs: number;
   readonly countsAsAttempt: boolean;
 }
 
-/** The client was gone already: someone else gets them now. */
+/** The client disconnected before the write: redeliver immediately. */
 const NOT_SENT: Return = { invisibleMs: 0, countsAsAttempt: false };
-/** It may be one of them that the client cannot take: without a count, that one would come back for ever. */
+/** A message may itself have broken the response; uncounted, it would be redelivered forever. */
 const CUT_OFF: Return = {
   invisibleMs: consumeLimits.abandonedVisibleAfterMs,
   countsAsAttempt: true,
@@ -29,8 +29,8 @@ const CUT_OFF: Return = {
 const RETURN_TIMEOUT_MS = 5_000;
 
 /**
- * SDKs that make a call again, under the name of its attempt, whenever its answer is lost: the leader gives the messages back
- * then (`ReceiveDeduplicator`). The others do so after a timeout alone, or never.
+ * SDKs that retry with the same attempt id whenever a response is lost; the leader then returns the
+ * same messages (`ReceiveDeduplicator`). Other SDKs retry only after a timeout, or never.
  */
 const REPEATING: ReadonlySet<ClientLanguage> = new Set([
   'JAVA',
@@ -41,8 +41,8 @@ const REPEATING: ReadonlySet<ClientLanguage> = new Set([
 ]);
 
 /**
- * Gives back the messages of a ReceiveMessage answer that its client does not get. That is the part of the replica that the
- * client is connected to, whichever one handed them out.
+ * Releases the messages of a ReceiveMessage response that did not reach the client. Runs on the
+ * replica that the client is connected to, which need not be the leader.
  */
 export class UndeliveredReturns {
   readonly #services: ApiServices;
@@ -50,7 +50,7 @@ export class UndeliveredReturns {
   readonly #request: ReceiveMessageRequest;
   readonly #brokerGroup: string;
 
-  /** @param brokerGroup that the messages are of */
+  /** @param brokerGroup the broker group that stores the messages */
   constructor(
     services: ApiServices,
     call: ApiCall,
@@ -64,9 +64,9 @@ export class UndeliveredReturns {
   }
 
   /**
-   * Settles what becomes of an answer whose last part was handed to its writer.
-   * @param handles of all its messages, in order
-   * @param sent how many of them found the client there
+   * Call after the last part of the response was written.
+   * @param handles the receipt handles of all its messages, in order
+   * @param sent how many messages were written while the client was connected
    */
   settle(handles: readonly string[], sent: number, writer: StreamWriter<Buffer>): void {
     if (sent < handles.length) {
@@ -76,7 +76,7 @@ export class UndeliveredReturns {
     if (sent > 0) this.#watch(sent < handles.length ? handles.slice(0, sent) : handles, writer);
   }
 
-  /** The end of the answer may still wait for the client to read; and what it never read looks like what it did. */
+  /** Watches for a loss after the write: the response may still be buffered or unread. */
   #watch(handles: readonly string[], writer: StreamWriter<Buffer>): void {
     const { autoRenew, attemptId } = this.#request;
     const { context, hops, language } = this.#call;
@@ -88,12 +88,13 @@ export class UndeliveredReturns {
       const sentAtMs = clock.monotonicMs();
       context.watchResponse((loss) => {
         if (loss === 'cut off') cutOff();
-        // A replica does not hang up while it passes answers on: it was killed.
+        // A forwarding replica never closes the connection mid-response, so it was killed.
         else if (autoRenew && (loss === 'broken' || hops > 0))
           this.#lost(handles, inDoubt(clock.monotonicMs() - sentAtMs));
       });
     } else {
-      // Its messages come back after a time that the client chose: not worth a longer watch.
+      // The messages reappear after the client's invisible duration, so a longer watch is not
+      // needed.
       context.signal.addEventListener('abort', cutOff);
     }
   }
@@ -121,7 +122,7 @@ export class UndeliveredReturns {
       forwarder.unary(call, bytes, this.#brokerGroup, atLeader).catch((error: unknown) => {
         logger.debug(
           { error: errorText(error) },
-          'a message could not be given back; it becomes visible in time',
+          'failed to release an undelivered message; it reappears when its lease expires',
         );
       });
     }
@@ -129,8 +130,8 @@ export class UndeliveredReturns {
 }
 
 /**
- * The client may well work on them: they stay hidden for as long as they were at first, and are not prolonged any more. Until
- * they are handed out again their handles are good.
+ * The client may be processing the messages: keep them invisible for the initial duration and stop
+ * renewing. Their receipt handles stay valid until redelivery.
  */
 function inDoubt(ageMs: number): Return {
   const { autoRenewInvisibleMs, abandonedVisibleAfterMs } = consumeLimits;
@@ -138,10 +139,10 @@ function inDoubt(ageMs: number): Return {
   return { invisibleMs, countsAsAttempt: true };
 }
 
-/** Passes the answer of another replica on, and keeps the receipt handles that are in it. */
+/** Forwards another replica's response and collects the receipt handles in it. */
 export class PassingWriter implements StreamWriter<Buffer> {
   readonly handles: string[] = [];
-  /** Of how many of them the client was there. */
+  /** How many messages were written while the client was connected. */
   sent = 0;
   readonly #writer: StreamWriter<Buffer>;
 

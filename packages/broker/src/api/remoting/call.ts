@@ -25,7 +25,7 @@ import { type AdminSource } from '../admin/admin-source.js';
 import { createOnDemand } from '../common/find-topic.js';
 import { type ApiServices } from '../common/services.js';
 
-/** What the classic door works with. */
+/** The dependencies of the remoting handlers. */
 export interface RemotingServices extends ApiServices {
   readonly settings: BrokerSettings;
   readonly live: Pick<LiveSettings, 'recordOf'>;
@@ -37,32 +37,32 @@ export interface RemotingServices extends ApiServices {
   readonly stored: MessageQueries;
   readonly remoting: RemotingFinder;
   readonly owners: OrderlyLockTable;
-  /** As in the messages that this replica stores. */
+  /** The store host that this replica writes into messages. */
   readonly storeHost: StoredHost;
-  /** Level n is at n - 1. */
+  /** The delay of level n is at index n - 1. */
   readonly delayLevelsMs: readonly number[];
-  /** What this server is, and where the others are. */
+  /** Describes this server and its ports, for clients that connected to the wrong one. */
   readonly hint: () => string;
 }
 
-/** One classic request. */
+/** One remoting request. */
 export interface Call {
   readonly request: Frame;
   readonly fields: Values;
   /** `host:port` of the client. */
   readonly peer: string;
-  /** Aborted when the client is gone. */
+  /** Aborted when the client disconnects. */
   readonly signal: CallContext['signal'];
-  /** When it has to be answered, wall clock. */
+  /** The response deadline, in Unix milliseconds. */
   readonly deadlineMs: number;
 }
 
 type Response = FrameContent | Promise<FrameContent>;
 
-/** How one kind of request is answered. What these throw becomes the answer. */
+/** The handler of one request code. A thrown error becomes the response. */
 export type Method =
   | {
-      /** By the replica that the client is connected to. */
+      /** Runs on the replica that the client is connected to. */
       readonly here: (
         services: RemotingServices,
         call: Call,
@@ -70,36 +70,48 @@ export type Method =
       ) => Response;
     }
   | {
-      /** By the leader; maybe more than once, see `Forwarder`. */
+      /** Runs on the leader, possibly more than once; see `Forwarder`. */
       readonly atLeader: (services: RemotingServices, call: Call) => Response;
-      /** First, where the client is connected. @returns fields that the leader shall see with those of the request */
+      /**
+       * Runs before `atLeader`, on the replica that the client is connected to.
+       * @returns fields to add to the request
+       */
       readonly before?: (
         services: RemotingServices,
         call: Call,
         connection: RemotingConnection,
       ) => Frame['fields'] | Promise<Frame['fields']> | void;
-      /** It brings messages, and needs room in memory. */
+      /** The request stores messages, so it always reserves memory. */
       readonly stores?: true;
     };
 
 export type Methods = { readonly [Name in keyof typeof requestCode]?: Method };
 
-/** The client id that messages of this request are stored with: the same when it is passed on once more, and never else. */
+/**
+ * The sender id for deduplication: unique per request, and unchanged when the request is forwarded
+ * again.
+ */
 export function senderOf({ peer, request }: Call, producerGroup = ''): string {
   return remotingSender(producerGroup, `${peer}#${request.opaque}`);
 }
 
-/** Offsets and positions mean something else at another broker group. @throws MqError BAD_REQUEST */
+/**
+ * Rejects a request for another broker group, where offsets and log positions differ.
+ * @throws MqError BAD_REQUEST
+ */
 export function needOwnQueue({ ownGroup }: RemotingServices, { fields }: Call): void {
   const named = fields.text('bname', '');
   if (named === '' || named === ownGroup) return;
   throw new MqError(
     'BAD_REQUEST',
-    `a request for broker group ${named} came to ${ownGroup}: give each an address of its own`,
+    `a request for broker group ${named} reached ${ownGroup}; give each broker group its own address`,
   );
 }
 
-/** The topic that a consumer names. A retry topic has a route before it exists, and is made now: only that needs a promise. */
+/**
+ * The topic of a consumer request. A retry topic is routable before it exists and is created here;
+ * only that case returns a promise.
+ */
 export function consumedTopic(services: RemotingServices, call: Call): string | Promise<string> {
   needOwnQueue(services, call);
   const topic = call.fields.topic();
@@ -108,7 +120,7 @@ export function consumedTopic(services: RemotingServices, call: Call): string | 
   return openGroupTopic(services, group, topic).then(() => topic);
 }
 
-/** The queue that a consumer names, see {@link consumedTopic}. */
+/** The queue of a consumer request; see {@link consumedTopic}. */
 export function consumedQueue(
   services: RemotingServices,
   call: Call,
@@ -120,7 +132,10 @@ export function consumedQueue(
   return topic.then((topic) => ({ group, queueId, topic }));
 }
 
-/** Makes a group and its retry or dead-letter topic, where they are missing. @throws MqError CONSUMER_GROUP_NOT_FOUND */
+/**
+ * Creates a consumer group and its retry or dead-letter topic, if they are missing.
+ * @throws MqError CONSUMER_GROUP_NOT_FOUND
+ */
 export async function openGroupTopic(
   services: RemotingServices,
   group: string,

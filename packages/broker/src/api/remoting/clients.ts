@@ -5,7 +5,7 @@ import { type Membership } from '../../cluster/clients/remoting-clients.js';
 import { type QueueClaim } from '../../cluster/clients/orderly-lock-table.js';
 import { openGroupTopic, type Call, type Methods, type RemotingServices } from './call.js';
 
-/** Who is there, and who owns which queue. */
+/** Heartbeats, consumer group membership, and queue locks for orderly consumption. */
 export const clientMethods: Methods = {
   HEART_BEAT: { here: heartbeat },
   UNREGISTER_CLIENT: {
@@ -45,8 +45,9 @@ export const clientMethods: Methods = {
 };
 
 /**
- * Among whom classic members share the queues out: themselves, and a stand-in for each member of version 5 that reads all their
- * topics. Stand-ins are sorted behind real ids, so the one queue of the retry topic stays with a classic member.
+ * The member list for client-side rebalancing: the remoting members, plus one placeholder per gRPC
+ * member that reads all their topics. Placeholders sort after real ids, so the retry topic's only
+ * queue is always assigned to a remoting member.
  */
 export async function memberIds(
   { remoting, messaging }: RemotingServices,
@@ -78,11 +79,12 @@ async function heartbeat(
   const consumers = body.objects('consumerDataSet').map(membershipOf);
   const producers = body.objects('producerDataSet').map((one) => one.label('groupName'));
   services.registry.remoting.heartbeat(connection, identity, { consumers, producers, sizeBytes });
-  // Consumers send it to every replica. Tools find a group by its retry topic.
+  // Consumers send heartbeats to every replica, so the leader creates the retry topic. Admin tools
+  // discover a group through its retry topic.
   for (const { group, messageModel } of services.messaging.role.writable ? consumers : []) {
     if (messageModel === 'BROADCASTING' || group === TOOLS_GROUP) continue;
     await openGroupTopic(services, group, retryTopic(group)).catch((error: unknown) => {
-      // The client has other groups, and the pulls of this one are told why.
+      // Do not fail the client's other groups; this group's pulls report the error.
       if (!isMqError(error)) throw error;
     });
   }
@@ -115,7 +117,7 @@ function membershipOf(consumer: Values): Membership {
   };
 }
 
-/** @returns also the queues as the client names them */
+/** @returns the claim, and its queues in the client's `MessageQueue` format */
 function claimOf(
   { ownGroup: brokerName }: RemotingServices,
   { request }: Call,

@@ -19,10 +19,10 @@ import { consumedQueue, type Call, type Methods, type RemotingServices } from '.
 import { memberIds } from './clients.js';
 import { remotingFilter, deliver, pollingMs } from './pull.js';
 
-/** Of a POP_CK, the words that clients read; our receipt handle follows them. */
+/** Clients parse the first 8 fields of POP_CK. The receipt handle is appended after them. */
 const HANDLE_AT = 8;
 
-/** Consumers that let the broker share the queues out. POP is what version 5 calls receive: the same leases. */
+/** Server-side rebalancing and POP consumption. POP uses the same leases as gRPC ReceiveMessage. */
 export const popMethods: Methods = {
   QUERY_ASSIGNMENT: { atLeader: assignment },
   POP_MESSAGE: { atLeader: pop },
@@ -68,7 +68,7 @@ async function assignment(services: RemotingServices, { request }: Call): Promis
   if (isShared && mode === 'PULL') {
     const members = (await memberIds(services, body.group())).sort();
     const place = members.indexOf(body.text('clientId'));
-    // It keeps what it has.
+    // The client is not a known member yet. An empty response keeps its current assignment.
     if (place < 0) return jsonResponse({});
     queues = shareOf(queues, place, members.length, body.text('strategyName', 'AVG'));
   }
@@ -77,13 +77,13 @@ async function assignment(services: RemotingServices, { request }: Call): Promis
   });
 }
 
-/** As clients do it themselves: a group may have members of both kinds. */
+/** Mirrors the client's allocation strategies, because a group may mix both rebalancing modes. */
 function shareOf<T>(queues: readonly T[], place: number, members: number, strategy: string): T[] {
   if (strategy === 'AVG_BY_CIRCLE') return queues.filter((_, i) => i % members === place);
   if (strategy !== 'AVG')
     throw new MqError(
       'UNSUPPORTED',
-      `brokers share queues out by AVG or AVG_BY_CIRCLE; for ${strategy}, let the client rebalance`,
+      `server-side rebalancing supports AVG and AVG_BY_CIRCLE; use client-side rebalancing for ${strategy}`,
     );
   const startOf = (i: number): number =>
     i * Math.floor(queues.length / members) + Math.min(i, queues.length % members);
@@ -97,7 +97,7 @@ async function pop(services: RemotingServices, call: Call): Promise<FrameContent
   if (fields.flag('order') && !groupBehavior(services, group).fifo)
     throw new MqError(
       'PRECONDITION_FAILED',
-      `group ${group} does not consume in order; make it one with --fifo`,
+      `group ${group} is not a FIFO group; configure it with --fifo`,
     );
   const messages = await services.messaging.consumers.receive({
     group,
@@ -127,10 +127,10 @@ async function pop(services: RemotingServices, call: Call): Promise<FrameContent
       offset,
       receiptHandle,
     ];
-    // One without room for its handle ends as a dead letter.
+    // A message whose properties have no space for POP_CK is omitted and ends as a dead letter.
     return recordOfDelivery(record, `POP_CK\x01${words.join(' ')}\x02`, deliveryAttempt - 1) ?? [];
   });
-  // Without a startOffsetInfo clients write a POP_CK of their own over ours.
+  // Without `startOffsetInfo`, clients overwrite our POP_CK with their own.
   const response = fieldsResponse({
     popTime,
     invisibleTime,

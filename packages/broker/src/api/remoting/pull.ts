@@ -26,10 +26,13 @@ import {
 
 /** Bits of the field `sysFlag` of a pull. */
 const pullFlag = { COMMITS: 1, WAITS: 2, NAMES_FILTER: 4 } as const;
-/** A new group begins at the first message of a queue that lies within so much log, as RocketMQ's do while it is in memory. */
+/**
+ * A new group starts at offset 0 if the queue's first message is within this distance of the end of
+ * the log. RocketMQ does the same while that message is still in memory.
+ */
 const YOUNG_BYTES = 1024 * 1024 * 1024;
 
-/** Reading queues by offset, and the offsets. */
+/** Pull consumption with long polling, and consumer offsets. */
 export const pullMethods: Methods = {
   PULL_MESSAGE: { before: subscriptionOf, atLeader: pull },
   LITE_PULL_MESSAGE: { before: subscriptionOf, atLeader: pull },
@@ -59,13 +62,16 @@ export function remotingFilter(type: string, expression: string): MessageFilter 
   return parseMessageFilter(type === 'SQL92' ? filterType.SQL : filterType.TAG, expression || '*');
 }
 
-/** How long a call may wait for messages. */
+/** The long polling time: the requested time, capped by the limit and the deadline. */
 export function pollingMs({ clock }: RemotingServices, call: Call, askedMs: number): number {
   const leftMs = call.deadlineMs - clock.wallMs() - consumeLimits.deadlineMarginMs;
   return Math.max(0, Math.min(askedMs, consumeLimits.longPollingMsMax, leftMs));
 }
 
-/** Counts stored messages as handed out. @returns them as classic clients read them */
+/**
+ * Counts the records as delivered.
+ * @returns the records in the format that remoting clients decode
+ */
 export function deliver(
   { probe }: RemotingServices,
   { topic, group }: Omit<GroupQueue, 'queueId'>,
@@ -80,7 +86,10 @@ export function deliver(
   return records.map(recordForRemoting);
 }
 
-/** Most pulls mean the filter of their client's last heartbeat. An older one would pass over messages that it wants now. */
+/**
+ * Finds the filter of a pull that carries none, in the client's last heartbeat. An outdated
+ * subscription is never used: it could skip messages that the client now wants.
+ */
 function subscriptionOf(
   { registry, remoting }: RemotingServices,
   { request, fields, peer }: Call,
@@ -96,7 +105,8 @@ function subscriptionOf(
   });
   const own = membership?.subscriptions.find(fits);
   if (own !== undefined) return fieldsOf(own);
-  // Clients compare tags once more. That of Go says TAG whatever it means.
+  // The Java client filters by tag again, so `*` is safe. The Go client reports TAG even for SQL
+  // filters.
   if (request.language === 'JAVA' && fields.text('expressionType', 'TAG') === 'TAG')
     return { subscription: '*' };
   return remoting.members(group).then((members) => {
@@ -105,7 +115,7 @@ function subscriptionOf(
     if (found !== undefined) return fieldsOf(found);
     throw new MqError(
       'PRECONDITION_FAILED',
-      `it is not known yet how group ${group} subscribes to ${topic}; its next heartbeat tells`,
+      `the subscription of group ${group} to topic ${topic} is not known yet; retry after the next heartbeat`,
     );
   });
 }
@@ -128,7 +138,7 @@ async function pull(services: RemotingServices, call: Call): Promise<FrameConten
     return pullResponse(services, queue, responseCode.PULL_OFFSET_MOVED, resetTo, []);
   if ((flags & pullFlag.COMMITS) !== 0) {
     keptOffsets.commit(queue, fields.integer('commitOffset')).catch((error: unknown) => {
-      // The client commits every few seconds anyway.
+      // A lost commit is harmless: the client commits again every few seconds.
       if (!isMqError(error)) reportUnexpected(services, 'Remoting.PULL_MESSAGE', error);
     });
   }
@@ -174,10 +184,11 @@ async function committedOffset(services: RemotingServices, call: Call): Promise<
   const { consumers, keptOffsets } = services.messaging;
   const queue = await consumedQueue(services, call);
   const offset = await consumers.committedOffset(queue);
-  // Who asks begins here.
+  // The client is about to start from this offset, so a pending reset no longer needs to be
+  // announced.
   keptOffsets.announceReset(queue);
   if (offset !== null) return fieldsResponse({ offset });
-  // Members of version 5 read such a queue from its first message: the client must not choose its end.
+  // gRPC members read a shared queue from its start, so the client must not skip to its end.
   if (services.messaging.shares.isShared(queue))
     return fieldsResponse({ offset: await offsetOf(services, call, { kind: 'beginning' }) });
   if (
@@ -196,7 +207,8 @@ async function commitOffset(services: RemotingServices, call: Call): Promise<Fra
   const offset = call.fields.between('commitOffset', 0, Number.MAX_SAFE_INTEGER);
   const { keptOffsets, shares } = services.messaging;
   shares.used(queue);
-  // With members of version 5 the group may be ahead of this one, which then does not mean to go back.
+  // gRPC members may have advanced the group past this client. A lower offset is then stale, not a
+  // request to rewind.
   await keptOffsets.commit(
     queue,
     offset,
@@ -218,7 +230,9 @@ async function offsetOf(
   );
 }
 
-/** The first message from a time on; with the boundary UPPER the last one through that time. */
+/**
+ * The first offset stored at or after a time; with boundary UPPER, the last one at or before it.
+ */
 async function offsetByTime(services: RemotingServices, call: Call): Promise<FrameContent> {
   const step = call.fields.text('boundaryType', '').toUpperCase() === 'UPPER' ? 1 : 0;
   const offset = await offsetOf(services, call, {

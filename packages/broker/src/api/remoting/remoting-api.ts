@@ -1,3 +1,12 @@
+/*
+ * The remoting API: RocketMQ's 4.x protocol, for its Java and Go clients, `mqadmin` and the
+ * Dashboard. Each request code maps to a `Method` in a file of this folder.
+ *
+ * Any replica accepts any request. A `here` method runs on the replica that holds the connection;
+ * an `atLeader` method is forwarded to the leader and may run more than once after a failover.
+ * Every failure becomes a response code. `node/servers.ts` passes the handler to the RPC server.
+ */
+
 import { errorTable, isMqError, MqError } from '@raftmq/base';
 import { FORWARDED_GROUP_HEADER } from '@raftmq/auth';
 import {
@@ -50,9 +59,9 @@ const METHODS: Methods = {
   ...insightMethods,
   ...statusMethods,
 };
-/** Classic requests name no deadline, and clients wait for 30 s at most. */
+/** Remoting requests carry no deadline. Clients wait at most 30 s. */
 const TIMEOUT_MS = 28_000;
-/** Larger requests need room in memory, whatever they ask for. */
+/** A larger request reserves memory even if it carries no messages. */
 const SMALL_BYTES_MAX = 8 * 1024;
 const RESPONSE_FRAME_PATH = `/${PEER_SERVICE}/AnswerFrame`;
 
@@ -61,7 +70,7 @@ interface Known {
   readonly method: Method;
 }
 
-/** Answers the classic protocol at any replica: what only the leader can answer is passed on to it, as calls of version 5 are. */
+/** Dispatches remoting requests, and forwards those that only the leader can handle. */
 export class RemotingApi {
   readonly #services: RemotingServices;
   readonly #known = new Map<number, Known>();
@@ -72,7 +81,7 @@ export class RemotingApi {
     for (const [name, method] of Object.entries(METHODS)) {
       const code = requestCode[name as keyof Methods];
       const known = { name: `Remoting.${name}`, method };
-      // A compact header has 16 bits for the code.
+      // The binary header format truncates the request code to 16 bits.
       this.#known.set(code, known).set(code & 0xffff, known);
     }
   }
@@ -86,7 +95,7 @@ export class RemotingApi {
     );
   };
 
-  /** This door's part of `raftmq.peer.v1.Peer`. */
+  /** The methods of `raftmq.peer.v1.Peer` that concern remoting clients. */
   peerHandlers(): ProtoHandlers {
     const { registry, remoting, owners } = this.#services;
     return {
@@ -111,7 +120,7 @@ export class RemotingApi {
     };
   }
 
-  /** @param connection null = another replica passed it on */
+  /** @param connection null if another replica forwarded the request */
   async #respond(call: Call, connection: RemotingConnection | null): Promise<FrameContent> {
     const services = this.#services;
     const { clock, probe } = services;
@@ -137,7 +146,7 @@ export class RemotingApi {
         ? error
         : new MqError(
             'INTERNAL_ERROR',
-            'the request failed in an unexpected way; the log of the broker says more',
+            'internal error; see the broker log',
           );
       status = statusOf(failure, 'OTHER').code;
       return failureResponse(failure);
@@ -155,12 +164,12 @@ export class RemotingApi {
     const services = this.#services;
     if ('here' in method) {
       if (connection === null)
-        throw new MqError('BAD_REQUEST', 'this request is not for the leader');
+        throw new MqError('BAD_REQUEST', 'this request type cannot be forwarded');
       return method.here(services, call, connection);
     }
     if (connection === null) return method.atLeader(services, call);
     const more = method.before?.(services, call, connection);
-    // The request is this call's own.
+    // The decoded request belongs to this call, so it is safe to modify.
     if (more !== undefined)
       Object.assign(call.request.fields, more instanceof Promise ? await more : more);
     try {
@@ -212,7 +221,7 @@ export class RemotingApi {
       )
         return { frame: encodeFrame(response) };
     }
-    throw new RpcError('UNAVAILABLE', 'this replica does not lead that group');
+    throw new RpcError('UNAVAILABLE', 'this replica is not the leader of that broker group');
   }
 }
 
@@ -221,7 +230,7 @@ function wholeFrame(bytes: Buffer): Frame {
   if (frame === null)
     throw new MqError(
       'BAD_REQUEST',
-      'what was passed on is too large for a frame, or none; ask for less',
+      'the forwarded request or response is malformed or too large for a frame; request less data',
     );
   return frame;
 }

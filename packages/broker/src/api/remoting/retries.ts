@@ -29,7 +29,7 @@ import {
   type RemotingServices,
 } from './call.js';
 
-/** The first retry waits for this delay level, each further one for the next. */
+/** The delay level of the first retry. Each further retry uses the next level. */
 const FIRST_LEVEL = 3;
 const ORIGIN_ID = 'ORIGIN_MESSAGE_ID';
 const WAITS = [
@@ -39,7 +39,10 @@ const WAITS = [
   propertyName.TIMER_DELIVER_MS,
 ];
 
-/** A classic consumer moves on when it fails with a message: a copy comes later in `%RETRY%group`, or goes to `%DLQ%group`. */
+/**
+ * Consumer retries. A remoting consumer sends a failed message back and continues. The broker
+ * stores a delayed copy in `%RETRY%group`, or a dead letter in `%DLQ%group`.
+ */
 export const retryMethods: Methods = {
   CONSUMER_SEND_MSG_BACK: { atLeader: sendBack, stores: true },
 };
@@ -88,19 +91,23 @@ async function sendBack(services: RemotingServices, call: Call): Promise<FrameCo
   return SUCCESS;
 }
 
-/** The message at a position of the log, as classic clients read it. @throws MqError MESSAGE_NOT_FOUND */
+/**
+ * The message at a commit log position, in the format that remoting clients decode.
+ * @throws MqError MESSAGE_NOT_FOUND
+ */
 export async function recordAt({ stored }: RemotingServices, position: number): Promise<Buffer> {
   const record = await stored.at(position);
   if (record !== null) return recordForRemoting(record);
   throw new MqError(
     'MESSAGE_NOT_FOUND',
-    `no message is at position ${position} of the log, or not any more`,
+    `no message is stored at commit log position ${position}; retention may have deleted it`,
   );
 }
 
 /**
- * Where messages go that a client sends to a group's own topic: orderly consumers do so when they give one up, others when sending
- * it back has failed. Dead letters are marked.
+ * Resolves a direct send to a retry or dead-letter topic, and marks dead letters. Orderly consumers
+ * send directly when they give up on a message; others do when send-back failed.
+ * @returns the topic to store the messages in
  */
 export async function topicOfRetry(
   services: RemotingServices,
@@ -133,7 +140,7 @@ function waitMs(services: RemotingServices, group: string, level: number, retrie
   return delayOfLevel(services.delayLevelsMs, level === 0 ? FIRST_LEVEL + retries - 1 : level);
 }
 
-/** Writes what `raftmq dlq` reads. */
+/** Sets the properties that `raftmq dlq` reads. */
 function markDead(properties: Map<string, string>, attempts: number, reason: string): void {
   for (const name of WAITS) properties.delete(name);
   properties.set(propertyName.DLQ_ORIGIN_TOPIC, properties.get(propertyName.RETRY_TOPIC) ?? '');

@@ -33,14 +33,14 @@ import { admitSend, checkDiskSpace, countStored } from '../common/send-admission
 import { senderOf, type Call, type Method, type Methods, type RemotingServices } from './call.js';
 import { topicOfRetry } from './retries.js';
 
-/** Clients write traces only of messages with a region. */
+/** Clients record message traces only if the response names a region. */
 const REGION = 'DefaultRegion';
 const REPLY_TIMEOUT_MS = 10_000;
 const REPLY_TO = 'REPLY_TO_CLIENT';
 
 const send: Method = { before: noteProducer, atLeader: store, stores: true };
 
-/** What classic producers ask. */
+/** Producer requests: send, request-reply, end transaction and recall. */
 export const sendMethods: Methods = {
   SEND_MESSAGE: send,
   SEND_MESSAGE_V2: send,
@@ -73,12 +73,12 @@ function noteProducer(
 async function store(services: RemotingServices, call: Call): Promise<FrameContent> {
   const { messaging, ownGroup } = services;
   const header = decodeSendHeader(call.request);
-  // At once, and with a code after which clients try another broker group: no leader of this one will take it.
+  // Fail immediately, with a code that makes clients retry at another broker group.
   if (
     !messaging.placement.accepts({ chosenQueueId: chosenQueueOf(header) }) &&
     !isGroupTopic(header.topic)
   )
-    throw new MqError('FORBIDDEN', `broker group ${ownGroup} retires; send to another one`);
+    throw new MqError('FORBIDDEN', `broker group ${ownGroup} is being decommissioned; send to another broker group`);
   const parts = decodeSendParts(header, call.request.body);
   const sender = senderOf(call, header.producerGroup);
   const topic = isGroupTopic(header.topic)
@@ -96,7 +96,7 @@ async function store(services: RemotingServices, call: Call): Promise<FrameConte
   if (type === 'LITE')
     throw new MqError(
       'MESSAGE_PROPERTY_CONFLICT_WITH_TYPE',
-      `topic ${topic} is of type LITE, which needs a client of version 5`,
+      `topic ${topic} is of type LITE, which requires a gRPC (version 5) client`,
     );
   const result = await messaging.sends.send(topic, messages, sender);
   countStored(services, topic, messages, result.outcomes);
@@ -133,7 +133,7 @@ function sentMessage(
     (header.sysFlag & sysFlag.TRANSACTION_MASK) === sysFlag.TRANSACTION_PREPARED &&
     !isGroupTopic(header.topic);
   properties.set('MSG_REGION', REGION);
-  // The reply goes to a topic that is named after it.
+  // The responder derives the reply topic from the cluster name.
   if (properties.has(REPLY_TO)) properties.set('CLUSTER', services.settings.cluster);
   const chosenQueueId = chosenQueueOf(header);
   const message = Object.assign(remotingMessage(part, header, peer, seed), { chosenQueueId });
@@ -142,7 +142,7 @@ function sentMessage(
   if (header.isBatch)
     throw new MqError(
       'MESSAGE_PROPERTY_CONFLICT_WITH_TYPE',
-      'a batch has no delayed or transactional messages; send them one by one',
+      'a batch cannot contain delayed or transactional messages; send them individually',
     );
   if (chosenQueueId !== undefined)
     message.userProperties.push(propertyName.CHOSEN_QUEUE, String(chosenQueueId));
@@ -159,7 +159,7 @@ function decisionWait(
   };
 }
 
-/** null = it goes to its queue at once. */
+/** The delay or delivery time of a message; null for immediate delivery. */
 function timeWait(
   { delayLevelsMs, settings, clock }: RemotingServices,
   header: SendHeader,
@@ -182,12 +182,12 @@ function timeWait(
   return delayMs > 0 ? { delayMs } : null;
 }
 
-/** A negative one counts as 0; null = there is none. */
+/** Reads an integer property. Negative values become 0; null if the property is missing. */
 function numberIn(properties: SendPart['properties'], name: string): number | null {
   const text = properties.get(name);
   if (text === undefined) return null;
   if (Number.isSafeInteger(Number(text))) return Math.max(0, Number(text));
-  throw new MqError('ILLEGAL_DELIVERY_TIME', `the property ${name} has to be a whole number`);
+  throw new MqError('ILLEGAL_DELIVERY_TIME', `the property ${name} must be an integer`);
 }
 
 function sendResponse(
@@ -199,7 +199,7 @@ function sendResponse(
   const first = messages[0]!;
   const outcome = outcomes?.[0];
   if (outcome !== undefined && outcome.error !== null) throw outcome.error as Error;
-  // What waits has no place in a queue yet.
+  // Delayed and half messages have no queue position yet.
   const waits = (first.messageType ?? first.delayMs ?? first.deliveryTimestampMs) !== undefined;
   let known: readonly (number | undefined)[] = [];
   if (!waits)
@@ -222,7 +222,7 @@ function sendResponse(
   return { code: responseCode.SUCCESS, fields };
 }
 
-/** Clients read the broker group out of a handle: ours is the last word in one of their form. */
+/** Clients parse the broker name from a recall handle, so ours is wrapped in RocketMQ's format. */
 async function recall({ messaging }: RemotingServices, { fields }: Call): Promise<FrameContent> {
   const handle = Buffer.from(fields.text('recallHandle'), 'base64url')
     .toString()
@@ -247,7 +247,7 @@ async function endTransaction(
   ) {
     throw new MqError(
       'INVALID_TRANSACTION_ID',
-      `this producer group has no open transaction ${messageId}; the first decision stands`,
+      `this producer group has no open transaction ${messageId}; it may already be committed or rolled back`,
     );
   }
   const source = fields.flag('fromTransactionCheck')
@@ -263,7 +263,7 @@ async function endTransaction(
   return SUCCESS;
 }
 
-/** A reply goes to the client that waits for it, and is not stored. */
+/** Request-reply: pushes the reply to the waiting client without storing it. */
 async function reply(
   { remoting, clock, storeHost }: RemotingServices,
   { request, peer }: Call,
@@ -297,7 +297,7 @@ async function reply(
   if (response?.code !== responseCode.SUCCESS)
     throw new MqError(
       'PRECONDITION_FAILED',
-      `the reply did not reach client ${name}: it is not connected to this broker group, or does not answer`,
+      `the reply did not reach client ${name}: it is not connected to this broker group, or did not respond`,
     );
   return fieldsResponse({ msgId: encodeOffsetMessageId(storeHost, 0), queueId, queueOffset: 0 });
 }

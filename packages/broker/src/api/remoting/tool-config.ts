@@ -20,7 +20,7 @@ import { groupBehavior } from '../common/services.js';
 import { openGroupTopic, type Call, type Methods, type RemotingServices } from './call.js';
 
 const HOUR_MS = 3_600_000;
-/** Settings that change while a broker runs, by RocketMQ's names. */
+/** Maps RocketMQ's names to the settings that can change at run time. */
 const OUR_NAMES = new Map<string, keyof RemotingServices['settings']>([
   ['autoCreateTopicEnable', 'autoCreateTopic'],
   ['autoCreateSubscriptionGroup', 'autoCreateGroup'],
@@ -30,7 +30,10 @@ const OUR_NAMES = new Map<string, keyof RemotingServices['settings']>([
   ['transactionCheckMax', 'transactionCheckMax'],
 ]);
 
-/** Tools that make, change, show and delete topics and groups. Deleting what is not there succeeds: they ask every broker group. */
+/**
+ * Admin requests for topics, consumer groups and settings. Deleting something that does not exist
+ * succeeds, because tools send the request to every broker group.
+ */
 export const configMethods: Methods = {
   UPDATE_AND_CREATE_TOPIC: { atLeader: putTopic },
   DELETE_TOPIC_IN_BROKER: {
@@ -110,7 +113,7 @@ async function putGroup(services: RemotingServices, { request }: Call): Promise<
     consumeEnabled: body.flag('consumeEnable', true),
     maxAttempts: 1 + body.between('retryMaxTimes', 0, MAX_ATTEMPTS_MAX - 1, old.maxAttempts - 1),
   });
-  // Tools find a group by its retry topic.
+  // Admin tools discover a group through its retry topic.
   await openGroupTopic(services, old.name, retryTopic(old.name));
   return SUCCESS;
 }
@@ -119,11 +122,11 @@ async function putMode({ messaging }: RemotingServices, { request }: Call): Prom
   const body = Values.ofJson(request.body);
   const [group, topic, mode] = [body.group(), body.topic(), body.word('mode', ['PULL', 'POP'])];
   if (mode !== 'PULL' && mode !== 'POP')
-    throw new MqError('BAD_REQUEST', 'the mode is PULL or POP');
+    throw new MqError('BAD_REQUEST', 'the mode must be PULL or POP');
   if (isGroupTopic(topic))
     throw new MqError(
       'FORBIDDEN',
-      'retries and dead letters are always pulled; name the topic itself',
+      'retry and dead-letter topics always use PULL mode; specify the original topic',
     );
   const { metadata, cluster } = messaging;
   if (metadata.topic(topic) === null && metadata.clusterTopic(topic) === null) throw noTopic(topic);
@@ -148,7 +151,7 @@ function topicConfig(
     readQueueNums: messaging.metadata.readQueues(name),
     writeQueueNums: queues,
     perm: permission,
-    // The Dashboard lists no topic of type MIXED.
+    // The Dashboard hides topics of type MIXED.
     attributes: { 'message.type': type === 'MIXED' ? 'UNSPECIFIED' : type },
   };
 }
@@ -162,7 +165,7 @@ function groupConfig({ name, fifo, maxAttempts, consumeEnabled = true }: GroupCo
   };
 }
 
-/** The settings that RocketMQ has too, by its names. */
+/** The settings that have a RocketMQ equivalent, under RocketMQ's names. */
 function brokerConfig({ settings, messaging }: RemotingServices): FrameContent {
   const { namesrvAddr, flushDiskType, messageDelayLevel, defaultMessageRequestMode } = settings;
   const leads = messaging.role.writable;
@@ -184,7 +187,7 @@ function brokerConfig({ settings, messaging }: RemotingServices): FrameContent {
   });
 }
 
-/** For the whole cluster; by RocketMQ's name or by ours. */
+/** Changes a setting for the whole cluster. Accepts RocketMQ's name or RaftMQ's. */
 async function putSetting(
   { live, messaging }: RemotingServices,
   { request: { body } }: Call,

@@ -20,7 +20,7 @@ import { rateOf } from './tool-status.js';
 
 const RELAY_TIMEOUT_MS = 10_000;
 
-/** Tools that look at queues, groups, clients and messages, and move groups. */
+/** Admin requests that inspect queues, consumer groups, clients and messages, or reset offsets. */
 export const insightMethods: Methods = {
   GET_TOPIC_STATS_INFO: { atLeader: topicStats },
   GET_CONSUME_STATS: { atLeader: consumeStats },
@@ -51,7 +51,9 @@ export const insightMethods: Methods = {
 
 type QueueRow = readonly [topic: string, queueId: number, value: unknown];
 
-/** Its keys are objects, which JSON does not allow: tools read nothing else. */
+/**
+ * Writes fastjson's map format, whose keys are objects. It is not valid JSON, but tools require it.
+ */
 function offsetTable(
   { ownGroup: brokerName }: RemotingServices,
   rows: readonly QueueRow[],
@@ -176,7 +178,7 @@ async function consumerConnections(
   if (members.length === 0)
     return {
       code: responseCode.CONSUMER_NOT_ONLINE,
-      remark: `no classic member of group ${fields.group()} is connected`,
+      remark: `no remoting member of group ${fields.group()} is connected`,
     };
   const { consumeType, messageModel, consumeFromWhere, subscriptions } = members[0]!;
   const subscriptionTable = Object.fromEntries(
@@ -223,7 +225,7 @@ function allProducers({ registry }: RemotingServices): FrameContent {
   return jsonResponse({ data: Object.fromEntries(groups) });
 }
 
-/** Asks the member that the call names, and gives its answer as it is. */
+/** Relays a request to the consumer that the call names, and returns its response unchanged. */
 async function relay(
   { remoting }: RemotingServices,
   { fields }: Call,
@@ -240,7 +242,7 @@ async function relay(
   return (
     response ?? {
       code: responseCode.CONSUME_MSG_TIMEOUT,
-      remark: `client ${id} did not answer within ${RELAY_TIMEOUT_MS} ms`,
+      remark: `client ${id} did not respond within ${RELAY_TIMEOUT_MS} ms`,
     }
   );
 }
@@ -248,7 +250,7 @@ async function relay(
 async function consumeDirectly(services: RemotingServices, call: Call): Promise<FrameContent> {
   const place = decodeOffsetMessageId(call.fields.text('msgId'));
   if (place === null)
-    throw new MqError('ILLEGAL_MESSAGE_ID', 'msgId has to be an offset message id');
+    throw new MqError('ILLEGAL_MESSAGE_ID', 'msgId must be an offset message id');
   const { code, fields } = call.request;
   return relay(services, call, {
     code,

@@ -5,7 +5,10 @@ import { TIMER_RATE_WINDOW } from '../../leader/timers/probe.js';
 import { BROKER_WINDOWS, DAY, HOUR, MINUTE, type Traffic } from '../common/traffic.js';
 import { type Call, type Methods, type RemotingServices } from './call.js';
 
-/** Queues, locks and buffers of RocketMQ's threads. There are none here, and tools fail without these figures. */
+/**
+ * Statistics of RocketMQ's thread pools, locks and buffers. RaftMQ has none, but tools fail without
+ * the keys.
+ */
 const NO_SUCH_PARTS = ['send', 'pull', 'litePull', 'ack', 'query']
   .flatMap((pool) =>
     ['Size', 'Capacity', 'HeadWaitTimeMills'].map((figure) => `${pool}ThreadPoolQueue${figure}`),
@@ -13,7 +16,7 @@ const NO_SUCH_PARTS = ['send', 'pull', 'litePull', 'ack', 'query']
   .concat('pageCacheLockTimeMills', 'timerReadBehind', 'timerOffsetBehind', 'dispatchMaxBuffer')
   .concat('EndTransactionQueueSize', 'EndTransactionThreadPoolQueueCapacity')
   .concat('remainTransientStoreBufferNumbs', 'startAcceptSendRequestTimeStamp');
-/** Figures that are not measured here, and that the exporter fails without. */
+/** Statistics that RaftMQ does not measure, but the exporter requires. */
 const NOT_MEASURED = {
   putMessageDistributeTime: 'null',
   getMessageEntireTimeMax: 0,
@@ -28,7 +31,7 @@ type MeterOf = (traffic: Traffic, topic: string, group: string) => Meter | undef
 const ofTopic: MeterOf = (traffic, topic) => traffic.topic(topic)?.sent;
 const ofReader: MeterOf = (traffic, topic, group) => traffic.reader(topic, group)?.received;
 
-/** RocketMQ's statistics by their names. Their keys are `topic`, `topic@group`, or the name of the cluster. */
+/** RocketMQ's statistics by name. The key is `topic`, `topic@group` or the cluster name. */
 const STATISTICS = new Map<string, readonly [MeterOf, Figure]>([
   ['TOPIC_PUT_NUMS', [ofTopic, 'messages']],
   ['TOPIC_PUT_SIZE', [ofTopic, 'sizeBytes']],
@@ -42,14 +45,14 @@ const STATISTICS = new Map<string, readonly [MeterOf, Figure]>([
   ['BROKER_GET_NUMS', [({ received }) => received, 'messages']],
 ]);
 
-/** Tools that look at one replica. */
+/** Admin requests for the statistics and replication status of one replica. */
 export const statusMethods: Methods = {
   GET_BROKER_RUNTIME_INFO: { here: runtimeInfo },
   VIEW_BROKER_STATS_DATA: { here: statistics },
   GET_BROKER_HA_STATUS: { here: haStatus },
 };
 
-/** Per second. */
+/** The rate per second within a window. */
 export function rateOf(
   meter: Meter | undefined,
   window: MeterWindow,
@@ -65,11 +68,11 @@ function statistics({ probe, clock }: RemotingServices, { fields }: Call): Frame
   const [topic = '', group = ''] = key.split('@', 2);
   const [meterOf, figure] = STATISTICS.get(name) ?? [];
   const meter = meterOf?.(probe.traffic, topic, group);
-  // Tools look for the beginning of this text.
+  // Tools match the beginning of this text.
   if (meter === undefined || figure === undefined || meter.calls === 0)
     throw new MqError(
       'PRECONDITION_FAILED',
-      `The stats <${name}> <${key}> not exist: this replica has counted nothing of the kind`,
+      `The stats <${name}> <${key}> not exist: this replica has recorded no such traffic`,
     );
   const show = (window: MeterWindow): object => {
     const { calls, seconds, [figure]: sum } = meter.within(window, clock.wallMs());
@@ -126,7 +129,7 @@ function trafficInfo(
   return {
     putTps: rates('messages', sent),
     getTransferredTps: rates('messages', received),
-    // As tools of version 4 spell it.
+    // The misspelled key that 4.x tools read.
     getTransferedTps: rates('messages', received),
     getFoundTps: rates('calls', received),
     getMissTps: rates('calls', missed),
@@ -152,7 +155,7 @@ function gibText(sizeBytes: number): string {
   return `${(sizeBytes / 2 ** 30).toFixed(1)} GiB`;
 }
 
-/** Its offsets count entries of the log, where RocketMQ's count bytes. */
+/** The replication status. Offsets are Raft log indexes; in RocketMQ they are byte positions. */
 function haStatus({ admin, messaging }: RemotingServices): FrameContent {
   const { lastIndex, commitIndex, leaderId, peers, peersConnected } = admin.raft.status();
   const addressOf = (id: number | null): string =>
