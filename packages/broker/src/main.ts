@@ -17,17 +17,21 @@ import { brokerSettings, checkBrokerSettings, type BrokerSettings } from './conf
 const EXIT_FAILED = 1;
 const EXIT_USAGE = 2;
 const EXIT_ASSERTION = 70;
-/** fdatasync and RocksDB share these threads; with the runtime's 4 a slow checkpoint would hold up the log. */
+/**
+ * fdatasync and RocksDB share the libuv pool. With the default 4 threads, a slow checkpoint would
+ * stall the log.
+ */
 const THREADS_PER_GROUP = 8;
 const READY_LOOK_MS = 20;
 
 /**
- * Runs one replica of a broker group in the foreground until SIGTERM, SIGINT or SIGHUP, which stop it cleanly; a later
- * signal ends the process at once. Prints one JSON line on stdout when `/readyz` answers 200 for the first time:
- * `{"ready":true,"grpcPort":8081,"metricsPort":5557,"pid":1}`. With the setting `groups`, all that for each of them.
- * @param argv the words behind `raftmq broker`
- * @returns the exit code: 0 stopped, removed from its group, or printed, 1 cannot serve, 2 wrong usage. A failed disk ends the process with 1, a
- *   failed assertion with 70.
+ * Runs a replica in the foreground until SIGTERM, SIGINT or SIGHUP starts a graceful shutdown; a
+ * second signal exits immediately. Prints one JSON line on stdout when the replica first becomes
+ * ready: `{"ready":true,"grpcPort":8081,"metricsPort":5557,"pid":1}`. With the setting `groups`,
+ * does so for each broker group.
+ * @param argv the arguments after `raftmq broker`
+ * @returns the exit code: 0 after a shutdown, a removal from the group, or help; 1 if the start
+ *   failed; 2 for a usage error. A disk failure exits with 1, a failed assertion with 70.
  */
 export async function main(argv: readonly string[]): Promise<number> {
   let command: CommandLine<typeof brokerSettings>;
@@ -69,9 +73,10 @@ async function run(
   process.on('uncaughtException', dieOf('uncaught exception'));
   process.on('unhandledRejection', dieOf('unhandled rejection'));
   GcTuner.start();
-  // Takes a tenth of a second, which else all clients wait when the first of them opens its stream.
+  // Loading the codec takes 100 ms, which would otherwise block the first Telemetry stream and all
+  // other clients.
   telemetryCommandCodec();
-  const onFatal = dieOf('the replica cannot go on');
+  const onFatal = dieOf('fatal replica error');
   let ports: Pick<BrokerSettings, 'grpcPort' | 'metricsPort'> | null = null;
   let wasReady = false;
   for (;;) {
@@ -105,11 +110,11 @@ async function run(
       const ready = { ready: true, grpcPort, metricsPort, pid: process.pid };
       process.stdout.write(`${JSON.stringify(ready)}\n`);
     }, READY_LOOK_MS);
-    // With another replica's state it starts anew where it was, whatever ports it was given.
+    // After a snapshot install, restart on the same ports, even if they were chosen dynamically.
     ports = { grpcPort, metricsPort };
     const signal = await Promise.race([signalled, installed, dismissed]);
     clearInterval(readyWatch);
-    logger.info({ signal }, signal === null ? 'starting anew' : 'stopping');
+    logger.info({ signal }, signal === null ? 'restarting after snapshot install' : 'stopping');
     await broker.stop();
     if (signal === null) continue;
     logger.info({}, 'stopped');
@@ -118,8 +123,8 @@ async function run(
 }
 
 /**
- * Ends the process where it stands. Nothing acknowledged depends on a clean end, and after a failed disk or assertion
- * nothing more may be acknowledged.
+ * Exits immediately. Acknowledged data does not depend on a clean shutdown, and nothing may be
+ * acknowledged after a disk failure or a failed assertion.
  */
 function die(logger: Logger, what: string, error: unknown): void {
   const stack = error instanceof Error ? error.stack : undefined;

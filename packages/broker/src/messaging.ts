@@ -23,7 +23,9 @@ export function notAllowed(name: string, operation: 'readable' | 'writable'): Mq
   );
 }
 
-/** A topic of this broker group; rows of the replicated state. Names are full names (`namespace%name` with a namespace). */
+/**
+ * A topic of this broker group, in the replicated state. Names are full names (`namespace%name`).
+ */
 export interface TopicConfig {
   readonly name: string;
   readonly type: TopicType;
@@ -32,7 +34,7 @@ export interface TopicConfig {
   readonly permission: number;
 }
 
-/** Where one replica answers clients. */
+/** The client address of one replica. */
 export interface ReplicaAddress {
   readonly nodeId: number;
   readonly host: string;
@@ -54,11 +56,11 @@ export interface ClusterTopic {
   readonly brokerGroups: readonly string[] | null;
 }
 
-/** What a change of a topic is for the other broker groups. */
+/** How a topic change applies to the other broker groups. */
 export interface TopicReach {
-  /** Its queues are on this one only, and where they are already. */
+  /** Create queues only at this broker group; existing queues elsewhere are kept. */
   readonly here?: boolean;
-  /** Made by its first use: one that somebody made elsewhere wins. */
+  /** Auto-created: a topic of the same name that was created elsewhere takes precedence. */
   readonly onDemand?: boolean;
 }
 
@@ -69,15 +71,17 @@ export interface GroupConfig {
   readonly fifo: boolean;
   /** Deliveries before the dead-letter queue, the first one counted: 1 + retries. */
   readonly maxAttempts: number;
-  /** Left out: RocketMQ's list of waits. */
+  /** Default: RocketMQ's list of retry delays. */
   readonly retryPolicy?: RetryPolicy;
   /** Where the group begins in a topic that it reads for the first time. Left out: at its first message. */
   readonly consumeFrom?: ConsumeFrom;
-  /** false = paused: nothing is handed out, polls are held. Left out: true. */
+  /** false = paused: nothing is delivered and polls keep waiting. Default: true. */
   readonly consumeEnabled?: boolean;
 }
 
-/** `last`: behind what is there when the group comes; `timestamp`: at the first message stored then or later. */
+/**
+ * `last`: after the newest message when the group first reads; `timestamp`: from that store time.
+ */
 export type ConsumeFrom =
   | { readonly kind: 'first' }
   | { readonly kind: 'last' }
@@ -91,10 +95,10 @@ export interface GroupQueue {
 }
 
 export interface PullRequest extends GroupQueue {
-  /** Of the first message wanted. */
+  /** The offset of the first message to read. */
   readonly offset: number;
   readonly batchSize: number;
-  /** Longest time to hold the call when there is nothing; 0 answers at once. */
+  /** The long polling time; 0 responds immediately. */
   readonly pollingMs: number;
   readonly filter: MessageFilter;
   /** Aborted when the caller is gone. */
@@ -102,9 +106,12 @@ export interface PullRequest extends GroupQueue {
 }
 
 export interface PullResult {
-  /** Stored messages, classic layout, ascending; views, valid until the answer is encoded. Empty: nothing in time. */
+  /**
+   * Stored records by ascending offset; empty on timeout. Views, valid until the response is
+   * encoded.
+   */
   readonly records: readonly Buffer[];
-  /** Where the next pull goes on: behind the last message looked at. */
+  /** The offset for the next pull: after the last message examined. */
   readonly nextOffset: number;
   /** The offset asked for is not in the queue; `nextOffset` is the nearest one that is. */
   readonly misplaced: 'before' | 'behind' | null;
@@ -138,17 +145,20 @@ export interface ResetQueue {
   readonly after: number;
 }
 
-/** A message as a door hands it over. */
+/** A message as an API passes it to the leader. */
 export interface SentMessage extends PublishMessage {
   /** Its topic has to take this type. Left out: any topic will do. */
   readonly messageType?: MessageType;
-  /** When it shall be delivered, Unix milliseconds; may lie in the past. Null or left out: at once. */
+  /** The delivery time in Unix milliseconds; may be in the past. Default: immediately. */
   readonly deliveryTimestampMs?: number | null;
-  /** Instead of a time: it waits for so long from now on. Left out: 0. */
+  /** A delay from now, as an alternative to a delivery time. Default: 0. */
   readonly delayMs?: number;
-  /** The queue that its sender chose, the same for all of a call; the last one, if the topic has fewer. Left out: any. */
+  /**
+   * The queue that the producer selected, equal within a request and capped at the last queue.
+   * Default: any.
+   */
   readonly chosenQueueId?: number | undefined;
-  /** Of a transactional message: time until producers are asked for the first time; null or left out: as the settings say. */
+  /** For a half message: the time until the first transaction check. Default: from the settings. */
   readonly transactionRecoveryMs?: number | null;
 }
 
@@ -158,19 +168,19 @@ export interface SendResult {
   readonly queueId: number;
   /** Of the first message; the others follow without a gap, unless there are outcomes. */
   readonly firstQueueOffset: number;
-  /** One for each message, in order; null = this call stored all of them in one queue, one behind the other. */
+  /** One per message, in order; null if this call stored all of them consecutively in one queue. */
   readonly outcomes: readonly SendOutcome[] | null;
 }
 
 /** What became of one message. */
 export interface SendOutcome {
-  /** In its queue; of a transactional message, its number. 0 for one that waits for its time, or was not stored. */
+  /** The queue offset, or a half message's sequence number. 0 if delayed or not stored. */
   readonly offset: number;
   /** '' unless the message waits for its time. */
   readonly recallHandle: string;
   /** Of a transactional message. */
   readonly transactionId?: string;
-  /** Consumers get one message more because of this call: it had not been stored before, and waits for no decision. */
+  /** The message is new to consumers: it is neither a duplicate nor a half message. */
   readonly isNew: boolean;
   /** Why it was not stored; null when it was. */
   readonly error: unknown;
@@ -183,32 +193,34 @@ export interface ReceiveRequest {
   readonly queueId: number | null;
   readonly batchSize: number;
   readonly invisibleMs: number;
-  /** The lease is prolonged while the client lives. */
+  /** The lease is renewed while the client is alive. */
   readonly autoRenew: boolean;
   readonly clientId: string;
-  /** Longest time to hold the call when there is nothing; 0 answers at once. */
+  /** The long polling time; 0 responds immediately. */
   readonly pollingMs: number;
   readonly filter: MessageFilter;
   readonly attemptId: string | null;
   /**
-   * How long ago the call came to the first replica; 0 when absent. Of two calls of one attempt the younger one has someone
-   * who listens, also when the older one, held back on its way, comes after it.
+   * The time since the call reached the first replica; default 0. Of two calls with the same
+   * attempt id, the client is waiting for the newer one, even if the older one arrives later.
    */
   readonly ageMs?: number;
-  /** The caller is a classic member, which is in the member list under its own name and reads `%RETRY%group` itself. */
+  /**
+   * The caller is a remoting consumer, which is in the member list and reads `%RETRY%group` itself.
+   */
   readonly isRemoting?: true;
   /** Aborted when the caller is gone: what it would have got stays visible. */
   readonly signal: CancelSignal;
 }
 
 export interface DeliveredMessage {
-  /** The stored message, classic layout; a view, valid until the answer is encoded. */
+  /** The stored record; a view, valid until the response is encoded. */
   readonly record: Buffer;
   readonly receiptHandle: string;
   /** From 1. */
   readonly deliveryAttempt: number;
   readonly invisibleMs: number;
-  /** Of a classic retry that failed in another topic of the group than the one asked for. */
+  /** Set for a remoting retry whose original topic differs from the requested one. */
   readonly topic?: string;
 }
 
@@ -218,10 +230,11 @@ export interface AckTarget {
 }
 
 /**
- * What the group's leader does for clients, a part for each job. Every method that changes something goes through the log
- * and settles when the change is committed and applied; it rejects with MqError: TOO_MANY_REQUESTS at a limit,
- * HA_NOT_AVAILABLE when leadership is lost before the outcome is known to have failed, REQUEST_TIMEOUT when it stays unknown.
- * On a replica that is not a writable leader every such method rejects with HA_NOT_AVAILABLE: callers forward instead.
+ * The leader's operations, as the APIs see them. A write goes through the Raft log and settles when
+ * it is committed and applied. It rejects with MqError TOO_MANY_REQUESTS at a limit,
+ * HA_NOT_AVAILABLE if it is known to have failed because leadership was lost, or REQUEST_TIMEOUT if
+ * the outcome is unknown. On any replica but a writable leader it rejects with HA_NOT_AVAILABLE,
+ * and the caller forwards the request.
  */
 export interface Messaging {
   readonly role: RoleStatus;
@@ -238,11 +251,11 @@ export interface Metadata {
   topic(name: string): TopicConfig | null;
   topics(): Iterable<TopicConfig>;
   /**
-   * Queues of a topic for consumers. Those from `TopicConfig.queues` on are on their way out: they take nothing new, and go when
-   * every consumer group of the topic has finished them, or retention has taken what they held.
+   * The number of readable queues. Those from `TopicConfig.queues` up are draining: they accept no
+   * sends, and disappear when every consumer group has finished them or retention has emptied them.
    */
   readQueues(name: string): number;
-  /** Topics that have, or had, such queues. */
+  /** Topics that have, or had, draining queues. */
   topicsWithFewerQueues(): Iterable<string>;
   group(name: string): GroupConfig | null;
   groups(): Iterable<GroupConfig>;
@@ -253,7 +266,10 @@ export interface Metadata {
   brokerGroupState(brokerGroup: string): BrokerGroupState;
   /** Broker groups of the cluster, also those that are down; none before this one has met any. */
   brokerGroups(): readonly KnownBrokerGroup[];
-  /** One that is gone for good. @throws MqError BAD_REQUEST when it is not known */
+  /**
+   * Removes a permanently lost broker group.
+   * @throws MqError BAD_REQUEST if it is unknown
+   */
   forgetBrokerGroup(name: string): Promise<void>;
   putTopic(topic: TopicConfig, reach?: TopicReach): Promise<void>;
   deleteTopic(name: string): Promise<void>;
@@ -261,29 +277,31 @@ export interface Metadata {
   deleteGroup(name: string): Promise<void>;
 }
 
-/** Takes messages in. */
+/** Stores messages. */
 export interface SendMessaging {
   /**
-   * Stores the messages of one call. Those that belong into one queue, by message group, lite topic or priority, get there
-   * in their order, in one entry; those with a delivery time wait for it; transactional ones wait for a decision, all of a
-   * call or none. A message that was stored lately is not stored again: its place is the answer.
-   * @param clientId who will be asked about transactional messages first
-   * @throws MqError when nothing was stored, for one reason; TOPIC_NOT_FOUND, FORBIDDEN, MESSAGE_PROPERTY_CONFLICT_WITH_TYPE
-   *   and LITE_TOPIC_QUOTA_EXCEEDED among others
+   * Stores the messages of one request. Messages for the same queue (by message group, lite topic
+   * or priority) are stored in order, in one entry. Delayed messages wait for their delivery time.
+   * Half messages are stored all or none. A recent duplicate is not stored again; the result has
+   * its original offset.
+   * @param clientId the producer that gets transaction checks first
+   * @throws MqError if nothing was stored, such as TOPIC_NOT_FOUND, FORBIDDEN,
+   *   MESSAGE_PROPERTY_CONFLICT_WITH_TYPE or LITE_TOPIC_QUOTA_EXCEEDED
    */
   send(topic: string, messages: readonly SentMessage[], clientId?: string): Promise<SendResult>;
 }
 
-/** Messages that wait for their time. */
+/** Delayed (timer) messages. */
 export interface TimerMessaging {
   /**
-   * Takes back a message that waits for its time.
-   * @returns its message id; rejects with RECALL_FAILED for what is no handle, or was delivered
+   * Cancels a delayed message.
+   * @returns its message id
+   * @throws MqError RECALL_FAILED if the handle is invalid or the message was already delivered
    */
   recall(topic: string, handle: string): Promise<string>;
 }
 
-/** Reads topics for consumer groups, and moves groups in them. */
+/** Consumption and consumer offsets. */
 export interface ConsumerMessaging {
   /** [] when nothing came in time. Creates the group with defaults on first use. */
   receive(request: ReceiveRequest): Promise<readonly DeliveredMessage[]>;
@@ -291,33 +309,38 @@ export interface ConsumerMessaging {
   pull(request: PullRequest): Promise<PullResult>;
   /** Sets which lite topics of a topic of type LITE a client takes from. Creates the group with defaults on first use. */
   syncLiteSubscription(change: LiteSubscriptionChange): Promise<void>;
-  /** The client said goodbye or expired: what auto-renew held for it becomes visible after 1 s. */
+  /** The client terminated or expired: its auto-renewed messages become visible after 1 s. */
   clientGone(clientId: string, group: string | null): void;
   /**
    * The client's connections broke. If this leader has not heard of it for so long either, what auto-renew held for it becomes
    * visible after 1 s.
    */
   clientLost(clientId: string, silenceMs: number): void;
-  /** The client was heard of: its auto-renewed leases live on. */
+  /** Records a heartbeat, which keeps the client's auto-renewed leases alive. */
   clientSeen(clientId: string): void;
   /**
-   * Everything below `offset` is consumed: it counts as acknowledged, whoever holds it. Never moves a group back.
-   * @returns the group's committed offset now: `offset`, or a later one that it had already
-   * @throws MqError ILLEGAL_OFFSET beyond the queue
+   * Acknowledges everything below `offset`, including messages leased to other clients. Never moves
+   * a group back.
+   * @returns the committed offset: `offset`, or a higher one that the group already had
+   * @throws MqError ILLEGAL_OFFSET beyond the end of the queue
    */
   updateOffset(queue: GroupQueue, offset: number): Promise<number>;
   /**
-   * The committed offset; null when the group has none in this queue. Never one from before the call: a leader that was
-   * replaced, and does not know yet, has no answer.
+   * The committed offset; null if the group has none in this queue. The read is linearizable: a
+   * deposed leader fails instead of returning a stale offset.
    * @throws MqError as {@link queryOffset}
    */
   committedOffset(queue: GroupQueue): Promise<number | null>;
-  /** As new as {@link committedOffset}. @throws MqError TOPIC_NOT_FOUND, FORBIDDEN for a queue that does not exist */
+  /**
+   * A linearizable read of a queue offset.
+   * @throws MqError TOPIC_NOT_FOUND; FORBIDDEN for a queue that does not exist
+   */
   queryOffset(topic: string, queueId: number, query: OffsetQuery): Promise<number>;
   /**
-   * Puts a group somewhere else, also back: what it holds is dropped, and its receipt handles are void.
-   * @param queueId one queue, or null for all of the topic
-   * @param dryRun only says what would be done
+   * Resets a group's offsets, forward or backward. Drops its leases and invalidates its receipt
+   * handles.
+   * @param queueId one queue, or null for all queues of the topic
+   * @param dryRun only report the effect
    */
   resetOffset(
     group: string,
@@ -328,7 +351,7 @@ export interface ConsumerMessaging {
   ): Promise<readonly ResetQueue[]>;
 }
 
-/** Answers about messages that were handed out, by their receipt handles. */
+/** Operations on delivered messages, by receipt handle. */
 export interface ReceiptMessaging {
   /** One entry per target, in order: null = acknowledged. */
   ack(
@@ -364,13 +387,13 @@ export interface TransactionStatus {
   readonly clientId: string;
   readonly bodySizeBytes: number;
   readonly storedAtMs: number;
-  /** Times that producers were asked. */
+  /** The number of transaction checks so far. */
   readonly checks: number;
   /** null when it is over, or parked. */
   readonly nextCheckAtMs: number | null;
   readonly parkedAtMs: number | null;
   readonly decidedAtMs: number | null;
-  /** Decided in answer to a check. */
+  /** Decided in response to a transaction check. */
   readonly decidedByCheck: boolean;
 }
 
@@ -386,10 +409,10 @@ export interface TransactionFilter {
 /** Messages whose delivery waits for a decision of their producer. */
 export interface TransactionMessaging {
   /**
-   * Decides. The first decision stands: the same one again succeeds without effect.
-   * @param source wire number of TransactionSource
-   * @returns bytes of the body that became visible just now; 0 when none did
-   * @throws MqError INVALID_TRANSACTION_ID for an id that is not known, or after the contrary decision
+   * Commits or rolls back. The first decision is final; repeating it succeeds without effect.
+   * @param source a number of TransactionSource
+   * @returns the size of the body that this call made visible, or 0
+   * @throws MqError INVALID_TRANSACTION_ID for an unknown id, or after the opposite decision
    */
   end(topic: string, transactionId: string, commit: boolean, source: number): Promise<number>;
   /** Everything that is known of a transaction, or of those that a message id began, in any topic. */
@@ -399,8 +422,8 @@ export interface TransactionMessaging {
   /** Open transactions, oldest first. */
   list(filter: TransactionFilter): readonly TransactionStatus[];
   /**
-   * Asks producers again about parked transactions: one, or those of a topic, or all.
-   * @returns how many
+   * Resumes transaction checks for parked transactions: one, those of a topic, or all.
+   * @returns how many were resumed
    */
   resume(topic: string | null, transactionId: string | null): Promise<number>;
 }

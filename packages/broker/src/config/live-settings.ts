@@ -44,7 +44,10 @@ export const LIVE_SETTINGS: readonly Name[] = [
   'maxQueries',
 ];
 
-/** The settings of a broker: those of its start, and over them the metadata records `setting/<name>` of its cluster. */
+/**
+ * Dynamic configuration: the startup settings, overridden by the cluster's `setting/<name>`
+ * records.
+ */
 export class LiveSettings {
   /** Changed in place. */
   readonly current: BrokerSettings;
@@ -58,7 +61,7 @@ export class LiveSettings {
     this.#logger = logger;
   }
 
-  /** Takes what the table has, now and whenever that changes. */
+  /** Applies the table's overrides, now and on every change. */
   follow(table: MetadataTable): void {
     const take = (name: string): void => {
       try {
@@ -66,7 +69,7 @@ export class LiveSettings {
       } catch (error) {
         this.#logger.warn(
           { error: errorText(error) },
-          'a setting of the cluster has no effect in this version',
+          'ignoring a cluster setting that this version does not support',
         );
       }
     };
@@ -75,8 +78,9 @@ export class LiveSettings {
   }
 
   /**
-   * Checks a change. @param text as behind its flag; '' = back to the value of the start
-   * @returns key and value of its record
+   * Validates a change.
+   * @param text the value as on the command line; '' = revert to the startup value
+   * @returns the key and value of the metadata record
    * @throws MqError BAD_REQUEST
    */
   recordOf(givenName: string, text: string): [key: string, value: Buffer | null] {
@@ -94,7 +98,7 @@ export class LiveSettings {
     return [recordKey(name), text === '' ? null : Buffer.from(String(value))];
   }
 
-  /** Each as `Setting` of the administration service. */
+  /** All settings, as `raftmq.admin.v1.Setting`. */
   *list(): Iterable<object> {
     for (const name of Object.keys(brokerSettings) as Name[]) {
       const value = [this.current[name]].flat().join(';');
@@ -127,7 +131,7 @@ export class LiveSettings {
       throw new MqError(
         'BAD_REQUEST',
         near === name
-          ? `setting ${name} is read at the start only: change it there, and restart one broker after the other`
+          ? `setting ${name} is read only at startup: change it in the broker configuration and do a rolling restart`
           : `there is no such setting; did you mean "${near}"?`,
       );
     }

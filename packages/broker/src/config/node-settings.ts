@@ -34,8 +34,8 @@ export const nodeSettings = {
     min: 1,
     max: 64,
     doc:
-      'Broker groups that this process has a replica of, each on a thread of its own: broker-a, broker-a2, broker-a3 and so on, ' +
-      'after group. Each has all ports 100 above the one before, in peers too, and a folder of its name in dataDir.',
+      'Number of broker groups that this process runs a replica of, each on its own thread: broker-a, broker-a2 and so on, ' +
+      'named after group. Each adds 100 to all ports, also in peers, and has its own subdirectory of dataDir.',
   }),
   nodeId: count({
     default: 0,
@@ -47,49 +47,49 @@ export const nodeSettings = {
     default: [],
     scope: 'cluster',
     doc:
-      'The replicas that the group begins with, this one included: id@raftHost:raftPort@grpcHost:grpcPort. ' +
-      '1, 3 or 5 of them, equal on every replica. Empty = a group of this one replica. Once `raftmq raft add`, `remove` ' +
-      'or `replace` has changed the group, its log names the replicas instead.',
+      'The initial replicas of the broker group, including this one: id@raftHost:raftPort@grpcHost:grpcPort. ' +
+      'List 1, 3 or 5, identically on every replica. Empty = a single replica. Once `raftmq raft add`, `remove` ' +
+      'or `replace` has changed the group, the membership in its log applies instead.',
   }),
   join: flag({
     default: false,
     doc:
-      'With an empty data directory, begin no group: wait for `raftmq raft add` or `replace`, or for the group that has this ' +
-      'replica already. peers is not looked at. Leave it on, for all replicas of a group that was changed.',
+      'With an empty data directory, do not form a new group: wait for `raftmq raft add` or `replace`, or for a group that has this ' +
+      'replica already. peers is ignored. Keep this on for all replicas after a membership change.',
   }),
   dataDir: text({
     default: 'raftmq-data',
-    doc: 'Directory of everything this replica keeps. One process at a time.',
+    doc: 'Data directory of this replica. Only one process can use it at a time.',
   }),
   bootIdFile: text({
     default: '/proc/sys/kernel/random/boot_id',
     doc:
-      'Where the machine says which start of it this is. With ASYNC_FLUSH, a replica that was not stopped cleanly and ' +
-      'finds another id than before may have lost what it acknowledged, and is brought up to date before it takes part.',
+      'File with the boot id of the machine. With ASYNC_FLUSH, a replica that was not stopped cleanly and ' +
+      'finds a new boot id may have lost acknowledged entries, and catches up before its vote counts.',
   }),
   trustLogAfterPowerLoss: flag({
     default: false,
     doc:
-      'For a group with ASYNC_FLUSH that lost power and misses a replica for ever: start the others once with this, and ' +
-      'a majority of them elects a leader. What only the missing one had on its disk is lost then.',
+      'For a group with ASYNC_FLUSH that lost power and permanently lost a replica: start the others once with this, so that ' +
+      'a majority of them elects a leader. Entries that only the missing replica had are lost.',
   }),
   joinAlone: flag({
     default: false,
     doc:
-      'For a new broker group whose cluster has others that are gone for good: start it once with this, and it serves ' +
-      'without their topics and consumer groups. See docs/operating.md.',
+      'For a new broker group whose cluster has permanently lost its other broker groups: start it once with this, and it serves ' +
+      'without their topics and consumer groups.',
   }),
   forgetPeers: flag({
     default: false,
     doc:
-      'For a group that lost a majority of its disks for ever: start what remains once with this and without the lost ones ' +
-      'in peers. What only those had is lost, and they must not come back. See docs/operating.md.',
+      'For a group that permanently lost a majority of its disks: start the survivors once with this, and without the lost replicas ' +
+      'in peers. Entries that only the lost replicas had are lost, and those replicas must not rejoin.',
   }),
   trustDataCopy: flag({
     default: false,
     doc:
       'For a group whose replicas all run on copies of their data directories, as after restoring backups: start each once ' +
-      'with this. Leave it on only where files get new inodes with each mount. See docs/operating.md.',
+      'with this. Leave it on only where files get new inodes with each mount.',
   }),
   host: text({ default: '0.0.0.0', doc: 'Address to listen on, for all ports.' }),
   advertisedHost: text({
@@ -107,32 +107,32 @@ export const nodeSettings = {
   routeAddress: text({
     default: '',
     doc:
-      'host:port of the load balancer or Kubernetes Service of each broker group, with {group} for its name. Routes name it ' +
-      'in the place of the replicas; tools and other broker groups still use what those advertise. The same on all brokers.',
+      'host:port of the load balancer or Kubernetes Service of each broker group, with {group} for its name. Routes contain it ' +
+      'instead of the replicas; tools and other broker groups still use the advertised addresses. Must be the same on all brokers.',
   }),
   grpcPort: count({
     default: 8081,
     min: 0,
     max: 65_535,
-    doc: 'Port for v5 clients, administration and forwarding. 0 = any.',
+    doc: 'Port for gRPC clients, administration and forwarding. 0 = any.',
   }),
   remotingPort: count({
     default: 0,
     min: 0,
     max: 65_535,
     doc:
-      'Port that classic clients are sent to; both it and grpcPort speak both protocols. ' +
-      '0 = 10911 where the gRPC port is 8081 and advertisedPort is not set; elsewhere they are sent where v5 clients are.',
+      'Port advertised to remoting (4.x) clients. This port and grpcPort both accept both protocols. ' +
+      '0 = 10911 if the gRPC port is 8081 and advertisedPort is not set; otherwise the gRPC port.',
   }),
   vipChannel: flag({
     default: true,
-    doc: 'Where classic clients have a port of their own, the port 2 below it is opened too: clients before 4.5.1 and the Dashboard go there.',
+    doc: 'If remoting has its own port, also listen on that port minus 2. Clients before 4.5.1 and the Dashboard use it.',
   }),
   defaultMessageRequestMode: choice({
     default: 'PULL',
     of: ['PULL', 'POP'],
     scope: 'cluster',
-    doc: 'How classic push consumers with clientRebalance=false read: PULL = each its own queues, POP = all of them all queues, as v5 consumers do. "mqadmin setConsumeMode" chooses for one group in one topic.',
+    doc: 'Consume mode of remoting push consumers with clientRebalance=false: PULL assigns each queue to one consumer; POP shares all queues, like gRPC consumers. "mqadmin setConsumeMode" overrides it per group and topic.',
   }),
   raftPort: count({
     default: 10_912,
@@ -155,13 +155,13 @@ export const nodeSettings = {
   }),
   tlsCertFile: text({
     default: '',
-    doc: 'PEM certificate for the gRPC port, read again within 10 s when it or its key changes. Empty = a self-signed one, made at first start.',
+    doc: 'PEM certificate for the gRPC port, reloaded within 10 s when it or its key changes. Empty = a self-signed certificate, created at first start.',
   }),
   tlsKeyFile: text({ default: '', doc: 'PEM private key that belongs to tlsCertFile.' }),
   autoCreateTopic: flag({
     default: false,
     scope: 'cluster',
-    doc: 'Create an unknown legal topic when a client asks for its route or sends to it.',
+    doc: 'Create a missing topic when a client queries its route or sends to it.',
   }),
   autoCreateTopicQueues: count({
     default: 8,
@@ -174,43 +174,43 @@ export const nodeSettings = {
     default: 0,
     min: 0,
     max: Number.MAX_SAFE_INTEGER,
-    doc: 'Memory that the process may take; 0 = what its container has, or the machine. Sends are refused with TOO_MANY_REQUESTS before it is used up.',
+    doc: 'Memory limit of the process; 0 = the limit of the container or machine. Near the limit, sends are rejected with TOO_MANY_REQUESTS.',
   }),
   diskWarnPercent: count({
     default: 75,
     min: 1,
     max: 100,
-    doc: 'Above this share of the disk in use the log warns.',
+    doc: 'Disk usage in percent above which the broker logs a warning.',
   }),
   diskRefusePercent: count({
     default: 90,
     min: 1,
     max: 100,
-    doc: 'Above this share of the disk in use sends are refused, and the replica is not ready, until space returns.',
+    doc: 'Disk usage in percent above which sends are rejected and the replica is not ready.',
   }),
   diskCheckIntervalMs: ms({
     default: 3_000,
     min: 100,
     max: 60_000,
-    doc: 'Time between two looks at the disk.',
+    doc: 'Interval between disk usage checks.',
   }),
   absentReplicaMs: ms({
     default: 3_600_000,
     min: 0,
     max: 30 * 86_400_000,
-    doc: 'How long the leader keeps old log files for a replica that does not answer. One that comes back later takes over the state of its leader.',
+    doc: 'How long the leader keeps old log files for an unreachable replica. A replica that returns later installs a snapshot.',
   }),
   absentReplicaBytes: bytes({
     default: 32 * 1024 ** 3,
     min: 0,
     max: Number.MAX_SAFE_INTEGER,
-    doc: 'Size of the log above which its old files are no longer kept for a replica that does not answer, however short that is.',
+    doc: 'Log size above which old files are no longer kept for an unreachable replica, regardless of absentReplicaMs.',
   }),
   waitingMessagesBytes: bytes({
     default: 32 * 1024 ** 3,
     min: 0,
     max: Number.MAX_SAFE_INTEGER,
-    doc: 'Size of the log above which retention deletes also messages that wait for their next attempt. Below, their files outlive retentionMs and retentionBytes.',
+    doc: 'Log size above which retention also deletes messages that await redelivery. Below it, their files outlive retentionMs and retentionBytes.',
   }),
   maxReadyLagEntries: count({
     default: 10_000,
@@ -222,31 +222,31 @@ export const nodeSettings = {
     default: 130 * 1024 * 1024,
     min: 8 * 1024 * 1024,
     max: 1024 * 1024 * 1024,
-    doc: 'Largest request taken in. Larger ones are refused before they are buffered.',
+    doc: 'Maximum request size. Larger requests are rejected before they are buffered.',
   }),
   maxConnections: count({
     default: 20_000,
     min: 1,
     max: 1e6,
-    doc: 'Open client connections, three quarters of them from one address; further ones are closed at once.',
+    doc: 'Maximum number of client connections; one address may use three quarters of them. Further connections are closed.',
   }),
   maxClients: count({
     default: 100_000,
     min: 1,
     max: 1e7,
-    doc: 'Clients remembered; further new ones get TOO_MANY_REQUESTS.',
+    doc: 'Maximum number of registered gRPC and remoting clients. Further clients get TOO_MANY_REQUESTS.',
   }),
   maxClientStreams: count({
     default: 8,
     min: 1,
     max: 1024,
-    doc: 'Telemetry streams of one client on this replica; the oldest is ended when one more opens.',
+    doc: 'Maximum number of Telemetry streams per client on this replica. A further stream closes the oldest.',
   }),
   clientScanIntervalMs: ms({
     default: 10_000,
     min: 100,
     max: 60_000,
-    doc: 'Time between two searches for silent clients.',
+    doc: 'Interval between scans for expired clients.',
   }),
   maxSettingsBytes: bytes({
     default: 1024 * 1024,
@@ -258,43 +258,43 @@ export const nodeSettings = {
     default: 120,
     min: 2,
     max: 1e6,
-    doc: 'Settings commands one Telemetry stream may send in a minute; beyond, the stream ends.',
+    doc: 'Maximum number of Settings commands per minute on one Telemetry stream. More end the stream.',
   }),
   forwardHoldMs: ms({
     default: 5_000,
     min: 0,
     max: 30_000,
-    doc: 'Longest time a request waits for a leader that can answer it, within its own deadline.',
+    doc: 'Maximum time that a request waits for a reachable leader, within its own deadline.',
   }),
   maxInflightForwards: count({
     default: 20_000,
     min: 1,
     max: 1e6,
-    doc: 'Requests under way to other replicas or waiting for a leader; further ones get TOO_MANY_REQUESTS.',
+    doc: 'Maximum number of requests being forwarded or waiting for a leader. Further requests get TOO_MANY_REQUESTS.',
   }),
   maxRequestTimeoutMs: ms({
     default: 60_000,
     min: 1_000,
     max: 600_000,
-    doc: 'Deadline of a call that names none, or a later one.',
+    doc: 'Maximum request timeout; also the timeout of requests without a deadline.',
   }),
   routeCacheMs: ms({
     default: 5_000,
     min: 100,
     max: 60_000,
-    doc: 'Age at which a route from a NameServer is asked for again.',
+    doc: 'Age at which a cached NameServer route is refreshed.',
   }),
   shutdownTimeoutMs: ms({
     default: 15_000,
     min: 1_000,
     max: 600_000,
-    doc: 'Longest clean stop; what is open then is cut.',
+    doc: 'Maximum duration of a graceful shutdown. Whatever is still open then is aborted.',
   }),
   handoverTimeoutMs: ms({
     default: 3_000,
     min: 0,
     max: 60_000,
-    doc: 'Part of a clean stop spent on handing leadership over.',
+    doc: 'Maximum time for the leadership transfer during a graceful shutdown.',
   }),
   ...logSettings,
 };
@@ -355,7 +355,10 @@ export function parsePeers(items: readonly string[], nodeId: number): readonly P
   return peers;
 }
 
-/** The replicas that the group begins with; none when this one is alone, or joins. @throws as {@link parsePeers} */
+/**
+ * The initial replicas; none if this replica is alone or joins a group.
+ * @throws as {@link parsePeers}
+ */
 export function configuredPeers({ join, peers, nodeId }: NodeSettings): readonly Peer[] {
   return join ? [] : parsePeers(peers, nodeId);
 }
@@ -403,8 +406,8 @@ export function routeAddressOf(pattern: string, group: string): { host: string; 
 }
 
 /**
- * Checks what a single setting cannot see.
- * @throws MqError CONFIG_INVALID naming the settings that do not go together
+ * Checks constraints between settings.
+ * @throws MqError CONFIG_INVALID naming the conflicting settings
  */
 export function checkNodeSettings(settings: NodeSettings): void {
   configuredPeers(settings);
@@ -452,7 +455,7 @@ export function advertisedHost(settings: NodeSettings, peers: readonly Peer[]): 
   return machineAddress() ?? hostname();
 }
 
-/** What messages name as their store host, which has room for an IP address and for no name. */
+/** The store host of messages, whose format fits an IP address but no host name. */
 export function storeAddress(advertised: string, port: number): string {
   return formatHostPort(
     isIP(advertised) === 0 ? (machineAddress() ?? '127.0.0.1') : advertised,

@@ -1,3 +1,11 @@
+/*
+ * Broker configuration: the table of all settings, from which flags, environment variables, the
+ * config file, `--help` and the reference are derived. `node-settings.ts` has the settings of this
+ * package's wiring; `live-settings.ts` has those that can change at run time.
+ *
+ * Settings are validated before anything is opened. `main.ts` and `Broker.start` are the callers.
+ */
+
 import { commitLogSettings } from '@raftmq/broker-store';
 import { checkRaftCoreConfig, raftCoreSettings, raftDriverSettings } from '@raftmq/raft';
 import { MqError, type SettingsOf } from '@raftmq/base';
@@ -25,8 +33,8 @@ export const brokerSettings = {
 export type BrokerSettings = SettingsOf<typeof brokerSettings>;
 
 /**
- * Checks what a single setting cannot see, for the broker and its parts.
- * @throws MqError CONFIG_INVALID naming the settings that do not go together
+ * Checks constraints between settings.
+ * @throws MqError CONFIG_INVALID naming the conflicting settings
  */
 export function checkBrokerSettings(settings: BrokerSettings): void {
   checkNodeSettings(settings);

@@ -36,7 +36,7 @@ export interface ApisOptions {
   readonly draining: () => boolean;
 }
 
-/** The handlers' services, and the ways out that they use. */
+/** The handlers' dependencies, plus the connections to other replicas and NameServers. */
 export interface Apis extends ApiServices {
   readonly peers: PeerCalls;
   readonly leaderWatch: LeaderWatch;
@@ -50,7 +50,7 @@ export interface Apis extends ApiServices {
 
 const ROUTE_QUERY_TIMEOUT_MS = 1_000;
 
-/** Puts together what the handlers work with: routes, forwarding, the clients that are known. */
+/** Creates the handlers' dependencies: routes, forwarding and the client registry. */
 export function openApis(options: ApisOptions): Apis {
   const { settings, addresses, messaging, disk, memory, clock, logger, lifecycle, draining } =
     options;
@@ -97,7 +97,7 @@ export function openApis(options: ApisOptions): Apis {
     streamsMax: settings.maxClientStreams,
     expiryMs: settings.clientExpiryMs,
     scanIntervalMs: settings.clientScanIntervalMs,
-    // What the client works on is the leader's business: the client may only have gone to another replica.
+    // Its leases are left to the leader: the client may only have moved to another replica.
     expired: (clientId, group) => {
       if (group !== null) subscriptions.gone(clientId, group);
     },

@@ -1,3 +1,11 @@
+/*
+ * The composition root: opens the data directory, Raft, the leader's services and the listeners in
+ * order, and closes them in reverse on graceful shutdown, after transferring leadership.
+ *
+ * Every part registers with the `Lifecycle` as soon as it is open, so a failed start leaks nothing.
+ * No other folder imports this one. `main.ts` and the testkit call `Broker.start`.
+ */
+
 import {
   errorText,
   formatHostPort,
@@ -35,32 +43,32 @@ export interface BrokerOptions {
   readonly logger: Logger;
   /** Called once when the process has to stop: a disk failed, or an assertion. Nothing is acknowledged afterwards. */
   readonly onFatal: (error: unknown) => void;
-  /** Nobody chose the metrics port: the next free one will do. */
+  /** The metrics port was not set explicitly, so the next free port may be used. */
   readonly anyMetricsPort?: boolean;
   /**
-   * Called once when the replica has received the state of another one, since the log could not bring it up to date: stop it,
-   * and start a new one with the same settings. Left out: it stays behind until somebody does.
+   * Called once when the replica has received a snapshot. Stop this broker and start a new one with
+   * the same settings to install it; until then the replica stays behind.
    */
   readonly onInstalled?: () => void;
   /** Called once when the replica was removed from its group, or replaced. It has begun to stop by then. */
   readonly onDismissed?: () => void;
-  /** Decides about every call that comes. Left out: all may do everything that is not for brokers only. */
+  /** Authorizes every request. Default: allow everything that is not reserved for brokers. */
   readonly policy?: Policy;
   readonly clock?: Clock;
-  /** How full a disk is; the system's answer when left out. */
+  /** Reads the disk usage. Default: from the operating system. */
   readonly diskUsage?: (path: string) => Promise<DiskUsage>;
 }
 
 const SUCCESSOR_WAIT_MS = 250;
 
-/** One replica of a broker group, serving. Its parts are put together here, in order. */
+/** A running replica of a broker group. */
 export class Broker {
   readonly #settings: BrokerSettings;
   readonly #live: LiveSettings;
   readonly #logger: Logger;
-  /** This machine's: for calls and their deadlines. */
+  /** The machine's clock, for requests and their deadlines. */
   readonly #clock: Clock;
-  /** The group's: for everything that the log keeps, and when it is due. */
+  /** The broker group's clock, for timestamps and due times in the log. */
   readonly #groupClock: GroupClock;
   readonly #options: BrokerOptions;
   readonly #authorizer: Authorizer;
@@ -149,22 +157,22 @@ export class Broker {
   }
 
   /**
-   * Leaves cleanly: out of the routes, leadership handed over, open calls finished, state saved, files closed. Calling it
-   * again gives the same promise.
+   * Shuts down gracefully: unregisters, transfers leadership, finishes open calls, saves the state
+   * and closes the files. Repeated calls return the same promise.
    */
   stop(): Promise<void> {
     this.#stopping ??= this.#stop();
     return this.#stopping;
   }
 
-  /** Another port than in `peers` is right behind a port mapping, and a mistake everywhere else. */
+  /** Ports that differ from `peers` are correct behind a port mapping, and a mistake otherwise. */
   #warnOfPorts(): void {
     const { nodeId, grpcPort, raftPort } = this.#settings;
     const own = this.#peers.find((peer) => peer.nodeId === nodeId);
     if (own === undefined || (own.grpcPort === grpcPort && own.raftPort === raftPort)) return;
     this.#logger.warn(
       { grpcPort, raftPort, peersGrpcPort: own.grpcPort, peersRaftPort: own.raftPort },
-      'this replica listens on other ports than peers says',
+      'listening ports differ from this replica\'s entry in peers',
     );
   }
 
@@ -196,7 +204,7 @@ export class Broker {
       dismissed: (reason) => {
         this.#logger.warn(
           { reason },
-          'this replica ends for good; its data directory can be deleted',
+          'replica was removed from its broker group and is stopping; its data directory can be deleted',
         );
         this.stop().catch(this.#options.onFatal);
         this.#options.onDismissed?.();
@@ -368,7 +376,7 @@ export class Broker {
     );
     await Promise.race([done, tooLate]);
     cancel();
-    // Calls that wait for the successor are passed on to it, not refused.
+    // Wait briefly for the new leader, so that held requests are forwarded instead of rejected.
     if (driver.role.leaderId === null)
       await this.#services.leaderWatch.changed(this.#clock.monotonicMs() + SUCCESSOR_WAIT_MS);
   }

@@ -11,7 +11,7 @@ import { configuredPeers, memberAddress, type NodeSettings } from '../config/nod
 
 const NAMESERVER_TIMEOUT_MS = 500;
 
-/** What decides, before a driver runs, who the members are. */
+/** The inputs that determine the membership before Raft starts. */
 interface Start {
   readonly settings: NodeSettings;
   readonly log: LogStorage;
@@ -19,9 +19,9 @@ interface Start {
 }
 
 /**
- * The replicas that a backup names are not those of the group that begins with it: each one appends the same entry that says so.
- * @param beginning name of the backup, which starts with its last index
- * @returns that name for the log as it is now
+ * Clears the membership of a restored backup. Every replica appends the same entry for this.
+ * @param beginning the backup's name, which starts with its last index
+ * @returns that name, updated to the current last index
  */
 export async function leaveBackedUpGroup(log: LogStorage, beginning: string): Promise<string> {
   if (namedMembers(log.membership) !== null)
@@ -30,8 +30,8 @@ export async function leaveBackedUpGroup(log: LogStorage, beginning: string): Pr
 }
 
 /**
- * Whether an empty data directory waits for its group. A replica that began alone, and lost its disk after the group had grown, would
- * else begin a second one.
+ * Whether a replica with an empty data directory must join an existing group. Otherwise a replica
+ * that started alone and lost its disk after the group grew would form a second group.
  */
 export async function joinsGroup({ settings, logger }: Start): Promise<boolean> {
   const { join, peers, namesrvAddr: addresses, cluster, group, nodeId } = settings;
@@ -40,7 +40,7 @@ export async function joinsGroup({ settings, logger }: Start): Promise<boolean> 
   const groups = await nameservers.cluster().catch((error: unknown) => {
     logger.info(
       { error: errorText(error) },
-      'no NameServer says whether this group runs already: it begins with this replica',
+      'no NameServer reachable to check for an existing broker group; forming a new one',
     );
     return [];
   });
@@ -49,7 +49,7 @@ export async function joinsGroup({ settings, logger }: Start): Promise<boolean> 
   if (running?.replicas.some((replica) => replica.nodeId !== nodeId) !== true) return false;
   logger.warn(
     {},
-    'the NameServers know other replicas of this group: this one waits for them, as with --join true',
+    'NameServers list other replicas of this broker group; waiting to join them, as with --join true',
   );
   return true;
 }
@@ -67,18 +67,21 @@ export function namedPeers({ settings, log, logger }: Start): readonly number[] 
   if (settings.forgetPeers && configured.length > 1)
     throw new MqError(
       'CONFIG_INVALID',
-      'with "forgetPeers" this replica goes on alone: leave "peers" empty, or take "forgetPeers" away',
+      'with "forgetPeers" this replica continues alone: leave "peers" empty, or remove "forgetPeers"',
     );
   const replicas = members.map(({ id, address }) => `${id}@${address}`);
   if (!settings.join && members.length > 1 && replicas.join() !== configured.join())
     logger.warn(
       { replicas },
-      'the log names other replicas than peers does, and it counts: set join to true',
+      'membership in the log differs from peers and takes precedence; set join to true',
     );
   return members.map(({ id }) => id).filter((id) => id !== settings.nodeId);
 }
 
-/** With `forgetPeers`, writes into the log that this replica is the group: the lost ones are told so should they come back. */
+/**
+ * With `forgetPeers`, logs a membership of only this replica; lost replicas that return are
+ * dismissed.
+ */
 export async function goOnAlone(
   { settings, log, logger }: Start,
   peerRegistry: PeerRegistry,
@@ -89,6 +92,6 @@ export async function goOnAlone(
   if (lost.length === 0) return;
   logger.warn(
     { lost },
-    'this replica goes on alone, and what only the others had is lost: start it again without forgetPeers, then add replicas',
+    'replica continues alone, and entries that only the others had are lost; restart it without forgetPeers, then add replicas',
   );
 }

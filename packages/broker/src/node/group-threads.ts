@@ -12,7 +12,7 @@ const PORT_MAX = 65_535;
 /** What one replica runs with. */
 export interface ReplicaOrder {
   readonly settings: BrokerSettings;
-  /** Nobody chose the metrics port: the next free one does as well. */
+  /** The metrics port was not set explicitly, so the next free port may be used. */
   readonly anyMetricsPort: boolean;
 }
 
@@ -64,8 +64,8 @@ export function settingsOfGroups(settings: BrokerSettings): readonly BrokerSetti
 }
 
 /**
- * Runs `program` once for each order, on threads that share nothing. Each finds its order as `workerData.replica`, and stops at its
- * first message. When one fails the others stop too: whoever watches the process starts it again.
+ * Runs `program` on one worker thread per replica. Each reads `workerData.replica` and stops at its
+ * first message. If one fails, all stop, so that the supervisor restarts the process.
  * @returns the highest exit code
  */
 export async function runOnThreads(
@@ -73,7 +73,7 @@ export async function runOnThreads(
   orders: readonly ReplicaOrder[],
   signalled: Promise<string>,
 ): Promise<number> {
-  // Their output is piped into these.
+  // The workers' output is piped into these streams.
   for (const stream of [process.stdout, process.stderr]) stream.setMaxListeners(0);
   const threads = orders.map((replica) => new Worker(program, { workerData: { replica } }));
   const stopAll = (signal: string): void => threads.forEach((one) => one.postMessage(signal));

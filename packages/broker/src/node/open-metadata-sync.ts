@@ -17,7 +17,9 @@ export interface MetadataSyncParts {
   readonly lifecycle: Lifecycle;
 }
 
-/** Lets this broker group share topics and consumer groups with the others, and make none before it has theirs. */
+/**
+ * Sets up metadata sync, and blocks creating topics and groups until this broker group has joined.
+ */
 export function openMetadataSync(parts: MetadataSyncParts): MetadataSync {
   const { settings, addresses, messaging, tables, api, clock, logger, lifecycle } = parts;
   const sync = new MetadataSync({

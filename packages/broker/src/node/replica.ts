@@ -62,7 +62,7 @@ export interface ReplicaOptions {
   readonly onFatal: (error: unknown) => void;
   /** Role, term, leader, members or topics changed. */
   readonly changed: () => void;
-  /** Another replica's state has come: close everything, and open the data directory anew (R14). */
+  /** A snapshot has arrived: close everything and reopen the data directory (R14). */
   readonly installed: () => void;
   /** This replica was removed from its group, or replaced. */
   readonly dismissed: (reason: string) => void;
@@ -76,7 +76,7 @@ export interface Replica {
   readonly messageIndex: MessageIndex;
   readonly state: BrokerStateMachine;
   readonly checkpoints: Checkpoints;
-  /** Gives this replica's state to others. */
+  /** Serves snapshots to other replicas. */
   readonly stateSource: SavedStateSource;
   readonly transport: TcpTransport;
   readonly driver: RaftDriver;
@@ -97,7 +97,7 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
   const mustExist = known !== null;
   const backup = mustExist ? '' : await readRestoredBackupId(nodeDisk, dataDir, expected);
   if (backup !== '' && settings.join) {
-    const message = `${dataDir} has a backup, with which a group begins: take "join" away, and name its replicas in "peers"`;
+    const message = `${dataDir} contains a backup, which starts a new group: remove "join", and list the replicas in "peers"`;
     throw new MqError('CONFIG_INVALID', message);
   }
   const manifest = await openManifest(given, mustExist);
@@ -106,11 +106,11 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
     given.onFatal(error);
   };
   const options: ReplicaOptions = { ...given, onFatal };
-  lifecycle.opened('lag of the clock', clock.persistLag(manifest, onFatal));
+  lifecycle.opened('clock offset', clock.persistLag(manifest, onFatal));
 
   const installDirectory = `${dataDir}/install`;
   const inbox = await InstallInbox.open({ disk: nodeDisk, directory: installDirectory, logger });
-  lifecycle.opened('inbox for a state', () => inbox.close());
+  lifecycle.opened('snapshot inbox', () => inbox.close());
   const log = await inbox.openLog({
     disk: nodeDisk,
     directory: `${dataDir}/commitlog`,
@@ -119,7 +119,8 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
     clock,
     mustExist,
     onFailure: onFatal,
-    // While it leads, consumers wait for what the others could give them.
+    // With peers, stop: as leader, this replica would withhold messages that the others have
+    // intact.
     onDamage: (error): void => {
       if (!peerRegistry.isAlone) onFatal(error);
     },
@@ -150,7 +151,7 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
       onFatal(error);
     },
   });
-  lifecycle.opened('queue index', () => consumeQueues.close());
+  lifecycle.opened('ConsumeQueue', () => consumeQueues.close());
   const hasPeers = !peerRegistry.isAlone;
   const stateStore = await openStateStore({ disk: nodeDisk, dataDir, hasPeers, logger });
   lifecycle.opened('state store', () => stateStore.close());
@@ -261,7 +262,7 @@ async function openHardState(options: ReplicaOptions, mustExist: boolean): Promi
   return { load: () => Promise.resolve(loaded), save: (state) => store.save(state) };
 }
 
-/** What this replica and its peers know of each other. */
+/** Opens the peer registry, which detects replicas that lost or copied their data directory. */
 async function openPeerRegistry(
   options: ReplicaOptions,
   found: Pick<PeerRegistryOptions, 'mustExist' | 'named' | 'joins' | 'incarnation'>,
@@ -278,7 +279,7 @@ async function openPeerRegistry(
     session: randomBytes(8).toString('hex'),
     onFailure: onFatal,
   });
-  lifecycle.opened('peer book', () => peerRegistry.close());
+  lifecycle.opened('peer registry', () => peerRegistry.close());
   return peerRegistry;
 }
 
@@ -313,13 +314,13 @@ function openTransport(
   });
 }
 
-/** Longer ones are cut: what matters is that two differ. */
+/** Longer ids are truncated; they only have to differ. */
 const BOOT_ID_CHARACTERS_MAX = 64;
 
 /**
- * What tells this start of the machine from the one before: Linux draws it anew each time.
- * @param path `/proc/sys/kernel/random/boot_id`, or a file that stands in for it
- * @returns null when there is none; then any process that did not stop cleanly may have lost power (R23)
+ * Reads the machine's boot id, which Linux generates at each boot.
+ * @param path `/proc/sys/kernel/random/boot_id`, or a substitute
+ * @returns null if there is none; any unclean stop is then treated as a power loss (R23)
  */
 export async function readBootId(path: string, logger: Logger): Promise<string | null> {
   let text: string;
@@ -328,7 +329,7 @@ export async function readBootId(path: string, logger: Logger): Promise<string |
   } catch (error) {
     logger.warn(
       { path, error: errorText(error) },
-      'no boot id: a process that is killed cannot be told from a power cut',
+      'no boot id: a process that is killed cannot be distinguished from a power loss',
     );
     return null;
   }
@@ -345,8 +346,9 @@ export interface StateStoreOptions {
 }
 
 /**
- * Opens `<data>/state`. One that is damaged is put aside as `state.damaged`, in place of an earlier one: the state is made
- * anew from the log, or from that of the leader. A group of one does not do that by itself, as the log may not reach back.
+ * Opens `<data>/state`. A damaged store is moved to `state.damaged`, replacing an earlier one, and
+ * rebuilt from the log or a snapshot. A single replica fails instead, because its log may no longer
+ * reach back far enough.
  * @throws MqError LOG_CORRUPTED, DISK_FAILED
  */
 export async function openStateStore(options: StateStoreOptions): Promise<KvStateStore> {
@@ -359,7 +361,7 @@ export async function openStateStore(options: StateStoreOptions): Promise<KvStat
     const aside = `${directory}.damaged`;
     logger.error(
       { reason: error.message, movedTo: aside },
-      'the saved state is damaged: made anew',
+      'the saved state is damaged; rebuilding it',
     );
     await disk.removeDirectory(aside);
     await disk.rename(directory, aside);

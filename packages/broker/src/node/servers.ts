@@ -45,9 +45,9 @@ import { type BrokerSettings } from '../config/settings.js';
 import { OrderlyLockTable } from '../cluster/clients/orderly-lock-table.js';
 import { RemotingApi } from '../api/remoting/remoting-api.js';
 
-/** Part of the clean stop that open calls get to finish. */
+/** How long open calls may take to finish at shutdown. */
 const CLOSE_GRACE_MS = 1_000;
-/** Of all connections: those from one address, which may be that of a load balancer, leave room for others. */
+/** The share of `maxConnections` that one address, such as a load balancer, may use. */
 const ONE_ADDRESS_SHARE = 0.75;
 const MINUTE_MS = 60_000;
 
@@ -74,7 +74,7 @@ interface ServedParts {
   readonly unregistered: () => readonly string[];
 }
 
-/** The ports of a broker, and what answers at them: clients of both protocols, operators, metrics and health checks. */
+/** The listeners of a broker: the gRPC, remoting and admin APIs, metrics and health checks. */
 export class Servers {
   readonly readiness: Readiness;
   readonly #parts: ServedParts;
@@ -184,7 +184,7 @@ export class Servers {
     });
   }
 
-  /** What somebody reads who looks for something at a port that does not have it. */
+  /** The hint for a client that connected to the wrong port. */
   #hint(): string {
     const { host, port } = this.#parts.addresses.own;
     const nameservers = this.#parts.settings.namesrvAddr.join(';');

@@ -21,8 +21,8 @@ import { type ApiServices } from '../api/common/services.js';
 import { FakeMessaging } from './fake-messaging.js';
 
 /*
- * Test fixture: the front door over a messaging service that remembers what it was asked, on a clock that stands still
- * until a test moves it. Imported by tests only.
+ * Test fixture: the APIs over a fake messaging service that records its calls, with a manual clock.
+ * Imported by tests only.
  */
 
 /** A clock that moves when told; timers fire in order of their time. */
@@ -50,7 +50,7 @@ export class FakeClock implements Clock {
     };
   }
 
-  /** Lets time pass in small steps, with room for promises in between. */
+  /** Advances time timer by timer, letting promises settle in between. */
   async advance(ms: number): Promise<void> {
     const untilMs = this.#nowMs + ms;
     for (;;) {
@@ -68,7 +68,7 @@ export class FakeClock implements Clock {
   }
 }
 
-/** Lets everything that can go on go on. */
+/** Lets pending promises settle. */
 export async function settle(): Promise<void> {
   for (let i = 0; i < 20; i++) await Promise.resolve();
 }
@@ -130,7 +130,7 @@ export interface ApiFixtureOptions {
   readonly lostFrom?: Messaging;
 }
 
-/** The front door of replica 0 of group `broker-a`. */
+/** The API services of replica 0 of broker group `broker-a`. */
 export class ApiFixture {
   readonly clock: FakeClock;
   readonly messaging = new FakeMessaging();
@@ -143,7 +143,7 @@ export class ApiFixture {
   readonly services: ApiServices;
   readonly expired: string[] = [];
   refusal: MqError | null = null;
-  /** Bytes of sends that wait for their answer, and how many may. */
+  /** The bytes of in-flight sends, and their limit. */
   sendBytes = 0;
   sendBytesMax = Infinity;
   draining = false;

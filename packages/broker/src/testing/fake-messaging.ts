@@ -32,7 +32,7 @@ import { sendInParts, sendPathOf } from '../leader/send/sends.js';
 
 /* Test fixture: a messaging service that remembers what it was asked. Imported by tests only. */
 
-/** Remembers calls and answers as told; does all jobs itself. */
+/** Implements every messaging interface: records calls and returns preset results. */
 export class FakeMessaging
   implements Messaging, Metadata, SendMessaging, TimerMessaging, ConsumerMessaging, ReceiptMessaging
 {

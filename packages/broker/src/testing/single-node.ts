@@ -72,7 +72,7 @@ interface IndexEntry {
   readonly tagHash: number;
 }
 
-/** {@link ConsumeQueueStore} in memory. `flushed` is what would survive a power cut. */
+/** {@link ConsumeQueueStore} in memory. */
 export class MemoryConsumeQueueStore implements ConsumeQueueStore {
   readonly entries = new Map<string, IndexEntry[]>();
   readonly starts = new Map<string, number>();
@@ -246,7 +246,7 @@ function change(rows: Map<string, Buffer>, changes: RowChanges): void {
 export class MemoryLog {
   readonly entries: Entry[] = [];
   firstIndex = 1;
-  /** Records answer from "disk", a turn later. */
+  /** Records are read asynchronously, as if from disk. */
   slow = false;
 
   get lastIndex(): number {
@@ -402,7 +402,9 @@ export class SingleNode {
     this.#sealed.push({ entry, proposals });
   }
 
-  /** Seals what waits, and tells everybody that nobody knows; {@link commit} still commits it. */
+  /**
+   * Seals the pending proposals and reports an unknown outcome; {@link commit} still commits them.
+   */
   expire(): void {
     this.seal();
     for (const { proposals } of this.#sealed) {

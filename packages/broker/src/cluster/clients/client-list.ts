@@ -16,9 +16,9 @@ export interface ClientQuery {
 interface ClientSource {
   readonly registry: ClientRegistry;
   readonly subscriptions: SubscriptionWatch;
-  /** Where messages are out; none unless this replica leads. */
+  /** Delivery state per group and queue; empty unless this replica is the leader. */
   readonly deliveries: Iterable<DeliveryRow>;
-  /** Time of the group. */
+  /** The broker group's time. */
   readonly nowMs: number;
 }
 
@@ -29,7 +29,7 @@ interface ClientTopic {
   heldMs: number;
 }
 
-/** As `KnownClient` of the administration service. */
+/** `raftmq.admin.v1.KnownClient`. */
 interface KnownClient {
   /** '' for a lease holder that this replica does not know. */
   readonly protocol: string;
@@ -44,7 +44,7 @@ interface KnownClient {
 const COUNT_MAX = 20_000;
 const LOOKS_PER_STEP = 8;
 
-/** Those that hold messages, connected or not, and then the other clients that this replica has heard of. */
+/** Lists clients with unacknowledged messages first, connected or not, then all other clients. */
 export function* listClients(
   source: ClientSource,
   query: ClientQuery,

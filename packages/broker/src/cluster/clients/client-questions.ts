@@ -3,10 +3,10 @@ import { statusCode } from '@raftmq/protocol';
 import { type GrpcClients, type ClientStream } from './grpc-clients.js';
 import { type TelemetryCommand } from './telemetry-command.js';
 
-/** A command to a client that wants an answer. */
+/** A Telemetry command that expects a response. */
 export interface ClientQuestion {
   readonly clientId: string;
-  /** Stands in the command, and in the answer. */
+  /** Correlates the command with its response. */
   readonly nonce: string;
   /** An encoded TelemetryCommand. */
   readonly command: Buffer;
@@ -16,7 +16,7 @@ export interface ClientQuestion {
 export interface ClientResponse {
   /** Code of the client's Status. */
   readonly code: number;
-  /** What it had to say: its stacks, or why it failed. */
+  /** The stack trace, or the reason for a failure. */
   readonly text: string;
 }
 
@@ -28,10 +28,12 @@ interface OpenQuestion {
   readonly reject: (error: MqError) => void;
 }
 
-/** The caller's own deadline comes later; brokers answer within 60 s by default. */
+/** Less than the default `maxRequestTimeoutMs` (60 s), so that this timeout fires first. */
 const TIMEOUT_MAX_MS = 50_000;
 
-/** Asks clients that have a Telemetry stream here, each about one thing at a time. */
+/**
+ * Sends commands to local gRPC clients and awaits the responses, one command per client at a time.
+ */
 export class ClientQuestions {
   readonly #registry: GrpcClients;
   readonly #clock: Clock;
@@ -43,15 +45,16 @@ export class ClientQuestions {
   }
 
   /**
-   * @throws MqError BAD_REQUEST for the time, TOO_MANY_REQUESTS while the client owes another answer, PRECONDITION_FAILED when it has no stream here,
-   *   does not read it or loses it, REQUEST_TIMEOUT, PAYLOAD_TOO_LARGE for its answer
+   * @throws MqError BAD_REQUEST for an invalid timeout; TOO_MANY_REQUESTS while another command is
+   *   pending; PRECONDITION_FAILED if the stream is missing, unread or closed; REQUEST_TIMEOUT;
+   *   PAYLOAD_TOO_LARGE for an oversized response
    */
   async ask({ clientId, nonce, command, timeoutMs }: ClientQuestion): Promise<ClientResponse> {
     checkCommandTimeout(timeoutMs);
     if (this.#open.has(clientId)) {
       throw new MqError(
         'TOO_MANY_REQUESTS',
-        `client ${clientId} is answering another command; try again when that is done`,
+        `client ${clientId} is busy with another command; try again when that is done`,
       );
     }
     const stream = this.#registry.streamOf(clientId);
@@ -64,10 +67,13 @@ export class ClientQuestions {
     });
   }
 
-  /** A client sent a command. @returns whether it is the answer that was waited for */
+  /**
+   * Handles a command from a client.
+   * @returns whether it was the awaited response
+   */
   responded(clientId: string, command: TelemetryCommand): boolean {
     const { status, threadStackTrace: stack, verifyMessageResult, verifyMessageCommand } = command;
-    // The Node.js SDK refuses in the field of the question.
+    // The Node.js SDK puts the nonce of a rejection into the request's field.
     const nonce = (stack ?? verifyMessageResult ?? verifyMessageCommand)?.nonce;
     if (nonce === undefined || this.#open.get(clientId)?.nonce !== nonce) return false;
     const text = stack?.threadStackTrace ?? '';
@@ -78,7 +84,10 @@ export class ClientQuestions {
     return true;
   }
 
-  /** The question that went out on this stream will not be answered. @returns whether there was one */
+  /**
+   * Fails the command that is pending on this stream.
+   * @returns whether there was one
+   */
   failed(clientId: string, stream: ClientStream, error?: MqError): boolean {
     if (this.#open.get(clientId)?.stream !== stream) return false;
     this.#close(clientId)?.reject(error ?? disconnected(clientId));
@@ -112,6 +121,6 @@ export function commandTimedOut(clientId: string, timeoutMs: number): MqError {
 function disconnected(clientId: string): MqError {
   return new MqError(
     'PRECONDITION_FAILED',
-    `client ${clientId} has lost its connection, or does not read what it is sent`,
+    `client ${clientId} has lost its connection, or is not reading its Telemetry stream`,
   );
 }

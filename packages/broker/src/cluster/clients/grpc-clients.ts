@@ -2,9 +2,9 @@ import { type CancelTimer, type Clock } from '@raftmq/base';
 import { type ClientLanguage } from '@raftmq/protocol';
 import { type ConnectedClient } from './connected-client.js';
 
-/** What a client has told about itself. */
+/** What a client has reported about itself. */
 export interface ClientDescription {
-  /** Wire number of ClientType, 0 = not told. */
+  /** A number of ClientType; 0 = not reported. */
   readonly clientType: number;
   /** Full name of the consumer group, null for producers. */
   readonly group: string | null;
@@ -14,13 +14,16 @@ export interface ClientDescription {
 
 /** An open Telemetry stream, as the registry needs it. */
 export interface ClientStream {
-  /** Of the SDK at the other end. */
+  /** The language of the client's SDK. */
   readonly language: ClientLanguage;
   /** The version of that SDK, and the `host:port` that it connects from. */
   readonly origin?: { readonly clientVersion: string; readonly peer: string };
-  /** The registry has no room for it any more; a newer stream of the same client took its place. */
+  /** Ends the stream, because a newer one of the same client replaces it or the broker stops. */
   displace(): void;
-  /** Writes an encoded TelemetryCommand. @returns false when the client is gone, or does not read what it was sent */
+  /**
+   * Writes an encoded TelemetryCommand.
+   * @returns false if the stream is closed or the client is not reading it
+   */
   send(command: Buffer): boolean;
 }
 
@@ -32,9 +35,9 @@ interface Client {
   description: ClientDescription;
   /** Newest last. */
   streams: ClientStream[];
-  /** Reported as expired; still here because a stream is open. */
+  /** Already reported as expired; kept only because a stream is open. */
   expired: boolean;
-  /** Its last stream ended, and nothing was heard since. */
+  /** The last stream ended, and no heartbeat has arrived since. */
   cutOff: boolean;
 }
 
@@ -45,22 +48,25 @@ export interface GrpcClientsOptions {
   readonly streamsMax: number;
   readonly expiryMs: number;
   readonly scanIntervalMs: number;
-  /** Called once when a client was not heard of for `expiryMs`. */
+  /** Called once when a client has been silent for `expiryMs`. */
   readonly expired: (clientId: string, group: string | null) => void;
-  /** The last stream of a client ended, and it was silent before or after: it was killed, or its machine vanished, or the way to it. */
+  /**
+   * Called when a client's last stream ended and it was silent before or after: a crash or a
+   * network failure.
+   */
   readonly lost: (clientId: string) => void;
 }
 
-/** Clients send a heartbeat every 10 s; a connection that went silent is given up a little later than this. */
+/** Clients send a heartbeat every 10 s. A silent connection is closed shortly after this time. */
 export const LOST_SILENCE_MS = 20_000;
-/** A client that lives has reconnected by then, or sent a heartbeat. */
+/** By this time a live client has reconnected or sent a heartbeat. */
 const CUT_OFF_SILENCE_MS = 30_000;
 
 const unknown: ClientDescription = { clientType: 0, group: null, topics: [] };
 
 /**
- * Who is out there: every client this replica has heard of lately, directly or through another replica. Nothing that
- * moves messages depends on it; it lets auto-renew live with the client, and carries commands to it.
+ * The gRPC part of the `ClientRegistry`: clients whose heartbeats reached this replica recently,
+ * directly or forwarded, and their Telemetry streams. Sending and receiving do not depend on it.
  */
 export class GrpcClients {
   readonly #options: GrpcClientsOptions;
@@ -82,8 +88,8 @@ export class GrpcClients {
   }
 
   /**
-   * Notes a sign of life, and what it told about the client; fields not told keep their value.
-   * @throws MqError TOO_MANY_REQUESTS for a client beyond the limit
+   * Records a heartbeat or Settings. Fields that are not given keep their value.
+   * @throws MqError TOO_MANY_REQUESTS for a new client beyond the limit
    */
   seen(clientId: string, told?: Partial<ClientDescription>): void {
     const client = this.#client(clientId);
@@ -137,7 +143,7 @@ export class GrpcClients {
     }
   }
 
-  /** The stream ended. The client stays known until it says goodbye or expires. */
+  /** Removes a closed stream. The client stays registered until it terminates or expires. */
   detach(clientId: string, stream: ClientStream): void {
     const client = this.#clients.get(clientId);
     const at = client?.streams.indexOf(stream) ?? -1;
@@ -156,7 +162,7 @@ export class GrpcClients {
     return this.#clients.get(clientId)?.streams.at(-1) ?? null;
   }
 
-  /** Ids of living producers that declared the topic (full name) and have a stream open here; at most `countMax`. */
+  /** Up to `countMax` live producers with an open stream that declared the topic (full name). */
   producersOf(topic: string, countMax: number): readonly string[] {
     const found: string[] = [];
     for (const [clientId, { description, streams, expired }] of this.#clients) {
@@ -167,7 +173,7 @@ export class GrpcClients {
     return found;
   }
 
-  /** Living members of a consumer group (full name) with a stream open here; at most `countMax`. */
+  /** Up to `countMax` live members of a consumer group (full name) with an open stream. */
   membersOf(group: string, countMax: number): readonly GrpcMember[] {
     const found: GrpcMember[] = [];
     for (const [clientId, { description, streams, expired }] of this.#clients) {
@@ -195,7 +201,10 @@ export class GrpcClients {
     return [...this.#clients.values()].flatMap((client) => client.streams);
   }
 
-  /** Forgets a client that said goodbye; its streams end by themselves. Returns what was known, null for a stranger. */
+  /**
+   * Unregisters a client; its streams end on their own.
+   * @returns its description, or null if it was unknown
+   */
   terminate(clientId: string): ClientDescription | null {
     const client = this.#clients.get(clientId);
     if (client === undefined) return null;
@@ -242,7 +251,7 @@ export class GrpcClients {
       }
       // An open stream alone proves nothing: a half-open connection looks the same. Heartbeats come every 10 to 30 s.
       if (client.lastSeenMs > oldestMs || client.expired) continue;
-      // The stream stays: one SDK never opens a second one, and may just have been suspended.
+      // Keep the stream: the client may only be suspended, and one SDK never reopens it.
       client.expired = true;
       if (client.streams.length === 0) this.#clients.delete(clientId);
       this.#options.expired(clientId, client.description.group);

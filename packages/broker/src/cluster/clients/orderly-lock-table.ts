@@ -2,7 +2,7 @@ import { MqError, type Clock } from '@raftmq/base';
 import { type QueueShares } from '../../leader/receive/queue-shares.js';
 import { type PeerCalls } from '../peers/peer-calls.js';
 
-/** Queues of a group that a client asks for, or gives up. */
+/** Queues that a client wants to lock or unlock. */
 export interface QueueClaim {
   readonly group: string;
   readonly clientId: string;
@@ -10,15 +10,16 @@ export interface QueueClaim {
   readonly queues: readonly string[];
 }
 
-/** Clients lock again every 20 s, and stop consuming 30 s after the last time. */
+/** Clients renew their locks every 20 s and stop consuming 30 s after the last renewal. */
 const OWNED_MS = 60_000;
 const LOCKS_MAX = 100_000;
-/** Clients wait for 1 s. */
+/** The timeout for informing followers; the client's own timeout is 1 s. */
 const NOTE_TIMEOUT_MS = 300;
 
 /**
- * Locks of orderly classic consumers. The leader decides, and tells the other replicas before it answers, so that the next
- * leader knows. They are not in the log: a replica that was away learns of them with their next renewal.
+ * Queue locks of orderly remoting consumers (LOCK_BATCH_MQ). The leader grants a lock and informs
+ * the followers before it responds, so that locks survive a failover. Locks are not in the Raft
+ * log: a replica that was down learns of them at their next renewal.
  */
 export class OrderlyLockTable {
   readonly #clock: Clock;
@@ -54,12 +55,12 @@ export class OrderlyLockTable {
     return queues;
   }
 
-  /** Those of other clients stay. */
+  /** Releases the client's own locks; locks of other clients are kept. */
   unlock(claim: QueueClaim): Promise<void> {
     return this.#tell({ ...claim, owns: false });
   }
 
-  /** Whether the group consumes in order now. */
+  /** Whether the group holds any lock, and thus consumes in order. */
   hasLocks(group: string): boolean {
     this.#expire();
     const prefix = `${group}/`;
@@ -67,7 +68,7 @@ export class OrderlyLockTable {
     return false;
   }
 
-  /** What the leader decided. */
+  /** Applies a decision of the leader. */
   note({ group, clientId, queues, owns }: QueueClaim & { readonly owns: boolean }): void {
     this.#expire();
     const lock = { clientId, untilMs: this.#clock.monotonicMs() + OWNED_MS };

@@ -3,16 +3,16 @@ import { clientType, requestCode, retryTopic } from '@raftmq/protocol';
 import { type RemotingConnection } from '@raftmq/rpc';
 import { type ConnectedClient } from './connected-client.js';
 
-/** What a classic consumer takes from one topic. */
+/** A remoting consumer's subscription to one topic. */
 export interface Subscription {
   readonly topic: string;
   readonly expressionType: string;
   readonly subString: string;
-  /** Grows when the client subscribes anew. */
+  /** Increases whenever the client resubscribes. */
   readonly subVersion: number;
 }
 
-/** What a heartbeat says of one consumer group. */
+/** One consumer group in a heartbeat. */
 export interface Membership {
   readonly group: string;
   readonly consumeType: string;
@@ -35,7 +35,7 @@ export interface RemotingClientInfo extends Identity, Membership {
   readonly address: string;
 }
 
-/** Which clients are meant: the members of a group ('' = of all), or those with a client id. */
+/** Selects the members of a consumer or producer group ('' = all groups), or a client by id. */
 export interface ClientSearch {
   readonly kind: 'consumer' | 'producer' | 'client';
   readonly name: string;
@@ -46,13 +46,13 @@ interface Client {
   identity: Identity;
   consumers: Map<string, Membership>;
   producers: Set<string>;
-  /** Of its last heartbeat. */
+  /** The size of the last heartbeat. */
   sizeBytes: number;
 }
 
-/** The last heartbeats of all clients together. */
+/** The limit on the total size of all clients' last heartbeats. */
 const HEARTBEATS_BYTES_MAX = 64 * 1024 * 1024;
-/** Groups of a connection beyond which a send adds none. */
+/** Sends register at most this many producer groups per connection. */
 const PRODUCER_GROUPS_MAX = 64;
 /** The Java client registers this producer group in every process, for its own use. */
 const INNER_PRODUCER_GROUP = 'CLIENT_INNER_PRODUCER';
@@ -63,7 +63,10 @@ const NO_MEMBERSHIP = {
   subscriptions: [],
 };
 
-/** The classic clients of this replica. One is known for as long as its connection lasts, which ends when it is silent. */
+/**
+ * The remoting part of the `ClientRegistry`. A client is registered for as long as its connection
+ * is open; the server closes idle connections.
+ */
 export class RemotingClients {
   readonly #byAddress = new Map<string, Client>();
   readonly #members = new Map<string, Set<Client>>();
@@ -104,12 +107,15 @@ export class RemotingClients {
     return membership === undefined ? null : asConsumer(client!, membership);
   }
 
-  /** Who wants to know whether a group has members here that share queues out; it may hear the same twice. */
+  /** Reports whether a group has local members in CLUSTERING mode. May repeat the same value. */
   watchSharing(changed: (group: string, isSharing: boolean) => void): void {
     this.#sharing = changed;
   }
 
-  /** Replaces what is known of a client. @throws MqError TOO_MANY_REQUESTS */
+  /**
+   * Replaces a client's registration.
+   * @throws MqError TOO_MANY_REQUESTS
+   */
   heartbeat(
     connection: RemotingConnection,
     identity: Identity,
@@ -120,7 +126,7 @@ export class RemotingClients {
     if (sizeBytes > HEARTBEATS_BYTES_MAX) {
       throw new MqError(
         'TOO_MANY_REQUESTS',
-        `the heartbeats of classic clients take ${HEARTBEATS_BYTES_MAX} bytes here, which is the limit; use fewer clients or subscriptions`,
+        `the heartbeats of remoting clients take ${HEARTBEATS_BYTES_MAX} bytes here, which is the limit; use fewer clients or subscriptions`,
       );
     }
     this.#sizeBytes = sizeBytes;
@@ -137,14 +143,19 @@ export class RemotingClients {
     }
   }
 
-  /** A producer waits for a question or a reply, and its heartbeat may be 30 s away. @param identity its id is '' when not told */
+  /**
+   * Registers a producer that needs transaction checks or replies before its first heartbeat, which
+   * may take 30 s.
+   * @param identity its `clientId` is '' if unknown
+   * @throws MqError TOO_MANY_REQUESTS
+   */
   produces(connection: RemotingConnection, identity: Identity, group: string): void {
     const client = this.#client(connection, identity);
     if (client.identity.clientId === '') client.identity = identity;
     if (client.producers.size < PRODUCER_GROUPS_MAX) client.producers.add(group);
   }
 
-  /** A client says goodbye to these groups. */
+  /** Removes a client from these groups. */
   unregister(address: string, producerGroup: string, consumerGroup: string): void {
     const client = this.#byAddress.get(address);
     client?.producers.delete(producerGroup);
@@ -178,7 +189,7 @@ export class RemotingClients {
     });
   }
 
-  /** The members share the queues out anew. */
+  /** Makes the group's local members rebalance. */
   notify(consumerGroup: string): void {
     const sharing = [...(this.#members.get(consumerGroup) ?? [])].filter(
       ({ consumers }) => consumers.get(consumerGroup)!.messageModel !== 'BROADCASTING',
@@ -191,7 +202,7 @@ export class RemotingClients {
       });
   }
 
-  /** The connection is open. */
+  /** Finds or registers the client of an open connection. */
   #client(connection: RemotingConnection, identity: Identity): Client {
     const known = this.#byAddress.get(connection.peer);
     if (known?.connection === connection) return known;

@@ -7,7 +7,7 @@ import {
   type ClientSearch,
 } from './remoting-clients.js';
 
-/** A classic client, and the replica that it is connected to. */
+/** A remoting client, and the replica that it is connected to. */
 export interface ReachableClient extends RemotingClientInfo {
   readonly nodeId: number;
 }
@@ -19,10 +19,13 @@ export interface FrameQuestion {
   readonly timeoutMs: number;
 }
 
-/** What the way to another replica may take. */
+/** The time allowed for the round trip to another replica. */
 const WAY_MS = 1_000;
 
-/** The way to classic clients at all replicas of the group: one that started again has had no heartbeat yet. */
+/**
+ * Finds and calls remoting clients at all replicas of the broker group. The local registry is not
+ * enough: a replica that just restarted has not received any heartbeats yet.
+ */
 export class RemotingFinder {
   readonly #local: RemotingClients;
   readonly #peers: PeerCalls;
@@ -32,7 +35,7 @@ export class RemotingFinder {
     this.#peers = peers;
   }
 
-  /** Each client once for each group, here if it is connected here; replicas that do not answer are left out. */
+  /** Each client once per group, preferring the local connection. Skips unreachable replicas. */
   async find(search: ClientSearch): Promise<ReachableClient[]> {
     const { nodeId } = this.#peers;
     const isHere = search.kind === 'client' && this.#local.find(search).length > 0;
@@ -62,7 +65,11 @@ export class RemotingFinder {
     return this.find({ kind: 'consumer', name: group });
   }
 
-  /** @param timeoutMs 0 = it wants no answer. @returns null when it was not written, or no answer came */
+  /**
+   * Sends a request to a client.
+   * @param timeoutMs 0 = one-way
+   * @returns null if the request was not written or no response arrived
+   */
   async ask(
     { nodeId, address }: Pick<ReachableClient, 'nodeId' | 'address'>,
     frame: Buffer,

@@ -6,7 +6,7 @@ interface SubscriptionChoice {
   /** Key of the filter; null = the topic is not among what these clients subscribe to. */
   readonly filter: string | null;
   readonly clientCount: number;
-  /** Some of them. */
+  /** A sample of the clients. */
   readonly clientIds: readonly string[];
 }
 
@@ -20,7 +20,7 @@ export interface SubscriptionConflict {
 export interface SubscriptionWatchOptions {
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Members remembered; beyond, new ones are not compared. */
+  /** The limit on tracked members; further ones are not compared. */
   readonly maxClients: number;
   /** A member that only polls is forgotten when it did not poll for this long. */
   readonly expiryMs: number;
@@ -30,7 +30,7 @@ interface Member {
   readonly clientId: string;
   /** Key of the filter by topic. */
   readonly topics: Map<string, string>;
-  /** The topics are all that it subscribes to: it said so in its Settings here. */
+  /** `topics` is complete, because the client declared it in its Settings. */
   declared: boolean;
   lastSeenMs: number;
 }
@@ -38,7 +38,7 @@ interface Member {
 interface Group {
   readonly members: Map<string, Member>;
   readonly gate: LogRateLimiter;
-  /** Silent members were last looked for. */
+  /** When expired members were last removed. */
   sweptAtMs: number;
 }
 
@@ -49,16 +49,16 @@ const GROUPS_LEFT_MAX = 1_024;
 const CLIENT_IDS_SHOWN_MAX = 5;
 const FILTER_LOGGED_MAX = 500;
 const WARNING_INTERVAL_MS = 60_000;
-/** Members that a new one is compared with. */
+/** How many members a new or changed member is compared with. */
 const ASKED_MAX = 32;
 const MEMBERS_PER_STEP = 64;
 const SILENT_INTERVAL_MS = 1_000;
 
 /**
- * Finds groups whose members do not subscribe to the same: what one member's filter passes over, the others never see,
- * and RocketMQ loses it without a word. Knows the Settings of clients with a stream to this replica, and, on the leader,
- * the filter of every receive and pull call of the group, whichever replica took it. Nothing is refused: a new version of an
- * application that filters differently runs beside the old one for a while.
+ * Detects inconsistent subscriptions within a consumer group: a message that one member's filter
+ * skips is lost to the others, and RocketMQ does not report it. Sees the Settings of local clients
+ * and, on the leader, the filter of every receive and pull. Nothing is rejected, because filters
+ * legitimately differ during a rolling deployment.
  */
 export class SubscriptionWatch {
   /** Times a member was found that disagrees with another one. */
@@ -67,7 +67,7 @@ export class SubscriptionWatch {
   readonly #groups = new Map<string, Group>();
   /** Groups in which members disagreed when one of them was last looked at. */
   readonly #divided = new Set<string>();
-  /** By group and topic, the filter that the last one to go had; not of those who took everything. */
+  /** The filter of the last member that left, by group and topic; `*` is not stored. */
   readonly #left = new Map<string, Map<string, string>>();
   #size = 0;
 
@@ -113,7 +113,7 @@ export class SubscriptionWatch {
     return this.#groups.get(group)?.members.get(clientId)?.topics ?? new Map();
   }
 
-  /** A client said what it subscribes to: the key of the filter by topic. */
+  /** Records the subscriptions from a client's Settings: the filter key by topic. */
   declared(clientId: string, group: string, topics: ReadonlyMap<string, string>): void {
     const member = this.#member(clientId, group);
     if (member === null) return;
@@ -135,7 +135,7 @@ export class SubscriptionWatch {
     this.#compare(group, member, [topic]);
   }
 
-  /** A client said goodbye or was not heard of for too long. */
+  /** Removes a client that terminated or expired. */
   gone(clientId: string, group: string): void {
     this.#forget(clientId, group);
   }
@@ -156,8 +156,8 @@ export class SubscriptionWatch {
   }
 
   /**
-   * Keys of the filters with which the group reads the topic: those of its members, without any that of the last one
-   * which was there. Empty when nobody has read it since this replica knows of the group.
+   * The filter keys with which a group reads a topic: those of its members, or else that of the
+   * last member that left. Empty if this replica has seen no member read the topic.
    */
   filtersOf(group: string, topic: string): readonly string[] {
     this.#dropSilent(group);
@@ -171,7 +171,7 @@ export class SubscriptionWatch {
     return left === undefined ? [] : [left];
   }
 
-  /** null when there is no room for one more. */
+  /** Finds or adds a member; null at the limit. */
   #member(clientId: string, groupName: string): Member | null {
     const nowMs = this.#options.clock.monotonicMs();
     let group = this.#groups.get(groupName);
@@ -195,7 +195,9 @@ export class SubscriptionWatch {
     return member;
   }
 
-  /** Looks for another member that disagrees about one of the topics. As long as all agree, a few speak for all. */
+  /**
+   * Looks for a member that disagrees about one of the topics. A sample suffices while all agree.
+   */
   #compare(groupName: string, member: Member, topics: readonly string[]): void {
     const group = this.#groups.get(groupName);
     const nowMs = this.#options.clock.monotonicMs();
@@ -233,8 +235,8 @@ export class SubscriptionWatch {
         otherFilter: shown(other.topics.get(topic)),
         suppressed,
       },
-      'members of a consumer group subscribe differently: each loses what the other passes over; ' +
-        'give them the same topics and filters, or groups of their own',
+      'members of a consumer group subscribe differently and lose the messages that the others skip; ' +
+        'give them the same topics and filters, or separate groups',
     );
   }
 
@@ -283,13 +285,13 @@ function dropOldest(map: Map<string, unknown>, sizeMax: number): void {
   }
 }
 
-/** For a line of the log. */
+/** Shortens a filter for logging. */
 function shown(filter: string | undefined): string {
   if (filter === undefined) return 'not subscribed';
   return filter.length > FILTER_LOGGED_MAX ? `${filter.slice(0, FILTER_LOGGED_MAX)}…` : filter;
 }
 
-/** Both said something about the topic, and not the same. */
+/** Whether both members' subscriptions to the topic are known and differ. */
 function disagree(a: Member, b: Member, topic: string): boolean {
   const filterA = choiceOf(a, topic);
   const filterB = choiceOf(b, topic);

@@ -8,10 +8,10 @@ import {
 import { parseClientLanguage, type BodyDigestName, type ClientLanguage } from '@raftmq/protocol';
 import { type CallContext } from '@raftmq/rpc';
 
-/** A request travels from the replica that the client knows to the one that can answer, and no further. */
+/** A request is forwarded once, from the client's replica to the leader. */
 export const FORWARD_HOPS_MAX = 1;
 
-/** What the headers of one call say. Values are the client's own and opaque, except where noted. */
+/** The metadata of one call. Values come from the client and are opaque unless noted. */
 export interface ApiCall {
   /** Empty when the client sent none; only the pipeline looks at that. */
   readonly clientId: string;
@@ -19,11 +19,11 @@ export interface ApiCall {
   readonly clientVersion: string;
   /** From x-mq-namespace; '' when absent. */
   readonly namespace: string;
-  /** When this call has to be answered, wall clock; never further ahead than the cap. */
+  /** The response deadline in Unix milliseconds, capped by the broker. */
   readonly deadlineMs: number;
-  /** When it came to the first replica, on the monotonic clock of this one. */
+  /** When the call reached the first replica, on this replica's monotonic clock. */
   readonly madeAtMs: number;
-  /** Times that this request was passed on already. */
+  /** How often this request has been forwarded. */
   readonly hops: number;
   /** `host:port` of the client itself. */
   readonly peer: string;
@@ -31,8 +31,9 @@ export interface ApiCall {
 }
 
 /**
- * Reads the headers that matter. Ours can be believed: the gate lets only brokers say that a call was passed on.
- * @param timeoutMaxMs cap of the time left, also used when the caller set no deadline
+ * Reads a call's headers. The forwarding headers are trusted, because the `Authorizer` accepts them
+ * only from brokers.
+ * @param timeoutMaxMs caps the timeout, and applies if the caller set no deadline
  */
 export function apiCall(context: CallContext, clock: Clock, timeoutMaxMs: number): ApiCall {
   const latestMs = clock.wallMs() + timeoutMaxMs;
@@ -53,7 +54,7 @@ export function apiCall(context: CallContext, clock: Clock, timeoutMaxMs: number
 
 const NEVER = new AbortController().signal;
 
-/** A call that this replica makes for a client when the client's own one is over. */
+/** A call on behalf of a client, after the client's own call has ended. */
 export function callOnBehalf(call: ApiCall, path: string, deadlineMs: number): ApiCall {
   const { context } = call;
   return {
@@ -94,9 +95,9 @@ export function requireClientId(call: ApiCall): void {
 }
 
 /**
- * Checks that a request which was passed on came to the broker group that it was meant for. An address may have gone to another
- * one since it was looked up, or be that of a load balancer in front of several.
- * @throws MqError HA_NOT_AVAILABLE: the replica that passed it on tries again
+ * Checks that a forwarded request reached the intended broker group. The address may have been
+ * reassigned, or belong to a load balancer in front of several broker groups.
+ * @throws MqError HA_NOT_AVAILABLE, which makes the forwarding replica retry
  */
 export function requireOwnGroup(call: ApiCall, ownGroup: string): void {
   if (call.hops === 0) return;
@@ -113,7 +114,7 @@ export function isNodeSdk(call: Pick<ApiCall, 'language'>): boolean {
   return call.language === 'NODE_JS';
 }
 
-/** The cheapest sum of a body that the caller is known to read. */
+/** The cheapest body digest that the caller supports. */
 export function digestFor(call: Pick<ApiCall, 'language'>): BodyDigestName {
   return call.language === 'RAFTMQ' ? 'STORED_CRC32' : 'MD5';
 }

@@ -1,3 +1,12 @@
+/*
+ * Request forwarding: any replica accepts a request and proxies it to the leader of the owning
+ * broker group, holding and retrying it during a leader election (failover).
+ *
+ * A request is forwarded at most once (`FORWARD_HOPS_MAX`) but may be executed more than once.
+ * HA_NOT_AVAILABLE means that nothing happened; REQUEST_TIMEOUT means that the outcome is unknown.
+ * The gRPC, remoting and admin APIs all call `Forwarder`.
+ */
+
 import {
   Cancellation,
   errorTable,
@@ -25,11 +34,11 @@ export interface ForwarderOptions {
   readonly watch: LeaderWatch;
   /** gRPC address of the leader of a group, null while none is known. May be this replica's own. */
   readonly leaderAddress: (group: string) => string | null;
-  /** A call to this leader failed: what is known about its group may be old. */
+  /** Called when a call to a group's leader failed, so that its route is refreshed. */
   readonly suspect: (group: string) => void;
   readonly channel: (address: string) => RpcChannel;
   readonly clock: Clock;
-  /** Longest time a request waits for a leader that answers. */
+  /** The longest time that a request waits for a reachable leader. */
   readonly holdMs: number;
   readonly inFlightMax: number;
 }
@@ -38,39 +47,38 @@ interface InFlight {
   readonly group: string;
   readonly address: string;
   readonly cancellation: Cancellation;
-  /** Set when another leader is known: the old one has until then to answer. */
+  /** Set once a new leader is known: the old leader's deadline to respond. */
   abortAtMs: number | null;
-  /** From then on its silence is a reason to ask who leads. */
+  /** After this time without a response, the group's route is refreshed. */
   readonly suspectAtMs: number;
 }
 
-/** Time kept back from the caller's deadline, so that it hears our answer and not its own timeout. */
+/** Subtracted from the caller's deadline, so that it gets our error instead of its own timeout. */
 const DEADLINE_MARGIN_MS = 50;
 /** Pause before a leader that failed is tried again, unless the role changes earlier. */
 const RETRY_PAUSE_MS = 50;
 const QUICK_PAUSE_MS = 10;
 const QUICK_RETRIES = 5;
-/** A deposed leader still answers truthfully for what it has committed; after this it is given up. */
+/** How long a deposed leader may still respond; what it has committed remains valid. */
 const OLD_LEADER_GRACE_MS = 250;
-/** A machine that is gone refuses nothing, and nobody tells us of the new leader of another group. */
+/** A dead machine sends no error, and other broker groups do not announce a new leader to us. */
 const SUSPECT_AFTER_MS = 500;
 const SCAN_INTERVAL_MS = 50;
 
 /**
- * Brings a request to the one replica that can answer it: here, or at a leader elsewhere, with the same bytes and at most
- * one hop. While there is no leader, or it does not answer, the request is held and tried again.
+ * Executes a request at the leader, locally or by forwarding its bytes. While no leader is
+ * reachable, the request is held and retried.
  *
- * Everything that passes here may be repeated: queries, heartbeats, acknowledgements and administration have the same
- * effect twice; a receive whose answer was lost leaves its messages invisible for their time, as a lost answer does
- * anywhere; and a send that is repeated because its leader died with an unknown outcome is known to the next leader by
- * its message id, and stored once.
+ * Every request must be safe to repeat. Queries, heartbeats, acknowledgments and admin calls are
+ * idempotent. A receive whose response is lost leaves its messages invisible until their lease
+ * expires. A repeated send is deduplicated by message id, also by the next leader.
  */
 export class Forwarder {
-  /** `sentOn`: to a leader; `held`: had to wait for one, with further attempts as `retries`; `refused`: too many wait. */
+  /** Requests forwarded, held for a leader, retried, and rejected at the in-flight limit. */
   readonly counts = { sentOn: 0, held: 0, retries: 0, refused: 0 };
   readonly #options: ForwarderOptions;
   readonly #inFlight = new Set<InFlight>();
-  /** Calls with one answer that a leader took, and never answered: it may have carried them out. */
+  /** Unary calls that reached a leader without a response: they may have been executed. */
   readonly #lost = new WeakSet<ApiCall>();
   #cancelScan: CancelTimer | null = null;
   #draining = false;
@@ -85,14 +93,14 @@ export class Forwarder {
   }
 
   /**
-   * A call with one answer.
-   * @param group the group that has to answer
-   * @param local answers here; called only while this replica leads `group` and is writable, maybe more than once: its
-   *   rejection with HA_NOT_AVAILABLE means that nothing happened
-   * @param hasMoved whether the call belongs to another group by now: it is not held any longer then
-   * @returns the encoded answer; business failures of the leader are inside it
-   * @throws MqError HA_NOT_AVAILABLE when no leader answered in time, REQUEST_TIMEOUT when the outcome is unknown,
-   *   TOO_MANY_REQUESTS at the limit
+   * Executes a unary call.
+   * @param group the broker group that must handle the call
+   * @param local handles the call while this replica is the writable leader of `group`, possibly
+   *   more than once; rejecting with HA_NOT_AVAILABLE means that nothing happened
+   * @param hasMoved whether the call now belongs to another broker group, which ends the hold
+   * @returns the encoded response, which may contain an error status from the leader
+   * @throws MqError HA_NOT_AVAILABLE if no leader responded in time; REQUEST_TIMEOUT if the outcome
+   *   is unknown; TOO_MANY_REQUESTS at the limit
    */
   async unary(
     call: ApiCall,
@@ -118,9 +126,8 @@ export class Forwarder {
   }
 
   /**
-   * A call with a stream of answers.
-   * @param local writes to `writer`; the same promise as in `unary`: it rejects with HA_NOT_AVAILABLE only before its
-   *   first write
+   * Executes a server-streaming call.
+   * @param local writes to `writer`; may reject with HA_NOT_AVAILABLE only before its first write
    */
   stream(
     call: ApiCall,
@@ -169,7 +176,7 @@ export class Forwarder {
       this.counts.refused++;
       throw new MqError(
         'TOO_MANY_REQUESTS',
-        `${inFlightMax} requests wait for a leader or for another replica; try again later`,
+        `${inFlightMax} requests are already waiting for a leader or for another replica; try again later`,
       );
     }
     const leftMs = call.deadlineMs - clock.wallMs() - DEADLINE_MARGIN_MS;
@@ -183,16 +190,16 @@ export class Forwarder {
       if (nowMs >= untilMs || this.#draining || hasMoved?.() === true)
         throw this.#lost.has(call) ? outcomeUnknown(group) : this.#noLeader(group);
       if (attempt === 0) this.counts.held++;
-      // The change that it would wait for came before the refusal.
+      // The leader already changed during the attempt: retry without waiting.
       if (self.role.term !== term || self.role.leaderId !== leaderId) continue;
-      // A move takes a few round trips.
+      // A reassignment takes only a few round trips.
       const pauseMs =
         hasMoved !== undefined && attempt < QUICK_RETRIES ? QUICK_PAUSE_MS : RETRY_PAUSE_MS;
       await watch.changed(Math.min(untilMs, nowMs + pauseMs));
     }
   }
 
-  /** @returns null when nothing answered and it is worth trying again */
+  /** @returns null if the call should be retried */
   async #try<T>(
     call: ApiCall,
     group: string,
@@ -261,7 +268,7 @@ export class Forwarder {
       for await (const part of parts) {
         if (!wrote && this.#isRefusal(part, group)) return false;
         wrote = true;
-        // Also to a client that is gone: its writer knows what to do about it.
+        // Write even if the client disconnected: the writer then releases the messages.
         if (!writer.write(part)) await writer.drained();
       }
       if (wrote) return true;
@@ -283,12 +290,12 @@ export class Forwarder {
     return true;
   }
 
-  /** "Too many requests" sounds as if nothing was done; but a leader before this one may have done it. */
+  /** TOO_MANY_REQUESTS implies "not executed", which is wrong if an earlier attempt was lost. */
   #isTooLate(call: ApiCall, response: Buffer): boolean {
     return this.#lost.has(call) && peekStatusCode(response) === errorTable.TOO_MANY_REQUESTS.status;
   }
 
-  /** Decides about a call that failed: null = try again, otherwise throws. */
+  /** Returns null if a failed call should be retried, and throws otherwise. */
   #failed(error: unknown, group: string, entry: InFlight): null {
     if (!isRpcError(error)) throw error;
     const gone =
@@ -313,7 +320,7 @@ export class Forwarder {
     return entry;
   }
 
-  /** Takes calls back from a leader that was replaced: it may be stopped, and would never answer. */
+  /** Cancels calls to a deposed leader, which may be paused and never respond. */
   #scan(): void {
     this.#cancelScan = null;
     const nowMs = this.#options.clock.monotonicMs();
@@ -333,12 +340,12 @@ export class Forwarder {
     }
   }
 
-  /** From now on nothing is held for a leader: the process stops, and the client is better off elsewhere. */
+  /** Stops holding requests, at shutdown, so that clients fail over quickly. */
   drain(): void {
     this.#draining = true;
   }
 
-  /** Gives up what is under way. */
+  /** Cancels the calls in flight. */
   close(): void {
     this.#draining = true;
     this.#cancelScan?.();
@@ -349,7 +356,7 @@ export class Forwarder {
   #noLeader(group: string): MqError {
     return new MqError(
       'HA_NOT_AVAILABLE',
-      `no leader of group ${group} answered in time; nothing is known to have been done: try again, and if it lasts see "raftmq raft status"`,
+      `no leader of group ${group} responded in time; the request is not known to have been executed: retry, and if this persists see "raftmq raft status"`,
     );
   }
 }
@@ -357,18 +364,18 @@ export class Forwarder {
 function outcomeUnknown(group: string): MqError {
   return new MqError(
     'REQUEST_TIMEOUT',
-    `the leader of group ${group} took the request and did not answer, and no other one did in time; it may have been carried out`,
+    `the leader of group ${group} accepted the request but no leader responded in time; the request may have been executed`,
   );
 }
 
 function notLeader(group: string): MqError {
   return new MqError(
     'HA_NOT_AVAILABLE',
-    `this replica does not lead group ${group}, and the request was passed on once already`,
+    `this replica does not lead group ${group}, and the request was already forwarded once`,
   );
 }
 
-/** Whether nothing happened, and another leader may be asked. */
+/** Whether the error guarantees that nothing happened, so that another leader can be tried. */
 export function isNotAvailable(error: unknown): boolean {
   return isMqError(error) && error.code === 'HA_NOT_AVAILABLE';
 }

@@ -9,8 +9,8 @@ interface Waiter {
 const POLL_INTERVAL_MS = 10;
 
 /**
- * Lets many requests wait for a change of leadership at the price of one timer, which runs only while someone waits.
- * A change that nobody tells it of is seen at most 10 ms late.
+ * Lets many requests wait for a leader change on one timer, which runs only while any are waiting.
+ * A change that is not reported through `look` is detected within 10 ms.
  */
 export class LeaderWatch {
   readonly #clock: Clock;
@@ -38,7 +38,7 @@ export class LeaderWatch {
     return promise;
   }
 
-  /** The role may have changed. */
+  /** Wakes the waiters if the role has changed. */
   look(): void {
     const now = this.#print();
     if (now === this.#seen) return;
@@ -46,7 +46,7 @@ export class LeaderWatch {
     this.#wake(() => true);
   }
 
-  /** Wakes everyone: after a close they find out by themselves. */
+  /** Wakes all waiters, which then see the shutdown themselves. */
   close(): void {
     this.#cancelTimer?.();
     this.#cancelTimer = null;

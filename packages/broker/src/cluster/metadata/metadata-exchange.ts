@@ -37,7 +37,7 @@ export interface SyncMetadataResponse {
   readonly forgotten: number;
 }
 
-/** What another broker group turned out to be: `new` ones have nothing to give, `closed` ones cannot give it yet. */
+/** The state of another broker group: `new` has no metadata yet; `closed` cannot share it yet. */
 export type OtherState = 'joined' | 'new' | 'closed';
 
 export interface MetadataExchangeOptions {
@@ -47,14 +47,15 @@ export interface MetadataExchangeOptions {
   readonly logger: Logger;
 }
 
-/** An answer ends behind the bucket that reaches it. */
+/** A response ends after the bucket that reaches this count. */
 const RECORDS_PER_RESPONSE = 1_000;
 const KEY_LENGTH_MAX = 600;
 const COUNTER_MAX = 2 ** 50;
 
 /**
- * Makes the records of two broker groups equal: one tells the sums over its records, the other answers with all records where
- * sums differ, and gets those that it lacks. What is equal costs one small call.
+ * Reconciles the records of two broker groups. The caller sends its bucket checksums; the other
+ * responds with the records of differing buckets and then receives those that it lacks. If nothing
+ * differs, this takes one small call.
  */
 export class MetadataExchange {
   readonly #options: MetadataExchangeOptions;
@@ -63,7 +64,7 @@ export class MetadataExchange {
     this.#options = options;
   }
 
-  /** Asks the other broker group, until all is equal that both can read. */
+  /** Calls the other broker group until all records that both can decode are equal. */
   async run(
     ask: (request: SyncMetadataRequest) => Promise<SyncMetadataResponse>,
   ): Promise<OtherState> {
@@ -89,7 +90,10 @@ export class MetadataExchange {
     }
   }
 
-  /** Answers another broker group. @throws MqError BAD_REQUEST for one of another cluster */
+  /**
+   * Handles another broker group's request.
+   * @throws MqError BAD_REQUEST if it belongs to another cluster or has this broker group's name
+   */
   async respond(request: SyncMetadataRequest): Promise<SyncMetadataResponse> {
     const { cluster, brokerGroup, metadata } = this.#options;
     if (request.cluster !== cluster || request.brokerGroup === brokerGroup) {
@@ -124,14 +128,14 @@ export class MetadataExchange {
     if (taken.length < newer.length) {
       logger.warn(
         { count: newer.length - taken.length },
-        'topics or consumer groups of another broker group cannot be read: it has a newer version of RaftMQ',
+        'skipped unreadable metadata records from a broker group with a newer RaftMQ version',
       );
     }
     if (taken.length > 0 || forgotten > table.forgotten) await metadata.merge(taken, forgotten);
   }
 }
 
-/** What is in the log has to be readable for every replica: nothing else may get there. */
+/** Only records that every replica can decode may enter the log. */
 function isReadable({ key, version, value }: MetadataRecord): boolean {
   if (key.length > KEY_LENGTH_MAX || !/^[a-z-]+\/./.test(key)) return false;
   if (version.counter > COUNTER_MAX || version.brokerGroup === '') return false;
@@ -153,7 +157,10 @@ function encodeSums(sums: Readonly<Uint32Array>): Buffer {
   return bytes;
 }
 
-/** Who hears that a topic has another broker group hears of the move with it: else that one would be a home at once. */
+/**
+ * A topic record travels with its placement record. Otherwise a newly added broker group would own
+ * message groups before the reassignment.
+ */
 function withPlacement(table: MetadataTable, record: MetadataRecord): readonly WireRecord[] {
   const { key } = record;
   const placement = key.startsWith('topic/')

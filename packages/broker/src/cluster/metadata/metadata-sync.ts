@@ -1,3 +1,12 @@
+/*
+ * Metadata replication between broker groups (anti-entropy): topics, consumer groups and cluster
+ * settings. Leaders compare bucket checksums periodically and after each change; the newer version
+ * of a record wins, so all broker groups converge.
+ *
+ * A new broker group serves nothing until it has the others' metadata. Only records that every
+ * replica can decode enter the Raft log. `node/open-metadata-sync.ts` wires it up.
+ */
+
 import {
   errorText,
   formatHostPort,
@@ -29,7 +38,7 @@ export const feature = {
   TRIM: 'trim-topic',
   MOVES: 'moving-homes',
 } as const;
-/** What a replica says to `Peer.GetFeatures`: what it can read in the log of its group. */
+/** The response to `Peer.GetFeatures`: the log formats that this version can apply. */
 export const FEATURES: readonly string[] = Object.values(feature);
 
 export interface MetadataSyncOptions {
@@ -37,9 +46,9 @@ export interface MetadataSyncOptions {
   readonly brokerGroup: string;
   readonly role: () => RoleStatus;
   readonly metadata: ClusterMetadata;
-  /** Tidies some records up; called in each round. */
+  /** Cleans up obsolete records; called in each round. */
   readonly sweep: () => Promise<void>;
-  /** Neither topics nor consumer groups are here. */
+  /** Whether this broker group has no topics and no consumer groups. */
   readonly isEmpty: () => boolean;
   /** null = this broker group is the whole cluster. */
   readonly nameservers: Pick<NameserverClient, 'cluster'> | null;
@@ -47,10 +56,10 @@ export interface MetadataSyncOptions {
   readonly peers: Pick<PeerCalls, 'askOthers'>;
   /** Read each time: replicas come and go. */
   readonly peerCount: number;
-  /** All of this broker group. */
+  /** The replicas of this broker group. */
   readonly replicas: () => readonly ReplicaAddress[];
   readonly channel: (address: string) => RpcChannel;
-  /** Serve without what other broker groups know: the setting `joinAlone`. */
+  /** The setting `joinAlone`: serve without the metadata of other broker groups. */
   readonly joinAlone: boolean;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -59,14 +68,14 @@ export interface MetadataSyncOptions {
 interface Other {
   readonly brokerGroup: string;
   readonly addresses: readonly string[];
-  /** It has had a leader: it may know something. */
+  /** The broker group has had a leader, so it may have metadata. */
   readonly hasLed: boolean;
 }
 
 const INTERVAL_MS = 5_000;
-/** While this broker group waits to serve. */
+/** The sync interval until this broker group has joined. */
 const JOIN_INTERVAL_MS = 200;
-/** Changes that come together go together. */
+/** Batches changes that arrive close together. */
 const CHANGE_PAUSE_MS = 10;
 const CALL_TIMEOUT_MS = 3_000;
 const LOG_INTERVAL_MS = 30_000;
@@ -75,14 +84,13 @@ const LOG_INTERVAL_MS = 30_000;
 export interface MetadataProbe {
   exchanges: number;
   failures: number;
-  /** Other broker groups that did not answer in the last round. */
+  /** Broker groups that were unreachable in the last round. */
   silent: number;
 }
 
 /**
- * Keeps topics, consumer groups and their settings equal in all broker groups of the cluster. The leader compares its records
- * with those of each other broker group every few seconds, and at once after a change. One that is new serves nothing before
- * it has what the others have.
+ * Syncs metadata with every other broker group, every few seconds and after each change. Active
+ * only on the leader.
  */
 export class MetadataSync {
   readonly probe: MetadataProbe = { exchanges: 0, failures: 0, silent: 0 };
@@ -93,9 +101,9 @@ export class MetadataSync {
   #running = false;
   #again = false;
   #stopped = false;
-  /** Some replica of this group cannot read the records yet, or was never there: all goes on as before there were any. */
+  /** A replica is unreachable or too old for metadata records, so metadata stays local for now. */
   #cannotOpen = false;
-  #waitsFor = 'its leader has not asked the other broker groups yet';
+  #waitsFor = 'its leader has not contacted the other broker groups yet';
 
   constructor(options: MetadataSyncOptions) {
     this.#options = options;
@@ -124,35 +132,40 @@ export class MetadataSync {
     return table.isOpen && !table.joined ? this.#waitsFor : null;
   }
 
-  /** What those are told who want to make something here; null = they may. */
+  /**
+   * The error for creating topics or groups before this broker group has joined; otherwise null.
+   */
   refusal(): MqError | null {
     const { metadata, brokerGroup, isEmpty } = this.#options;
     const { isOpen, joined } = metadata.table;
     if (joined || (!isOpen && (this.#cannotOpen || !isEmpty()))) return null;
     return new MqError(
       'HA_NOT_AVAILABLE',
-      `broker group ${brokerGroup} is new and has yet to take over topics and consumer groups: ${this.#waitsFor}`,
+      `broker group ${brokerGroup} is new and has not yet synced topics and consumer groups: ${this.#waitsFor}`,
     );
   }
 
-  /** One that is away holds nothing up. @throws MqError PRECONDITION_FAILED while a replica runs that could not follow */
+  /**
+   * Unreachable replicas are ignored.
+   * @throws MqError PRECONDITION_FAILED if a running replica is too old to trim topics
+   */
   needTrimming(): Promise<void> {
     return this.#need(feature.TRIM, 'drop messages of a topic');
   }
 
-  /** Why no topic gets fewer queues now; null = they may. */
+  /** The error for reducing a topic's queues; null if that is allowed now. */
   async shrinkRefusal(): Promise<MqError | null> {
     const { brokerGroup, peerCount } = this.#options;
     const able = await this.#othersWith(feature.FEWER_QUEUES);
     if (able >= peerCount) return null;
     return new MqError(
       'PRECONDITION_FAILED',
-      `a topic gets fewer queues only while all replicas of broker group ${brokerGroup} are there, with this version, and ` +
+      `a topic gets fewer queues only while all replicas of broker group ${brokerGroup} are running this version, and ` +
         `${able} of ${peerCount} others are; start or update the rest, and try again`,
     );
   }
 
-  /** @throws MqError PRECONDITION_FAILED while a replica runs that would not keep to fences as a leader */
+  /** @throws MqError PRECONDITION_FAILED if a running replica is too old to honor fences */
   needMoves(): Promise<void> {
     return this.#need(feature.MOVES, 'move message groups');
   }
@@ -178,7 +191,7 @@ export class MetadataSync {
     try {
       if (this.#options.role().writable) await this.#sync();
     } catch (error) {
-      this.#options.logger.debug({ error: errorText(error) }, 'metadata could not be compared');
+      this.#options.logger.debug({ error: errorText(error) }, 'metadata sync failed');
     }
     this.#running = false;
     const { role, metadata } = this.#options;
@@ -198,14 +211,14 @@ export class MetadataSync {
     await this.#options.sweep();
   }
 
-  /** @returns whether records are kept from now on */
+  /** @returns whether metadata records are enabled now */
   async #open(): Promise<boolean> {
     const { metadata, brokerGroup, peerCount, isEmpty, nameservers } = this.#options;
     const able = await this.#othersWith(feature.METADATA);
     this.#cannotOpen = able < peerCount;
     if (this.#cannotOpen) {
       this.#warn(
-        'topics and consumer groups are not shared with other broker groups until all replicas of this one are there, with this version',
+        'metadata sync is disabled until all replicas of this broker group are running this version',
         `${able} of ${peerCount} others are`,
       );
       return false;
@@ -214,7 +227,7 @@ export class MetadataSync {
     return true;
   }
 
-  /** Other replicas of this broker group that can read something. */
+  /** The number of other replicas that support a feature. */
   async #othersWith(name: string): Promise<number> {
     return (await this.#featuresOfOthers()).filter((features) => features.includes(name)).length;
   }
@@ -229,7 +242,7 @@ export class MetadataSync {
     return responses.map(({ response }) => response.features);
   }
 
-  /** Tells the cluster where this broker group is, or that it is not to be expected any more. */
+  /** Publishes this broker group's addresses, or removes them after it was decommissioned. */
   async #announce(): Promise<void> {
     const { metadata, brokerGroup, replicas } = this.#options;
     const { table } = metadata;
@@ -241,7 +254,7 @@ export class MetadataSync {
     await metadata.merge([newRecord(table, key, value)], 0);
   }
 
-  /** Those that a NameServer names, and those that were ever known. */
+  /** The other broker groups: those that a NameServer lists, and those known from the metadata. */
   async #others(): Promise<{ readonly others: readonly Other[]; readonly isComplete: boolean }> {
     const { metadata, brokerGroup, cluster, nameservers } = this.#options;
     const others = new Map<string, Other>();
@@ -259,7 +272,7 @@ export class MetadataSync {
       routes = (await nameservers?.cluster()) ?? [];
     } catch (error) {
       isComplete = false;
-      this.#waitsFor = `no NameServer answers (${errorText(error)})`;
+      this.#waitsFor = `no NameServer responds (${errorText(error)})`;
     }
     for (const { cluster: of, group, replicas, term } of routes) {
       if (of !== cluster || group === brokerGroup) continue;
@@ -269,7 +282,7 @@ export class MetadataSync {
     return { others: [...others.values()], isComplete };
   }
 
-  /** @returns null when it does not answer */
+  /** @returns null if the broker group is unreachable */
   async #exchangeWith(other: Other): Promise<OtherState | null> {
     const { logger, channel } = this.#options;
     let failure: unknown = new Error('it has no address');
@@ -288,7 +301,7 @@ export class MetadataSync {
         this.probe.exchanges++;
         return state;
       } catch (error) {
-        // It has a version that shares nothing.
+        // That broker group runs a version without metadata sync.
         if (isRpcError(error) && error.status === 'UNIMPLEMENTED') return 'new';
         failure = error;
       }
@@ -297,7 +310,7 @@ export class MetadataSync {
     const { brokerGroup } = other;
     logger.debug(
       { brokerGroup, error: errorText(failure) },
-      'another broker group does not answer',
+      'broker group unreachable for metadata sync',
     );
     return null;
   }
@@ -313,15 +326,15 @@ export class MetadataSync {
     );
     const names = silent.map((other) => other.brokerGroup).join(', ');
     if (!states.includes('joined') && !joinAlone && (silent.length > 0 || !isComplete)) {
-      if (silent.length > 0) this.#waitsFor = `no answer from ${names}`;
+      if (silent.length > 0) this.#waitsFor = `no response from ${names}`;
       this.#warn(
-        'this broker group is new, and serves nothing before it has the topics and consumer groups of the others; when those are gone for good, start it once with --join-alone true',
+        'new broker group is waiting for the metadata of the other broker groups; if they are permanently lost, start it once with --join-alone true',
         this.#waitsFor,
       );
       return;
     }
     await metadata.open(brokerGroup, true);
-    logger.info({ others: others.length, silent: names }, 'this broker group serves');
+    logger.info({ others: others.length, silent: names }, 'broker group joined the cluster');
   }
 
   #warn(message: string, reason: string): void {

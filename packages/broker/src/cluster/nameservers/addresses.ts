@@ -7,8 +7,9 @@ import { advertisedHost, readPeer, storeAddress, type Peer } from '../../config/
 import { type BrokerSettings } from '../../config/settings.js';
 
 /**
- * Where the replicas of this group are reached: by each other as the log lists them, or `peers` while it does not; by clients as
- * each one advertises. What the others advertise they tell when they connect; one that has not connected yet is shown as listed.
+ * The addresses of this broker group's replicas. Replicas reach each other at the addresses in the
+ * Raft log, or in `peers` until the log has any. Clients use the address that each replica
+ * advertises when it connects, or the listed one until then.
  */
 export class GroupAddresses {
   readonly #settings: BrokerSettings;
@@ -30,10 +31,10 @@ export class GroupAddresses {
     this.host = advertisedHost(settings, peers);
   }
 
-  /** The members are these from now on. */
+  /** Applies a membership change. */
   follow(members: readonly Member[]): void {
     this.#voters = members.filter(({ voter }) => voter).map(({ id }) => id);
-    // One that is alone is where it was started.
+    // A single replica uses its configured address, not the one in the log.
     const isAlone = members.every(({ id }) => id === this.#settings.nodeId);
     this.#peers = members.flatMap(
       ({ id, address }) =>
@@ -60,7 +61,9 @@ export class GroupAddresses {
     return { nodeId, host: givenHost === '' ? (peer?.grpcHost ?? this.host) : givenHost, port };
   }
 
-  /** What the others are told of that; '' = they have it in the log, where this one may be behind. */
+  /**
+   * The client address sent to other replicas; '' = use the one in their log, which may be newer.
+   */
   get advertised(): string {
     const { nodeId, advertisedHost: givenHost, advertisedPort } = this.#settings;
     const peer = lineOf(this.#configured, nodeId);
@@ -72,29 +75,30 @@ export class GroupAddresses {
     );
   }
 
-  /** The port that is opened for classic clients; null = they come where the others do. */
+  /** The dedicated port for remoting clients; null = they share the gRPC port. */
   get remotingPort(): number | null {
     const { remotingPort, grpcPort, advertisedPort } = this.#settings;
     if (remotingPort !== 0) return remotingPort === grpcPort ? null : remotingPort;
-    // Who has moved one port has several brokers on a machine, or a port mapping.
+    // A non-default port suggests several brokers per machine or a port mapping: do not claim
+    // 10911.
     const isUsual =
       grpcPort === brokerDefaults.grpcPort && advertisedPort === 0 && this.own.port === grpcPort;
     return isUsual ? brokerDefaults.remotingPort : null;
   }
 
-  /** The port that classic clients with `vipChannelEnabled` work out for themselves; null = it is not opened for them. */
+  /** The port that remoting clients with `vipChannelEnabled` derive; null = not opened. */
   get vipPort(): number | null {
     const { vipChannel, grpcPort } = this.#settings;
     const port = (this.remotingPort ?? 0) - brokerDefaults.vipPortBelow;
     return vipChannel && port > 0 && port !== grpcPort ? port : null;
   }
 
-  /** Where classic clients reach this replica, for stored messages: these have no room for the name of a host. */
+  /** The store host in messages: the remoting address, as an IP address because no name fits. */
   get storeHost(): StoredHost {
     return parseStoredHost(storeAddress(this.host, this.remotingPort ?? this.own.port));
   }
 
-  /** A peer says where clients reach it. */
+  /** Records the client address that a peer advertises. */
   learn(nodeId: number, address: string): void {
     const place = tryParseHostPort(address);
     if (place === null) this.#advertised.delete(nodeId);

@@ -17,7 +17,7 @@ export interface RegistrationSource {
   readonly startedAtMs: number;
   readonly metricsPort: number;
   readonly lists: TopicLists;
-  /** Version that the NameServer has: topics that are as they were then are left out. null = it has none. */
+  /** The NameServer's topics version; topics unchanged since then are omitted. null = none. */
   readonly knownVersion: number | null;
 }
 
@@ -27,7 +27,9 @@ interface TopicLog {
   readonly topicChanges: { readonly version: number; since(index: number): Set<string> | null };
 }
 
-/** Tells NameServers whether they have a list of topics already, which of two is newer, and where they differ. */
+/**
+ * Versions the topic list, so that registrations can be incremental and ordered across replicas.
+ */
 export class TopicLists {
   readonly #log: TopicLog;
   #queues = 0;
@@ -40,7 +42,7 @@ export class TopicLists {
   versionOf(metadata: Pick<Metadata, 'topicsWithFewerQueues' | 'readQueues'>): number {
     const { topicChanges, appliedIndex } = this.#log;
     this.#version = Math.max(this.#version, topicChanges.version);
-    // Queues that are finished leave the list without a command that says so.
+    // Drained queues leave the list without a log entry that would change the version.
     let queues = 0;
     for (const name of metadata.topicsWithFewerQueues())
       queues = (queues * 31 + metadata.readQueues(name)) | 0;
@@ -62,7 +64,7 @@ export class TopicLists {
   }
 }
 
-/** Its topics may be many: they are made as they are read. */
+/** A registration whose topics are generated lazily, because there may be many. */
 export type Registration = Omit<BrokerRegistration, 'topics'> & {
   readonly topics: Iterable<RouteTopic>;
 };
@@ -106,7 +108,7 @@ function* routeTopics(
     yield {
       name,
       type,
-      // It may have been changed or deleted since; the next registration tells of that.
+      // The topic may have changed since; the next registration reports that.
       readQueues: Math.max(queues, metadata.readQueues(name)),
       writeQueues: queues,
       permission: brokerGroupState === 'active' ? permission : permission & READABLE,

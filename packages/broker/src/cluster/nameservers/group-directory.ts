@@ -10,7 +10,7 @@ import { parseTopicType, type TopicType } from '@raftmq/protocol';
 import { type RoleStatus } from '@raftmq/raft';
 import { READABLE, type Metadata, type ReplicaAddress, type TopicConfig } from '../../messaging.js';
 
-/** A broker group as far as one topic is concerned. */
+/** A broker group's part in the route of one topic. */
 export interface TopicGroup {
   readonly group: string;
   /** The leader, or the last one known. */
@@ -36,7 +36,7 @@ export interface RemoteGroupRoute {
   } | null;
 }
 
-/** Asks a NameServer; rejects when none answers. */
+/** Queries a NameServer; rejects if none responds. */
 export type RouteLookup = (topic: string) => Promise<readonly RemoteGroupRoute[]>;
 
 export interface GroupDirectoryOptions {
@@ -44,7 +44,7 @@ export interface GroupDirectoryOptions {
   readonly role: () => RoleStatus;
   /** All replicas of this group as clients reach them, ascending by id; at least this one. */
   readonly ownReplicas: () => readonly ReplicaAddress[];
-  /** The same as they reach each other. */
+  /** The same replicas, at the addresses that they use between themselves. */
   readonly ownPeers: () => readonly ReplicaAddress[];
   readonly metadata: Pick<
     Metadata,
@@ -61,12 +61,12 @@ interface CachedRoute {
   groups: readonly TopicGroup[];
   fetchedAtMs: number;
   pending: Promise<void> | null;
-  /** Of the topic, when it was fetched. */
+  /** The topic's owners at the time of the fetch. */
   owners?: readonly string[] | null;
 }
 
 const CACHED_TOPICS_MAX = 10_000;
-/** A topic that nobody has is asked for again soon: it may just be under creation. */
+/** An unknown topic is cached only briefly, because it may be being created. */
 const UNKNOWN_TOPIC_CACHE_MS = 250;
 const GROUP_REFRESH_PAUSE_MS = 200;
 /** Brokers register at a NameServer within seconds of its start; one that does not is down. */
@@ -74,11 +74,16 @@ const MISSING_KEPT_MS = 30_000;
 const LOST_LEADER_KEPT_MS = 200;
 const LOG_INTERVAL_MS = 60_000;
 
-/** Which groups there are, who leads them, and which topics they have: this group from its own state, others by asking. */
+/**
+ * The route cache: broker groups, their leaders and their topics. This broker group's data comes
+ * from local state, that of the others from the NameServers.
+ */
 export class GroupDirectory {
   readonly #options: GroupDirectoryOptions;
   readonly #routes = new Map<string, CachedRoute>();
-  /** Other groups as last seen, with a topic to ask for when their leader has to be found anew. */
+  /**
+   * Other broker groups as last seen, each with a topic to query when its leader must be refreshed.
+   */
   readonly #others = new Map<string, TopicGroup>();
   readonly #refreshedAtMs = new Map<string, number>();
   /** Since when NameServers do not name a group that the cluster has. */
@@ -100,7 +105,10 @@ export class GroupDirectory {
     return other === undefined ? null : addressOf(other.replicas, other.leaderId);
   }
 
-  /** A leader that hung up may still lead: it has removed this replica, which hears of that in a moment, and has clients till then. */
+  /**
+   * Briefly keeps a leader that disconnected: it may just have removed this replica, which still
+   * has clients.
+   */
   #ownLeaderId(): number | null {
     const role = this.#options.role();
     const nowMs = this.#options.clock.monotonicMs();
@@ -113,7 +121,7 @@ export class GroupDirectory {
     return nowMs - this.#followedAtMs < LOST_LEADER_KEPT_MS ? this.#followed.leaderId : null;
   }
 
-  /** A call to this group's leader failed: asks for its present leader, in the background. */
+  /** Refreshes a broker group's leader in the background, after a call to it failed. */
   suspect(group: string): void {
     const other = this.#others.get(group);
     if (other === undefined) return;
@@ -128,7 +136,7 @@ export class GroupDirectory {
     return this.#options.lookup !== null;
   }
 
-  /** Whether the name is that of a group that could be asked: this one, or one that a NameServer told of. */
+  /** Whether this is the local broker group, or one that a NameServer has reported. */
   knows(group: string): boolean {
     return group === this.#options.ownGroup || this.#others.has(group);
   }
@@ -144,7 +152,7 @@ export class GroupDirectory {
       leaderId: this.#lastLeaderId,
       replicas: this.#options.ownReplicas(),
       topic,
-      // Every send comes by, and only routes ask for it.
+      // Lazy: every send creates this object, but only routes read the field.
       get readQueues(): number {
         return metadata.readQueues(topicName);
       },
@@ -181,7 +189,7 @@ export class GroupDirectory {
     }
     const ageMs = nowMs - cached.fetchedAtMs;
     const unknown = cached.groups.length === 0 && !hasOwn;
-    // Messages are about to go to a home that the route does not have yet.
+    // Messages are about to go to an owning broker group that the cached route lacks.
     const owners = this.#options.metadata.owners(topicName);
     const hasMoved = owners !== cached.owners;
     const isBlind = hasMoved && owners?.some((name) => !this.knows(name)) === true;
@@ -216,7 +224,7 @@ export class GroupDirectory {
     for (const group of entry.groups) this.#others.set(group.group, group);
   }
 
-  /** Who calls one broker group must not come to another: it answers for itself alone, and knows other clients. */
+  /** Two broker groups must not share an address: each serves only its own queues and clients. */
   #checkAddresses({ group, replicas }: TopicGroup): void {
     const { ownReplicas, clock, logger } = this.#options;
     const own = new Set(ownReplicas().map(({ host, port }) => formatHostPort(host, port)));
@@ -230,7 +238,7 @@ export class GroupDirectory {
     );
   }
 
-  /** Groups that have the topic, and that the NameServer does not know: it may have started a moment ago. */
+  /** Broker groups with the topic that the NameServer does not list, perhaps after its restart. */
   #unnamed(topicName: string, named: readonly TopicGroup[]): readonly TopicGroup[] {
     const { metadata, ownGroup, clock } = this.#options;
     const known = metadata.clusterTopic(topicName);

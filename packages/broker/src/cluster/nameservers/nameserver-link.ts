@@ -14,9 +14,9 @@ import { type Registration } from './broker-registration.js';
 
 export interface NameserverLinkOptions {
   readonly address: string;
-  /** @param knownVersion of the topics that the NameServer has, null = none */
+  /** @param knownVersion the NameServer's topics version; null = none */
   readonly registration: (knownVersion: number | null) => Registration;
-  /** Proves that a broker calls. */
+  /** Signs calls with the cluster secret. */
   readonly sign?: CallSigner | undefined;
   readonly logger: Logger;
   readonly clock: Clock;
@@ -65,7 +65,7 @@ export class NameserverLink {
     return this.#options.address;
   }
 
-  /** Whether the NameServer took over the latest registration that it answered. */
+  /** Whether the NameServer accepted the last registration that it responded to. */
   get isRegistered(): boolean {
     return this.#registered;
   }
@@ -138,7 +138,7 @@ export class NameserverLink {
     this.#registered = false;
     this.#ackedVersion = null;
     this.#warn('registration refused', refused);
-    // It may only miss the list that we left out; the second time it has everything, and its refusal stands.
+    // The NameServer may only lack the omitted topic list, so retry once with the full list.
     if (this.#sentUnchanged) this.send();
   }
 

@@ -1,3 +1,12 @@
+/*
+ * Service discovery: registers this replica with the NameServers, looks up the routes of other
+ * broker groups (`GroupDirectory`), and tracks the addresses that replicas advertise
+ * (`GroupAddresses`).
+ *
+ * NameServers are only a cache of what brokers report: when they are down, brokers keep serving
+ * from their last known routes. `node/broker.ts` starts the registration.
+ */
+
 import { type Clock, type Logger, systemClock } from '@raftmq/base';
 import { type CallSigner } from '@raftmq/rpc';
 import { type Registration } from './broker-registration.js';
@@ -7,11 +16,11 @@ export interface RegistrationClientOptions {
   /** `host:port` of each NameServer; empty = this broker registers nowhere. */
   readonly addresses: readonly string[];
   /**
-   * What this replica is and knows now. Called before each sending.
-   * @param knownVersion of the topics that the NameServer has, null = none
+   * Builds the current registration; called before each send.
+   * @param knownVersion the NameServer's topics version; null = none
    */
   readonly registration: (knownVersion: number | null) => Registration;
-  /** Proves that a broker calls. */
+  /** Signs calls with the cluster secret. */
   readonly sign?: CallSigner | undefined;
   readonly logger: Logger;
   readonly clock?: Clock;
@@ -22,8 +31,8 @@ export interface RegistrationClientOptions {
 const INTERVAL_MS = 30_000;
 
 /**
- * Keeps this replica known at all NameServers: one open stream to each, a registration every 30 s and at once after a
- * change. A NameServer that is away is tried again until it is back; the others do not wait for it.
+ * Keeps this replica registered at all NameServers over one stream each, every 30 s and immediately
+ * after a change. An unreachable NameServer is retried without delaying the others.
  */
 export class RegistrationClient {
   readonly #clock: Clock;
@@ -45,12 +54,12 @@ export class RegistrationClient {
     );
   }
 
-  /** NameServers that took over the latest registration sent to them. */
+  /** The number of NameServers that accepted the latest registration. */
   get registeredCount(): number {
     return this.#links.filter((link) => link.isRegistered).length;
   }
 
-  /** Addresses of the others. */
+  /** The addresses of the NameServers that did not. */
   get unregistered(): readonly string[] {
     return this.#links.filter((link) => !link.isRegistered).map((link) => link.address);
   }

@@ -12,10 +12,10 @@ export interface TopicSpreadOptions {
   readonly logger: Logger;
 }
 
-/** A first send waits for it: a group that does not answer by then goes without the topic. */
+/** The first send waits for the creation; a broker group that takes longer is skipped. */
 const CREATE_TIMEOUT_MS = 1_000;
 
-/** Makes topics that are created on demand at the other broker groups, too: else they would never use more than one. */
+/** Creates an auto-created topic at the other broker groups too, so that it is spread over all. */
 export class TopicSpread {
   readonly #options: TopicSpreadOptions;
 
@@ -35,7 +35,7 @@ export class TopicSpread {
     } catch (error) {
       logger.warn(
         { topic: topic.name, error: errorText(error) },
-        'topic created in this broker group only: the others are not known',
+        'topic created in this broker group only: the other broker groups could not be looked up',
       );
       return [];
     }
@@ -63,7 +63,7 @@ export class TopicSpread {
     }
     this.#options.logger.warn(
       { topic: name, brokerGroup: group.group, reason },
-      'a broker group goes without a topic created on demand: "raftmq topic create" makes its queues there',
+      'failed to auto-create a topic at another broker group; run "raftmq topic create" to add its queues',
     );
     return null;
   }

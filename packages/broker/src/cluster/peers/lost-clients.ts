@@ -12,13 +12,13 @@ export interface LostClientsOptions {
   readonly clock: Clock;
 }
 
-/** When a machine or a link vanishes, many connections end at about the same time: their clients go in one call. */
+/** A machine or network failure ends many connections at once; they are reported in one call. */
 const GATHER_MS = 100;
 const TELL_TIMEOUT_MS = 3_000;
 
 /**
- * Tells the leader of clients whose connections to this replica broke after a silence, so that it does not prolong what they
- * hold until they expire. The leader decides: a client may live on through another replica.
+ * Reports clients whose connections went silent and closed, so that the leader stops renewing their
+ * leases early. The leader decides, because the client may be alive at another replica.
  */
 export class LostClients {
   readonly #options: LostClientsOptions;
@@ -34,7 +34,7 @@ export class LostClients {
       this.#options.clock.setTimer(GATHER_MS, () => void this.#tell());
   }
 
-  /** A replica of the group lost these clients. Only at the leader this has a meaning. */
+  /** Handles a replica's report of lost clients. Has an effect only on the leader. */
   take(clientIds: readonly string[]): void {
     const { registry, messaging } = this.#options;
     for (const clientId of clientIds) {
@@ -49,7 +49,7 @@ export class LostClients {
     this.#gathered = [];
     const { leaderId } = role();
     if (leaderId === peers.nodeId) this.take(clientIds);
-    // A leader that cannot be told now finds out when the clients expire.
+    // If the leader is unreachable, it expires the clients later.
     else if (leaderId !== null)
       await peers.ask(leaderId, 'ClientsLost', { clientIds }, TELL_TIMEOUT_MS);
   }

@@ -13,11 +13,11 @@ import { consumerTypeOf } from '../clients/remoting-clients.js';
 import { type RemotingFinder } from '../clients/remoting-finder.js';
 import { type PeerCalls } from './peer-calls.js';
 
-/** Members of one consumer group that a replica names. */
+/** The limit on gRPC members of one group that a replica reports. */
 export const MEMBERS_MAX = 64;
 
 const FIND_TIMEOUT_MS = 1_000;
-/** What the way to the replica that holds the client's stream may add. */
+/** The time allowed for the round trip to the client's replica. */
 const WAY_MS = 1_000;
 
 /** A member of a consumer group, and the replica that it is connected to. */
@@ -30,7 +30,7 @@ export interface ReachableMember extends Pick<
   readonly address?: string;
 }
 
-/** What a replica answers to AskClient: `error` is the code of the failure, '' when the client answered. */
+/** The response to AskClient. `error` is an error code, or '' if the client responded. */
 export interface AskClientResponse extends ClientResponse {
   readonly error: string;
 }
@@ -79,7 +79,7 @@ export class MemberFinder {
       FIND_TIMEOUT_MS,
     );
     const found = new Map<string, ReachableMember>();
-    // A client that changed to another replica may be known at both for a moment.
+    // A client that moved to another replica may briefly be registered at both.
     for (const { nodeId, response } of others)
       for (const member of response.members)
         found.set(member.clientId, { ...member, protocol: 'grpc', nodeId });
@@ -119,7 +119,7 @@ export class MemberFinder {
     if (response === null) {
       throw new MqError(
         'HA_NOT_AVAILABLE',
-        `replica ${nodeId}, to which client ${question.clientId} is connected, did not answer`,
+        `replica ${nodeId}, to which client ${question.clientId} is connected, did not respond`,
       );
     }
     if (response.error === '') return response;

@@ -1,9 +1,17 @@
+/*
+ * Calls between the replicas of a broker group outside Raft (`raftmq.peer.v1.Peer`). A client is
+ * connected to any replica, so the leader uses these calls to find producers for transaction checks
+ * and consumers for admin commands; followers use them to report lost clients.
+ *
+ * Calls are best effort: an unreachable replica yields null and never fails the caller.
+ */
+
 import { errorText, formatHostPort, type Logger } from '@raftmq/base';
 import { type ClusterSecret } from '@raftmq/auth';
 import { RpcChannel } from '@raftmq/rpc';
 import { type ReplicaAddress } from '../../messaging.js';
 
-/** Service in which replicas ask each other about their clients. */
+/** The gRPC service for calls between replicas. */
 export const PEER_SERVICE = 'raftmq.peer.v1.Peer';
 
 export interface PeerCallsOptions {
@@ -14,7 +22,7 @@ export interface PeerCallsOptions {
   readonly logger: Logger;
 }
 
-/** Questions to the other replicas of the group about the clients that are connected there. */
+/** Calls the other replicas of the broker group. */
 export class PeerCalls {
   readonly nodeId: number;
   readonly #options: PeerCallsOptions;
@@ -24,7 +32,10 @@ export class PeerCalls {
     this.#options = options;
   }
 
-  /** Asks one replica. @returns null when it does not answer, or does not exist */
+  /**
+   * Calls one replica.
+   * @returns null if the call fails or the replica does not exist
+   */
   async ask<T extends object>(
     nodeId: number,
     method: string,
@@ -40,13 +51,16 @@ export class PeerCalls {
     } catch (error) {
       logger.debug(
         { replica: nodeId, method, error: errorText(error) },
-        'replica did not answer a question about its clients',
+        'peer call failed',
       );
       return null;
     }
   }
 
-  /** Asks all others at once. @returns the answers that came, with the replica that gave them */
+  /**
+   * Calls all other replicas in parallel.
+   * @returns the successful responses, each with its replica
+   */
   async askOthers<T extends object>(
     method: string,
     request: object,
@@ -65,7 +79,7 @@ export class PeerCalls {
   }
 }
 
-/** Connections to other brokers by address, made at first use and kept. The owner closes them. */
+/** Channels to other brokers by address, opened on first use. The owner must close them. */
 export class PeerChannels {
   readonly #channels = new Map<string, RpcChannel>();
   readonly #secret: ClusterSecret | null;
@@ -79,7 +93,7 @@ export class PeerChannels {
   to(address: string): RpcChannel {
     let channel = this.#channels.get(address);
     if (channel === undefined) {
-      // A broker that restarts is back within a second: do not let the pauses between attempts grow beyond that.
+      // A restarted broker is back within a second, so keep the reconnect backoff below that.
       channel = new RpcChannel({
         address,
         tls: null,

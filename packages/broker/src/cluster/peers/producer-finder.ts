@@ -7,13 +7,13 @@ import { type GrpcClients } from '../clients/grpc-clients.js';
 import { type RemotingFinder } from '../clients/remoting-finder.js';
 import { type PeerCalls } from './peer-calls.js';
 
-/** Producers of one topic that are worth knowing. */
+/** The limit on producers of one topic that a replica reports. */
 export const PRODUCERS_MAX = 64;
 
 const FIND_TIMEOUT_MS = 1_000;
 const HAND_TIMEOUT_MS = 3_000;
 
-/** Finds producers at all replicas of the group, and hands them commands through the replica that holds their stream. */
+/** Finds producers of both protocols at all replicas, and sends them transaction checks. */
 export class ProducerFinder implements ProducerLink {
   readonly #registry: GrpcClients;
   readonly #remoting: RemotingFinder;

@@ -23,13 +23,13 @@ export function apiMetrics({
   return [
     counter(
       'raftmq_rpc_requests_total',
-      'Answered calls by method and RocketMQ status code.',
+      'Completed calls by method and RocketMQ status code.',
       () => callsByCode(api),
       ['method', 'code'],
     ),
     histogram(
       'raftmq_rpc_request_seconds',
-      'Time from arrival to answer, long polls included.',
+      'Time from arrival to response, long polls included.',
       () =>
         [...api.methods.values()].map(({ method, durations }) => ({
           labels: { method },
@@ -44,23 +44,23 @@ export function apiMetrics({
     ),
     counter(
       'raftmq_rpc_unexpected_errors_total',
-      'Failures that no rule foresaw; each is in the log.',
+      'Unexpected errors in request handlers; see the log.',
       () => api.unexpectedErrors + rpc.foreignErrors,
     ),
     counter(
       'raftmq_traffic_unlisted_calls_total',
-      'Calls that the statistics of topics and groups for classic tools had no row for.',
+      'Requests missing from the per-topic statistics for RocketMQ tools because of the row limit.',
       () => api.traffic.unlisted,
     ),
     gauge('raftmq_rpc_connections', 'Open client connections.', connections),
     gauge(
       'raftmq_tls_certificate_expiry_seconds',
-      'When the certificate of the gRPC port ends, in seconds since 1970.',
+      'Expiry time of the TLS certificate, in Unix seconds.',
       () => certificateExpiresAtMs() / 1000,
     ),
     counter(
       'raftmq_rpc_connections_ended_total',
-      'Connections refused or ended by this side, by reason.',
+      'Connections rejected or closed by the broker, by reason.',
       () => connectionsEnded(listener(), clientConnections),
       ['reason'],
     ),
@@ -72,7 +72,7 @@ export function apiMetrics({
     ),
     counter(
       'raftmq_rpc_calls_cancelled_total',
-      'Calls that the client took back, or whose deadline passed.',
+      'Calls that the client canceled, or whose deadline passed.',
       () => [
         { labels: { reason: 'client' }, value: clientConnections.resetsReceived },
         { labels: { reason: 'deadline' }, value: clientConnections.deadlinesPassed },
@@ -81,7 +81,7 @@ export function apiMetrics({
     ),
     gauge(
       'raftmq_api_clients',
-      'Clients heard of lately, by the number of their type.',
+      'Registered clients by protocol and ClientType number; a remoting client counts once per group.',
       () => clientsByType(registry),
       ['protocol', 'type'],
     ),
@@ -103,27 +103,27 @@ export function apiMetrics({
     ),
     counter(
       'raftmq_api_telemetry_ignored_total',
-      'Telemetry commands without a meaning here.',
+      'Telemetry commands that were ignored.',
       () => api.telemetryIgnored,
     ),
     counter(
       'raftmq_api_telemetry_refused_total',
-      'Telemetry streams ended for what the client sent.',
+      'Telemetry streams closed because of an invalid command or a limit.',
       () => api.telemetryRefused,
     ),
     counter(
       'raftmq_api_receive_aborted_total',
-      'Deliveries given back because the client had gone.',
+      'Receives whose messages were released because the client had disconnected.',
       () => api.receiveAborted,
     ),
     counter(
       'raftmq_api_receive_lost_total',
-      'Answers that did not reach their client, whose messages were given back.',
+      'Receive responses that were lost, whose messages were released.',
       () => api.receiveLost,
     ),
     counter(
       'raftmq_forward_requests_total',
-      'Requests sent on to a leader.',
+      'Requests forwarded to a leader.',
       () => forwarder.counts.sentOn,
     ),
     counter(
@@ -133,12 +133,12 @@ export function apiMetrics({
     ),
     counter(
       'raftmq_forward_retries_total',
-      'Further attempts of such requests.',
+      'Retries of requests that waited for a leader.',
       () => forwarder.counts.retries,
     ),
     counter(
       'raftmq_forward_refused_total',
-      'Requests refused because too many wait already.',
+      'Requests rejected at the limit maxInflightForwards.',
       () => forwarder.counts.refused,
     ),
     gauge(
@@ -148,12 +148,12 @@ export function apiMetrics({
     ),
     gauge(
       'raftmq_memory_limit_bytes',
-      'Memory that the process may take; process_resident_memory_bytes is what it has.',
+      'Memory limit of the process; compare with process_resident_memory_bytes.',
       () => memory.limitBytes,
     ),
     gauge(
       'raftmq_memory_request_bytes',
-      'Sends that wait for their answer.',
+      'Bytes of in-flight sends.',
       () => memory.requestBytes,
     ),
     counter(
@@ -179,19 +179,19 @@ export function compatibilityMetrics(source: MetricsSource): ProbedMetric[] {
   return [
     counter(
       'rocketmq_messages_in_total',
-      'Messages taken in.',
+      'Messages received from producers.',
       () => byTopic(api.inByTopic),
       labels,
     ),
     counter(
       'rocketmq_messages_out_total',
-      'Messages handed out.',
+      'Messages delivered to consumers.',
       () => byTopic(api.outByTopic),
       labels,
     ),
     gauge(
       'rocketmq_consumer_lag_messages',
-      'Messages that a consumer group will get, or has not acknowledged yet; told by the leader.',
+      'Messages that are undelivered or unacknowledged for a consumer group; reported by the leader.',
       async () =>
         (await source.consumerLag()).map(({ group, topic, messages }) => ({
           labels: {
@@ -207,12 +207,12 @@ export function compatibilityMetrics(source: MetricsSource): ProbedMetric[] {
     ),
     counter(
       'rocketmq_throughput_in_total',
-      'Bytes of bodies taken in.',
+      'Bytes of bodies received from producers.',
       () => api.traffic.sent.sizeBytes,
     ),
     counter(
       'rocketmq_throughput_out_total',
-      'Bytes of bodies handed out.',
+      'Bytes of bodies delivered to consumers.',
       () => api.traffic.received.sizeBytes,
     ),
   ];

@@ -7,7 +7,7 @@ export function clockMetrics({ clock, group }: MetricsSource): ProbedMetric[] {
   return [
     gauge(
       'raftmq_clock_difference_ms',
-      "What this machine's wall clock is ahead of the time that its broker group goes by; negative = behind.",
+      "Offset of this machine's wall clock from the time of its broker group; negative = behind.",
       () => [{ labels: { broker_group: group }, value: clock.differenceMs }],
       ['broker_group'],
     ),

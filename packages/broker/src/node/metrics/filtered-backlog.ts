@@ -20,27 +20,27 @@ export interface QueueRun {
 /** How many messages of a run pass a filter. */
 export interface Matches {
   readonly messages: number;
-  /** Some were looked at, and the rest taken to be like them. */
+  /** The count is extrapolated from a sample. */
   readonly isEstimate: boolean;
 }
 
 /** Messages of a block: a block is counted once for each filter. */
 const BLOCK = 1_024;
-/** Blocks, or records, that one queue is given at least. */
+/** The minimum number of blocks or records examined per queue. */
 const LOOKS_MIN = 16;
-/** Looks between two steps. */
+/** Reads between two yields to the event loop. */
 const STEP = 8;
 /** Records that a filter on properties looks at in one queue. */
 const RECORDS_MAX = 256;
-/** About what the counts of all blocks may take; then all are forgotten. */
+/** The approximate size limit of the cached block counts; beyond it the cache is cleared. */
 const KEPT_BYTES_MAX = 16 * 1024 * 1024;
 const BLOCK_KEPT_BYTES = 40;
 
-/** What one answer may cost: blocks of the queue index, or records, 10 to 20 µs each. */
+/** The read budget of one query: ConsumeQueue blocks or records, 10 to 20 µs each. */
 export class Looks {
   #left = 4_096;
 
-  /** How many of the looks that a queue would need it gets: queues behind it have to have some, too. */
+  /** Grants a queue part of the budget, leaving some for the following queues. */
   share(wanted: number): number {
     const given = Math.min(wanted, Math.max(LOOKS_MIN, Math.ceil(this.#left / 4)));
     this.#left = Math.max(0, this.#left - given);
@@ -48,9 +48,9 @@ export class Looks {
   }
 }
 
-/** What is known of one queue under one filter. */
+/** The cached counts of one queue for one filter. */
 class Known {
-  /** Matches by number of the block; only of blocks that lay in a run as a whole. */
+  /** Matches by block number, only for blocks that were counted completely. */
   readonly blocks = new Map<number, number>();
   fromOffset = 0;
   endOffset = 0;
@@ -58,10 +58,10 @@ class Known {
 }
 
 /**
- * Counts messages that pass a filter, for the lag of consumer groups. Tags are counted in the queue index, exactly: what
- * was counted is remembered by blocks, so that an answer costs what is new since the last one. Where more is new than one
- * answer may cost, evenly spaced blocks stand for the others, and the answers after it count on. A filter on properties
- * has to see the messages themselves: some of those that are still in memory stand for all.
+ * Counts the messages that match a filter, for consumer lag. Tags are counted exactly from the
+ * ConsumeQueue and cached per block, so a query pays only for new messages. Beyond the budget it
+ * samples evenly spaced blocks, and later queries fill in the rest. SQL filters need the messages
+ * themselves and are estimated from a sample of those in memory.
  */
 export class FilteredBacklog {
   readonly #source: FilteredBacklogSource;
@@ -79,7 +79,7 @@ export class FilteredBacklog {
     const { fromOffset, endOffset } = run;
     const hashes = tagHashesOf(filters);
     const isSame = fromOffset === known.fromOffset && endOffset === known.endOffset;
-    // An estimate by tags gets better with each look.
+    // An estimate by tags improves with each query.
     if (isSame && (hashes === null || !known.last.isEstimate)) return known.last;
     const found =
       hashes === null
@@ -180,8 +180,7 @@ export class FilteredBacklog {
   }
 }
 
-/** Hashes of all tags that one of the filters lets pass; null when one asks for more than tags. */
-/** The tags that one of the filters wants; null = one asks for more than that. */
+/** The hashes of all tags that any filter accepts; null if a filter is not a tag list. */
 export function tagHashesOf(filters: readonly MessageFilter[]): ReadonlySet<number> | null {
   const hashes = new Set<number>();
   for (const { tagHashes } of filters) {

@@ -24,7 +24,7 @@ export function messageIndexMetrics({ messageIndex, group }: MetricsSource): Pro
     ),
     counter(
       'raftmq_index_pairs_total',
-      'Ids, keys and queue ranges that went from memory towards a file.',
+      'Ids, keys and queue ranges flushed from memory to index files.',
       one(() => counters.pairs),
       labels,
     ),
@@ -36,7 +36,7 @@ export function messageIndexMetrics({ messageIndex, group }: MetricsSource): Pro
     ),
     counter(
       'raftmq_index_damaged_files_total',
-      'Files that did not match their sums, or were missing.',
+      'Index files that were missing or had a checksum mismatch.',
       one(() => counters.runsDamaged),
       labels,
     ),

@@ -35,8 +35,8 @@ export interface ProgressSource {
 }
 
 /**
- * How far a consumer group is, in every queue of every topic that it has ever read; none for an unknown group. In a queue
- * that it has not reached yet it stands at the beginning.
+ * A consumer group's progress in every queue of every topic that it has read; empty for an unknown
+ * group. A queue that it has not read yet counts from its beginning.
  */
 export function* groupProgress(
   source: ProgressSource,
@@ -57,7 +57,7 @@ export function* groupProgress(
     for (const queueId of [...queueIds].sort((a, b) => a - b)) {
       const state = states.get(queueId);
       const one = yield* queueProgress(source, { topic, queueId, state, filters, looks });
-      // The topic is to have it no more: it stays for as long as there is something to do.
+      // A queue that is being removed is listed until it is drained.
       const isLeaving = queueId >= topic.config.queues && !isLiteQueueId(queueId);
       if (!isLeaving || one.lag + one.inFlight > 0) progress.push(one);
     }
@@ -86,7 +86,7 @@ function* queueProgress(source: ProgressSource, queue: GroupQueue): Steps<GroupP
   const maxOffset = tables.endOffset(topic, queueId);
   const inFlight = state?.openCount ?? 0;
   const keptFrom = Math.max(committedOffset, minOffset);
-  // An ordered queue goes back to its first message without an ack, and hands out again what lies behind.
+  // An ordered queue redelivers everything from its first unacknowledged message.
   const newFrom = state?.kind === 'concurrent' ? Math.max(state.nextOffset, minOffset) : keptFrom;
   const again = state?.kind === 'concurrent' ? Math.min(inFlight, newFrom - keptFrom) : 0;
   const run = {
@@ -96,7 +96,7 @@ function* queueProgress(source: ProgressSource, queue: GroupQueue): Steps<GroupP
     fromOffset: newFrom,
     endOffset: maxOffset,
   };
-  // Where other lite topics' messages lie between, the index has names in place of tags.
+  // Lite topics that share a queue are indexed by name in place of the tag.
   const wanted = lite === undefined ? filters : [tagFilter([lite.name])];
   const waiting = Math.max(0, maxOffset - newFrom);
   const fresh =
@@ -115,7 +115,7 @@ function* queueProgress(source: ProgressSource, queue: GroupQueue): Steps<GroupP
   };
 }
 
-/** The newest messages of a queue, when the tags that a group asks for fit none of them. */
+/** The number of recent messages checked if none matches the group's tags; otherwise 0. */
 function refusedByTag(
   consumeQueues: ProgressSource['consumeQueues'],
   { topic, queueId, endOffset }: QueueRun,
@@ -129,14 +129,14 @@ function refusedByTag(
   return fits ? 0 : endOffset - fromOffset;
 }
 
-/** What a consumer group has to do in a topic, all queues together. */
+/** A consumer group's lag in one topic, over all queues. */
 export interface ConsumerLag {
   readonly group: string;
   readonly topic: string;
   readonly messages: number;
 }
 
-/** Groups and topics that are told of: a label each. */
+/** The limit on (group, topic) pairs; each is one time series. */
 const LAG_ROWS_MAX = 10_000;
 
 /** The lag of every group in every topic that it reads, on the leader; lite topics count to their parent. */
@@ -154,7 +154,7 @@ export function* consumerLag(source: ProgressSource): Steps<ConsumerLag[]> {
   return lags.slice(0, LAG_ROWS_MAX);
 }
 
-/** Tells how far consumer groups are, while others have their turn in between. */
+/** Computes consumer progress, yielding to the event loop between steps. */
 export class ConsumerProgress {
   readonly #source: ProgressSource;
 

@@ -13,12 +13,12 @@ export function timerMetrics({ timers, group, cluster, nodeId }: MetricsSource):
   const compatible = (read: () => number) => (): Sample[] => [{ labels: node, value: read() }];
   const nodeLabels = ['cluster', 'node_type', 'node_id'] as const;
   return [
-    gauge('raftmq_timers_pending', 'Messages that wait.', one(timers.pending), labels),
-    gauge('raftmq_timers_loaded', 'Of them, those in memory.', one(timers.loaded), labels),
-    gauge('raftmq_timers_loaded_bytes', 'Bytes of these.', one(timers.loadedBytes), labels),
+    gauge('raftmq_timers_pending', 'Delayed messages that are not due yet.', one(timers.pending), labels),
+    gauge('raftmq_timers_loaded', 'Delayed messages loaded into memory.', one(timers.loaded), labels),
+    gauge('raftmq_timers_loaded_bytes', 'Bytes of the delayed messages in memory.', one(timers.loadedBytes), labels),
     counter(
       'raftmq_timers_put_total',
-      'Messages taken in to wait.',
+      'Delayed messages accepted.',
       one(() => probe.put),
       labels,
     ),
@@ -30,13 +30,13 @@ export function timerMetrics({ timers, group, cluster, nodeId }: MetricsSource):
     ),
     counter(
       'raftmq_timers_recalled_total',
-      'Messages taken back.',
+      'Delayed messages recalled.',
       one(() => probe.recalled),
       labels,
     ),
     counter(
       'raftmq_timers_recalls_failed_total',
-      'Recalls refused: no handle, or delivered already.',
+      'Recalls rejected for an invalid handle or an already delivered message.',
       one(() => probe.recallsFailed),
       labels,
     ),
@@ -48,13 +48,13 @@ export function timerMetrics({ timers, group, cluster, nodeId }: MetricsSource):
     ),
     counter(
       'raftmq_timers_refused_total',
-      'Messages refused because too many wait.',
+      'Delayed messages rejected at the limit.',
       one(() => probe.refused),
       labels,
     ),
     counter(
       'raftmq_timers_early_total',
-      'Batches held back because the wall clock went back under them.',
+      'Batches postponed because the wall clock moved backward.',
       one(() => probe.early),
       labels,
     ),
@@ -66,7 +66,7 @@ export function timerMetrics({ timers, group, cluster, nodeId }: MetricsSource):
     ),
     histogram(
       'raftmq_timers_lateness_seconds',
-      'How much after their time messages were delivered, until their commit.',
+      'Time from the delivery time of a delayed message to its commit.',
       () => [{ labels: { broker_group: group }, durations: probe.lateness }],
       labels,
     ),
@@ -84,7 +84,7 @@ export function timerMetrics({ timers, group, cluster, nodeId }: MetricsSource):
     ),
     counter(
       'rocketmq_timer_enqueue_total',
-      'Messages taken in to wait.',
+      'Delayed messages accepted.',
       compatible(() => probe.put),
       nodeLabels,
     ),

@@ -2,7 +2,9 @@ import { type ProbedMetric, type Sample } from '@raftmq/base';
 import { counter, gauge } from './metric-kinds.js';
 import { type MetricsSource } from './metrics-source.js';
 
-/** Metrics of transactions. Counters count on the leader, and gauges are shown by it alone: their sum is the cluster's. */
+/**
+ * Transaction metrics. Only the leader counts and reports them, so they add up over the cluster.
+ */
 export function transactionMetrics(source: MetricsSource): ProbedMetric[] {
   const { transactions, raftStatus, cluster, nodeId, group } = source;
   const { probe } = transactions;
@@ -53,7 +55,7 @@ export function transactionMetrics(source: MetricsSource): ProbedMetric[] {
     ),
     counter(
       'raftmq_transaction_half_messages_repeated_total',
-      'Half messages that came again and were not stored twice.',
+      'Duplicate half messages that were not stored.',
       one(() => probe.halvesRepeated),
       labels,
     ),
@@ -65,7 +67,7 @@ export function transactionMetrics(source: MetricsSource): ProbedMetric[] {
     ),
     counter(
       'raftmq_transaction_decided_by_check_total',
-      'Transactions decided in answer to a check.',
+      'Transactions decided in response to a check.',
       one(() => probe.decidedByCheck),
       labels,
     ),
@@ -77,7 +79,7 @@ export function transactionMetrics(source: MetricsSource): ProbedMetric[] {
     ),
     counter(
       'raftmq_transaction_checks_total',
-      'Checks handed to a producer.',
+      'Transaction checks sent to a producer.',
       one(() => probe.checksSent),
       labels,
     ),
@@ -95,7 +97,7 @@ export function transactionMetrics(source: MetricsSource): ProbedMetric[] {
     ),
     counter(
       'raftmq_transaction_discarded_total',
-      'Parked transactions given up at the limit.',
+      'Parked transactions discarded at the limit.',
       one(() => probe.discarded),
       labels,
     ),

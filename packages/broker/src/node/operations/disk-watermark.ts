@@ -19,15 +19,15 @@ export interface DiskWatermarkOptions {
   readonly logger: Logger;
 }
 
-/** The share in use has to fall this far below a mark before the mark counts as left: no flapping at the edge. */
+/** Usage must fall this far below a watermark to clear it, which prevents flapping. */
 const HYSTERESIS_PERCENT = 1;
 
 /**
- * Watches how full the disk is. Above the upper mark sends are refused, long before a write would fail: a failed write
- * stops the process. They are taken again by themselves when space returns.
+ * Monitors disk usage. Above the high watermark sends are rejected, well before a write could fail
+ * and stop the process. Sends resume automatically when space is freed.
  */
 export class DiskWatermark {
-  /** The failure of a send that comes now; null when sends are taken. Only read by others. */
+  /** The error for sends while the disk is full; otherwise null. Read-only for other classes. */
   refusal: MqError | null = null;
   readonly #options: DiskWatermarkOptions;
   #usedPercent = 0;
@@ -41,7 +41,7 @@ export class DiskWatermark {
     this.#options = options;
   }
 
-  /** Looks once, then every `intervalMs`. */
+  /** Checks now, then every `intervalMs`. */
   async start(): Promise<void> {
     await this.#look();
   }
@@ -67,7 +67,7 @@ export class DiskWatermark {
     return new MqError(
       'DISK_FULL',
       `the disk of ${path} is ${this.#usedPercent.toFixed(1)} % full, and sends are refused above ${settings.diskRefusePercent} %: ` +
-        'free space, enlarge the disk, shorten the retention or raise diskRefusePercent; sends are taken again by themselves',
+        'free space, enlarge the disk, shorten the retention or raise diskRefusePercent; sends resume automatically',
     );
   }
 
@@ -86,7 +86,7 @@ export class DiskWatermark {
       this.#usedPercent = totalBytes === 0 ? 0 : (usedBytes / totalBytes) * 100;
       this.#check();
     } catch (error) {
-      logger.warn({ path, error: errorText(error) }, 'the usage of the disk could not be read');
+      logger.warn({ path, error: errorText(error) }, 'failed to read disk usage');
     }
     if (!this.#closed) this.#cancel = clock.setTimer(intervalMs, () => void this.#look());
   }
@@ -101,17 +101,17 @@ export class DiskWatermark {
       if (refusing)
         logger.error(
           { path, percent, refusePercent },
-          'disk above the upper mark: sends are refused until space returns',
+          'disk usage above the high watermark; rejecting sends',
         );
       else
         logger.info(
           { path, percent, refusePercent },
-          'disk below the upper mark again: sends are taken',
+          'disk usage below the high watermark; accepting sends again',
         );
     } else if (warning && !this.#warning && !refusing) {
       logger.warn(
         { path, percent, warnPercent, refusePercent },
-        'disk above the lower mark: sends will be refused at the upper one',
+        'disk usage above the warning watermark',
       );
     }
     this.refusal = refusing ? this.#refuse() : null;

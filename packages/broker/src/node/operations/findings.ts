@@ -2,7 +2,7 @@ import { type RaftStatus } from '@raftmq/raft';
 import { type Finding } from '../../api/admin/operator-methods.js';
 import { type UnreadyReason } from './readiness.js';
 
-/** How one replica is. */
+/** The health indicators of one replica. */
 export interface Vitals {
   readonly unready: readonly UnreadyReason[];
   readonly raft: Pick<RaftStatus, 'writable' | 'commitIndex' | 'peers'>;
@@ -12,7 +12,7 @@ export interface Vitals {
   readonly refusedForMemory: boolean;
   readonly certificateLeftMs: number;
   readonly clockDifferenceMs: number;
-  /** NameServers that do not know it. */
+  /** NameServers at which the replica is not registered. */
   readonly unregistered: readonly string[];
   readonly holdsOldFiles: boolean;
   readonly parkedTransactions: number;
@@ -30,7 +30,7 @@ const WAIT = 'wait, and stop no other replica meanwhile';
 const REMEDIES: Partial<Record<UnreadyReason['reason'], string>> = {
   'no-leader': 'check that the replicas reach each other at their Raft ports',
   joining:
-    'start the other broker groups; if they are gone for good, start it with --join-alone true',
+    'start the other broker groups; if they are permanently lost, start it with --join-alone true',
   behind: 'give it more CPU or a faster disk',
   'disk-full': FREE_SPACE,
 };
@@ -56,13 +56,13 @@ function* ofMachine(vitals: Vitals): Iterable<Finding> {
   if (vitals.refusedForMemory)
     yield finding(
       'memory',
-      'sends were refused for want of memory in the last minute',
-      'give it more memory, or let producers send slower',
+      'sends were refused for lack of memory in the last minute',
+      'give it more memory, or reduce the send rate',
       true,
     );
   if (certificateLeftMs < CERTIFICATE_LEFT_MIN_MS) {
     const isOver = certificateLeftMs <= 0;
-    const when = isOver ? 'has ended' : `ends within ${Math.ceil(certificateLeftMs / DAY_MS)} days`;
+    const when = isOver ? 'has expired' : `expires within ${Math.ceil(certificateLeftMs / DAY_MS)} days`;
     yield finding(
       'certificate',
       `its certificate ${when}`,
@@ -74,13 +74,13 @@ function* ofMachine(vitals: Vitals): Iterable<Finding> {
     yield finding(
       'clock',
       `its clock and the time of its group are ${Math.round(Math.abs(clockDifferenceMs) / 1000)} s apart`,
-      'set the clocks of the machines right; docs/adr/0013-group-time.md says what follows',
+      'synchronize the clocks of the machines, for example with NTP',
     );
   if (unregistered.length > 0)
     yield finding(
       'nameserver',
       `not registered at NameServer ${unregistered.join(', ')}`,
-      "start that, or correct namesrvAddr; the broker's log has the reason",
+      "start that NameServer, or correct namesrvAddr; the broker's log has the reason",
     );
 }
 
@@ -91,14 +91,14 @@ function* ofLeader(vitals: Vitals): Iterable<Finding> {
     if (vitals.monotonicMs - contactMs > FOLLOWER_SILENCE_MAX_MS)
       yield finding(
         'follower-silent',
-        `it hears nothing of replica ${id}`,
-        'check that one, and the way to its Raft port',
+        `no contact with replica ${id}`,
+        'check that replica and the network path to its Raft port',
       );
     else if (lag > vitals.settings.maxReadyLagEntries)
       yield finding(
         'follower-behind',
         `replica ${id} lacks ${lag} entries`,
-        'if they get more, check its disk and its network',
+        'if the lag grows, check its disk and its network',
       );
   }
   if (vitals.holdsOldFiles)
@@ -116,7 +116,7 @@ function* ofLeader(vitals: Vitals): Iterable<Finding> {
   if (dividedGroup !== null)
     yield finding(
       'subscriptions-differ',
-      `members of consumer group ${dividedGroup} subscribe differently, and lose messages by that`,
+      `members of consumer group ${dividedGroup} subscribe differently, and lose messages as a result`,
       `give them the same topics and filters: see "raftmq client list --group ${dividedGroup}"`,
     );
 }

@@ -8,23 +8,23 @@ const SMALL_HEAP_BYTES = 64 * MIB;
 /** How much a heap may grow, buffers outside it included, before it is collected. */
 const GENEROUS_PERCENT = 300;
 /**
- * What a larger one may grow by. Below 64 MiB: when buffers alone have grown by that much, V8 collects in a hurry, some
- * milliseconds for each new buffer, and the process stands nearly still until it is through.
+ * The growth allowed for a larger heap. It must stay below 64 MiB: once buffers alone grow by that
+ * much, V8 spends milliseconds on marking for each new buffer, and the process nearly stalls.
  */
 const ROOM_BYTES = 52 * MIB;
-/** The time to go through a very large heap has to be worth it. */
+/** The minimum growth, which amortizes the cost of marking a very large heap. */
 const LEAST_PERCENT = 30;
-/** A process that allocates no more than this between two looks is quiet. */
+/** The process is idle if it allocates at most this much between two checks. */
 const QUIET_BYTES = 4 * MIB;
-/** And works no longer than this: under load, too, two looks may find the heap alike. */
+/** Idleness also requires little CPU time: under load, two checks may see the same heap size. */
 const QUIET_BUSY_MS = 250;
 const QUIET_LOOKS = 2;
-/** Memory that may stay taken while it is quiet, beyond what the last collection left in use. */
+/** How much the heap may exceed its size after the last idle collection. */
 const SPARE_BYTES = 16 * MIB;
 /** A larger heap is not collected here: it would hold the process up for too long. */
 const COLLECTED_BYTES_MAX = 128 * MIB;
 
-/** What the keeper looks at and does. */
+/** The heap statistics and controls. */
 export interface Heap {
   statistics(): {
     /** In use, garbage included. */
@@ -41,7 +41,7 @@ export interface Heap {
   collect(): void;
 }
 
-/** What a keeper needs of it. */
+/** The part of the heap that `GcTuner` uses. */
 interface KeptHeap extends Pick<Heap, 'setGrowthPercent' | 'collect'> {
   statistics(): Pick<ReturnType<Heap['statistics']>, 'usedBytes' | 'totalBytes'>;
   /** How long the event loop has worked so far. */
@@ -49,15 +49,14 @@ interface KeptHeap extends Pick<Heap, 'setGrowthPercent' | 'collect'> {
 }
 
 /**
- * Keeps the JavaScript heap of a broker cheap under load, and small when there is none.
+ * Tunes V8's garbage collector for little CPU under load and a small heap when idle.
  *
- * Under load a broker's heap is 10 to 25 MiB, and batches pass beside it in buffers of 100 KiB and more: V8 counts both and
- * went through the heap three times a second, a fifth of a follower's CPU. So a small heap may grow to a multiple of itself
- * before it is collected. One that has become large, of a million timers say, gets a fixed room. Left to V8, a heap of 70 MiB got
- * 10 MiB of room, which passing buffers filled in less than a second.
+ * Under load the heap is 10 to 25 MiB, while batches pass through buffers of 100 KiB and more. V8
+ * counts both, and by default ran three major collections per second, a fifth of a follower's CPU.
+ * So a small heap may grow to a multiple of its size between collections, and a large one (a
+ * million timers, say) by a fixed amount.
  *
- * When nothing is allocated nothing is collected either, and what a burst took stays taken: after two quiet looks the
- * keeper collects once.
+ * An idle process never triggers a collection, so the tuner forces one after two idle checks.
  */
 export class GcTuner {
   readonly #heap: KeptHeap;
@@ -72,10 +71,10 @@ export class GcTuner {
     this.#usedBytes = heap.statistics().usedBytes;
   }
 
-  /** Looks for the life of the process. */
+  /** Starts tuning, for the lifetime of the process. */
   static start(): void {
-    // V8 makes objects old at once where most from the same line of code lived long. Calls that wait for 20 s teach it that of
-    // all calls: those of a millisecond then keep their messages alive, and every minor collection has to copy them.
+    // V8 pretenures objects from allocation sites whose objects lived long. Long polls make it
+    // pretenure all calls; short calls then keep their messages alive through minor collections.
     setFlagsFromString('--no-allocation-site-pretenuring');
     const keeper = new GcTuner({
       ...v8Heap(),
@@ -115,7 +114,7 @@ export class GcTuner {
   }
 }
 
-/** That of this process. */
+/** The heap of this process. */
 export function v8Heap(): Heap {
   setFlagsFromString('--expose-gc');
   const collect = runInNewContext('gc') as () => void;

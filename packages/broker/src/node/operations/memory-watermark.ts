@@ -3,36 +3,39 @@ import { type CancelTimer, type Clock, type Logger, MqError } from '@raftmq/base
 import { type Heap } from './gc-tuner.js';
 
 const LOOK_INTERVAL_MS = 100;
-/** While no send comes, and little is held: waking up is most of what an idle broker costs. */
+/** The check interval when idle: timer wakeups are most of an idle broker's CPU use. */
 const REST_INTERVAL_MS = 2_000;
-/** Share of the limit that the process may take before sends are refused; the rest is for bursts between two looks. */
+/**
+ * The share of the limit above which sends are rejected; the rest absorbs bursts between checks.
+ */
 const REFUSE_SHARE = 0.8;
-/** It has to fall this far below before they are taken again. */
+/** Usage must fall this much further before sends resume. */
 const HYSTERESIS_SHARE = 0.05;
 /**
- * A process that holds less than this share of the limit itself has the rest from its allocator, which has room for more: what
- * was freed does not always go back to the system.
+ * While heap and buffers are below this share, a high RSS is free memory that the allocator has not
+ * returned to the system, and can be reused.
  */
 const HELD_SHARE = 0.25;
-/** For each thing that clients can fill. */
+/** The share of the limit for each kind of buffer that clients can fill. */
 const CLIENTS_SHARE = 1 / 8;
 const CLIENTS_BYTES_MAX = 512 * 1024 * 1024;
-/** For this long behind a refusal, more comes than can be done. */
+/** The broker counts as overloaded for this long after a rejection. */
 const OVERLOAD_MS = 1_000;
 /**
- * Meanwhile no more sends wait than are answered in this time. A queue that is full all the time adds no speed, and at its end
- * work is done for callers who have given up (Maurer, "Fail at Scale", ACM Queue 13(8), 2015).
+ * During overload, queue only as many sends as complete in this time. A standing queue adds no
+ * throughput, and wastes work on callers that gave up (Maurer, "Fail at Scale", ACM Queue 13(8),
+ * 2015).
  */
 const OVERLOAD_WAIT_MS = 500;
 const OVERLOAD_BYTES_MIN = 4 * 1024 * 1024;
 /** Garbage is collected at most for this share of the time. */
 const COLLECT_SHARE = 0.05;
 const COLLECT_INTERVAL_MS = 1_000;
-/** The log has one line for all refusals with less than this between them. */
+/** Rejections closer together than this are logged as one episode. */
 const QUIET_MS = 10_000;
 const MIB = 1024 * 1024;
 
-/** What a process may take: `given`, or else what its container or machine has. */
+/** The memory limit: `given`, or else that of the container or machine. */
 export function memoryLimit(given: number): number {
   if (given > 0) return given;
   // 0, or a number beyond all memory, where nothing is limited.
@@ -50,30 +53,31 @@ export interface MemoryWatermarkOptions {
 }
 
 /**
- * Keeps a broker within the memory that it may take: a container that takes more is killed. Sends are refused while the process
- * has too much, or too many bytes of them wait for their answer. Whatever makes room goes on: acknowledgements, and receiving.
+ * Backpressure that keeps the broker below its memory limit, to avoid an out-of-memory kill. Sends
+ * are rejected while the process uses too much memory or too many bytes are in flight. Receives and
+ * acknowledgments continue, because they free memory.
  */
 export class MemoryWatermark {
   readonly limitBytes: number;
-  /** Room for sends that wait for their answer; as much for requests that come in, and for answers that nobody reads. */
+  /** The budget for in-flight sends. Partial requests and unread responses each get the same. */
   readonly shareBytes: number;
   /** Sends refused: a counter. */
   refused = 0;
   readonly #options: MemoryWatermarkOptions;
   #requestBytes = 0;
-  /** Bytes of sends answered in about the last OVERLOAD_WAIT_MS: a sum that fades. */
+  /** Bytes of sends completed in about the last OVERLOAD_WAIT_MS, as a decaying total. */
   #respondedBytes = 0;
   #lookedAtMs = 0;
   #waitingBytesMax = Infinity;
   #full = false;
-  /** One for all: to make an error costs more than the rest of a refusal. */
+  /** One shared error: creating it costs more than the rest of a rejection. */
   #refusal: MqError | null = null;
-  /** Refusals when the log last spoke of them; null = all is well. */
+  /** The value of `refused` before the current episode; null outside an episode. */
   #toldRefused: number | null = null;
   #refusedAtMs = 0;
   #collectAfterMs = 0;
   #cancel: CancelTimer | null = null;
-  /** No send has come since the last look; and the next look is far away. */
+  /** `#quiet`: no send since the last check. `#resting`: the idle interval is in use. */
   #quiet = false;
   #resting = false;
 
@@ -99,12 +103,15 @@ export class MemoryWatermark {
     this.#resting = false;
   }
 
-  /** Bytes of sends that wait for their answer. */
+  /** The bytes of in-flight sends. */
   get requestBytes(): number {
     return this.#requestBytes;
   }
 
-  /** Takes in a send of so many bytes; {@link leave} when it is answered. @throws MqError TOO_MANY_REQUESTS */
+  /**
+   * Reserves memory for a send; call {@link leave} after the response.
+   * @throws MqError TOO_MANY_REQUESTS
+   */
   enter(sizeBytes: number): void {
     this.#quiet = false;
     if (this.#resting) {
@@ -140,11 +147,11 @@ export class MemoryWatermark {
         usedMib: Math.round(residentBytes() / MIB),
         requestsMib: Math.round(this.#requestBytes / MIB),
       };
-      logger.warn(fields, 'memory is short: sends are refused until there is room again');
+      logger.warn(fields, 'memory is low; rejecting sends');
     }
     return (this.#refusal ??= new MqError(
       'TOO_MANY_REQUESTS',
-      `this broker has ${limitMib} MiB of memory, and no room for more at once: send slower, or give it more memory and CPU; sends are taken again by themselves`,
+      `this broker has ${limitMib} MiB of memory, and cannot accept more sends now: send slower, or give it more memory and CPU; sends resume automatically`,
     ));
   }
 
@@ -158,7 +165,7 @@ export class MemoryWatermark {
     this.#full = this.#isFull() && !this.#hasCapacityAfterCollecting(nowMs);
     if (this.#toldRefused === null || nowMs - this.#refusedAtMs < QUIET_MS) return;
     const refused = this.refused - this.#toldRefused;
-    this.#options.logger.info({ refused }, 'memory has room again: sends are taken');
+    this.#options.logger.info({ refused }, 'memory recovered; accepting sends again');
     this.#toldRefused = null;
   }
 
@@ -176,7 +183,7 @@ export class MemoryWatermark {
     return usedBytes + buffersBytes <= HELD_SHARE * this.limitBytes;
   }
 
-  /** Garbage counts as long as nobody collects it, and while sends are refused there is little reason to. */
+  /** Garbage counts as usage, and V8 has little reason to collect while sends are rejected. */
   #hasCapacityAfterCollecting(nowMs: number): boolean {
     if (nowMs < this.#collectAfterMs) return false;
     const { clock, heap } = this.#options;

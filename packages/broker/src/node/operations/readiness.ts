@@ -1,15 +1,23 @@
+/*
+ * Background tasks and health of a running replica: readiness (`/readyz`), the findings of `raftmq
+ * doctor`, the disk and memory watermarks (backpressure), log retention and GC tuning.
+ *
+ * All of it is local to the replica and never writes to the Raft log. `node/broker.ts` starts the
+ * tasks; `node/servers.ts` exposes readiness and findings.
+ */
+
 import { type NodeId, type RecoveryKind, type RoleStatus } from '@raftmq/raft';
 
-/** What readiness is judged by. */
+/** The inputs of the readiness check. */
 export interface ReadinessSource {
   readonly role: () => RoleStatus;
   readonly recovery: () => RecoveryKind;
   readonly isVoter: () => boolean;
   /** Replicas of the group that this one is not connected to. */
   readonly missing: () => readonly NodeId[];
-  /** Bytes that came so far of a state that this replica takes over; null = it does not. */
+  /** Bytes received of a snapshot; null if none is being installed. */
   readonly installedBytes: () => number | null;
-  /** Why that has to wait; null = it does not. */
+  /** Why the snapshot install is blocked; otherwise null. */
   readonly installObstacle: () => string | null;
   readonly commitIndex: () => number;
   readonly appliedIndex: () => number;
@@ -36,8 +44,9 @@ export interface UnreadyReason {
 }
 
 /**
- * Judges whether clients should be sent here. A replica is ready when it knows a leader (or is a writable one), has once
- * since its start applied all that was committed, keeps up, has a full vote, has disk space, and does not stop.
+ * Decides whether clients should be sent here. A replica is ready if it knows a leader (or is a
+ * writable one), has caught up once since startup, is not lagging, has a full vote, has disk space,
+ * and is not shutting down.
  */
 export class Readiness {
   readonly #source: ReadinessSource;
@@ -65,7 +74,7 @@ export class Readiness {
     }
     if (!this.#source.isVoter()) {
       const detail = led
-        ? 'this replica gets the log of its group, and votes when it has caught up'
+        ? 'this replica is a learner, and becomes a voter when it has caught up'
         : 'this replica waits for "raftmq raft add" or "raftmq raft replace"';
       reasons.push({ reason: 'learning', detail });
     }
@@ -75,24 +84,24 @@ export class Readiness {
     const installObstacle = this.#source.installObstacle();
     if (installObstacle !== null) {
       reasons.push({ reason: 'disk-full', detail: installObstacle });
-      // Who lets a full disk pass must not take this replica for a whole one.
+      // A caller that tolerates `disk-full` must still see that this replica is incomplete.
       reasons.push({
         reason: 'installing',
-        detail: 'it waits for room for the state of the leader',
+        detail: 'waiting for disk space for the snapshot from the leader',
       });
     } else if (installedBytes !== null) {
       reasons.push({
         reason: 'installing',
         detail:
-          'the log of the leader no longer reaches back to what this replica has: it takes over the state, ' +
-          `${installedBytes} bytes came so far`,
+          'this replica is behind the start of the log of the leader and is installing a snapshot, ' +
+          `${installedBytes} bytes received so far`,
       });
     }
     if (!this.#caughtUp) {
       const detail =
         commitIndex() > 0 && (led || lag > 0)
           ? `${lag} committed entries are not applied yet since the start`
-          : 'no leader has told yet since the start what is committed';
+          : 'no leader has sent its commit index since startup';
       reasons.push({ reason: 'catching-up', detail });
     } else if (lag > lagEntriesMax) {
       reasons.push({
@@ -102,25 +111,25 @@ export class Readiness {
     }
     const joinsAfter = this.#source.joinsAfter();
     if (joinsAfter !== null) {
-      const detail = `this broker group is new, and has yet to take over topics and consumer groups: ${joinsAfter}`;
+      const detail = `this broker group is new, and has not yet synced topics and consumer groups: ${joinsAfter}`;
       reasons.push({ reason: 'joining', detail });
     }
     if (diskRefusing())
       reasons.push({
         reason: 'disk-full',
-        detail: 'the disk is above the upper mark; sends are refused',
+        detail: 'disk usage is above diskRefusePercent; sends are refused',
       });
     if (draining()) reasons.push({ reason: 'draining', detail: 'the process is stopping' });
     return reasons;
   }
 
-  /** A group that is restarted one by one must not go on before this one's vote counts again. */
+  /** A rolling restart must not continue until this replica's vote counts again. */
   #recovering(led: boolean): string | null {
     const recovery = this.#source.recovery();
     if (recovery === 'none') return null;
     if (recovery === 'lost-disk')
       return 'this replica is new to its group, lost its disk, or runs on a copy of it: it waits for a leader to admit it';
-    const why = 'the end of the log may be missing after a power cut or a disk error';
+    const why = 'the end of the log may be missing after a power loss or a disk error';
     if (led) return `${why}: the leader brings this replica up to date`;
     const missing = this.#source.missing();
     const which = missing.length === 0 ? 'all are there' : `not there: ${missing.join(', ')}`;

@@ -7,11 +7,11 @@ import { type BrokerSettings } from '../../config/settings.js';
 export interface RetentionLoopOptions {
   readonly log: Pick<CommitLog, 'retain' | 'firstPosition' | 'endPosition'>;
   readonly status: () => RaftStatus;
-  /** Entries through here are in the saved rows. */
+  /** The last index in the durable checkpoint. */
   readonly savedIndex: () => number;
-  /** Moves that on to the last entry. Who is to know of a failure has been told when it rejects. */
+  /** Writes a durable checkpoint. A failure has already been reported when this rejects. */
   readonly saveDurably: () => Promise<void>;
-  /** Entries from here on are needed by replicas that are taking over the state of this one. */
+  /** The first index that replicas installing a snapshot still need. */
   readonly keepForInstalls: () => number;
   /** See `findWaiting`. */
   readonly findWaiting: (endPosition: number, sinceMs: number) => Steps<WaitingMessage | null>;
@@ -24,7 +24,7 @@ export interface RetentionLoopOptions {
     | 'absentReplicaBytes'
     | 'waitingMessagesBytes'
   >;
-  /** False while they may be out of date. */
+  /** False while the settings may be out of date. */
   readonly mayDelete: () => boolean;
   /** Tells the time of the group. */
   readonly clock: Clock;
@@ -35,18 +35,18 @@ export interface RetentionLoopOptions {
 }
 
 const INTERVAL_MS = 2_000;
-/** Share of `retentionBytes` by which the log may be larger while it waits for saved rows. */
+/** How far the log may exceed `retentionBytes`, as a share of it, before a checkpoint is forced. */
 const UNSAVED_SHARE = 1 / 8;
-/** A replica that answered within this time is there, however far behind. */
+/** A replica that responded within this time counts as present, however far behind it is. */
 const PRESENT_MS = 10_000;
-/** So long after it is due a message waits for somebody who takes it, also where `retentionMs` is shorter. */
+/** The minimum time that a message is kept after its redelivery is due. */
 const WAITING_MIN_MS = 3_600_000;
 
 /**
- * Deletes old commit log files. Entries that the next start would have to apply stay, and on the leader
- * those that a follower has not got yet, as this is the fastest way to bring it up to date. A follower that does not answer
- * is given up after a time, or when the log has grown too large: it takes over the leader's state when it is back. Messages
- * that wait for their next attempt stay on every replica, unless the log has grown too large.
+ * Retention: deletes old commit log files. Keeps entries after the last checkpoint and, on the
+ * leader, entries that a follower still needs. An unreachable follower is waited for up to a time
+ * and size limit, and later installs a snapshot. Messages that await redelivery are kept on every
+ * replica, up to a size limit.
  */
 export class RetentionLoop {
   readonly #options: RetentionLoopOptions;
@@ -54,9 +54,9 @@ export class RetentionLoop {
   #running: Promise<void> = Promise.resolve();
   #closed = false;
   readonly #givenUp = new Set<NodeId>();
-  /** What a log line said last of a message that waits. */
+  /** The last logged message that awaits redelivery, to avoid repeating the line. */
   #noted = '';
-  /** Where the log ended when rows were saved for its sake. */
+  /** The end of the log at the last forced checkpoint. */
   #savedEnd = 0;
   deletedFiles = 0;
 
@@ -71,7 +71,7 @@ export class RetentionLoop {
     });
   }
 
-  /** Resolves when no deletion is under way any more. */
+  /** Resolves when no deletion is in progress. */
   async close(): Promise<void> {
     this.#closed = true;
     this.#cancel?.();
@@ -89,7 +89,9 @@ export class RetentionLoop {
     this.start();
   }
 
-  /** Rows are made durable once a minute: at 100 MB/s the log would be 6 GB too large by then. */
+  /**
+   * Forces a checkpoint early: at 100 MB/s, the regular one-minute interval would add 6 GB of log.
+   */
   async #saveRows(): Promise<void> {
     const { log, saveDurably } = this.#options;
     const { retentionBytes } = this.#options.settings;
@@ -116,7 +118,7 @@ export class RetentionLoop {
     return reason !== null;
   }
 
-  /** A message that was handed out is as old as its next attempt: its consumers have `retentionMs` from then on. */
+  /** The retention time of a delivered message starts at its next attempt. */
   async #isWaiting(endPosition: number, livedMs: number): Promise<boolean> {
     const { log, findWaiting } = this.#options;
     const { retentionMs, waitingMessagesBytes } = this.#options.settings;
@@ -158,7 +160,7 @@ export class RetentionLoop {
   #isWaitedFor({ id, state, contactMs, matchIndex }: PeerStatus): boolean {
     const { clock, log, logger } = this.#options;
     const { absentReplicaMs, absentReplicaBytes } = this.#options.settings;
-    // The log cannot help it any more.
+    // This follower needs a snapshot anyway.
     if (state === 'needs-install') return false;
     const silentMs = clock.monotonicMs() - contactMs;
     const logBytes = log.endPosition - log.firstPosition;
@@ -169,7 +171,7 @@ export class RetentionLoop {
       this.#givenUp.add(id);
       logger.warn(
         { peer: id, matchIndex, silentMs: Math.round(silentMs), logBytes },
-        'old log files are no longer kept for a replica that does not answer; when it is back it takes over the state',
+        'old log files are no longer kept for an unreachable replica; it will install a snapshot when it returns',
       );
     }
     return false;

@@ -2,7 +2,7 @@ import { type Steps } from '@raftmq/base';
 import { type ConsumeQueueStore } from '@raftmq/broker-store';
 import { type Tables } from '../../state/tables/tables.js';
 
-/** A message that a consumer group had, and may need once more. */
+/** A delivered message that may have to be redelivered. */
 export interface WaitingMessage {
   readonly group: string;
   readonly topic: string;
@@ -13,8 +13,8 @@ export interface WaitingMessage {
 const ROWS_PER_STEP = 64;
 
 /**
- * Looks for a message below `endPosition` of the log that is out, or waits for its next attempt since `sinceMs` at the
- * earliest. Timers and undecided transactions hold their messages themselves.
+ * Finds a message before log position `endPosition` that is in flight, or whose redelivery was due
+ * at `sinceMs` or later. Timers and half messages keep their own copies and do not count.
  */
 export function* findWaiting(
   tables: Pick<Tables, 'deliveries'>,
