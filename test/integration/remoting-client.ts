@@ -8,7 +8,7 @@ import {
   type RequestName,
   type StoredMessage,
 } from '@raftmq/protocol';
-import { RemotingLink, type Frame } from '@raftmq/rpc';
+import { RemotingLink, type Frame, type FrameContent } from '@raftmq/rpc';
 
 export type Fields = RequestFields;
 /** A body that is not a Buffer is sent as JSON. */

@@ -2,10 +2,10 @@
 
 import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
-import { requestCode, responseCode } from '@raftmq/protocol';
+import { messagesIn, requestCode, responseCode } from '@raftmq/protocol';
 import { raftmq } from '@raftmq/simulator';
 import { LocalGroup } from './local-group.js';
-import { messagesIn, TestRemotingClient } from './remoting-client.js';
+import { TestRemotingClient } from './remoting-client.js';
 
 let group: LocalGroup;
 const clients: TestRemotingClient[] = [];

@@ -89,11 +89,11 @@ test('a group grows from one replica to five, shrinks to another one, and is res
   expect(await raft(b, 'add', d.line, e.line)).toContain('are 0, 1, 2, 3, 4');
   expect(await raft(a, 'remove', '0', '1')).toContain('are 2, 3, 4');
   expect([await a.end(), await b.end()]).toEqual([0, 0]);
-  await expect(change(d, 'remove', '4')).rejects.toThrow('no majority');
+  await expect(change(d, 'remove', '4')).rejects.toThrow('not be a majority');
   await works(await c.start('--join=true'), d, e);
   expect(await (await a.start()).end()).toBe(1);
   expect(a.output).toContain('was removed from its group');
-  await expect(change(d, 'add', a.line)).rejects.toThrow('does not come again');
+  await expect(change(d, 'add', a.line)).rejects.toThrow('cannot be reused');
 
   await raft(e, 'remove', '2', '3');
   await e.end('SIGKILL');
@@ -124,7 +124,7 @@ test('a lost machine gets a successor, and the survivor of a majority becomes a 
   const lost = await works(...first);
   const [a, b] = first.filter((one) => one !== lost) as [Machine, Machine];
   const successor = await machines.newcomer(lost.id);
-  await expect(change(a, 'replace', successor.line)).rejects.toThrow('still answers');
+  await expect(change(a, 'replace', successor.line)).rejects.toThrow('is still running');
   await lost.end('SIGKILL');
   await raft(a, 'replace', successor.line);
   await works(a, b, successor);

@@ -52,7 +52,7 @@ afterEach(async () => {
     .join('');
   expect(
     text.match(
-      /^.*(in an unexpected way|internal server error|handler failed|AssertionFailure|"level":60).*$/gm,
+      /^.*(in an unexpected way|unexpected error|internal server error|handler failed|AssertionFailure|"level":60).*$/gm,
     ),
   ).toBeNull();
   for (const { pid } of cluster.ready().nodes) process.kill(pid, 0);

@@ -144,10 +144,7 @@ export class RemotingApi {
       if (!isMqError(error)) reportUnexpected(services, name, error);
       const failure = isMqError(error)
         ? error
-        : new MqError(
-            'INTERNAL_ERROR',
-            'internal error; see the broker log',
-          );
+        : new MqError('INTERNAL_ERROR', 'internal error; see the broker log');
       status = statusOf(failure, 'OTHER').code;
       return failureResponse(failure);
     } finally {

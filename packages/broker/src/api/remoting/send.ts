@@ -78,7 +78,10 @@ async function store(services: RemotingServices, call: Call): Promise<FrameConte
     !messaging.placement.accepts({ chosenQueueId: chosenQueueOf(header) }) &&
     !isGroupTopic(header.topic)
   )
-    throw new MqError('FORBIDDEN', `broker group ${ownGroup} is being decommissioned; send to another broker group`);
+    throw new MqError(
+      'FORBIDDEN',
+      `broker group ${ownGroup} is being decommissioned; send to another broker group`,
+    );
   const parts = decodeSendParts(header, call.request.body);
   const sender = senderOf(call, header.producerGroup);
   const topic = isGroupTopic(header.topic)

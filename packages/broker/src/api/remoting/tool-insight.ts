@@ -249,8 +249,7 @@ async function relay(
 
 async function consumeDirectly(services: RemotingServices, call: Call): Promise<FrameContent> {
   const place = decodeOffsetMessageId(call.fields.text('msgId'));
-  if (place === null)
-    throw new MqError('ILLEGAL_MESSAGE_ID', 'msgId must be an offset message id');
+  if (place === null) throw new MqError('ILLEGAL_MESSAGE_ID', 'msgId must be an offset message id');
   const { code, fields } = call.request;
   return relay(services, call, {
     code,
