@@ -46,6 +46,8 @@ const FIXED_NAMES: readonly RegExp[] = [
   /setting\/queryAnswerBytesMax/g,
   // The same keys, as the simulator matches them.
   /\(homes\|fences\|finished\|standing\)/g,
+  // A feature name that replicas exchange in `Peer.GetFeatures`.
+  /'moving-homes'/g,
   // An event type in the history files of `raftmq chaos`.
   /'standstill'/g,
   // Names that belong to other programs and to the operating system.

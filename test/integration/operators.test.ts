@@ -158,7 +158,7 @@ test('settings, limits and a purge reach a replica that was away, and outlast it
   await group.stop(away);
   expect(await run('config set maxQueryMessages 3')).toMatch(/^0 /);
   expect(await kept()).toBe(3);
-  await expect(admin.operations.putSetting('grpcPort', '1')).rejects.toThrow('at the start only');
+  await expect(admin.operations.putSetting('grpcPort', '1')).rejects.toThrow('only at startup');
   await expect(admin.operations.putSetting('loglevel', 'info')).rejects.toThrow('"logLevel"');
   await expect(admin.operations.putSetting('retentionMs', '1')).rejects.toThrow('between');
   await expect(admin.operations.putSetting('diskRefusePercent', '80')).rejects.toThrow(

@@ -73,7 +73,10 @@ export interface GroupConfig {
   readonly maxAttempts: number;
   /** Default: RocketMQ's list of retry delays. */
   readonly retryPolicy?: RetryPolicy;
-  /** Where the group begins in a topic that it reads for the first time. Left out: at its first message. */
+  /**
+   * Where the group begins in a topic that it reads for the first time. Left out: at its first
+   * message.
+   */
   readonly consumeFrom?: ConsumeFrom;
   /** false = paused: nothing is delivered and polls keep waiting. Default: true. */
   readonly consumeEnabled?: boolean;
@@ -307,13 +310,16 @@ export interface ConsumerMessaging {
   receive(request: ReceiveRequest): Promise<readonly DeliveredMessage[]>;
   /** Reads from an offset on, without a lease. Creates the group with defaults on first use. */
   pull(request: PullRequest): Promise<PullResult>;
-  /** Sets which lite topics of a topic of type LITE a client takes from. Creates the group with defaults on first use. */
+  /**
+   * Sets which lite topics of a topic of type LITE a client takes from. Creates the group with
+   * defaults on first use.
+   */
   syncLiteSubscription(change: LiteSubscriptionChange): Promise<void>;
   /** The client terminated or expired: its auto-renewed messages become visible after 1 s. */
   clientGone(clientId: string, group: string | null): void;
   /**
-   * The client's connections broke. If this leader has not heard of it for so long either, what auto-renew held for it becomes
-   * visible after 1 s.
+   * The client's connections broke. If this leader has not heard of it for so long either, what
+   * auto-renew held for it becomes visible after 1 s.
    */
   clientLost(clientId: string, silenceMs: number): void;
   /** Records a heartbeat, which keeps the client's auto-renewed leases alive. */
@@ -415,7 +421,9 @@ export interface TransactionMessaging {
    * @throws MqError INVALID_TRANSACTION_ID for an unknown id, or after the opposite decision
    */
   end(topic: string, transactionId: string, commit: boolean, source: number): Promise<number>;
-  /** Everything that is known of a transaction, or of those that a message id began, in any topic. */
+  /**
+   * Everything that is known of a transaction, or of those that a message id began, in any topic.
+   */
   find(id: string): Promise<readonly TransactionStatus[]>;
   /** The message of an open transaction, stored layout; null when it is over. */
   message(topic: string, transactionId: string): Promise<Buffer | null>;

@@ -15,7 +15,10 @@ import {
   type SettingsOf,
 } from '@raftmq/base';
 
-/** Settings that only this package knows; `brokerSettings` in `settings.ts` adds those of the parts it opens. */
+/**
+ * Settings that only this package knows; `brokerSettings` in `settings.ts` adds those of the parts
+ * it opens.
+ */
 export const nodeSettings = {
   cluster: text({
     default: 'DefaultCluster',
@@ -395,7 +398,10 @@ export function readPeer(item: string): Peer | null {
   };
 }
 
-/** What the setting `routeAddress` says for a broker group. @throws MqError CONFIG_INVALID */
+/**
+ * What the setting `routeAddress` says for a broker group.
+ * @throws MqError CONFIG_INVALID
+ */
 export function routeAddressOf(pattern: string, group: string): { host: string; port: number } {
   const address = tryParseHostPort(pattern.replaceAll('{group}', group));
   if (address !== null && pattern.includes('{group}')) return address;
@@ -444,8 +450,8 @@ export function checkNodeSettings(settings: NodeSettings): void {
 }
 
 /**
- * The host that clients are told: as set, else from peers, else the listening address when it is one,
- * else the first IPv4 address of this machine, else its name.
+ * The host that clients are told: as set, else from peers, else the listening address when it is
+ * one, else the first IPv4 address of this machine, else its name.
  */
 export function advertisedHost(settings: NodeSettings, peers: readonly Peer[]): string {
   if (settings.advertisedHost !== '') return settings.advertisedHost;

@@ -17,7 +17,10 @@ import { timerSettings } from '../leader/timers/settings.js';
 import { querySettings } from '../leader/query/settings.js';
 import { stateSettings } from '../state/settings.js';
 
-/** All settings of a broker: its own, and those of the parts that it opens. `--help` prints this table. */
+/**
+ * All settings of a broker: its own, and those of the parts that it opens. `--help` prints this
+ * table.
+ */
 export const brokerSettings = {
   ...nodeSettings,
   ...accessSettings,

@@ -41,7 +41,10 @@ import { endTelemetry, pushGroupSettings } from '../api/grpc/telemetry.js';
 export interface BrokerOptions {
   readonly settings: BrokerSettings;
   readonly logger: Logger;
-  /** Called once when the process has to stop: a disk failed, or an assertion. Nothing is acknowledged afterwards. */
+  /**
+   * Called once when the process has to stop: a disk failed, or an assertion. Nothing is
+   * acknowledged afterwards.
+   */
   readonly onFatal: (error: unknown) => void;
   /** The metrics port was not set explicitly, so the next free port may be used. */
   readonly anyMetricsPort?: boolean;
@@ -50,7 +53,10 @@ export interface BrokerOptions {
    * the same settings to install it; until then the replica stays behind.
    */
   readonly onInstalled?: () => void;
-  /** Called once when the replica was removed from its group, or replaced. It has begun to stop by then. */
+  /**
+   * Called once when the replica was removed from its group, or replaced. It has begun to stop by
+   * then.
+   */
   readonly onDismissed?: () => void;
   /** Authorizes every request. Default: allow everything that is not reserved for brokers. */
   readonly policy?: Policy;
@@ -114,9 +120,10 @@ export class Broker {
   }
 
   /**
-   * Opens everything in order and serves. It may be a follower, or have no leader yet, when this resolves.
-   * @throws MqError CONFIG_INVALID, DATA_DIRECTORY_LOCKED, DATA_DIRECTORY_MISMATCH, LOG_CORRUPTED, …; what was opened is
-   *   closed again then
+   * Opens everything in order and serves. It may be a follower, or have no leader yet, when this
+   * resolves.
+   * @throws MqError CONFIG_INVALID, DATA_DIRECTORY_LOCKED, DATA_DIRECTORY_MISMATCH, LOG_CORRUPTED,
+   *   …; what was opened is closed again then
    */
   static async start(options: BrokerOptions): Promise<Broker> {
     const broker = new Broker(options);
@@ -172,7 +179,7 @@ export class Broker {
     if (own === undefined || (own.grpcPort === grpcPort && own.raftPort === raftPort)) return;
     this.#logger.warn(
       { grpcPort, raftPort, peersGrpcPort: own.grpcPort, peersRaftPort: own.raftPort },
-      'listening ports differ from this replica\'s entry in peers',
+      "listening ports differ from this replica's entry in peers",
     );
   }
 

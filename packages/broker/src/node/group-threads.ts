@@ -18,7 +18,8 @@ export interface ReplicaOrder {
 
 /**
  * The settings of each replica of this process; see the setting `groups`.
- * @throws MqError CONFIG_INVALID when the groups could not find each other, have no ports, or would overlook their data
+ * @throws MqError CONFIG_INVALID when the groups could not find each other, have no ports, or would
+ *   overlook their data
  */
 export function settingsOfGroups(settings: BrokerSettings): readonly BrokerSettings[] {
   const { groups, group, dataDir } = settings;

@@ -83,9 +83,10 @@ export interface Replica {
 }
 
 /**
- * Opens the data directory and everything in it, and builds the driver over it. Each part is registered with the
- * lifecycle as soon as it is open, so a failure half-way leaves nothing behind.
- * @throws MqError DATA_DIRECTORY_LOCKED, DATA_DIRECTORY_MISMATCH, LOG_CORRUPTED, VERSION_UNSUPPORTED, DISK_FAILED
+ * Opens the data directory and everything in it, and builds the driver over it. Each part is
+ * registered with the lifecycle as soon as it is open, so a failure half-way leaves nothing behind.
+ * @throws MqError DATA_DIRECTORY_LOCKED, DATA_DIRECTORY_MISMATCH, LOG_CORRUPTED,
+ *   VERSION_UNSUPPORTED, DISK_FAILED
  */
 export async function openReplica(given: ReplicaOptions): Promise<Replica> {
   const { settings, clock, logger, lifecycle } = given;
@@ -139,7 +140,8 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
     incarnation: () => identity.incarnation,
   });
   await goOnAlone(start, peerRegistry, (await hardState.load()).term);
-  // Only a directory that has all three, log, votes and peers, gets an identity: from then on none may be missing.
+  // Only a directory that has all three, log, votes and peers, gets an identity: from then on none
+  // may be missing.
   const identity: Identity =
     known ?? (await createIdentity(nodeDisk, dataDir, expected, clock.wallMs(), beginning));
 

@@ -14,7 +14,10 @@ import { type BrokerStateMachine } from '../state/state-machine.js';
 import { MessagingService } from '../leader/messaging-service.js';
 import { messagingServiceSettings, type MessagingServiceSettings } from '../leader/settings.js';
 
-/* Test fixture: a messaging service over one node that commits at once, in memory. Imported by tests only. */
+/*
+ * Test fixture: a messaging service over one node that commits at once, in memory. Imported by
+ * tests only.
+ */
 
 const settings: MessagingServiceSettings = {
   ...defaultsOf(messagingServiceSettings),

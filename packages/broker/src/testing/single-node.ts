@@ -17,7 +17,10 @@ import {
   type Proposal,
 } from '@raftmq/raft';
 
-/* Stand-ins for tests of this package: one node that commits at once, over memory, under a clock that tests move. */
+/*
+ * Stand-ins for tests of this package: one node that commits at once, over memory, under a clock
+ * that tests move.
+ */
 
 /** A clock that moves when told to; timers fire in order while it moves. */
 export class ManualClock implements Clock {
@@ -326,7 +329,10 @@ export interface Applies {
   applied(): void;
 }
 
-/** Seals what was proposed in one turn into one entry and commits it at once, unless told to hold or to refuse. */
+/**
+ * Seals what was proposed in one turn into one entry and commits it at once, unless told to hold or
+ * to refuse.
+ */
 export class SingleNode {
   readonly log: MemoryLog;
   readonly clock: ManualClock;

@@ -364,7 +364,7 @@ describe('failures', () => {
     } satisfies Partial<RpcError>);
   });
 
-  it('that nobody foresaw are counted and tell nothing of the inside', async () => {
+  it('that are unexpected are counted and reveal no internals', async () => {
     api.messaging.failures = [new TypeError('inside')];
     const response = await put({ name: 'orders' });
     expect(response.code).toBe(50001);

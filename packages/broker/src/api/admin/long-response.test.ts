@@ -5,7 +5,7 @@ import { writeLongResponse } from './long-response.js';
 
 const { response } = loadService('raftmq.admin.v1.Admin').get('ListTopics')!;
 
-test('a long list is made and written in turns, and read as one answer', async () => {
+test('a long list is generated and written in parts, and read as one response', async () => {
   const clock = new ManualClock();
   let made = 0;
   function* topics(): Iterable<object> {

@@ -95,7 +95,7 @@ async function ask(name: string, request: object = {}): Promise<Response> {
 }
 
 describe('VerifyMessage', () => {
-  it('goes to a push consumer whose SDK can do it, and brings its answer', async () => {
+  it('goes to a push consumer whose SDK can do it, and returns its response', async () => {
     const others = [connect('simple', 'JAVA', 3), connect('node', 'HTTP')];
     const able = connect('able', 'JAVA');
     for (const [code, consumed] of [
@@ -106,7 +106,7 @@ describe('VerifyMessage', () => {
       await settle();
       const trial = decodeVerifyMessage(able.commands.pop()!)!;
       expect(trial.message).toMatchObject({ messageId: 'M1', body: Buffer.from('body') });
-      // Somebody else's answer, and one to another question, do not count.
+      // Responses from another client, or to another command, are ignored.
       others[0]!.say({ verifyMessageResult: { nonce: trial.nonce } });
       able.say({ verifyMessageResult: { nonce: 'old' } });
       const status = { code, message: 'so it went' };
@@ -127,7 +127,7 @@ describe('VerifyMessage', () => {
     [40016, 'verifyMessageResult', 40016, 'cannot read'],
     // As the Node.js SDK does it.
     [50100, 'verifyMessageCommand', 50500, 'refuses with NOT_IMPLEMENTED'],
-  ])('a client that answers %d in %s refuses', async (code, field, result, words) => {
+  ])('a response with %d in %s is a rejection', async (code, field, result, words) => {
     const { commands, say } = connect('c', 'HTTP');
     const response = ask('VerifyMessage', { clientId: 'c' });
     await settle();

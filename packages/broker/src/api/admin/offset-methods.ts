@@ -3,7 +3,10 @@ import { checkGroupName, checkTopicName, noTopic, OK_STATUS, statusOf } from '@r
 import { deadLetterLimits, type DeadLetterResend } from '../../leader/dead-letters/resend.js';
 import { type Messaging, type ResetTarget } from '../../messaging.js';
 
-/** Requests of `raftmq.admin.v1.Admin` about offsets and dead letters, as the generic codec shows them. */
+/**
+ * Requests of `raftmq.admin.v1.Admin` about offsets and dead letters, as the generic codec shows
+ * them.
+ */
 export interface WireReset {
   readonly group: string;
   readonly topic: string;

@@ -9,7 +9,9 @@ import { type DeliveryRow } from '../../state/tables/tables.js';
 import { type ApiServices } from '../common/services.js';
 import { adminContext, asResult, atLeader, here, inResult } from './admin-method.js';
 
-/** A problem that a replica reports to `raftmq doctor`; `docs/troubleshooting.md` lists the codes. */
+/**
+ * A problem that a replica reports to `raftmq doctor`; `docs/troubleshooting.md` lists the codes.
+ */
 export interface Finding {
   readonly code: string;
   /** Client requests fail because of this problem. */

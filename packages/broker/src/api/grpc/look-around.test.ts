@@ -26,9 +26,9 @@ const NOTHING: Status = { code: statusCode.MESSAGE_NOT_FOUND, message: 'no new m
 let api: ApiFixture;
 /** Requests that other broker groups got, as `group waited`. */
 let asked: string[];
-/** Until when other broker groups could answer. */
+/** The deadlines that other broker groups were given. */
 let latestMs: number;
-/** What a broker group answers. */
+/** A broker group's response. */
 let responses: Record<string, () => readonly Buffer[]>;
 
 beforeEach(() => {
@@ -83,7 +83,7 @@ function withMessage(): readonly Buffer[] {
   return [encodeStatusResponse(OK_STATUS), part];
 }
 
-/** @returns the status codes and message ids of the answer */
+/** @returns the status codes and message ids of the response */
 async function receive(
   more: Partial<ReceiveMessageRequest> = {},
   deadlineMs: number | null = null,
@@ -140,7 +140,7 @@ test('a broker group that fails is left out', async () => {
   expect(api.messaging.received.map(({ pollingMs }) => pollingMs)).toEqual([0, 2_500]);
 });
 
-test('one that does not answer leaves time to answer the client', async () => {
+test('an unresponsive broker group leaves time to respond to the client', async () => {
   const deadlineMs = api.clock.wallMs() + 800;
   await receive({ longPollingMs: 800 }, deadlineMs);
   expect(latestMs).toBeLessThanOrEqual(deadlineMs - 300);

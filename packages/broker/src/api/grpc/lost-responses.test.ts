@@ -14,8 +14,8 @@ import { type ApiServices } from '../common/services.js';
 import { telemetry } from './telemetry.js';
 
 /*
- * A leader and a follower with real ports, and connections that die in between. The leader's messages live under a clock of
- * their own, the sockets under that of the machine.
+ * A leader and a follower with real ports, and connections that die in between. The leader's
+ * messages live under a clock of their own, the sockets under that of the machine.
  */
 
 const PATH = '/apache.rocketmq.v2.MessagingService/ReceiveMessage';
@@ -147,7 +147,10 @@ function request(autoRenew: boolean, attemptId: string | null): Buffer {
   });
 }
 
-/** Makes a call that waits. @returns when it is over */
+/**
+ * Makes a call that waits.
+ * @returns when it is over
+ */
 async function poll(port: number, body: Buffer, signal?: AbortSignal): Promise<void> {
   const settings = { deadlineMs: null, headers, ...(signal === undefined ? {} : { signal }) };
   try {
@@ -180,7 +183,7 @@ describe.each(places)('a client that is connected to the %s', (place) => {
     relay.swallowsResponses = true;
     relay.swallowsRequests = true;
     await store.send('a');
-    await waitFor(() => lost() > 0, 'that the answer is missed', WAIT_MS);
+    await waitFor(() => lost() > 0, 'the response is counted as lost', WAIT_MS);
     expect(await hiddenMs()).toBeLessThanOrEqual(60_000);
   });
 
@@ -191,9 +194,9 @@ describe.each(places)('a client that is connected to the %s', (place) => {
     });
     post(session, request(false, null));
     await waitFor(() => store.service.probe.messagesDelivered === 2, 'the lease', WAIT_MS);
-    // The answer is where the client is connected, and waits for its window.
+    // The response is at the client's replica, waiting for the flow control window.
     session.destroy();
-    await waitFor(() => lost() > 0, 'that the answer is missed', WAIT_MS);
+    await waitFor(() => lost() > 0, 'the response is counted as lost', WAIT_MS);
     expect(await hiddenMs()).toBeLessThanOrEqual(1_000);
   });
 });
@@ -213,9 +216,9 @@ test('a machine that vanished holds nothing any more', async () => {
     'poll and stream',
     WAIT_MS,
   );
-  // The server knows by the answer to a ping that the message has come. Now nothing but such answers is on the way.
+  // A ping ack confirms that the message arrived. Only ping acks are in flight now.
   const { heard } = relay;
-  await waitFor(() => relay.heard >= heard + 2, 'two answers to pings', WAIT_MS);
+  await waitFor(() => relay.heard >= heard + 2, 'two ping acks', WAIT_MS);
   // It is at work on the message, and its last heartbeat is a while ago.
   await leader.clock.advance(LOST_SILENCE_MS);
   relay.swallowsResponses = true;
@@ -236,7 +239,7 @@ test('a machine that vanished holds nothing any more', async () => {
   expect(await store.receive({ clientId: 'other' })).toHaveLength(1);
 });
 
-test('a client that leaves while the answer is between leader and follower gives its messages back', async () => {
+test('a client that leaves while the response is being forwarded releases its messages', async () => {
   const caller = new AbortController();
   const end = poll(ports.follower, request(false, null), caller.signal);
   await waitFor(() => store.service.waitingPolls === 1, 'the poll', WAIT_MS);
@@ -245,7 +248,7 @@ test('a client that leaves while the answer is between leader and follower gives
   await waitFor(() => store.service.probe.messagesDelivered === 1, 'the lease', WAIT_MS);
   caller.abort();
   await end;
-  await waitFor(() => lost() > 0, 'that the answer is missed', WAIT_MS);
+  await waitFor(() => lost() > 0, 'the response is counted as lost', WAIT_MS);
   expect(await hiddenMs()).toBeLessThanOrEqual(1_000);
 });
 
@@ -256,11 +259,11 @@ test('a push consumer has not got what a replica was passing on when it was kill
   await store.send('a');
   await waitFor(() => store.service.probe.messagesDelivered === 1, 'the lease', WAIT_MS);
   link.hangUp();
-  await waitFor(() => lost() > 0, 'that the answer is missed', WAIT_MS);
+  await waitFor(() => lost() > 0, 'the response is counted as lost', WAIT_MS);
   expect(await hiddenMs()).toBeLessThanOrEqual(60_000);
 });
 
-/** Makes a call and reads nothing of its answer. */
+/** Makes a call and reads nothing of its response. */
 function post(session: ClientHttp2Session, body: Buffer): void {
   session.on('error', () => undefined);
   const stream = session.request({

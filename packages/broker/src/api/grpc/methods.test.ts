@@ -91,7 +91,7 @@ describe('SendMessage', () => {
     );
   };
 
-  it('stores and answers one entry per message, with the ids of the client', async () => {
+  it('stores the messages and returns one entry each, with the client ids', async () => {
     const response = await send([message(), message({ messageId: 'm2' })]);
     expect(response.status.code).toBe(statusCode.OK);
     expect(
@@ -107,7 +107,7 @@ describe('SendMessage', () => {
     expect(api.probe.inByTopic.get('orders')).toBe(2);
   });
 
-  it('answers what was stored before with its first place, and does not count it again', async () => {
+  it('responds to a duplicate with the original offset, and does not count it again', async () => {
     api.messaging.repeats = { offsets: [3, 9], isNew: [false, true] };
     const places = ({ entries }: Awaited<ReturnType<typeof send>>) =>
       entries.map(({ status, messageId, transactionId, offset }) => [
@@ -215,7 +215,7 @@ describe('SendMessage', () => {
     });
   });
 
-  it('takes memory for a send until it is answered, however it ends', async () => {
+  it('reserves memory for a send until it succeeds or fails', async () => {
     api.addTopic({ name: 'orders' });
     api.messaging.failures = [undefined, new MqError('HA_NOT_AVAILABLE', 'no leader')];
     const both = [send([message()]), send([message({ messageId: 'm2' })])];
@@ -245,7 +245,7 @@ describe('SendMessage', () => {
     ]);
   });
 
-  it('answers an unforeseen failure as an internal error without its text, and counts it', async () => {
+  it('reports an unexpected failure as an internal error without its text, and counts it', async () => {
     api.messaging.failures = [new TypeError('secret of the inside')];
     const { status } = await send([message()]);
     expect(status.code).toBe(statusCode.INTERNAL_SERVER_ERROR);
@@ -254,7 +254,7 @@ describe('SendMessage', () => {
     expect(api.probe.method('SendMessage').byCode.get(statusCode.INTERNAL_SERVER_ERROR)).toBe(1);
   });
 
-  it('answers bytes that are no request', async () => {
+  it('rejects a malformed request', async () => {
     const response = decodeStatusResponse(
       await callUnary(sendMessage(api.services), Buffer.from([0x0a, 0xff, 0xff])),
     );
@@ -334,7 +334,7 @@ describe('ReceiveMessage', () => {
     };
   }
 
-  it('answers status, messages, time of sending, in this order', async () => {
+  it('writes status, messages and delivery timestamp, in this order', async () => {
     api.messaging.nextDelivery = [delivered('m1'), delivered('m2')];
     const parts = await receive();
     expect(
@@ -383,7 +383,7 @@ describe('ReceiveMessage', () => {
     expect(types).toEqual([2, 2, 100]);
   });
 
-  it('answers MESSAGE_NOT_FOUND and a time when there is nothing', async () => {
+  it('returns MESSAGE_NOT_FOUND and a timestamp when there is no message', async () => {
     const parts = await receive();
     expect(parts.map((part) => part.status?.code)).toEqual([
       statusCode.MESSAGE_NOT_FOUND,
@@ -460,7 +460,7 @@ describe('ReceiveMessage', () => {
     );
   });
 
-  it('gives an answer back that still waited when its client gave up, and counts it', async () => {
+  it('releases a buffered response when its client cancels, and counts it', async () => {
     const caller = new AbortController();
     const give = async (attemptId: string | null): Promise<void> => {
       api.messaging.nextDelivery = [delivered('m1'), delivered('m2')];
@@ -519,7 +519,7 @@ describe('ReceiveMessage', () => {
     ]);
   });
 
-  it('does not say that there was nothing where nobody knows, while the process stops', async () => {
+  it('does not report an unknown outcome as empty during shutdown', async () => {
     api.draining = true;
     api.messaging.failures = [new MqError('REQUEST_TIMEOUT')];
     expect((await receive()).map((part) => part.status?.code)).toEqual([
@@ -536,7 +536,7 @@ describe('acknowledging', () => {
     liteTopic: null,
   });
 
-  it('answers each entry in order, and what they have in common', async () => {
+  it('returns a status per entry in order, and a common status', async () => {
     api.messaging.ackOutcomes = [null, new MqError('INVALID_RECEIPT_HANDLE')];
     const response = decodeAckMessageResponse(
       await callUnary(

@@ -1,7 +1,9 @@
 import { durationMessage, type RetryPolicyMessage, type SettingsMessage } from '@raftmq/protocol';
 import { type ApiCall } from '../../cluster/forwarding/api-call.js';
 
-/** Patch number of the last 1.0 release of the Node.js SDK that is known to misread back-off times. */
+/**
+ * Patch number of the last 1.0 release of the Node.js SDK that is known to misread back-off times.
+ */
 const LAST_MISREADING_PATCH = 8;
 
 /**

@@ -60,7 +60,10 @@ export function getOffset(services: ApiServices): RawMethod {
   });
 }
 
-/** QueryOffset: the first offset of a queue, its end, or that of the first message stored at or after a time. */
+/**
+ * QueryOffset: the first offset of a queue, its end, or that of the first message stored at or
+ * after a time.
+ */
 export function queryOffset(services: ApiServices): RawMethod {
   return unaryMethod(services, 'QueryOffset', async (call, bytes) => {
     const request = decodeQueryOffsetRequest(bytes);

@@ -61,7 +61,7 @@ async function pull(fields: Partial<PullMessageRequest> = {}, headers?: Record<s
 }
 
 describe('PullMessage', () => {
-  it('answers a status, the messages, and where to go on', async () => {
+  it('returns a status, the messages and the next offset', async () => {
     const records = [record('a', 4), record('b', 5)];
     api.messaging.nextPull = { records, nextOffset: 7, misplaced: null };
     const parts = await pull({ filterExpression: 'x || y' });
@@ -111,7 +111,8 @@ describe('PullMessage', () => {
       code: statusCode.BAD_REQUEST,
       message: expect.stringContaining('broker-a'),
     });
-    // One of the names under which a replica known by host name is listed; and none, when there is no doubt.
+    // One of the names under which a replica known by host name is listed; and none, when there is
+    // no doubt.
     await pull({ brokerName: 'broker-a@2' });
     await pull({ brokerName: '' });
     expect(api.messaging.pulled).toHaveLength(2);
@@ -119,7 +120,7 @@ describe('PullMessage', () => {
     expect((await pull(unknown))[0]!.status?.code).toBe(statusCode.TOPIC_NOT_FOUND);
   });
 
-  it('answers empty while the process stops', async () => {
+  it('returns an empty response during shutdown', async () => {
     api.draining = true;
     api.messaging.failures = [new Error('closing')];
     const parts = await pull({ offset: 9 });
@@ -230,7 +231,7 @@ describe('topics of a group', () => {
         queues: 1,
         permission: 6,
       });
-      expect((await route('orders-of-nobody')).status.code).toBe(statusCode.TOPIC_NOT_FOUND);
+      expect((await route('missing-orders')).status.code).toBe(statusCode.TOPIC_NOT_FOUND);
     },
   );
 });

@@ -110,7 +110,8 @@ async function pullHere(
   for (const record of result.records) {
     if (writer.closed) return status.code;
     sizeBytes += storedBodySizeBytes(record);
-    // One frame per message: clients of several languages refuse frames above 4 MiB, which a body alone may reach.
+    // One frame per message: clients of several languages refuse frames above 4 MiB, which a body
+    // alone may reach.
     if (!writer.write(encodePullMessagePart(record, resource, digest, room)))
       await writer.drained();
   }

@@ -141,7 +141,10 @@ async function otherGroups(
   return others.map(({ group }) => group);
 }
 
-/** A poll that outlives its call would lose what it is given: several SDKs set the deadline to the polling time itself. */
+/**
+ * A poll that outlives its call would lose what it is given: several SDKs set the deadline to the
+ * polling time itself.
+ */
 function timeToWaitMs({ clock }: ApiServices, call: ApiCall): number {
   return Math.max(0, call.deadlineMs - clock.wallMs() - consumeLimits.deadlineMarginMs);
 }
@@ -181,7 +184,10 @@ function checkReceive(request: ReceiveMessageRequest, call: ApiCall): CheckedRec
   };
 }
 
-/** The group that the broker name of the queue stands for; an unknown name falls back to any group with the topic. */
+/**
+ * The group that the broker name of the queue stands for; an unknown name falls back to any group
+ * with the topic.
+ */
 async function targetGroup(
   services: ApiServices,
   request: ReceiveMessageRequest,
@@ -261,7 +267,8 @@ async function writeMessages(
   const room = new ResponseBudget(messages.length);
   for (let i = 0; i < messages.length; i++) {
     if (writer.closed) return i;
-    // One frame per message: clients of several languages refuse frames above 4 MiB, which a body alone may reach.
+    // One frame per message: clients of several languages refuse frames above 4 MiB, which a body
+    // alone may reach.
     const message = messages[i]!;
     const own =
       message.topic === undefined ? topic : encodeTopicResource(splitFullName(message.topic));

@@ -134,8 +134,9 @@ export function routeQueues(
 }
 
 /**
- * The queues that every member of a consumer group polls. Which message goes to whom is decided at the poll, so all
- * members get the same list: one entry per broker, or with an ordered group one per queue.
+ * The queues that every member of a consumer group polls. Which message goes to whom is decided at
+ * the poll, so all members get the same list: one entry per broker, or with an ordered group one
+ * per queue.
  */
 export function assignedQueues(
   topic: Resource,

@@ -88,7 +88,7 @@ test('a message group lies in one broker group, whichever the client chose', asy
   expect(lying).toEqual(owners());
 });
 
-test('a call with several message groups is divided, and answered as one', async () => {
+test('a call with several message groups is split, and gets one response', async () => {
   const { status, entries } = await send(messageGroups);
   expect(status.code).toBe(statusCode.OK);
   expect(lying).toEqual(owners());

@@ -101,7 +101,7 @@ const node = (version: string) => ({
 });
 
 describe('settings', () => {
-  it('of members that subscribe differently are answered, and noted', () => {
+  it('of members that subscribe differently are accepted and recorded', () => {
     open().receive(consumer('a || b'));
     open({ 'x-mq-client-id': 'c2' }).receive(consumer('b || a'));
     expect(api.services.subscriptions.conflicts('workers')).toEqual([]);
@@ -113,7 +113,7 @@ describe('settings', () => {
     ]);
   });
 
-  it('are answered each time, and tell who the client is', () => {
+  it('get a response each time, and register the client', () => {
     const stream = open();
     stream.receive(consumer());
     stream.receive(consumer('a || b'));
@@ -278,7 +278,7 @@ describe('streams', () => {
     expect(other.ended).toBe(true);
   });
 
-  it('ignore and count answers that nobody asked for, and fail on bytes that are no command', () => {
+  it('ignore and count unsolicited responses, and fail on a malformed command', () => {
     const stream = open();
     stream.receive({ verifyMessageResult: { nonce: 'x' } });
     stream.receive({});
@@ -298,7 +298,7 @@ describe('a group that changes', () => {
     pushGroupSettings(api.registry.grpc, [config.name]);
   };
 
-  it('is told to its connected clients, once for each change, and to nobody else', () => {
+  it('is pushed once per change, and only to its connected clients', () => {
     const stream = open();
     stream.receive(consumer());
     const others = open({ 'x-mq-client-id': 'p1' });

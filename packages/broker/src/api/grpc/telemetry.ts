@@ -267,7 +267,9 @@ class TelemetrySession implements ClientStream {
     return bytes;
   }
 
-  /** A command that cannot be carried out ends the stream, with the code family in the gRPC status. */
+  /**
+   * A command that cannot be carried out ends the stream, with the code family in the gRPC status.
+   */
   #fail(error: unknown): void {
     const status: Status = statusOf(error, this.#call.language);
     this.code = status.code;

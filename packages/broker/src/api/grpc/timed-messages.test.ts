@@ -75,7 +75,7 @@ describe('SendMessage with a delivery time', () => {
     expect(api.messaging.sent).toHaveLength(1);
   });
 
-  it('keeps the order of the answers when only some messages wait', async () => {
+  it('keeps the order of the entries when only some messages are delayed', async () => {
     api.addTopic({ name: 'later', type: 'MIXED' });
     const plain = { deliveryTimestampMs: null, messageType: messageType.NORMAL };
     const { entries } = await send([message('a', plain), message('b'), message('c', plain)]);
@@ -112,14 +112,14 @@ describe('SendMessage with a delivery time', () => {
 });
 
 describe('RecallMessage', () => {
-  it('answers with the id of the message', async () => {
+  it('responds with the message id', async () => {
     const response = await recall('handle');
     expect(response.status.code).toBe(statusCode.OK);
     expect(response.messageId).toBe('recalled-id');
     expect(api.messaging.recalled).toEqual([{ topic: 'later', handle: 'handle' }]);
   });
 
-  it('answers for handles that are none', async () => {
+  it('rejects invalid handles', async () => {
     api.messaging.failures.push(new MqError('RECALL_FAILED', 'recall handle is invalid'));
     const { status } = await recall('garbage');
     expect(status.code).toBe(statusCode.INTERNAL_SERVER_ERROR);

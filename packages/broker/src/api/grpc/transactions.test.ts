@@ -126,7 +126,7 @@ describe('EndTransaction', () => {
     expect(await end()).toEqual(stands);
   });
 
-  test('nobody knows it: the failure of a group is told, as it may be the one', async () => {
+  test('no broker group knows it: a failure is reported, as that group may be the owner', async () => {
     for (const neverBegun of [true, false]) {
       const down = new RpcError('UNAVAILABLE', 'down', { neverBegun });
       openThree({ '10.0.1.1:8081': down, '10.0.2.1:8081': unknown });

@@ -249,7 +249,8 @@ export class GrpcClients {
         client.cutOff = false;
         this.#options.lost(clientId);
       }
-      // An open stream alone proves nothing: a half-open connection looks the same. Heartbeats come every 10 to 30 s.
+      // An open stream alone proves nothing: a half-open connection looks the same. Heartbeats come
+      // every 10 to 30 s.
       if (client.lastSeenMs > oldestMs || client.expired) continue;
       // Keep the stream: the client may only be suspended, and one SDK never reopens it.
       client.expired = true;

@@ -38,7 +38,10 @@ export class OrderlyLockTable {
     this.#peers = peers;
   }
 
-  /** @returns the queues that the client owns now. @throws MqError TOO_MANY_REQUESTS */
+  /**
+   * @returns the queues that the client owns now.
+   * @throws MqError TOO_MANY_REQUESTS
+   */
   async lock(claim: QueueClaim): Promise<readonly string[]> {
     this.#expire();
     const owners = claim.queues.map(

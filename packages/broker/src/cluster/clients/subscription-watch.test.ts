@@ -158,7 +158,7 @@ describe('filters of a group', () => {
     expect([watch.size, watch.filtersOf('g', 'u')]).toEqual([0, []]);
   });
 
-  test('are forgotten when somebody took everything, and before there are too many', () => {
+  test('are forgotten when a member subscribed to everything, and before there are too many', () => {
     watch.used('a', 'g', 't', 'TAG x');
     watch.gone('a', 'g');
     watch.used('b', 'g', 't', '*');

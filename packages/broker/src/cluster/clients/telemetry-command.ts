@@ -2,7 +2,10 @@ import { errorText, MqError } from '@raftmq/base';
 import { type Resource, type ResourceMessage, type SettingsMessage } from '@raftmq/protocol';
 import { loadMessage, type MessageCodec } from '@raftmq/rpc';
 
-/** `apache.rocketmq.v2.TelemetryCommand`, decoded. `command` names the member of the oneof that is present. */
+/**
+ * `apache.rocketmq.v2.TelemetryCommand`, decoded. `command` names the member of the oneof that is
+ * present.
+ */
 export interface TelemetryCommand {
   readonly status?: { readonly code: number; readonly message: string } | null;
   readonly command?: string;

@@ -23,7 +23,7 @@ interface Made {
   readonly settings: CallSettings;
 }
 
-/** Answers by address: a value, a failure, or a promise of one. */
+/** Responses by address: a value, a failure, or a promise of one. */
 class FakePeers {
   readonly calls: Made[] = [];
   responses = new Map<string, (made: Made) => Promise<Buffer>>();
@@ -66,10 +66,10 @@ function call(
 const local = (): Promise<Buffer> => Promise.reject(new MqError('HA_NOT_AVAILABLE'));
 const unary = (of: ApiCall = call(), atLeader = local) =>
   api.forwarder.unary(of, request, 'broker-a', atLeader);
-const lost = 'no leader of group broker-a answered in time';
+const lost = 'no leader of group broker-a responded in time';
 
-describe('a call with one answer', () => {
-  it('is answered here by a writable leader', async () => {
+describe('a unary call', () => {
+  it('is handled locally by a writable leader', async () => {
     make();
     expect(await unary(call(), () => Promise.resolve(ok))).toBe(ok);
     expect(peers.calls).toEqual([]);
@@ -146,7 +146,7 @@ describe('a call with one answer', () => {
     expect(peers.calls.map((made) => made.address).at(-1)).toBe('10.0.0.2:8081');
   });
 
-  it('takes the call back from a leader that was replaced and does not answer, after a grace', async () => {
+  it('cancels a call to an unresponsive deposed leader after a grace period', async () => {
     make();
     api.follow(1);
     peers.responses.set(
@@ -181,7 +181,7 @@ describe('a call with one answer', () => {
     expect(suspect).toHaveBeenCalledWith('broker-a');
   });
 
-  it('moves on when leadership is lost here, and answers locally when it comes here', async () => {
+  it('moves on when leadership is lost here, and responds locally when leadership is gained', async () => {
     make();
     peers.responses.set('10.0.0.1:8081', () => Promise.reject(unavailable()));
     let attempts = 0;
@@ -213,7 +213,7 @@ describe('a call with one answer', () => {
     await expect(fast).rejects.toThrow(lost);
   });
 
-  it('says that the outcome is open when a leader took the call and nobody answered', async () => {
+  it('reports an unknown outcome when a leader took the call and no leader responded', async () => {
     make({ holdMs: 300 });
     api.follow(1);
     const ends: unknown[] = [];
@@ -270,7 +270,7 @@ describe('a call with one answer', () => {
   });
 });
 
-describe('a call with a stream of answers', () => {
+describe('a streaming call', () => {
   const parts = [ok, Buffer.from([0x12, 0x00]), encodeReceiveDeliveryTimestamp(5)];
   async function* give(...of: readonly (Buffer | Error)[]): AsyncGenerator<Buffer> {
     for (const part of of) {

@@ -30,7 +30,10 @@ export class LeaderWatch {
     return this.#waiters.length;
   }
 
-  /** Resolves at the next change of role, term, leader or writability, or when the monotonic clock reaches `untilMs`. */
+  /**
+   * Resolves at the next change of role, term, leader or writability, or when the monotonic clock
+   * reaches `untilMs`.
+   */
   changed(untilMs: number): Promise<void> {
     if (this.#waiters.length === 0) this.#seen = this.#print();
     const promise = new Promise<void>((resolve) => this.#waiters.push({ untilMs, resolve }));

@@ -108,7 +108,7 @@ test('a new broker group makes nothing before it has what the others have', asyn
   await a.fixture.service.metadata.putGroup({ name: 'billing', fifo: true, maxAttempts: 5 });
   a.responses = false;
   const b = await start('b');
-  await until(() => b.sync.waitsFor === 'no answer from a');
+  await until(() => b.sync.waitsFor === 'no response from a');
   expect(await codeOf(b.fixture.service.metadata.putTopic(orders))).toBe('HA_NOT_AVAILABLE');
   expect(joined(b)).toBe(false);
   a.responses = true;
@@ -123,7 +123,7 @@ test('a new broker group whose others are gone for good can be told to serve', a
   const waits = await start('a');
   const serves = await start('b', { joinAlone: true });
   await until(() => joined(serves));
-  // The other one has somebody to ask now.
+  // The other broker group can sync with this one now.
   await until(() => joined(waits));
 });
 
@@ -132,10 +132,10 @@ test('the first broker groups of a cluster do not wait for each other', async ()
   await until(() => joined(a) && joined(b));
 });
 
-test('without an answer of any NameServer nobody knows whether there are others', async () => {
+test('without a NameServer response, a new broker group cannot tell whether it is alone', async () => {
   nameserverResponses = false;
   const a = await start('a');
-  await until(() => a.sync.waitsFor?.startsWith('no NameServer answers') === true);
+  await until(() => a.sync.waitsFor?.startsWith('no NameServer responds') === true);
   nameserverResponses = true;
   await until(() => joined(a));
 });

@@ -160,8 +160,9 @@ export class GroupDirectory {
   }
 
   /**
-   * All groups that have the topic, ascending by name; none when it is unknown. Other groups come from a cache that is
-   * refreshed in the background; only a topic asked for the first time waits for the NameServer.
+   * All groups that have the topic, ascending by name; none when it is unknown. Other groups come
+   * from a cache that is refreshed in the background; only a topic asked for the first time waits
+   * for the NameServer.
    */
   async groupsOf(topicName: string): Promise<readonly TopicGroup[]> {
     const own = this.own(topicName);

@@ -83,7 +83,10 @@ export class NameserverLink {
     this.send();
   }
 
-  /** Registers now; without a stream, as soon as there is one. The next registration follows after the interval. */
+  /**
+   * Registers now; without a stream, as soon as there is one. The next registration follows after
+   * the interval.
+   */
   send(): void {
     this.#isDue = true;
     if (!this.#isSending) void this.#sendWhileDue();

@@ -7,7 +7,7 @@ import { RegistrationClient } from './registration-client.js';
 
 type Stream = RpcStream<BrokerRegistration, RegistrationAck>;
 
-/** A NameServer that notes what it gets and answers what the test wants. */
+/** A NameServer that records registrations and responds as the test specifies. */
 class FakeNameserver {
   readonly received: BrokerRegistration[] = [];
   readonly streams: Stream[] = [];

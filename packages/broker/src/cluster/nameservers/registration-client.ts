@@ -69,7 +69,10 @@ export class RegistrationClient {
     for (const link of this.#links) link.start();
   }
 
-  /** Leader, term, topics or addresses changed: registers at once. Changes in one turn of the loop go together. */
+  /**
+   * Leader, term, topics or addresses changed: registers at once. Changes in one turn of the loop
+   * go together.
+   */
   changed(): void {
     if (this.#changePending) return;
     this.#changePending = true;

@@ -49,10 +49,7 @@ export class PeerCalls {
       const stub = channel(formatHostPort(replica.host, replica.port)).service(PEER_SERVICE);
       return await stub.unary<T>(method, request, { deadlineMs: Date.now() + timeoutMs });
     } catch (error) {
-      logger.debug(
-        { replica: nodeId, method, error: errorText(error) },
-        'peer call failed',
-      );
+      logger.debug({ replica: nodeId, method, error: errorText(error) }, 'peer call failed');
       return null;
     }
   }

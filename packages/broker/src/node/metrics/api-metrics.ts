@@ -151,11 +151,7 @@ export function apiMetrics({
       'Memory limit of the process; compare with process_resident_memory_bytes.',
       () => memory.limitBytes,
     ),
-    gauge(
-      'raftmq_memory_request_bytes',
-      'Bytes of in-flight sends.',
-      () => memory.requestBytes,
-    ),
+    gauge('raftmq_memory_request_bytes', 'Bytes of in-flight sends.', () => memory.requestBytes),
     counter(
       'raftmq_memory_refused_total',
       'Sends refused for lack of memory.',

@@ -129,7 +129,10 @@ export class FilteredBacklog {
     return { messages: messages + estimate, isEstimate: true };
   }
 
-  /** The newest messages are in memory: evenly spaced ones of them are asked, nothing is read from disk. */
+  /**
+   * The newest messages are in memory: evenly spaced ones of them are asked, nothing is read from
+   * disk.
+   */
   *#sample(run: QueueRun, filters: readonly MessageFilter[], looks: Looks): Steps<Matches> {
     const { fromOffset, endOffset } = run;
     const all = endOffset - fromOffset;

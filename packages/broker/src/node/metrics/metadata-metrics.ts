@@ -2,7 +2,10 @@ import { type ProbedMetric, type Sample } from '@raftmq/base';
 import { counter, gauge } from './metric-kinds.js';
 import { type MetricsSource } from './metrics-source.js';
 
-/** Metrics of topics and consumer groups that broker groups share; the last three count on the leader. */
+/**
+ * Metrics of topics and consumer groups that broker groups share; the last three count on the
+ * leader.
+ */
 export function metadataMetrics({ metadata, metadataProbe, group }: MetricsSource): ProbedMetric[] {
   const labels = ['broker_group'] as const;
   const one = (read: () => number) => (): Sample[] => [

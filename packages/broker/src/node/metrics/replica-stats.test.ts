@@ -43,7 +43,7 @@ test('lag counts what is kept and not acknowledged, queues that the group has no
     { ...exact, queueId: 1, committedOffset: 2, inFlight: 0, lag: 1 },
   ]);
   expect(atOnce(consumerLag(source))).toEqual([{ group: 'g', topic: 'T', messages: 3 }]);
-  expect(progress('nobody')).toEqual([]);
+  expect(progress('unknown')).toEqual([]);
 });
 
 test('a queue that the topic is to have no more is shown until the group has finished it', async () => {

@@ -10,7 +10,10 @@ import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { type SubscriptionWatch } from '../../cluster/clients/subscription-watch.js';
 import { FilteredBacklog, Looks, tagHashesOf, type QueueRun } from './filtered-backlog.js';
 
-/** Offsets of the queues of a topic; none for an unknown topic. @param count see `Metadata.readQueues` */
+/**
+ * Offsets of the queues of a topic; none for an unknown topic.
+ * @param count see `Metadata.readQueues`
+ */
 export function queueStats(
   tables: Tables,
   consumeQueues: ReadableQueues,
@@ -50,7 +53,8 @@ export function* groupProgress(
     if (topic === undefined) continue;
     const states = new Map([...rows].map((row) => [row.queueId, row.state]));
     const queueIds = new Set(states.keys());
-    // Of a topic of type LITE only its lite topics are delivered, and only those with something in flight have a row.
+    // Of a topic of type LITE only its lite topics are delivered, and only those with something in
+    // flight have a row.
     if (topic.config.type !== 'LITE')
       for (let queueId = 0; queueId < topic.readQueues; queueId++) queueIds.add(queueId);
     const filters = subscriptions.filtersOf(group, name).map(filterOfKey);
@@ -139,7 +143,10 @@ export interface ConsumerLag {
 /** The limit on (group, topic) pairs; each is one time series. */
 const LAG_ROWS_MAX = 10_000;
 
-/** The lag of every group in every topic that it reads, on the leader; lite topics count to their parent. */
+/**
+ * The lag of every group in every topic that it reads, on the leader; lite topics count to their
+ * parent.
+ */
 export function* consumerLag(source: ProgressSource): Steps<ConsumerLag[]> {
   const looks = new Looks();
   const lags: ConsumerLag[] = [];

@@ -13,9 +13,24 @@ export function timerMetrics({ timers, group, cluster, nodeId }: MetricsSource):
   const compatible = (read: () => number) => (): Sample[] => [{ labels: node, value: read() }];
   const nodeLabels = ['cluster', 'node_type', 'node_id'] as const;
   return [
-    gauge('raftmq_timers_pending', 'Delayed messages that are not due yet.', one(timers.pending), labels),
-    gauge('raftmq_timers_loaded', 'Delayed messages loaded into memory.', one(timers.loaded), labels),
-    gauge('raftmq_timers_loaded_bytes', 'Bytes of the delayed messages in memory.', one(timers.loadedBytes), labels),
+    gauge(
+      'raftmq_timers_pending',
+      'Delayed messages that are not due yet.',
+      one(timers.pending),
+      labels,
+    ),
+    gauge(
+      'raftmq_timers_loaded',
+      'Delayed messages loaded into memory.',
+      one(timers.loaded),
+      labels,
+    ),
+    gauge(
+      'raftmq_timers_loaded_bytes',
+      'Bytes of the delayed messages in memory.',
+      one(timers.loadedBytes),
+      labels,
+    ),
     counter(
       'raftmq_timers_put_total',
       'Delayed messages accepted.',

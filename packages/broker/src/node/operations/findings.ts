@@ -62,7 +62,9 @@ function* ofMachine(vitals: Vitals): Iterable<Finding> {
     );
   if (certificateLeftMs < CERTIFICATE_LEFT_MIN_MS) {
     const isOver = certificateLeftMs <= 0;
-    const when = isOver ? 'has expired' : `expires within ${Math.ceil(certificateLeftMs / DAY_MS)} days`;
+    const when = isOver
+      ? 'has expired'
+      : `expires within ${Math.ceil(certificateLeftMs / DAY_MS)} days`;
     yield finding(
       'certificate',
       `its certificate ${when}`,

@@ -39,7 +39,7 @@ beforeEach(() => {
   memory.start();
 });
 
-test('sends that wait for their answer have an eighth of the memory', () => {
+test('in-flight sends may use an eighth of the memory', () => {
   memory.enter(60 * MIB);
   expect(() => memory.enter(5 * MIB)).toThrow(/512 MiB of memory/);
   memory.enter(4 * MIB);
@@ -48,8 +48,8 @@ test('sends that wait for their answer have an eighth of the memory', () => {
   expect([memory.refused, memory.requestBytes]).toEqual([1, 9 * MIB]);
 });
 
-test('under twice the load that it can carry, what is taken is answered soon; later a burst fits again', async () => {
-  // 20 MiB/s are answered: a full share would wait for 3.2 s.
+test('under twice the load that it can carry, accepted sends complete soon; later a burst fits again', async () => {
+  // 20 MiB/s complete: a full share would wait for 3.2 s.
   for (let step = 0; step < 200; step++) {
     try {
       memory.enter(MIB);
@@ -79,8 +79,8 @@ test('a process that takes too much refuses sends until it has room, and says so
   memory.enter(1);
   await clock.advance(20_000);
   expect(lines).toEqual([
-    'memory is short: sends are refused until there is room again {"limitMib":512,"usedMib":420,"requestsMib":0}',
-    'memory has room again: sends are taken {"refused":6}',
+    'memory is low; rejecting sends {"limitMib":512,"usedMib":420,"requestsMib":0}',
+    'memory recovered; accepting sends again {"refused":6}',
   ]);
 });
 
@@ -118,7 +118,7 @@ test('the limit is that of the container, where there is one', () => {
   }
 });
 
-test('without sends it seldom looks, and the first one is judged by how things stand then', async () => {
+test('checks rarely when idle, and checks again before the first send', async () => {
   await clock.advance(1_000);
   const timers = jest.spyOn(clock, 'setTimer');
   await clock.advance(10_000);

@@ -22,8 +22,8 @@ const CLIENTS_BYTES_MAX = 512 * 1024 * 1024;
 /** The broker counts as overloaded for this long after a rejection. */
 const OVERLOAD_MS = 1_000;
 /**
- * During overload, queue only as many sends as complete in this time. A standing queue adds no
- * throughput, and wastes work on callers that gave up (Maurer, "Fail at Scale", ACM Queue 13(8),
+ * During overload, queue only as many sends as complete in this time. A permanently full queue adds
+ * no throughput, and wastes work on callers that gave up (Maurer, "Fail at Scale", ACM Queue 13(8),
  * 2015).
  */
 const OVERLOAD_WAIT_MS = 500;

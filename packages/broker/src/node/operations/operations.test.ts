@@ -127,7 +127,7 @@ describe('readiness', () => {
     [full, draining] = [true, true];
     expect(reasons()).toEqual(['disk-full', 'draining']);
     [full, draining] = [false, false];
-    joinsAfter = 'no answer from broker-a';
+    joinsAfter = 'no response from broker-a';
     expect(reasons()).toEqual(['joining']);
     joinsAfter = null;
     role = { ...leader, writable: false };
@@ -144,7 +144,7 @@ describe('readiness', () => {
     [installedBytes, installObstacle] = [0, 'no room for the state'];
     expect(readiness.reasons()).toEqual([
       { reason: 'disk-full', detail: 'no room for the state' },
-      { reason: 'installing', detail: expect.stringContaining('waits for room') },
+      { reason: 'installing', detail: expect.stringContaining('waiting for disk space') },
     ]);
     [installedBytes, installObstacle] = [null, null];
   });

@@ -42,7 +42,7 @@ describe.each([ConcurrentDelivery, OrderedDelivery])('%p', (Delivery) => {
     state.ack(4, leaseId);
     expect(found(state, 1_000, 11_000)).toBe(5);
     expect(found(state, 501, 11_000)).toBe(5);
-    // The file ends before it; nobody took it for too long.
+    // The file ends before it; no consumer took it for too long.
     expect(found(state, 500, 11_000)).toBeNull();
     expect(found(state, 1_000, 11_001)).toBeNull();
     state.ack(5, leaseId);
@@ -50,7 +50,7 @@ describe.each([ConcurrentDelivery, OrderedDelivery])('%p', (Delivery) => {
     expect(found(state, 1_000, 0)).toBeNull();
   });
 
-  it('passes over what the log no longer holds', () => {
+  it('skips messages that the log no longer holds', () => {
     const state = new Delivery(1);
     deliver(state, 1, 1, 10_000);
     expect(found(state, 1_000, 0)).toBeNull();
