@@ -2,7 +2,7 @@ import { type CallContext, type Frame } from '@raftmq/rpc';
 import { requestCode } from '@raftmq/protocol';
 import { REMOTING_PERMISSIONS, UNKNOWN_REQUEST_PERMISSIONS } from './remoting-permissions.js';
 import {
-  callWords,
+  signedTextOf,
   FORWARDED_HEADER,
   FORWARDED_PEER_HEADER,
   SIGNATURE_HEADER,
@@ -51,7 +51,7 @@ export class GrpcAuthRequest implements AuthRequest {
     this.needsBroker = apiMethod.need === 'broker' || context.header(FORWARDED_HEADER) !== null;
     this.isBroker =
       (this.needsBroker || signature !== null) &&
-      authorizer.verifySignature(signature ?? '', wordsOf(context), request);
+      authorizer.verifySignature(signature ?? '', signedTextOfCall(context), request);
     this.#need = apiMethod.need;
     this.#context = context;
     this.#bytes = request;
@@ -81,8 +81,8 @@ export class GrpcAuthRequest implements AuthRequest {
   }
 }
 
-function wordsOf(context: CallContext): string {
-  return callWords(context.path, (name) => context.header(name));
+function signedTextOfCall(context: CallContext): string {
+  return signedTextOf(context.path, (name) => context.header(name));
 }
 
 const remotingNames = new Map<number, keyof typeof requestCode>();

@@ -58,7 +58,7 @@ export interface AuthRequest {
  *
  * @returns null to allow the call, or the error to reject it with (usually UNAUTHORIZED)
  */
-export type Policy = (attempt: AuthRequest) => MqError | null;
+export type Policy = (authRequest: AuthRequest) => MqError | null;
 
 export interface AuthorizerOptions {
   readonly settings: SettingsOf<typeof accessSettings>;
@@ -91,8 +91,8 @@ export class Authorizer {
    *
    * @param signature covers the signed text and the body; '' if the call is unsigned
    */
-  verifySignature(signature: string, words: string, body: Buffer | null): boolean {
-    if (this.secret?.hasSigned(signature, words, body) === true) return true;
+  verifySignature(signature: string, signedText: string, body: Buffer | null): boolean {
+    if (this.secret?.hasSigned(signature, signedText, body) === true) return true;
     if (this.secret !== null && !this.#options.settings.trustUnsignedBrokers) return false;
     this.#unsigned++;
     return true;
@@ -103,10 +103,10 @@ export class Authorizer {
    *
    * @returns null if the call is allowed, otherwise the error for the caller
    */
-  refusalOf(attempt: AuthRequest): MqError | null {
-    const refusal = this.#decide(attempt);
+  authorize(authRequest: AuthRequest): MqError | null {
+    const refusal = this.#decide(authRequest);
     if (refusal === null) return null;
-    const { api, method, address } = attempt;
+    const { api, method, address } = authRequest;
     this.#refused.set(api, (this.#refused.get(api) ?? 0) + 1);
     const suppressed = this.#logRateLimiter.pass(this.#options.clock.monotonicMs());
     if (suppressed !== null) {
@@ -117,12 +117,12 @@ export class Authorizer {
   }
 
   /** Authorizes the handshake of a connection to the Raft port. */
-  refusalOfHello(address: string, signature: string, words: string): MqError | null {
-    return this.refusalOf({
+  authorizeHello(address: string, signature: string, signedText: string): MqError | null {
+    return this.authorize({
       api: 'raft',
       method: 'Hello',
       address,
-      isBroker: this.verifySignature(signature, words, null),
+      isBroker: this.verifySignature(signature, signedText, null),
       needsBroker: true,
       credentials: () => ({}),
       permissions: NO_PERMISSIONS,
@@ -147,14 +147,14 @@ export class Authorizer {
     ];
   }
 
-  #decide(attempt: AuthRequest): MqError | null {
-    if (attempt.needsBroker && !attempt.isBroker)
+  #decide(authRequest: AuthRequest): MqError | null {
+    if (authRequest.needsBroker && !authRequest.isBroker)
       return new MqError(
         'UNAUTHORIZED',
         'only brokers of this cluster may make or forward this call, and the call has no valid signature: give all brokers and NameServers the same clusterSecretFile',
       );
     try {
-      return this.#options.policy?.(attempt) ?? null;
+      return this.#options.policy?.(authRequest) ?? null;
     } catch (cause) {
       if (isMqError(cause)) return cause;
       return new MqError('INTERNAL_ERROR', 'authorization failed; see the server log', {

@@ -38,10 +38,10 @@ const COUNTER_BYTES = 6;
 const TAG_BYTES = 16;
 
 /** The text that is signed before the request bytes. A header cannot contain a line feed. */
-export function callWords(path: string, header: (name: string) => string | null): string {
-  let words = `${path}\n`;
-  for (const name of SIGNED_HEADERS) words += `${header(name)?.trim() ?? ''}\n`;
-  return words;
+export function signedTextOf(path: string, header: (name: string) => string | null): string {
+  let signedText = `${path}\n`;
+  for (const name of SIGNED_HEADERS) signedText += `${header(name)?.trim() ?? ''}\n`;
+  return signedText;
 }
 
 /**
@@ -78,12 +78,12 @@ export class ClusterSecret {
 
   /** Adds the signature header to calls on channels to brokers and NameServers. */
   readonly signCall: CallSigner = (path, headers, request) => {
-    const words = callWords(path, (name) => headers[name] ?? null);
-    return Object.assign({}, headers, { [SIGNATURE_HEADER]: this.sign(words, request) });
+    const signedText = signedTextOf(path, (name) => headers[name] ?? null);
+    return Object.assign({}, headers, { [SIGNATURE_HEADER]: this.sign(signedText, request) });
   };
 
   /** Returns a nonce and the GMAC of the text and body under the first secret, as base64url. */
-  sign(words: string, body: Buffer | null): string {
+  sign(signedText: string, body: Buffer | null): string {
     const nonce = this.#nonce;
     // A nonce must never repeat under one key, even across processes, so each process counts up
     // from a random value.
@@ -92,23 +92,25 @@ export class ClusterSecret {
       0,
       COUNTER_BYTES,
     );
-    return Buffer.concat([nonce, gmac(this.#keys[0]!, nonce, words, body)]).toString('base64url');
+    return Buffer.concat([nonce, gmac(this.#keys[0]!, nonce, signedText, body)]).toString(
+      'base64url',
+    );
   }
 
   /** Whether any of the secrets made this signature. */
-  hasSigned(signature: string, words: string, body: Buffer | null): boolean {
+  hasSigned(signature: string, signedText: string, body: Buffer | null): boolean {
     const given = Buffer.from(signature, 'base64url');
     if (given.length !== NONCE_BYTES + TAG_BYTES) return false;
     const [nonce, tag] = [given.subarray(0, NONCE_BYTES), given.subarray(NONCE_BYTES)];
-    return this.#keys.some((key) => timingSafeEqual(tag, gmac(key, nonce, words, body)));
+    return this.#keys.some((key) => timingSafeEqual(tag, gmac(key, nonce, signedText, body)));
   }
 }
 
 /**
  * AES-GCM without plaintext (NIST SP 800-38D): several times faster than HMAC-SHA256 on a batch.
  */
-function gmac(key: KeyObject, nonce: Buffer, words: string, body: Buffer | null): Buffer {
-  const cipher = createCipheriv('aes-256-gcm', key, nonce).setAAD(Buffer.from(words));
+function gmac(key: KeyObject, nonce: Buffer, signedText: string, body: Buffer | null): Buffer {
+  const cipher = createCipheriv('aes-256-gcm', key, nonce).setAAD(Buffer.from(signedText));
   if (body !== null) cipher.setAAD(body);
   cipher.final();
   return cipher.getAuthTag();

@@ -45,7 +45,7 @@ export class GuardedServer {
     this.rpc = this.#server = new RpcServer({
       ...options,
       remoting: (request, connection) => {
-        const refusal = authorizer.refusalOf(new RemotingAuthRequest(request, connection.peer));
+        const refusal = authorizer.authorize(new RemotingAuthRequest(request, connection.peer));
         return refusal === null
           ? remoting(request, connection)
           : Promise.resolve(failureResponse(refusal));
@@ -81,7 +81,7 @@ export class GuardedServer {
           kind: 'unary',
           path: raw.path,
           handler: (request: Buffer, context: CallContext) => {
-            const refusal = authorizer.refusalOf(
+            const refusal = authorizer.authorize(
               new GrpcAuthRequest(authorizer, apiMethod, context, request),
             );
             return refusal === null ? raw.handler(request, context) : responseTo(refusal, context);
@@ -92,7 +92,7 @@ export class GuardedServer {
           kind: 'server-stream',
           path: raw.path,
           handler: (request, writer, context) => {
-            const refusal = authorizer.refusalOf(
+            const refusal = authorizer.authorize(
               new GrpcAuthRequest(authorizer, apiMethod, context, request),
             );
             if (refusal === null) return raw.handler(request, writer, context);
@@ -105,10 +105,10 @@ export class GuardedServer {
           kind: 'bidi',
           path: raw.path,
           handler: (stream: RpcStream<Buffer, Buffer>, context: CallContext) => {
-            const attempt = new GrpcAuthRequest(authorizer, apiMethod, context, null);
+            const authRequest = new GrpcAuthRequest(authorizer, apiMethod, context, null);
             let isRefused = false;
             const passes = (one: GrpcAuthRequest): boolean => {
-              const refusal = isRefused ? null : authorizer.refusalOf(one);
+              const refusal = isRefused ? null : authorizer.authorize(one);
               if (refusal === null) return !isRefused;
               isRefused = true;
               if (api.refusal === undefined) stream.fail(refusal);
@@ -118,8 +118,8 @@ export class GuardedServer {
               }
               return false;
             };
-            const sifted = sift(stream, (message) => passes(attempt.next(message)));
-            if (passes(attempt)) raw.handler(sifted, context);
+            const filtered = filterStream(stream, (message) => passes(authRequest.next(message)));
+            if (passes(authRequest)) raw.handler(filtered, context);
           },
         };
     }
@@ -127,7 +127,7 @@ export class GuardedServer {
 }
 
 /** Wraps a stream so that its listener receives only the messages that pass the check. */
-function sift(
+function filterStream(
   stream: RpcStream<Buffer, Buffer>,
   passes: (message: Buffer) => boolean,
 ): RpcStream<Buffer, Buffer> {

@@ -18,7 +18,7 @@ const ADDRESS_LENGTH_MAX = 255;
  *
  * @returns the reason why the registration is invalid, or null
  */
-export function faultOf(registration: BrokerRegistration): string | null {
+export function validateRegistration(registration: BrokerRegistration): string | null {
   const { cluster, group, nodeId, startedAtMs, term, leaderId, topicsVersion, topics } =
     registration;
   if (!NAME.test(cluster)) return `cluster name ${quote(cluster)} is not allowed`;

@@ -4,7 +4,7 @@ import {
   type RegistrationAck,
   type RouteTopic,
 } from '@raftmq/protocol';
-import { faultOf, type RegistrationLimits } from './registration-check.js';
+import { validateRegistration, type RegistrationLimits } from './registration-check.js';
 
 /** Stands for one open Register stream; compared by identity. */
 type StreamToken = object;
@@ -73,7 +73,7 @@ export class RouteTable {
    * @param nowMs monotonic time
    */
   register(registration: BrokerRegistration, stream: StreamToken, nowMs: number): RegistrationAck {
-    const fault = faultOf(registration);
+    const fault = validateRegistration(registration);
     if (fault !== null) return refused(fault);
     const key = `${registration.cluster}\n${registration.group}`;
     const group = this.#groups.get(key) ?? newGroup(registration);

@@ -47,7 +47,7 @@ export {
   type LiteSubscriptionRequest,
 } from './grpc/lite-subscription.js';
 export {
-  ResponseBudget,
+  ResponseAllocator,
   encodePullMessagePart,
   encodeReceiveMessagePart,
   encodeRecoverOrphanedTransaction,

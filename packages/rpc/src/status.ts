@@ -114,7 +114,7 @@ export function defaultErrorStatus(error: MqError): RpcStatus {
 }
 
 /** Whether an error is a failed assertion, which must reach the top level and stop the process. */
-export function isImpossible(error: unknown): boolean {
+export function isAssertionFailure(error: unknown): boolean {
   return (
     typeof error === 'object' &&
     error !== null &&

@@ -306,7 +306,7 @@ function openTransport(
     guard: {
       sign: (words) => authorizer.secret?.sign(words, null) ?? '',
       refusalOf: (address, signature, words) =>
-        authorizer.refusalOfHello(address, signature, words),
+        authorizer.authorizeHello(address, signature, words),
     },
     listensLater: peerRegistry.isAlone,
     onDismissed: options.dismissed,

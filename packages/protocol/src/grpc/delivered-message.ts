@@ -168,7 +168,7 @@ const NO_BYTES = Buffer.alloc(0);
  * Allocates the messages of one response from shared slabs, because Node's own pool holds only five
  * messages of 1 KiB. Responses do not share slabs: an unread response would retain them.
  */
-export class ResponseBudget {
+export class ResponseAllocator {
   #messagesLeft: number;
   #slab = NO_BYTES;
   #usedBytes = 0;
@@ -207,11 +207,11 @@ export function encodeReceiveMessagePart(
   delivery: Delivery,
   topicResource: Buffer | null,
   digest: BodyDigestName = 'MD5',
-  budget = new ResponseBudget(1),
+  allocator = new ResponseAllocator(1),
 ): Buffer {
   ranges.scan(storedProperties(delivery.record));
   const writer = new WireWriter(
-    budget.take(
+    allocator.take(
       delivery.record.length + delivery.receiptHandle.length + 288 + ranges.userCount * 12,
     ),
   );
@@ -227,10 +227,10 @@ export function encodePullMessagePart(
   record: Buffer,
   topicResource: Buffer | null,
   digest: BodyDigestName = 'MD5',
-  budget = new ResponseBudget(1),
+  allocator = new ResponseAllocator(1),
 ): Buffer {
   ranges.scan(storedProperties(record));
-  const writer = new WireWriter(budget.take(record.length + 288 + ranges.userCount * 12));
+  const writer = new WireWriter(allocator.take(record.length + 288 + ranges.userCount * 12));
   const shown: Delivery = { record, receiptHandle: '', deliveryAttempt: 0, invisibleMs: 0 };
   writeMessage(writer, 2, shown, topicResource, null, digest);
   return writer.finish();

@@ -222,20 +222,20 @@ class ReceivedFields implements ReceivedMessage {
   }
 
   #readSenderField(reader: WireReader, tag: number): void {
-    if (tag === 10) this.tag = reader.usualText();
+    if (tag === 10) this.tag = reader.cachedText();
     else if (tag === 18) this.keys.push(reader.text());
     else if (tag === 26) this.messageId = reader.text();
     else if (tag === 34) this.bodyDigest = readDigestFields(reader);
     else if (tag === 40) this.gzip = reader.int32() === bodyEncoding.GZIP;
     else if (tag === 48) this.messageType = reader.int32();
     else if (tag === 58) this.bornTimestampMs = reader.timeMs();
-    else if (tag === 66) this.bornHost = reader.usualText();
+    else if (tag === 66) this.bornHost = reader.cachedText();
     else reader.skip(tag);
   }
 
   #readStoreField(reader: WireReader, tag: number): void {
     if (tag === 74) this.storeTimestampMs = reader.timeMs();
-    else if (tag === 82) this.storeHost = reader.usualText();
+    else if (tag === 82) this.storeHost = reader.cachedText();
     else if (tag === 90) this.deliveryTimestampMs = reader.timeMs();
     else if (tag === 98) this.receiptHandle = reader.text();
     else if (tag === 104) this.queueId = reader.int32();

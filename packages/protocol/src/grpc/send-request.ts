@@ -231,7 +231,7 @@ class MessageFields {
     let name = '';
     let value = '';
     for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
-      if (tag === 10) name = reader.usualText('ILLEGAL_MESSAGE_PROPERTY_KEY');
+      if (tag === 10) name = reader.cachedText('ILLEGAL_MESSAGE_PROPERTY_KEY');
       else if (tag === 18) value = reader.text('ILLEGAL_MESSAGE_PROPERTY_KEY');
       else reader.skip(tag);
     }
@@ -253,7 +253,7 @@ class MessageFields {
     for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
       switch (tag) {
         case 10:
-          this.#tag = textOrNull(reader.usualText('ILLEGAL_MESSAGE_TAG'));
+          this.#tag = textOrNull(reader.cachedText('ILLEGAL_MESSAGE_TAG'));
           break;
         case 18:
           (this.#keys ??= []).push(reader.text('ILLEGAL_MESSAGE_KEY'));
@@ -274,7 +274,7 @@ class MessageFields {
           this.#bornTimestampMs = reader.timeMs();
           break;
         case 66:
-          this.#bornHost = reader.usualText();
+          this.#bornHost = reader.cachedText();
           break;
         case 138:
           this.#messageGroup = textOrNull(reader.text('ILLEGAL_MESSAGE_GROUP'));

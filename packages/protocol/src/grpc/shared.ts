@@ -8,8 +8,8 @@ export function readResource(reader: WireReader, code: ErrorCode): Resource {
   let namespace = '';
   let name = '';
   for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
-    if (tag === 18) name = reader.usualText(code);
-    else if (tag === 10) namespace = reader.usualText(code);
+    if (tag === 18) name = reader.cachedText(code);
+    else if (tag === 10) namespace = reader.cachedText(code);
     else reader.skip(tag);
   }
   reader.leave(outer);

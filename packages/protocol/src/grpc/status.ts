@@ -64,7 +64,7 @@ export function readStatus(reader: WireReader): Status {
   let message = '';
   for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
     if (tag === 8) code = reader.int32();
-    else if (tag === 18) message = reader.usualText();
+    else if (tag === 18) message = reader.cachedText();
     else reader.skip(tag);
   }
   reader.leave(outer);

@@ -192,9 +192,9 @@ test('a usual text is read as any other, whatever was read before', () => {
   const writer = new WireWriter(0);
   for (const text of texts.toReversed()) writer.presentText(1, text);
   const reader = new WireReader(writer.finish());
-  expect(texts.map(() => [reader.tag(), reader.usualText()][1])).toEqual(texts);
-  expect(() => hex('03 61 2d').usualText()).toThrow('longer than its message');
-  expect(() => hex('').usualText()).toThrow('cut off');
+  expect(texts.map(() => [reader.tag(), reader.cachedText()][1])).toEqual(texts);
+  expect(() => hex('03 61 2d').cachedText()).toThrow('longer than its message');
+  expect(() => hex('').cachedText()).toThrow('cut off');
 });
 
 test.each([0, 9, 10, 0x0abc_def0, 0xffff_ffff])('%i as hexadecimal text', (value) => {

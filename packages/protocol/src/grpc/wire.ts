@@ -16,7 +16,7 @@ const TIME_MS_MAX = 8.64e15;
 /** Up to this length, a loop copies or compares a string faster than a native call. */
 const SHORT_TEXT_LENGTH = 48;
 /** A cache of recently read short ASCII strings, indexed by length and last byte. */
-const usualTexts = new Array<string>(256).fill('');
+const cachedTexts = new Array<string>(256).fill('');
 
 /**
  * Reads one protobuf message from a Buffer. Nested messages use the same reader between `enter` and
@@ -128,13 +128,13 @@ export class WireReader {
   /**
    * Like {@link text}, but cached, for strings that repeat across messages: topics, tags, hosts.
    */
-  usualText(code?: ErrorCode): string {
+  cachedText(code?: ErrorCode): string {
     const buffer = this.#buffer;
     const start = this.#at + 1;
     const size = buffer[this.#at] ?? 0;
     if (size > SHORT_TEXT_LENGTH || start + size > this.#end) return this.text(code);
     const slot = (size * 31 + buffer[start + size - 1]!) & 0xff;
-    const usual = usualTexts[slot]!;
+    const usual = cachedTexts[slot]!;
     let same = 0;
     if (usual.length === size) {
       while (same < size && buffer[start + same] === usual.charCodeAt(same)) same++;
@@ -144,7 +144,7 @@ export class WireReader {
       }
     }
     const text = this.text(code);
-    if (text.length === size) usualTexts[slot] = text;
+    if (text.length === size) cachedTexts[slot] = text;
     return text;
   }
 

@@ -21,9 +21,9 @@ export function bodyMatchesDigest(body: Buffer, digest: BodyDigest): boolean {
     case digestType.SHA1:
       return hash('sha1', body, 'hex') === checksum.toLowerCase();
     case digestType.CRC32: {
-      const sum = crc32(body);
-      if (/^\d{1,10}$/.test(checksum) && Number(checksum) === sum) return true;
-      return /^[0-9a-fA-F]{1,8}$/.test(checksum) && parseInt(checksum, 16) === sum;
+      const crc = crc32(body);
+      if (/^\d{1,10}$/.test(checksum) && Number(checksum) === crc) return true;
+      return /^[0-9a-fA-F]{1,8}$/.test(checksum) && parseInt(checksum, 16) === crc;
     }
     case digestType.STORED_CRC32:
       return parseInt(checksum, 16) === bodyCrc(body);

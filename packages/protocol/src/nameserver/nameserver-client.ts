@@ -17,7 +17,7 @@ interface NameserverClientOptions {
   readonly sign?: CallSigner | undefined;
 }
 
-interface Asked {
+interface NameserverStub {
   readonly address: string;
   readonly channel: RpcChannel;
   readonly service: RpcService;
@@ -31,7 +31,7 @@ const TIMEOUT_MS = 3_000;
  */
 export class NameserverClient {
   readonly #timeoutMs: number;
-  readonly #asked: readonly Asked[];
+  readonly #nameservers: readonly NameserverStub[];
   #preferred = 0;
 
   /** @throws MqError CONFIG_INVALID without an address */
@@ -43,7 +43,7 @@ export class NameserverClient {
       );
     }
     this.#timeoutMs = options.timeoutMs ?? TIMEOUT_MS;
-    this.#asked = options.addresses.map((address) => {
+    this.#nameservers = options.addresses.map((address) => {
       const channel = new RpcChannel({ address, tls: null, sign: options.sign });
       return { address, channel, service: channel.service(NAMESRV_SERVICE) };
     });
@@ -54,7 +54,7 @@ export class NameserverClient {
    * @throws MqError HA_NOT_AVAILABLE if no NameServer responds
    */
   topicRoute(topic: string): Promise<readonly GroupRoute[]> {
-    return this.#ask('GetTopicRoute', { topic });
+    return this.#query('GetTopicRoute', { topic });
   }
 
   /**
@@ -62,19 +62,19 @@ export class NameserverClient {
    * @throws MqError HA_NOT_AVAILABLE if no NameServer responds
    */
   cluster(): Promise<readonly GroupRoute[]> {
-    return this.#ask('GetCluster', {});
+    return this.#query('GetCluster', {});
   }
 
   close(): void {
-    for (const { channel } of this.#asked) channel.close();
+    for (const { channel } of this.#nameservers) channel.close();
   }
 
-  async #ask(method: string, request: object): Promise<readonly GroupRoute[]> {
+  async #query(method: string, request: object): Promise<readonly GroupRoute[]> {
     const failures: string[] = [];
     const first = this.#preferred;
-    for (let i = 0; i < this.#asked.length; i++) {
-      const at = (first + i) % this.#asked.length;
-      const { address, service } = this.#asked[at]!;
+    for (let i = 0; i < this.#nameservers.length; i++) {
+      const at = (first + i) % this.#nameservers.length;
+      const { address, service } = this.#nameservers[at]!;
       try {
         const settings = { deadlineMs: Date.now() + this.#timeoutMs };
         const { groups } = await service.unary<{ groups: GroupRoute[] }>(method, request, settings);
@@ -86,7 +86,7 @@ export class NameserverClient {
         failures.push(reason.includes(address) ? reason : `${address}: ${reason}`);
       }
     }
-    if (failures.length < this.#asked.length) return [];
+    if (failures.length < this.#nameservers.length) return [];
     throw new MqError(
       'HA_NOT_AVAILABLE',
       `no NameServer responds (${failures.join('; ')}): check that one is running there`,

@@ -4,7 +4,7 @@ import { ConnectionClock } from '../http2/connection-clock.js';
 import { FlushTurn } from '../http2/flush-turn.js';
 import { ConnectionProbe } from '../http2/frames/limits.js';
 import { ByteBudget } from '../http2/message-memory.js';
-import { isImpossible } from '../status.js';
+import { isAssertionFailure } from '../status.js';
 
 /** The timer resolution for call deadlines. All other timeouts have a resolution of one second. */
 const DEADLINE_GRAIN_MS = 5;
@@ -43,7 +43,7 @@ class ChannelHost implements ConnectionHost {
   }
 
   crashed({ peer }: Connection, error: unknown): void {
-    if (!isImpossible(error)) {
+    if (!isAssertionFailure(error)) {
       const stack = error instanceof Error ? error.stack : undefined;
       process.emitWarning(`internal error in a call to ${peer}: ${errorText(error)}`, {
         ...(stack === undefined ? {} : { detail: stack }),

@@ -1,6 +1,12 @@
 import { type CancelSignal } from '@raftmq/base';
 import { type StreamListener } from '../call.js';
-import { isImpossible, RpcError, rpcStatus, rpcStatusName, type RpcStatus } from '../status.js';
+import {
+  isAssertionFailure,
+  RpcError,
+  rpcStatus,
+  rpcStatusName,
+  type RpcStatus,
+} from '../status.js';
 import { responseHead, readResponseHead, statusOfHttp } from './response-head.js';
 import { type FrameBatch } from '../http2/frames/frame-batch.js';
 import { GrpcStream, type StreamOwner } from '../http2/grpc-stream.js';
@@ -40,7 +46,7 @@ export class ClientCall extends GrpcStream {
   #details = '';
   #settled = false;
   #failure: Error | null = null;
-  #told = false;
+  #notified = false;
   #signal: CancelSignal | null = null;
   readonly #abort = (): void => this.fail(new RpcError('CANCELLED', 'the call was canceled'));
 
@@ -153,7 +159,7 @@ export class ClientCall extends GrpcStream {
     try {
       this.listener!.message(message);
     } catch (error) {
-      if (isImpossible(error)) throw error;
+      if (isAssertionFailure(error)) throw error;
       this.fail(error as Error);
     }
   }
@@ -227,18 +233,18 @@ export class ClientCall extends GrpcStream {
     this.#settled = true;
     this.#failure = failure;
     this.#signal?.removeEventListener('abort', this.#abort);
-    this.#tell();
+    this.#notifyClosed();
   }
 
   override listen(listener: StreamListener<Buffer>): void {
     super.listen(listener);
     // Like all other events, this one is delivered asynchronously.
-    if (this.#settled) queueMicrotask(() => this.#tell());
+    if (this.#settled) queueMicrotask(() => this.#notifyClosed());
   }
 
-  #tell(): void {
-    if (this.#told || this.listener === null) return;
-    this.#told = true;
+  #notifyClosed(): void {
+    if (this.#notified || this.listener === null) return;
+    this.#notified = true;
     try {
       this.listener.closed(this.#failure);
     } catch (error) {

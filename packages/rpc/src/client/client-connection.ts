@@ -92,7 +92,7 @@ export class ClientConnection extends Connection implements ClientCallOwner {
   leave(): void {
     this.leaving = true;
     if (this.streams.size > 0) return;
-    if (this.#opened) this.sayGoodbye();
+    if (this.#opened) this.sendGoAway();
     else this.destroy();
   }
 
@@ -234,7 +234,7 @@ export class ClientConnection extends Connection implements ClientCallOwner {
     return stream.remoteEnded;
   }
 
-  protected get mayAsk(): boolean {
+  protected get mayPing(): boolean {
     return this.streams.size > 0;
   }
 }

@@ -13,7 +13,7 @@ import { FlowControl } from './flow-control.js';
 import { FrameDecoder } from './frames/frame-decoder.js';
 import { type FlushTurn } from './flush-turn.js';
 import { type GrpcStream } from './grpc-stream.js';
-import { Heartbeat } from './heartbeat.js';
+import { Keepalive } from './keepalive.js';
 import { type HeaderField } from './hpack/header-field.js';
 import { type FrameOwner, IncomingFrames } from './incoming-frames.js';
 import {
@@ -92,7 +92,7 @@ export abstract class Connection
   readonly #decoder: FrameDecoder;
   readonly #frames: IncomingFrames;
   readonly #partialMemory: ByteBudget;
-  readonly #heartbeat: Heartbeat;
+  readonly #keepalive: Keepalive;
   #hangUpMs: number | null = null;
   readonly #openedMs: number;
   #pendingBytes = 0;
@@ -114,7 +114,7 @@ export abstract class Connection
     this.wholeBytesMax = limits.streamWindowBytes;
     this.outbox = new Outbox(socket, host.turn, this);
     this.#partialMemory = new ByteBudget(limits.partialBytesMax, host.partialMemory);
-    this.#heartbeat = new Heartbeat(limits.keepaliveMs, limits.keepaliveTimeoutMs, nowMs);
+    this.#keepalive = new Keepalive(limits.keepaliveMs, limits.keepaliveTimeoutMs, nowMs);
     this.#openedMs = nowMs;
     this.#frames = new IncomingFrames(this, limits.lightFramesMax);
     this.#decoder = new FrameDecoder(this.#frames, {
@@ -151,7 +151,7 @@ export abstract class Connection
   /** Whether the stream has received everything, so that it can be delivered without the peer. */
   protected abstract isComplete(stream: GrpcStream): boolean;
   /** Whether a keepalive PING may be sent now. */
-  protected abstract readonly mayAsk: boolean;
+  protected abstract readonly mayPing: boolean;
 
   /** Sends the preface, the SETTINGS and the initial WINDOW_UPDATE. */
   protected open(preface: Buffer, own: readonly (readonly [id: number, value: number])[]): void {
@@ -170,7 +170,7 @@ export abstract class Connection
 
   /** Bytes came; they are valid during this call only. */
   received(chunk: Buffer): void {
-    this.#heartbeat.heard();
+    this.#keepalive.heard();
     if (this.ended) return;
     try {
       this.#decoder.push(chunk);
@@ -300,7 +300,7 @@ export abstract class Connection
   // ---- The end ---------------------------------------------------------------------------------------------------
 
   /** Sends GOAWAY, and closes the connection after the last open stream. */
-  protected sayGoodbye(): void {
+  protected sendGoAway(): void {
     if (this.ended) return;
     this.leaving = true;
     this.outbox.control(goAwayFrame(this.lastStreamId, errorCode.NO_ERROR, ''));
@@ -374,7 +374,7 @@ export abstract class Connection
       this.destroy();
       return;
     }
-    switch (this.#heartbeat.look(nowMs, this.mayAsk)) {
+    switch (this.#keepalive.check(nowMs, this.mayPing)) {
       case 'dead':
         this.probe.keepaliveTimeouts++;
         this.destroy();

@@ -46,7 +46,7 @@ export abstract class GrpcStream extends MessageSender implements RpcStream<Buff
   /** END_STREAM came. */
   remoteEnded = false;
   /** Incoming data is discarded. */
-  protected deaf = false;
+  protected discardsIncoming = false;
   /** The compression of the peer's messages; null = none. */
   protected encoding: MessageEncoding | null = null;
   protected listener: StreamListener<Buffer> | null = null;
@@ -101,7 +101,7 @@ export abstract class GrpcStream extends MessageSender implements RpcStream<Buff
         return;
       }
     }
-    if (this.deaf) {
+    if (this.discardsIncoming) {
       this.connection.consumed(size);
       return;
     }
@@ -161,7 +161,7 @@ export abstract class GrpcStream extends MessageSender implements RpcStream<Buff
   }
 
   #deliverEnd(): void {
-    if (this.#endDelivered || this.deaf) return;
+    if (this.#endDelivered || this.discardsIncoming) return;
     this.#endDelivered = true;
     if (this.#partial !== null)
       this.refuse('INTERNAL', 'the stream ended in the middle of a message');
@@ -177,7 +177,7 @@ export abstract class GrpcStream extends MessageSender implements RpcStream<Buff
     let copyFrom = from;
     let copyEnd = from;
     while (at < end) {
-      if (this.deaf) return end;
+      if (this.discardsIncoming) return end;
       if (this.#holds !== 0) return at;
       if (this.#partial === null && end - at >= MESSAGE_PREFIX_BYTES) {
         const size = chunk.readUInt32BE(at + 1);
@@ -234,10 +234,10 @@ export abstract class GrpcStream extends MessageSender implements RpcStream<Buff
       encoding,
       bytes,
       sizeBytesMax: connection.messageBytesMax,
-      isWanted: () => !this.deaf,
+      isWanted: () => !this.discardsIncoming,
       done: (decompressed, refusal) => {
         connection.release(bytes.length);
-        if (this.deaf) return;
+        if (this.discardsIncoming) return;
         if (decompressed !== null) {
           this.messageReceived(decompressed);
           this.release(hold.DECOMPRESSION);
@@ -254,7 +254,7 @@ export abstract class GrpcStream extends MessageSender implements RpcStream<Buff
   consumed(sizeBytes: number): void {
     if (sizeBytes === 0) return;
     this.connection.consumed(sizeBytes);
-    if (this.remoteEnded || this.deaf) return;
+    if (this.remoteEnded || this.discardsIncoming) return;
     const returnedBytes = this.receiveWindow.consumed(sizeBytes);
     if (returnedBytes > 0) this.connection.windowUpdate(this.id, returnedBytes);
   }
@@ -264,7 +264,7 @@ export abstract class GrpcStream extends MessageSender implements RpcStream<Buff
   /** The connection forgets it: nothing is received or sent any more. */
   forget(): void {
     this.over = true;
-    this.deaf = true;
+    this.discardsIncoming = true;
     this.dropUnsent();
     this.discardIncoming();
     this.wake();
@@ -272,7 +272,7 @@ export abstract class GrpcStream extends MessageSender implements RpcStream<Buff
 
   /** Discards buffered incoming bytes and returns them to the connection's window. */
   protected discardIncoming(): void {
-    this.deaf = true;
+    this.discardsIncoming = true;
     this.#partial?.discard();
     this.#partial = null;
     if (this.#held !== null) this.connection.consumed(this.#held.end - this.#held.from);

@@ -10,7 +10,7 @@ import { type RawMethod, type RawMethodOf } from '../call.js';
 import { type ServerCall, type ServerHandlers, type StatusResponse } from './server-call.js';
 import {
   defaultErrorStatus,
-  isImpossible,
+  isAssertionFailure,
   isRpcError,
   rpcStatus,
   statusDetails,
@@ -115,7 +115,7 @@ export class CallRunner implements ServerHandlers {
       return { code: rpcStatus[status], details: statusDetails(error.message) };
     }
     this.probe.foreignErrors++;
-    if (isImpossible(error)) {
+    if (isAssertionFailure(error)) {
       process.nextTick(() => {
         throw error;
       });

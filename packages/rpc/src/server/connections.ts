@@ -8,7 +8,7 @@ import { ByteBudget } from '../http2/message-memory.js';
 import { type ConnectionError } from '../http2/frames/protocol.js';
 import { type ServerHandlers } from './server-call.js';
 import { ServerConnection, type ServerHost } from './server-connection.js';
-import { isImpossible } from '../status.js';
+import { isAssertionFailure } from '../status.js';
 import { type ByteReceiver } from './protocol-sniffer.js';
 
 const LOG_INTERVAL_MS = 10_000;
@@ -86,7 +86,7 @@ export class Connections implements ServerHost {
   }
 
   crashed(connection: Connection, error: unknown): void {
-    if (isImpossible(error)) {
+    if (isAssertionFailure(error)) {
       process.nextTick(() => {
         throw error;
       });

@@ -20,12 +20,12 @@ interface Response {
 interface Watch {
   readonly service: string;
   readonly stream: RpcStream<Request, Response>;
-  told: ServingStatus | null;
+  lastSent: ServingStatus | null;
 }
 
 const WATCHES_MAX = 10_000;
 /** The polling interval while a Watch call is open. */
-const LOOK_MS = 500;
+const POLL_MS = 500;
 
 interface HealthOptions {
   /** What `/readyz` says. */
@@ -62,7 +62,7 @@ export class Health {
   readonly #clock: Clock;
   readonly #services: ReadonlyMap<string, () => boolean>;
   readonly #watches = new Set<Watch>();
-  #cancelLook: CancelTimer | null = null;
+  #cancelPoll: CancelTimer | null = null;
   #closed = false;
 
   constructor({ ready, serviceName, clock }: HealthOptions) {
@@ -78,9 +78,9 @@ export class Health {
   /** Sends the current status to all watchers and ends their calls. */
   close(): void {
     this.#closed = true;
-    this.#cancelLook?.();
+    this.#cancelPoll?.();
     for (const watch of this.#watches) {
-      this.#tell(watch);
+      this.#sendStatus(watch);
       watch.stream.end();
     }
   }
@@ -102,7 +102,7 @@ export class Health {
             new RpcError('RESOURCE_EXHAUSTED', `too many Watch calls; the limit is ${WATCHES_MAX}`),
           );
         } else {
-          watch = { service, stream, told: null };
+          watch = { service, stream, lastSent: null };
           this.#begin(watch);
         }
       },
@@ -113,24 +113,24 @@ export class Health {
   }
 
   #begin(watch: Watch): void {
-    this.#tell(watch);
+    this.#sendStatus(watch);
     if (this.#closed) {
       watch.stream.end();
       return;
     }
     this.#watches.add(watch);
-    this.#cancelLook ??= this.#clock.setTimer(LOOK_MS, this.#look);
+    this.#cancelPoll ??= this.#clock.setTimer(POLL_MS, this.#poll);
   }
 
-  readonly #look = (): void => {
-    for (const watch of this.#watches) this.#tell(watch);
-    this.#cancelLook = this.#watches.size > 0 ? this.#clock.setTimer(LOOK_MS, this.#look) : null;
+  readonly #poll = (): void => {
+    for (const watch of this.#watches) this.#sendStatus(watch);
+    this.#cancelPoll = this.#watches.size > 0 ? this.#clock.setTimer(POLL_MS, this.#poll) : null;
   };
 
-  #tell(watch: Watch): void {
+  #sendStatus(watch: Watch): void {
     const status = this.#status(watch.service);
-    if (status === watch.told) return;
-    watch.told = status;
+    if (status === watch.lastSent) return;
+    watch.lastSent = status;
     watch.stream.write({ status });
   }
 }

@@ -37,4 +37,4 @@ export const refusals = {
 } as const;
 
 /** The status text for a client that has too many unread responses. */
-export const CLOGGED = 'too many unread responses on this connection; read them first';
+export const SLOW_READER_DETAILS = 'too many unread responses on this connection; read them first';

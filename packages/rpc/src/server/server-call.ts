@@ -1,10 +1,10 @@
 import { Cancellation, type CancelSignal } from '@raftmq/base';
 import { type ResponseWatch, type CallContext, type RawMethod, type RawMethodOf } from '../call.js';
-import { isImpossible, RpcError, rpcStatus, type RpcStatus } from '../status.js';
+import { isAssertionFailure, RpcError, rpcStatus, type RpcStatus } from '../status.js';
 import {
   RESPONSE_OK,
   RESPONSE_START,
-  CLOGGED,
+  SLOW_READER_DETAILS,
   failedResponse,
   failedTrailers,
 } from './response-blocks.js';
@@ -39,9 +39,9 @@ export interface ServerHandlers {
 export interface ServerCallOwner extends StreamOwner {
   readonly handlers: ServerHandlers;
   /** Tracks watched responses after their calls have ended. */
-  readonly unheard: UnconfirmedResponses;
+  readonly unconfirmed: UnconfirmedResponses;
   /** The client has too many unread responses. */
-  readonly isClogged: boolean;
+  readonly isSlowReader: boolean;
   /** How long a call of this kind may last. */
   callMsMax(method: RawMethod): number;
   /** Adapts a response header block to this client. Call it in the order of sending. */
@@ -73,7 +73,7 @@ export class ServerCall extends GrpcStream implements CallContext {
   #status = -1;
   #details = '';
   #failure: Error | null = null;
-  #told = false;
+  #notified = false;
   #startWritten = false;
 
   /** @param timeoutMs of the caller; Infinity = none */
@@ -189,16 +189,16 @@ export class ServerCall extends GrpcStream implements CallContext {
   }
 
   #listenerFailed(error: unknown): void {
-    if (isImpossible(error)) throw error;
+    if (isAssertionFailure(error)) throw error;
     this.fail(error as Error);
   }
 
   override listen(listener: Parameters<GrpcStream['listen']>[0]): void {
     super.listen(listener);
-    if (!this.#told) return;
+    if (!this.#notified) return;
     // The call ended before it had a listener.
-    this.#told = false;
-    this.#tell();
+    this.#notified = false;
+    this.#notifyClosed();
   }
 
   // ---- Outgoing --------------------------------------------------------------------------------------------------
@@ -208,10 +208,10 @@ export class ServerCall extends GrpcStream implements CallContext {
   }
 
   override write(message: Buffer): boolean {
-    if (this.closed || !this.connection.isClogged) return super.write(message);
+    if (this.closed || !this.connection.isSlowReader) return super.write(message);
     this.connection.probe.refusedSlowReader++;
     if (!this.midMessage) this.dropUnsent();
-    this.refuse('RESOURCE_EXHAUSTED', CLOGGED);
+    this.refuse('RESOURCE_EXHAUSTED', SLOW_READER_DETAILS);
     return false;
   }
 
@@ -271,8 +271,8 @@ export class ServerCall extends GrpcStream implements CallContext {
       this.connection.skip(this.id);
     }
     this.connection.remove(this);
-    if (ok && this.#watch !== null) this.connection.unheard.written(this.id, this.#watch);
-    this.#tell();
+    if (ok && this.#watch !== null) this.connection.unconfirmed.written(this.id, this.#watch);
+    this.#notifyClosed();
   }
 
   // ---- The end ---------------------------------------------------------------------------------------------------
@@ -308,13 +308,13 @@ export class ServerCall extends GrpcStream implements CallContext {
     if (this.#failure === null) this.#failure = failure;
     this.#abort?.abort();
     this.#watch?.('cut off');
-    this.#tell();
+    this.#notifyClosed();
   }
 
   /** Tells the listener, once, that the call has ended. */
-  #tell(): void {
-    if (this.#told) return;
-    this.#told = true;
+  #notifyClosed(): void {
+    if (this.#notified) return;
+    this.#notified = true;
     try {
       this.listener?.closed(this.#failure);
     } catch (error) {

@@ -1,7 +1,7 @@
 import { type Socket } from 'node:net';
 import { type RawMethod } from '../call.js';
 import { rpcStatus } from '../status.js';
-import { CLOGGED, failedResponse, refusals } from './response-blocks.js';
+import { SLOW_READER_DETAILS, failedResponse, refusals } from './response-blocks.js';
 import { Connection, type ConnectionHost } from '../http2/connection.js';
 import {
   goAwayFrame,
@@ -49,7 +49,7 @@ export function addressOf(socket: Socket): string {
 /** The server side of a connection, where each new header block starts a call. */
 export class ServerConnection extends Connection implements ServerCallOwner {
   declare protected readonly host: ServerHost;
-  readonly unheard = new UnconfirmedResponses();
+  readonly unconfirmed = new UnconfirmedResponses();
   #prefaceBytes = 0;
   /** The last stream that the client began, served or not. */
   #seenStreamId = 0;
@@ -87,7 +87,7 @@ export class ServerConnection extends Connection implements ServerCallOwner {
     return kind === 'bidi' ? Infinity : this.limits.callMsMax;
   }
 
-  get isClogged(): boolean {
+  get isSlowReader(): boolean {
     const { host, limits, pendingBytes } = this;
     return (
       pendingBytes > limits.pendingBytesMax ||
@@ -147,7 +147,7 @@ export class ServerConnection extends Connection implements ServerCallOwner {
     return false;
   }
 
-  protected get mayAsk(): boolean {
+  protected get mayPing(): boolean {
     return true;
   }
 
@@ -174,7 +174,7 @@ export class ServerConnection extends Connection implements ServerCallOwner {
 
   override resetTooLate(streamId: number, code: number): void {
     // Some clients end every stream with a NO_ERROR reset, which is not a cancellation.
-    if (code !== errorCode.NO_ERROR) this.unheard.takenBack(streamId);
+    if (code !== errorCode.NO_ERROR) this.unconfirmed.canceled(streamId);
   }
 
   headersReceived(streamId: number, ends: boolean, fields: HeaderField[] | null): void {
@@ -222,9 +222,13 @@ export class ServerConnection extends Connection implements ServerCallOwner {
     } else if (method === undefined) {
       const details = this.handlers.explainUnknown(path);
       this.#respond(streamId, ends, failedResponse(rpcStatus.UNIMPLEMENTED, details));
-    } else if (this.isClogged) {
+    } else if (this.isSlowReader) {
       this.probe.refusedSlowReader++;
-      this.#respond(streamId, ends, failedResponse(rpcStatus.RESOURCE_EXHAUSTED, CLOGGED));
+      this.#respond(
+        streamId,
+        ends,
+        failedResponse(rpcStatus.RESOURCE_EXHAUSTED, SLOW_READER_DETAILS),
+      );
     } else {
       const call = new ServerCall(this, streamId, method, fields, timeoutMs, encoding);
       this.add(call);
@@ -246,7 +250,7 @@ export class ServerConnection extends Connection implements ServerCallOwner {
 
   #left(how: 'broken' | 'hung up'): void {
     // After GOAWAY, a disconnect is expected and does not mean that responses were lost.
-    if (!this.leaving) this.unheard.lost(how);
+    if (!this.leaving) this.unconfirmed.lost(how);
   }
 
   /** Shuts down gracefully: sends GOAWAY, finishes the calls in flight, and closes. */
@@ -262,20 +266,20 @@ export class ServerConnection extends Connection implements ServerCallOwner {
   override pingReceived(isAck: boolean, opaque: Buffer): void {
     super.pingReceived(isAck, opaque);
     if (!isAck) return;
-    if (opaque.equals(RESPONSE_PING)) this.unheard.heard();
+    if (opaque.equals(RESPONSE_PING)) this.unconfirmed.heard();
     else if (this.#drainingMs !== null && opaque.equals(DRAIN_PING)) this.#drain();
   }
 
   #drain(): void {
     if (this.#drained) return;
     this.#drained = true;
-    this.sayGoodbye();
+    this.sendGoAway();
   }
 
   override tick(nowMs: number, elapsedMs: number): void {
     super.tick(nowMs, elapsedMs);
     if (this.ended) return;
-    if (this.unheard.ask()) this.outbox.control(pingFrame(RESPONSE_PING, false));
+    if (this.unconfirmed.ask()) this.outbox.control(pingFrame(RESPONSE_PING, false));
     if (this.#drainingMs !== null) {
       if (nowMs - this.#drainingMs > DRAIN_PING_MS) this.#drain();
     } else if (this.streams.size > 0 || this.#busyMs < 0) {

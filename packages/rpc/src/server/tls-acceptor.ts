@@ -36,8 +36,8 @@ interface Validity {
 }
 
 /** The interval at which the certificate files are checked for changes. */
-const LOOK_MS = 10_000;
-const LOOKS_PER_HOUR = 360;
+const POLL_MS = 10_000;
+const POLLS_PER_HOUR = 360;
 const DAY_MS = 86_400_000;
 /** Warn when a certificate expires within a week and within a fifth of its validity period. */
 const RENEWED_BEFORE_MS = 7 * DAY_MS;
@@ -57,7 +57,7 @@ export class TlsAcceptor {
   #loading: Promise<void> | null = null;
   #certificate: Certificate | null = null;
   #validity: Validity = { fromMs: 0, throughMs: 0 };
-  #cancelLook: CancelTimer = () => undefined;
+  #cancelReload: CancelTimer = () => undefined;
   #closed = false;
   /** Consecutive checks that found unusable files. */
   #failures = 0;
@@ -109,8 +109,8 @@ export class TlsAcceptor {
     this.#server = server;
     this.#certificate = found;
     this.#validity = validityOf(found);
-    this.#remind();
-    if ('certificateFile' in source) this.#lookLater();
+    this.#warnOfExpiry();
+    if ('certificateFile' in source) this.#scheduleReload();
   }
 
   /** Takes over a connection whose first bytes were put back unread; `client` as in the options. */
@@ -134,17 +134,17 @@ export class TlsAcceptor {
   /** Stops checking the certificate files. */
   close(): void {
     this.#closed = true;
-    this.#cancelLook();
+    this.#cancelReload();
   }
 
-  #lookLater(): void {
+  #scheduleReload(): void {
     if (this.#closed) return;
-    this.#cancelLook = this.#options.clock.setTimer(LOOK_MS, () => {
-      void this.#look().then(() => this.#lookLater());
+    this.#cancelReload = this.#options.clock.setTimer(POLL_MS, () => {
+      void this.#reloadIfChanged().then(() => this.#scheduleReload());
     });
   }
 
-  async #look(): Promise<void> {
+  async #reloadIfChanged(): Promise<void> {
     const { source, logger } = this.#options;
     try {
       const found = await loadCertificate(source);
@@ -153,13 +153,13 @@ export class TlsAcceptor {
       this.#failures = 0;
     } catch (error) {
       // The two files are not replaced atomically, so only a second failure in a row is an error.
-      if (++this.#failures % LOOKS_PER_HOUR === 2)
+      if (++this.#failures % POLLS_PER_HOUR === 2)
         logger.error(
           { ...source, expiresAt: isoTime(this.expiresAtMs), error: errorText(error) },
           'TLS certificate reload failed, keeping the old certificate; check both files',
         );
     }
-    this.#remind();
+    this.#warnOfExpiry();
   }
 
   /** @throws MqError if the new certificate is not valid now while the current one is */
@@ -182,7 +182,7 @@ export class TlsAcceptor {
   }
 
   /** Warns once a day that the certificate needs to be renewed. */
-  #remind(): void {
+  #warnOfExpiry(): void {
     const { clock, logger } = this.#options;
     const { fromMs, throughMs } = this.#validity;
     const leftMs = throughMs - clock.wallMs();

@@ -32,7 +32,7 @@ export class UnconfirmedResponses {
   }
 
   /** The client canceled the call while its response was in flight. */
-  takenBack(streamId: number): void {
+  canceled(streamId: number): void {
     const watch = this.#fresh.get(streamId) ?? this.#asked.get(streamId);
     if (watch === undefined) return;
     this.#fresh.delete(streamId);

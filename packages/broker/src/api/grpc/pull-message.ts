@@ -1,6 +1,6 @@
 import { MqError } from '@raftmq/base';
 import {
-  ResponseBudget,
+  ResponseAllocator,
   consumeLimits,
   decodePullMessageRequest,
   encodePullMessagePart,
@@ -105,7 +105,7 @@ async function pullHere(
   writer.write(encodeStatusResponse(status));
   const resource = encodeTopicResource(request.topic);
   const digest = digestFor(call);
-  const room = new ResponseBudget(result.records.length);
+  const room = new ResponseAllocator(result.records.length);
   let sizeBytes = 0;
   for (const record of result.records) {
     if (writer.closed) return status.code;

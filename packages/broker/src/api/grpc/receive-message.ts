@@ -3,7 +3,7 @@ import {
   consumeLimits,
   decodeReceiveMessageRequest,
   encodeReceiveDeliveryTimestamp,
-  ResponseBudget,
+  ResponseAllocator,
   encodeReceiveMessagePart,
   encodeReceiveMessageRequest,
   encodeStatusResponse,
@@ -264,7 +264,7 @@ async function writeMessages(
   nowMs: number,
 ): Promise<number> {
   writer.write(encodeStatusResponse(OK_STATUS));
-  const room = new ResponseBudget(messages.length);
+  const room = new ResponseAllocator(messages.length);
   for (let i = 0; i < messages.length; i++) {
     if (writer.closed) return i;
     // One frame per message: clients of several languages refuse frames above 4 MiB, which a body

@@ -1,5 +1,5 @@
 /** The keepalive state of a connection: decides when to send a PING and when the peer is dead. */
-export class Heartbeat {
+export class Keepalive {
   readonly #silenceMs: number;
   readonly #timeoutMs: number;
   #heard = false;
@@ -23,8 +23,8 @@ export class Heartbeat {
     this.#heard = true;
   }
 
-  /** @param mayAsk false if no keepalive PING may be sent now */
-  look(nowMs: number, mayAsk: boolean): 'well' | 'ask' | 'dead' {
+  /** @param mayPing false if no keepalive PING may be sent now */
+  check(nowMs: number, mayPing: boolean): 'well' | 'ask' | 'dead' {
     if (this.#heard) {
       this.#heard = false;
       this.#heardMs = nowMs;
@@ -35,7 +35,7 @@ export class Heartbeat {
       // check.
       if (this.#late) return 'dead';
       this.#late = nowMs - this.#askedMs > this.#timeoutMs;
-    } else if (mayAsk && nowMs - this.#heardMs > this.#silenceMs) {
+    } else if (mayPing && nowMs - this.#heardMs > this.#silenceMs) {
       this.#askedMs = nowMs;
       return 'ask';
     }

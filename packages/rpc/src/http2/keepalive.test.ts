@@ -1,0 +1,56 @@
+import { expect, test } from '@jest/globals';
+import { rpcServerLimits } from '../server/server.js';
+import { Keepalive } from './keepalive.js';
+
+test('after silence the peer is asked, and given up when nothing comes', () => {
+  const keepalive = new Keepalive(1_000, 500, 0);
+  expect(keepalive.check(1_000, true)).toBe('well');
+  expect(keepalive.check(1_001, true)).toBe('ask');
+  // Asked once.
+  expect(keepalive.check(1_200, true)).toBe('well');
+  expect(keepalive.check(1_501, true)).toBe('well');
+  expect(keepalive.check(1_502, true)).toBe('well');
+  expect(keepalive.check(1_503, true)).toBe('dead');
+});
+
+test('any received data restarts the keepalive interval', () => {
+  const keepalive = new Keepalive(1_000, 500, 0);
+  expect(keepalive.check(1_100, true)).toBe('ask');
+  keepalive.heard();
+  expect(keepalive.check(1_500, true)).toBe('well');
+  expect(keepalive.check(2_500, true)).toBe('well');
+  expect(keepalive.check(2_501, true)).toBe('ask');
+});
+
+test('no PING is sent while silence is allowed, and one is sent at once afterwards', () => {
+  const keepalive = new Keepalive(1_000, 500, 0);
+  expect(keepalive.check(60_000, false)).toBe('well');
+  expect(keepalive.check(60_001, true)).toBe('ask');
+  // The question stands, also when it would not be asked now.
+  expect(keepalive.check(60_600, false)).toBe('well');
+  expect(keepalive.check(60_700, false)).toBe('dead');
+});
+
+test('a paused process reads pending data before it declares the peer dead', () => {
+  const keepalive = new Keepalive(1_000, 500, 0);
+  expect(keepalive.check(1_001, true)).toBe('ask');
+  // The process was paused for a minute; the response is in the socket.
+  expect(keepalive.check(61_000, true)).toBe('well');
+  keepalive.heard();
+  expect(keepalive.check(61_100, true)).toBe('well');
+  expect(keepalive.check(62_101, true)).toBe('ask');
+  // And a late look of then is no late look of now.
+  expect(keepalive.check(62_700, true)).toBe('well');
+  expect(keepalive.check(62_800, true)).toBe('dead');
+});
+
+test('a client whose machine vanished is given up by a server within 30 s', () => {
+  const { keepaliveMs, keepaliveTimeoutMs } = rpcServerLimits;
+  const keepalive = new Keepalive(keepaliveMs, keepaliveTimeoutMs, 0);
+  // Its last word came right after a look.
+  let nowMs = 1;
+  keepalive.heard();
+  do nowMs += 1_000;
+  while (keepalive.check(nowMs, true) !== 'dead');
+  expect(nowMs).toBeLessThan(30_000);
+});
