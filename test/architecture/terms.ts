@@ -36,6 +36,8 @@ const TERMS: readonly (readonly [pattern: string, instead: string])[] = [
 const FIXED_NAMES: readonly RegExp[] = [
   // Paths of gRPC methods, which are on the wire.
   /AnswerFrame|FindClassicClients|AskClassicClient|RetireFromCluster/g,
+  // How the admin API spells the state `decommissioning` on the wire.
+  /ON_WIRE = 'retiring'/g,
   // The key of a replicated metadata record.
   /['`]standing[/'`]/g,
   // The kind in the stored keys of placement records.

@@ -266,6 +266,7 @@ export {
 export { deliveryDelayMs } from './model/delivery-time.js';
 export { TTL_PROPERTY } from './model/message-ttl.js';
 export {
+  encodeGroupStateName,
   remainderKinds,
   type MoveProgress,
   type Remainder,

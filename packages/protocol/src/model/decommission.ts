@@ -1,5 +1,16 @@
-/** A broker group that is `retiring` is given no more sends; one that has `left` is in no route. */
-export type BrokerGroupState = 'active' | 'retiring' | 'left';
+/**
+ * A `decommissioning` broker group accepts no new sends; a group that has `left` is in no route.
+ * The state is stored as a number, and sent as {@link encodeGroupStateName} spells it.
+ */
+export type BrokerGroupState = 'active' | 'decommissioning' | 'left';
+
+/** How the admin API spells `decommissioning`. Brokers and tools of other versions depend on it. */
+const DECOMMISSIONING_ON_WIRE = 'retiring';
+
+/** The name of a state in the admin API. */
+export function encodeGroupStateName(state: BrokerGroupState): string {
+  return state === 'decommissioning' ? DECOMMISSIONING_ON_WIRE : state;
+}
 
 /**
  * What keeps a broker group from leaving the cluster. `unread`: messages of a topic that no

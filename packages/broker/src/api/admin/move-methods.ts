@@ -1,4 +1,9 @@
-import { type RemainderKind, type TopicReader } from '@raftmq/protocol';
+import {
+  encodeGroupStateName,
+  type MoveProgress,
+  type RemainderKind,
+  type TopicReader,
+} from '@raftmq/protocol';
 import { type RawMethod } from '@raftmq/rpc';
 import { type AdminContext, atLeader, inResult } from './admin-method.js';
 import { type AdminSource } from './admin-source.js';
@@ -14,13 +19,19 @@ export function moveMethods(context: AdminContext, source: AdminSource): readonl
     atLeader<{ brokerGroup: string }>(context, 'PrepareMove', inResult, async ({ brokerGroup }) => {
       await source.needMoves();
       return {
-        brokerGroupState: context.services.messaging.metadata.brokerGroupState(brokerGroup),
+        brokerGroupState: encodeGroupStateName(
+          context.services.messaging.metadata.brokerGroupState(brokerGroup),
+        ),
         readers: await source.moves.readers(),
       };
     }),
-    atLeader(context, 'JoinCluster', inResult, () => source.moves.join()),
+    atLeader(context, 'JoinCluster', inResult, () => source.moves.join().then(onWire)),
     atLeader<DecommissionRequest>(context, 'RetireFromCluster', inResult, ({ readers, abandon }) =>
-      source.moves.decommission(readers, abandon),
+      source.moves.decommission(readers, abandon).then(onWire),
     ),
   ];
+}
+
+function onWire(progress: MoveProgress): object {
+  return { ...progress, brokerGroupState: encodeGroupStateName(progress.brokerGroupState) };
 }

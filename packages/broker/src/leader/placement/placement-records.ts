@@ -61,7 +61,7 @@ export const finishedKey = (topic: string, brokerGroup: string, group: string): 
   `finished/${topic}/${brokerGroup}/${group}`;
 export const brokerGroupStateKey = (brokerGroup: string): string => `standing/${brokerGroup}`;
 
-const brokerGroupStates: readonly BrokerGroupState[] = ['active', 'retiring', 'left'];
+const brokerGroupStates: readonly BrokerGroupState[] = ['active', 'decommissioning', 'left'];
 
 /**
  * Creates a record whose version is newer than every version in the table.

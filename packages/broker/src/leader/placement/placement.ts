@@ -134,7 +134,7 @@ export class Placement {
     const brokerGroupState = this.brokerGroupState();
     return (
       brokerGroupState === 'active' ||
-      (brokerGroupState === 'retiring' && this.staleRouteGrace.allows(message))
+      (brokerGroupState === 'decommissioning' && this.staleRouteGrace.allows(message))
     );
   }
 

@@ -114,7 +114,7 @@ export class GroupReassignment {
     const successors = this.#successors();
     if (successors.length === 0) {
       // The last two broker groups may have started to decommission at the same time.
-      if (placement.brokerGroupState() === 'retiring') await this.#setState('active');
+      if (placement.brokerGroupState() === 'decommissioning') await this.#setState('active');
       throw new MqError(
         'PRECONDITION_FAILED',
         `broker group ${brokerGroup} cannot be decommissioned: there is no other active broker group; start another broker group first`,
@@ -125,7 +125,7 @@ export class GroupReassignment {
       return { brokerGroupState: placement.brokerGroupState(), ...progress, remains: [] };
     if (placement.brokerGroupState() === 'active') {
       placement.staleRouteGrace.begin();
-      await this.#setState('retiring');
+      await this.#setState('decommissioning');
     }
     if (abandon.includes('old-routes')) placement.staleRouteGrace.end();
     const since = tables.metadata.row(brokerGroupStateKey(brokerGroup));
@@ -155,7 +155,7 @@ export class GroupReassignment {
       since === tables.metadata.row(brokerGroupStateKey(brokerGroup)) &&
       placement.brokerGroupState() !== 'active'
     )
-      await this.#setState(remains.length === 0 ? 'left' : 'retiring');
+      await this.#setState(remains.length === 0 ? 'left' : 'decommissioning');
     return { brokerGroupState: placement.brokerGroupState(), ...progress, remains };
   }
 
