@@ -89,6 +89,6 @@ test('a data directory keeps its number of replicas', async () => {
   expect(await raftmq([...dev, '--replicas', '1'])).toMatchObject({ code: 0 });
   const more = await raftmq([...dev, '--replicas', '3']);
   expect(more.code).toBe(1);
-  expect(more.stderr).toContain('Replicas come and go by "raftmq raft add"');
+  expect(more.stderr).toContain('To change the membership, use "raftmq raft add"');
   expect(await raftmq([...dev, '--replicas', '1'])).toMatchObject({ code: 0 });
 });

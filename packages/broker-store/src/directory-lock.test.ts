@@ -36,7 +36,9 @@ describe('lockDataDirectory', () => {
     writeFileSync(join(directory, 'file'), '');
     await expect(lockDataDirectory(join(directory, 'file', 'data'))).rejects.toMatchObject({
       code: 'DISK_FAILED',
-      message: expect.stringMatching(/cannot use .*: a file is in its way.*--data-dir/),
+      message: expect.stringMatching(
+        /cannot use .*: a part of the path is not a directory.*--data-dir/,
+      ),
     });
   });
 

@@ -56,13 +56,13 @@ export async function lockDataDirectory(dataDirectory: string): Promise<Director
 
 /** Explanations of the system errors from creating or writing the data directory. */
 const OBSTACLES: Readonly<Record<string, string>> = {
-  EACCES: 'this user may not write there',
-  EPERM: 'this user may not write there',
+  EACCES: 'permission denied',
+  EPERM: 'permission denied',
   EROFS: 'its file system is read-only',
   ENOSPC: 'its disk is full',
-  ENOTDIR: 'a file is in its way',
-  EEXIST: 'a link that leads nowhere is in its way',
-  ENOENT: 'no directory can be made there',
+  ENOTDIR: 'a part of the path is not a directory',
+  EEXIST: 'the path is a broken symbolic link',
+  ENOENT: 'the directory cannot be created',
 };
 
 function openDirectory(path: string): number {
@@ -74,7 +74,8 @@ function openDirectory(path: string): number {
     const obstacle = OBSTACLES[(error as NodeJS.ErrnoException).code ?? ''] ?? errorText(error);
     throw new MqError(
       'DISK_FAILED',
-      `cannot use the data directory ${path}: ${obstacle}; put that right, or choose another one with --data-dir`,
+      `cannot use the data directory ${path}: ${obstacle}; fix this, or choose another ` +
+        'directory with --data-dir',
       { cause: error },
     );
   }
@@ -133,7 +134,7 @@ function queryHolder(
       socket.destroy();
       resolve({
         code,
-        holder: /^\d+$/.test(holder) ? `process ${holder}` : 'a process that does not answer',
+        holder: /^\d+$/.test(holder) ? `process ${holder}` : 'a process that does not respond',
       });
     };
     socket.setTimeout(QUERY_TIMEOUT_MS, () => done(null));

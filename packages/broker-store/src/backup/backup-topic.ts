@@ -130,6 +130,6 @@ function decodeTopicRow(row: Buffer, path: string): TopicRow {
   at += nameSizeBytes;
   const type = version === 1 ? topicTypes[next()] : undefined;
   if (type === undefined)
-    throw damaged(path, 'a newer version of RaftMQ wrote the topic: use that one');
+    throw damaged(path, 'the topic was written by a newer version of RaftMQ; use that version');
   return { epoch, type, queues: next(), permission: next() };
 }

@@ -69,8 +69,8 @@ async function requireEmpty(disk: Disk, dataDirectory: string): Promise<void> {
   if (names.length === 0 || names.includes(RESTORING)) return;
   throw new MqError(
     'DATA_DIRECTORY_MISMATCH',
-    `${dataDirectory} is not empty, it has ${names.slice(0, 3).join(', ')}: a backup is restored only into empty data ` +
-      'directories. If nobody needs what is there, move it away first.',
+    `${dataDirectory} is not empty (it contains ${names.slice(0, 3).join(', ')}). A ` +
+      'backup is restored only into empty data directories; move the contents away first.',
   );
 }
 
@@ -152,7 +152,8 @@ async function copyFile(
       const bytes = await next;
       const begin = at;
       at += bytes.length;
-      if (bytes.length === 0) throw new MqError('BACKUP_DAMAGED', `${path} has become shorter`);
+      if (bytes.length === 0)
+        throw new MqError('BACKUP_DAMAGED', `${path} was truncated during the restore`);
       next = from.read(at, Math.min(COPY_SIZE_BYTES, endOffset - at));
       await Promise.all(to.map((file) => file.write([bytes], begin)));
       progress(bytes.length * to.length);

@@ -41,7 +41,7 @@ export async function readRestoredBackupId(
   if (await disk.exists(`${dataDirectory}/${RESTORING}`))
     throw new MqError(
       'DATA_DIRECTORY_MISMATCH',
-      `a backup was being restored into ${dataDirectory}, and not all of it is there: run the same \`raftmq restore\` again`,
+      `the restore into ${dataDirectory} is incomplete: run the same \`raftmq restore\` again`,
     );
   const path = `${dataDirectory}/${RESTORED}`;
   if (!(await disk.exists(path))) return '';

@@ -125,7 +125,7 @@ async function takeState(
     await file.close();
   }
   if (head === null || !isWhole)
-    throw new MqError('HA_NOT_AVAILABLE', 'the state ended early: run the command again');
+    throw new MqError('HA_NOT_AVAILABLE', 'the snapshot ended early: run the command again');
   return { head, stateSha256: hash.digest('hex') };
 }
 
@@ -169,8 +169,9 @@ class BackupLog {
     if (this.#isNeeded)
       throw new MqError(
         'DATA_DIRECTORY_MISMATCH',
-        `the log of the group does not go on where the backup in ${this.#options.directory} ends: it was too long ago, or the ` +
-          'group went back to a backup since. Take a new one into an empty folder, and then delete this one.',
+        `the group's log does not continue the backup in ${this.#options.directory}: the ` +
+          'backup is older than the retained log, or the group was restored since. Take a new ' +
+          'backup into an empty folder, then delete the old backup.',
       );
     await this.close();
     this.#log = null;

@@ -108,7 +108,7 @@ export class ColdReader {
         segment.path,
         segment.offsetOf(from),
         index,
-        'a part of the entry does not match its sum',
+        'a part of the entry does not match its checksum',
       );
     const part = { position: from, frame };
     if (isSmall) this.#parts.admit(part);

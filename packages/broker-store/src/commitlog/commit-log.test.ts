@@ -283,7 +283,7 @@ describe('CommitLog', () => {
 describe('ASYNC_FLUSH', () => {
   const flags = { flushDiskType: 'ASYNC_FLUSH', flushIntervalMs: '200', flushBytes: '8192' };
 
-  it('answers after the write, and syncs after the interval', async () => {
+  it('acknowledges after the write, and syncs after the interval', async () => {
     const disk = new RecordingDisk();
     const log = await fixture.open(flags, disk);
     disk.notes.length = 0;

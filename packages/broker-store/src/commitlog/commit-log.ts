@@ -379,7 +379,7 @@ export class CommitLog implements CommitLogReader, LogByPosition {
     for (let i = 0; i < entries.length; i++) {
       const entry = entries[i]!;
       assert(entry.index === first.index + i, 'indexes ascend by one');
-      assert(entry.position === position, 'entries lie back to back');
+      assert(entry.position === position, 'entries are contiguous');
       assert(entry.term >= term, 'terms never go down');
       position += entry.frame.length;
       term = entry.term;

@@ -54,7 +54,7 @@ export function decodeAt(
 ): Entry {
   const entry = readEntry(at === 0 ? bytes : bytes.subarray(at), checksumOf);
   if (entry === null || entry.index !== index || entry.position !== position) {
-    const what = 'the entry does not match its sum or its place';
+    const what = 'the entry does not match its checksum or its position';
     throw logCorrupted(segment.path, segment.offsetOf(position), index, what);
   }
   return entry;
@@ -80,9 +80,10 @@ export function recordOf(entry: Entry, position: number, sizeBytes: number): Buf
   if (at < ENTRY_HEADER_SIZE_BYTES || at + sizeBytes > entry.frame.length) {
     throw new MqError(
       'LOG_CORRUPTED',
-      `no record of ${sizeBytes} bytes lies at position ${position}: entry ${entry.index} takes positions ` +
-        `${entry.position} to ${entry.position + entry.frame.length}. The index that gave this position is damaged; ` +
-        'delete the derived files and start again, they are made from the log.',
+      `no record of ${sizeBytes} bytes exists at position ${position}: entry ` +
+        `${entry.index} spans positions ${entry.position} to ` +
+        `${entry.position + entry.frame.length}. The index that supplied this position is ` +
+        'damaged; delete the derived files and restart to rebuild them from the log.',
     );
   }
   return entry.frame.subarray(at, at + sizeBytes);

@@ -342,7 +342,7 @@ export class LogWriter {
     this.#truncateFrom = this.#lowestQueuedTruncation();
     logger.info(
       { file: keep.path, position, segmentsRemoved: dropped.length },
-      'conflicting tail of the commit log cut off',
+      'conflicting tail of the commit log truncated',
     );
   }
 
@@ -421,8 +421,9 @@ export class LogWriter {
   #describe(error: unknown, doing: string): MqError {
     return new MqError(
       'DISK_FAILED',
-      `${doing} the commit log at ${this.#active.path} failed: ${errorText(error)}. The process must stop; check the ` +
-        'disk, then start it again: only what was not acknowledged may be missing.',
+      `${doing} the commit log at ${this.#active.path} failed: ${errorText(error)}. The ` +
+        'process must stop; check the disk, then restart it. Only unacknowledged writes may ' +
+        'be missing.',
       { cause: error },
     );
   }

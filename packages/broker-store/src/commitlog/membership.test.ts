@@ -35,7 +35,7 @@ function naming(last: Entry, count: number, before: Membership | null): Entry {
 }
 
 describe('who the replicas of the group are', () => {
-  it('is known after a restart and when retention has deleted the entry, and behind an installation', async () => {
+  it('is known after a restart and when retention has deleted the entry, and after a snapshot install', async () => {
     const log = await fixture.open();
     expect(log.membership).toBeNull();
     const [first] = makeEntries({ count: 1 });

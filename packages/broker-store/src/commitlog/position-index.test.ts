@@ -67,7 +67,7 @@ describe('PositionIndex', () => {
 });
 
 describe('TermRanges', () => {
-  it('answers for any index, after cuts and drops too', () => {
+  it('finds any index, also after truncation and compaction', () => {
     const terms = new TermRanges();
     for (const [index, term] of [
       [0, 0],

@@ -222,7 +222,7 @@ describe('files of the directory', () => {
     };
     let restore = take(starts[1]!);
     await expect(fixture.open()).rejects.toMatchObject(
-      refused('a segment file is missing behind this one'),
+      refused('a segment file is missing after this one'),
     );
     restore();
     restore = take(starts[2]!);
@@ -247,15 +247,15 @@ describe('files of the directory', () => {
     const path = fixture.segment(starts[1]!);
     const bytes = fs.readFileSync(path);
     fs.writeFileSync(path, bytes.subarray(0, bytes.length - 10));
-    await expect(fixture.open()).rejects.toMatchObject(refused('or its end is'));
+    await expect(fixture.open()).rejects.toMatchObject(refused('or this file is truncated'));
     fs.writeFileSync(path, Buffer.concat([bytes, Buffer.alloc(10)]));
     await expect(fixture.open()).rejects.toMatchObject(refused('overlaps'));
     fs.rmSync(path);
     fs.writeFileSync(fixture.segment(starts[1]! + 1), bytes);
-    await expect(fixture.open()).rejects.toMatchObject(refused('its name does not'));
+    await expect(fixture.open()).rejects.toMatchObject(refused('which differs from the file name'));
   });
 
-  it('that are strangers go to quarantine, leftovers are removed', async () => {
+  it('that are unknown go to quarantine, leftovers are removed', async () => {
     const { entries } = await threeSegments();
     const put = (name: string, content: string) =>
       fs.writeFileSync(join(fixture.directory, name), content);
@@ -312,12 +312,12 @@ describe('index files of finished segments', () => {
     const path = `${fixture.segment(0)}.idx`;
     const good = fs.readFileSync(path);
     const original = fs.readFileSync(fixture.segment(0));
-    // With an index nobody looks into the segment: damage in it is found by the reader, not at start.
+    // With an index, startup does not scan the segment, so the reader finds the damage.
     const bad = Buffer.from(original);
     bad[HEAD + 70]! ^= 1;
     fs.writeFileSync(fixture.segment(0), bad);
     const log = await fixture.open();
-    expect(() => log.read(1, 1, Infinity)).toThrow('does not match its sum');
+    expect(() => log.read(1, 1, Infinity)).toThrow('does not match its checksum');
     expect(log.read(2, 2, Infinity)[0]!.frame.equals(entries[1]!.frame)).toBe(true);
     await log.close();
     fs.rmSync(path);

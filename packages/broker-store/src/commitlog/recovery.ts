@@ -50,8 +50,9 @@ export async function recoverLog(options: RecoveryOptions): Promise<RecoveredLog
     if (options.mustExist) {
       throw new MqError(
         'LOG_CORRUPTED',
-        `${directory} holds no commit log, but this replica has had one. Put it back as it was at the last ` +
-          'stop, or start this replica with an empty data directory: it then gets the log from its group.',
+        `${directory} holds no commit log, but this replica has had one. Restore the log as ` +
+          'of the last shutdown, or start this replica with an empty data directory to ' +
+          'replicate the log from its group.',
       );
     }
     return {
@@ -136,7 +137,7 @@ async function openFinished(
   if (end !== next.start) {
     const what =
       end < next.start
-        ? 'a segment file is missing behind this one, or its end is'
+        ? 'a segment file is missing after this one, or this file is truncated'
         : 'the file overlaps the next one';
     throw logCorrupted(
       path,
@@ -226,7 +227,7 @@ async function rebuildFinished(
   }
   options.logger.info(
     { file: found.path, entries: segment.positions.count },
-    'commit log index file made again',
+    'commit log index file rebuilt',
   );
   await storeSidecar(options.disk, options.directory, segment, terms, options.logger);
   return segment;
@@ -303,7 +304,7 @@ async function openLast(
         cutBytes: file.sizeBytes() - damagedAt,
         nextIndex: scanned.nextIndex,
       },
-      'torn tail of the commit log cut off; it was never acknowledged as durable',
+      'torn tail of the commit log truncated; it was never acknowledged as durable',
     );
   }
   if (!scanned.atFileEnd) await file.truncate(damagedAt);

@@ -117,8 +117,9 @@ export function logCorrupted(
 ): MqError {
   return new MqError(
     'LOG_CORRUPTED',
-    `${path}: ${what} (byte ${fileOffset} of the file, entry index ${index}). The file was not changed. Keep a ` +
-      'copy of the data directory. In a group of several replicas start this one with an empty data directory, it ' +
-      'gets the log from the others; in a group of one restore a backup.',
+    `${path}: ${what} (byte ${fileOffset} of the file, entry index ${index}). The file ` +
+      'was not changed. Keep a copy of the data directory. If the group has other ' +
+      'replicas, start this replica with an empty data directory to replicate the log from ' +
+      'them; otherwise restore a backup.',
   );
 }

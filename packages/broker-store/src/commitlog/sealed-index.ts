@@ -28,7 +28,7 @@ export function sealedBlocks(
   return sidecarBlocks(disk, path, sidecar, (block, error) => {
     logger.warn(
       { file: path, block, error: error === null ? 'checksum' : errorText(error) },
-      'commit log index block is not readable, walking over the segment instead',
+      'commit log index block is unreadable; scanning the segment instead',
     );
     return walkBlock(segmentOf(), sidecar, block);
   });
@@ -46,7 +46,7 @@ function walkBlock(segment: Segment, sidecar: Sidecar, block: number): Uint32Arr
     const index = segment.firstIndex + block * BLOCK_ENTRIES + i;
     const header = readEntryHeader(file.readSync(offset, ENTRY_HEADER_SIZE_BYTES));
     if (header === null || header.index !== index || header.position !== segment.start + relative) {
-      throw logCorrupted(segment.path, offset, index, 'no valid entry header where one has to be');
+      throw logCorrupted(segment.path, offset, index, 'expected a valid entry header');
     }
     positions[i] = relative;
     relative += header.sizeBytes;

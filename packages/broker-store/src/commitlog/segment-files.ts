@@ -49,8 +49,9 @@ export async function listSegmentFiles({
     if (sidecarOf !== undefined && sidecarOf < (segments[0] ?? '')) {
       throw new MqError(
         'LOG_CORRUPTED',
-        `${directory}/${sidecarOf} is missing, and retention has not deleted it. Put it back, or in a group of several replicas ` +
-          `start this one with an empty data directory. To go on without its messages, delete ${name} too.`,
+        `${directory}/${sidecarOf} is missing, and retention has not deleted it. Restore the ` +
+          'file or, if the group has other replicas, start this replica with an empty data ' +
+          `directory. To continue without its messages, delete ${name} too.`,
       );
     }
     changed = true;
@@ -64,7 +65,10 @@ export async function listSegmentFiles({
     for (let n = 1; await disk.exists(to); n++) to = `${quarantine}/${name}.${n}`;
     await disk.rename(path, to);
     await disk.syncDirectory(quarantine);
-    logger.warn({ file: path, movedTo: to }, 'unknown file in the commit log directory moved away');
+    logger.warn(
+      { file: path, movedTo: to },
+      'unknown file in the commit log directory moved to quarantine',
+    );
   }
   if (changed) await disk.syncDirectory(directory);
   return segments;
@@ -136,7 +140,7 @@ function headDamaged(
       path,
       8,
       origin.firstIndex,
-      `the file says that it starts at ${origin.start}, its name does not`,
+      `the header has start position ${origin.start}, which differs from the file name`,
     );
   }
   return logCorrupted(

@@ -186,7 +186,7 @@ describe('FileConsumeQueueStore', () => {
     await second.close();
   });
 
-  test('a topic that is made anew before a flush has begun keeps its new files', async () => {
+  test('a topic that is recreated before a flush has begun keeps its new files', async () => {
     const index = await open(8, 1);
     fill(index, 'T', 0, 0, 10);
     await index.flush();

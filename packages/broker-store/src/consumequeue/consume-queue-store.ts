@@ -221,7 +221,7 @@ export class FileConsumeQueueStore implements ConsumeQueueStore {
  * which differ only in case stay apart on file systems that ignore case.
  */
 export function topicDirectory(topic: string): string {
-  assert(/^[A-Za-z0-9%|_-]+$/.test(topic), 'a topic name was checked before it came here');
+  assert(/^[A-Za-z0-9%|_-]+$/.test(topic), 'topic names are validated earlier');
   return `${topic.replaceAll('|', '!')}.${crc32(Buffer.from(topic)).toString(16).padStart(8, '0')}`;
 }
 

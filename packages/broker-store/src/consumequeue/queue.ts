@@ -153,7 +153,8 @@ export class Queue {
     const path = this.#path(fileFrom);
     const error = new MqError(
       'LOG_CORRUPTED',
-      `${path}: the entry of offset ${damaged} is damaged. Start the broker again: it makes the file anew from the log.`,
+      `${path}: the entry of offset ${damaged} is damaged. Restart the broker to rebuild ` +
+        'the file from the log.',
     );
     this.#files.onDamage?.(path, error);
     throw error;
@@ -197,7 +198,7 @@ export class Queue {
   }
 
   async truncate(endOffset: number): Promise<void> {
-    assert(!this.dirty, 'a queue is cut back before it is appended to');
+    assert(!this.dirty, 'a queue is truncated only before any append');
     while (this.#starts.length > 0 && this.#starts[this.#starts.length - 1]! >= endOffset) {
       await this.#remove(this.#starts.pop()!);
     }

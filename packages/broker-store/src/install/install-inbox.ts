@@ -96,10 +96,7 @@ export class InstallInbox implements StateInbox {
       await log.close();
       await this.#markLogReset();
     }
-    this.#options.logger.warn(
-      { ...received.base },
-      'the commit log begins anew, where the leader has it',
-    );
+    this.#options.logger.warn({ ...received.base }, 'commit log reset to the base of the snapshot');
     await CommitLog.reset(options, received.base);
     return CommitLog.open(options);
   }
@@ -117,15 +114,18 @@ export class InstallInbox implements StateInbox {
     const savedIndex = await state.savedIndex();
     const hasState = savedIndex > 0 && savedIndex + 1 >= log.firstIndex;
     if (hasState || appliedIndex + 1 < log.firstIndex) {
-      logger.info({ savedIndex, appliedIndex }, 'a received state is not needed any more');
+      logger.info({ savedIndex, appliedIndex }, 'received snapshot is no longer needed');
     } else {
       try {
         await state.replace(appliedIndex, at, this.#rows());
-        logger.info({ appliedIndex }, 'state of another replica taken over');
+        logger.info({ appliedIndex }, 'snapshot installed');
       } catch (error) {
         // The partial install is void. The state is then missing, so a new snapshot is requested.
         if (!isMqError(error) || error.code !== 'BAD_REQUEST') throw error;
-        logger.error({ reason: errorText(error) }, 'the received state cannot be read any more');
+        logger.error(
+          { reason: errorText(error) },
+          'snapshot install failed: the received snapshot is unreadable',
+        );
       }
     }
     await this.#clear();
@@ -147,14 +147,14 @@ export class InstallInbox implements StateInbox {
   async write(bytes: Buffer): Promise<void> {
     const block = decodeBlock(bytes);
     if (this.#ended || (block.kind === 'head') !== (this.#sizeBytes === 0)) {
-      throw new MqError('BAD_REQUEST', `a block of the state (${block.kind}) is out of place`);
+      throw new MqError('BAD_REQUEST', `a snapshot block (${block.kind}) is out of order`);
     }
     if (block.kind === 'rows') this.#rowCount += block.rows.length;
     if (block.kind === 'end') {
       if (block.rowCount !== this.#rowCount)
         throw new MqError(
           'BAD_REQUEST',
-          `${block.rowCount} rows were sent, ${this.#rowCount} came`,
+          `${block.rowCount} snapshot rows were sent, but ${this.#rowCount} were received`,
         );
     }
     const file = this.#file;
@@ -170,7 +170,7 @@ export class InstallInbox implements StateInbox {
   async finish(): Promise<void> {
     const { disk, directory } = this.#options;
     const file = this.#file;
-    if (!this.#ended || file === null) throw new MqError('BAD_REQUEST', 'the state ends early');
+    if (!this.#ended || file === null) throw new MqError('BAD_REQUEST', 'the snapshot ends early');
     await this.#unlessFull(async () => {
       await file.sync();
       this.#file = null;
@@ -213,9 +213,9 @@ export class InstallInbox implements StateInbox {
     const { freeBytes } = await disk.usage(directory);
     return new MqError(
       'DISK_FULL',
-      `the disk of ${directory} has no room for the state of the leader, without which this replica cannot catch up: ` +
-        `${freeBytes} bytes are free, more than ${neededBytes} are needed. Free space there, or enlarge the disk; it is ` +
-        'tried again by itself.',
+      `the disk of ${directory} has no space for the snapshot that this replica needs to ` +
+        `catch up: ${freeBytes} bytes are free, more than ${neededBytes} are needed. Free ` +
+        'space or enlarge the disk; the transfer is retried automatically.',
     );
   }
 
@@ -275,7 +275,7 @@ async function readBlock(file: DiskFile, at: number): Promise<Buffer> {
   const head = await file.read(at, BLOCK_HEADER_SIZE_BYTES);
   const sizeBytes = head.length < BLOCK_HEADER_SIZE_BYTES ? 0 : head.readUInt32BE(0);
   if (sizeBytes < BLOCK_HEADER_SIZE_BYTES || at + sizeBytes > file.sizeBytes())
-    throw new MqError('BAD_REQUEST', 'the received state ends early');
+    throw new MqError('BAD_REQUEST', 'the received snapshot ends early');
   return file.read(at, sizeBytes);
 }
 
@@ -287,7 +287,7 @@ async function readReceivedHead(options: InstallInboxOptions): Promise<StateHead
     const block = decodeBlock(await readBlock(file, 0));
     return block.kind === 'head' ? block.head : null;
   } catch (error) {
-    logger.error({ reason: errorText(error) }, 'the received state cannot be read');
+    logger.error({ reason: errorText(error) }, 'received snapshot is unreadable');
     return null;
   } finally {
     await file.close();

@@ -86,7 +86,7 @@ export function decodeBlock(block: Buffer): StateBlock {
     block.length >= BLOCK_HEADER_SIZE_BYTES &&
     block.readUInt32BE(0) === block.length &&
     block.readUInt32BE(4) === crc32(block.subarray(8));
-  if (!sound) throw new MqError('BAD_REQUEST', 'a block of the state is damaged');
+  if (!sound) throw new MqError('BAD_REQUEST', 'a snapshot block is damaged');
   switch (block[8]) {
     case blockKind.head:
       return { kind: 'head', head: readHead(block) };
@@ -152,6 +152,6 @@ function seal(block: Buffer): Buffer {
 function newer(what: string): MqError {
   return new MqError(
     'VERSION_UNSUPPORTED',
-    `${what}: the state comes from a newer version of RaftMQ; upgrade this replica`,
+    `${what}: the snapshot comes from a newer version of RaftMQ; upgrade this replica`,
   );
 }

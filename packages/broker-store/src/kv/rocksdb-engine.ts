@@ -38,7 +38,8 @@ function loadLibrary(): typeof RocksDbNative.default {
     const { cause = error } = error as { readonly cause?: unknown };
     throw new MqError(
       'DISK_FAILED',
-      `the library of RocksDB cannot be loaded: ${errorText(cause)}. Slim Linux images lack libatomic.so.1: install the package libatomic1`,
+      `the RocksDB library cannot be loaded: ${errorText(cause)}. Slim Linux images lack ` +
+        'libatomic.so.1: install the package libatomic1',
       { cause: error },
     );
   }
@@ -74,7 +75,9 @@ export async function openRocksDb(path: string): Promise<KvEngine> {
 function damaged(path: string, reason: string): MqError {
   return new MqError(
     'LOG_CORRUPTED',
-    `RocksDB finds ${path} damaged: ${reason}. Remove the directory: the state is made anew from the log. A replica with peers does that by itself at its next start`,
+    `RocksDB directory ${path} is damaged: ${reason}. Remove the directory to rebuild ` +
+      'the state from the log. A replica with peers does this automatically at its next ' +
+      'start',
   );
 }
 

@@ -213,7 +213,7 @@ describe('MessageIndex', () => {
     await again.close();
   });
 
-  test('holds up nobody when the disk does not take its files, and catches up later', async () => {
+  test('does not block applying when its files cannot be written, and catches up later', async () => {
     let full = true;
     const disk: Disk = {
       ...nodeDisk,
@@ -338,7 +338,7 @@ function randomEntry(random: ReturnType<typeof createPrng>): EntryPlan {
   return { messages, ranges: [] };
 }
 
-/** Removes, cuts or garbles some files, as a power cut does with what was not synced. */
+/** Deletes, truncates or corrupts some files, as a power loss does to unsynced data. */
 function harm(random: ReturnType<typeof createPrng>): void {
   for (const name of readdirSync(directory)) {
     const path = join(directory, name);

@@ -105,7 +105,7 @@ export class MessageIndex implements TermSink {
     if (store.gaps.sizeBytes > 0) {
       options.logger.info(
         { bytes: store.gaps.sizeBytes },
-        'part of the log is not in the message index; it is indexed in the background',
+        'message index is incomplete; reindexing in the background',
       );
     }
     store.kick();

@@ -106,7 +106,7 @@ export class RunFile {
     }
     const fence = await this.#file.read(RUN_HEADER_SIZE_BYTES, this.fenceSizeBytes);
     if (fence.length !== this.fenceSizeBytes || crc32(fence) !== this.#fenceCrc)
-      throw new RunDamaged(this, 'the fence does not match its sum');
+      throw new RunDamaged(this, 'the fence does not match its checksum');
     this.#fence = fence;
   }
 
@@ -153,7 +153,7 @@ export class RunFile {
     for (let at = 0, number = block; at < sizeBytes; at += BLOCK_SIZE_BYTES, number++) {
       const crc = this.#fence!.readUInt32BE(number * FENCE_SIZE_BYTES + 4);
       if (crc32(bytes.subarray(at, at + BLOCK_SIZE_BYTES)) !== crc)
-        throw new RunDamaged(this, `block ${number} does not match its sum`);
+        throw new RunDamaged(this, `block ${number} does not match its checksum`);
     }
     return bytes;
   }

@@ -145,7 +145,7 @@ export class RunStore {
     this.counters.runsDamaged++;
     this.#options.logger.warn(
       { file: run.path, error: why },
-      'a file of the message index is damaged; its part of the log is indexed again',
+      'message index file is damaged; reindexing its part of the log',
     );
     this.#runs.splice(at, 1);
     this.#pendingDeletion.push(run);
@@ -342,7 +342,8 @@ export class RunStore {
     this.counters.failures++;
     this.#options.logger.warn(
       { error: errorText(error), retryAfterMs: RETRY_AFTER_MS },
-      'the message index could not be written; queries by id and key miss recent messages until it can',
+      'message index write failed; queries by ID and key miss recent messages until a ' +
+        'retry succeeds',
     );
   }
 

@@ -173,7 +173,8 @@ function appliedIndexOf(meta: Buffer | null): number {
   if (meta[0] === FORMAT_VERSION || meta[0] === IN_JOURNAL_VERSION) return readInt64(meta, 1);
   throw new MqError(
     'VERSION_UNSUPPORTED',
-    `state format ${meta[0]}: written by another version of RaftMQ; remove the state directory to make it anew`,
+    `state format ${meta[0]}: written by another version of RaftMQ; remove the state ` +
+      'directory to rebuild it',
   );
 }
 

@@ -76,7 +76,7 @@ describe('pre-candidate', () => {
     expect(effects.sendAfterSync[0]).toMatchObject({ pre: false, term: 2, transfer: false });
   });
 
-  test('takes no answer to an older question', () => {
+  test('ignores a response to an older request', () => {
     tickUntil('pre-candidate');
     respond(2, { term: 7 });
     respond(3, { term: 7 });
@@ -139,7 +139,7 @@ describe('candidate', () => {
     expect(core.role).toBe('candidate');
   });
 
-  test('follows whoever leads its term', () => {
+  test('follows the leader of its term', () => {
     const heartbeat = { prevIndex: 0, prevTerm: 0, commitIndex: 0, entries: [], sentAtMs: 0 };
     const message = {
       kind: 'append-request',

@@ -13,106 +13,126 @@ export const raftCoreSettings = {
     min: 10,
     max: 60_000,
     scope: 'cluster',
-    doc: 'Shortest silence of the leader before a follower asks for a pre-vote. Votes are ignored for as long (R09).',
+    doc:
+      'Minimum election timeout: the time without leader contact before a follower starts ' +
+      'a pre-vote. Vote requests are ignored for this long after leader contact.',
   }),
   maxElectionTimeoutMs: ms({
     default: 2000,
     min: 10,
     max: 120_000,
     scope: 'cluster',
-    doc: 'Longest silence of the leader before a follower asks for a pre-vote. Close to the minimum = split votes.',
+    doc: 'Maximum election timeout. A value close to minElectionTimeoutMs causes split votes.',
   }),
   minFirstElectionTimeoutMs: ms({
     default: 150,
     min: 0,
     max: 60_000,
-    doc: 'As minElectionTimeoutMs, right after the start; pre-vote protects a leader that is already there.',
+    doc:
+      'Minimum election timeout right after startup. Pre-vote prevents it from disrupting ' +
+      'an existing leader.',
   }),
   maxFirstElectionTimeoutMs: ms({
     default: 450,
     min: 0,
     max: 60_000,
-    doc: 'As maxElectionTimeoutMs, right after the start, and for a candidate in a hurry.',
+    doc:
+      'Maximum election timeout right after startup, and for an election after the ' +
+      'connection to the leader broke.',
   }),
   startWindowMs: ms({
     default: 3000,
     min: 0,
     max: 60_000,
-    doc: 'How long after the start a replica without a leader keeps using the first election timeouts.',
+    doc: 'How long after startup a replica without a leader uses the first election timeouts.',
   }),
   heartbeatIntervalMs: ms({
     default: 200,
     min: 1,
     max: 10_000,
     scope: 'cluster',
-    doc: 'The leader speaks to each follower at least this often.',
+    doc: 'Interval between heartbeats from the leader to each follower.',
   }),
   leaseMs: ms({
     default: 900,
     min: 5,
     max: 60_000,
     scope: 'cluster',
-    doc: 'A leader that had no answer from a majority for so long steps down. Must be below minElectionTimeoutMs.',
+    doc:
+      'Leader lease (check quorum): a leader steps down if no majority has responded for ' +
+      'this long. Must be below minElectionTimeoutMs.',
   }),
   maxPeerLostJitterMs: ms({
     default: 50,
     min: 0,
     max: 10_000,
-    doc: 'Random wait before a follower campaigns whose connection to the leader broke. 0 = split votes.',
+    doc:
+      'Maximum random delay before a follower starts a pre-vote after its connection to ' +
+      'the leader broke. 0 causes split votes.',
   }),
   minPreVoteRetryMs: ms({
     default: 50,
     min: 1,
     max: 10_000,
-    doc: 'Shortest wait between pre-votes after the connection to the leader broke.',
+    doc: 'Minimum delay between pre-votes after the connection to the leader broke.',
   }),
   maxPreVoteRetryMs: ms({
     default: 100,
     min: 1,
     max: 10_000,
-    doc: 'Longest wait between pre-votes after the connection to the leader broke.',
+    doc: 'Maximum delay between pre-votes after the connection to the leader broke.',
   }),
   preVoteRetryWindowMs: ms({
     default: 1500,
     min: 0,
     max: 60_000,
-    doc: 'How long these quick pre-votes go on before the ordinary election timeout applies again.',
+    doc:
+      'How long fast pre-vote retries continue before the normal election timeout applies ' +
+      'again.',
   }),
   maxInflightAppends: count({
     default: 256,
     min: 1,
     max: 65_536,
-    doc: 'Requests with entries under way to one follower; at the limit it gets heartbeats only.',
+    doc:
+      'Maximum append requests in flight to one follower. At the limit, the follower ' +
+      'receives only heartbeats.',
   }),
   maxInflightBytes: bytes({
     default: 16 * MiB,
     min: 1,
     max: 1024 * MiB,
-    doc: 'Entry bytes under way to one follower, exceeded by at most one request. Bounds memory for a hung follower.',
+    doc:
+      'Maximum entry bytes in flight to one follower, exceeded by at most one request. ' +
+      'Bounds the memory used for a hung follower.',
   }),
   minInflightBytes: bytes({
     default: 64 * KiB,
     min: 4,
     max: 1024 * MiB,
-    doc: 'Entry bytes that may be on the link to one follower however slow it is. More follow as far as it carries them in a quarter of leaseMs, up to maxInflightBytes.',
+    doc:
+      'Entry bytes that may always be in transit to one follower. The window grows to what ' +
+      'the link delivers in a quarter of leaseMs, up to maxInflightBytes.',
   }),
   maxAppendBytes: bytes({
     default: 1 * MiB,
     min: 1,
     max: 64 * MiB,
-    doc: 'Entry bytes in one request, except that a single larger entry travels alone.',
+    doc: 'Maximum entry bytes in one append request. A larger entry is sent alone.',
   }),
   maxUncommittedBytes: bytes({
     default: 64 * MiB,
     min: 1,
     max: 1024 * MiB,
-    doc: 'With so many bytes of its own term not yet committed a leader takes no proposals (canPropose is false).',
+    doc:
+      'Maximum uncommitted bytes in the current term. At the limit, the leader appends no ' +
+      'more proposals.',
   }),
   maxPendingReads: count({
     default: 10_000,
     min: 1,
     max: 1_000_000,
-    doc: 'Reads that wait for their quorum round; one more is refused at once.',
+    doc: 'Maximum reads waiting for a ReadIndex round. Further reads are rejected immediately.',
   }),
 } as const satisfies SettingsTable;
 

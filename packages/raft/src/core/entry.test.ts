@@ -72,6 +72,6 @@ describe('damage', () => {
   });
 });
 
-test('a frame without room for its header is impossible', () => {
-  expect(() => sealEntry(Buffer.alloc(55), meta)).toThrow('room for its header');
+test('a frame without space for its header is impossible', () => {
+  expect(() => sealEntry(Buffer.alloc(55), meta)).toThrow('space for its header');
 });

@@ -62,7 +62,7 @@ export function entryEnd(entry: Entry): number {
 
 /** Writes the header of `frame`, whose payload must be complete. The entry then owns `frame`. */
 export function sealEntry(frame: Buffer, meta: EntryMeta): Entry {
-  assert(frame.length >= ENTRY_HEADER_SIZE_BYTES, 'an entry frame has room for its header');
+  assert(frame.length >= ENTRY_HEADER_SIZE_BYTES, 'an entry frame has space for its header');
   assert(frame.length <= ENTRY_SIZE_BYTES_MAX, 'an entry frame is within the limit');
   frame.writeUInt32BE(ENTRY_MAGIC, 0);
   frame[4] = ENTRY_FORMAT_VERSION;

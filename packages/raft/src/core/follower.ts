@@ -113,7 +113,7 @@ function checkChain(request: AppendRequest): void {
     assert(entry.index === prevIndex + 1 + i, 'the entries of a request have no gap');
     assert(entry.term <= request.term, 'no entry is from a later term than its leader');
     if (i > 0) {
-      assert(entry.position === entryEnd(entries[i - 1]!), 'entries lie back to back');
+      assert(entry.position === entryEnd(entries[i - 1]!), 'entries are contiguous');
     }
   }
 }

@@ -97,7 +97,7 @@ export function onAppendResponse(
   progress.responded(Math.min(response.sentAtMs, replica.nowMs), response.readRound);
   progress.link.responded(response.sentBytes, replica.nowMs);
   if (response.success) {
-    assert(response.matchIndex <= replica.log.lastIndex, 'nobody acknowledges what was not sent');
+    assert(response.matchIndex <= replica.log.lastIndex, 'only sent entries are acknowledged');
     if (progress.accepted(response.matchIndex, replica.log.firstIndex))
       advanceCommitIndex(replica, leader);
   } else if (!progress.isStaleRejection(response.matchIndex)) {

@@ -35,14 +35,14 @@ test('a fast link ends at the upper limit, a hopeless one at the lower', () => {
   expect(settle(new LinkWindow(options), 1, 0.5)).toBe(options.minBytes);
 });
 
-test('a link that became slow lowers the limit with one answer', () => {
+test('a link that became slow lowers the limit after one response', () => {
   const window = new LinkWindow(options);
   settle(window, 1e6, 1);
   settle(window, 2_500, 1, 1);
   expect(window.limitBytes).toBeLessThan(2_500 * 250);
 });
 
-test('a slow disk is no slow link: only answers to requests without entries are timed', () => {
+test('a slow disk is not a slow link: only responses to requests without entries are timed', () => {
   const window = new LinkWindow(options);
   const limitBytes = settle(window, 12_500, 1);
   window.sent(KiB);

@@ -82,9 +82,9 @@ test('a log whose beginning was forgotten knows the term before it', () => {
   expect([view.firstIndex, view.lastIndex]).toEqual([5, 6]);
   expect(view.termAt(4)).toBe(2);
   expect(view.firstIndexOfTermAt(6)).toBe(5);
-  expect(() => view.termAt(3)).toThrow('still known');
+  expect(() => view.termAt(3)).toThrow('not below the compaction point');
   expect(() => view.read(4, 5, 100)).toThrow('where the log starts');
-  expect(() => view.firstIndexOfTermAt(4)).toThrow('is held');
+  expect(() => view.firstIndexOfTermAt(4)).toThrow('a retained entry');
 });
 
 describe('refuses', () => {

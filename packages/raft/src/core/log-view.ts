@@ -75,8 +75,8 @@ export class LogView {
 
   /** Term of the entry at `index`, firstIndex - 1 <= index <= lastIndex; 0 for index 0. */
   termAt(index: number): number {
-    assert(index <= this.lastIndex, 'a term is asked for an entry within the log');
-    assert(index >= this.firstIndex - 1, 'a term is asked for an entry that is still known');
+    assert(index <= this.lastIndex, 'a term lookup is within the log');
+    assert(index >= this.firstIndex - 1, 'a term lookup is not below the compaction point');
     if (this.#pending.length === 0) return this.#source.termAt(index);
     const from = this.#pending[0]!.index;
     return index < from ? this.#source.termAt(index) : this.#pending[index - from]!.term;
@@ -84,7 +84,7 @@ export class LogView {
 
   /** Returns the first retained index that has the same term as the entry at `index`. */
   firstIndexOfTermAt(index: number): number {
-    assert(index >= this.firstIndex, 'a run of one term is asked for an entry that is held');
+    assert(index >= this.firstIndex, 'a term range lookup is for a retained entry');
     const term = this.termAt(index);
     const from = this.#pending.length === 0 ? this.lastIndex + 1 : this.#pending[0]!.index;
     let first = index;
@@ -126,7 +126,7 @@ export class LogView {
       assert(entry.index === this.lastIndex + 1, 'an entry follows the one before it');
       assert(entry.position === this.endPosition, 'an entry starts where the one before it ends');
     }
-    assert(entry.index >= this.firstIndex, 'an entry lies within the log');
+    assert(entry.index >= this.firstIndex, 'an entry is within the log');
     assert(entry.term >= this.termAt(entry.index - 1), 'terms never go down along the log');
     this.#pending.push(entry);
   }

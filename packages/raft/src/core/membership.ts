@@ -49,7 +49,7 @@ export function decodeMembership(payload: Buffer, index: number): Membership {
     assert(Array.isArray(members) && Array.isArray(removed), 'a membership has members');
     return { index, members, removed, before };
   } catch (error) {
-    const message = `entry ${index} should name the replicas of the group, and cannot be read`;
+    const message = `membership entry ${index} cannot be decoded`;
     throw new MqError('LOG_CORRUPTED', message, { cause: error });
   }
 }

@@ -27,7 +27,7 @@ describe('probe', () => {
     expect(progress.hasCapacity).toBe(false);
     expect(progress.nextIndex).toBe(11);
     expect(progress.inflightBytes).toBe(0);
-    expect(() => progress.sent(12, 50)).toThrow('window has room');
+    expect(() => progress.sent(12, 50)).toThrow('window has capacity');
   });
 
   test('a refusal moves down and allows the next one', () => {
@@ -98,14 +98,14 @@ describe('replicate', () => {
     }
   });
 
-  test('an answer in the middle of a request frees only the whole ones', () => {
+  test('a partial acknowledgment frees only complete requests', () => {
     progress.sent(15, 10);
     progress.accepted(13, 1);
     expect(progress.matchIndex).toBe(13);
     expect(progress.inflightAppends).toBe(1);
   });
 
-  test('a late answer does not move the match back', () => {
+  test('a late response does not move the match back', () => {
     progress.sent(12, 10);
     progress.accepted(12, 1);
     expect(progress.accepted(11, 1)).toBe(false);

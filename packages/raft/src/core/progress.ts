@@ -159,7 +159,7 @@ export class Progress {
 
   /** Records a request with entries up to `throughIndex`. A probe may be empty (`sizeBytes` 0). */
   sent(throughIndex: number, sizeBytes: number): void {
-    assert(this.#hasInflightCapacity, 'a request is sent only when the window has room');
+    assert(this.#hasInflightCapacity, 'a request is sent only when the window has capacity');
     if (this.#state === 'probe') {
       this.#probeSent = true;
       return;

@@ -62,7 +62,7 @@ function votesOf(yes: number, logUnverified: number, no: number): Vote[] {
 }
 
 describe('voteResult', () => {
-  test('is decided exactly when the missing answers cannot change it', () => {
+  test('is decided exactly when the missing votes cannot change it', () => {
     for (let voters = 1; voters <= 7; voters++) {
       for (let granted = 0; granted <= voters; granted++) {
         for (let refused = 0; granted + refused <= voters; refused++) {
@@ -93,7 +93,7 @@ describe('voteResult', () => {
     }
   });
 
-  test('more answers than voters are impossible', () => {
-    expect(() => voteResult(votesOf(2, 0, 2), 3)).toThrow('nobody votes twice');
+  test('more votes than voters are impossible', () => {
+    expect(() => voteResult(votesOf(2, 0, 2), 3)).toThrow('each voter votes at most once');
   });
 });

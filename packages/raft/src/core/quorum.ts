@@ -43,7 +43,7 @@ export function voteResult(votes: Iterable<Vote>, voterCount: number): VoteResul
     else if (vote === 'no') no++;
     else logUnverified++;
   }
-  assert(yes + logUnverified + no <= voterCount, 'nobody votes twice');
+  assert(yes + logUnverified + no <= voterCount, 'each voter votes at most once');
   if (yes >= majority(voterCount)) return 'won';
   if (yes + logUnverified === voterCount) return 'won-by-all';
   if (no === 0) return 'pending';

@@ -70,7 +70,7 @@ function actOnce(
   cluster.nowMs += random.integer(0, 1500);
 }
 
-/** In some of the seeds in which nobody forgets anything: somebody comes, or goes, whoever leads being asked. */
+/** In some seeds without data loss, asks the current leader to add or remove a member. */
 function changeMembers(cluster: Cluster, random: Prng, coverage: Coverage): void {
   const leader = [...cluster.nodes.values()].find(({ core }) => core?.role === 'leader');
   if (leader === undefined) return;
@@ -102,7 +102,7 @@ function shorten(cluster: Cluster, id: NodeId, random: Prng, coverage: Coverage)
   coverage.compactions++;
 }
 
-/** Any replica that runs will do, as what is committed is true whoever tells it. */
+/** Any running replica can be the source, because committed state is the same on all. */
 function install(cluster: Cluster, id: NodeId, coverage: Coverage): void {
   const { leaderId } = cluster.core(id);
   if (leaderId === null || leaderId === id || !cluster.isUp(leaderId)) return;
@@ -136,7 +136,7 @@ function wipe(cluster: Cluster, id: NodeId, coverage: Coverage): void {
   coverage.wipes++;
 }
 
-/** A node comes back, and those who run connect to it anew. */
+/** Restarts a node and reconnects the running nodes to it. */
 function startAgain(cluster: Cluster, id: NodeId): void {
   cluster.start(id);
   connectOthers(cluster, id);

@@ -62,7 +62,7 @@ describe('construction', () => {
     expect(() => newCore([1, 2], 2, 3)).toThrow('still in the log');
   });
 
-  test('takes the term from the log when a power cut kept only that, without a vote', () => {
+  test('takes the term from the log when only the log survived a power loss, without a vote', () => {
     const options = { id: 1, voters: [1, 2, 3], config: raftCoreConfig(), random: createPrng(1) };
     const log = new MemoryLog(entriesOfTerms([1, 3]));
     const core = new RaftCore({ ...options, log, hardState: { term: 2, votedFor: 3 } });
@@ -159,7 +159,7 @@ describe('the deadline', () => {
 });
 
 describe('lease', () => {
-  test('lasts leaseMs from the newest answered request of a majority', () => {
+  test('lasts leaseMs from the newest request that a majority acknowledged', () => {
     const cluster = newCluster(3);
     const leader = leaderOf(cluster);
     const core = cluster.core(leader);
@@ -212,7 +212,7 @@ describe('messages', () => {
     expect(core.step({ kind: 'peer-lost', peer: 9 }, 0, 0).roleChanged).toBe(false);
   });
 
-  test('the answer to a first heartbeat waits for the term, later ones do not wait for the disk', () => {
+  test('the response to a first heartbeat waits for the term, later ones do not wait for the disk', () => {
     const core = newCore([1, 1], 1);
     const first = core.step({ kind: 'message', message: append({}) }, 0, 0);
     expect(first.hardState).toEqual({ term: 3, votedFor: null });
@@ -250,7 +250,7 @@ describe('messages', () => {
 });
 
 describe('effects', () => {
-  test('arrays stay as they were handed out', () => {
+  test('returned arrays are not modified later', () => {
     const cluster = newCluster(3);
     const core = cluster.core(1);
     const asked = core.step({ kind: 'tick' }, 5000, 0);

@@ -350,7 +350,10 @@ export class RaftCore {
     const replica = this.#replica;
     assert(term <= replica.term, 'no write is from a later term');
     if (term !== replica.term || throughIndex <= replica.durableIndex) return;
-    assert(throughIndex <= replica.log.lastIndex, 'entries of the current term are never cut');
+    assert(
+      throughIndex <= replica.log.lastIndex,
+      'entries of the current term are never truncated',
+    );
     replica.durableIndex = throughIndex;
     if (replica.leader !== null) onOwnSync(replica, replica.leader);
   }

@@ -32,7 +32,7 @@ test('a read that comes during a round waits for the next, with a newer index', 
   expect(results.at(-1)).toEqual({ id: 2, index: 9 });
 });
 
-test('nobody waits: no round', () => {
+test('starts no round without waiting reads', () => {
   expect(reads.startRound(7)).toBe(false);
   expect(reads.round).toBe(0);
   expect(() => reads.confirm(results)).toThrow('in flight');

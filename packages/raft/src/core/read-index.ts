@@ -56,7 +56,7 @@ export class ReadIndex {
    * Completes the round after a majority responded: adds its reads to `results` with their index.
    */
   confirm(results: ReadResult[]): void {
-    assert(this.roundInFlight, 'only a round under way can be confirmed');
+    assert(this.roundInFlight, 'only a round in flight can be confirmed');
     for (const id of this.#confirming) results.push({ id, index: this.#index });
     this.#confirming = [];
   }

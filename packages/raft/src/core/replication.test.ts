@@ -80,7 +80,7 @@ describe('fast back-up (R16)', () => {
 });
 
 test.each([
-  ['a voter with each answer', 0, [64]],
+  ['a voter with each response', 0, [64]],
   ['a newcomer when it has stored the last ones', 1, []],
 ])('far behind, a few entries a step are given to %s', (_, recovery, meanwhile) => {
   const count = 200;

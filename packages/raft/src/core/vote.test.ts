@@ -122,7 +122,7 @@ describe('a pre-vote (R07)', () => {
 });
 
 describe('in contact with a leader (R09)', () => {
-  test('a pre-vote is refused, a vote is not answered, until the contact is old', () => {
+  test('a pre-vote is refused, a vote request is ignored, until the contact is old', () => {
     const voter = newVoter();
     hearLeader(voter, 100);
     expect(responseIn(ask(voter, { pre: true }, 1099))?.granted).toBe(false);

@@ -106,7 +106,7 @@ export class DiskWork {
     if (log.lastIndex !== last.index || log.termAt(last.index) !== last.term) {
       throw new MqError(
         'DISK_FAILED',
-        'the log takes no entries any more: an earlier write or sync failed; restart this process',
+        'the log no longer accepts entries: an earlier write or sync failed; restart this process',
       );
     }
   }

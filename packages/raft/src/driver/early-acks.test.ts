@@ -10,7 +10,7 @@ class EarlyProposal extends TestProposal {
   }
 }
 
-/** A leader whose followers answer heartbeats, and get nothing onto their disks. */
+/** A leader whose followers respond to heartbeats, but never finish a write. */
 async function ahead(config: Partial<RaftDriverConfig> = { brokerRole: 'ASYNC' }) {
   const group = new Group(3, config);
   const leader = await group.startAndElect();
@@ -32,7 +32,7 @@ async function ahead(config: Partial<RaftDriverConfig> = { brokerRole: 'ASYNC' }
   return { group, leader, propose, catchUp };
 }
 
-test('by default nobody is told before the commit', async () => {
+test('by default nothing is acknowledged before the commit', async () => {
   expect(await (await ahead({})).propose()).toMatchObject({ ackedCount: 0, outcome: 'open' });
 });
 

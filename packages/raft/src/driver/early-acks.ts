@@ -77,7 +77,8 @@ export class EarlyAcks {
     this.#probe.earlyRecordsLost += messages;
     logger.error(
       { messages },
-      'acknowledged messages are lost: the leader changed before they were replicated. With brokerRole SYNC_DOUBLE_WRITE that cannot happen',
+      'acknowledged messages are lost: the leader changed before they were replicated. Set ' +
+        'brokerRole to SYNC_DOUBLE_WRITE to prevent this',
     );
   }
 }

@@ -26,7 +26,7 @@ beforeEach(() => {
   clock = new GroupClock(machine, silentLogger);
 });
 
-/** Lets time pass in steps; time never stands still, nor jumps. */
+/** Lets time pass in steps; time never stalls or jumps. */
 function pass(lengthMs: number, stepMs = 100): void {
   for (const endMs = passedMs + lengthMs; passedMs < endMs;) {
     const beforeMs = clock.wallMs();
@@ -96,7 +96,7 @@ test('a request that was held up does not set a follower back, and clocks that d
   expect(clock.wallMs()).toBe(START_MS + 20_000);
 });
 
-test('the first word of a leader counts in full: the time may have begun anew with it', () => {
+test('the first report of a leader is adopted in full: group time may have restarted with it', () => {
   clock.heard(START_MS);
   clock.heard(START_MS - 700, 7);
   expect(clock.wallMs()).toBe(START_MS - 700);

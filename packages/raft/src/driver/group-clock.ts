@@ -137,7 +137,8 @@ export class GroupClock implements Clock {
     if (suppressed === null) return;
     this.#logger.warn(
       { jumpMs: Math.round(jumpMs), suppressed },
-      'the wall clock of this machine jumped: leases, delays and retention do not follow; check its time service',
+      'wall clock jumped; leases, delays and retention are unaffected. Check the time ' +
+        'service of this machine',
     );
   }
 
@@ -148,7 +149,7 @@ export class GroupClock implements Clock {
     this.#sleptMs = sleptMs;
     if (lengthMs < JUMP_MS || Math.abs(jumpMs - lengthMs) > 2 * JUMP_MS) return false;
     this.#timeMs += jumpMs;
-    this.#logger.info({ lengthMs: Math.round(lengthMs) }, 'the machine has slept');
+    this.#logger.info({ lengthMs: Math.round(lengthMs) }, 'machine resumed from suspend');
     return true;
   }
 }

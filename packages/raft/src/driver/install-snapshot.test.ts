@@ -133,7 +133,7 @@ async function pass(steps: number): Promise<void> {
 }
 
 describe('a state on its way', () => {
-  test('comes block by block, once, and what was open is closed when nobody asks any more', async () => {
+  test('comes block by block, once, and the reader is closed when requests stop', async () => {
     expect(taker.receivedBytes).toBeNull();
     askForState();
     askForState();
@@ -182,7 +182,7 @@ describe('a state on its way', () => {
     },
   );
 
-  test('begins anew with a giver that does not know of it, or whose blocks are damaged', async () => {
+  test('restarts with a sender that does not know the transfer, or whose blocks are damaged', async () => {
     copies = (message) => (message.kind === 'state-request' && message.block === 2 ? 0 : 1);
     askForState();
     await pass(0);
@@ -203,7 +203,7 @@ describe('a state on its way', () => {
     expect([inbox.blocks, received]).toEqual([source.blocks, 1]);
   });
 
-  test('is waited for while nothing is saved, and given up when nobody answers', async () => {
+  test('is waited for while nothing is saved, and abandoned when the sender does not respond', async () => {
     source.ready = false;
     askForState();
     await pass(3);
@@ -233,8 +233,8 @@ describe('a state on its way', () => {
     const waits = beganAtMs.slice(1).map((atMs, i) => (atMs - beganAtMs[i]!) / 1_000);
     expect(waits.slice(0, 9)).toEqual([5, 10, 20, 40, 80, 160, 300, 300, 300]);
     expect(logged).toEqual([
-      'the log cannot bring this replica up to date: it takes over the state',
-      'no room for the state of another replica',
+      'replica cannot catch up from the log; requesting a snapshot',
+      'no disk space for the snapshot',
     ]);
     inbox.full = false;
     nowMs += 300_000;

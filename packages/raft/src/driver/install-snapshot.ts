@@ -80,7 +80,7 @@ export class InstallSnapshot {
     if (!stateMissing || core.noopIndex === null || core.commitIndex < core.noopIndex) return false;
     if (nowMs < this.#nextTransferAtMs) return false;
     this.#nextTransferAtMs = nowMs + retryMs;
-    logger.warn({}, 'elected without a state: handing over to a replica that has one');
+    logger.warn({}, 'elected leader without usable state; transferring leadership');
     return true;
   }
 

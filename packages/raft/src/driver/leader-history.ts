@@ -85,7 +85,7 @@ export class LeaderHistory {
       cause: this.#cause,
       leaderlessMs: Math.round(nowMs - this.#aliveAtMs),
     };
-    logger.info(change, 'the group has a new leader');
+    logger.info(change, 'leader changed');
     if (this.changes.length === CHANGES_MAX) this.changes.shift();
     this.changes.push({ ...change, electedAtMs: Math.round(clock.wallMs()) });
     this.#term = term;

@@ -24,10 +24,7 @@ export class MemberWatch {
     if (!membersChanged && isSame && !roleChanged) return;
     const { transport, logger, onMembers } = this.#options;
     if (membersChanged && this.#members !== null)
-      logger.info(
-        { index: core.membership?.index ?? 0, members },
-        'the replicas of the group changed',
-      );
+      logger.info({ index: core.membership?.index ?? 0, members }, 'group membership changed');
     this.#members = members;
     this.#committed = membersCommitted;
     this.#recovery = recovery;

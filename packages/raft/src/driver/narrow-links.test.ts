@@ -11,7 +11,7 @@ async function narrowGroup(bytesPerMs: number): Promise<{ group: Group; leader: 
   return { group, leader: await group.startAndElect() };
 }
 
-/** Keeps `senders` proposals under way for a while; returns the bytes that were committed. */
+/** Keeps `senders` proposals in flight for a while; returns the bytes that were committed. */
 async function produce(
   group: Group,
   leader: Member,

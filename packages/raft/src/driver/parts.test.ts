@@ -114,7 +114,7 @@ describe('ProposalQueue', () => {
 });
 
 describe('WaitingEntries', () => {
-  it('answers the entry that was applied, and proves those behind a later term lost', () => {
+  it('settles the applied entry, and rejects entries of earlier terms as lost', () => {
     const waiting = new WaitingEntries();
     const [a, b, c, d] = [
       new TestProposal(),

@@ -25,7 +25,7 @@ class CuriousProposal extends TestProposal {
 }
 
 describe('RaftDriver: proposals', () => {
-  it('puts all proposals of one turn into one entry, and answers them with their own results', async () => {
+  it('puts all proposals of one turn into one entry, and settles each with its own results', async () => {
     const group = new Group(1);
     const { driver, machine } = await group.startAndElect();
     const proposals = [new TestProposal(10, 1), new TestProposal(30, 3), new TestProposal(20, 2)];
@@ -118,7 +118,7 @@ describe('RaftDriver: proposals', () => {
     expect(proposal.outcome).toBe('open');
   });
 
-  it('answers "lost" only when another entry is proven to be in the place', async () => {
+  it('rejects as "lost" only when another entry has replaced it', async () => {
     const group = new Group(3);
     const old = await group.startAndElect();
     const id = old.driver.status().id;
@@ -143,7 +143,7 @@ describe('RaftDriver: proposals', () => {
     expect(old.fatals).toEqual([]);
   });
 
-  it('answers "unknown" when the outcome stays open, and "no-quorum" to what it never sealed', async () => {
+  it('rejects as "unknown" when the outcome stays open, and as "no-quorum" what it never sealed', async () => {
     const group = new Group(3, { proposalTimeoutMs: 3000, maxUnsyncedEntries: 1 });
     const leader = await group.startAndElect();
     leader.log.disk.open = false;
@@ -165,7 +165,7 @@ describe('RaftDriver: proposals', () => {
     });
   });
 
-  it('tells who asked for it of an outcome that comes after "unknown", though nobody else waits', async () => {
+  it('reports a late commit after "unknown", even if no other proposal waits', async () => {
     const late: unknown[][] = [];
     const group = new Group(1, { proposalTimeoutMs: 3000 });
     const leader = await group.startAndElect();
@@ -202,7 +202,7 @@ describe('RaftDriver: proposals', () => {
     await group.pass(4000);
     const outcomes = proposals.map(({ outcome }) => outcome);
     expect(outcomes.filter((outcome) => outcome === 'unknown')).toHaveLength(1500);
-    // These were never in the log: whoever made them may try again.
+    // These were never in the log: their proposers may retry.
     expect(outcomes.slice(1500)).toEqual(new Array(100).fill('overloaded'));
     for (const { log } of followers) {
       log.disk.open = true;
@@ -407,7 +407,7 @@ describe('RaftDriver: roles, reads and time', () => {
     expect(await cut).toBe('HA_NOT_AVAILABLE');
   });
 
-  it('steps down after a stall before it answers anything', async () => {
+  it('steps down after a stall before it responds to anything', async () => {
     const group = new Group(3);
     const leader = await group.startAndElect();
     group.stall(5000);
@@ -533,7 +533,7 @@ describe('RaftDriver: roles, reads and time', () => {
   });
 });
 
-describe('RaftDriver: after a power cut', () => {
+describe('RaftDriver: after a power loss', () => {
   class TestMemory implements LogVerificationStore {
     logUnverified: boolean;
     fails = false;
@@ -581,7 +581,7 @@ describe('RaftDriver: after a power cut', () => {
     expect(byAll(group).reduce((sum, count) => sum + count)).toBe(1);
   });
 
-  it('stops when it cannot note that it takes part again', async () => {
+  it('stops when it cannot persist the end of its recovery', async () => {
     const logVerification = new TestMemory(true);
     logVerification.fails = true;
     const group = new Group(1, {}, undefined, [], [logVerification]);

@@ -239,7 +239,10 @@ export class RaftDriver {
   readIndex(): Promise<number> {
     if (!this.#running() || this.#role.role !== 'leader') {
       return Promise.reject(
-        new MqError('HA_NOT_AVAILABLE', 'this replica does not lead its group; ask the leader'),
+        new MqError(
+          'HA_NOT_AVAILABLE',
+          'this replica is not the leader; send the request to the leader',
+        ),
       );
     }
     const read = this.#reads.add();
@@ -256,7 +259,10 @@ export class RaftDriver {
   transferLeadership(target: NodeId | null): Promise<void> {
     if (!this.#running() || this.#role.role !== 'leader') {
       return Promise.reject(
-        new MqError('PRECONDITION_FAILED', 'this replica does not lead its group; ask the leader'),
+        new MqError(
+          'PRECONDITION_FAILED',
+          'this replica is not the leader; send the request to the leader',
+        ),
       );
     }
     const done = this.#transfer.begin();
@@ -351,6 +357,7 @@ export class RaftDriver {
       id,
       clock,
       logger,
+      // The label seeds the generator: changing it changes every recorded simulator seed.
       random: random.fork('installation'),
       parts,
       stateMissing: this.#applier.stateMissing,
@@ -394,7 +401,7 @@ export class RaftDriver {
     this.probe.stalls++;
     this.#history.stalled(nowMs);
     this.probe.stallMaxMs = Math.max(this.probe.stallMaxMs, gapMs);
-    this.#options.logger.warn({ gapMs: Math.round(gapMs) }, 'the event loop stood still');
+    this.#options.logger.warn({ gapMs: Math.round(gapMs) }, 'event loop blocked');
     this.#step({ kind: 'tick' }, nowMs);
   }
 
@@ -442,9 +449,10 @@ export class RaftDriver {
     if (index > appliedIndex || (!leads && index > this.#log.lastIndex)) return;
     throw new MqError(
       'LOG_CORRUPTED',
-      `the group writes entry ${index} anew, which this replica has applied already, through entry ${appliedIndex}: a majority lost ` +
-        'acknowledged entries. Remove the state directory of this replica: it is made again from the log, or from the state ' +
-        'of the leader.',
+      `entry ${index} is being overwritten, but this replica has already applied entries ` +
+        `through ${appliedIndex}: a majority lost acknowledged entries. Remove the state ` +
+        'directory of this replica to rebuild it from the log or from a snapshot of the ' +
+        'leader.',
     );
   }
 
@@ -612,7 +620,10 @@ export class RaftDriver {
     const sealedBeforeMs = nowMs - this.#config.proposalTimeoutMs;
     countRejected(this.probe, 'unknown', this.#waiting.expire(sealedBeforeMs));
     this.#reads.expire(nowMs);
-    this.#expireTransfer('the other replica did not take over in time', 'HA_NOT_AVAILABLE');
+    this.#expireTransfer(
+      'leadership transfer timed out: the target did not take over in time',
+      'HA_NOT_AVAILABLE',
+    );
   }
 
   #expireTransfer(message: string, code: 'HA_NOT_AVAILABLE' | 'PRECONDITION_FAILED'): void {

@@ -52,7 +52,7 @@ export class ReadRequests {
       return Promise.reject(
         new MqError(
           'TOO_MANY_REQUESTS',
-          `${this.#waiting} reads are waiting already; try again later`,
+          `${this.#waiting} reads are already waiting; try again later`,
         ),
       );
     }
@@ -78,7 +78,7 @@ export class ReadRequests {
       this.#fail(
         round,
         'HA_NOT_AVAILABLE',
-        'this replica does not lead its group (any more); ask the leader',
+        'this replica is not the leader; send the request to the leader',
       );
   }
 
@@ -103,7 +103,11 @@ export class ReadRequests {
   rejectAll(): void {
     this.startRound(0);
     for (const round of this.#rounds.values())
-      this.#fail(round, 'HA_NOT_AVAILABLE', 'this replica is stopping; ask the leader');
+      this.#fail(
+        round,
+        'HA_NOT_AVAILABLE',
+        'this replica is stopping; send the request to the leader',
+      );
   }
 
   #fail(round: Round, code: 'HA_NOT_AVAILABLE' | 'REQUEST_TIMEOUT', message: string): void {

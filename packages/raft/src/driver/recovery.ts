@@ -57,7 +57,7 @@ export class Recovery {
 
   #admitted(index: number): void {
     const { replicaState, logger, send, failed } = this.#options;
-    logger.info({ index }, 'a leader admitted this replica: it takes part again');
+    logger.info({ index }, 'recovery complete: replica admitted by the leader');
     if (replicaState === undefined) return;
     const held: Message[] = [];
     this.#held = held;
@@ -72,7 +72,7 @@ export class Recovery {
   #markLogVerified(): void {
     const { logVerification, logger, failed } = this.#options;
     if (logVerification?.logUnverified !== true) return;
-    logger.info({}, 'the log has again what this replica acknowledged: it takes part');
+    logger.info({}, 'recovery complete: log verified');
     logVerification.markLogVerified().catch(failed);
   }
 
@@ -80,8 +80,9 @@ export class Recovery {
     this.#options.probe.electionsByAll++;
     this.#options.logger.error(
       { lastIndex: core.lastIndex },
-      'too many replicas lost power, or had a disk error, before their last flush: the best log that is left leads, and ' +
-        'messages that were acknowledged in the moments before may be lost',
+      'possible data loss: too many replicas had a power loss or disk error before their ' +
+        'last flush. The most up-to-date remaining log was elected; recently acknowledged ' +
+        'messages may be lost',
     );
   }
 
@@ -93,7 +94,7 @@ export class Recovery {
     if (suppressed === null) return;
     logger.warn(
       { missing, suppressed },
-      'no leader, and this replica may have lost what it acknowledged: it waits for a leader, or for all replicas of its group',
+      'log unverified and no leader; waiting for a leader, or for all replicas of the group',
     );
   }
 }

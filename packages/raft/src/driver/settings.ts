@@ -13,97 +13,121 @@ export const raftDriverSettings = {
     default: 'SYNC_DOUBLE_WRITE',
     of: ['SYNC_DOUBLE_WRITE', 'ASYNC'],
     scope: 'cluster',
-    doc: 'What the acknowledgement of a send waits for: SYNC_DOUBLE_WRITE = a majority of the replicas; ASYNC = the leader alone, so that a leader that fails may take acknowledged messages with it.',
+    doc:
+      'When a send is acknowledged. SYNC_DOUBLE_WRITE: after a majority of replicas has ' +
+      'stored it. ASYNC: after the leader has stored it, so a leader failure can lose ' +
+      'acknowledged messages.',
   }),
   maxAsyncLagMs: ms({
     default: 1_000,
     min: 1,
     max: 10_000,
-    doc: 'With brokerRole ASYNC: sends wait while the majority is further behind than this. A leader that fails loses the messages of so long a time at most.',
+    doc:
+      'With brokerRole ASYNC, the maximum replication lag; sends wait while the majority ' +
+      'is further behind. A leader failure loses at most this much time of messages.',
   }),
   tickMs: ms({
     default: 20,
     min: 1,
     max: 100,
-    doc: 'How often proposals, reads and transfers that wait are looked at. Elections and heartbeats have timers of their own.',
+    doc:
+      'How often pending proposals, reads and leadership transfers are checked for ' +
+      'timeouts. Elections and heartbeats have their own timers.',
   }),
   maxUnsyncedEntries: count({
     default: 1,
     min: 1,
     max: UNSYNCED_ENTRIES_MAX,
-    doc: 'Own entries whose disk write may be under way when one is sealed that is not full. 1 makes a batch of what arrived during the last write.',
+    doc:
+      'Number of in-flight disk writes at which the leader stops sealing entries that are ' +
+      'not full. With 1, proposals that arrive during a write form the next batch (group ' +
+      'commit).',
   }),
   maxBatchBytes: bytes({
     default: 1024 * 1024,
     min: 4 * 1024,
     max: 32 * 1024 * 1024,
-    doc: 'Largest entry made of several proposals; a single larger proposal gets an entry of its own.',
+    doc:
+      'Maximum size of an entry that batches several proposals. A larger proposal gets its ' +
+      'own entry.',
   }),
   maxBatchRecords: count({
     default: 16_384,
     min: 1,
     max: 1_000_000,
-    doc: 'Most records in one entry made of several proposals.',
+    doc: 'Maximum records in an entry that batches several proposals.',
   }),
   maxQueuedProposalBytes: bytes({
     default: 64 * 1024 * 1024,
     min: 64 * 1024,
     max: 4 * 1024 ** 3,
-    doc: 'Proposals waiting to be sealed, in bytes; more are refused as overloaded.',
+    doc: 'Maximum bytes of queued proposals. Further proposals are rejected as overloaded.',
   }),
   maxQueuedProposals: count({
     default: 100_000,
     min: 1,
     max: 10_000_000,
-    doc: 'Proposals waiting to be sealed; more are refused as overloaded.',
+    doc: 'Maximum number of queued proposals. Further proposals are rejected as overloaded.',
   }),
   proposalTimeoutMs: ms({
     default: 10_000,
     min: 100,
     max: 600_000,
-    doc: 'Longest wait for an outcome. A sealed proposal is then answered "unknown", an unsealed one "overloaded".',
+    doc:
+      'Maximum wait for the outcome of a proposal. It then fails as "unknown" if it is in ' +
+      'the log, or as "overloaded" if it is still queued.',
   }),
   maxUncommittedProposalBytes: bytes({
     default: 64 * 1024 * 1024,
     min: 64 * 1024,
     max: 4 * 1024 ** 3,
-    doc: 'Log bytes not yet committed and applied; beyond it nothing more is sealed. Bounds the tail that a slow quorum leaves.',
+    doc:
+      'Maximum log bytes that are not yet committed and applied. At the limit, proposals ' +
+      'stay queued, which bounds the tail behind a slow quorum.',
   }),
   maxUncommittedEntries: count({
     default: 16_384,
     min: 16,
     max: 1_000_000,
-    doc: 'Log entries not yet committed and applied; beyond it nothing more is sealed, and proposals wait. A slow quorum could not commit them anyway.',
+    doc:
+      'Maximum log entries that are not yet committed and applied. At the limit, proposals ' +
+      'stay queued.',
   }),
   maxPendingWithoutQuorum: count({
     default: 1_000,
     min: 1,
     max: 10_000_000,
-    doc: 'Proposals that may wait while there is no contact to a majority; more are refused at once.',
+    doc:
+      'Maximum queued proposals while the leader has no contact with a majority. Further ' +
+      'proposals are rejected immediately.',
   }),
   applySliceBytes: bytes({
     default: 4 * 1024 * 1024,
     min: 4 * 1024,
     max: 256 * 1024 * 1024,
-    doc: 'Committed bytes applied in one turn of the event loop, so that a long replay does not starve heartbeats.',
+    doc:
+      'Maximum bytes applied in one event loop turn, so that a long replay does not starve ' +
+      'heartbeats.',
   }),
   applySliceMs: ms({
     default: 5,
     min: 1,
     max: 1_000,
-    doc: 'Longest time spent applying in one turn of the event loop.',
+    doc: 'Maximum time spent applying entries in one event loop turn.',
   }),
   maxReads: count({
     default: 100_000,
     min: 1,
     max: 10_000_000,
-    doc: 'Linearizable reads waiting for their index; more are refused.',
+    doc: 'Maximum linearizable reads waiting for their read index. Further reads are rejected.',
   }),
   stallMs: ms({
     default: 900,
     min: 50,
     max: 60_000,
-    doc: 'An event loop that stood still this long lets the core check its lease before anything else is handled. Not above the lease.',
+    doc:
+      'After the event loop was blocked for this long, the leader checks its lease before ' +
+      'handling anything else. Keep it at or below leaseMs.',
   }),
 } as const;
 

@@ -86,7 +86,7 @@ export class SnapshotReceiver {
     this.#transfer = transfer;
     this.#receivedBytes = 0;
     if (this.#noSpace === null) {
-      const message = 'the log cannot bring this replica up to date: it takes over the state';
+      const message = 'replica cannot catch up from the log; requesting a snapshot';
       logger.warn({ peer }, message);
     }
     this.#runInboxWork(transfer, () => inbox.begin(), 0);
@@ -101,7 +101,7 @@ export class SnapshotReceiver {
     transfer.outstanding = 0;
     switch (message.outcome) {
       case 'unknown':
-        return this.#abort('the other replica does not know the transfer any more');
+        return this.#abort('the sender has closed the transfer');
       case 'end':
         return this.#runInboxWork(transfer, () => inbox.finish(), null);
       case 'more':
@@ -172,7 +172,7 @@ export class SnapshotReceiver {
     this.#receivedBytes = 0;
     const { peer } = this.#transfer!;
     this.#transfer = null;
-    if (before === null) logger.error({ peer, reason }, 'no room for the state of another replica');
+    if (before === null) logger.error({ peer, reason }, 'no disk space for the snapshot');
   }
 
   #requestPiece(transfer: Transfer): void {
@@ -182,7 +182,7 @@ export class SnapshotReceiver {
 
   #sendRequest(transfer: Transfer): void {
     const { id: from, term, send, clock, retryMs } = this.#options;
-    assert(!transfer.busy, 'a block is asked for when there is room for it');
+    assert(!transfer.busy, 'a block is requested only while the inbox is idle');
     const { peer: to, number, block, pieceBytes: offset } = transfer;
     const what = { transfer: number, block, offset, sizeBytesMax: this.#pieceBytesMax };
     this.#cancelTimer();
@@ -190,7 +190,7 @@ export class SnapshotReceiver {
     this.#cancelTimer = clock.setTimer(retryMs, () => {
       transfer.outstanding++;
       if (transfer.outstanding < OUTSTANDING_MAX) this.#sendRequest(transfer);
-      else this.#abort('the other replica does not answer');
+      else this.#abort('the sender does not respond');
     });
   }
 
@@ -200,7 +200,7 @@ export class SnapshotReceiver {
     this.#transfer = null;
     this.#options.logger.warn(
       { peer, block, reason },
-      'the state was not received; it begins anew',
+      'snapshot transfer failed; it will be retried',
     );
   }
 
@@ -210,7 +210,10 @@ export class SnapshotReceiver {
     this.#transfer = null;
     this.#complete = true;
     this.#noSpace = null;
-    logger.info({ peer, bytes: this.#receivedBytes }, 'state received: this replica starts anew');
+    logger.info(
+      { peer, bytes: this.#receivedBytes },
+      'snapshot received; restarting the replica to install it',
+    );
     received();
   }
 }

@@ -71,7 +71,7 @@ export class WaitingEntries {
       head = this.#ring.peek()
     ) {
       if (head.term === entry.term) {
-        assert(head.index >= entry.index, 'no waiting entry is passed over');
+        assert(head.index >= entry.index, 'no waiting entry is skipped');
         if (head.index > entry.index) break;
         this.#ring.shift();
         assert(results !== null, 'results were collected for an entry someone waits for');
@@ -123,7 +123,7 @@ export class WaitingEntries {
       this.#expired.shift();
       // An entry of an earlier term is lost, so there is nothing to undo.
       if (!same) continue;
-      assert(head.index === entry.index, 'no expired entry is passed over');
+      assert(head.index === entry.index, 'no expired entry is skipped');
       assert(results !== null, 'results were collected for an entry someone waits for');
       for (const { proposal, from } of head.proposals) proposal.committedLate!(results, from);
       return;

@@ -51,14 +51,14 @@ describe('the last run', () => {
   ][] = [
     ['a clean stop', {}, 'clean', { bootId: 'boot-2' }, 'clean', false],
     ['a killed process', {}, 'kill', {}, 'same-boot', false],
-    ['a power cut', {}, 'kill', { bootId: 'boot-2' }, 'power-loss', true],
+    ['a power loss', {}, 'kill', { bootId: 'boot-2' }, 'power-loss', true],
     ['no boot id now', {}, 'kill', { bootId: null }, 'power-loss', true],
     ['no boot id then', { bootId: null }, 'kill', {}, 'power-loss', true],
     ['no boot id at all', { bootId: null }, 'kill', { bootId: null }, 'power-loss', true],
     ['a failed disk', {}, 'disk-failed', {}, 'disk-failed', true],
     ['a failed disk and a clean end', {}, 'clean after disk-failed', {}, 'disk-failed', true],
     [
-      'a power cut of a run that synced',
+      'a power loss of a run that synced',
       { unsynced: false },
       'kill',
       { bootId: 'boot-2' },
@@ -67,7 +67,7 @@ describe('the last run', () => {
     ],
     ['a failed disk of a run that synced', { unsynced: false }, 'disk-failed', {}, 'synced', false],
     [
-      'a power cut before a run that syncs',
+      'a power loss before a run that syncs',
       {},
       'kill',
       { bootId: 'boot-2', unsynced: false },
@@ -80,7 +80,7 @@ describe('the last run', () => {
     expect(await run(now, 'kill')).toEqual([lastRun, logUnverified]);
   });
 
-  it('is judged by what a run before had left in memory, whatever the next one did', async () => {
+  it('accounts for unflushed writes of an earlier run, whatever the next run did', async () => {
     await run({ isKnown: false }, 'kill');
     await run({ unsynced: false }, 'kill');
     expect(await run({ unsynced: false, bootId: 'boot-2' }, 'clean')).toEqual(['power-loss', true]);
@@ -113,7 +113,7 @@ describe('the last run', () => {
 });
 
 describe('what was forgotten', () => {
-  it('stays forgotten over clean stops, until the replica remembers', async () => {
+  it('stays unverified across clean stops, until the log is verified', async () => {
     await run({ isKnown: false }, 'kill');
     await run({ bootId: 'boot-2' }, 'clean');
     expect(await run({ bootId: 'boot-2' }, 'clean')).toEqual(['clean', true]);
@@ -138,7 +138,7 @@ describe('what was forgotten', () => {
     for (const name of ['boot-a', 'boot-b']) writeFileSync(join(directory, name), 'garbage');
     await expect(open()).rejects.toMatchObject({
       code: 'LOG_CORRUPTED',
-      message: expect.stringContaining('Remove both files and start again'),
+      message: expect.stringContaining('Remove both files and restart'),
     });
     for (const name of ['boot-a', 'boot-b']) rmSync(join(directory, name));
     expect(await run({}, 'kill')).toEqual(['unknown', true]);

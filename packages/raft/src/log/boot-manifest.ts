@@ -20,11 +20,11 @@ const FORMAT: TwoSlotFormat = {
   magic: 0x524d5142,
   formatVersion: 1,
   payloadSizeBytes: 72,
-  content: 'how the last run ended',
+  content: 'the boot manifest',
   missingAdvice: '',
   damagedAdvice:
-    'Remove both files and start again: this replica then takes it that acknowledged entries may be missing at the end of ' +
-    'its log, and gets them from its group.',
+    'Remove both files and restart. This replica then assumes that acknowledged entries ' +
+    'may be missing at the end of its log, and fetches them from its group.',
 };
 const CLEAN = 1;
 const UNSYNCED = 2;
@@ -149,7 +149,7 @@ export class BootManifest implements LogVerificationStore {
       // No fsync is needed: if the machine also reboots, the changed boot ID is evidence enough.
       mark(`${directory}/${MARKER_NAME}`, `${errorText(error)}\n`);
     } catch (cause) {
-      logger.warn({ error: errorText(cause) }, 'could not note that the disk failed');
+      logger.warn({ error: errorText(cause) }, 'could not record the disk failure');
     }
   }
 
@@ -185,17 +185,19 @@ export class BootManifest implements LogVerificationStore {
   #report(suspect: boolean): void {
     const { logger } = this.#options;
     const fields = { lastRun: this.#lastRun };
-    if (!suspect) return logger.info(fields, 'the log has what this replica acknowledged');
+    if (!suspect) return logger.info(fields, 'log contains all acknowledged entries');
     if (!this.#logUnverified) {
       return logger.error(
         fields,
-        'the end of the log may be missing, and is not looked for: trustLogAfterPowerLoss is set. Take it back now.',
+        'log verification skipped because trustLogAfterPowerLoss is set; the end of the log ' +
+          'may be missing. Remove the setting now.',
       );
     }
     logger.warn(
       fields,
-      'acknowledged entries may be missing at the end of the log: this replica takes part again when a leader has brought ' +
-        'it up to date; should too many replicas have lost power for a leader, when all replicas of the group are up',
+      'log unverified: acknowledged entries may be missing at the end of the log. This ' +
+        'replica recovers when a leader has caught it up or, if too many replicas lost power ' +
+        'to elect a leader, when all replicas of the group are up',
     );
   }
 

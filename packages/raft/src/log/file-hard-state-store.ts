@@ -31,11 +31,12 @@ const FORMAT: TwoSlotFormat = {
   payloadSizeBytes: 12,
   content: 'term and vote',
   missingAdvice:
-    'But this replica has voted before: starting with term 0 could elect two leaders. Restore the directory, or start ' +
-    'this replica with an empty data directory.',
+    'This replica has voted before, so starting with term 0 could elect two leaders. ' +
+    'Restore the directory, or start this replica with an empty data directory.',
   damagedAdvice:
-    'So the term and vote of this replica are not known, and starting with term 0 could elect two leaders. Restore the ' +
-    'directory, or start this replica with an empty data directory.',
+    'The term and vote of this replica are unknown, and starting with term 0 could elect ' +
+    'two leaders. Restore the directory, or start this replica with an empty data ' +
+    'directory.',
 };
 
 export interface FileHardStateStoreOptions {

@@ -36,13 +36,14 @@ export const FORMAT: TwoSlotFormat = {
   magic: 0x524d5150,
   formatVersion: 1,
   payloadSizeBytes: 2028,
-  content: 'what is known of the peers',
+  content: 'the peer registry',
   missingAdvice:
-    'But this replica has met its peers before: without this knowledge it could vote for one that lost its disk. ' +
-    'Restore the directory, or start this replica with an empty data directory.',
+    'This replica has registered peers before; without the peer registry it could vote ' +
+    'for a replica that lost its disk. Restore the directory, or start this replica with ' +
+    'an empty data directory.',
   damagedAdvice:
-    'Without this knowledge this replica could vote for one that lost its disk. Restore the directory, or start this ' +
-    'replica with an empty data directory.',
+    'Without the peer registry, this replica could vote for a replica that lost its ' +
+    'disk. Restore the directory, or start this replica with an empty data directory.',
 };
 const REPLICA_STATES = ['new', 'takes-part', 'recovering', 'dismissed'] as const;
 const KNOWS_US = 1;

@@ -56,7 +56,7 @@ async function meets(
   return met !== null;
 }
 
-/** What the answers of peers made of this replica; with `close`, all writes have ended. */
+/** The participation changes that peer responses caused; with `close`, all writes have ended. */
 async function told(
   peerRegistry: PeerRegistry,
   responses: readonly {
@@ -263,7 +263,7 @@ test('refuses missing and damaged files, and survives one that is damaged', asyn
   writeFileSync(join(root, 'raft', 'peers-b'), bytes);
   await expect(open({ mustExist: true })).rejects.toMatchObject({
     code: 'LOG_CORRUPTED',
-    message: expect.stringContaining('could vote for one that lost its disk'),
+    message: expect.stringContaining('could vote for a replica that lost its disk'),
   });
 });
 

@@ -203,7 +203,10 @@ export class PeerRegistry implements ReplicaStateStore {
     this.#replicaState = replicaState;
     if (replicaState === 'recovering') {
       const { logger } = this.#options;
-      logger.warn({ peer: id, known }, 'this replica takes no part until a leader admits it');
+      logger.warn(
+        { peer: id, known },
+        'replica is recovering and does not vote until a leader admits it',
+      );
     }
     // Starting recovery before the save is safe: after a restart, the peer responds the same way.
     if (before && !this.participates) notify(false);
@@ -266,14 +269,16 @@ export class PeerRegistry implements ReplicaStateStore {
     if (trustCopy) {
       logger.error(
         { directory },
-        'this data directory is a copy, and counts as if it were not: trustDataCopy is set. Take it back now.',
+        'data directory is a copy, but is trusted because trustDataCopy is set. Remove the ' +
+          'setting now.',
       );
     } else if (this.#replicaState === 'takes-part') {
       this.#replicaState = 'recovering';
       logger.warn(
         { directory },
-        'this data directory is a copy, and may lack what the replica has acknowledged since: it takes no part until a leader ' +
-          'admits it. Should all replicas of the group run on copies, start each of them once with trustDataCopy.',
+        'data directory is a copy and may lack acknowledged entries; this replica does not ' +
+          'vote until a leader admits it. If all replicas of the group run on copies, start ' +
+          'each of them once with trustDataCopy.',
       );
     }
   }
@@ -322,8 +327,9 @@ export class PeerRegistry implements ReplicaStateStore {
     if (record.replicaState === 'dismissed' && !(forgetPeers && this.isAlone)) {
       throw new MqError(
         'DATA_DIRECTORY_MISMATCH',
-        'this replica was removed from its group, or replaced, and its data directory can be deleted. To use the machine ' +
-          'again, start it with an empty one, a new nodeId and --join true, and run "raftmq raft add".',
+        'this replica was removed from its group, or replaced, and its data directory can be ' +
+          'deleted. To reuse the machine, start it with an empty data directory, a new nodeId ' +
+          'and --join true, then run "raftmq raft add".',
       );
     }
     const { founders } = this;
@@ -346,8 +352,9 @@ export class PeerRegistry implements ReplicaStateStore {
     const list = (ids: readonly NodeId[]): string => (ids.length === 0 ? 'none' : ids.join(', '));
     throw new MqError(
       'DATA_DIRECTORY_MISMATCH',
-      `the other replicas of this group are ${list(known)}, and the configuration names ${list(named)}. Correct peers, or ` +
-        'point dataDir to the right directory. Replicas come and go by "raftmq raft add" and "raftmq raft remove".',
+      `the other replicas of this group are ${list(known)}, and the configuration names ` +
+        `${list(named)}. Correct peers, or point dataDir to the right directory. To change ` +
+        'the membership, use "raftmq raft add" and "raftmq raft remove".',
     );
   }
 }

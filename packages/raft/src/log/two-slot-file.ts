@@ -110,7 +110,7 @@ export class TwoSlotFile {
     this.#sequence = newest.sequence;
     if (!slots.every((slot) => slot?.sequence === newest.sequence)) {
       const { content } = this.#format;
-      logger.warn({ directory, content }, 'one of two slots was behind or damaged; repaired');
+      logger.warn({ directory, content }, 'repaired an outdated or damaged slot file');
       await this.save(newest.payload);
     }
     return newest.payload;

@@ -68,7 +68,7 @@ export class Acceptor {
     let hello: Hello | null = null;
     this.#open.add(connection);
     const cancelTimer = this.#options.clock.setTimer(this.#options.helloTimeoutMs, () => {
-      if (hello === null) connection.fail(new MqError('BAD_REQUEST', 'no hello came in time'));
+      if (hello === null) connection.fail(new MqError('BAD_REQUEST', 'handshake timed out'));
     });
     connection.listen({
       frame: (kind, control, body) => {
@@ -108,7 +108,9 @@ export class Acceptor {
     refused ??= rosterRefusal?.reason ?? null;
     const live = this.#live.get(hello.from);
     if (refused === null && live !== undefined && live.session !== hello.session) {
-      refused = `another process with node id ${hello.from} is connected: stop one of them, or wait until its connection is given up`;
+      refused =
+        `another process with node id ${hello.from} is connected: stop one of them, or wait ` +
+        'until its connection times out';
     }
     const { incarnation, session } = self;
     const version = refused === null ? commonVersion(hello) : 0;
@@ -160,7 +162,7 @@ export class Acceptor {
     if (term() !== 0 && message.term > term() + termJumpMax) {
       throw new MqError(
         'BAD_REQUEST',
-        `term ${message.term} is absurd: this replica is in term ${term()}`,
+        `term ${message.term} is implausibly high: this replica is in term ${term()}`,
       );
     }
     const probe = probeOf(hello.from);
@@ -191,7 +193,7 @@ export class Acceptor {
       suppressed,
     };
     if (failure.code === 'FORBIDDEN')
-      this.#options.logger.info(fields, 'told a former replica to end');
+      this.#options.logger.info(fields, 'told a removed replica to shut down');
     else this.#options.logger.error(fields, 'refused a raft connection');
   }
 }

@@ -170,7 +170,7 @@ describe.each(messages.map((message, i) => [`${i} ${message.kind}`, message] as 
       expect(decode(bytes)).toEqual([message]);
     });
 
-    test('is passed over when a newer version added fields at its end', () => {
+    test('is accepted when a newer version added fields at its end', () => {
       const old = encodeHead(message);
       const grown = newFrame(old[2]!, old.length - 16 + 5, encode(message).length - old.length);
       old.copy(grown, 16, 16);
@@ -254,33 +254,43 @@ describe('refuses', () => {
     expect(refusal(withEntries([good[0]!, bent]))).toContain('entry 42 is damaged');
     expect(refusal(withEntries([Buffer.alloc(0)]))).toContain('entry 41 is damaged');
     expect(refusal(withEntries([good[0]!.subarray(0, 40)]))).toContain('entry 41 is damaged');
-    expect(refusal(withEntries([good[1]!]))).toContain('entry 42 where 41 belongs');
-    expect(refusal(withEntries([good[0]!, good[0]!]))).toContain('entry 41 where 42 belongs');
-    expect(refusal(withEntries(good, { term: 6 }))).toContain('term 7 between 6 and 6');
-    expect(refusal(withEntries(good, { prevTerm: 7 }))).toContain('term 6 between 7 and 7');
+    expect(refusal(withEntries([good[1]!]))).toContain('received entry 42, expected entry 41');
+    expect(refusal(withEntries([good[0]!, good[0]!]))).toContain(
+      'received entry 41, expected entry 42',
+    );
+    expect(refusal(withEntries(good, { term: 6 }))).toContain(
+      'term 7, expected a term between 6 and 6',
+    );
+    expect(refusal(withEntries(good, { prevTerm: 7 }))).toContain(
+      'term 6, expected a term between 7 and 7',
+    );
   });
 
   test('bytes behind the last entry, and fewer or far too many entries', () => {
-    expect(refusal(withEntries([Buffer.concat([good[0]!, Buffer.alloc(1)])]))).toContain('behind');
+    expect(refusal(withEntries([Buffer.concat([good[0]!, Buffer.alloc(1)])]))).toContain(
+      'trailing bytes',
+    );
     const count = (value: number) => (head: Buffer) => void head.writeUInt32BE(value, 72);
     const head = encodeHead(append);
     const [first, second] = good as [Buffer, Buffer];
     const counted = (value: number): Buffer =>
       Buffer.concat([resealed(head, count(value)), first, second]);
     expect(refusal(counted(2))).toBe('accepted');
-    expect(refusal(counted(1))).toContain('behind');
+    expect(refusal(counted(1))).toContain('trailing bytes');
     expect(refusal(counted(3))).toContain('entry 43 is damaged');
     expect(refusal(counted(65_537))).toContain('too many');
   });
 
-  test('parts that do not lie in an entry', () => {
+  test('parts outside the bounds of an entry', () => {
     const part = { offset: 0, entrySizeBytes: 1000, frame: Buffer.alloc(100) };
     const refusalOf = (changes: Partial<typeof part>): string =>
       refusal(encode({ ...append, kind: 'append-part', entries: [{ ...part, ...changes }] }));
     expect(refusalOf({ offset: 900 })).toBe('accepted');
-    expect(refusalOf({ offset: 901 })).toContain('does not lie in its entry');
-    expect(refusalOf({ frame: Buffer.alloc(0) })).toContain('does not lie in its entry');
-    expect(refusalOf({ entrySizeBytes: 64 * 1024 * 1024 + 1 })).toContain('a part of no entry');
+    expect(refusalOf({ offset: 901 })).toContain('outside the bounds of its entry');
+    expect(refusalOf({ frame: Buffer.alloc(0) })).toContain('outside the bounds of its entry');
+    expect(refusalOf({ entrySizeBytes: 64 * 1024 * 1024 + 1 })).toContain(
+      'invalid entry count or size',
+    );
   });
 
   test('numbers beyond 2^53, below 0, and times that are none', () => {

@@ -190,7 +190,7 @@ function writeAppendResponse(head: Buffer, message: AppendResponse, at: number):
   at = writeInt64(head, message.readRound, at);
   at = writeInt64(head, message.recovery, at);
   head[at++] = (message.success ? SUCCESS : 0) | (message.logUnverified ? LOG_UNVERIFIED : 0);
-  assert(message.sentBytes !== null, 'this version says what came');
+  assert(message.sentBytes !== null, 'this version always echoes sentBytes');
   writeInt64(head, message.sentBytes, at);
 }
 
@@ -257,9 +257,9 @@ function readAppendPart(reader: ControlReader, frame: Buffer): AppendPart {
   const entrySizeBytes = reader.uint32();
   const wallMs = readTime(reader);
   if (entryCount !== 1 || entrySizeBytes > ENTRY_SIZE_BYTES_MAX)
-    throw malformed('a part of no entry');
+    throw malformed('an entry part with an invalid entry count or size');
   if (frame.length === 0 || offset + frame.length > entrySizeBytes)
-    throw malformed('a part that does not lie in its entry');
+    throw malformed('an entry part outside the bounds of its entry');
   return { ...head, kind: 'append-part', wallMs, entries: [{ offset, entrySizeBytes, frame }] };
 }
 
@@ -321,17 +321,17 @@ function readEntries(
     const index = prevIndex + i;
     const entry = readValidEntry(body.subarray(at), index);
     if (entry.index !== index)
-      throw new MqError('BAD_REQUEST', `entry ${entry.index} where ${index} belongs`);
+      throw new MqError('BAD_REQUEST', `received entry ${entry.index}, expected entry ${index}`);
     if (entry.term < lastTerm || entry.term > term)
       throw new MqError(
         'BAD_REQUEST',
-        `entry ${index} has term ${entry.term} between ${lastTerm} and ${term}`,
+        `entry ${index} has term ${entry.term}, expected a term between ${lastTerm} and ${term}`,
       );
     lastTerm = entry.term;
     at += entry.frame.length;
     entries.push(entry);
   }
-  if (at !== body.length) throw malformed('there are bytes behind the last entry');
+  if (at !== body.length) throw malformed('trailing bytes after the last entry');
   return entries;
 }
 
@@ -423,11 +423,11 @@ function readStateBlock(reader: ControlReader, body: Buffer): StateBlock {
   const transfer = reader.number();
   const block = reader.uint32();
   const outcome = BLOCK_OUTCOMES[reader.byte()];
-  if (outcome === undefined) throw malformed('a block of state has an unknown outcome');
+  if (outcome === undefined) throw malformed('a snapshot block has an unknown outcome');
   const blockSizeBytes = reader.ended ? body.length : reader.uint32();
   const offset = reader.ended ? 0 : reader.uint32();
   const isPiece = offset + body.length <= blockSizeBytes && (body.length > 0 || offset === 0);
-  if (!isPiece) throw malformed('a piece that does not lie in its block');
+  if (!isPiece) throw malformed('a snapshot piece outside the bounds of its block');
   const place = { transfer, block, outcome, blockSizeBytes, offset };
   return { kind: 'state-block', from, to, term, ...place, body };
 }

@@ -200,7 +200,7 @@ export class Connection {
     this.#silentChecks = this.#heard ? 0 : this.#silentChecks + 1;
     this.#heard = false;
     if (this.#silentChecks >= SILENT_CHECKS_MAX) {
-      this.#end(new MqError('REQUEST_TIMEOUT', 'the peer gives no sign of life'));
+      this.#end(new MqError('REQUEST_TIMEOUT', 'keepalive timeout: the peer is silent'));
       this.#socket.destroy();
       return;
     }
@@ -222,5 +222,5 @@ function writeJoined(socket: Socket, buffers: readonly Buffer[]): void {
 
 /** Formats the reason for a closed connection, for logging. */
 export function closeReason(failure: Error | null): string {
-  return failure === null ? 'ended by the peer' : errorText(failure);
+  return failure === null ? 'closed by the peer' : errorText(failure);
 }

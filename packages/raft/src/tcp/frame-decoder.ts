@@ -85,7 +85,7 @@ export class FrameDecoder {
   /** @returns whether the head is complete already, having no control part */
   #readPrefix(): boolean {
     const head = this.#head;
-    if (head.readUInt16BE(0) !== FRAME_MAGIC) throw malformed('it starts with other bytes');
+    if (head.readUInt16BE(0) !== FRAME_MAGIC) throw malformed('wrong magic number');
     const controlSize = head.readUInt32BE(4);
     if (controlSize > CONTROL_SIZE_BYTES_MAX) throw malformed('its control part is too large');
     const bodySize = head.readUInt32BE(8);

@@ -126,7 +126,7 @@ export function encodeHello(self: Identity, to: NodeId, claim = NO_CLAIM, signat
 
 /** @throws MqError BAD_REQUEST if the frame is not a hello */
 export function decodeHello(kind: number, control: Buffer): Hello {
-  if (kind !== frameKind.hello) throw new MqError('BAD_REQUEST', 'the first frame is no hello');
+  if (kind !== frameKind.hello) throw new MqError('BAD_REQUEST', 'the first frame is not a hello');
   const reader = new ControlReader(control);
   const from = reader.uint32();
   const to = reader.uint32();
@@ -203,7 +203,8 @@ export function encodeResponse(response: HelloResponse): Buffer {
 
 /** @throws MqError BAD_REQUEST if the frame is not a handshake response */
 export function decodeResponse(kind: number, control: Buffer): HelloResponse {
-  if (kind !== frameKind.response) throw new MqError('BAD_REQUEST', 'the hello was not answered');
+  if (kind !== frameKind.response)
+    throw new MqError('BAD_REQUEST', 'expected a response to the hello');
   const reader = new ControlReader(control);
   const version = reader.uint16();
   const flags = reader.byte();
@@ -247,7 +248,7 @@ function readClaim(reader: ControlReader): Claim {
   const address = reader.text();
   // This node may dial the address later.
   if (address !== '' && tryParseHostPort(address) === null)
-    throw new MqError('BAD_REQUEST', 'the address of the caller is no host:port');
+    throw new MqError('BAD_REQUEST', 'the address of the peer is not host:port');
   return { address, lastTerm, lastIndex, hasMembershipEntry };
 }
 

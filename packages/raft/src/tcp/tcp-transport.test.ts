@@ -99,7 +99,7 @@ async function startPair(
   options: Partial<TcpTransportOptions> = {},
 ): Promise<{ a: Node; b: Node; addresses: Map<NodeId, string>[] }> {
   const addresses = [new Map<NodeId, string>(), new Map<NodeId, string>()];
-  // Node 0 dials nothing until it learns the address: a port of its own choice would be somebody else's.
+  // Node 0 dials nothing until it learns the address: a guessed port could belong to another process.
   const b = await startNode(1, addresses[1]!.set(0, '127.0.0.1:1'), options);
   const a = await startNode(0, addresses[0]!.set(1, address(b)), options);
   addresses[1]!.set(0, address(a));
@@ -199,7 +199,7 @@ describe('two replicas', () => {
     expect(a.transport.isConnected(1)).toBe(true);
   });
 
-  test('give up a peer that is silent, and nobody else', async () => {
+  test('drop a silent peer, and no other', async () => {
     const limits = { keepaliveMs: 200 };
     const live = await startNode(2, new Map([[0, '127.0.0.1:1']]), { limits });
     const peers = new Map([
@@ -339,7 +339,7 @@ describe('a connection is closed at', () => {
       encodeHead(vote(2, 0, 1)),
       /from 2 to 0 on the connection of node 1/,
     ],
-    ['an absurd term', encodeHead(vote(1, 0, 2 ** 20 + 2)), /term 1048578 is absurd/],
+    ['an absurd term', encodeHead(vote(1, 0, 2 ** 20 + 2)), /term 1048578 is implausibly high/],
     ['a message of a newer version', sealFrame(newFrame(77, 8, 0)), /VERSION_UNSUPPORTED: .*newer/],
     ['a damaged entry', bent(), /entry 1 is damaged/],
     ['a frame over the limit', newFrame(18, 60, 2_000_000), /2000000 bytes is over the limit/],
@@ -371,8 +371,8 @@ describe('a connection is closed at', () => {
     early.connection.send(encodeHead(vote(1, 0, 1)), []);
     const silent = unknownPeer(await alone({ limits: { helloTimeoutMs: 50 } }));
     await waitFor(() => early.end() !== undefined && silent.end() !== undefined, 'both closed');
-    expect(early.end()?.message).toContain('no hello');
-    expect(silent.end()?.message).toContain('in time');
+    expect(early.end()?.message).toContain('not a hello');
+    expect(silent.end()?.message).toContain('handshake timed out');
     expect(node.received).toEqual([]);
   });
 });
@@ -407,7 +407,7 @@ describe('who is known as what (R22):', () => {
   const hello = async (node: Node, peerEpoch: Partial<Identity>): Promise<HelloResponse> => {
     const { connection, responses, end } = unknownPeer(node);
     connection.send(encodeHello({ ...peer, ...peerEpoch }, 0), []);
-    await waitFor(() => responses.length === 1, 'answered');
+    await waitFor(() => responses.length === 1, 'the response');
     connection.close();
     await waitFor(() => end() !== undefined, 'gone');
     return responses[0]!;
@@ -422,13 +422,13 @@ describe('who is known as what (R22):', () => {
     expect(await hello(node, { session: 's3', starts: 9 })).toMatchObject({ known: false });
   });
 
-  test('an admission told over a standing connection counts for the next hello', async () => {
+  test('an admission announced over an open connection counts for the next hello', async () => {
     const node = await alone();
     await hello(node, {});
     const { connection, responses } = unknownPeer(node);
     const other = { ...peer, incarnation: 'disk-new', session: 's2' };
     connection.send(encodeHello(other, 0), []);
-    await waitFor(() => responses.length === 1, 'answered');
+    await waitFor(() => responses.length === 1, 'the response');
     expect(responses[0]!.known).toBe(false);
     connection.send(encodeReplicaState(12), []);
     connection.send(encodeHead(vote(1, 0, 1)), []);

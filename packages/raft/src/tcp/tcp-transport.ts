@@ -228,7 +228,10 @@ export class TcpTransport implements Transport {
         // Later errors are failed accepts, such as from a lack of file descriptors; the peer
         // redials.
         this.#server.on('error', (error) =>
-          this.#options.logger.warn({ reason: errorText(error) }, 'a raft connection was lost'),
+          this.#options.logger.warn(
+            { reason: errorText(error) },
+            'failed to accept a raft connection',
+          ),
         );
         resolve();
       });
@@ -313,7 +316,10 @@ export class TcpTransport implements Transport {
     const registered = peerRegistry.registerPeer(hello.from, peerEpochOf(hello));
     if (registered === null) {
       const { from, incarnation, starts } = hello;
-      logger.warn({ peer: from, incarnation, starts }, 'a peer came back without what it had');
+      logger.warn(
+        { peer: from, incarnation, starts },
+        'peer reconnected with an empty or outdated data directory',
+      );
     }
     await registered;
     return { known: registered !== null, hasLog: hasLog(hello.incarnation) };

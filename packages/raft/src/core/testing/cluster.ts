@@ -76,7 +76,7 @@ export class Cluster {
     for (const [id, setup] of setups) this.start(id, setup.appliedIndex ?? 0);
   }
 
-  /** A new replica, which is no member until somebody adds it. */
+  /** A new replica, which is not a member until a leader adds it. */
   join(id: NodeId): void {
     assert(!this.nodes.has(id), 'ids do not come again');
     this.#prepare(id, { terms: [] });
@@ -137,12 +137,12 @@ export class Cluster {
     node.core = null;
     node.work = [];
     this.dropMessages((message) => message.from === id || message.to === id);
-    // Alone, it led before its term was on disk. Nobody saw that, so it may use the same term once more.
+    // Alone, it led before its term was on disk. No other node saw that, so it may use the same term once more.
     if (this.nodes.size === 1) this.history.forgetUncommitted();
   }
 
   /**
-   * A node takes over the state of `from` and starts anew (R14): its log is replaced by one that begins where the other's
+   * A node installs a snapshot from `from` and restarts (R14): its log is replaced by one that begins where the other's
    * begins, unless it goes on there, or begins later.
    */
   install(id: NodeId, from: NodeId): void {
@@ -278,7 +278,7 @@ export class Cluster {
     this.history.stepped(core, node.log, this.#disks());
     if (effects.needsInstall && !node.outrun) {
       node.outrun = true;
-      this.trace(`n${id}: needs an installation`, 'event');
+      this.trace(`n${id}: needs a snapshot`, 'event');
     }
     if (effects.admittedAt !== null) {
       node.disk.participates = true;

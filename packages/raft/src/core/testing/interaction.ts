@@ -23,9 +23,9 @@ import { Cluster, describeEntries, type NodeSetup } from './cluster.js';
  *   read 1 id=7               transfer 1 [to=2]           compact 1 through=5
  *   lost 1 peer=2             connected 1 peer=2
  *   crash 1                   restart 1
- *   install 3 from=1          a node starts anew with the state of another one
+ *   install 3 from=1          a node restarts with a snapshot of another node
  *   wipe 1                    of a node that is down: restarts with an empty disk, recovering
- *   power-loss 1 through=5     of a node that is down: restarts without the entries behind 5, log-unverified
+ *   power-loss 1 through=5    restarts a stopped node without the entries after 5, log unverified
  *   join 4                    a new node, which is no member yet
  *   add 1 id=4                remove 1 id=4               replace 1 id=3         asked of a leader
  *   isolate 1                 cut 1>2 2>1                 heal

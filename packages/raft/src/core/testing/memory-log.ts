@@ -75,7 +75,7 @@ export class MemoryLog implements LogSource {
     if (first === undefined) return;
     assert(first.index <= this.lastIndex + 1, 'entries leave no gap');
     this.#entries.length = first.index - this.firstIndex;
-    assert(first.position === this.endPosition, 'entries lie back to back');
+    assert(first.position === this.endPosition, 'entries are contiguous');
     this.#entries.push(...entries);
   }
 

@@ -223,7 +223,7 @@ export class Group {
     saved: HardState = { term: 0, votedFor: null },
     /** Last index that the state of each member has seen; the others begin at 0. */
     applied: readonly number[] = [],
-    /** What each member knows of power cuts; the others never had any. */
+    /** The log verification store of each member; members without one never lost power. */
     logVerifications: readonly LogVerificationStore[] = [],
     /** What the wall clock of each member is ahead of the right time at its start. */
     wallErrorsMs: readonly number[] = [],
@@ -294,7 +294,7 @@ export class Group {
     this.#receivers.get(id)!.peerLost(peer);
   }
 
-  /** Moves the clock without running anything: the process stood still. */
+  /** Moves the clock without running anything: the process was paused. */
   stall(lengthMs: number): void {
     this.#nowMs += lengthMs;
   }
