@@ -1,14 +1,14 @@
-# What wants a person; docs/operating.md says more about each. Tried by alerts.test.yml.
+# Conditions that need an operator. docs/operating.md explains each; alerts.test.yml tests them.
 groups:
   - name: raftmq
     rules:
-      - alert: RaftmqTakesNoMessages
+      - alert: RaftmqGroupNotWritable
         expr: sum by (broker_group) (raftmq_raft_writable) == 0
         for: 30s
         labels: { severity: critical }
         annotations:
-          summary: Broker group {{ $labels.broker_group }} takes no messages
-          description: No majority of its replicas is there. `raftmq raft status` names those that are missing; start them again.
+          summary: Broker group {{ $labels.broker_group }} does not accept messages
+          description: The group has no quorum. Run `raftmq raft status` to find the replicas that are down, and restart them.
       - alert: RaftmqNotReady
         expr: raftmq_ready == 0 or up{job=~"raftmq.*"} == 0
         for: 3m
@@ -28,7 +28,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.instance }} refuses sends for lack of memory'
-          description: Clients send more at once than it has room for. Let them send slower, or give it more memory.
+          description: Producers have more data in flight than the broker can hold. Reduce the send rate, or give the broker more memory.
       - alert: RaftmqOldFilesHeld
         expr: raftmq_store_log_held == 1
         for: 6h
@@ -42,12 +42,12 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: A replica falls further behind its leader {{ $labels.instance }}
-          description: It is too slow, or away.
+          description: The replica is down or too slow.
       - alert: RaftmqDeadLetters
         expr: sum by (broker_group) (increase(raftmq_delivery_dead_letters_total[10m])) > 0
         labels: { severity: warning }
         annotations:
-          summary: Messages were given up in broker group {{ $labels.broker_group }}
+          summary: Messages moved to a dead-letter queue in broker group {{ $labels.broker_group }}
           description: '`raftmq dlq list GROUP` shows them and says why; `raftmq dlq resend` sends them again.'
       - alert: RaftmqMetadataPending
         expr: raftmq_metadata_pending > 0
@@ -56,24 +56,24 @@ groups:
         annotations:
           summary: A change of topics or consumer groups cannot take effect at {{ $labels.instance }}
           description: Its log says why.
-      - alert: RaftmqCertificateEnds
+      - alert: RaftmqCertificateExpiring
         expr: raftmq_tls_certificate_expiry_seconds > 0 and raftmq_tls_certificate_expiry_seconds - time() < 7 * 86400
         labels: { severity: warning }
         annotations:
-          summary: The certificate of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}
+          summary: The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}
           description: Write the new one into the same files; it is read within 10 s.
       - alert: RaftmqTransactionsParked
         expr: sum by (broker_group) (raftmq_transaction_parked) > 0
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: No producer decides about {{ $value }} transactions of broker group {{ $labels.broker_group }}
+          summary: No producer has resolved {{ $value }} transactions of broker group {{ $labels.broker_group }}
           description: '`raftmq transaction list --state parked` shows them.'
       - alert: RaftmqUnexpectedErrors
         expr: increase(raftmq_rpc_unexpected_errors_total[10m]) > 0
         labels: { severity: warning }
         annotations:
-          summary: A fault of RaftMQ at {{ $labels.instance }}
+          summary: Internal error at {{ $labels.instance }}
           description: Its log has the cause; please report it.
       - alert: RaftmqClockWrong
         expr: abs(raftmq_clock_difference_ms) > 60000
@@ -86,5 +86,5 @@ groups:
         expr: increase(raftmq_raft_elections_by_all_total[1h]) > 0
         labels: { severity: critical }
         annotations:
-          summary: Broker group {{ $labels.broker_group }} went on after a power cut of a majority
-          description: Acknowledged messages of the last moment may be missing; docs/durability.md says which.
+          summary: Broker group {{ $labels.broker_group }} elected a leader after a majority lost power
+          description: Acknowledged messages from just before the power loss may be missing; docs/durability.md says which.

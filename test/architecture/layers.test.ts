@@ -3,8 +3,8 @@ import { dirname } from 'node:path';
 import { isTest, packageNames, sources } from './sources.js';
 
 /**
- * The rooms of each package, lowest first: a file imports from its own room and from those before it, types included. `.`
- * are the files that lie beside the rooms.
+ * The layers of each package, lowest first. A file may import from its own layer and from those
+ * before it; type imports count. `.` stands for the files directly in `src/`.
  */
 const LAYERS: Readonly<Record<string, readonly string[]>> = {
   base: ['.', 'config', 'disk', 'observability'],
@@ -41,12 +41,12 @@ const LAYERS: Readonly<Record<string, readonly string[]>> = {
     '.',
   ],
 };
-/** What other packages, the command and tests load; these see every room. */
+/** Entry points and test fixtures, which may import from every layer. */
 const ENTRIES = /^(index|internal|main)\.ts$|(^|\/)testing\//;
 
 type Edge = readonly [from: string, to: string];
 
-/** What is left when everything is taken away, again and again, that nobody imports or that imports nothing. */
+/** The edges that remain after repeatedly removing files without importers or without imports. */
 function cycles(edges: readonly Edge[]): string[] {
   const importing = new Set(edges.map(([from]) => from));
   const imported = new Set(edges.map(([, to]) => to));
@@ -66,7 +66,7 @@ describe.each([...packageNames, 'chaos'])('inside %s', (name) => {
       .map(({ target }): Edge => [inside(path), inside(target!)]),
   );
 
-  test('rooms import only from rooms below', () => {
+  test('layers import only from lower layers', () => {
     const layers = LAYERS[name]!;
     const layerOf = (file: string): string => (file.includes('/') ? file.split('/')[0]! : '.');
     expect([...new Set(files.map(({ path }) => layerOf(inside(path))))].sort()).toEqual(
@@ -77,13 +77,13 @@ describe.each([...packageNames, 'chaos'])('inside %s', (name) => {
     expect(edges.filter(([from, to]) => level(to) > level(from))).toEqual([]);
   });
 
-  test('no files and no folders import each other in a circle', () => {
+  test('no files and no folders import each other in a cycle', () => {
     expect(cycles(edges)).toEqual([]);
     expect(cycles(edges.map(([from, to]) => [dirname(from), dirname(to)]))).toEqual([]);
   });
 });
 
-test('circles are found', () => {
+test('cycles are found', () => {
   const edges: Edge[] = [
     ['a', 'b'],
     ['b', 'c'],
