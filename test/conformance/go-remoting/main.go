@@ -10,6 +10,7 @@ import (
 	"time"
 
 	rocketmq "github.com/apache/rocketmq-client-go/v2"
+	"github.com/apache/rocketmq-client-go/v2/admin"
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 	"github.com/apache/rocketmq-client-go/v2/producer"
@@ -45,22 +46,23 @@ func main() {
 	rlog.SetLogLevel("error")
 	ctx := context.Background()
 	namesrv := primitive.NamesrvAddr(strings.Split(os.Getenv("NAMESRV_ADDR"), ";"))
+	timeout := producer.WithSendMsgTimeout(time.Minute)
 	wanted := map[string]bool{}
 	message := func(body string) *primitive.Message {
 		wanted[body] = true
 		return primitive.NewMessage(topic, []byte(body))
 	}
 
-	sender := must(rocketmq.NewProducer(producer.WithNameServer(namesrv), producer.WithGroupName("plain"), producer.WithInstanceName("plain")))
+	sender := must(rocketmq.NewProducer(producer.WithNameServer(namesrv), timeout, producer.WithGroupName("plain"), producer.WithInstanceName("plain")))
 	must(0, sender.Start())
 	for i := 0; i < 100; i++ {
 		must(sender.SendSync(ctx, message(fmt.Sprint(i))))
 	}
 	must(sender.SendSync(ctx, message("batch"), message("fails once")))
-	must(sender.SendSync(ctx, message(strings.Repeat("packed", 5000))))
+	must(sender.SendSync(ctx, message(strings.Repeat("compressed", 5000))))
 	must(sender.SendSync(ctx, message("delayed").WithDelayTimeLevel(1)))
 
-	dealer := must(rocketmq.NewTransactionProducer(decider{}, producer.WithNameServer(namesrv), producer.WithGroupName("deals"), producer.WithInstanceName("deals")))
+	dealer := must(rocketmq.NewTransactionProducer(decider{}, producer.WithNameServer(namesrv), timeout, producer.WithGroupName("deals"), producer.WithInstanceName("deals")))
 	must(0, dealer.Start())
 	for _, body := range []string{"committed", "rolled back", "asked about"} {
 		must(dealer.SendMessageInTransaction(ctx, message(body)))
@@ -68,7 +70,16 @@ func main() {
 	delete(wanted, "rolled back")
 
 	// This client does not start a consumer before the new topic has a route.
-	time.Sleep(3 * time.Second)
+	routes := must(admin.NewAdmin(admin.WithResolver(primitive.NewPassthroughResolver(namesrv))))
+	for deadline := time.Now().Add(2 * time.Minute); ; time.Sleep(100 * time.Millisecond) {
+		_, err := routes.FetchPublishMessageQueues(ctx, topic)
+		if err == nil {
+			break
+		}
+		if time.Now().After(deadline) {
+			panic(err)
+		}
+	}
 	bodies := make(chan string)
 	reader := must(rocketmq.NewPushConsumer(consumer.WithNameServer(namesrv), consumer.WithGroupName("readers")))
 	must(0, reader.Subscribe(topic, consumer.MessageSelector{}, func(_ context.Context, got ...*primitive.MessageExt) (consumer.ConsumeResult, error) {

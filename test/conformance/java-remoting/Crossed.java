@@ -21,13 +21,12 @@ public class Crossed {
         return decide(message);
       }
     });
-    producer.setSendMsgTimeout(30_000);
-    producer.start();
+    Run.withLongTimeouts(producer).start();
     for (Scanner input = new Scanner(System.in); input.hasNextLine(); ) {
       String[] words = input.nextLine().split(" ");
       new Thread(() -> {
         try {
-          System.out.println("RESPONSE " + words[0] + " " + obey(words));
+          System.out.println("RESPONSE " + words[0] + " " + execute(words));
         } catch (Throwable failure) {
           System.out.println("RESPONSE " + words[0] + " FAILED " + failure + " " + failure.getCause());
         }
@@ -43,7 +42,7 @@ public class Crossed {
   /**
    * The words are a request id, a verb, the name of the topic and group, and the verb's arguments.
    */
-  static String obey(String[] words) throws Exception {
+  static String execute(String[] words) throws Exception {
     String name = words[2];
     if (words[1].equals("send")) return send(name, words[3], Integer.parseInt(words[4]), Integer.parseInt(words[5]));
     if (words[1].equals("join")) Run.until("a start", () -> join(name, words[3].equals("ordered"), Integer.parseInt(words[4])));
@@ -64,17 +63,17 @@ public class Crossed {
     return id[0];
   }
 
-  /** A start fails when a NameServer takes more than 3 s. */
+  /** A start fails if a NameServer times out. */
   static boolean join(String name, boolean isOrdered, int failsFrom) throws Exception {
-    DefaultMQPushConsumer consumer = new DefaultMQPushConsumer(name);
+    DefaultMQPushConsumer consumer = Run.withLongTimeouts(new DefaultMQPushConsumer(name));
     consumer.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
     consumer.setAwaitTerminationMillisWhenShutdown(10_000);
     consumer.subscribe(name, "*");
     if (isOrdered) {
-      consumer.registerMessageListener((MessageListenerOrderly) (messages, context) -> tell(messages.get(0), failsFrom)
+      consumer.registerMessageListener((MessageListenerOrderly) (messages, context) -> record(messages.get(0), failsFrom)
           ? ConsumeOrderlyStatus.SUCCESS : ConsumeOrderlyStatus.SUSPEND_CURRENT_QUEUE_A_MOMENT);
     } else {
-      consumer.registerMessageListener((MessageListenerConcurrently) (messages, context) -> tell(messages.get(0), failsFrom)
+      consumer.registerMessageListener((MessageListenerConcurrently) (messages, context) -> record(messages.get(0), failsFrom)
           ? ConsumeConcurrentlyStatus.CONSUME_SUCCESS : ConsumeConcurrentlyStatus.RECONSUME_LATER);
     }
     try {
@@ -88,7 +87,7 @@ public class Crossed {
   }
 
   /** Returns whether it is consumed. */
-  static boolean tell(MessageExt one, int failsFrom) {
+  static boolean record(MessageExt one, int failsFrom) {
     int n = Run.number(one);
     boolean ok = n < failsFrom || n % 10 != 3 || one.getReconsumeTimes() > 0;
     String text = String.join("|", one.getTags(), one.getKeys(), one.getUserProperty("own"), new String(one.getBody(), StandardCharsets.UTF_8));

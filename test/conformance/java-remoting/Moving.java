@@ -89,7 +89,7 @@ public class Moving {
   static TransactionMQProducer producer(String namesrv) throws Exception {
     TransactionMQProducer producer = new TransactionMQProducer("senders");
     producer.setNamesrvAddr(namesrv);
-    producer.setSendMsgTimeout(30_000);
+    Run.withLongTimeouts(producer);
     producer.setTransactionListener(new TransactionListener() {
       int checks;
 

@@ -2,6 +2,7 @@ import java.util.*;
 import java.util.concurrent.*;
 import java.util.concurrent.atomic.*;
 import java.util.function.*;
+import org.apache.rocketmq.client.ClientConfig;
 import org.apache.rocketmq.client.consumer.*;
 import org.apache.rocketmq.client.consumer.listener.*;
 import org.apache.rocketmq.client.producer.*;
@@ -10,7 +11,8 @@ import org.apache.rocketmq.common.message.*;
 
 /**
  * One running scenario. All scenarios run at once and wait for each other halfway. The program then
- * prints "HALF", and continues after a line of input. Clients use their default settings.
+ * prints "HALF", and continues after a line of input. Clients use their default settings,
+ * except for timeouts.
  */
 public class Run {
   interface Scenario {
@@ -33,7 +35,14 @@ public class Run {
 
   Run(String name) {
     this.name = name;
-    producer = new DefaultMQProducer(name);
+    producer = withLongTimeouts(new DefaultMQProducer(name));
+  }
+
+  /** The default timeouts of 3 s expire on a busy machine when dozens of clients start at once. */
+  static <T extends ClientConfig> T withLongTimeouts(T client) {
+    client.setMqClientApiTimeout(30_000);
+    if (client instanceof DefaultMQProducer) ((DefaultMQProducer) client).setSendMsgTimeout(30_000);
+    return client;
   }
 
   static void all(Map<String, Scenario> scenarios) throws Exception {
@@ -72,7 +81,7 @@ public class Run {
    * subscription matches its tag.
    */
   void start(DefaultMQProducer sender) throws Exception {
-    sender.start();
+    withLongTimeouts(sender).start();
     until("a first send", () -> sender.send(new Message(name, "first", new byte[1])) != null);
   }
 
@@ -108,7 +117,7 @@ public class Run {
   }
 
   DefaultMQPushConsumer consumer() throws Exception {
-    DefaultMQPushConsumer consumer = new DefaultMQPushConsumer(name);
+    DefaultMQPushConsumer consumer = withLongTimeouts(new DefaultMQPushConsumer(name));
     consumer.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
     consumer.subscribe(name, "A || B");
     return consumer;

@@ -64,7 +64,7 @@ public class Tools {
     expect("sendMessage -p hello -b broker-a -i 1" + t, "broker-a +1 +SEND_OK");
 
     Run run = new Run(name);
-    DefaultMQProducer producer = new DefaultMQProducer(name, true, null);
+    DefaultMQProducer producer = Run.withLongTimeouts(new DefaultMQProducer(name, true, null));
     producer.start();
     SendResult sent = producer.send(run.message(7), (queues, message, key) -> queues.get(0), 0, 30_000);
     DefaultMQPushConsumer consumer = run.consumer();

@@ -160,7 +160,7 @@ public class Version4 {
 
   @SuppressWarnings("deprecation")
   static MessageExt firstDeadLetter(Run run) throws Exception {
-    DefaultMQPullConsumer reader = new DefaultMQPullConsumer(run.name + "-reader");
+    DefaultMQPullConsumer reader = Run.withLongTimeouts(new DefaultMQPullConsumer(run.name + "-reader"));
     reader.start();
     List<MessageExt> letters = new ArrayList<>();
     Run.until("a dead letter", () -> {
@@ -208,7 +208,7 @@ public class Version4 {
   }
 
   static void litePull(Run run) throws Exception {
-    DefaultLitePullConsumer consumer = new DefaultLitePullConsumer(run.name);
+    DefaultLitePullConsumer consumer = Run.withLongTimeouts(new DefaultLitePullConsumer(run.name));
     consumer.subscribe(run.name, "A");
     consumer.start();
     new Thread(() -> { while (true) run.got.addAll(consumer.poll(100)); }).start();
@@ -220,7 +220,7 @@ public class Version4 {
   }
 
   static void assign(Run run) throws Exception {
-    DefaultLitePullConsumer consumer = new DefaultLitePullConsumer(run.name);
+    DefaultLitePullConsumer consumer = Run.withLongTimeouts(new DefaultLitePullConsumer(run.name));
     consumer.start();
     MessageQueue queue = run.producer.fetchPublishMessageQueues(run.name).get(1);
     consumer.assign(List.of(queue));
@@ -237,7 +237,7 @@ public class Version4 {
     run.consume();
     run.steps(n -> run.producer.send(run.message(n)));
     run.expect(n -> true);
-    DefaultMQAdminExt admin = new DefaultMQAdminExt(30_000);
+    DefaultMQAdminExt admin = Run.withLongTimeouts(new DefaultMQAdminExt(30_000));
     admin.setAdminExtGroup(run.name + "-admin");
     admin.start();
     run.got.clear();
@@ -249,7 +249,7 @@ public class Version4 {
   static void trace(Run run) throws Exception {
     DefaultMQProducer producer = new DefaultMQProducer(run.name + "-traced", true, null);
     run.start(producer);
-    DefaultMQPushConsumer consumer = new DefaultMQPushConsumer(run.name, true, null);
+    DefaultMQPushConsumer consumer = Run.withLongTimeouts(new DefaultMQPushConsumer(run.name, true, null));
     consumer.subscribe(run.name, "A");
     run.consume(consumer, one -> true);
     run.steps(n -> producer.send(run.message(n)));
@@ -265,7 +265,7 @@ public class Version4 {
   }
 
   static void requestReply(Run run) throws Exception {
-    DefaultMQProducer replier = new DefaultMQProducer(run.name + "-replier");
+    DefaultMQProducer replier = Run.withLongTimeouts(new DefaultMQProducer(run.name + "-replier"));
     replier.start();
     run.consume(run.consumer(), one -> {
       try {

@@ -66,7 +66,11 @@ export type Java = (namesrv: string, ...args: string[]) => Running;
 function javaWith(classPath: string, name: string): Java {
   const work = join(CHECKOUT, '.build', name);
   mkdirSync(work, { recursive: true });
-  const options = ['-Xmx512m', ...QUICK_JVM, `-Duser.home=${work}`, `-Drocketmq.home.dir=${work}`];
+  const options = [
+    ...['-Xmx512m', ...QUICK_JVM, `-Duser.home=${work}`, `-Drocketmq.home.dir=${work}`],
+    // The default of 3 s includes the time that a busy JVM needs to load Netty.
+    '-Dcom.rocketmq.remoting.client.connect.timeout=30000',
+  ];
   return (namesrv, ...args) => launch('java', [...options, '-cp', classPath, ...args], namesrv);
 }
 
