@@ -15,7 +15,7 @@ import { describeWith } from '../with-tools.js';
     const shim = buildShim(directory);
     afterAll(() => rmSync(directory, { recursive: true }));
 
-    /** What is left of the file `fd` after these programs, each a process. */
+    /** Runs each program as a process, simulates a power loss, and returns the file's content. */
     function left(programs: readonly string[], tear: Prng | null = null): string {
       if (typeof shim !== 'string') throw shim;
       const cwd = mkdtempSync(join(directory, 'disk-'));

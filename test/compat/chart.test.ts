@@ -59,7 +59,7 @@ function render(values: object, version = '1.30'): string {
   ]);
 }
 
-/** What `raftmq` makes of flags and variables in the last pod of each StatefulSet. */
+/** The configuration that the last pod of each StatefulSet gets from its flags and variables. */
 function settingsIn(manifests: string): unknown[] {
   return parseManifests(manifests).sets.map((set) => {
     const pod = podOf(set, set.spec.replicas - 1);

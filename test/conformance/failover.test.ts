@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { waitFor } from '@raftmq/base/testing';
 import { DevCluster } from '@raftmq/simulator';
 
-/* Load of the official Node.js SDK through many kills, one after the other; RAFTMQ_TEST_KILLS says how many. */
+/* Load from the official Node.js SDK through RAFTMQ_TEST_KILLS consecutive leader kills. */
 
 const KILLS = Number(process.env['RAFTMQ_TEST_KILLS'] ?? 2);
 let cluster: DevCluster;

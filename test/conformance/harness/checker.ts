@@ -1,15 +1,15 @@
-/** What a program printed. */
+/* Types and assertions for checking the results ("facts") that an SDK program prints as JSON. */
 export type Facts = Readonly<Record<string, unknown>>;
 
 /**
- * How a scenario was run. `killed`: the leader was killed half way; then a message whose send the SDK gave up and the
- * program repeated may be there twice, and a message whose acknowledgement was lost may come again.
+ * How a scenario was run. `killed`: the leader was killed halfway. A message that the program
+ * resent may then be stored twice, and a message whose ack was lost may be redelivered.
  */
 export interface Circumstances {
   readonly killed: boolean;
 }
 
-/** Collects what is wrong with the facts of a run. */
+/** Collects the failed checks of one run. */
 export class Verdict {
   readonly complaints: string[] = [];
 
@@ -22,7 +22,7 @@ export class Verdict {
     this.check(is === wanted, `${what} is ${is}, not ${wanted}`);
   }
 
-  /** All of `expected` came, nothing else did, and each once; `again` tolerates more than once. */
+  /** Checks that exactly `expected` arrived, each item once. `again` allows duplicates. */
   cameOnce<T>(came: readonly T[], expected: readonly T[], what: string, again = false): void {
     const list = again ? [...new Set(came)] : [...came];
     const order = (a: T, b: T): number => (a < b ? -1 : a > b ? 1 : 0);

@@ -3,9 +3,9 @@ import { toolEnv } from '../../tools.js';
 
 /** How a conformance program ended. */
 export interface ProgramResult {
-  /** What it printed as its facts; null when it failed. */
+  /** The JSON object on its last line of output, or null if it failed. */
   readonly facts: Readonly<Record<string, unknown>> | null;
-  /** Why there are no facts; '' when there are. */
+  /** Why the program failed, or '' if it did not. */
   readonly failure: string;
 }
 
@@ -19,11 +19,11 @@ export interface ProgramOptions {
 const OUTPUT_MAX = 20_000;
 
 /**
- * One program of an SDK as a child process. It prints JSON lines: `{"mark":"middle"}` when it waits half way, and its
- * facts as the last line. It is killed when it takes too long.
+ * One SDK program as a child process. It prints JSON lines: `{"mark":"middle"}` when it waits
+ * halfway, and its results as the last line. It is killed at its timeout.
  */
 export class Program {
-  /** Resolves when the program waits half way, or has ended. */
+  /** Resolves when the program waits halfway, or has exited. */
   readonly middle: Promise<void>;
   readonly ended: Promise<ProgramResult>;
   readonly #child: ChildProcess;
@@ -40,13 +40,13 @@ export class Program {
       env: toolEnv(options.env),
     });
     this.#child.stdin!.on('error', () => {
-      // A program that has ended does not listen.
+      // Writing to a program that has already exited is harmless.
     });
     this.ended = this.#watch(options.timeoutMs);
   }
 
-  /** Lets a program that waits half way go on. */
-  goOn(): void {
+  /** Resumes a program that waits halfway. */
+  resume(): void {
     this.#child.stdin!.write('go\n');
   }
 

@@ -3,17 +3,17 @@ import { type Scenario } from './scenarios.js';
 import { scenariosOf, type Sdk } from './sdk.js';
 import { type Target } from './target.js';
 
-/** Why a scenario does not work; empty when it does. By the id of the scenario. */
+/** The failed checks of each scenario, by its id. An empty list means that it passed. */
 export type Results = ReadonlyMap<string, readonly string[]>;
 
-/** Longest wait of a program for what must come; a dozen of them share a machine that may be slow. */
+/** The timeout of each wait in a program. A dozen programs share a machine that may be slow. */
 const TIMEOUT_MS = 180_000;
 const PROGRAM_TIMEOUT_MS = 300_000;
 const FACTS_MAX = 2_000;
 
 /**
- * Runs all programs of an SDK, several at a time. With `kill` every batch waits until all its programs are half way;
- * then the leader is killed and they go on.
+ * Runs all programs of an SDK, several at a time. With `kill`, the leader is killed when all
+ * programs of a batch wait halfway, and then they resume.
  */
 export async function runRound(sdk: Sdk, target: Target, kill: boolean): Promise<Results> {
   const results = new Map<string, readonly string[]>();
@@ -56,18 +56,18 @@ async function runBatch(
     return new Program({ command, args: [...args, ...options], timeoutMs, env });
   };
   const programs = new Map<Scenario, Program>();
-  /** Starts some; resolves when they are half way, if they halt there. */
+  /** Starts programs. With `kill`, resolves when all of them wait halfway. */
   const start = async (some: readonly Scenario[]): Promise<void> => {
     for (const scenario of some) programs.set(scenario, launch(scenario));
     if (kill) await Promise.all(some.map((scenario) => programs.get(scenario)!.middle));
   };
   try {
     if (kill) await target.killer!.aim();
-    await start(batch.filter(({ hurries = false }) => !hurries));
-    await start(batch.filter(({ hurries = false }) => hurries));
+    await start(batch.filter(({ startsLast = false }) => !startsLast));
+    await start(batch.filter(({ startsLast = false }) => startsLast));
     if (kill) {
       await target.killer!.kill();
-      for (const program of programs.values()) program.goOn();
+      for (const program of programs.values()) program.resume();
     }
     return await Promise.all(batch.map((scenario) => programs.get(scenario)!.ended));
   } finally {
@@ -78,5 +78,5 @@ async function runBatch(
 
 /** Options for all programs, for example `--await 3000` against a server that refuses short polls. */
 const EXTRA_OPTIONS = (process.env['RAFTMQ_TEST_OPTIONS'] ?? '').split(' ').filter(Boolean);
-/** Another server keeps its topics from run to run. */
+/** An external server keeps its topics between runs, so each run needs new names. */
 const NAME_SUFFIX = process.env['RAFTMQ_TEST_ENDPOINTS'] === undefined ? '' : `-${Date.now()}`;

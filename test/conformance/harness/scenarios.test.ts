@@ -2,7 +2,7 @@ import { describe, expect, test } from '@jest/globals';
 import { type Facts } from './checker.js';
 import { scenarios } from './scenarios.js';
 
-/* Facts of good runs have no complaints; each lie is found. */
+/** Correct results pass the checks, and each falsified result fails them. */
 
 const again = ['left', 'extended', 'shortened'].map((kind) => ({
   kind,
@@ -69,7 +69,7 @@ const good: Readonly<Record<string, Facts>> = {
   },
 };
 
-const lies: readonly (readonly [string, Facts])[] = [
+const falsified: readonly (readonly [string, Facts])[] = [
   ['normal', { storedTwice: 1 }],
   ['normal', { simple: 1 }],
   ['normal', { push: 1 }],
@@ -142,7 +142,7 @@ describe.each([false, true])('with the leader killed: %s', (killed) => {
     expect(check(id, good[id]!, killed)).toEqual([]);
   });
 
-  test.each(lies)('%s: %j is found', (id, lie) => {
-    expect(check(id, { ...good[id], ...lie }, killed)).not.toEqual([]);
+  test.each(falsified)('%s: %j is found', (id, change) => {
+    expect(check(id, { ...good[id], ...change }, killed)).not.toEqual([]);
   });
 });

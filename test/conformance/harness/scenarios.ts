@@ -1,27 +1,27 @@
 import { type TopicType } from '@raftmq/protocol';
 import { type Circumstances, type Facts, numbers, Verdict } from './checker.js';
 
-/** A consumer group to be there before a program starts; the suffix goes behind the group name of the program. */
+/** A consumer group to create first. The suffix is appended to the program's group name. */
 interface GroupPlan {
   readonly suffix: string;
   readonly fifo?: boolean;
   readonly maxAttempts?: number;
 }
 
-/** One feature: what a program of any SDK needs, and what its facts must be. */
+/** One feature: the topics and groups that its program needs, and the check of its results. */
 export interface Scenario {
   /** Name of the program of each SDK. */
   readonly id: string;
   /** Row in the table of `docs/compatibility.md`. */
   readonly title: string;
   readonly topicType: TopicType;
-  /** Topics: suffixes behind the topic name of the program. */
+  /** One suffix per topic, appended to the program's topic name. */
   readonly topics?: readonly string[];
   readonly namespaces?: readonly string[];
   readonly groups: readonly GroupPlan[];
-  /** Its program must not wait for long half way: it starts when the others are there. */
-  readonly hurries?: boolean;
-  /** Complaints about the facts; none when the feature works. */
+  /** Its program cannot wait long halfway, so it starts after the others have got there. */
+  readonly startsLast?: boolean;
+  /** Returns the failed checks, which are none if the feature works. */
   check(facts: Facts, circumstances: Circumstances): readonly string[];
 }
 
@@ -79,7 +79,7 @@ const checkFifo = checked<FifoFacts>((facts, verdict, { killed }) => {
       g === poisonGroup && i === poison ? MAX_ATTEMPTS : i === facts.failsOnce ? 2 : 1;
     const all = numbers(0, facts.count).flatMap((i) => Array<number>(again(i)).fill(i));
     if (!killed) verdict.equal(seen, all, `what came of group ${g}`);
-    // Whatever is redelivered: nothing may come before all of its predecessors have come.
+    // Even with redeliveries, no message may arrive before all of its predecessors.
     let next = 0;
     for (const i of seen) {
       verdict.check(i <= next, `group ${g}: ${i} came before ${next}`);
@@ -149,7 +149,7 @@ const checkOrphan = checked<OrphanFacts>((facts, verdict) => {
 
 interface SimpleFacts {
   perKind: number;
-  /** What the SDK can do with a message besides an ack; all of {@link INVISIBLE_MS} where the program names none. */
+  /** The cases besides an ack that the SDK supports. The default is all of {@link INVISIBLE_MS}. */
   kinds?: string[];
   again: { kind: string; afterMs: number; attempt: number }[];
   left: string[];
@@ -206,7 +206,7 @@ const checkPush = checked<PushFacts>((facts, verdict, { killed }) => {
 interface FilterFacts {
   expected: Record<string, number[]>;
   got: Record<string, number[]>;
-  /** Of SQL: messages that were given back and came again, one wanted for each group. */
+  /** SQL only: the redelivered messages. At least one per consumer group is expected. */
   retried?: number;
   groups?: number;
   refused?: string;
@@ -249,14 +249,14 @@ const checkNamespaces = checked<NamespacesFacts>((facts, verdict, { killed }) =>
 });
 
 interface RefusalsFacts {
-  /** What became of each thing that has to be refused: a status code, or the words of the SDK. */
+  /** The outcome of each invalid request: a status code, or the SDK's error text. */
   responses: Record<string, string>;
-  /** Good messages, some of them after all refusals. */
+  /** The number of valid messages, some of which are sent after the invalid requests. */
   sent: number;
   received: number;
 }
 
-/** What every SDK can be made to try. */
+/** The invalid requests that every SDK can send. */
 const REFUSED = ['empty body', 'body too large', 'unknown topic', 'wrong message type'];
 
 const checkRefusals = checked<RefusalsFacts>((facts, verdict) => {
@@ -295,8 +295,8 @@ export const scenarios: readonly Scenario[] = [
     title: 'recall of delayed messages',
     topicType: 'DELAY',
     groups: [{ suffix: '' }],
-    // What it recalls must not be due before that.
-    hurries: true,
+    // The messages must not become due before the program recalls them.
+    startsLast: true,
     check: checkRecall,
   },
   {

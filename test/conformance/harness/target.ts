@@ -5,17 +5,17 @@ import { type Scenario } from './scenarios.js';
 
 /** The cluster that the programs run against. */
 export interface Target {
-  /** `host:port;host:port`; SDKs that take one address get that of another broker for each `turn`. */
+  /** `host:port;host:port`. An SDK that takes one address gets another broker for each `turn`. */
   endpoints(singleAddress: boolean, turn: number): string;
   /** Creates what a scenario needs. */
   prepare(scenario: Scenario, topic: string, group: string): Promise<void>;
-  /** Kills the leader that {@link aim} found; null when this target is not ours to kill. */
+  /** Null for an external server, which the tests cannot kill. */
   readonly killer: LeaderKiller | null;
   stop(): Promise<void>;
 }
 
 interface LeaderKiller {
-  /** Finds out who leads now, so that the kill itself takes no time. */
+  /** Finds the leader in advance, so that the kill itself takes no time. */
   aim(): Promise<void>;
   kill(): Promise<void>;
   /** Waits until all replicas are up again. */
@@ -30,8 +30,8 @@ function names(scenario: Scenario, base: string, suffixes: readonly string[]): s
 }
 
 /**
- * Half messages are asked about soon, so that a test need not wait for long, and as long as it takes until all programs are
- * half way; a topic that is not there stays so.
+ * Transaction checks start early, so that tests are short, and continue until all programs are
+ * halfway. Topics are not created on demand.
  */
 const SETTINGS = [
   'transactionCheckFirstMs=3s',
@@ -70,8 +70,8 @@ async function ownCluster(): Promise<Target> {
 }
 
 /**
- * Another server that speaks the protocol, for comparison: `RAFTMQ_TEST_ENDPOINTS` names it, `RAFTMQ_TEST_ADMIN` is a
- * command that is run as `topic NAME TYPE` and `group NAME fifo|plain MAX_ATTEMPTS`.
+ * An external server, for comparison. `RAFTMQ_TEST_ENDPOINTS` is its address. `RAFTMQ_TEST_ADMIN`
+ * is a command that is run with `topic NAME TYPE` or `group NAME fifo|plain MAX_ATTEMPTS`.
  */
 function otherServer(endpoints: string, adminCommand: string): Target {
   const admin = (...args: string[]): void => {

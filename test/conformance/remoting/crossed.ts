@@ -29,7 +29,7 @@ const MOVING: readonly Kind[] = ['normal', 'ordered'];
 const COUNT = 40;
 const NEVER = 1_000_000;
 
-/** A topic and its group: what was sent, and what came of it. */
+/** A topic and its consumer group, with the messages sent and delivered. */
 class Stream {
   readonly name: string;
   readonly kind: Kind;
@@ -46,7 +46,7 @@ class Stream {
     return this.#sent.length;
   }
 
-  /** Of messages from `from` on, oldest first. */
+  /** The deliveries of the messages numbered `from` and higher, oldest first. */
   seen(from = 0): Seen[] {
     const all = this.#sides.flatMap((side) => side.seen());
     return all
@@ -54,7 +54,7 @@ class Stream {
       .sort((a, b) => a.atMs - b.atMs);
   }
 
-  /** @returns the number of the first */
+  /** Sends `count` messages, and returns the number of the first. */
   async send(by: Pick<Side, 'send'>, count: number): Promise<number> {
     const from = this.sentCount;
     for (let n = from; n < from + count; n++) {
@@ -64,7 +64,11 @@ class Stream {
     return from;
   }
 
-  /** Waits until all is consumed, and looks at each delivery. @returns those that succeeded, from message `from` on */
+  /**
+   * Waits until all messages are consumed, and checks each delivery.
+   *
+   * @returns the successful deliveries of the messages numbered `from` and higher
+   */
   async consumed(from = 0): Promise<Seen[]> {
     const wanted = [...this.#sent.keys()].filter(
       (n) => this.kind !== 'transactional' || n % 2 === 0,
@@ -130,7 +134,7 @@ async function move(
   await round(COUNT);
   await settle();
 
-  // Another remoting member, which fails with some messages and leaves before they come again.
+  // Another remoting member fails some messages, and leaves before they are redelivered.
   await remoting.leave(name);
   if (kind === 'normal') {
     const from = stream.sentCount;

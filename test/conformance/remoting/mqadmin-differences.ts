@@ -1,4 +1,4 @@
-/** Where `mqadmin` may print something else for RaftMQ than for Apache RocketMQ, and why. All else has to be equal. */
+/* The allowed differences between mqadmin's output for RaftMQ and for RocketMQ, with reasons. */
 
 /** What one step of `Tools.java` has printed, without empty lines and with single spaces. */
 export interface Step {
@@ -9,7 +9,7 @@ export interface Step {
 export interface Difference {
   /** Matches the titles of the steps. */
   readonly commands: RegExp;
-  /** What is left out of each line, on both sides. @param other the lines of the other side */
+  /** What to remove from each line, on both sides. `other` has the lines of the other side. */
   readonly hidden: RegExp | ((line: string, other: readonly string[]) => boolean);
   readonly reason: string;
 }
@@ -114,7 +114,7 @@ export const DIFFERENCES: readonly Difference[] = [
   },
 ];
 
-/** The lines that only one of the two has, each behind the name of its side. The order of rows does not count. */
+/** The lines that only one side printed, prefixed with its name. Line order is ignored. */
 export function unequalLines(ours: Step, theirs: Step, allowed: readonly Difference[]): string[] {
   const rules = [...OF_THE_RUN, ...allowed].filter(({ commands }) => commands.test(ours.title));
   const shown = ({ lines }: Step, other: Step): string[] =>

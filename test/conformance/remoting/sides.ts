@@ -4,7 +4,7 @@ import { type Running } from './java.js';
 
 export type Kind = 'normal' | 'ordered' | 'delayed' | 'transactional';
 
-/** That of the remoting delay level 2. */
+/** The duration of the remoting protocol's delay level 2. */
 export const DELAY_MS = 5_000;
 
 /** A message as a listener got it. */
@@ -26,7 +26,10 @@ export interface Seen {
 /** The clients of one protocol. Topic and group have one name. */
 export interface Side {
   readonly name: string;
-  /** Messages with the same `n % 4` are in order. Of transactions the even ones commit; half of each kind only when asked. @returns its id */
+  /**
+   * Sends message `n` and returns its id. Messages with the same `n % 4` are ordered. Even-numbered
+   * transactions commit and the others roll back; half of each are decided only by a check.
+   */
   send(topic: string, kind: Kind, n: number): Promise<string>;
   /** From `failsFrom` on, the member fails the first attempt of messages whose number ends with 3. */
   join(name: string, kind: Kind, failsFrom: number): Promise<void>;
@@ -37,7 +40,7 @@ export interface Side {
 /** Every fifth body is so large that remoting producers compress it. */
 const repeatsOf = (n: number): number => (n % 5 === 0 ? 1_000 : 1);
 
-/** All that a producer says of message `n`. */
+/** The content of message `n`. */
 export function messageOf(n: number): { tag: string; keys: string[]; own: string; body: string } {
   const body = `bödy ${n}`.repeat(repeatsOf(n));
   return { tag: `tag${n % 3}`, keys: [`key${n}`, 'all'], own: `ü${n}`, body };
@@ -88,7 +91,7 @@ export function remotingSide(program: Running): Side {
   };
 }
 
-/** The official Node.js SDK. @param endpoints one address */
+/** The official Node.js SDK, which takes a single address in `endpoints`. */
 export async function v5Side(endpoints: string, topics: string[]): Promise<Side> {
   const [COMMIT, ROLLBACK] = [1, 2];
   const quiet = (): void => undefined;
