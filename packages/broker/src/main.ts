@@ -10,7 +10,7 @@ import {
 import { readCommandLine, type CommandLine } from '@raftmq/base/command-line';
 import { Broker } from './node/broker.js';
 import { telemetryCommandCodec } from './cluster/clients/telemetry-command.js';
-import { runOnThreads, settingsOfGroups, type ReplicaOrder } from './node/group-threads.js';
+import { runOnThreads, settingsOfGroups, type ReplicaSpec } from './node/group-threads.js';
 import { GcTuner } from './node/operations/gc-tuner.js';
 import { brokerSettings, checkBrokerSettings, type BrokerSettings } from './config/settings.js';
 
@@ -22,7 +22,7 @@ const EXIT_ASSERTION = 70;
  * stall the log.
  */
 const THREADS_PER_GROUP = 8;
-const READY_LOOK_MS = 20;
+const READY_POLL_MS = 20;
 
 /**
  * Runs a replica in the foreground until SIGTERM, SIGINT or SIGHUP starts a graceful shutdown; a
@@ -59,7 +59,7 @@ export async function main(argv: readonly string[]): Promise<number> {
 }
 
 async function run(
-  { settings, anyMetricsPort }: ReplicaOrder,
+  { settings, anyMetricsPort }: ReplicaSpec,
   signalled: Promise<string>,
 ): Promise<number> {
   const { group, nodeId, logLevel, logFormat } = settings;
@@ -109,7 +109,7 @@ async function run(
       logger.info({}, 'ready');
       const ready = { ready: true, grpcPort, metricsPort, pid: process.pid };
       process.stdout.write(`${JSON.stringify(ready)}\n`);
-    }, READY_LOOK_MS);
+    }, READY_POLL_MS);
     // After a snapshot install, restart on the same ports, even if they were chosen dynamically.
     ports = { grpcPort, metricsPort };
     const signal = await Promise.race([signalled, installed, dismissed]);
@@ -136,7 +136,7 @@ function die(logger: Logger, what: string, error: unknown): void {
   process.exit(assertion ? EXIT_ASSERTION : EXIT_FAILED);
 }
 
-const order = (workerData as { readonly replica?: ReplicaOrder } | null | undefined)?.replica;
+const order = (workerData as { readonly replica?: ReplicaSpec } | null | undefined)?.replica;
 if (process.argv[1] === __filename && order !== undefined) {
   const signalled = new Promise<string>((resolve) => parentPort!.once('message', resolve));
   void run(order, signalled).then((code) => process.exit(code));

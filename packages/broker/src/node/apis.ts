@@ -18,7 +18,7 @@ import { type DiskWatermark } from './operations/disk-watermark.js';
 import { type MemoryWatermark } from './operations/memory-watermark.js';
 import { ApiProbe } from '../api/common/api-probe.js';
 import { type BrokerSettings } from '../config/settings.js';
-import { ClientQuestions } from '../cluster/clients/client-questions.js';
+import { ClientCommands } from '../cluster/clients/client-commands.js';
 import { ClientRegistry } from '../cluster/clients/client-registry.js';
 import { SubscriptionWatch } from '../cluster/clients/subscription-watch.js';
 import { RemotingFinder } from '../cluster/clients/remoting-finder.js';
@@ -104,7 +104,7 @@ export function openApis(options: ApisOptions): Apis {
     lost: (clientId) => lostClients.add(clientId),
   });
   lifecycle.opened('client registry', () => registry.close());
-  const questions = new ClientQuestions(registry.grpc, clock);
+  const clientCommands = new ClientCommands(registry.grpc, clock);
   const peers = new PeerCalls({
     nodeId: settings.nodeId,
     replicas: () => addresses.forPeers(),
@@ -124,9 +124,9 @@ export function openApis(options: ApisOptions): Apis {
     forwarder,
     directory,
     producers: new ProducerFinder(registry.grpc, remoting, peers),
-    members: new MemberFinder(registry.grpc, questions, remoting, peers),
+    members: new MemberFinder(registry.grpc, clientCommands, remoting, peers),
     remoting,
-    questions,
+    clientCommands,
     lostClients,
     topicSpread: new TopicSpread({
       cluster: settings.cluster,

@@ -203,7 +203,7 @@ export class Broker {
       lifecycle: this.#lifecycle,
       onFatal: this.#options.onFatal,
       changed: () => {
-        if (this.#serves) this.#services.leaderWatch.look();
+        if (this.#serves) this.#services.leaderWatch.check();
         this.#registration?.changed();
         this.#registerOnce();
         this.#metadataSync?.changed();

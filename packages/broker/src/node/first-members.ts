@@ -82,7 +82,7 @@ export function namedPeers({ settings, log, logger }: Start): readonly number[] 
  * With `forgetPeers`, logs a membership of only this replica; lost replicas that return are
  * dismissed.
  */
-export async function goOnAlone(
+export async function continueAlone(
   { settings, log, logger }: Start,
   peerRegistry: PeerRegistry,
   term: number,

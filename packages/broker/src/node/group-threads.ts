@@ -10,7 +10,7 @@ const PORT_STEP = 100;
 const PORT_MAX = 65_535;
 
 /** What one replica runs with. */
-export interface ReplicaOrder {
+export interface ReplicaSpec {
   readonly settings: BrokerSettings;
   /** The metrics port was not set explicitly, so the next free port may be used. */
   readonly anyMetricsPort: boolean;
@@ -71,7 +71,7 @@ export function settingsOfGroups(settings: BrokerSettings): readonly BrokerSetti
  */
 export async function runOnThreads(
   program: string,
-  orders: readonly ReplicaOrder[],
+  orders: readonly ReplicaSpec[],
   signalled: Promise<string>,
 ): Promise<number> {
   // The workers' output is piped into these streams.

@@ -47,7 +47,7 @@ import { RecentSends } from '../state/recent-sends.js';
 import { openBrokerState } from '../state/recovery.js';
 import { type BrokerStateMachine } from '../state/state-machine.js';
 import { collectTerms } from '../state/index-terms.js';
-import { goOnAlone, joinsGroup, leaveBackedUpGroup, namedPeers } from './first-members.js';
+import { continueAlone, joinsGroup, leaveBackedUpGroup, namedPeers } from './first-members.js';
 
 export interface ReplicaOptions {
   readonly settings: BrokerSettings;
@@ -139,7 +139,7 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
     joins: !mustExist && backup === '' && (await joinsGroup(start)),
     incarnation: () => identity.incarnation,
   });
-  await goOnAlone(start, peerRegistry, (await hardState.load()).term);
+  await continueAlone(start, peerRegistry, (await hardState.load()).term);
   // Only a directory that has all three, log, votes and peers, gets an identity: from then on none
   // may be missing.
   const identity: Identity =

@@ -167,7 +167,9 @@ export class Servers {
 
   #remotingApi(api: Apis, admin: AdminSource): RemotingApi {
     const { shares } = this.#parts.messaging;
-    api.registry.remoting.watchSharing((group, isSharing) => shares.setRemoting(group, isSharing));
+    api.registry.remoting.watchClustering((group, isSharing) =>
+      shares.setRemoting(group, isSharing),
+    );
     shares.watch((group) => api.registry.remoting.notify(group));
     return new RemotingApi({
       ...api,
@@ -177,7 +179,7 @@ export class Servers {
       settings: this.#parts.settings,
       messaging: this.#parts.messaging,
       stored: this.#querySource().messages,
-      owners: new OrderlyLockTable(this.#parts.clock, api.peers, shares),
+      orderlyLocks: new OrderlyLockTable(this.#parts.clock, api.peers, shares),
       storeHost: this.#parts.addresses.storeHost,
       delayLevelsMs: parseDelayLevels(this.#parts.settings.messageDelayLevel),
       hint: () => this.#hint(),
@@ -336,7 +338,9 @@ export class Servers {
   async #vitals(metrics: MetricsSource): Promise<Vitals> {
     const { services, groupClock, live, clock } = this.#parts;
     return {
-      dividedGroup: await runYielding(services.subscriptions.findDivided(), () => setImmediate()),
+      inconsistentGroup: await runYielding(services.subscriptions.findInconsistentGroup(), () =>
+        setImmediate(),
+      ),
       unready: this.readiness.reasons(),
       raft: metrics.raftStatus(),
       monotonicMs: groupClock.monotonicMs(),

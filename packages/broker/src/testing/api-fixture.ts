@@ -14,7 +14,7 @@ import { LeaderWatch } from '../cluster/forwarding/leader-watch.js';
 import { type Messaging, type ReplicaAddress, type TopicConfig } from '../messaging.js';
 import { RemotingFinder } from '../cluster/clients/remoting-finder.js';
 import { ApiProbe } from '../api/common/api-probe.js';
-import { ClientQuestions } from '../cluster/clients/client-questions.js';
+import { ClientCommands } from '../cluster/clients/client-commands.js';
 import { ClientRegistry } from '../cluster/clients/client-registry.js';
 import { SubscriptionWatch } from '../cluster/clients/subscription-watch.js';
 import { type ApiServices } from '../api/common/services.js';
@@ -194,7 +194,7 @@ export class ApiFixture {
       expired: (clientId) => this.expired.push(clientId),
       lost: (clientId) => this.lostClients.add(clientId),
     });
-    const questions = new ClientQuestions(this.registry.grpc, clock);
+    const clientCommands = new ClientCommands(this.registry.grpc, clock);
     const peers = new PeerCalls({
       nodeId: 0,
       replicas: () => replicas,
@@ -232,11 +232,11 @@ export class ApiFixture {
       subscriptions: this.subscriptions,
       members: new MemberFinder(
         this.registry.grpc,
-        questions,
+        clientCommands,
         new RemotingFinder(this.registry.remoting, peers),
         peers,
       ),
-      questions,
+      clientCommands,
       lostClients: this.lostClients,
       clock,
       logger: silentLogger,

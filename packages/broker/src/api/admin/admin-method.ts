@@ -6,7 +6,7 @@ import { apiCall, requireOwnGroup, type ApiCall } from '../../cluster/forwarding
 import { reportUnexpected, type ApiServices } from '../common/services.js';
 import { countCall } from '../common/api-probe.js';
 import { writeLongResponse } from './long-response.js';
-import { ADMIN_NEEDS, type AdminMethod, type Names } from './permissions.js';
+import { ADMIN_PERMISSIONS, type AdminMethod, type Names } from './permissions.js';
 
 const SERVICE = 'raftmq.admin.v1.Admin';
 
@@ -21,7 +21,7 @@ export const DONE: Result = { code: statusCode.OK, message: 'OK' };
 export const adminApi: GrpcApi = {
   name: 'admin',
   needOf(method) {
-    const need = ADMIN_NEEDS[method as AdminMethod];
+    const need = ADMIN_PERMISSIONS[method as AdminMethod];
     if (typeof need !== 'function') return need;
     const { request } = loadService(SERVICE).get(method)!;
     return ({ bytes }) => need(decodeRequest<Names>(request, method, bytes));

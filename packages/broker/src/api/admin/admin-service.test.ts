@@ -49,7 +49,7 @@ beforeEach(() => {
     group: 'broker-a',
     nodeId: 0,
     voters: () => [0, 1, 2],
-    changes: { pursue: () => Promise.reject(new Error('replicas do not change here')) },
+    changes: { advance: () => Promise.reject(new Error('replicas do not change here')) },
     replicas: () => [{ nodeId: 0, grpcAddress: '10.0.0.1:8081', raftAddress: '' }],
     messaging: api.messaging,
     raft: {

@@ -33,7 +33,7 @@ import { type ConnectedClient } from '../../cluster/clients/connected-client.js'
 import { type ChangeReplicasRequest } from './replica-changes.js';
 import { adminContext, asResult, atLeader, here, inResult } from './admin-method.js';
 import { type AdminSource } from './admin-source.js';
-import { copyMethods } from './copy-methods.js';
+import { copyMethods } from './backup-methods.js';
 import { memberMethods } from './member-methods.js';
 import { messageMethods } from './message-methods.js';
 import { moveMethods } from './move-methods.js';
@@ -102,7 +102,7 @@ export function adminMethods(services: ApiServices, source: AdminSource): readon
       async ({ name, dryRun }) => {
         checkGroupName(name);
         if (messaging.metadata.group(name) === null) throw noGroup(name);
-        needNoMembers(name, await services.members.find(name));
+        requireNoMembers(name, await services.members.find(name));
         if (!dryRun) await messaging.metadata.deleteGroup(name);
       },
     ),
@@ -125,7 +125,7 @@ export function adminMethods(services: ApiServices, source: AdminSource): readon
       transfer(source, target),
     ),
     atLeader<ChangeReplicasRequest>(context, 'ChangeReplicas', inResult, (request) =>
-      source.changes.pursue(request),
+      source.changes.advance(request),
     ),
     here(context, 'ListBrokerGroups', () => ({
       cluster: source.cluster,
@@ -236,7 +236,7 @@ function byName<T extends { readonly name: string }>(configs: Iterable<T>): T[] 
  * again.
  * @throws MqError PRECONDITION_FAILED
  */
-export function needNoMembers(
+export function requireNoMembers(
   group: string,
   members: readonly Pick<ConnectedClient, 'clientId'>[],
 ): void {

@@ -67,7 +67,7 @@ export interface AdminSource {
   readonly group: string;
   readonly nodeId: number;
   readonly voters: () => readonly number[];
-  readonly changes: Pick<ReplicaChanges, 'pursue'>;
+  readonly changes: Pick<ReplicaChanges, 'advance'>;
   readonly replicas: () => readonly ReplicaAddresses[];
   readonly messaging: Messaging;
   readonly raft: RaftStatusSource;

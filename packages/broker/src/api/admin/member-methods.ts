@@ -11,7 +11,7 @@ import {
 import { type RawMethod } from '@raftmq/rpc';
 import { type MemberFinder, type ReachableMember } from '../../cluster/peers/member-finder.js';
 import { type FoundMessage } from '../../leader/query/found-message.js';
-import { type ClientResponse } from '../../cluster/clients/client-questions.js';
+import { type ClientResponse } from '../../cluster/clients/client-commands.js';
 import { telemetryCommandCodec } from '../../cluster/clients/telemetry-command.js';
 import { atLeader, inResult, type AdminContext } from './admin-method.js';
 import { type QuerySource } from './admin-source.js';
@@ -141,11 +141,11 @@ async function ask(
   if (member.protocol === 'grpc') {
     const nonce = randomUUID();
     const question = { clientId: id, nonce, command: command.grpc(nonce), timeoutMs };
-    response = await members.ask(member.nodeId, question);
+    response = await members.invokeGrpc(member.nodeId, question);
   } else {
     const remoting = command.remoting();
     const fields = { ...remoting.request.fields, consumerGroup: group, clientId: id };
-    const frame = await members.invoke(member, { ...remoting.request, fields }, timeoutMs);
+    const frame = await members.invokeRemoting(member, { ...remoting.request, fields }, timeoutMs);
     response = parseResponse(remoting, frame, id);
   }
   return { ...response, member, clientIds: connected.map((one) => one.clientId) };

@@ -25,7 +25,7 @@ const anyTopic =
 const nameIn = (config: unknown): string => (config as Names | null)?.name ?? '';
 
 /** The permissions that each method of `raftmq.admin.v1.Admin` requires. */
-export const ADMIN_NEEDS = {
+export const ADMIN_PERMISSIONS = {
   PutTopic: (request) => [onTopic(nameIn(request.topic), 'Create')],
   DeleteTopic: ({ name }) => [onTopic(name, 'Delete')],
   ListTopics: ({ name }) => [onTopic(name, name === '' ? 'List' : 'Get')],
@@ -71,4 +71,4 @@ export const ADMIN_NEEDS = {
 } satisfies Record<string, RequiredPermissions<Names>>;
 
 /** The methods with declared permissions. No other method can be registered. */
-export type AdminMethod = keyof typeof ADMIN_NEEDS;
+export type AdminMethod = keyof typeof ADMIN_PERMISSIONS;

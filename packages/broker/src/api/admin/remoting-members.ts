@@ -1,7 +1,7 @@
 import { MqError } from '@raftmq/base';
 import { recordForRemoting, requestCode, responseCode, statusCode, Values } from '@raftmq/protocol';
 import { type FrameContent } from '@raftmq/rpc';
-import { type ClientResponse } from '../../cluster/clients/client-questions.js';
+import { type ClientResponse } from '../../cluster/clients/client-commands.js';
 
 /** An admin command in the remoting protocol. */
 export interface RemotingCommand {

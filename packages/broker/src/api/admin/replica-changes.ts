@@ -37,7 +37,7 @@ interface ChangeProgress {
 }
 
 /** A joining broker's response to `GetRaftStatus`. */
-interface Newcomer extends Pick<NodeSettings, 'cluster' | 'group' | 'nodeId'> {
+interface JoiningBroker extends Pick<NodeSettings, 'cluster' | 'group' | 'nodeId'> {
   readonly recovery: string;
   readonly lastIndex: number;
   readonly voters: readonly number[];
@@ -72,7 +72,7 @@ export class ReplicaChanges {
    * Starts the change unless it is already in the log, and reports its progress.
    * @throws MqError BAD_REQUEST, PRECONDITION_FAILED; nothing was changed
    */
-  async pursue({ kind, replica }: ChangeReplicasRequest): Promise<ChangeProgress> {
+  async advance({ kind, replica }: ChangeReplicasRequest): Promise<ChangeProgress> {
     if (kind === 'remove') {
       if (/^\d{1,2}$/.test(replica)) return this.#remove(Number(replica));
       throw new MqError(
@@ -114,7 +114,7 @@ export class ReplicaChanges {
     if (removed().includes(id)) throw this.#refusal('id-used-before', id);
     if (kind === 'add' && member?.voter === true) throw this.#refusal('known-id', id);
     if (kind === 'replace' && member === undefined) throw this.#refusal('unknown-id', id);
-    await this.#checkNewcomer(peer, member === undefined);
+    await this.#checkJoiningBroker(peer, member === undefined);
     // Adding an existing learner again corrects its address.
     return this.#begin(
       { kind: member === undefined ? 'add' : 'replace', id, address },
@@ -173,14 +173,14 @@ export class ReplicaChanges {
   }
 
   /** Verifies the new broker, so that a typo neither uses up an id nor adds a foreign log. */
-  async #checkNewcomer({ nodeId, grpcHost, grpcPort }: Peer, isNew: boolean): Promise<void> {
+  async #checkJoiningBroker({ nodeId, grpcHost, grpcPort }: Peer, isNew: boolean): Promise<void> {
     const { cluster, group } = this.#options.settings;
     const address = formatHostPort(grpcHost, grpcPort);
     const advice = `start it with an empty data directory and --join true --cluster ${cluster} --group ${group} --node-id ${nodeId}`;
     const found = await this.#options
       .channel(address)
       .service('raftmq.admin.v1.Admin')
-      .unary<Newcomer>(
+      .unary<JoiningBroker>(
         'GetRaftStatus',
         { withoutDigest: true },
         { deadlineMs: Date.now() + ASK_TIMEOUT_MS },

@@ -19,7 +19,7 @@ import { type MemberFinder } from '../../cluster/peers/member-finder.js';
 import { type GroupConfig, type Messaging, type TopicConfig } from '../../messaging.js';
 import { newGroup } from '../../leader/metadata/group-behavior.js';
 import { type ApiProbe } from './api-probe.js';
-import { type ClientQuestions } from '../../cluster/clients/client-questions.js';
+import { type ClientCommands } from '../../cluster/clients/client-commands.js';
 import { type ClientRegistry } from '../../cluster/clients/client-registry.js';
 import { type SubscriptionWatch } from '../../cluster/clients/subscription-watch.js';
 import { type ApiCall } from '../../cluster/forwarding/api-call.js';
@@ -55,7 +55,7 @@ export interface ApiServices {
   /** Finds and calls consumers that are connected to any replica of this broker group. */
   readonly members: MemberFinder;
   /** Sends Telemetry commands to this replica's gRPC clients and awaits their responses. */
-  readonly questions: ClientQuestions;
+  readonly clientCommands: ClientCommands;
   /** Receives reports of clients whose connections went silent and then closed. */
   readonly lostClients: Pick<LostClients, 'take'>;
   readonly clock: Clock;

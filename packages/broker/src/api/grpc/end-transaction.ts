@@ -34,7 +34,7 @@ export function endTransaction(services: ApiServices): RawMethod {
       return encodeStatusResponse(OK_STATUS);
     }
     const response = decide(services, call, bytes, request, topic);
-    return isFragile(call, request) ? withoutLateness(response) : response;
+    return crashesOnError(call, request) ? ignoreLateDecision(response) : response;
   });
 }
 
@@ -49,19 +49,19 @@ async function decide(
   const [only] = groups;
   if (groups.length === 1) return askGroup(services, call, bytes, request, topic, only!);
   const asked = groups.map((group) => askGroup(services, call, bytes, request, topic, group));
-  return firstToKnow(asked, call.language);
+  return ownerResponse(asked, call.language);
 }
 
 /**
  * Whether an error could crash the client. The official C# producer handles transaction checks in
  * an `async void` method that does not catch exceptions, and never sets the transaction source.
  */
-function isFragile({ language, hops }: ApiCall, { source }: EndTransactionRequest): boolean {
+function crashesOnError({ language, hops }: ApiCall, { source }: EndTransactionRequest): boolean {
   return language === 'DOTNET' && hops === 0 && source === transactionSource.UNSPECIFIED;
 }
 
 /** Turns the error for a late or unknown decision into OK, keeping the error text. */
-async function withoutLateness(pending: Promise<Buffer>): Promise<Buffer> {
+async function ignoreLateDecision(pending: Promise<Buffer>): Promise<Buffer> {
   let status: Status;
   try {
     const response = await pending;
@@ -133,12 +133,12 @@ function askGroup(
  * The response of the broker group that knows the transaction. If none does, a failure takes
  * precedence over "unknown transaction": the broker group that failed may be the owner.
  */
-async function firstToKnow(
+async function ownerResponse(
   asked: readonly Promise<Buffer>[],
   language: ClientLanguage,
 ): Promise<Buffer> {
   assert(asked.length > 0, 'there is a group to ask');
-  let unknownPeer: Buffer | null = null;
+  let unknownResponse: Buffer | null = null;
   let failure: unknown = null;
   const knowing = asked.map(async (pending) => {
     let response: Buffer;
@@ -153,14 +153,14 @@ async function firstToKnow(
       throw error;
     }
     if (!isUnknown(response)) return response;
-    unknownPeer = response;
+    unknownResponse = response;
     throw new MqError('INVALID_TRANSACTION_ID', 'unknown transaction');
   });
   try {
     return await Promise.any(knowing);
   } catch {
     if (failure !== null) throw failure as Error;
-    return unknownPeer!;
+    return unknownResponse!;
   }
 }
 

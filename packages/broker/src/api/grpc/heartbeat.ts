@@ -29,7 +29,7 @@ export function heartbeat(
       clientType: type,
       ...(groupName === null ? {} : { group: groupName }),
     });
-    if (consumer) tellLeader(services, call, request);
+    if (consumer) notifyLeader(services, call, request);
     pushSettings(call.clientId);
     return encodeStatusResponse(OK_STATUS);
   });
@@ -44,7 +44,7 @@ function typeOf(told: number, known: number): number {
   );
 }
 
-function tellLeader(services: ApiServices, call: ApiCall, request: Buffer): void {
+function notifyLeader(services: ApiServices, call: ApiCall, request: Buffer): void {
   if (services.messaging.role.writable) {
     services.messaging.consumers.clientSeen(call.clientId);
     return;

@@ -3,15 +3,15 @@ import { type ProtoHandlers } from '@raftmq/rpc';
 import { FEATURES } from '../../cluster/metadata/metadata-sync.js';
 import { MEMBERS_MAX, type AskClientResponse } from '../../cluster/peers/member-finder.js';
 import { PRODUCERS_MAX } from '../../cluster/peers/producer-finder.js';
-import { type ClientQuestion } from '../../cluster/clients/client-questions.js';
+import { type ClientCommand } from '../../cluster/clients/client-commands.js';
 import { type ApiServices } from '../common/services.js';
 
 /** The methods of `raftmq.peer.v1.Peer` that give other replicas access to local gRPC clients. */
 export function peerHandlers({
   registry,
-  questions,
+  clientCommands,
   lostClients,
-}: Pick<ApiServices, 'registry' | 'questions' | 'lostClients'>): ProtoHandlers {
+}: Pick<ApiServices, 'registry' | 'clientCommands' | 'lostClients'>): ProtoHandlers {
   return {
     GetFeatures: { unary: () => ({ features: FEATURES }) },
     FindProducers: {
@@ -30,9 +30,9 @@ export function peerHandlers({
       }),
     },
     AskClient: {
-      unary: async (question: ClientQuestion): Promise<AskClientResponse> => {
+      unary: async (question: ClientCommand): Promise<AskClientResponse> => {
         try {
-          return { error: '', ...(await questions.ask(question)) };
+          return { error: '', ...(await clientCommands.invoke(question)) };
         } catch (error) {
           if (!isMqError(error)) throw error;
           return { error: error.code, code: 0, text: error.message };

@@ -65,7 +65,7 @@ function telemetry(request: GrpcRequest): Permission[] {
   ].flat();
 }
 
-const NEEDS = {
+const PERMISSIONS = {
   QueryRoute: on(decodeQueryRouteRequest, 'Pub', 'Sub', 'Get'),
   QueryAssignment: on(decodeQueryAssignmentRequest, 'Sub'),
   Heartbeat: on(decodeHeartbeatRequest, 'Sub'),
@@ -89,12 +89,12 @@ const NEEDS = {
 };
 
 /** The methods with declared permissions. No other method can be registered. */
-export type MessagingMethod = keyof typeof NEEDS;
+export type MessagingMethod = keyof typeof PERMISSIONS;
 
 /** Authorization of the gRPC API. A denial is a Status in the response, where SDKs look for it. */
 export const messagingApi: GrpcApi = {
   name: 'grpc',
-  needOf: (method) => NEEDS[method as MessagingMethod],
+  needOf: (method) => PERMISSIONS[method as MessagingMethod],
   refusal: (error, context) =>
     encodeStatusResponse(statusOf(error, parseClientLanguage(context.header('x-mq-language')))),
 };

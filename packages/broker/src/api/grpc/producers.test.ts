@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { FakeClock } from '../../testing/api-fixture.js';
 import { peerHandlers } from './peer-service.js';
-import { ClientQuestions } from '../../cluster/clients/client-questions.js';
+import { ClientCommands } from '../../cluster/clients/client-commands.js';
 import { ClientRegistry } from '../../cluster/clients/client-registry.js';
 import { type ClientStream } from '../../cluster/clients/grpc-clients.js';
 
@@ -65,7 +65,7 @@ describe('producers that can be asked', () => {
     const stream = producer('a', 'orders');
     const { FindProducers, HandCommand } = peerHandlers({
       registry,
-      questions: new ClientQuestions(registry.grpc, clock),
+      clientCommands: new ClientCommands(registry.grpc, clock),
       lostClients: { take: () => undefined },
     }) as unknown as Record<string, { unary: (request: object) => object }>;
     expect(FindProducers!.unary({ topic: 'orders', countMax: 5 })).toEqual({ clientIds: ['a'] });

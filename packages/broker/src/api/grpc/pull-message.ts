@@ -105,14 +105,14 @@ async function pullHere(
   writer.write(encodeStatusResponse(status));
   const resource = encodeTopicResource(request.topic);
   const digest = digestFor(call);
-  const room = new ResponseAllocator(result.records.length);
+  const allocator = new ResponseAllocator(result.records.length);
   let sizeBytes = 0;
   for (const record of result.records) {
     if (writer.closed) return status.code;
     sizeBytes += storedBodySizeBytes(record);
     // One frame per message: clients of several languages refuse frames above 4 MiB, which a body
     // alone may reach.
-    if (!writer.write(encodePullMessagePart(record, resource, digest, room)))
+    if (!writer.write(encodePullMessagePart(record, resource, digest, allocator)))
       await writer.drained();
   }
   writer.write(encodePullNextOffset(result.nextOffset));

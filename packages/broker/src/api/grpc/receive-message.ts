@@ -20,11 +20,11 @@ import {
 } from '@raftmq/protocol';
 import { type RawMethod, type StreamWriter } from '@raftmq/rpc';
 import { READABLE, type DeliveredMessage } from '../../messaging.js';
-import { UndeliveredReturns, PassingWriter } from './undelivered-returns.js';
+import { UndeliveredReturns, ForwardingWriter } from './undelivered-returns.js';
 import { digestFor, type ApiCall } from '../../cluster/forwarding/api-call.js';
 import { isNotAvailable } from '../../cluster/forwarding/forwarder.js';
 import { groupWithTopic } from '../common/find-topic.js';
-import { lookAround } from './look-around.js';
+import { pollBrokerGroups } from './poll-broker-groups.js';
 import { streamMethod } from './pipeline.js';
 import { groupOfBrokerName } from './route-entries.js';
 import { groupOf, topicOf, type ApiServices } from '../common/services.js';
@@ -69,7 +69,7 @@ export function receiveMessage(services: ApiServices): RawMethod {
       if (others.length === 0)
         return receiveFrom(services, call, request, checked, bytes, group, writer);
       const waitMs = Math.min(checked.pollingMs, timeToWaitMs(services, call));
-      const code = await lookAround(
+      const code = await pollBrokerGroups(
         [group, ...others],
         waitMs,
         writer,
@@ -104,7 +104,7 @@ function receiveFrom(
   writer: StreamWriter<Buffer>,
 ): Promise<number> {
   const returns = new UndeliveredReturns(services, call, request, group);
-  const passing = new PassingWriter(writer);
+  const passing = new ForwardingWriter(writer);
   let code: number = statusCode.OK;
   const here = (): Promise<void> =>
     poll(services, call, checked).then(async (messages) => {
@@ -221,7 +221,7 @@ function poll(
     pollingMs,
     filter: checked.filter,
     attemptId: checked.attemptId,
-    ageMs: clock.monotonicMs() - call.madeAtMs,
+    ageMs: clock.monotonicMs() - call.receivedAtMs,
     signal: call.context.signal,
   });
 }
@@ -264,7 +264,7 @@ async function writeMessages(
   nowMs: number,
 ): Promise<number> {
   writer.write(encodeStatusResponse(OK_STATUS));
-  const room = new ResponseAllocator(messages.length);
+  const allocator = new ResponseAllocator(messages.length);
   for (let i = 0; i < messages.length; i++) {
     if (writer.closed) return i;
     // One frame per message: clients of several languages refuse frames above 4 MiB, which a body
@@ -272,7 +272,8 @@ async function writeMessages(
     const message = messages[i]!;
     const own =
       message.topic === undefined ? topic : encodeTopicResource(splitFullName(message.topic));
-    if (!writer.write(encodeReceiveMessagePart(message, own, digest, room))) await writer.drained();
+    if (!writer.write(encodeReceiveMessagePart(message, own, digest, allocator)))
+      await writer.drained();
   }
   writer.write(encodeReceiveDeliveryTimestamp(nowMs));
   return messages.length;

@@ -17,7 +17,7 @@ import { type SendOutcome } from '../../messaging.js';
 import { type ApiCall } from '../../cluster/forwarding/api-call.js';
 import { admitSend, countStored, releaseMemory, reserveMemory } from '../common/send-admission.js';
 import { unaryMethod } from './pipeline.js';
-import { ownersOf, isWrongPlace, otherWritable, sendApart } from './send-placement.js';
+import { ownersOf, isMisrouted, otherWritable, splitSend } from './send-placement.js';
 import { reportUnexpected, type ApiServices } from '../common/services.js';
 
 /** How often one request is redirected to another broker group during a reassignment. */
@@ -42,7 +42,7 @@ export function sendMessage(services: ApiServices): RawMethod {
     if (owner === null && call.hops === 0 && send.messages.some(hasMessageGroup))
       owners = await ownersOf(services, topic, send.messages);
     if (owners?.some((other) => other !== owners[0]) === true)
-      return sendApart(services, call, request, owners, (part, group) =>
+      return splitSend(services, call, request, owners, (part, group) =>
         handle(call, part, group, moves),
       );
     const { metadata } = services.messaging;
@@ -52,7 +52,7 @@ export function sendMessage(services: ApiServices): RawMethod {
     const group =
       owners?.[0] ?? (stays ? services.ownGroup : await otherWritable(services, topic, turn++));
     const hasMoved = (): boolean =>
-      moves < MOVES_MAX && isWrongPlace(metadata, topic, send.messages, group);
+      moves < MOVES_MAX && isMisrouted(metadata, topic, send.messages, group);
     const store = async (): Promise<Buffer> => {
       const { messages } = send;
       const creation = admitSend(services, topic, topicTypeFor(messages[0]!.messageType));

@@ -61,7 +61,7 @@ export async function otherWritable(
 }
 
 /** Whether, as far as this replica knows, some of the messages belong to another broker group. */
-export function isWrongPlace(
+export function isMisrouted(
   metadata: Pick<Metadata, 'owners' | 'brokerGroupState'>,
   topic: string,
   messages: readonly Pick<DecodedMessage, 'messageGroup'>[],
@@ -76,7 +76,7 @@ export function isWrongPlace(
 }
 
 /** Splits a request by owning broker group, sends the parts and merges the responses. */
-export async function sendApart(
+export async function splitSend(
   services: ApiServices,
   { language }: ApiCall,
   request: Buffer,

@@ -197,27 +197,27 @@ class TelemetrySession implements ClientStream {
   closed(): void {
     for (const cancel of this.#cancelRepeats) cancel();
     this.#cancelRepeats = [];
-    this.#services.questions.failed(this.#call.clientId, this);
+    this.#services.clientCommands.failed(this.#call.clientId, this);
     this.#services.registry.grpc.detach(this.#call.clientId, this);
     this.#attached = false;
   }
 
   #handle(bytes: Buffer): void {
-    const { settings: limits, registry, probe, questions } = this.#services;
+    const { settings: limits, registry, probe, clientCommands } = this.#services;
     if (bytes.length > limits.maxSettingsBytes) {
       const error = new MqError(
         'PAYLOAD_TOO_LARGE',
         `a command on the Telemetry stream has ${bytes.length} bytes; at most ${limits.maxSettingsBytes} are allowed (setting maxSettingsBytes)`,
       );
       // An oversized response to our own command fails that command, not the stream.
-      if (questions.failed(this.#call.clientId, this, error)) return;
+      if (clientCommands.failed(this.#call.clientId, this, error)) return;
       throw error;
     }
     const command = decodeTelemetryCommand(bytes);
     const { settings } = command;
     if (command.command !== 'settings' || settings === null || settings === undefined) {
       // Ignores unsolicited or late responses, and commands of newer SDKs.
-      if (!questions.responded(this.#call.clientId, command)) probe.telemetryIgnored++;
+      if (!clientCommands.responded(this.#call.clientId, command)) probe.telemetryIgnored++;
       return;
     }
     this.#countSettings();

@@ -140,7 +140,7 @@ function inDoubt(ageMs: number): Return {
 }
 
 /** Forwards another replica's response and collects the receipt handles in it. */
-export class PassingWriter implements StreamWriter<Buffer> {
+export class ForwardingWriter implements StreamWriter<Buffer> {
   readonly handles: string[] = [];
   /** How many messages were written while the client was connected. */
   sent = 0;

@@ -36,7 +36,7 @@ export interface RemotingServices extends ApiServices {
   readonly startedAtMs: number;
   readonly stored: MessageQueries;
   readonly remoting: RemotingFinder;
-  readonly owners: OrderlyLockTable;
+  readonly orderlyLocks: OrderlyLockTable;
   /** The store host that this replica writes into messages. */
   readonly storeHost: StoredHost;
   /** The delay of level n is at index n - 1. */
@@ -99,7 +99,7 @@ export function senderOf({ peer, request }: Call, producerGroup = ''): string {
  * Rejects a request for another broker group, where offsets and log positions differ.
  * @throws MqError BAD_REQUEST
  */
-export function needOwnQueue({ ownGroup }: RemotingServices, { fields }: Call): void {
+export function requireOwnQueue({ ownGroup }: RemotingServices, { fields }: Call): void {
   const named = fields.text('bname', '');
   if (named === '' || named === ownGroup) return;
   throw new MqError(
@@ -113,7 +113,7 @@ export function needOwnQueue({ ownGroup }: RemotingServices, { fields }: Call): 
  * only that case returns a promise.
  */
 export function consumedTopic(services: RemotingServices, call: Call): string | Promise<string> {
-  needOwnQueue(services, call);
+  requireOwnQueue(services, call);
   const topic = call.fields.topic();
   const group = groupOfGroupTopic(topic);
   if (group === null || topic !== retryTopic(group)) return topic;

@@ -32,13 +32,13 @@ export const clientMethods: Methods = {
     async atLeader(services, call) {
       const { claim, named } = claimOf(services, call);
       return jsonResponse({
-        lockOKMQSet: (await services.owners.lock(claim)).map((queue) => named.get(queue)),
+        lockOKMQSet: (await services.orderlyLocks.lock(claim)).map((queue) => named.get(queue)),
       });
     },
   },
   UNLOCK_BATCH_MQ: {
     async atLeader(services, call) {
-      await services.owners.unlock(claimOf(services, call).claim);
+      await services.orderlyLocks.unlock(claimOf(services, call).claim);
       return SUCCESS;
     },
   },

@@ -31,7 +31,7 @@ import {
   type RemotingHandler,
 } from '@raftmq/rpc';
 import { type ClientSearch } from '../../cluster/clients/remoting-clients.js';
-import { type FrameQuestion } from '../../cluster/clients/remoting-finder.js';
+import { type RemotingInvocation } from '../../cluster/clients/remoting-finder.js';
 import { type QueueClaim } from '../../cluster/clients/orderly-lock-table.js';
 import { apiCall } from '../../cluster/forwarding/api-call.js';
 import { isNotAvailable } from '../../cluster/forwarding/forwarder.js';
@@ -46,7 +46,7 @@ import { pullMethods } from './pull.js';
 import { retryMethods } from './retries.js';
 import { sendMethods } from './send.js';
 import { configMethods } from './tool-config.js';
-import { insightMethods } from './tool-insight.js';
+import { insightMethods } from './tool-queries.js';
 import { statusMethods } from './tool-status.js';
 
 const METHODS: Methods = {
@@ -65,7 +65,7 @@ const TIMEOUT_MS = 28_000;
 const SMALL_BYTES_MAX = 8 * 1024;
 const RESPONSE_FRAME_PATH = `/${PEER_SERVICE}/AnswerFrame`;
 
-interface Known {
+interface NamedMethod {
   readonly name: string;
   readonly method: Method;
 }
@@ -73,7 +73,7 @@ interface Known {
 /** Dispatches remoting requests, and forwards those that only the leader can handle. */
 export class RemotingApi {
   readonly #services: RemotingServices;
-  readonly #known = new Map<number, Known>();
+  readonly #known = new Map<number, NamedMethod>();
   readonly #frames = loadService(PEER_SERVICE).get('AnswerFrame')!.request;
 
   constructor(services: RemotingServices) {
@@ -97,7 +97,7 @@ export class RemotingApi {
 
   /** The methods of `raftmq.peer.v1.Peer` that concern remoting clients. */
   peerHandlers(): ProtoHandlers {
-    const { registry, remoting, owners } = this.#services;
+    const { registry, remoting, orderlyLocks: owners } = this.#services;
     return {
       AnswerFrame: {
         unary: ({ frame }: { frame: Buffer }, context) => this.#forwarded(frame, context),
@@ -106,8 +106,8 @@ export class RemotingApi {
         unary: (search: ClientSearch) => ({ clients: registry.remoting.find(search) }),
       },
       AskClassicClient: {
-        async unary(question: FrameQuestion): Promise<object> {
-          const response = await remoting.askHere(question);
+        async unary(question: RemotingInvocation): Promise<object> {
+          const response = await remoting.invokeLocal(question);
           return response === null ? {} : { frame: encodeFrame(response) };
         },
       },

@@ -21,7 +21,7 @@ import { type FrameContent } from '@raftmq/rpc';
 import { checkDiskSpace } from '../common/send-admission.js';
 import { groupBehavior } from '../common/services.js';
 import {
-  needOwnQueue,
+  requireOwnQueue,
   openGroupTopic,
   senderOf,
   type Call,
@@ -50,7 +50,7 @@ export const retryMethods: Methods = {
 async function sendBack(services: RemotingServices, call: Call): Promise<FrameContent> {
   const { messaging } = services;
   const { fields } = call;
-  needOwnQueue(services, call);
+  requireOwnQueue(services, call);
   checkDiskSpace(services);
   const group = fields.group('group');
   const level = fields.integer('delayLevel', 0);
@@ -119,7 +119,7 @@ export async function topicOfRetry(
   const isDead =
     header.topic === retryTopic(group) &&
     (header.retries > retriesMax(services, group, header.retriesMax) ||
-      services.owners.hasLocks(group));
+      services.orderlyLocks.hasLocks(group));
   const topic = isDead ? deadLetterTopic(group) : header.topic;
   await openGroupTopic(services, group, topic);
   if (!isDead) return topic;

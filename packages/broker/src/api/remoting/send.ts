@@ -296,7 +296,7 @@ async function reply(
     body: request.body,
   });
   const response =
-    client === undefined ? null : await remoting.ask(client, frame, REPLY_TIMEOUT_MS);
+    client === undefined ? null : await remoting.invoke(client, frame, REPLY_TIMEOUT_MS);
   if (response?.code !== responseCode.SUCCESS)
     throw new MqError(
       'PRECONDITION_FAILED',

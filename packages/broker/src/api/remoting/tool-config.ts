@@ -15,7 +15,7 @@ import {
 import { type FrameContent } from '@raftmq/rpc';
 import { modeRecord } from '../../leader/metadata/request-modes.js';
 import { READ_WRITE, type GroupConfig, type TopicConfig } from '../../messaging.js';
-import { checkTopic, MAX_ATTEMPTS_MAX, needNoMembers } from '../admin/admin-service.js';
+import { checkTopic, MAX_ATTEMPTS_MAX, requireNoMembers } from '../admin/admin-service.js';
 import { groupBehavior } from '../common/services.js';
 import { openGroupTopic, type Call, type Methods, type RemotingServices } from './call.js';
 
@@ -59,7 +59,7 @@ export const configMethods: Methods = {
   DELETE_SUBSCRIPTIONGROUP: {
     async atLeader({ messaging: { metadata }, members }, { fields }) {
       const group = fields.group('groupName');
-      needNoMembers(group, await members.find(group));
+      requireNoMembers(group, await members.find(group));
       if (metadata.group(group) !== null) await metadata.deleteGroup(group);
       return SUCCESS;
     },

@@ -9,7 +9,7 @@ import { type Call, type Methods, type RemotingServices } from './call.js';
  * Statistics of RocketMQ's thread pools, locks and buffers. RaftMQ has none, but tools fail without
  * the keys.
  */
-const NO_SUCH_PARTS = ['send', 'pull', 'litePull', 'ack', 'query']
+const ABSENT_STATISTICS = ['send', 'pull', 'litePull', 'ack', 'query']
   .flatMap((pool) =>
     ['Size', 'Capacity', 'HeadWaitTimeMills'].map((figure) => `${pool}ThreadPoolQueue${figure}`),
   )
@@ -88,7 +88,7 @@ async function runtimeInfo(services: RemotingServices): Promise<FrameContent> {
   const nowMs = clock.wallMs();
   const sends = [...probe.methods.values()].filter(({ method }) => SEND_METHOD.test(method));
   const { fields: table } = fieldsResponse({
-    ...Object.fromEntries(NO_SUCH_PARTS.map((name) => [name, 0])),
+    ...Object.fromEntries(ABSENT_STATISTICS.map((name) => [name, 0])),
     ...NOT_MEASURED,
     ...trafficInfo(probe.traffic, nowMs),
     brokerVersion: REMOTING_VERSION,

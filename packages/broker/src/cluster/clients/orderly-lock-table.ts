@@ -54,13 +54,13 @@ export class OrderlyLockTable {
       );
     }
     const queues = claim.queues.filter((_, i) => (owners[i] ?? claim.clientId) === claim.clientId);
-    await this.#tell({ ...claim, queues, owns: true });
+    await this.#publish({ ...claim, queues, owns: true });
     return queues;
   }
 
   /** Releases the client's own locks; locks of other clients are kept. */
   unlock(claim: QueueClaim): Promise<void> {
-    return this.#tell({ ...claim, owns: false });
+    return this.#publish({ ...claim, owns: false });
   }
 
   /** Whether the group holds any lock, and thus consumes in order. */
@@ -85,7 +85,7 @@ export class OrderlyLockTable {
     }
   }
 
-  async #tell(decision: QueueClaim & { readonly owns: boolean }): Promise<void> {
+  async #publish(decision: QueueClaim & { readonly owns: boolean }): Promise<void> {
     if (decision.queues.length === 0) return;
     this.note(decision);
     await this.#peers.askOthers('NoteQueueOwner', decision, NOTE_TIMEOUT_MS);

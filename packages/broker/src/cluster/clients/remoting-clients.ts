@@ -108,7 +108,7 @@ export class RemotingClients {
   }
 
   /** Reports whether a group has local members in CLUSTERING mode. May repeat the same value. */
-  watchSharing(changed: (group: string, isSharing: boolean) => void): void {
+  watchClustering(changed: (group: string, isSharing: boolean) => void): void {
     this.#sharing = changed;
   }
 

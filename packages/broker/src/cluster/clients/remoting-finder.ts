@@ -13,14 +13,14 @@ export interface ReachableClient extends RemotingClientInfo {
 }
 
 /** `raftmq.peer.v1.AskRemotingClientRequest`. */
-export interface FrameQuestion {
+export interface RemotingInvocation {
   readonly address: string;
   readonly frame: Buffer;
   readonly timeoutMs: number;
 }
 
 /** The time allowed for the round trip to another replica. */
-const WAY_MS = 1_000;
+const PEER_ROUND_TRIP_MS = 1_000;
 
 /**
  * Finds and calls remoting clients at all replicas of the broker group. The local registry is not
@@ -44,7 +44,7 @@ export class RemotingFinder {
       : await this.#peers.askOthers<{ clients: RemotingClientInfo[] }>(
           'FindClassicClients',
           search,
-          WAY_MS,
+          PEER_ROUND_TRIP_MS,
         );
     const found = new Map<string, ReachableClient>();
     for (const replica of [
@@ -70,24 +70,28 @@ export class RemotingFinder {
    * @param timeoutMs 0 = one-way
    * @returns null if the request was not written or no response arrived
    */
-  async ask(
+  async invoke(
     { nodeId, address }: Pick<ReachableClient, 'nodeId' | 'address'>,
     frame: Buffer,
     timeoutMs: number,
   ): Promise<FrameContent | null> {
     const question = { address, frame, timeoutMs };
-    if (nodeId === this.#peers.nodeId) return this.askHere(question);
+    if (nodeId === this.#peers.nodeId) return this.invokeLocal(question);
     const response = await this.#peers.ask<{ frame: Buffer }>(
       nodeId,
       'AskClassicClient',
       question,
-      timeoutMs + WAY_MS,
+      timeoutMs + PEER_ROUND_TRIP_MS,
     );
     return response === null ? null : decodeFrame(response.frame);
   }
 
   /** As {@link ask}, for a client of this replica. */
-  async askHere({ address, frame, timeoutMs }: FrameQuestion): Promise<FrameContent | null> {
+  async invokeLocal({
+    address,
+    frame,
+    timeoutMs,
+  }: RemotingInvocation): Promise<FrameContent | null> {
     const connection = this.#local.connection(address);
     const request = decodeFrame(frame);
     if (connection === undefined || request === null) return null;

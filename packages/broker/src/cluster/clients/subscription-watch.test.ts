@@ -28,7 +28,7 @@ describe('members that receive', () => {
     watch.used('b', 'g', 'u', '*');
     watch.used('c', 'h', 't', '*');
     expect(watch.conflicts('g')).toEqual([]);
-    expect([watch.mismatches, watch.dividedGroups, warnings.length]).toEqual([0, 0, 0]);
+    expect([watch.mismatches, watch.inconsistentGroups, warnings.length]).toEqual([0, 0, 0]);
   });
 
   test('with different filters are reported with both names and both filters', () => {
@@ -55,15 +55,15 @@ describe('members that receive', () => {
         ],
       },
     ]);
-    expect([watch.mismatches, watch.dividedGroups]).toEqual([1, 1]);
+    expect([watch.mismatches, watch.inconsistentGroups]).toEqual([1, 1]);
   });
 
   test('in agreement again are a conflict no longer', () => {
     watch.used('a', 'g', 't', 'TAG x');
     watch.used('b', 'g', 't', '*');
-    expect(watch.dividedGroups).toBe(1);
+    expect(watch.inconsistentGroups).toBe(1);
     watch.used('a', 'g', 't', '*');
-    expect(watch.dividedGroups).toBe(0);
+    expect(watch.inconsistentGroups).toBe(0);
   });
 
   test('are forgotten when they stay silent or say goodbye', async () => {
@@ -76,7 +76,7 @@ describe('members that receive', () => {
     expect(watch.conflicts('g')).toEqual([]);
     watch.used('c', 'g', 't', 'TAG x');
     watch.gone('c', 'g');
-    expect(watch.dividedGroups).toBe(0);
+    expect(watch.inconsistentGroups).toBe(0);
     watch.gone('b', 'g');
     watch.gone('b', 'g');
     expect(watch.size).toBe(0);

@@ -37,7 +37,7 @@ interface Member {
 
 interface Group {
   readonly members: Map<string, Member>;
-  readonly gate: LogRateLimiter;
+  readonly logLimiter: LogRateLimiter;
   /** When expired members were last removed. */
   sweptAtMs: number;
 }
@@ -66,7 +66,7 @@ export class SubscriptionWatch {
   readonly #options: SubscriptionWatchOptions;
   readonly #groups = new Map<string, Group>();
   /** Groups in which members disagreed when one of them was last looked at. */
-  readonly #divided = new Set<string>();
+  readonly #inconsistent = new Set<string>();
   /** The filter of the last member that left, by group and topic; `*` is not stored. */
   readonly #left = new Map<string, Map<string, string>>();
   #size = 0;
@@ -81,15 +81,15 @@ export class SubscriptionWatch {
   }
 
   /** Groups whose members disagree now. */
-  get dividedGroups(): number {
-    for (const group of [...this.#divided]) this.conflicts(group);
-    return this.#divided.size;
+  get inconsistentGroups(): number {
+    for (const group of [...this.#inconsistent]) this.conflicts(group);
+    return this.#inconsistent.size;
   }
 
   /** One group whose members disagree now; null = there is none. */
-  *findDivided(): Steps<string | null> {
+  *findInconsistentGroup(): Steps<string | null> {
     const oldestMs = this.#options.clock.monotonicMs() - this.#options.expiryMs;
-    for (const group of this.#divided) {
+    for (const group of this.#inconsistent) {
       const filters = new Map<string, string>();
       let declaredMin = Infinity;
       let looked = 0;
@@ -150,8 +150,8 @@ export class SubscriptionWatch {
       const choices = choicesOf(members, topic);
       if (choices.length > 1) conflicts.push({ topic, choices });
     }
-    if (conflicts.length > 0) this.#divided.add(group);
-    else this.#divided.delete(group);
+    if (conflicts.length > 0) this.#inconsistent.add(group);
+    else this.#inconsistent.delete(group);
     return conflicts;
   }
 
@@ -182,7 +182,7 @@ export class SubscriptionWatch {
       if (group === undefined) {
         group = {
           members: new Map(),
-          gate: new LogRateLimiter(WARNING_INTERVAL_MS),
+          logLimiter: new LogRateLimiter(WARNING_INTERVAL_MS),
           sweptAtMs: -Infinity,
         };
         this.#groups.set(groupName, group);
@@ -216,14 +216,20 @@ export class SubscriptionWatch {
           : undefined);
       if (topic === undefined) continue;
       this.mismatches++;
-      this.#divided.add(groupName);
-      this.#warn(groupName, group!.gate, topic, member, other);
+      this.#inconsistent.add(groupName);
+      this.#warn(groupName, group!.logLimiter, topic, member, other);
       return;
     }
   }
 
-  #warn(group: string, gate: LogRateLimiter, topic: string, member: Member, other: Member): void {
-    const suppressed = gate.pass(this.#options.clock.monotonicMs());
+  #warn(
+    group: string,
+    logLimiter: LogRateLimiter,
+    topic: string,
+    member: Member,
+    other: Member,
+  ): void {
+    const suppressed = logLimiter.pass(this.#options.clock.monotonicMs());
     if (suppressed === null) return;
     this.#options.logger.warn(
       {
@@ -249,7 +255,7 @@ export class SubscriptionWatch {
     this.#keepFilters(groupName, member);
     if (group.members.size > 0) return;
     this.#groups.delete(groupName);
-    this.#divided.delete(groupName);
+    this.#inconsistent.delete(groupName);
   }
 
   #keepFilters(group: string, { topics }: Member): void {

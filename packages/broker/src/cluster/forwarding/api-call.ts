@@ -22,7 +22,7 @@ export interface ApiCall {
   /** The response deadline in Unix milliseconds, capped by the broker. */
   readonly deadlineMs: number;
   /** When the call reached the first replica, on this replica's monotonic clock. */
-  readonly madeAtMs: number;
+  readonly receivedAtMs: number;
   /** How often this request has been forwarded. */
   readonly hops: number;
   /** `host:port` of the client itself. */
@@ -45,7 +45,7 @@ export function apiCall(context: CallContext, clock: Clock, timeoutMaxMs: number
     clientVersion: context.header('x-mq-client-version') ?? '',
     namespace: context.header('x-mq-namespace') ?? '',
     deadlineMs: context.deadlineMs === null ? latestMs : Math.min(context.deadlineMs, latestMs),
-    madeAtMs: clock.monotonicMs() - (ageMs > 0 ? ageMs : 0),
+    receivedAtMs: clock.monotonicMs() - (ageMs > 0 ? ageMs : 0),
     hops: Number.isInteger(hops) && hops > 0 ? hops : 0,
     peer: (hops > 0 ? context.header(FORWARDED_PEER_HEADER) : null) ?? context.peer,
     context,

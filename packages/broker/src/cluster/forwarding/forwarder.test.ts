@@ -103,7 +103,7 @@ describe('a unary call', () => {
     await api.clock.advance(100);
     expect(await response).toBe(ok);
     const forwarded = call({ ...peers.calls[0]!.settings.headers });
-    const heldMs = api.clock.monotonicMs() - forwarded.madeAtMs;
+    const heldMs = api.clock.monotonicMs() - forwarded.receivedAtMs;
     expect(heldMs).toBeGreaterThanOrEqual(300);
     expect(heldMs).toBeLessThanOrEqual(400);
   });

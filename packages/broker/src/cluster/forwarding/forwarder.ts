@@ -75,7 +75,7 @@ const SCAN_INTERVAL_MS = 50;
  */
 export class Forwarder {
   /** Requests forwarded, held for a leader, retried, and rejected at the in-flight limit. */
-  readonly counts = { sentOn: 0, held: 0, retries: 0, refused: 0 };
+  readonly counts = { forwarded: 0, held: 0, retries: 0, refused: 0 };
   readonly #options: ForwarderOptions;
   readonly #inFlight = new Set<InFlight>();
   /** Unary calls that reached a leader without a response: they may have been executed. */
@@ -219,7 +219,7 @@ export class Forwarder {
       this.#options.suspect(group);
       return null;
     }
-    this.counts.sentOn++;
+    this.counts.forwarded++;
     return await remote(address);
   }
 
@@ -397,6 +397,6 @@ function forwardedHeaders(call: ApiCall, group: string, nowMs: number): Record<s
   headers[FORWARDED_HEADER] = String(call.hops + 1);
   headers[FORWARDED_GROUP_HEADER] = group;
   headers[FORWARDED_PEER_HEADER] = call.peer;
-  headers[FORWARDED_AGE_HEADER] = String(Math.round(nowMs - call.madeAtMs));
+  headers[FORWARDED_AGE_HEADER] = String(Math.round(nowMs - call.receivedAtMs));
   return headers;
 }

@@ -10,7 +10,7 @@ const POLL_INTERVAL_MS = 10;
 
 /**
  * Lets many requests wait for a leader change on one timer, which runs only while any are waiting.
- * A change that is not reported through `look` is detected within 10 ms.
+ * A change that is not reported through `check` is detected within 10 ms.
  */
 export class LeaderWatch {
   readonly #clock: Clock;
@@ -42,7 +42,7 @@ export class LeaderWatch {
   }
 
   /** Wakes the waiters if the role has changed. */
-  look(): void {
+  check(): void {
     const now = this.#print();
     if (now === this.#seen) return;
     this.#seen = now;
@@ -67,7 +67,7 @@ export class LeaderWatch {
 
   #poll(): void {
     this.#cancelTimer = null;
-    this.look();
+    this.check();
     const nowMs = this.#clock.monotonicMs();
     this.#wake((waiter) => nowMs >= waiter.untilMs);
     if (this.#waiters.length > 0) this.#arm();

@@ -96,7 +96,7 @@ export class MetadataSync {
   readonly probe: MetadataProbe = { exchanges: 0, failures: 0, silent: 0 };
   readonly exchange: MetadataExchange;
   readonly #options: MetadataSyncOptions;
-  readonly #gate = new LogRateLimiter(LOG_INTERVAL_MS);
+  readonly #logLimiter = new LogRateLimiter(LOG_INTERVAL_MS);
   #cancelTimer: CancelTimer = () => undefined;
   #running = false;
   #again = false;
@@ -338,7 +338,7 @@ export class MetadataSync {
   }
 
   #warn(message: string, reason: string): void {
-    const suppressed = this.#gate.pass(this.#options.clock.monotonicMs());
+    const suppressed = this.#logLimiter.pass(this.#options.clock.monotonicMs());
     if (suppressed === null) return;
     this.#options.logger.warn({ reason, suppressed }, message);
   }

@@ -88,7 +88,7 @@ export class GroupDirectory {
   readonly #refreshedAtMs = new Map<string, number>();
   /** Since when NameServers do not name a group that the cluster has. */
   readonly #missingSinceMs = new Map<string, number>();
-  readonly #gate = new LogRateLimiter(LOG_INTERVAL_MS);
+  readonly #logLimiter = new LogRateLimiter(LOG_INTERVAL_MS);
   #lastLeaderId: number | null = null;
   #followed: RoleStatus | null = null;
   #followedAtMs = 0;
@@ -232,7 +232,7 @@ export class GroupDirectory {
     const address = replicas
       .map(({ host, port }) => formatHostPort(host, port))
       .find((other) => own.has(other));
-    if (address === undefined || this.#gate.pass(clock.monotonicMs()) === null) return;
+    if (address === undefined || this.#logLimiter.pass(clock.monotonicMs()) === null) return;
     logger.error(
       { address, brokerGroup: group },
       'another broker group advertises the address of this one: give each its own advertisedHost or advertisedPort',

@@ -36,7 +36,7 @@ export class NameserverLink {
   readonly #options: NameserverLinkOptions;
   readonly #channel: RpcChannel;
   readonly #method = loadService(NAMESRV_SERVICE).get('Register')!;
-  readonly #gate = new LogRateLimiter(LOG_INTERVAL_MS);
+  readonly #logLimiter = new LogRateLimiter(LOG_INTERVAL_MS);
   #stream: RegisterStream | null = null;
   /** Topics version that the NameServer has from this stream. */
   #ackedVersion: number | null = null;
@@ -159,7 +159,7 @@ export class NameserverLink {
   }
 
   #warn(message: string, reason: string): void {
-    const suppressed = this.#gate.pass(this.#options.clock.monotonicMs());
+    const suppressed = this.#logLimiter.pass(this.#options.clock.monotonicMs());
     if (suppressed === null) return;
     this.#options.logger.warn({ namesrv: this.#options.address, reason, suppressed }, message);
   }

@@ -14,7 +14,7 @@ export interface LostClientsOptions {
 
 /** A machine or network failure ends many connections at once; they are reported in one call. */
 const GATHER_MS = 100;
-const TELL_TIMEOUT_MS = 3_000;
+const REPORT_TIMEOUT_MS = 3_000;
 
 /**
  * Reports clients whose connections went silent and closed, so that the leader stops renewing their
@@ -31,7 +31,7 @@ export class LostClients {
   add(clientId: string): void {
     this.#gathered.push(clientId);
     if (this.#gathered.length === 1)
-      this.#options.clock.setTimer(GATHER_MS, () => void this.#tell());
+      this.#options.clock.setTimer(GATHER_MS, () => void this.#report());
   }
 
   /** Handles a replica's report of lost clients. Has an effect only on the leader. */
@@ -43,7 +43,7 @@ export class LostClients {
     }
   }
 
-  async #tell(): Promise<void> {
+  async #report(): Promise<void> {
     const { role, peers } = this.#options;
     const clientIds = this.#gathered;
     this.#gathered = [];
@@ -51,6 +51,6 @@ export class LostClients {
     if (leaderId === peers.nodeId) this.take(clientIds);
     // If the leader is unreachable, it expires the clients later.
     else if (leaderId !== null)
-      await peers.ask(leaderId, 'ClientsLost', { clientIds }, TELL_TIMEOUT_MS);
+      await peers.ask(leaderId, 'ClientsLost', { clientIds }, REPORT_TIMEOUT_MS);
   }
 }

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { peerHandlers } from '../../api/grpc/peer-service.js';
-import { ClientQuestions } from '../clients/client-questions.js';
+import { ClientCommands } from '../clients/client-commands.js';
 import { ClientRegistry } from '../clients/client-registry.js';
 import { type ClientStream } from '../clients/grpc-clients.js';
 import { FakeClock } from '../../testing/api-fixture.js';
@@ -11,7 +11,7 @@ import { type PeerCalls } from './peer-calls.js';
 
 const clock = new FakeClock();
 let registries: ClientRegistry[];
-let there: ClientQuestions;
+let there: ClientCommands;
 let finder: MemberFinder;
 
 beforeEach(() => {
@@ -28,10 +28,10 @@ beforeEach(() => {
       }),
   );
   const [own, other] = registries as [ClientRegistry, ClientRegistry];
-  there = new ClientQuestions(other.grpc, clock);
+  there = new ClientCommands(other.grpc, clock);
   const handlers = peerHandlers({
     registry: other,
-    questions: there,
+    clientCommands: there,
     lostClients: { take: () => undefined },
   }) as Record<string, { readonly unary: (request: object) => object }>;
   const ask = async (nodeId: number, method: string, request: object) =>
@@ -43,8 +43,8 @@ beforeEach(() => {
       { nodeId: 1, response: await ask(1, method, request) },
     ],
   } as unknown as PeerCalls;
-  const remoting = { members: async () => [], ask: async () => null };
-  finder = new MemberFinder(own.grpc, new ClientQuestions(own.grpc, clock), remoting, peers);
+  const remoting = { members: async () => [], invoke: async () => null };
+  finder = new MemberFinder(own.grpc, new ClientCommands(own.grpc, clock), remoting, peers);
 });
 afterEach(() => {
   for (const registry of registries) registry.close();
@@ -91,9 +91,11 @@ test('members are found at all replicas, each once', async () => {
 
 test('a member is asked through its replica, whose failures come back as they are', async () => {
   connect(1, 'd', 'workers');
-  expect(await finder.ask(1, question('d'))).toMatchObject({ code: 20000, text: 'd at 1' });
-  await expect(finder.ask(1, question('gone'))).rejects.toMatchObject({
+  expect(await finder.invokeGrpc(1, question('d'))).toMatchObject({ code: 20000, text: 'd at 1' });
+  await expect(finder.invokeGrpc(1, question('gone'))).rejects.toMatchObject({
     code: 'PRECONDITION_FAILED',
   });
-  await expect(finder.ask(2, question('d'))).rejects.toMatchObject({ code: 'HA_NOT_AVAILABLE' });
+  await expect(finder.invokeGrpc(2, question('d'))).rejects.toMatchObject({
+    code: 'HA_NOT_AVAILABLE',
+  });
 });

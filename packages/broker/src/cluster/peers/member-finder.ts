@@ -4,9 +4,9 @@ import {
   checkCommandTimeout,
   commandTimedOut,
   type ClientResponse,
-  type ClientQuestion,
-  type ClientQuestions,
-} from '../clients/client-questions.js';
+  type ClientCommand,
+  type ClientCommands,
+} from '../clients/client-commands.js';
 import { type GrpcClients, type GrpcMember } from '../clients/grpc-clients.js';
 import { type ConnectedClient } from '../clients/connected-client.js';
 import { consumerTypeOf } from '../clients/remoting-clients.js';
@@ -18,7 +18,7 @@ export const MEMBERS_MAX = 64;
 
 const FIND_TIMEOUT_MS = 1_000;
 /** The time allowed for the round trip to the client's replica. */
-const WAY_MS = 1_000;
+const PEER_ROUND_TRIP_MS = 1_000;
 
 /** A member of a consumer group, and the replica that it is connected to. */
 export interface ReachableMember extends Pick<
@@ -38,18 +38,18 @@ export interface AskClientResponse extends ClientResponse {
 /** Finds the consumers of both protocols at all replicas of the broker group, and calls them. */
 export class MemberFinder {
   readonly #registry: GrpcClients;
-  readonly #questions: ClientQuestions;
-  readonly #remoting: Pick<RemotingFinder, 'members' | 'ask'>;
+  readonly #clientCommands: ClientCommands;
+  readonly #remoting: Pick<RemotingFinder, 'members' | 'invoke'>;
   readonly #peers: PeerCalls;
 
   constructor(
     registry: GrpcClients,
-    questions: ClientQuestions,
-    remoting: Pick<RemotingFinder, 'members' | 'ask'>,
+    clientCommands: ClientCommands,
+    remoting: Pick<RemotingFinder, 'members' | 'invoke'>,
     peers: PeerCalls,
   ) {
     this.#registry = registry;
-    this.#questions = questions;
+    this.#clientCommands = clientCommands;
     this.#remoting = remoting;
     this.#peers = peers;
   }
@@ -92,24 +92,28 @@ export class MemberFinder {
    * Sends a request to a remoting member and waits for the response.
    * @throws MqError BAD_REQUEST for an invalid timeout; REQUEST_TIMEOUT
    */
-  async invoke(
+  async invokeRemoting(
     { clientId, nodeId, address = '' }: ReachableMember,
     request: FrameContent,
     timeoutMs: number,
   ): Promise<FrameContent> {
     checkCommandTimeout(timeoutMs);
-    const response = await this.#remoting.ask({ nodeId, address }, encodeFrame(request), timeoutMs);
+    const response = await this.#remoting.invoke(
+      { nodeId, address },
+      encodeFrame(request),
+      timeoutMs,
+    );
     if (response === null) throw commandTimedOut(clientId, timeoutMs);
     return response;
   }
 
   /**
    * Sends a Telemetry command to a gRPC member and waits for the response.
-   * @throws MqError as {@link ClientQuestions.ask}; HA_NOT_AVAILABLE if the replica is unreachable
+   * @throws MqError as {@link ClientCommands.ask}; HA_NOT_AVAILABLE if the replica is unreachable
    */
-  async ask(nodeId: number, question: ClientQuestion): Promise<ClientResponse> {
-    if (nodeId === this.#peers.nodeId) return this.#questions.ask(question);
-    const timeoutMs = question.timeoutMs + WAY_MS;
+  async invokeGrpc(nodeId: number, question: ClientCommand): Promise<ClientResponse> {
+    if (nodeId === this.#peers.nodeId) return this.#clientCommands.invoke(question);
+    const timeoutMs = question.timeoutMs + PEER_ROUND_TRIP_MS;
     const response = await this.#peers.ask<AskClientResponse>(
       nodeId,
       'AskClient',

@@ -11,7 +11,7 @@ import { type PeerCalls } from './peer-calls.js';
 export const PRODUCERS_MAX = 64;
 
 const FIND_TIMEOUT_MS = 1_000;
-const HAND_TIMEOUT_MS = 3_000;
+const SEND_TIMEOUT_MS = 3_000;
 
 /** Finds producers of both protocols at all replicas, and sends them transaction checks. */
 export class ProducerFinder implements ProducerLink {
@@ -47,7 +47,7 @@ export class ProducerFinder implements ProducerLink {
 
   async hand({ clientId, nodeId, address }: ReachableProducer, command: Buffer): Promise<boolean> {
     if (address !== undefined)
-      return (await this.#remoting.ask({ nodeId, address }, command, 0)) !== null;
+      return (await this.#remoting.invoke({ nodeId, address }, command, 0)) !== null;
     if (nodeId === this.#peers.nodeId)
       return this.#registry.streamOf(clientId)?.send(command) ?? false;
     const request = { clientId, command };
@@ -55,7 +55,7 @@ export class ProducerFinder implements ProducerLink {
       nodeId,
       'HandCommand',
       request,
-      HAND_TIMEOUT_MS,
+      SEND_TIMEOUT_MS,
     );
     return response?.written === true;
   }

@@ -88,7 +88,7 @@ export function apiMetrics({
     gauge(
       'raftmq_api_inconsistent_subscription_groups',
       'Consumer groups whose members subscribe differently, as far as this replica knows; "raftmq group describe" names them.',
-      () => subscriptions.dividedGroups,
+      () => subscriptions.inconsistentGroups,
     ),
     counter(
       'raftmq_api_subscription_mismatches_total',
@@ -124,7 +124,7 @@ export function apiMetrics({
     counter(
       'raftmq_forward_requests_total',
       'Requests forwarded to a leader.',
-      () => forwarder.counts.sentOn,
+      () => forwarder.counts.forwarded,
     ),
     counter(
       'raftmq_forward_held_total',

@@ -2,7 +2,7 @@ import { beforeEach, expect, test } from '@jest/globals';
 import { atOnce, createPrng } from '@raftmq/base';
 import { javaStringHashCode, tagFilter } from '@raftmq/protocol';
 import { MemoryConsumeQueueStore } from '../../testing/single-node.js';
-import { FilteredBacklog, Looks, type Matches, type QueueRun } from './filtered-backlog.js';
+import { FilteredBacklog, ReadBudget, type Matches, type QueueRun } from './filtered-backlog.js';
 
 const a = javaStringHashCode('a');
 const b = javaStringHashCode('b');
@@ -35,9 +35,14 @@ function fill(count: number): void {
   }
 }
 
-function count(fromOffset: number, endOffset: number, looks = new Looks(), tag = 'a'): Matches {
+function count(
+  fromOffset: number,
+  endOffset: number,
+  budget = new ReadBudget(),
+  tag = 'a',
+): Matches {
   const run: QueueRun = { topic: 'T', topicEpoch: 1, queueId: 0, fromOffset, endOffset };
-  return atOnce(backlog.count(run, [tagFilter([tag])], looks));
+  return atOnce(backlog.count(run, [tagFilter([tag])], budget));
 }
 
 test('counts exactly, and only what is new', () => {
@@ -50,7 +55,7 @@ test('counts exactly, and only what is new', () => {
   fill(5_000);
   expect(count(2_500, 55_000)).toEqual({ messages: 5_250, isEstimate: false });
   expect(read).toBeLessThan(7_000);
-  expect(count(0, 55_000, new Looks(), 'b').messages).toBe(49_500);
+  expect(count(0, 55_000, new ReadBudget(), 'b').messages).toBe(49_500);
 });
 
 test.each([1, 2, 3])('any part of a queue, while retention goes on, seed %i', (seed) => {
@@ -69,7 +74,7 @@ test.each([1, 2, 3])('any part of a queue, while retention goes on, seed %i', (s
 test('what would cost too much is estimated, and exact after a few queries', () => {
   const blocks = 400;
   fill(blocks * 1_024);
-  const spent = new Looks();
+  const spent = new ReadBudget();
   while (spent.share(Infinity) > 16);
   const responses = [count(0, blocks * 1_024, spent)];
   expect(read).toBe(16 * 1_024);

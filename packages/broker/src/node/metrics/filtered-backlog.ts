@@ -37,7 +37,7 @@ const KEPT_BYTES_MAX = 16 * 1024 * 1024;
 const BLOCK_KEPT_BYTES = 40;
 
 /** The read budget of one query: ConsumeQueue blocks or records, 10 to 20 µs each. */
-export class Looks {
+export class ReadBudget {
   #left = 4_096;
 
   /** Grants a queue part of the budget, leaving some for the following queues. */
@@ -49,7 +49,7 @@ export class Looks {
 }
 
 /** The cached counts of one queue for one filter. */
-class Known {
+class CachedCounts {
   /** Matches by block number, only for blocks that were counted completely. */
   readonly blocks = new Map<number, number>();
   fromOffset = 0;
@@ -66,7 +66,7 @@ class Known {
 export class FilteredBacklog {
   readonly #source: FilteredBacklogSource;
   /** By filter, then by topic and queue: the key of a filter may be long. */
-  #known = new Map<string, Map<string, Known>>();
+  #known = new Map<string, Map<string, CachedCounts>>();
   #keptBytes = 0;
 
   constructor(source: FilteredBacklogSource) {
@@ -74,7 +74,7 @@ export class FilteredBacklog {
   }
 
   /** @param filters at least one; a message counts when one of them lets it pass */
-  *count(run: QueueRun, filters: readonly MessageFilter[], looks: Looks): Steps<Matches> {
+  *count(run: QueueRun, filters: readonly MessageFilter[], budget: ReadBudget): Steps<Matches> {
     const known = this.#knownOf(run, filters);
     const { fromOffset, endOffset } = run;
     const hashes = tagHashesOf(filters);
@@ -83,8 +83,8 @@ export class FilteredBacklog {
     if (isSame && (hashes === null || !known.last.isEstimate)) return known.last;
     const found =
       hashes === null
-        ? yield* this.#sample(run, filters, looks)
-        : yield* this.#countTags(run, hashes, known.blocks, looks);
+        ? yield* this.#sample(run, filters, budget)
+        : yield* this.#countTags(run, hashes, known.blocks, budget);
     known.fromOffset = fromOffset;
     known.endOffset = endOffset;
     known.last = found;
@@ -97,7 +97,7 @@ export class FilteredBacklog {
     run: QueueRun,
     hashes: ReadonlySet<number>,
     blocks: Map<number, number>,
-    looks: Looks,
+    budget: ReadBudget,
   ): Steps<Matches> {
     const { topic, queueId, fromOffset, endOffset } = run;
     const count = (from: number, end: number): number =>
@@ -114,7 +114,7 @@ export class FilteredBacklog {
       if (known === undefined) missing.push(block);
       else messages += known;
     }
-    const looked = looks.share(missing.length);
+    const looked = budget.share(missing.length);
     let found = 0;
     for (let i = 0; i < looked; i++) {
       const block = missing[spaced(i, looked, missing.length)]!;
@@ -133,7 +133,7 @@ export class FilteredBacklog {
    * The newest messages are in memory: evenly spaced ones of them are asked, nothing is read from
    * disk.
    */
-  *#sample(run: QueueRun, filters: readonly MessageFilter[], looks: Looks): Steps<Matches> {
+  *#sample(run: QueueRun, filters: readonly MessageFilter[], budget: ReadBudget): Steps<Matches> {
     const { fromOffset, endOffset } = run;
     const all = endOffset - fromOffset;
     let first = fromOffset;
@@ -143,7 +143,7 @@ export class FilteredBacklog {
       else high = middle;
     }
     const atHand = endOffset - first;
-    const looked = looks.share(Math.min(atHand, RECORDS_MAX));
+    const looked = budget.share(Math.min(atHand, RECORDS_MAX));
     let seen = 0;
     let found = 0;
     for (let i = 0; i < looked; i++) {
@@ -162,7 +162,7 @@ export class FilteredBacklog {
     return this.#source.log.cachedRecord(slice.positions[0]!, slice.sizesBytes[0]!);
   }
 
-  #knownOf(run: QueueRun, filters: readonly MessageFilter[]): Known {
+  #knownOf(run: QueueRun, filters: readonly MessageFilter[]): CachedCounts {
     if (this.#keptBytes > KEPT_BYTES_MAX) {
       this.#known = new Map();
       this.#keptBytes = 0;
@@ -170,13 +170,13 @@ export class FilteredBacklog {
     const filter = filters.map(({ key }) => key).join('\n');
     let queues = this.#known.get(filter);
     if (queues === undefined) {
-      this.#known.set(filter, (queues = new Map<string, Known>()));
+      this.#known.set(filter, (queues = new Map<string, CachedCounts>()));
       this.#keptBytes += 2 * filter.length;
     }
     const queue = `${run.topic}/${run.topicEpoch}/${run.queueId}`;
     let known = queues.get(queue);
     if (known === undefined) {
-      queues.set(queue, (known = new Known()));
+      queues.set(queue, (known = new CachedCounts()));
       this.#keptBytes += 2 * queue.length + 8 * BLOCK_KEPT_BYTES;
     }
     return known;

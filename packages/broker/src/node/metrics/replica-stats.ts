@@ -8,7 +8,7 @@ import { type Delivery } from '../../state/deliveries/rows.js';
 import { type Tables, type TopicRow } from '../../state/tables/tables.js';
 import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { type SubscriptionWatch } from '../../cluster/clients/subscription-watch.js';
-import { FilteredBacklog, Looks, tagHashesOf, type QueueRun } from './filtered-backlog.js';
+import { FilteredBacklog, ReadBudget, tagHashesOf, type QueueRun } from './filtered-backlog.js';
 
 /**
  * Offsets of the queues of a topic; none for an unknown topic.
@@ -44,7 +44,7 @@ export interface ProgressSource {
 export function* groupProgress(
   source: ProgressSource,
   group: string,
-  looks = new Looks(),
+  budget = new ReadBudget(),
 ): Steps<GroupProgress[]> {
   const { tables, subscriptions } = source;
   const progress: GroupProgress[] = [];
@@ -60,7 +60,7 @@ export function* groupProgress(
     const filters = subscriptions.filtersOf(group, name).map(filterOfKey);
     for (const queueId of [...queueIds].sort((a, b) => a - b)) {
       const state = states.get(queueId);
-      const one = yield* queueProgress(source, { topic, queueId, state, filters, looks });
+      const one = yield* queueProgress(source, { topic, queueId, state, filters, budget });
       // A queue that is being removed is listed until it is drained.
       const isLeaving = queueId >= topic.config.queues && !isLiteQueueId(queueId);
       if (!isLeaving || one.lag + one.inFlight > 0) progress.push(one);
@@ -77,12 +77,12 @@ interface GroupQueue {
   readonly queueId: number;
   readonly state: Delivery | undefined;
   readonly filters: readonly MessageFilter[];
-  readonly looks: Looks;
+  readonly budget: ReadBudget;
 }
 
 function* queueProgress(source: ProgressSource, queue: GroupQueue): Steps<GroupProgress> {
   const { tables, consumeQueues, backlog } = source;
-  const { topic, queueId, state, filters, looks } = queue;
+  const { topic, queueId, state, filters, budget } = queue;
   const { name } = topic.config;
   const lite = isLiteQueueId(queueId) ? tables.lite.byId(name, queueId) : undefined;
   const minOffset = consumeQueues.minOffset(name, lite?.queueId ?? queueId);
@@ -106,7 +106,7 @@ function* queueProgress(source: ProgressSource, queue: GroupQueue): Steps<GroupP
   const fresh =
     waiting === 0 || wanted.length === 0 || wanted.includes(ALL_MESSAGES)
       ? { messages: waiting, isEstimate: false }
-      : yield* backlog.count(run, wanted, looks);
+      : yield* backlog.count(run, wanted, budget);
   return {
     topic: name,
     queueId,
@@ -148,11 +148,11 @@ const LAG_ROWS_MAX = 10_000;
  * parent.
  */
 export function* consumerLag(source: ProgressSource): Steps<ConsumerLag[]> {
-  const looks = new Looks();
+  const budget = new ReadBudget();
   const lags: ConsumerLag[] = [];
   for (const group of source.tables.groups.keys()) {
     const byTopic = new Map<string, number>();
-    for (const { topic, lag } of yield* groupProgress(source, group, looks))
+    for (const { topic, lag } of yield* groupProgress(source, group, budget))
       byTopic.set(topic, (byTopic.get(topic) ?? 0) + lag);
     for (const [topic, messages] of byTopic) lags.push({ group, topic, messages });
     if (lags.length >= LAG_ROWS_MAX) break;

@@ -43,7 +43,7 @@ export class DiskWatermark {
 
   /** Checks now, then every `intervalMs`. */
   async start(): Promise<void> {
-    await this.#look();
+    await this.#check();
   }
 
   get usedPercent(): number {
@@ -77,21 +77,21 @@ export class DiskWatermark {
     this.#cancel = null;
   }
 
-  async #look(): Promise<void> {
+  async #check(): Promise<void> {
     const { path, usage, clock, intervalMs, logger } = this.#options;
     try {
       const { usedBytes, totalBytes, freeBytes } = await usage(path);
       this.#freeBytes = freeBytes;
       this.#totalBytes = totalBytes;
       this.#usedPercent = totalBytes === 0 ? 0 : (usedBytes / totalBytes) * 100;
-      this.#check();
+      this.#applyWatermarks();
     } catch (error) {
       logger.warn({ path, error: errorText(error) }, 'failed to read disk usage');
     }
-    if (!this.#closed) this.#cancel = clock.setTimer(intervalMs, () => void this.#look());
+    if (!this.#closed) this.#cancel = clock.setTimer(intervalMs, () => void this.#check());
   }
 
-  #check(): void {
+  #applyWatermarks(): void {
     const { path, settings, logger } = this.#options;
     const { diskWarnPercent: warnPercent, diskRefusePercent: refusePercent } = settings;
     const percent = Math.round(this.#usedPercent * 10) / 10;

@@ -19,7 +19,7 @@ const well: Vitals = {
   unregistered: [],
   holdsOldFiles: false,
   parkedTransactions: 0,
-  dividedGroup: null,
+  inconsistentGroup: null,
 };
 const unready = [{ reason: 'disk-full', detail: '' }] as const;
 

@@ -17,7 +17,7 @@ export interface Vitals {
   readonly holdsOldFiles: boolean;
   readonly parkedTransactions: number;
   /** A consumer group whose members subscribe differently. */
-  readonly dividedGroup: string | null;
+  readonly inconsistentGroup: string | null;
 }
 
 const DAY_MS = 86_400_000;
@@ -87,7 +87,7 @@ function* ofMachine(vitals: Vitals): Iterable<Finding> {
 }
 
 function* ofLeader(vitals: Vitals): Iterable<Finding> {
-  const { raft, parkedTransactions, dividedGroup } = vitals;
+  const { raft, parkedTransactions, inconsistentGroup } = vitals;
   for (const { id, contactMs, matchIndex } of raft.peers) {
     const lag = raft.commitIndex - matchIndex;
     if (vitals.monotonicMs - contactMs > FOLLOWER_SILENCE_MAX_MS)
@@ -115,10 +115,10 @@ function* ofLeader(vitals: Vitals): Iterable<Finding> {
       `transactions that no producer decides: ${parkedTransactions}`,
       'see "raftmq transaction list --state parked", then commit, rollback or resume them',
     );
-  if (dividedGroup !== null)
+  if (inconsistentGroup !== null)
     yield finding(
       'subscriptions-differ',
-      `members of consumer group ${dividedGroup} subscribe differently, and lose messages as a result`,
-      `give them the same topics and filters: see "raftmq client list --group ${dividedGroup}"`,
+      `members of consumer group ${inconsistentGroup} subscribe differently, and lose messages as a result`,
+      `give them the same topics and filters: see "raftmq client list --group ${inconsistentGroup}"`,
     );
 }

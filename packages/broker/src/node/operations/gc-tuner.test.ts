@@ -8,7 +8,7 @@ let totalMib: number;
 let busyMs: number;
 let growth: number[];
 let collections: number;
-let keeper: GcTuner;
+let tuner: GcTuner;
 
 beforeEach(() => {
   usedMib = 10;
@@ -16,7 +16,7 @@ beforeEach(() => {
   busyMs = 0;
   growth = [];
   collections = 0;
-  keeper = new GcTuner({
+  tuner = new GcTuner({
     statistics: () => ({ usedBytes: usedMib * MIB, totalBytes: totalMib * MIB }),
     busyMs: () => busyMs,
     setGrowthPercent: (percent) => growth.push(percent),
@@ -28,64 +28,64 @@ beforeEach(() => {
   });
 });
 
-function look(mib: number): void {
+function check(mib: number): void {
   usedMib = mib;
-  keeper.look();
+  tuner.check();
 }
 
 test('a small heap may grow to a multiple of itself, a large one by a part', () => {
-  look(20);
-  look(30);
-  look(104);
-  look(900);
-  look(40);
+  check(20);
+  check(30);
+  check(104);
+  check(900);
+  check(40);
   expect(growth).toEqual([300, 50, 30, 300]);
 });
 
 describe('what a burst took is given back', () => {
   test('after two quiet looks, once', () => {
-    look(60);
+    check(60);
     totalMib = 80;
-    look(61);
+    check(61);
     expect(collections).toBe(0);
-    look(62);
+    check(62);
     expect(collections).toBe(1);
-    for (let i = 1; i < 20; i++) look(15 + i / 10);
+    for (let i = 1; i < 20; i++) check(15 + i / 10);
     expect(collections).toBe(1);
   });
 
   test('and again after the next burst', () => {
     totalMib = 80;
-    look(11);
-    look(12);
+    check(11);
+    check(12);
     totalMib = 70;
-    look(60);
-    look(61);
-    look(62);
+    check(60);
+    check(61);
+    check(62);
     expect(collections).toBe(2);
   });
 
   test('not while something is allocated or was just collected', () => {
     totalMib = 100;
-    for (const mib of [20, 40, 60, 30, 50, 70, 35]) look(mib);
+    for (const mib of [20, 40, 60, 30, 50, 70, 35]) check(mib);
     expect(collections).toBe(0);
   });
 
   test('not while the process works, however alike the heap looks', () => {
     totalMib = 100;
-    for (; busyMs < 9_000; look(30)) busyMs += 1_000;
+    for (; busyMs < 9_000; check(30)) busyMs += 1_000;
     expect(collections).toBe(0);
   });
 
   test('not when the heap is so large that it would take long', () => {
     totalMib = 400;
-    for (let i = 0; i < 10; i++) look(300);
+    for (let i = 0; i < 10; i++) check(300);
     expect(collections).toBe(0);
   });
 
   test('not when there is next to nothing to give', () => {
     totalMib = 16;
-    for (let i = 0; i < 10; i++) look(10);
+    for (let i = 0; i < 10; i++) check(10);
     expect(collections).toBe(0);
   });
 });

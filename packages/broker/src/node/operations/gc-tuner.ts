@@ -2,7 +2,7 @@ import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 
 const MIB = 1024 * 1024;
-const LOOK_INTERVAL_MS = 5_000;
+const CHECK_INTERVAL_MS = 5_000;
 /** A heap with no more than this in it may grow by GENEROUS_PERCENT. */
 const SMALL_HEAP_BYTES = 64 * MIB;
 /** How much a heap may grow, buffers outside it included, before it is collected. */
@@ -11,14 +11,14 @@ const GENEROUS_PERCENT = 300;
  * The growth allowed for a larger heap. It must stay below 64 MiB: once buffers alone grow by that
  * much, V8 spends milliseconds on marking for each new buffer, and the process nearly stalls.
  */
-const ROOM_BYTES = 52 * MIB;
+const GROWTH_BYTES = 52 * MIB;
 /** The minimum growth, which amortizes the cost of marking a very large heap. */
 const LEAST_PERCENT = 30;
 /** The process is idle if it allocates at most this much between two checks. */
 const QUIET_BYTES = 4 * MIB;
 /** Idleness also requires little CPU time: under load, two checks may see the same heap size. */
 const QUIET_BUSY_MS = 250;
-const QUIET_LOOKS = 2;
+const IDLE_CHECKS = 2;
 /** How much the heap may exceed its size after the last idle collection. */
 const SPARE_BYTES = 16 * MIB;
 /** A larger heap is not collected here: it would hold the process up for too long. */
@@ -42,7 +42,7 @@ export interface Heap {
 }
 
 /** The part of the heap that `GcTuner` uses. */
-interface KeptHeap extends Pick<Heap, 'setGrowthPercent' | 'collect'> {
+interface TunedHeap extends Pick<Heap, 'setGrowthPercent' | 'collect'> {
   statistics(): Pick<ReturnType<Heap['statistics']>, 'usedBytes' | 'totalBytes'>;
   /** How long the event loop has worked so far. */
   busyMs(): number;
@@ -59,14 +59,14 @@ interface KeptHeap extends Pick<Heap, 'setGrowthPercent' | 'collect'> {
  * An idle process never triggers a collection, so the tuner forces one after two idle checks.
  */
 export class GcTuner {
-  readonly #heap: KeptHeap;
+  readonly #heap: TunedHeap;
   #growthPercent = 0;
   #busyMs = 0;
   #usedBytes: number;
   #keptBytes = 0;
-  #quietLooks = 0;
+  #idleChecks = 0;
 
-  constructor(heap: KeptHeap) {
+  constructor(heap: TunedHeap) {
     this.#heap = heap;
     this.#usedBytes = heap.statistics().usedBytes;
   }
@@ -76,15 +76,15 @@ export class GcTuner {
     // V8 pretenures objects from allocation sites whose objects lived long. Long polls make it
     // pretenure all calls; short calls then keep their messages alive through minor collections.
     setFlagsFromString('--no-allocation-site-pretenuring');
-    const keeper = new GcTuner({
+    const tuner = new GcTuner({
       ...v8Heap(),
       busyMs: () => performance.eventLoopUtilization().active,
     });
-    keeper.look();
-    setInterval(() => keeper.look(), LOOK_INTERVAL_MS).unref();
+    tuner.check();
+    setInterval(() => tuner.check(), CHECK_INTERVAL_MS).unref();
   }
 
-  look(): void {
+  check(): void {
     const { usedBytes, totalBytes } = this.#heap.statistics();
     this.#setGrowth(usedBytes);
     // Less than before: V8 collected, so something had been allocated.
@@ -92,22 +92,22 @@ export class GcTuner {
     this.#usedBytes = usedBytes;
     const busyMs = this.#heap.busyMs() - this.#busyMs;
     this.#busyMs += busyMs;
-    this.#quietLooks =
+    this.#idleChecks =
       busyMs <= QUIET_BUSY_MS && grownBytes >= 0 && grownBytes <= QUIET_BYTES
-        ? this.#quietLooks + 1
+        ? this.#idleChecks + 1
         : 0;
-    if (this.#quietLooks < QUIET_LOOKS || usedBytes > COLLECTED_BYTES_MAX) return;
+    if (this.#idleChecks < IDLE_CHECKS || usedBytes > COLLECTED_BYTES_MAX) return;
     if (totalBytes - this.#keptBytes <= SPARE_BYTES) return;
     this.#heap.collect();
     const after = this.#heap.statistics();
     this.#usedBytes = after.usedBytes;
     this.#keptBytes = after.totalBytes;
-    this.#quietLooks = 0;
+    this.#idleChecks = 0;
   }
 
   #setGrowth(usedBytes: number): void {
-    const forRoom = Math.max(LEAST_PERCENT, Math.round((100 * ROOM_BYTES) / usedBytes));
-    const percent = usedBytes <= SMALL_HEAP_BYTES ? GENEROUS_PERCENT : forRoom;
+    const fixedGrowth = Math.max(LEAST_PERCENT, Math.round((100 * GROWTH_BYTES) / usedBytes));
+    const percent = usedBytes <= SMALL_HEAP_BYTES ? GENEROUS_PERCENT : fixedGrowth;
     if (percent === this.#growthPercent) return;
     this.#growthPercent = percent;
     this.#heap.setGrowthPercent(percent);

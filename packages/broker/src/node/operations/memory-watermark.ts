@@ -2,7 +2,7 @@ import { totalmem } from 'node:os';
 import { type CancelTimer, type Clock, type Logger, MqError } from '@raftmq/base';
 import { type Heap } from './gc-tuner.js';
 
-const LOOK_INTERVAL_MS = 100;
+const CHECK_INTERVAL_MS = 100;
 /** The check interval when idle: timer wakeups are most of an idle broker's CPU use. */
 const REST_INTERVAL_MS = 2_000;
 /**
@@ -88,9 +88,9 @@ export class MemoryWatermark {
   }
 
   start(): void {
-    const intervalMs = this.#resting ? REST_INTERVAL_MS : LOOK_INTERVAL_MS;
+    const intervalMs = this.#resting ? REST_INTERVAL_MS : CHECK_INTERVAL_MS;
     this.#cancel = this.#options.clock.setTimer(intervalMs, () => {
-      this.#look();
+      this.#check();
       this.#resting = this.#quiet && !this.#full && this.#holdsLittle();
       this.#quiet = true;
       this.start();
@@ -116,7 +116,7 @@ export class MemoryWatermark {
     this.#quiet = false;
     if (this.#resting) {
       this.close();
-      this.#look();
+      this.#check();
       this.start();
     }
     const requestBytes = this.#requestBytes + sizeBytes;
@@ -155,7 +155,7 @@ export class MemoryWatermark {
     ));
   }
 
-  #look(): void {
+  #check(): void {
     const nowMs = this.#options.clock.monotonicMs();
     this.#respondedBytes *= Math.exp((this.#lookedAtMs - nowMs) / OVERLOAD_WAIT_MS);
     this.#lookedAtMs = nowMs;

@@ -3,7 +3,7 @@ import { peekStatusCode, statusCode } from '@raftmq/protocol';
 import { type StreamWriter } from '@raftmq/rpc';
 
 /** How long to poll one broker group before moving to the next. */
-const LOOK_MS = 1_000;
+const POLL_SLICE_MS = 1_000;
 
 /**
  * Polls broker groups round-robin until one has messages: first without waiting, then for one
@@ -15,7 +15,7 @@ const LOOK_MS = 1_000;
  * @param receive polls one broker group and writes its response
  * @returns the status code that was written; null if there was no message and nothing was written
  */
-export async function lookAround(
+export async function pollBrokerGroups(
   groups: readonly string[],
   waitMs: number,
   writer: StreamWriter<Buffer>,
@@ -27,9 +27,9 @@ export async function lookAround(
   for (let looks = 0; (looks < groups.length || leftMs > 0) && !writer.closed; looks++) {
     const group = turns.shift()!;
     const isLast = turns.length === 0;
-    const pollingMs = looks < groups.length ? 0 : isLast ? leftMs : Math.min(LOOK_MS, leftMs);
+    const pollingMs = looks < groups.length ? 0 : isLast ? leftMs : Math.min(POLL_SLICE_MS, leftMs);
     leftMs -= pollingMs;
-    const response = new WriterOfFinds(writer, group === first);
+    const response = new NonEmptyResponseWriter(writer, group === first);
     try {
       const code = await receive(group, pollingMs, response);
       // No response at all means that the client disconnected.
@@ -43,14 +43,14 @@ export async function lookAround(
 }
 
 /** Forwards a response only if it has messages, or is a failure of the addressed broker group. */
-class WriterOfFinds implements StreamWriter<Buffer> {
+class NonEmptyResponseWriter implements StreamWriter<Buffer> {
   readonly #writer: StreamWriter<Buffer>;
-  readonly #tellsFailure: boolean;
+  readonly #reportsFailure: boolean;
   #code: number | null = null;
 
-  constructor(writer: StreamWriter<Buffer>, tellsFailure: boolean) {
+  constructor(writer: StreamWriter<Buffer>, reportsFailure: boolean) {
     this.#writer = writer;
-    this.#tellsFailure = tellsFailure;
+    this.#reportsFailure = reportsFailure;
   }
 
   get isSilent(): boolean {
@@ -63,7 +63,7 @@ class WriterOfFinds implements StreamWriter<Buffer> {
 
   get passes(): boolean {
     if (this.#code === null || this.isEmpty) return false;
-    return this.#code === statusCode.OK || this.#tellsFailure;
+    return this.#code === statusCode.OK || this.#reportsFailure;
   }
 
   write(part: Buffer): boolean {

@@ -4,7 +4,7 @@ import { type GrpcClients, type ClientStream } from './grpc-clients.js';
 import { type TelemetryCommand } from './telemetry-command.js';
 
 /** A Telemetry command that expects a response. */
-export interface ClientQuestion {
+export interface ClientCommand {
   readonly clientId: string;
   /** Correlates the command with its response. */
   readonly nonce: string;
@@ -20,7 +20,7 @@ export interface ClientResponse {
   readonly text: string;
 }
 
-interface OpenQuestion {
+interface PendingCommand {
   readonly nonce: string;
   readonly stream: ClientStream;
   readonly cancelTimeout: CancelTimer;
@@ -34,10 +34,10 @@ const TIMEOUT_MAX_MS = 50_000;
 /**
  * Sends commands to local gRPC clients and awaits the responses, one command per client at a time.
  */
-export class ClientQuestions {
+export class ClientCommands {
   readonly #registry: GrpcClients;
   readonly #clock: Clock;
-  readonly #open = new Map<string, OpenQuestion>();
+  readonly #open = new Map<string, PendingCommand>();
 
   constructor(registry: GrpcClients, clock: Clock) {
     this.#registry = registry;
@@ -49,7 +49,7 @@ export class ClientQuestions {
    *   pending; PRECONDITION_FAILED if the stream is missing, unread or closed; REQUEST_TIMEOUT;
    *   PAYLOAD_TOO_LARGE for an oversized response
    */
-  async ask({ clientId, nonce, command, timeoutMs }: ClientQuestion): Promise<ClientResponse> {
+  async invoke({ clientId, nonce, command, timeoutMs }: ClientCommand): Promise<ClientResponse> {
     checkCommandTimeout(timeoutMs);
     if (this.#open.has(clientId)) {
       throw new MqError(
@@ -94,7 +94,7 @@ export class ClientQuestions {
     return true;
   }
 
-  #close(clientId: string): OpenQuestion | undefined {
+  #close(clientId: string): PendingCommand | undefined {
     const question = this.#open.get(clientId);
     question?.cancelTimeout();
     this.#open.delete(clientId);

@@ -238,7 +238,7 @@ async function relay(
       'PRECONDITION_FAILED',
       `client ${id} of group ${fields.group()} is not connected`,
     );
-  const response = await remoting.ask(member, encodeFrame(request), RELAY_TIMEOUT_MS);
+  const response = await remoting.invoke(member, encodeFrame(request), RELAY_TIMEOUT_MS);
   return (
     response ?? {
       code: responseCode.CONSUME_MSG_TIMEOUT,
