@@ -5,6 +5,7 @@ export default tseslint.config(
     ignores: [
       '**/dist/**',
       '**/bundle/**',
+      '**/generated/**',
       '.build/**',
       '**/node_modules/**',
       '**/*.js',

@@ -41,3 +41,5 @@ export {
   type FrameContent,
 } from './remoting/frame.js';
 export { RemotingClient, RemotingLink } from './remoting/client.js';
+export { type adminProto } from './generated/admin.js';
+export { type MethodOf, type ProtoInput, type RequestOf, type ResponseOf } from './proto-types.js';

@@ -1,0 +1,570 @@
+// Generated from proto/raftmq/admin/v1/admin.proto by `npm run generate:proto`. Do not edit.
+export declare namespace adminProto {
+  interface Admin {
+    ChangeReplicas: { kind: 'unary'; request: ChangeReplicasRequest; response: ChangeReplicasResponse };
+    CopyLog: { kind: 'unary'; request: CopyLogRequest; response: CopyLogResponse };
+    CopyState: { kind: 'serverStream'; request: CopyStateRequest; response: CopyStateResponse };
+    DecideTransaction: { kind: 'unary'; request: DecideTransactionRequest; response: AdminResult };
+    DeleteGroup: { kind: 'unary'; request: DeleteGroupRequest; response: AdminResult };
+    DeleteTopic: { kind: 'unary'; request: DeleteTopicRequest; response: AdminResult };
+    ForgetBrokerGroup: { kind: 'unary'; request: ForgetBrokerGroupRequest; response: AdminResult };
+    GetHealth: { kind: 'unary'; request: GetHealthRequest; response: GetHealthResponse };
+    GetMessage: { kind: 'unary'; request: GetMessageRequest; response: MessagesResponse };
+    GetRaftStatus: { kind: 'unary'; request: RaftStatusRequest; response: RaftStatusResponse };
+    GetTopicStorage: { kind: 'unary'; request: TopicName; response: TopicStorage };
+    GetTransaction: { kind: 'unary'; request: GetTransactionRequest; response: TransactionsResponse };
+    JoinCluster: { kind: 'unary'; request: JoinClusterRequest; response: MoveProgress };
+    ListBrokerGroups: { kind: 'unary'; request: ListBrokerGroupsRequest; response: ListBrokerGroupsResponse };
+    ListClients: { kind: 'unary'; request: ListClientsRequest; response: ListClientsResponse };
+    ListDeadLetters: { kind: 'unary'; request: ListDeadLettersRequest; response: ListDeadLettersResponse };
+    ListGroups: { kind: 'unary'; request: ListGroupsRequest; response: ListGroupsResponse };
+    ListMessages: { kind: 'unary'; request: ListMessagesRequest; response: MessagesResponse };
+    ListSettings: { kind: 'unary'; request: ListSettingsRequest; response: ListSettingsResponse };
+    ListTopics: { kind: 'unary'; request: ListTopicsRequest; response: ListTopicsResponse };
+    ListTransactions: { kind: 'unary'; request: ListTransactionsRequest; response: TransactionsResponse };
+    MeasureProcess: { kind: 'unary'; request: MeasureProcessRequest; response: MeasureProcessResponse };
+    PrepareMove: { kind: 'unary'; request: PrepareMoveRequest; response: PrepareMoveResponse };
+    PrintStack: { kind: 'unary'; request: PrintStackRequest; response: PrintStackResponse };
+    PurgeTopic: { kind: 'unary'; request: PurgeTopicRequest; response: PurgeTopicResponse };
+    PutGroup: { kind: 'unary'; request: PutGroupRequest; response: AdminResult };
+    PutSetting: { kind: 'unary'; request: PutSettingRequest; response: AdminResult };
+    PutTopic: { kind: 'unary'; request: PutTopicRequest; response: AdminResult };
+    PutTopicRetention: { kind: 'unary'; request: PutTopicRetentionRequest; response: AdminResult };
+    QueryMessages: { kind: 'unary'; request: QueryMessagesRequest; response: MessagesResponse };
+    ResendDeadLetters: { kind: 'unary'; request: ResendDeadLettersRequest; response: ResendDeadLettersResponse };
+    ResetOffset: { kind: 'unary'; request: ResetOffsetRequest; response: ResetOffsetResponse };
+    ResumeTransactions: { kind: 'unary'; request: ResumeTransactionsRequest; response: ResumeTransactionsResponse };
+    RetireFromCluster: { kind: 'unary'; request: DecommissionRequest; response: MoveProgress };
+    SyncMetadata: { kind: 'unary'; request: SyncMetadataRequest; response: SyncMetadataResponse };
+    TraceMessage: { kind: 'unary'; request: TraceMessageRequest; response: TraceMessageResponse };
+    TransferLeadership: { kind: 'unary'; request: TransferLeadershipRequest; response: AdminResult };
+    VerifyMessage: { kind: 'unary'; request: VerifyMessageRequest; response: VerifyMessageResponse };
+  }
+  interface AdminResult {
+    readonly code: number;
+    readonly message: string;
+  }
+  interface ChangeReplicasRequest {
+    readonly kind: string;
+    readonly replica: string;
+  }
+  interface ChangeReplicasResponse {
+    readonly result: AdminResult | null;
+    readonly stage: string;
+    readonly entriesBehind: number;
+    readonly voters: readonly number[];
+  }
+  interface ClientTopic {
+    readonly topic: string;
+    readonly filter: string;
+    readonly held: number;
+    readonly heldMs: number;
+  }
+  interface CopyLogRequest {
+    readonly afterIndex: number;
+    readonly afterTerm: number;
+    readonly throughIndex: number;
+  }
+  interface CopyLogResponse {
+    readonly result: AdminResult | null;
+    readonly gone: boolean;
+    readonly entries: Buffer;
+  }
+  interface CopyStateRequest {
+    readonly throughIndex: number;
+  }
+  interface CopyStateResponse {
+    readonly result: AdminResult | null;
+    readonly block: Buffer;
+  }
+  interface DeadLetter {
+    readonly queueOffset: number;
+    readonly messageId: string;
+    readonly originTopic: string;
+    readonly originQueueId: number;
+    readonly originQueueOffset: number;
+    readonly reason: string;
+    readonly attempts: number;
+    readonly firstDeliveryMs: number;
+    readonly lastDeliveryMs: number;
+    readonly storedMs: number;
+    readonly tag: string;
+    readonly keys: readonly string[];
+    readonly properties: {[key: string]: string};
+    readonly bodySizeBytes: number;
+    readonly resent: boolean;
+  }
+  interface DecideTransactionRequest {
+    readonly topic: string;
+    readonly transactionId: string;
+    readonly commit: boolean;
+  }
+  interface DecommissionRequest {
+    readonly readers: readonly TopicReader[];
+    readonly abandon: readonly string[];
+  }
+  interface DeleteGroupRequest {
+    readonly name: string;
+    readonly dryRun: boolean;
+  }
+  interface DeleteTopicRequest {
+    readonly name: string;
+  }
+  interface Finding {
+    readonly code: string;
+    readonly failing: boolean;
+    readonly what: string;
+    readonly remedy: string;
+  }
+  interface ForgetBrokerGroupRequest {
+    readonly name: string;
+  }
+  interface FoundMessage {
+    readonly state: string;
+    readonly topic: string;
+    readonly queueId: number;
+    readonly queueOffset: number;
+    readonly position: number;
+    readonly messageId: string;
+    readonly offsetMessageId: string;
+    readonly tag: string;
+    readonly keys: readonly string[];
+    readonly messageGroup: string;
+    readonly userProperties: readonly MessageProperty[];
+    readonly bornTimestamp: number;
+    readonly bornHost: string;
+    readonly storeTimestamp: number;
+    readonly storeHost: string;
+    readonly dueTimestamp: number;
+    readonly bodySize: number;
+    readonly body: Buffer;
+    readonly gzip: boolean;
+    readonly entryIndex: number;
+    readonly entryTerm: number;
+  }
+  interface GetHealthRequest {
+  }
+  interface GetHealthResponse {
+    readonly findings: readonly Finding[];
+    readonly leaderChanges: readonly LeaderChange[];
+    readonly nowMs: number;
+  }
+  interface GetMessageRequest {
+    readonly messageId: string;
+    readonly topic: string;
+    readonly bodySizeMax: number;
+  }
+  interface GetTransactionRequest {
+    readonly transactionId: string;
+  }
+  interface Group {
+    readonly name: string;
+    readonly fifo: boolean;
+    readonly maxAttempts: number;
+    readonly retryPolicy: GroupRetryPolicy | null;
+    readonly consumeFrom: string;
+    readonly consumeFromTimestampMs: number;
+    readonly paused: boolean;
+  }
+  interface GroupConsumeStatus {
+    readonly group: string;
+    readonly status: string;
+  }
+  interface GroupProgress {
+    readonly topic: string;
+    readonly queueId: number;
+    readonly committedOffset: number;
+    readonly maxOffset: number;
+    readonly inFlight: number;
+    readonly lag: number;
+    readonly lagEstimated: boolean;
+    readonly refused: number;
+  }
+  interface GroupRetryPolicy {
+    readonly waitsMs: readonly number[];
+    readonly initialMs: number;
+    readonly maxMs: number;
+    readonly multiplier: number;
+  }
+  interface GroupStats {
+    readonly group: Group | null;
+    readonly progress: readonly GroupProgress[];
+    readonly conflicts: readonly SubscriptionConflict[];
+  }
+  interface JoinClusterRequest {
+  }
+  interface KnownBrokerGroup {
+    readonly name: string;
+    readonly replicas: readonly ReplicaAddress[];
+  }
+  interface KnownClient {
+    readonly clientId: string;
+    readonly clientType: number;
+    readonly group: string;
+    readonly sdk: string;
+    readonly address: string;
+    readonly topics: readonly ClientTopic[];
+  }
+  interface LeaderChange {
+    readonly term: number;
+    readonly leaderId: number;
+    readonly previousTerm: number;
+    readonly previousId: number;
+    readonly cause: string;
+    readonly electedAtMs: number;
+    readonly leaderlessMs: number;
+  }
+  interface ListBrokerGroupsRequest {
+  }
+  interface ListBrokerGroupsResponse {
+    readonly cluster: string;
+    readonly groups: readonly KnownBrokerGroup[];
+  }
+  interface ListClientsRequest {
+    readonly group: string;
+    readonly topic: string;
+    readonly clientId: string;
+    readonly countMax: number;
+  }
+  interface ListClientsResponse {
+    readonly clients: readonly KnownClient[];
+    readonly more: boolean;
+  }
+  interface ListDeadLettersRequest {
+    readonly group: string;
+    readonly fromOffset: number;
+    readonly countMax: number;
+  }
+  interface ListDeadLettersResponse {
+    readonly result: AdminResult | null;
+    readonly letters: readonly DeadLetter[];
+    readonly nextOffset: number;
+    readonly endOffset: number;
+  }
+  interface ListGroupsRequest {
+    readonly name: string;
+  }
+  interface ListGroupsResponse {
+    readonly result: AdminResult | null;
+    readonly groups: readonly GroupStats[];
+  }
+  interface ListMessagesRequest {
+    readonly topic: string;
+    readonly queueId: number;
+    readonly start: string;
+    readonly startValue: number;
+    readonly countMax: number;
+    readonly bodySizeMax: number;
+    readonly offsets: readonly number[];
+  }
+  interface ListSettingsRequest {
+  }
+  interface ListSettingsResponse {
+    readonly settings: readonly Setting[];
+  }
+  interface ListTopicsRequest {
+    readonly name: string;
+  }
+  interface ListTopicsResponse {
+    readonly result: AdminResult | null;
+    readonly topics: readonly TopicStats[];
+  }
+  interface ListTransactionsRequest {
+    readonly topic: string;
+    readonly state: string;
+    readonly countMax: number;
+  }
+  interface MeasureProcessRequest {
+    readonly durationMs: number;
+  }
+  interface MeasureProcessResponse {
+    readonly group: string;
+    readonly nodeId: number;
+    readonly leads: boolean;
+    readonly cpuMs: number;
+    readonly longestPauseMs: number;
+  }
+  interface MessageProperty {
+    readonly name: string;
+    readonly value: string;
+  }
+  interface MessagesResponse {
+    readonly result: AdminResult | null;
+    readonly messages: readonly FoundMessage[];
+    readonly nextPosition: number;
+    readonly missingBytes: number;
+    readonly nextOffsets: readonly number[];
+  }
+  interface MetadataRecord {
+    readonly key: string;
+    readonly version: MetadataVersion | null;
+    readonly deletion: MetadataVersion | null;
+    readonly deleted: boolean;
+    readonly value: Buffer;
+  }
+  interface MetadataVersion {
+    readonly counter: number;
+    readonly brokerGroup: string;
+  }
+  interface MoveProgress {
+    readonly result: AdminResult | null;
+    readonly brokerGroupState: string;
+    readonly topicsMoving: number;
+    readonly awaited: readonly string[];
+    readonly remains: readonly Remainder[];
+  }
+  interface PrepareMoveRequest {
+    readonly brokerGroup: string;
+  }
+  interface PrepareMoveResponse {
+    readonly result: AdminResult | null;
+    readonly readers: readonly TopicReader[];
+    readonly brokerGroupState: string;
+  }
+  interface PrintStackRequest {
+    readonly group: string;
+    readonly clientId: string;
+    readonly timeoutMs: number;
+  }
+  interface PrintStackResponse {
+    readonly result: AdminResult | null;
+    readonly clientId: string;
+    readonly stack: string;
+    readonly clientIds: readonly string[];
+  }
+  interface PurgeTopicRequest {
+    readonly topic: string;
+    readonly beforeMs: number;
+    readonly dryRun: boolean;
+  }
+  interface PurgeTopicResponse {
+    readonly result: AdminResult | null;
+    readonly messages: number;
+  }
+  interface PutGroupRequest {
+    readonly group: Group | null;
+    readonly createOnly: boolean;
+  }
+  interface PutSettingRequest {
+    readonly name: string;
+    readonly value: string;
+  }
+  interface PutTopicRequest {
+    readonly topic: Topic | null;
+    readonly createOnly: boolean;
+    readonly here: boolean;
+    readonly onDemand: boolean;
+  }
+  interface PutTopicRetentionRequest {
+    readonly topic: string;
+    readonly retentionMs: number;
+    readonly retentionBytes: number;
+  }
+  interface QueryMessagesRequest {
+    readonly topic: string;
+    readonly key: string;
+    readonly fromTimestamp: number;
+    readonly throughTimestamp: number;
+    readonly beforePosition: number;
+    readonly countMax: number;
+    readonly bodySizeMax: number;
+  }
+  interface QueueStats {
+    readonly queueId: number;
+    readonly minOffset: number;
+    readonly maxOffset: number;
+  }
+  interface RaftStatusRequest {
+    readonly withoutDigest: boolean;
+  }
+  interface RaftStatusResponse {
+    readonly cluster: string;
+    readonly group: string;
+    readonly nodeId: number;
+    readonly role: string;
+    readonly term: number;
+    readonly leaderId: number;
+    readonly firstIndex: number;
+    readonly lastIndex: number;
+    readonly commitIndex: number;
+    readonly appliedIndex: number;
+    readonly digest: string;
+    readonly voters: readonly number[];
+    readonly replicas: readonly ReplicaAddress[];
+    readonly recovery: string;
+    readonly installedBytes: number;
+  }
+  interface Remainder {
+    readonly kind: string;
+    readonly topic: string;
+    readonly group: string;
+    readonly count: number;
+  }
+  interface ReplicaAddress {
+    readonly nodeId: number;
+    readonly grpcAddress: string;
+    readonly raftAddress: string;
+  }
+  interface ResendDeadLettersRequest {
+    readonly group: string;
+    readonly offsets: readonly number[];
+  }
+  interface ResendDeadLettersResponse {
+    readonly result: AdminResult | null;
+    readonly outcomes: readonly ResendOutcome[];
+  }
+  interface ResendOutcome {
+    readonly queueOffset: number;
+    readonly code: number;
+    readonly message: string;
+    readonly sent: boolean;
+  }
+  interface ResetOffsetRequest {
+    readonly group: string;
+    readonly topic: string;
+    readonly queueId: number;
+    readonly target: ResetOffsetRequest_Target;
+    readonly value: number;
+    readonly dryRun: boolean;
+  }
+  interface ResetOffsetResponse {
+    readonly result: AdminResult | null;
+    readonly queues: readonly ResetQueue[];
+  }
+  interface ResetQueue {
+    readonly queueId: number;
+    readonly before: number;
+    readonly after: number;
+  }
+  interface ResumeTransactionsRequest {
+    readonly topic: string;
+    readonly transactionId: string;
+  }
+  interface ResumeTransactionsResponse {
+    readonly result: AdminResult | null;
+    readonly count: number;
+  }
+  interface Setting {
+    readonly name: string;
+    readonly value: string;
+    readonly source: string;
+    readonly live: boolean;
+  }
+  interface SubscriptionChoice {
+    readonly subscribed: boolean;
+    readonly filter: string;
+    readonly clientCount: number;
+    readonly clientIds: readonly string[];
+  }
+  interface SubscriptionConflict {
+    readonly topic: string;
+    readonly choices: readonly SubscriptionChoice[];
+  }
+  interface SyncMetadataRequest {
+    readonly cluster: string;
+    readonly brokerGroup: string;
+    readonly sums: Buffer;
+    readonly fromBucket: number;
+    readonly records: readonly MetadataRecord[];
+    readonly forgotten: number;
+  }
+  interface SyncMetadataResponse {
+    readonly result: AdminResult | null;
+    readonly open: boolean;
+    readonly joined: boolean;
+    readonly buckets: readonly number[];
+    readonly records: readonly MetadataRecord[];
+    readonly forgotten: number;
+  }
+  interface Topic {
+    readonly name: string;
+    readonly type: string;
+    readonly queues: number;
+    readonly permission: number;
+  }
+  interface TopicName {
+    readonly topic: string;
+  }
+  interface TopicReader {
+    readonly topic: string;
+    readonly group: string;
+  }
+  interface TopicStats {
+    readonly topic: Topic | null;
+    readonly queues: readonly QueueStats[];
+  }
+  interface TopicStorage {
+    readonly result: AdminResult | null;
+    readonly sizeBytes: number;
+    readonly sizeEstimated: boolean;
+    readonly retentionMs: number;
+    readonly retentionBytes: number;
+  }
+  interface TraceEvent {
+    readonly timestamp: number;
+    readonly what: string;
+    readonly group: string;
+    readonly clientId: string;
+    readonly leaseId: number;
+    readonly invisibleMs: number;
+    readonly suspended: boolean;
+    readonly position: number;
+  }
+  interface TraceMessageRequest {
+    readonly position: number;
+    readonly fromPosition: number;
+  }
+  interface TraceMessageResponse {
+    readonly result: AdminResult | null;
+    readonly message: FoundMessage | null;
+    readonly events: readonly TraceEvent[];
+    readonly groups: readonly GroupConsumeStatus[];
+    readonly nextPosition: number;
+    readonly missingBytes: number;
+  }
+  interface Transaction {
+    readonly transactionId: string;
+    readonly topic: string;
+    readonly state: string;
+    readonly clientId: string;
+    readonly bodySizeBytes: number;
+    readonly storedAtMs: number;
+    readonly checks: number;
+    readonly nextCheckAtMs: number;
+    readonly parkedAtMs: number;
+    readonly decidedAtMs: number;
+    readonly decidedByCheck: boolean;
+    readonly message: TransactionMessage | null;
+  }
+  interface TransactionMessage {
+    readonly tag: string;
+    readonly keys: readonly string[];
+    readonly userProperties: {[key: string]: string};
+    readonly messageGroup: string;
+    readonly bornTimestampMs: number;
+    readonly bornHost: string;
+    readonly body: Buffer;
+  }
+  interface TransactionsResponse {
+    readonly result: AdminResult | null;
+    readonly transactions: readonly Transaction[];
+  }
+  interface TransferLeadershipRequest {
+    readonly target: number;
+  }
+  interface VerifyMessageRequest {
+    readonly messageId: string;
+    readonly topic: string;
+    readonly group: string;
+    readonly clientId: string;
+    readonly timeoutMs: number;
+  }
+  interface VerifyMessageResponse {
+    readonly result: AdminResult | null;
+    readonly clientId: string;
+    readonly consumed: boolean;
+    readonly reason: string;
+    readonly clientIds: readonly string[];
+  }
+  type ResetOffsetRequest_Target = 0 | 1 | 2 | 3;
+}

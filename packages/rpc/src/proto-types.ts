@@ -1,0 +1,25 @@
+/*
+ * Types that tie gRPC calls and handlers to the `.proto` files by method name. A type parameter `S`
+ * is a service from `generated/`, such as `adminProto.Admin`.
+ */
+
+/** A message to encode. Any field may be omitted; the receiver then sees its default value. */
+export type ProtoInput<T> = T extends Buffer
+  ? Uint8Array
+  : T extends readonly (infer Element)[]
+    ? readonly ProtoInput<Element>[]
+    : T extends object
+      ? { readonly [Field in keyof T]?: ProtoInput<T[Field]> | undefined }
+      : T;
+
+/** The decoded request of a method. */
+export type RequestOf<S, M extends keyof S> = S[M] extends { request: infer T } ? T : never;
+
+/** The decoded response of a method. */
+export type ResponseOf<S, M extends keyof S> = S[M] extends { response: infer T } ? T : never;
+
+/** The names of the methods of one kind. */
+export type MethodOf<S, Kind extends 'unary' | 'serverStream' = 'unary'> = {
+  [M in keyof S]: S[M] extends { kind: Kind } ? M : never;
+}[keyof S] &
+  string;
