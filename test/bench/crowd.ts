@@ -183,9 +183,9 @@ async function main(): Promise<void> {
   const over = new AbortController();
   try {
     const leader = await full.leader();
-    await admin.putTopic({ name: 'parent', type: 'LITE', queues: QUEUES, permission: 6 }, true);
+    await admin.topics.create({ name: 'parent', type: 'LITE', queues: QUEUES, permission: 6 });
     await inParallel(topics, 64, (i) =>
-      admin.putTopic({ name: `t-${i}`, type: 'NORMAL', queues: QUEUES, permission: 6 }, true),
+      admin.topics.create({ name: `t-${i}`, type: 'NORMAL', queues: QUEUES, permission: 6 }),
     );
     say(`${topics} topics`);
     await fillRows(leader.grpc, full.endpoints);

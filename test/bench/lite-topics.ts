@@ -93,8 +93,8 @@ async function main(): Promise<void> {
   const producer = new Producer({ endpoints, topics: ['plain', 'parent'] });
   const consumers: SimpleConsumer[] = [];
   try {
-    await admin.putTopic({ name: 'plain', type: 'NORMAL', queues: 8, permission: 6 }, true);
-    await admin.putTopic({ name: 'parent', type: 'LITE', queues: 8, permission: 6 }, true);
+    await admin.topics.create({ name: 'plain', type: 'NORMAL', queues: 8, permission: 6 });
+    await admin.topics.create({ name: 'parent', type: 'LITE', queues: 8, permission: 6 });
     await producer.start();
     await plainTraffic(endpoints, producer);
     await printMemory(cluster, 'before');

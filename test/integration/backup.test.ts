@@ -82,8 +82,8 @@ test('a group that begins with a backup goes on where the other one was', async 
     ['payments', 'TRANSACTION'],
     ['load', 'NORMAL'],
   ] as const)
-    await admin.putTopic({ name, type, queues: 2, permission: 6 }, true);
-  await admin.putGroup({ name: 'strict', fifo: false, maxAttempts: 1 }, true);
+    await admin.topics.create({ name, type, queues: 2, permission: 6 });
+  await admin.consumerGroups.create({ name: 'strict', fifo: false, maxAttempts: 1 });
   const producer = await producerOf(endpoints, ['orders', 'later', 'payments', 'load'], 'unknown');
 
   const sent = Array.from({ length: 20 }, (_, i) => `order ${i}`);
@@ -98,7 +98,8 @@ test('a group that begins with a backup goes on where the other one was', async 
   await producer.send({ topic: 'payments', body: 'half' }, producer.beginTransaction());
   await waitFor(async () => {
     await strict.receive(1, LONG_MS);
-    for await (const letter of admin.deadLetters('strict')) return letter.attempts === 1;
+    for await (const letter of admin.deadLetters.list({ consumerGroup: 'strict' }))
+      return letter.attempts === 1;
     return false;
   }, 'a message is a dead letter');
 
@@ -132,7 +133,7 @@ test('a group that begins with a backup goes on where the other one was', async 
   const status = new AdminClient({ endpoints: recreated.endpoints });
   closing.push(() => status.close());
   await waitFor(async () => {
-    const [group] = await status.raftStatus();
+    const [group] = await status.cluster.raftStatus();
     const applied = new Set(group!.replicas.map((replica) => replica.appliedIndex));
     const digests = new Set(group!.replicas.map((replica) => replica.digest));
     return applied.size === 1 && digests.size === 1;
@@ -146,16 +147,17 @@ test('a group that begins with a backup goes on where the other one was', async 
   const { broker } = rest[0]!;
   const leased = taken.slice(6).map((message) => ({ ...message, broker }) as MessageView);
   expect(await goesOn.ackAll([...leased, ...rest])).toEqual(Array(14).fill(null));
-  const [billed] = await status.consumerGroups('billing');
+  const [billed] = await status.consumerGroups.describe('billing');
   expect(billed!.progress.map(({ lag, inFlight }) => [lag, inFlight])).toEqual([
     [0, 0],
     [0, 0],
   ]);
 
   const letters: string[] = [];
-  for await (const letter of status.deadLetters('strict')) letters.push(letter.reason);
+  for await (const letter of status.deadLetters.list({ consumerGroup: 'strict' }))
+    letters.push(letter.reason);
   expect(letters).toEqual(['attempts used up']);
-  const [load2] = await status.topics('load');
+  const [load2] = await status.topics.describe('load');
   const stored = load2!.queues.reduce((sum, { maxOffset }) => sum + maxOffset, 0);
   expect(stored).toBe(acknowledged.length);
 

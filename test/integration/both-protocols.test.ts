@@ -29,7 +29,7 @@ const bodies = (messages: readonly { body: Buffer }[]): string[] =>
   messages.map(({ body }) => body.toString()).sort();
 
 async function makeTopic(name: string, queues: number, bodiesEach: string[] = []): Promise<void> {
-  await admin.putTopic({ name, type: 'MIXED', queues, permission: 6 }, true);
+  await admin.topics.create({ name, type: 'MIXED', queues, permission: 6 });
   for (let e = 0; e < queues; e++)
     for (const body of bodiesEach) await sender.send(name, `${body}${e}`, {}, { e });
 }
@@ -154,7 +154,7 @@ test('no queue is left to a member that does not read its topic, and broadcastin
 });
 
 test('retries that the last classic member leaves behind come to version 5, which can do all with them', async () => {
-  await admin.putGroup({ name: 'left', fifo: false, maxAttempts: 2 }, true);
+  await admin.consumerGroups.create({ name: 'left', fifo: false, maxAttempts: 2 });
   await makeTopic('left', 1, ['a', 'b']);
   await makeTopic('other', 1, ['c']);
   const remoting = await remotingMember('left', ['left', 'other']);
@@ -195,7 +195,7 @@ test('retries that the last classic member leaves behind come to version 5, whic
 });
 
 test('the next leader leases nothing from a queue that an orderly classic member has locked', async () => {
-  await admin.putGroup({ name: 'steps', fifo: true, maxAttempts: 3 }, true);
+  await admin.consumerGroups.create({ name: 'steps', fifo: true, maxAttempts: 3 });
   await makeTopic('steps', 2, ['a']);
   const remoting = await remotingMember('steps');
   const mqSet = [{ topic: 'steps', brokerName: 'broker-a', queueId: 0 }];

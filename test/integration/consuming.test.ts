@@ -40,7 +40,7 @@ afterAll(async () => {
 });
 
 async function createTopic(name: string, queues: number): Promise<void> {
-  await admin.putTopic({ name, type: 'NORMAL', queues, permission: 6 }, true);
+  await admin.topics.create({ name, type: 'NORMAL', queues, permission: 6 });
 }
 
 async function sendAll(topic: string, from: number, count: number): Promise<void> {
@@ -78,24 +78,29 @@ describe('operators', () => {
     });
     await consumer.start();
     const { messageId } = await producer.send({ topic: 'tried', body: 'one' });
-    const progress = async () => (await admin.consumerGroups('triers'))[0]?.progress;
+    const progress = async () => (await admin.consumerGroups.describe('triers'))[0]?.progress;
     await waitFor(async () => (await progress())?.[0]?.committedOffset === 1, 'acked');
     const before = await progress();
-    const input = { group: 'triers', messageId };
-    const first = await admin.verifyMessage(input);
+    const input = { consumerGroup: 'triers', messageId };
+    const first = await admin.clients.verifyMessage(input);
     expect(first).toMatchObject({ consumed: true, clientIds: [first.clientId] });
     // The stream stays where it is; the new leader finds the member through its replica.
     const old = await cluster.leader();
-    await admin.transferLeadership((await admin.groups())[0]!.group, -1);
+    await admin.brokerGroups.transferLeadership((await admin.brokerGroups.list())[0]!.name);
     await waitFor(async () => (await cluster.leader()).id !== old.id, 'another leader');
-    expect(await admin.verifyMessage(input)).toMatchObject({ consumed: false, reason: 'enough' });
-    const { clientId, stack } = await admin.memberStack({ group: 'triers' });
+    expect(await admin.clients.verifyMessage(input)).toMatchObject({
+      consumed: false,
+      reason: 'enough',
+    });
+    const { clientId, stack } = await admin.clients.getStack({ consumerGroup: 'triers' });
     expect([clientId, stack]).toEqual([first.clientId, expect.stringContaining('no listener')]);
     expect(seen).toEqual(['one', 'one', 'one']);
     expect(await progress()).toEqual(before);
     await consumer.close();
-    await expect(admin.verifyMessage(input)).rejects.toThrow('no member');
-    await expect(admin.verifyMessage({ ...input, messageId: 'other' })).rejects.toMatchObject({
+    await expect(admin.clients.verifyMessage(input)).rejects.toThrow('no member');
+    await expect(
+      admin.clients.verifyMessage({ ...input, messageId: 'other' }),
+    ).rejects.toMatchObject({
       code: 'MESSAGE_NOT_FOUND',
     });
   });
@@ -176,7 +181,7 @@ describe('a topic that is deleted and made anew', () => {
       }, what);
     await sendAll('anew', 0, 10);
     await both(10, 'the first topic is read');
-    await admin.deleteTopic('anew');
+    await admin.topics.delete('anew');
     await createTopic('anew', 1);
     // Fewer than there were before, then more.
     await sendAll('anew', 10, 5);
@@ -205,12 +210,12 @@ describe('reset', () => {
     await sendAll('again', 0, 40);
     await waitFor(() => seen.length >= 40, 'all are consumed');
     const lag = async (): Promise<number> => {
-      const [status] = await admin.consumerGroups('again-group');
+      const [status] = await admin.consumerGroups.describe('again-group');
       return status!.progress.reduce((sum, queue) => sum + queue.lag, 0);
     };
     await waitFor(async () => (await lag()) === 0, 'all are acknowledged');
-    const queues = await admin.resetOffset({
-      group: 'again-group',
+    const queues = await admin.consumerGroups.resetOffsets({
+      consumerGroup: 'again-group',
       topic: 'again',
       target: { kind: 'beginning' },
     });
@@ -241,7 +246,11 @@ describe('reset', () => {
     await take(10);
     await consumer.commit();
     const target = { kind: 'beginning' } as const;
-    await admin.resetOffset({ group: 'pull-again', topic: 'pulled-again', target });
+    await admin.consumerGroups.resetOffsets({
+      consumerGroup: 'pull-again',
+      topic: 'pulled-again',
+      target,
+    });
     await sendAll('pulled-again', 10, 1);
     await take(22);
     expect([...new Set(seen)]).toHaveLength(11);
@@ -271,7 +280,7 @@ describe('graceful drain', () => {
     await waitFor(() => working === 30, 'all places are taken');
     await waitFor(
       async () =>
-        (await admin.consumerGroups('drain-group'))[0]!.progress.reduce(
+        (await admin.consumerGroups.describe('drain-group'))[0]!.progress.reduce(
           (sum, queue) => sum + queue.inFlight,
           0,
         ) === 100,
@@ -293,7 +302,9 @@ describe('graceful drain', () => {
     await closing;
     await waitFor(
       async () =>
-        (await admin.consumerGroups('drain-group'))[0]!.progress.every((queue) => queue.lag === 0),
+        (await admin.consumerGroups.describe('drain-group'))[0]!.progress.every(
+          (queue) => queue.lag === 0,
+        ),
       'all are acknowledged',
     );
     expect(handled).toHaveLength(100);
@@ -342,15 +353,12 @@ describe('broadcasting', () => {
 describe('batches, failures, dead letters', () => {
   test('a listener gets up to N; failures follow the group’s policy; rejects go to the DLQ, and back once', async () => {
     await createTopic('work', 1);
-    await admin.putGroup(
-      {
-        name: 'workers',
-        fifo: false,
-        maxAttempts: 3,
-        retryPolicy: { kind: 'list', waitsMs: [200] },
-      },
-      true,
-    );
+    await admin.consumerGroups.create({
+      name: 'workers',
+      fifo: false,
+      maxAttempts: 3,
+      retryPolicy: { kind: 'list', waitsMs: [200] },
+    });
     const batches: number[] = [];
     const attempts = new Map<string, number[]>();
     let healed = false;
@@ -376,7 +384,8 @@ describe('batches, failures, dead letters', () => {
     await producer.send({ topic: 'work', body: Buffer.from('flaky') });
     const letters = async () => {
       const found = [];
-      for await (const letter of admin.deadLetters('workers')) found.push(letter);
+      for await (const letter of admin.deadLetters.list({ consumerGroup: 'workers' }))
+        found.push(letter);
       return found;
     };
     await waitFor(async () => (await letters()).length === 2, 'two are dead');
@@ -442,7 +451,7 @@ describe('batches, failures, dead letters', () => {
     await consumer.start();
     const [first] = await consumer.receive(1, 60_000);
     await consumer.ack(first!);
-    const [status] = await admin.consumerGroups('few-readers');
+    const [status] = await admin.consumerGroups.describe('few-readers');
     expect(status!.progress.reduce((sum, { lag }) => sum + lag, 0)).toBe(9);
     const { metrics } = await cluster.leader();
     const scraped = await (await fetch(`http://${metrics}/metrics`)).text();

@@ -84,10 +84,10 @@ test('a broker group joins and the first one retires, under a backlog of ordered
   await send('4');
   const admin = new AdminClient({ endpoints: second.endpoints });
   ends.push(async () => admin.close());
-  const { queues } = (await admin.topics('notes')).at(-1)!;
+  const { queues } = (await admin.topics.describe('notes')).at(-1)!;
   expect(queues.reduce((sum, { maxOffset }) => sum + maxOffset, 0)).toBeGreaterThanOrEqual(2);
   await waitFor(
-    async () => (await admin.knownGroups()).length === 1,
+    async () => (await admin.brokerGroups.list({ includeDown: true })).length === 1,
     'it is not expected any more',
   );
 }, 240_000);

@@ -18,9 +18,12 @@ test('two broker groups in one process keep their messages over a kill, and stop
   await start();
   expect(readdirSync(machine.directory)).toEqual(['broker-a', 'broker-a2']);
   const admin = new AdminClient({ endpoints });
-  await waitFor(async () => (await admin.raftStatus()).length === 2, 'they know each other');
-  await admin.putTopic({ name: 'T', type: 'NORMAL', queues: 1, permission: 6 }, false);
-  await admin.putGroup({ name: 'G', fifo: false, maxAttempts: 3 }, false);
+  await waitFor(
+    async () => (await admin.cluster.raftStatus()).length === 2,
+    'they know each other',
+  );
+  await admin.topics.createOrUpdate({ name: 'T', type: 'NORMAL', queues: 1, permission: 6 });
+  await admin.consumerGroups.createOrUpdate({ name: 'G', fifo: false, maxAttempts: 3 });
   admin.close();
   const producer = new Producer({ endpoints, topics: ['T'] });
   await producer.start();

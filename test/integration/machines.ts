@@ -115,7 +115,7 @@ export class Machines {
     const ids = group.map(({ id }) => id).sort((a, b) => a - b);
     let seen = '';
     const leader = async (): Promise<Machine | undefined> => {
-      const [status] = await admin.raftStatus().catch(() => []);
+      const [status] = await admin.cluster.raftStatus().catch(() => []);
       const replicas = status?.replicas ?? [];
       seen = JSON.stringify(status);
       const agree =

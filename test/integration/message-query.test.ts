@@ -15,7 +15,7 @@ beforeAll(async () => {
   group = await LocalGroup.start();
   const { endpoints } = group;
   admin = new AdminClient({ endpoints });
-  await admin.putTopic({ name: 'orders', type: 'NORMAL', queues: 4, permission: 6 }, true);
+  await admin.topics.create({ name: 'orders', type: 'NORMAL', queues: 4, permission: 6 });
   const producer = new Producer({ endpoints, topics: ['orders'] });
   await producer.start();
   for (let i = 0; i < 60; i++) {
@@ -51,7 +51,7 @@ const told = ({ events, groups, message }: MessageTrace): unknown => ({
 describe('queries', () => {
   test('are answered by every replica, by id, offset id, key, offset and time', async () => {
     for (const id of LocalGroup.ids) {
-      const { messages } = await at(id, (client) => client.findMessages(ids[7]!));
+      const { messages } = await at(id, (client) => client.messages.findById(ids[7]!));
       expect(messages).toHaveLength(1);
       const [message] = messages;
       expect(message).toMatchObject({
@@ -63,33 +63,35 @@ describe('queries', () => {
         userProperties: { number: '7' },
       });
       expect(message!.body.toString()).toBe('m7');
-      const again = await at(id, (client) => client.findMessages(message!.offsetMessageId));
+      const again = await at(id, (client) => client.messages.findById(message!.offsetMessageId));
       expect(again.messages).toEqual(messages);
     }
-    const even = await admin.queryMessages({ topic: 'orders', key: 'even', count: 12 });
+    const even = await admin.messages.findByKey({ topic: 'orders', key: 'even', count: 12 });
     expect(even.messages.map(({ body }) => body.toString()).slice(0, 3)).toEqual([
       'm58',
       'm56',
       'm54',
     ]);
     expect(even).toMatchObject({ more: true, missingBytes: 0 });
-    const newest = await admin.listMessages({
+    const newest = await admin.messages.list({
       topic: 'orders',
       start: { kind: 'newest' },
       count: 3,
     });
     expect(newest.messages.map(({ body }) => body.toString())).toEqual(['m57', 'm58', 'm59']);
     const since = newest.messages[1]!.storeTimestamp;
-    const late = await admin.listMessages({
+    const late = await admin.messages.list({
       topic: 'orders',
       start: { kind: 'time', value: since },
     });
     expect(late.messages.map(({ messageId }) => messageId)).toContain(ids[58]);
     expect(late.messages.every(({ storeTimestamp }) => storeTimestamp >= since)).toBe(true);
-    await expect(admin.queryMessages({ topic: 'nothing', key: 'even' })).rejects.toMatchObject({
-      code: 'TOPIC_NOT_FOUND',
-    });
-    await expect(admin.traceMessage('no-such-id')).rejects.toMatchObject({
+    await expect(admin.messages.findByKey({ topic: 'nothing', key: 'even' })).rejects.toMatchObject(
+      {
+        code: 'TOPIC_NOT_FOUND',
+      },
+    );
+    await expect(admin.messages.trace('no-such-id')).rejects.toMatchObject({
       code: 'MESSAGE_NOT_FOUND',
     });
   });
@@ -114,32 +116,37 @@ describe('queries', () => {
       return acked !== '' && held.length > 0;
     }, 'two messages came');
     await consumer.close();
-    const before = told((await admin.traceMessage(acked))[0]!);
+    const before = told((await admin.messages.trace(acked))[0]!);
     expect(before).toEqual({
       state: 'VISIBLE',
       events: ['DELIVERED workers 1', 'ACKED workers 1'],
       groups: [{ group: 'workers', status: 'CONSUMED' }],
     });
-    expect(told((await admin.traceMessage(held[0]!))[0]!)).toMatchObject({
+    expect(told((await admin.messages.trace(held[0]!))[0]!)).toMatchObject({
       groups: [{ group: 'workers', status: 'IN_FLIGHT' }],
     });
 
     await group.stop(await group.leader());
     await group.leader();
-    expect(told((await admin.traceMessage(acked))[0]!)).toEqual(before);
-    expect((await admin.queryMessages({ topic: 'orders', key: 'odd' })).messages).toHaveLength(30);
+    expect(told((await admin.messages.trace(acked))[0]!)).toEqual(before);
+    expect((await admin.messages.findByKey({ topic: 'orders', key: 'odd' })).messages).toHaveLength(
+      30,
+    );
 
     await Promise.all(LocalGroup.ids.map((id) => group.stop(id)));
     for (const id of LocalGroup.ids)
       rmSync(join(group.directoryOf(id), 'index'), { recursive: true });
     await Promise.all(LocalGroup.ids.map((id) => group.start(id)));
     await waitFor(async () => {
-      const { missingBytes, messages } = await admin.queryMessages({ topic: 'orders', key: 'odd' });
+      const { missingBytes, messages } = await admin.messages.findByKey({
+        topic: 'orders',
+        key: 'odd',
+      });
       // Never an answer that claims to be complete and is not.
       if (missingBytes === 0) expect(messages).toHaveLength(30);
       return missingBytes === 0;
     }, 'the index is whole');
-    for (const id of ids) expect((await admin.findMessages(id)).messages).toHaveLength(1);
-    expect(told((await admin.traceMessage(acked))[0]!)).toEqual(before);
+    for (const id of ids) expect((await admin.messages.findById(id)).messages).toHaveLength(1);
+    expect(told((await admin.messages.trace(acked))[0]!)).toEqual(before);
   });
 });

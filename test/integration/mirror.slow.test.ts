@@ -25,8 +25,8 @@ beforeAll(async () => {
   ]);
   admin = new AdminClient({ endpoints: active.endpoints });
   for (const [name, type] of Object.entries(TYPES)) {
-    await admin.putTopic({ name, type, queues: 2, permission: 6 }, true);
-    await admin.putGroup({ name, fifo: type === 'FIFO', maxAttempts: 5 }, true);
+    await admin.topics.create({ name, type, queues: 2, permission: 6 });
+    await admin.consumerGroups.create({ name, fifo: type === 'FIFO', maxAttempts: 5 });
   }
   producer = new Producer({ endpoints: active.endpoints, checker: { check: () => 'unknown' } });
   await producer.start();
@@ -106,7 +106,7 @@ test('consumers go on at the standby where they were, although the mirror and a 
   }
   for (const name of ['plain', 'orders']) await consume(active, name, 50);
   // Half of what was consumed lies in a queue that is gone.
-  await admin.putTopic({ name: 'orders', type: 'FIFO', queues: 1, permission: 6 }, false);
+  await admin.topics.createOrUpdate({ name: 'orders', type: 'FIFO', queues: 1, permission: 6 });
 
   const child = spawn(process.execPath, [RAFTMQ, ...command(active, standby)]);
   let said = '';

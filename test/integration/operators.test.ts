@@ -45,7 +45,7 @@ async function started<T extends Producer | SimpleConsumer>(client: T): Promise<
 }
 
 async function producerOf(name: string, type: TopicInfo['type'] = 'NORMAL'): Promise<Producer> {
-  await admin.putTopic({ name, type, queues: 3, permission: 6 }, true);
+  await admin.topics.create({ name, type, queues: 3, permission: 6 });
   return started(
     new Producer({
       endpoints: group.endpoints,
@@ -69,7 +69,7 @@ async function consumerOf(name: string, topic: string, filter = '*'): Promise<Si
 
 function untilFound(code: string | undefined): Promise<boolean> {
   return waitFor(
-    async () => (await admin.operations.diagnose()).findings[0]?.code === code,
+    async () => (await admin.cluster.diagnose()).findings[0]?.code === code,
     `the doctor finds ${code ?? 'nothing'}`,
   );
 }
@@ -77,7 +77,7 @@ function untilFound(code: string | undefined): Promise<boolean> {
 test('client list shows SDK, filter and what is held, until it is acknowledged', async () => {
   const producer = await producerOf('held');
   await producer.send({ topic: 'held', body: 'm', tag: 'a' });
-  await admin.putGroup({ name: 'ordered', fifo: true, maxAttempts: 3 }, true);
+  await admin.consumerGroups.create({ name: 'ordered', fifo: true, maxAttempts: 3 });
   for (const name of ['workers', 'ordered']) {
     const consumer = await consumerOf(name, 'held', 'a');
     const message = await waitFor(async () => (await consumer.receive(1, 600_000))[0], 'a message');
@@ -86,16 +86,16 @@ test('client list shows SDK, filter and what is held, until it is acknowledged',
     );
     await consumer.ack(message);
   }
-  const found = await admin.operations.clients({ topic: 'held' });
+  const found = await admin.clients.list({ topic: 'held' });
   expect(found.clients.map(({ topics }) => topics[0]!.held)).toEqual([0, 0, 0]);
-  expect((await admin.operations.clients({}, 1)).more).toBe(true);
+  expect((await admin.clients.list({ limit: 1 })).more).toBe(true);
   await (await consumerOf('workers', 'held', 'b')).receive(1, 600_000);
   await untilFound('subscriptions-differ');
 });
 
 test('message trace tells a dead letter from a consumed message', async () => {
   const { messageId } = await (await producerOf('traced')).send({ topic: 'traced', body: 'm' });
-  await admin.putGroup({ name: 'bad', fifo: false, maxAttempts: 1 }, true);
+  await admin.consumerGroups.create({ name: 'bad', fifo: false, maxAttempts: 1 });
   const [good, bad] = [await consumerOf('good', 'traced'), await consumerOf('bad', 'traced')];
   await good.ack(await waitFor(async () => (await good.receive(1, 600_000))[0], 'a message'));
   await bad.changeInvisible(
@@ -104,7 +104,7 @@ test('message trace tells a dead letter from a consumed message', async () => {
   );
   await waitFor(async () => {
     await bad.receive(1, 600_000);
-    return (await admin.findMessages(messageId)).messages.length === 2;
+    return (await admin.messages.findById(messageId)).messages.length === 2;
   }, 'a dead letter');
   expect(await run(`message trace ${messageId} --topic traced`)).toMatch(
     /\nbad +DEAD_LETTERED\ngood +CONSUMED\n/,
@@ -120,7 +120,7 @@ test('an operator decides transactions, and the first decision stands', async ()
     expect(await run(`transaction commit ${yes}`)).toMatch(/^0 .* is committed/);
   expect(await run(`transaction rollback ${no}`)).toMatch(/^0 .* is rolled-back/);
   expect(await run(`transaction commit ${no}`)).toMatch(/^1 .*the first decision stands/);
-  const { messages } = await admin.listMessages({ topic: 'paid', start: { kind: 'newest' } });
+  const { messages } = await admin.messages.list({ topic: 'paid', start: { kind: 'newest' } });
   expect(messages.map(({ messageId }) => messageId)).toEqual([yes]);
 });
 
@@ -130,15 +130,15 @@ test('a tail gives each message once, through a change of leader and over many p
   for (const body of bodies.slice(0, 5)) await producer.send({ topic: 'live', body });
   const seen: string[] = [];
   const signal = AbortSignal.timeout(100_000);
-  for await (const message of admin.operations.tail({
+  for await (const message of admin.messages.tail({
     topic: 'live',
     last: 2,
-    bodySizeMax: 9,
+    maxBodyBytes: 9,
     signal,
   })) {
     if (seen.push(message.body.toString()) === 97) break;
     if (seen.length > 1) continue;
-    await admin.transferLeadership('broker-a', -1);
+    await admin.brokerGroups.transferLeadership('broker-a');
     for (const body of bodies.slice(5)) await producer.send({ topic: 'live', body });
   }
   expect(seen).toEqual(bodies.slice(3));
@@ -152,16 +152,16 @@ test('settings, limits and a purge reach a replica that was away, and outlast it
   const producer = await producerOf('cut');
   const send = (): Promise<unknown> => producer.send({ topic: 'cut', body: 'x'.repeat(10_000) });
   const kept = async (): Promise<number> =>
-    (await admin.listMessages({ topic: 'cut', start: { kind: 'newest' } })).messages.length;
+    (await admin.messages.list({ topic: 'cut', start: { kind: 'newest' } })).messages.length;
   for (let i = 0; i < 4; i++) await send();
   const away = await group.follower();
   await group.stop(away);
   expect(await run('config set maxQueryMessages 3')).toMatch(/^0 /);
   expect(await kept()).toBe(3);
-  await expect(admin.operations.putSetting('grpcPort', '1')).rejects.toThrow('only at startup');
-  await expect(admin.operations.putSetting('loglevel', 'info')).rejects.toThrow('"logLevel"');
-  await expect(admin.operations.putSetting('retentionMs', '1')).rejects.toThrow('between');
-  await expect(admin.operations.putSetting('diskRefusePercent', '80')).rejects.toThrow(
+  await expect(admin.settings.set('grpcPort', '1')).rejects.toThrow('only at startup');
+  await expect(admin.settings.set('loglevel', 'info')).rejects.toThrow('"logLevel"');
+  await expect(admin.settings.set('retentionMs', '1')).rejects.toThrow('between');
+  await expect(admin.settings.set('diskRefusePercent', '80')).rejects.toThrow(
     'the other one first',
   );
   expect(await run('topic purge cut --before=')).toMatch(/^2 /);
@@ -177,7 +177,7 @@ test('settings, limits and a purge reach a replica that was away, and outlast it
   }
   await waitFor(
     () =>
-      admin.transferLeadership('broker-a', away).then(
+      admin.brokerGroups.transferLeadership('broker-a', { to: away }).then(
         () => true,
         () => false,
       ),
@@ -187,13 +187,14 @@ test('settings, limits and a purge reach a replica that was away, and outlast it
   expect(await run('config list')).toMatch(/\nmaxQueryMessages +cluster +all +3\n/);
   expect(await run('config unset maxQueryMessages')).toMatch(/^0 /);
   expect(
-    (await admin.listMessages({ topic: 'live', start: { kind: 'newest' } })).messages,
+    (await admin.messages.list({ topic: 'live', start: { kind: 'newest' } })).messages,
   ).toHaveLength(64);
   for (let i = 0; i < 4; i++) await send();
   await waitFor(async () => (await kept()) === 2, 'the topic is within its size');
   await waitFor(
     async () =>
-      new Set((await admin.raftStatus())[0]!.replicas.map(({ digest }) => digest)).size === 1,
+      new Set((await admin.cluster.raftStatus())[0]!.replicas.map(({ digest }) => digest)).size ===
+      1,
     'replicas are equal',
   );
 });

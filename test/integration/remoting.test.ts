@@ -42,7 +42,7 @@ const atLeader = async (): Promise<TestRemotingClient> =>
 const bodies = (messages: readonly { body: Buffer }[]): string[] =>
   messages.map(({ body }) => body.toString());
 const makeTopic = (name: string): Promise<void> =>
-  admin.putTopic({ name, type: 'MIXED', queues: 1, permission: 6 }, true);
+  admin.topics.create({ name, type: 'MIXED', queues: 1, permission: 6 });
 const committed = async (name: string): Promise<unknown> =>
   (await client.ok('QUERY_CONSUMER_OFFSET', pullFields(name))).fields['offset'];
 const commit = (name: string, commitOffset: number): Promise<Frame> =>
@@ -190,7 +190,7 @@ describe('consumers', () => {
     const members = await Promise.all(Array.from({ length: 100 }, atLeader));
     for (const [i, member] of members.entries())
       await member.ok('HEART_BEAT', {}, heartbeatOf(`m${i}`, 'many'));
-    await expect(admin.deleteGroup('many')).rejects.toThrow('connected members');
+    await expect(admin.consumerGroups.delete('many')).rejects.toThrow('connected members');
     members[0]!.socket.destroy();
     await waitFor(
       () => members[99]!.asked.length === 2,
@@ -225,7 +225,11 @@ describe('consumers', () => {
     await commit('back', 3);
     await commit('back', 2);
     expect(await committed('back')).toBe('2');
-    await admin.resetOffset({ group: 'back', topic: 'back', target: { kind: 'beginning' } });
+    await admin.consumerGroups.resetOffsets({
+      consumerGroup: 'back',
+      topic: 'back',
+      target: { kind: 'beginning' },
+    });
     await commit('back', 3);
     expect(
       await client.call('PULL_MESSAGE', { ...pullFields('back'), queueOffset: 3 }),
@@ -275,7 +279,7 @@ describe('both protocols crossed', () => {
   });
 
   test('ordered: what a classic producer puts into one queue stays in order', async () => {
-    await admin.putGroup({ name: 'ordered', fifo: true, maxAttempts: 3 }, true);
+    await admin.consumerGroups.create({ name: 'ordered', fifo: true, maxAttempts: 3 });
     for (const body of 'abcde') await client.send('ordered', body, {}, { e: 3 });
     expect(
       (await receive('ordered', 5))
@@ -374,7 +378,13 @@ describe('both protocols crossed', () => {
     await commit('fails', 1);
     const retries = { ...pullFields('fails'), topic: '%RETRY%fails', commitOffset: 1 };
     await client.ok('UPDATE_CONSUMER_OFFSET', retries);
-    expect(await admin.resendDeadLetters('broker-a', 'fails', [0])).toMatchObject([{ sent: true }]);
+    expect(
+      await admin.deadLetters.resend({
+        brokerGroup: 'broker-a',
+        consumerGroup: 'fails',
+        offsets: [0],
+      }),
+    ).toMatchObject([{ sent: true }]);
     expect(await receive('fails', 1)).toMatchObject([{ messageId, queueOffset: 1 }]);
   });
 });

@@ -101,7 +101,7 @@ test.each(['NORMAL', 'FIFO', 'DELAY'] as const)(
   `${COUNT} %s messages whose answer is lost are stored once each`,
   async (type) => {
     const topic = topics[type];
-    await admin.putTopic({ name: topic, type, queues: 4, permission: 6 }, true);
+    await admin.topics.create({ name: topic, type, queues: 4, permission: 6 });
     const repeatedBefore = await metric('raftmq_send_repeated_total');
     const swallowedBefore = relay.swallowed.size;
     const result = await runNode(
@@ -119,7 +119,7 @@ test.each(['NORMAL', 'FIFO', 'DELAY'] as const)(
     const swallowed = relay.swallowed.size - swallowedBefore;
     const repeated = (await metric('raftmq_send_repeated_total')) - repeatedBefore;
     await waitFor(async () => (await metric('raftmq_timers_pending')) === 0, 'all are delivered');
-    const [status] = await admin.topics(topic);
+    const [status] = await admin.topics.describe(topic);
     const stored = status!.queues.reduce((sum, queue) => sum + queue.maxOffset, 0);
     process.stderr.write(
       `repeated sends, ${type}: ${COUNT} sent, ${swallowed} answers lost, ${resends} sent again by the SDK, ` +

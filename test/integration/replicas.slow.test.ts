@@ -3,7 +3,7 @@ import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
-import { AdminClient, Producer, SimpleConsumer, type ReplicaChange } from '@raftmq/client';
+import { AdminClient, Producer, SimpleConsumer } from '@raftmq/client';
 import { raftmq } from '@raftmq/simulator';
 import { Machines, type Machine } from './machines.js';
 
@@ -27,14 +27,14 @@ const raft = (at: Machine, kind: string, ...replicas: string[]): Promise<string>
 
 function change(
   at: Machine,
-  kind: ReplicaChange['kind'],
+  kind: 'add' | 'remove' | 'replace',
   replica: string,
   timeoutMs = 60_000,
 ): Promise<readonly number[]> {
   const admin = new AdminClient({ endpoints: at.endpoint });
-  return admin
-    .changeReplicas({ brokerGroup: 'broker-a', kind, replicas: [replica], timeoutMs })
-    .finally(() => admin.close());
+  return admin.replicas[kind]({ brokerGroup: 'broker-a', replicas: [replica], timeoutMs }).finally(
+    () => admin.close(),
+  );
 }
 
 /** Waits until these are the group, and sends one more message. @returns the leader */

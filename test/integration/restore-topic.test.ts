@@ -23,7 +23,7 @@ async function read(topic: string): Promise<MessageView[]> {
 }
 
 async function storedIn(topic: string): Promise<number> {
-  const queues = (await admin.topics(topic)).flatMap((one) => one.queues);
+  const queues = (await admin.topics.describe(topic)).flatMap((one) => one.queues);
   return queues.reduce((sum, { maxOffset }) => sum + maxOffset, 0);
 }
 
@@ -32,12 +32,12 @@ beforeAll(async () => {
   const { endpoints } = cluster;
   admin = new AdminClient({ namesrv: cluster.ready().namesrv[0]! });
   const create = (type: (typeof topicTypes)[number]): Promise<void> =>
-    admin.putTopic({ name: type, type, queues: 3, permission: 6 }, true);
+    admin.topics.create({ name: type, type, queues: 3, permission: 6 });
   for (const type of topicTypes) await create(type);
   const producer = new Producer({ endpoints, checker: { check: () => 'unknown' } });
   await producer.start();
   await producer.send({ topic: 'NORMAL', body: 'of an earlier topic of the name' });
-  await admin.deleteTopic('NORMAL');
+  await admin.topics.delete('NORMAL');
   await create('NORMAL');
   const messages: MessageInput[] = [
     { topic: 'NORMAL', body: 'whole', tag: 'red', keys: ['a b', 'c'], properties: { size: '3' } },
@@ -81,7 +81,7 @@ test('a deleted topic comes back with its messages as they were sent', async () 
   ];
   const before = (await read('NORMAL')).map(facts);
   await expect(restore('NORMAL')).rejects.toThrow('--as');
-  await admin.deleteTopic('NORMAL');
+  await admin.topics.delete('NORMAL');
   expect(await restore('NORMAL')).toMatchObject({ messages: 1, expired: 1 });
   expect(before).toHaveLength(1);
   expect((await read('NORMAL')).map(facts)).toEqual(before);
@@ -107,7 +107,11 @@ test.each([
 ])('a topic of type %s is one again: %j, %d in its queues', async (type, facts, stored) => {
   const name = `${type}-again`;
   expect(await restore(type, '--as', name)).toMatchObject(facts);
-  expect((await admin.topics(name))[0]!.topic).toMatchObject({ type, queues: 3, permission: 6 });
+  expect((await admin.topics.describe(name))[0]!.topic).toMatchObject({
+    type,
+    queues: 3,
+    permission: 6,
+  });
   expect(await storedIn(name)).toBe(stored);
 });
 

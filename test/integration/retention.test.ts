@@ -71,7 +71,7 @@ test('retention takes nothing that waits for its next attempt, its time or its d
     ['later', 'DELAY'],
     ['decided', 'TRANSACTION'],
   ] as const)
-    await admin.putTopic({ name, type, queues: 1, permission: 6 }, true);
+    await admin.topics.create({ name, type, queues: 1, permission: 6 });
   admin.close();
   const producer = await newProducer(['payments', 'noise', 'later', 'decided'], false);
   const deliveryTimestampMs = Date.now() + 10 * HOUR_MS;
@@ -94,7 +94,7 @@ test('retention takes nothing that waits for its next attempt, its time or its d
   const status = new AdminClient({ endpoints });
   closing.push(() => status.close());
   const isGone = async (): Promise<boolean> => {
-    const [noise] = await status.topics('noise');
+    const [noise] = await status.topics.describe('noise');
     return noise!.queues[0]!.minOffset > 0;
   };
   await waitFor(isGone, 'old files are deleted when nothing needs them');

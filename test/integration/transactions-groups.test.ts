@@ -46,9 +46,9 @@ beforeAll(async () => {
   );
   admin = new AdminClient({ namesrv: namesrvAddr });
   const known = async (): Promise<boolean> =>
-    (await admin.groups().catch(() => [])).length === GROUPS.length;
+    (await admin.brokerGroups.list().catch(() => [])).length === GROUPS.length;
   await waitFor(known, 'the groups are registered');
-  await admin.putTopic({ name: 'orders', type: 'TRANSACTION', queues: 1, permission: 6 }, true);
+  await admin.topics.create({ name: 'orders', type: 'TRANSACTION', queues: 1, permission: 6 });
   // The producer asks for its route when it starts, and not again soon.
   const nameserver = new NameserverClient({ addresses: [namesrvAddr], timeoutMs: 10_000 });
   const routed = async (): Promise<boolean> =>
@@ -112,11 +112,11 @@ test('a decision finds its message from the other group', async () => {
     expect(refused.code).toBe(statusCode.INVALID_TRANSACTION_ID);
     expect(refused.message).toContain('first decision stands');
     if (commit) committed++;
-    expect(await admin.transaction(transactionId)).toMatchObject([
+    expect(await admin.transactions.describe(transactionId)).toMatchObject([
       { brokerGroup: brokerName, state: commit ? 'committed' : 'rolled-back' },
     ]);
   }
-  const topics = await admin.topics('orders');
+  const topics = await admin.topics.describe('orders');
   const stored = topics.flatMap(({ queues }) => queues.map(({ maxOffset }) => maxOffset));
   expect(stored.reduce((sum, count) => sum + count, 0)).toBe(committed);
   for (const group of GROUPS) {

@@ -29,7 +29,7 @@ beforeAll(async () => {
     transactionCheckMax: String(CHECK_MAX),
   });
   admin = new AdminClient({ endpoints: group.endpoints });
-  await admin.putTopic({ name: 'orders', type: 'TRANSACTION', queues: 2, permission: 6 }, true);
+  await admin.topics.create({ name: 'orders', type: 'TRANSACTION', queues: 2, permission: 6 });
   consumer = new SimpleConsumer({
     endpoints: group.endpointOf(0),
     group: 'workers',
@@ -94,7 +94,10 @@ async function drain(): Promise<void> {
 const countOf = (body: string): number => received.filter((other) => other === body).length;
 
 const noneIsOpen = (): Promise<boolean> =>
-  waitFor(async () => (await admin.transactions()).length === 0, 'all transactions are decided');
+  waitFor(
+    async () => (await admin.transactions.list()).length === 0,
+    'all transactions are decided',
+  );
 
 describe('transactions of a group of three', () => {
   test('commit and rollback, through every replica', async () => {
@@ -114,7 +117,7 @@ describe('transactions of a group of three', () => {
       expect(asked).toEqual([]);
       await producer.close();
     }
-    expect(await admin.transactions()).toEqual([]);
+    expect(await admin.transactions.list()).toEqual([]);
   });
 
   test('another producer, at another replica, answers for one that is gone', async () => {
@@ -146,25 +149,25 @@ describe('transactions of a group of three', () => {
     );
     const id = receipt.transactionId;
     await waitFor(
-      async () => (await admin.transactions({ state: 'parked' })).length === 1,
+      async () => (await admin.transactions.list({ state: 'parked' })).length === 1,
       'it is parked',
     );
     expect(asked).toHaveLength(CHECK_MAX);
-    const [parked] = await admin.transaction(id);
+    const [parked] = await admin.transactions.describe(id);
     expect(parked).toMatchObject({ state: 'parked', checks: CHECK_MAX, topic: 'orders' });
     expect(parked!.message!.body.toString()).toBe('parked');
-    const [topic] = await admin.topics('TRANS_CHECK_MAX_TIME_TOPIC');
+    const [topic] = await admin.topics.describe('TRANS_CHECK_MAX_TIME_TOPIC');
     expect(topic!.queues[0]!.maxOffset).toBe(1);
     resolution = 'commit';
-    expect(await admin.resumeTransactions({ transactionId: id })).toBe(1);
+    expect(await admin.transactions.resume({ transactionId: id })).toBe(1);
     await waitFor(
-      async () => (await admin.transaction(id))[0]!.state === 'committed',
+      async () => (await admin.transactions.describe(id))[0]!.state === 'committed',
       'it is committed',
     );
     await drain();
     expect(countOf('parked')).toBe(1);
     expect(asked.length).toBeGreaterThan(CHECK_MAX);
-    expect((await admin.transaction(id))[0]).toMatchObject({ decidedByCheck: true });
+    expect((await admin.transactions.describe(id))[0]).toMatchObject({ decidedByCheck: true });
     await producer.close();
   });
 
@@ -188,7 +191,7 @@ describe('transactions of a group of three', () => {
     expect(asked).toContain('decided by check');
     await producer.close();
     await waitFor(async () => {
-      const [status] = await admin.raftStatus();
+      const [status] = await admin.cluster.raftStatus();
       const digests = status!.replicas.map(
         ({ appliedIndex, digest }) => `${appliedIndex} ${digest}`,
       );

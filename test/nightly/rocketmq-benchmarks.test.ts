@@ -89,7 +89,7 @@ async function play(
       what,
     );
   const stored = async (topic = TOPIC): Promise<number> =>
-    (await admin.topics())
+    (await admin.topics.list())
       .filter((one) => one.topic.name === topic)
       .flatMap(({ queues }) => queues)
       .reduce((sum, one) => sum + one.maxOffset, 0);
@@ -114,7 +114,7 @@ async function play(
     await until(async () => (await stored(topic)) > 0, `${topic} gets messages`);
   producer.kill();
   await until(async () => {
-    const progress = (await admin.consumerGroups(GROUP))[0]!.progress.filter(
+    const progress = (await admin.consumerGroups.describe(GROUP))[0]!.progress.filter(
       ({ topic }) => topic === TOPIC,
     );
     const consumed = progress.reduce((sum, { committedOffset }) => sum + committedOffset, 0);

@@ -25,7 +25,7 @@ const HOLD_MS = 8_000;
 /** Whether broker-b has messages of every topic. */
 async function hasShare({ endpoints }: AddedGroup): Promise<boolean> {
   const admin = new AdminClient({ endpoints });
-  const all = await admin.topics().finally(() => admin.close());
+  const all = await admin.topics.list().finally(() => admin.close());
   const topics = all.filter(({ brokerGroup }) => brokerGroup === 'broker-b');
   const counts = topics.map(({ queues }) =>
     queues.reduce((sum, { maxOffset }) => sum + maxOffset, 0),

@@ -89,7 +89,9 @@ class Side {
 /** Waits until a service other than `former` leads the group, and returns that service. */
 function leaderOf(admin: AdminClient, group: string, former = ''): Promise<string> {
   return waitFor(async () => {
-    const status = (await admin.raftStatus().catch(() => [])).find((one) => one.group === group);
+    const status = (await admin.cluster.raftStatus().catch(() => [])).find(
+      (one) => one.group === group,
+    );
     const leaders = status?.replicas.filter(({ up, role }) => up && role === 'leader');
     return leaders?.map(({ id }) => `${group}-${id}`).find((service) => service !== former);
   }, `${group} has a leader`);

@@ -31,7 +31,6 @@ async function inBatches(count: number, work: (i: number) => Promise<unknown>): 
 }
 
 async function faults(cluster: DevCluster, admin: AdminClient, producer: Producer): Promise<void> {
-  const { operations } = admin;
   const run = async (words: string, exitCode: number, expected: RegExp): Promise<void> => {
     const { code, stdout, stderr } = await raftmq([
       ...words.split(' '),
@@ -43,17 +42,17 @@ async function faults(cluster: DevCluster, admin: AdminClient, producer: Produce
     assert.match(stdout, expected);
   };
   const well = (): Promise<unknown> =>
-    waitFor(async () => (await operations.diagnose()).verdict === 'well', 'all is well').catch(() =>
-      run('doctor', 0, /^all is well/),
+    waitFor(async () => (await admin.cluster.diagnose()).verdict === 'well', 'all is well').catch(
+      () => run('doctor', 0, /^all is well/),
     );
   const caused = (cause: string): Promise<boolean> =>
     waitFor(
-      async () => (await operations.diagnose()).leaderChanges.some((one) => one.cause === cause),
+      async () => (await admin.cluster.diagnose()).leaderChanges.some((one) => one.cause === cause),
       cause,
     );
   await waitFor(async () => {
     await inBatches(AT_ONCE, (i) => producer.send({ topic: 'orders', body: `order ${i}` }));
-    return (await admin.topics('orders')).every(({ queues }) =>
+    return (await admin.topics.describe('orders')).every(({ queues }) =>
       queues.some(({ maxOffset }) => maxOffset > 0),
     );
   }, 'both broker groups have messages');
@@ -78,7 +77,7 @@ async function faults(cluster: DevCluster, admin: AdminClient, producer: Produce
   const [first, ...others] = cluster.brokers().filter(({ group }) => group === 'broker-b');
   await cluster.whileDown(first!, async () => {
     for (const other of others) process.kill(other.pid, 'SIGKILL');
-    await waitFor(async () => (await admin.groups()).length === 1, 'broker-b is gone');
+    await waitFor(async () => (await admin.brokerGroups.list()).length === 1, 'broker-b is gone');
     await run('doctor', 1, /^FAILING: broker-b/);
     await run('config set logLevel debug', 0, /debug/);
     await run('topic retention orders --age 1s', 0, /[KM]iB of messages, and keeps them for 1s/);
@@ -86,12 +85,12 @@ async function faults(cluster: DevCluster, admin: AdminClient, producer: Produce
   });
   await well();
   await waitFor(
-    async () => (await operations.topicStorage('orders')).sizeBytes === 0,
+    async () => (await admin.topics.getStorage('orders')).sizeBytes === 0,
     'both broker groups keep to the retention',
   );
   await waitFor(
     async () =>
-      (await operations.settings()).settings.some(
+      (await admin.settings.list()).settings.some(
         ({ value, replicas }) => value === 'debug' && replicas.length === 6,
       ),
     'all brokers have the setting',
@@ -105,10 +104,9 @@ async function faults(cluster: DevCluster, admin: AdminClient, producer: Produce
 }
 
 async function crowd(cluster: DevCluster, admin: AdminClient, producer: Producer): Promise<void> {
-  const { operations } = admin;
-  await inBatches(TOPICS, (i) => admin.putTopic({ name: `t-${i}`, ...NORMAL }, true));
+  await inBatches(TOPICS, (i) => admin.topics.create({ name: `t-${i}`, ...NORMAL }));
   await inBatches(TOPICS, (i) =>
-    operations.putTopicRetention(`t-${i}`, { retentionMs: 3_600_000, retentionBytes: 1e9 }),
+    admin.topics.setRetention(`t-${i}`, { retentionMs: 3_600_000, retentionBytes: 1e9 }),
   );
   say(`${TOPICS} topics, each with limits`);
   await inBatches(5 * CLIENTS, () => producer.send({ topic: 'orders', body: 'x' }));
@@ -129,26 +127,29 @@ async function crowd(cluster: DevCluster, admin: AdminClient, producer: Producer
     for await (const _ of service.serverStream('ReceiveMessage', request, call));
   });
   channel.close();
-  assert.equal((await operations.clients()).clients.length, CLIENTS + 1);
+  assert.equal((await admin.clients.list()).clients.length, CLIENTS + 1);
   say(`${CLIENTS} clients hold a message each`);
-  let retentionBytes = (await operations.topicStorage('orders')).sizeBytes;
+  let retentionBytes = (await admin.topics.getStorage('orders')).sizeBytes;
   const works: Record<string, () => Promise<unknown>> = {
     nothing: () => Promise.resolve(),
-    doctor: () => operations.diagnose(),
-    'client list': () => operations.clients(),
-    'config set': () => operations.putSetting('maxQueries', '9'),
-    'topic size': () => operations.topicStorage('orders'),
+    doctor: () => admin.cluster.diagnose(),
+    'client list': () => admin.clients.list(),
+    'config set': () => admin.settings.set('maxQueries', '9'),
+    'topic size': () => admin.topics.getStorage('orders'),
     'size limit': () =>
-      operations.putTopicRetention('orders', {
+      admin.topics.setRetention('orders', {
         retentionMs: 0,
         retentionBytes: (retentionBytes >>= 1),
       }),
-    purge: () => operations.purgeTopic('orders'),
+    purge: () => admin.topics.purge('orders'),
   };
   for (const [name, work] of Object.entries(works)) {
     const pauses: string[] = [];
     for (let i = 0; i < WINDOWS; i++) {
-      const [[use]] = await Promise.all([admin.measure(1_000), setTimeout(50).then(work)]);
+      const [[use]] = await Promise.all([
+        admin.replicas.measure({ durationMs: 1_000 }),
+        setTimeout(50).then(work),
+      ]);
       pauses.push(use!.longestPauseMs.toFixed(1));
     }
     say(`${name.padEnd(12)} longest pause in each of ${WINDOWS} seconds: ${pauses.join(' ')} ms`);
@@ -164,7 +165,7 @@ async function main(): Promise<void> {
   const admin = new AdminClient({ namesrv: cluster.ready().namesrv[0]! });
   const producer = new Producer({ endpoints: cluster.endpoints, topics: ['orders'] });
   try {
-    await admin.putTopic({ name: 'orders', ...NORMAL }, true);
+    await admin.topics.create({ name: 'orders', ...NORMAL });
     await producer.start();
     await (isCrowd ? crowd : faults)(cluster, admin, producer);
   } finally {

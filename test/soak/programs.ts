@@ -56,7 +56,7 @@ export async function compareReplicas(endpoints: string): Promise<void> {
   const admin = new AdminClient({ endpoints });
   try {
     const groups = await waitFor(async () => {
-      const all = await admin.raftStatus().catch(() => []);
+      const all = await admin.cluster.raftStatus().catch(() => []);
       const level = all.every(({ replicas }) =>
         replicas.every(({ up, appliedIndex }) => up && appliedIndex === replicas[0]!.appliedIndex),
       );

@@ -14,7 +14,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { errorText } from '@raftmq/base';
-import { AdminClient, type ReplicaChange } from '@raftmq/client';
+import { AdminClient } from '@raftmq/client';
 import { Machines } from '../integration/machines.js';
 import { check, SteadyLoad } from './steady-load.js';
 
@@ -39,15 +39,19 @@ async function run(machines: Machines): Promise<boolean> {
   const load = await SteadyLoad.start({ endpoints, messagesPerSecond: Number(values.rate) });
   const admin = new AdminClient({ endpoints });
   const calm = (name: string): Promise<void> => load.phase(name, () => pause(CALM_MS));
-  const change = (name: string, kind: ReplicaChange['kind'], replicas: string[]): Promise<void> =>
+  const change = (
+    name: string,
+    kind: 'add' | 'remove' | 'replace',
+    replicas: string[],
+  ): Promise<void> =>
     load.phase(name, async () => {
       const [over, startedAtMs] = [pause(PHASE_MS), performance.now()];
-      const voters = await admin.changeReplicas({ brokerGroup: 'broker-a', kind, replicas });
+      const voters = await admin.replicas[kind]({ brokerGroup: 'broker-a', replicas });
       const seconds = ((performance.now() - startedAtMs) / 1_000).toFixed(1);
       process.stdout.write(`${name}: replicas ${voters.join(', ')} after ${seconds} s\n`);
       await over;
     });
-  const leaderId = async (): Promise<number> => (await admin.raftStatus())[0]!.leader;
+  const leaderId = async (): Promise<number> => (await admin.cluster.raftStatus())[0]!.leader;
 
   // Warms up the JIT compiler.
   await pause(CALM_MS);

@@ -90,8 +90,8 @@ export class SteadyLoad {
       for (const name of [NORMAL, ORDERED]) {
         const fifo = name === ORDERED;
         const type = fifo ? 'FIFO' : 'NORMAL';
-        await admin.putTopic({ name, type, queues: 4, permission: 6 }, false);
-        await admin.putGroup({ name, fifo, maxAttempts: 1_000 }, false);
+        await admin.topics.createOrUpdate({ name, type, queues: 4, permission: 6 });
+        await admin.consumerGroups.createOrUpdate({ name, fifo, maxAttempts: 1_000 });
       }
     } finally {
       admin.close();

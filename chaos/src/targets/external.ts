@@ -25,11 +25,11 @@ export function externalTarget(endpoints: string, group: string, control: string
     clients: CLIENTS,
     async open(env) {
       const admin = new AdminClient({ endpoints });
-      const groups = await admin.groups().finally(() => admin.close());
-      const found = groups.find((one) => one.group === group)?.replicas ?? [];
+      const groups = await admin.brokerGroups.list().finally(() => admin.close());
+      const found = groups.find((one) => one.name === group)?.replicas ?? [];
       if (found.length < 3)
         throw new Error(
-          `broker group ${group} has ${found.length} running replicas, but 3 are required; known broker groups: ${groups.map((one) => one.group).join(', ')}`,
+          `broker group ${group} has ${found.length} running replicas, but 3 are required; known broker groups: ${groups.map((one) => one.name).join(', ')}`,
         );
       const replicas = found.map(({ nodeId: id, grpcAddress: address }) => ({
         id,

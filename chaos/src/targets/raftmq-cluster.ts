@@ -65,15 +65,14 @@ export class RaftMqCluster implements Cluster {
   }
 
   createTopic(name: string, type: TopicType): Promise<void> {
-    return this.#admin.putTopic(
+    return this.#admin.topics.createOrUpdate(
       { name, type, queues: QUEUES, permission: READ_AND_WRITE },
-      false,
-      this.#group,
+      { brokerGroup: this.#group },
     );
   }
 
   createGroup(name: string, fifo: boolean): Promise<void> {
-    return this.#admin.putGroup({ name, fifo, maxAttempts: ATTEMPTS_MAX }, false);
+    return this.#admin.consumerGroups.createOrUpdate({ name, fifo, maxAttempts: ATTEMPTS_MAX });
   }
 
   async leader(): Promise<Server | null> {
@@ -111,10 +110,9 @@ export class RaftMqCluster implements Cluster {
   }
 
   transfer(to: Server): Promise<void> {
-    return this.#admin.transferLeadership(
-      this.#group,
-      this.#replicas.find(({ server }) => server === to)!.id,
-    );
+    return this.#admin.brokerGroups.transferLeadership(this.#group, {
+      to: this.#replicas.find(({ server }) => server === to)!.id,
+    });
   }
 
   get canAdd(): boolean {
@@ -125,7 +123,7 @@ export class RaftMqCluster implements Cluster {
     const replica = this.#replicas.find(({ server }) => server === broker)!;
     const { id, raftAddress, address } = replica;
     const name = kind === 'add' ? `${id}@${raftAddress}@${address}` : `${id}`;
-    await this.#admin.changeReplicas({ brokerGroup: this.#group, kind, replicas: [name] });
+    await this.#admin.replicas[kind]({ brokerGroup: this.#group, replicas: [name] });
     if (kind === 'remove') replica.id = Math.max(...this.#replicas.map((one) => one.id)) + 1;
   }
 
@@ -134,7 +132,9 @@ export class RaftMqCluster implements Cluster {
   }
 
   async #status(): Promise<RaftGroupStatus> {
-    const status = (await this.#admin.raftStatus()).find(({ group }) => group === this.#group);
+    const status = (await this.#admin.cluster.raftStatus()).find(
+      ({ group }) => group === this.#group,
+    );
     if (status === undefined)
       throw new Error(`there is no broker group ${this.#group} at ${this.endpoints}`);
     this.term = Math.max(this.term, status.term);

@@ -98,7 +98,7 @@ export async function withAdmin<T>(
 export async function endpointsOf(options: ParsedOptions): Promise<string> {
   const addresses = addressesOf(options);
   if ('endpoints' in addresses) return addresses.endpoints;
-  const groups = await withAdmin(options, (admin) => admin.groups());
+  const groups = await withAdmin(options, (admin) => admin.brokerGroups.list());
   return groups
     .flatMap(({ replicas }) => replicas.map(({ grpcAddress }) => grpcAddress))
     .filter((address) => address !== '')

@@ -92,9 +92,9 @@ function withRetries(
   options: ParsedOptions,
   output: Output,
 ): Promise<number> {
-  const status = async (): ReturnType<AdminClient['raftStatus']> => {
+  const status = async (): ReturnType<AdminClient['cluster']['raftStatus']> => {
     const { withAdmin } = await import('./connection.js');
-    return withAdmin(options, (admin) => admin.raftStatus());
+    return withAdmin(options, (admin) => admin.cluster.raftStatus());
   };
   return withTimeout(ended, { output, status });
 }

@@ -1,4 +1,4 @@
-import { type MemberChoice } from '@raftmq/client';
+import { type MemberOptions } from '@raftmq/client';
 import { type OptionTable, type ParsedOptions, UsageError } from './command.js';
 import { type Output } from './output.js';
 
@@ -10,11 +10,11 @@ export const MEMBER_OPTIONS: OptionTable = {
 };
 
 /** @throws UsageError without a group */
-export function memberOf(options: ParsedOptions): MemberChoice {
+export function memberOf(options: ParsedOptions): MemberOptions {
   const group = options.text('group');
   if (group === '') throw new UsageError('--group is missing');
   return {
-    group,
+    consumerGroup: group,
     clientId: options.text('client'),
     timeoutMs: Math.ceil(options.durationMs('timeout', 1, 50_000)),
   };

@@ -1,36 +1,47 @@
 export { type AdminClientOptions } from './admin/admin-calls.js';
-export { AdminClient, type ResetRequest } from './admin/admin-client.js';
-export { type ReplicaCopy } from './admin/copy-admin.js';
+export { AdminClient } from './admin/admin-client.js';
 export {
-  type MemberChoice,
+  type BrokerGroupsApi,
+  type DecommissionOptions,
+  type ListBrokerGroupsOptions,
+  type TransferLeadershipOptions,
+} from './admin/broker-groups-api.js';
+export {
+  type ClientsApi,
+  type ListClientsOptions,
+  type MemberOptions,
   type MemberStack,
   type VerifiedMessage,
-  type VerifyMessageInput,
-} from './admin/member-admin.js';
+  type VerifyMessageOptions,
+} from './admin/clients-api.js';
+export { type ClusterApi } from './admin/cluster-api.js';
 export { type ConnectedClient, type ConnectedClients } from './admin/connected-clients.js';
-export { type Diagnosis, type Finding, type LeaderChange } from './admin/diagnosis.js';
-export { type TailInput } from './admin/message-tail.js';
+export { type ConsumerGroupsApi, type ResetOffsetsOptions } from './admin/consumer-groups-api.js';
 export {
-  type SettingValue,
-  type TopicRetention,
-  type TopicStorage,
-} from './admin/operations-admin.js';
-export { messageMissing } from './admin/message-admin.js';
+  type DeadLettersApi,
+  type ListDeadLettersOptions,
+  type ResendDeadLettersOptions,
+} from './admin/dead-letters-api.js';
+export { type Diagnosis, type Finding, type LeaderChange } from './admin/diagnosis.js';
 export {
   type ConsumeStatus,
+  type FindByIdOptions,
+  type FindByKeyOptions,
   type FoundMessage,
   type FoundMessages,
   type FoundState,
-  type ListMessagesInput,
+  type ListMessagesOptions,
   type MessageTrace,
-  type QueryMessagesInput,
   type TraceEvent,
+  type TraceMessageOptions,
 } from './admin/message-model.js';
+export { type TailOptions } from './admin/message-tail.js';
+export { type MessagesApi, messageNotFound } from './admin/messages-api.js';
 export {
+  type BrokerGroupInfo,
   type ConsumerGroupInfo,
   type ConsumerGroupStatus,
   type DeadLetterInfo,
-  type GroupInfo,
   type RaftGroupStatus,
   type RaftReplicaStatus,
   type ReplicaInfo,
@@ -44,6 +55,28 @@ export {
   type TransactionInfo,
   type TransactionMessage,
 } from './admin/model.js';
+export {
+  type ReadLogOptions,
+  type ReadSnapshotOptions,
+  type ReplicaChangeOptions,
+  type ReplicaProgress,
+  type ReplicasApi,
+} from './admin/replicas-api.js';
+export { type SettingValue, type SettingValues, type SettingsApi } from './admin/settings-api.js';
+export {
+  type PurgeTopicOptions,
+  type PurgeTopicResult,
+  type TopicOptions,
+  type TopicRetention,
+  type TopicStorage,
+  type TopicsApi,
+} from './admin/topics-api.js';
+export {
+  type ListTransactionsOptions,
+  type ResumeTransactionsOptions,
+  type TransactionRef,
+  type TransactionsApi,
+} from './admin/transactions-api.js';
 export { type LiteSubscriptions } from './consumer/lite-subscriptions.js';
 export { MessageView } from './consumer/message-view.js';
 export { type OffsetPlace, type PullQueue } from './consumer/offset-calls.js';
@@ -68,4 +101,3 @@ export {
   type TransactionResolution,
 } from './producer/transaction.js';
 export { type BrokerTarget, type Route } from './route-cache.js';
-export { type ReplicaChange, type ReplicaProgress } from './admin/replica-admin.js';

@@ -42,4 +42,4 @@ export {
 } from './remoting/frame.js';
 export { RemotingClient, RemotingLink } from './remoting/client.js';
 export { type adminProto } from './generated/admin.js';
-export { type MethodOf, type ProtoInput, type RequestOf, type ResponseOf } from './proto-types.js';
+export { type MethodOf, type ProtoInput } from './proto-types.js';

@@ -12,12 +12,6 @@ export type ProtoInput<T> = T extends Buffer
       ? { readonly [Field in keyof T]?: ProtoInput<T[Field]> | undefined }
       : T;
 
-/** The decoded request of a method. */
-export type RequestOf<S, M extends keyof S> = S[M] extends { request: infer T } ? T : never;
-
-/** The decoded response of a method. */
-export type ResponseOf<S, M extends keyof S> = S[M] extends { response: infer T } ? T : never;
-
 /** The names of the methods of one kind. */
 export type MethodOf<S, Kind extends 'unary' | 'serverStream' = 'unary'> = {
   [M in keyof S]: S[M] extends { kind: Kind } ? M : never;

@@ -22,12 +22,12 @@ export async function responsesToOperator(sdk: Sdk, target: Target): Promise<Ope
   const admin = new AdminClient({ endpoints });
   try {
     await program.middle;
-    const { messages } = await admin.listMessages({ topic, start: { kind: 'newest' } });
+    const { messages } = await admin.messages.list({ topic, start: { kind: 'newest' } });
     const [{ messageId }] = messages.filter(({ tag }) => tag === 'never') as [(typeof messages)[0]];
-    const verify = await admin
-      .verifyMessage({ group, messageId })
+    const verify = await admin.clients
+      .verifyMessage({ consumerGroup: group, messageId })
       .then(({ consumed }) => (consumed ? 'consumed' : 'failed'), errorText);
-    const { stack } = await admin.memberStack({ group });
+    const { stack } = await admin.clients.getStack({ consumerGroup: group });
     return { verify, stack };
   } finally {
     admin.close();

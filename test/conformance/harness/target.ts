@@ -50,10 +50,15 @@ async function ownCluster(): Promise<Target> {
       singleAddress ? cluster.endpointOf(turn % 3) : cluster.endpoints,
     prepare: async (scenario, topic, group) => {
       for (const name of names(scenario, topic, scenario.topics ?? ['']))
-        await admin.putTopic({ name, type: scenario.topicType, queues: 8, permission: 6 }, false);
+        await admin.topics.createOrUpdate({
+          name,
+          type: scenario.topicType,
+          queues: 8,
+          permission: 6,
+        });
       for (const { suffix, fifo = false, maxAttempts = 17 } of scenario.groups)
         for (const name of names(scenario, group, [suffix]))
-          await admin.putGroup({ name, fifo, maxAttempts }, false);
+          await admin.consumerGroups.createOrUpdate({ name, fifo, maxAttempts });
     },
     killer: {
       aim: async () => {

@@ -164,8 +164,8 @@ async function play(java: Java, cluster: DevCluster): Promise<boolean> {
     ['gzip-to-remoting', 'normal'],
   ]);
   for (const [name, kind] of names) {
-    await admin.putTopic({ name, type: 'MIXED', queues: 4, permission: 6 }, true);
-    await admin.putGroup({ name, fifo: kind === 'ordered', maxAttempts: 5 }, true);
+    await admin.topics.create({ name, type: 'MIXED', queues: 4, permission: 6 });
+    await admin.consumerGroups.create({ name, fifo: kind === 'ordered', maxAttempts: 5 });
   }
   admin.close();
   const leader = await cluster.leader();

@@ -34,7 +34,7 @@ beforeAll(async () => {
   const { endpoints } = cluster;
   admin = new AdminClient({ endpoints });
   for (const [name, type] of Object.entries(TOPICS))
-    await admin.putTopic({ name, type, queues: 2, permission: 6 }, false);
+    await admin.topics.createOrUpdate({ name, type, queues: 2, permission: 6 });
   producer = new Producer({ endpoints });
   consumer = new SimpleConsumer({ endpoints, group: 'readers', subscriptions: { orders: '*' } });
   await Promise.all([producer.start(), consumer.start()]);
@@ -61,7 +61,9 @@ afterEach(async () => {
     'a good send succeeds',
   );
   await waitFor(async () => {
-    const { replicas } = (await admin.raftStatus()).find(({ group }) => group === 'broker-a')!;
+    const { replicas } = (await admin.cluster.raftStatus()).find(
+      ({ group }) => group === 'broker-a',
+    )!;
     return replicas.every(({ up, digest }) => up && digest === replicas[0]!.digest);
   }, 'replicas are equal');
 });

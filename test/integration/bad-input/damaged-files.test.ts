@@ -23,7 +23,7 @@ const random = createPrng(1);
 
 async function fill(endpoints: string): Promise<void> {
   const admin = new AdminClient({ endpoints });
-  await admin.putTopic({ name: 'orders', type: 'NORMAL', queues: 1, permission: 6 }, false);
+  await admin.topics.createOrUpdate({ name: 'orders', type: 'NORMAL', queues: 1, permission: 6 });
   admin.close();
   const producer = new Producer({ endpoints });
   await producer.start();

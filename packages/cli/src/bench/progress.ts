@@ -64,7 +64,9 @@ export class Progress {
   /** Until it is over, or nobody can be asked: an older broker, a proxy. */
   async #watch(): Promise<void> {
     while (!this.#over) {
-      const uses = await this.#admin.measure(SLICE_MS).catch((): readonly ReplicaUse[] => []);
+      const uses = await this.#admin.replicas
+        .measure({ durationMs: SLICE_MS })
+        .catch((): readonly ReplicaUse[] => []);
       if (uses.length === 0) return;
       for (const { brokerGroup, nodeId, leads, cpuMs, longestPauseMs } of uses) {
         const name = `${brokerGroup}-${nodeId}`;

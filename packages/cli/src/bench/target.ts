@@ -85,10 +85,12 @@ function brokersOf(route: Route | null, sends: boolean): readonly BrokerTarget[]
 async function createTopic(options: ParsedOptions, topic: string): Promise<void> {
   const admin = new AdminClient({ endpoints: options.text('endpoints'), tls: tlsOf(options) });
   try {
-    await admin.putTopic(
-      { name: topic, type: 'NORMAL', queues: QUEUES, permission: READ_AND_WRITE },
-      false,
-    );
+    await admin.topics.createOrUpdate({
+      name: topic,
+      type: 'NORMAL',
+      queues: QUEUES,
+      permission: READ_AND_WRITE,
+    });
   } finally {
     admin.close();
   }

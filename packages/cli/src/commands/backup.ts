@@ -1,7 +1,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { errorText, isMqError, MqError, nodeDisk, silentLogger, systemClock } from '@raftmq/base';
 import { checkBackup, takeBackup, type BackupManifest } from '@raftmq/broker-store';
-import { type AdminClient, type GroupInfo, type ReplicaCopy } from '@raftmq/client';
+import { type AdminClient, type BrokerGroupInfo } from '@raftmq/client';
 import { ByteProgress, findBackups, incomplete, megabytes } from '../backup-folder.js';
 import { type Command, JSON_OPTION, printJson, type OptionTable } from '../command.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
@@ -36,7 +36,7 @@ export const backupCommand: Command = {
           taken.push(await backUp(admin, group, folder, rate * BYTES_PER_MB, output));
         } catch (error) {
           failures.push(error);
-          output.note(`${group.group}: ${errorText(error)}`);
+          output.note(`${group.name}: ${errorText(error)}`);
         }
       }
     });
@@ -47,22 +47,22 @@ export const backupCommand: Command = {
 };
 
 /** Also those that are down: a backup without them is not whole. */
-async function chosenGroups(admin: AdminClient, name: string): Promise<readonly GroupInfo[]> {
-  const groups = await admin.knownGroups();
-  const chosen = groups.filter(({ group }) => name === '' || group === name);
+async function chosenGroups(admin: AdminClient, name: string): Promise<readonly BrokerGroupInfo[]> {
+  const groups = await admin.brokerGroups.list({ includeDown: true });
+  const chosen = groups.filter((group) => name === '' || group.name === name);
   if (chosen.length > 0) return chosen;
-  const names = groups.map(({ group }) => group).join(', ');
+  const names = groups.map((group) => group.name).join(', ');
   throw new MqError('BAD_REQUEST', `there is no broker group "${name}"; known are ${names}`);
 }
 
 async function backUp(
   admin: AdminClient,
-  { cluster, group, replicas }: GroupInfo,
+  { cluster, name: group, replicas }: BrokerGroupInfo,
   folder: string,
   bytesPerSecond: number,
   output: Output,
 ): Promise<BackupManifest> {
-  const status = (await admin.raftStatus()).find((one) => one.group === group);
+  const status = (await admin.cluster.raftStatus()).find((one) => one.group === group);
   const up = status?.replicas.filter((replica) => replica.up) ?? [];
   // One that recovers, or waits for a state, has less than the others.
   const whole = up.filter(
@@ -85,7 +85,7 @@ async function backUp(
         directory: `${folder}/${group}`,
         clock: systemClock,
         logger: silentLogger,
-        from: slowed(admin.copyOf(address), bytesPerSecond),
+        from: throttledSource(admin, address, bytesPerSecond),
         about: { cluster, group, nodeId: id, raftmqVersion: version() },
         committedIndex,
         progress: (bytes, share) => progress.add(bytes, share),
@@ -102,15 +102,19 @@ async function backUp(
 }
 
 /** Waits between two reads until the rate allows the next one. */
-function slowed(copy: ReplicaCopy, bytesPerSecond: number): Pick<ReplicaCopy, 'state' | 'entries'> {
+function throttledSource(
+  { replicas }: AdminClient,
+  address: string,
+  bytesPerSecond: number,
+): Parameters<typeof takeBackup>[0]['from'] {
   const startedAtMs = performance.now();
   let bytes = 0;
   return {
-    state: (throughIndex) => copy.state(throughIndex),
+    state: (throughIndex) => replicas.readSnapshot({ address, throughIndex }),
     entries: async (afterIndex, afterTerm, throughIndex) => {
       const waitMs = startedAtMs + (bytes / bytesPerSecond) * 1000 - performance.now();
       if (waitMs > 0) await pause(waitMs);
-      const entries = await copy.entries(afterIndex, afterTerm, throughIndex);
+      const entries = await replicas.readLog({ address, afterIndex, afterTerm, throughIndex });
       bytes += entries?.length ?? 0;
       return entries;
     },

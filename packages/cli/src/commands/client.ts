@@ -21,12 +21,12 @@ export const clientListCommand: Command = {
   ],
   run: async ({ options, output }) => {
     const only = {
-      group: options.text('group'),
+      consumerGroup: options.text('group'),
       topic: options.text('topic'),
       clientId: options.text('client'),
     };
     const limit = options.integer('limit', 1, 20_000);
-    const all = await withAdmin(options, (admin) => admin.operations.clients(only));
+    const all = await withAdmin(options, (admin) => admin.clients.list(only));
     const clients = all.clients.slice(0, limit);
     const more = all.more || all.clients.length > limit;
     if (options.flag('json')) return printJson(output, { ...all, clients, more });
@@ -43,7 +43,7 @@ export const clientListCommand: Command = {
       'FILTER',
     ];
     for (const line of table(heads, clients.flatMap(rowsOf))) output.data(line);
-    for (const sentence of all.outstanding) output.note(sentence);
+    for (const sentence of all.warnings) output.note(sentence);
     if (more)
       output.note('there are more clients: raise --limit, or choose with --group or --topic');
     return 0;

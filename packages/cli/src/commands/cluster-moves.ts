@@ -103,13 +103,14 @@ function follow(
   const untilMs = performance.now() + seconds * 1_000;
   return withAdmin(options, async (admin) => {
     // A wrong address is not waited for.
-    await admin.groups();
-    const move = admin.moveOf(name);
+    await admin.brokerGroups.list();
     for (let said = ''; ;) {
       let state: string;
       let pauseMs = WAITING_PAUSE_MS;
       try {
-        const progress = await (goal === 'active' ? move.join() : move.decommission(abandon));
+        const progress = await (goal === 'active'
+          ? admin.brokerGroups.join(name)
+          : admin.brokerGroups.decommission(name, { abandon }));
         const isMoving = progress.topicsMoving + progress.awaited.length > 0;
         if (!isMoving && progress.brokerGroupState === goal) return;
         if (isMoving) pauseMs = MOVING_PAUSE_MS;

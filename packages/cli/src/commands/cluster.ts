@@ -7,9 +7,11 @@ export const clusterListCommand: Command = {
   positionals: [],
   options: { ...ADMIN_OPTIONS, ...JSON_OPTION },
   run: async ({ options, output }) => {
-    const groups = await withAdmin(options, (admin) => admin.knownGroups());
+    const groups = await withAdmin(options, (admin) =>
+      admin.brokerGroups.list({ includeDown: true }),
+    );
     if (options.flag('json')) {
-      const shown = groups.map(({ cluster, group, term, leaderId, replicas, isDown }) => ({
+      const shown = groups.map(({ cluster, name: group, term, leaderId, replicas, isDown }) => ({
         cluster,
         group,
         term,
@@ -30,7 +32,7 @@ export const clusterListCommand: Command = {
         .sort((a, b) => a.nodeId - b.nodeId)
         .map((replica) => [
           group.cluster,
-          group.group,
+          group.name,
           replica.nodeId,
           group.isDown === true
             ? 'down'
@@ -55,7 +57,7 @@ export const clusterForgetCommand: Command = {
   notes: ['One that still runs is known again within seconds.'],
   run: async ({ positionals, options, output }) => {
     const name = positionals[0]!;
-    await withAdmin(options, (admin) => admin.forgetGroup(name));
+    await withAdmin(options, (admin) => admin.brokerGroups.forget(name));
     tellChange({ options, output }, `broker group ${name} is forgotten`, { name });
     return 0;
   },

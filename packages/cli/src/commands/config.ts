@@ -12,7 +12,7 @@ export const configListCommand: Command = {
   },
   notes: ['FROM: default; start = flag, environment or file; cluster = "raftmq config set".'],
   run: async ({ options, output }) => {
-    const found = await withAdmin(options, (admin) => admin.operations.settings());
+    const found = await withAdmin(options, (admin) => admin.settings.list());
     const settings = found.settings.filter(({ live }) => live || options.flag('all'));
     if (options.flag('json')) return printJson(output, { ...found, settings });
     const all = new Set(settings.flatMap(({ replicas }) => replicas)).size;
@@ -23,7 +23,7 @@ export const configListCommand: Command = {
       value,
     ]);
     for (const line of table(['SETTING', 'FROM', 'BROKERS', 'VALUE'], rows)) output.data(line);
-    for (const sentence of found.outstanding) output.note(sentence);
+    for (const sentence of found.warnings) output.note(sentence);
     return 0;
   },
 };
@@ -32,7 +32,9 @@ const change: Command['run'] = async ({ positionals, options, output }) => {
   const [name = '', value = null] = positionals;
   if (value === '')
     throw new UsageError('the value is empty; "raftmq config unset" takes one back');
-  await withAdmin(options, (admin) => admin.operations.putSetting(name, value));
+  await withAdmin(options, (admin) =>
+    value === null ? admin.settings.unset(name) : admin.settings.set(name, value),
+  );
   tellChange(
     { options, output },
     `${name} of each broker is now ${value ?? 'what it was started with'}`,

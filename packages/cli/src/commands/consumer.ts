@@ -24,7 +24,7 @@ export const consumerProgressCommand: Command = {
   run: async ({ positionals, options, output }) => {
     const group = positionals[0]!;
     const topic = options.text('topic');
-    const statuses = await withAdmin(options, (admin) => admin.consumerGroups(group));
+    const statuses = await withAdmin(options, (admin) => admin.consumerGroups.describe(group));
     if (statuses.length === 0) {
       throw noGroup(group);
     }
@@ -99,8 +99,8 @@ export const consumerResetCommand: Command = {
     const dryRun = options.flag('dry-run');
     const brokerGroup = options.text('broker-group');
     const queues = await withAdmin(options, (admin) =>
-      admin.resetOffset({
-        group,
+      admin.consumerGroups.resetOffsets({
+        consumerGroup: group,
         topic,
         target,
         dryRun,
@@ -155,9 +155,10 @@ export const consumerStackCommand: Command = {
   ],
   run: async ({ options, output }) => {
     const input = memberOf(options);
-    const response = await withAdmin(options, (admin) => admin.memberStack(input));
+    const response = await withAdmin(options, (admin) => admin.clients.getStack(input));
     const { clientId, stack } = response;
-    if (options.flag('json')) return printJson(output, { group: input.group, clientId, stack });
+    if (options.flag('json'))
+      return printJson(output, { group: input.consumerGroup, clientId, stack });
     // Tabs begin the lines of a Java stack.
     for (const line of stack.split(/\r?\n/)) output.data(printable(line.replaceAll('\t', '    ')));
     noteOthers(output, response);

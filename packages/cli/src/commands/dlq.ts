@@ -59,7 +59,7 @@ export const dlqListCommand: Command = {
     const letters: DeadLetterInfo[] = [];
     let more = false;
     await withAdmin(options, async (admin) => {
-      for await (const letter of admin.deadLetters(group)) {
+      for await (const letter of admin.deadLetters.list({ consumerGroup: group })) {
         if (signal.aborted) return;
         if (!matches(letter) || (options.flag('waiting') && letter.resent)) continue;
         if (letters.length === limit) {
@@ -183,7 +183,7 @@ class Resend {
   async run(wanted: (letter: DeadLetterInfo) => boolean): Promise<ResendCounts> {
     const batchMax = Math.max(1, Math.min(BATCH_MAX, Math.floor(this.#rate / 10)));
     let batch: DeadLetterInfo[] = [];
-    for await (const letter of this.#admin.deadLetters(this.#group)) {
+    for await (const letter of this.#admin.deadLetters.list({ consumerGroup: this.#group })) {
       if (this.#signal.aborted) break;
       if (!wanted(letter)) continue;
       this.#counts.matched++;
@@ -209,11 +209,11 @@ class Resend {
     const counts = this.#counts;
     if (this.#dryRun) counts.sent += batch.length;
     else {
-      const outcomes = await this.#admin.resendDeadLetters(
-        batch[0]!.brokerGroup,
-        this.#group,
-        batch.map((letter) => letter.queueOffset),
-      );
+      const outcomes = await this.#admin.deadLetters.resend({
+        brokerGroup: batch[0]!.brokerGroup,
+        consumerGroup: this.#group,
+        offsets: batch.map((letter) => letter.queueOffset),
+      });
       outcomes.forEach(({ error, sent }, i) => {
         if (error === null && sent) counts.sent++;
         else if (error === null) counts.sentBefore++;

@@ -33,7 +33,7 @@ export const doctorCommand: Command = {
   measures: true,
   run: async ({ options, output }) => {
     const diagnosis = await withAdmin(options, (admin) =>
-      admin.operations.diagnose().catch(unreachable),
+      admin.cluster.diagnose().catch(unreachable),
     );
     if (options.flag('json')) printJson(output, diagnosis);
     else

@@ -30,7 +30,9 @@ export const groupCreateCommand: Command = {
       maxAttempts: options.integer('max-attempts', 1, 10_000),
       ...groupChanges(options),
     };
-    await withAdmin(options, (admin) => admin.putGroup(group, options.flag('if-new')));
+    await withAdmin(options, (admin) =>
+      admin.consumerGroups[options.flag('if-new') ? 'create' : 'createOrUpdate'](group),
+    );
     const order = group.fifo ? 'in order' : 'concurrent';
     const sentence = `consumer group ${group.name} (${order}, ${group.maxAttempts} attempts) is there`;
     tellChange({ options, output }, sentence, group);
@@ -64,13 +66,7 @@ export const groupUpdateCommand: Command = {
       ...groupChanges(options),
     };
     if (Object.keys(changes).length === 0) throw new UsageError('say what to change; see --help');
-    await withAdmin(options, async (admin) => {
-      const [known] = await admin.consumerGroups(name);
-      if (known === undefined) {
-        throw noGroup(name);
-      }
-      await admin.putGroup({ ...known.group, ...changes }, false);
-    });
+    await withAdmin(options, (admin) => admin.consumerGroups.update(name, changes));
     tellChange({ options, output }, `consumer group ${name} is changed`, { name, ...changes });
     return 0;
   },
@@ -82,7 +78,7 @@ export const groupDeleteCommand: Command = {
   options: { ...ADMIN_OPTIONS, ...JSON_OPTION },
   run: async ({ positionals, options, output }) => {
     const name = positionals[0]!;
-    await withAdmin(options, (admin) => admin.deleteGroup(name));
+    await withAdmin(options, (admin) => admin.consumerGroups.delete(name));
     tellChange({ options, output }, `consumer group ${name} is deleted`, { name });
     return 0;
   },
@@ -100,7 +96,7 @@ export const groupListCommand: Command = {
   positionals: [],
   options: { ...ADMIN_OPTIONS, ...JSON_OPTION },
   run: async ({ options, output }) => {
-    const groups = mergeGroups(await withAdmin(options, (admin) => admin.consumerGroups()));
+    const groups = mergeGroups(await withAdmin(options, (admin) => admin.consumerGroups.list()));
     if (options.flag('json')) return printJson(output, { groups });
     const rows = groups.map((group) => [
       group.name,
@@ -133,7 +129,7 @@ export const groupDescribeCommand: Command = {
   options: { ...ADMIN_OPTIONS, ...JSON_OPTION },
   run: async ({ positionals, options, output }) => {
     const name = positionals[0]!;
-    const statuses = await withAdmin(options, (admin) => admin.consumerGroups(name));
+    const statuses = await withAdmin(options, (admin) => admin.consumerGroups.describe(name));
     const first = statuses[0];
     if (first === undefined) {
       throw noGroup(name);

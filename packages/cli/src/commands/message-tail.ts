@@ -25,10 +25,10 @@ export const messageTailCommand: Command = {
     const last = options.integer('last', 0, 64);
     let left = options.has('count') ? options.integer('count', 1, 1e9) : Infinity;
     return withAdmin(options, async (admin) => {
-      const messages = admin.operations.tail({
+      const messages = admin.messages.tail({
         topic,
         last,
-        bodySizeMax: BODY_SIZE_MAX,
+        maxBodyBytes: BODY_SIZE_MAX,
         signal,
         onWaiting: (group, { message }) => output.note(`waiting for ${group}: ${message}`),
       });

@@ -3,9 +3,9 @@ import { errorText } from '@raftmq/base';
 import {
   Producer,
   type MessageInput,
-  messageMissing,
+  messageNotFound,
   type FoundMessages,
-  type ListMessagesInput,
+  type ListMessagesOptions,
   type MessageTrace,
   type TraceEvent,
 } from '@raftmq/client';
@@ -116,8 +116,9 @@ export const messageGetCommand: Command = {
   run: async ({ positionals, options, output }) => {
     const id = positionals[0]!;
     const topic = options.text('topic');
-    const found = await withAdmin(options, (admin) => admin.findMessages(id, topic));
-    if (found.messages.length === 0) throw messageMissing(id, topic, found.missingBytes);
+    const found = await withAdmin(options, (admin) => admin.messages.findById(id, { topic }));
+    if (found.messages.length === 0)
+      throw messageNotFound({ messageId: id, topic, missingBytes: found.missingBytes });
     if (options.flag('json'))
       return printJson(output, { messages: found.messages.map(messageJson) });
     found.messages.forEach((message, i) => {
@@ -153,13 +154,13 @@ export const messageQueryCommand: Command = {
     const from = options.text('from');
     const through = options.text('through');
     const found = await withAdmin(options, (admin) =>
-      admin.queryMessages({
+      admin.messages.findByKey({
         topic,
         key,
         ...(from === '' ? {} : { fromMs: parseTime('from', from, nowMs) }),
         ...(through === '' ? {} : { throughMs: parseTime('through', through, nowMs) }),
         count: options.integer('count', 1, COUNT_MAX),
-        bodySizeMax: BODY_SIZE_MAX,
+        maxBodyBytes: BODY_SIZE_MAX,
       }),
     );
     showMessages(found, options.flag('json'), output);
@@ -224,12 +225,12 @@ export const messageListCommand: Command = {
     if (topic === '') throw new UsageError('raftmq message list needs --topic');
     const queue = options.has('queue') ? options.integer('queue', 0, 1023) : null;
     const found = await withAdmin(options, (admin) =>
-      admin.listMessages({
+      admin.messages.list({
         topic,
         ...(queue === null ? {} : { queueId: queue }),
         start: startOf(options.text('from')),
         count: options.integer('count', 1, COUNT_MAX),
-        bodySizeMax: BODY_SIZE_MAX,
+        maxBodyBytes: BODY_SIZE_MAX,
       }),
     );
     showMessages(found, options.flag('json'), output);
@@ -237,7 +238,7 @@ export const messageListCommand: Command = {
   },
 };
 
-function startOf(text: string): ListMessagesInput['start'] {
+function startOf(text: string): ListMessagesOptions['start'] {
   if (text === 'newest') return { kind: 'newest' };
   if (/^\d+$/.test(text)) return { kind: 'offset', value: Number(text) };
   return { kind: 'time', value: parseTime('from', text, Date.now()) };
@@ -257,7 +258,7 @@ export const messageTraceCommand: Command = {
   ],
   run: async ({ positionals, options, output }) => {
     const traces = await withAdmin(options, (admin) =>
-      admin.traceMessage(positionals[0]!, options.text('topic')),
+      admin.messages.trace(positionals[0]!, { topic: options.text('topic') }),
     );
     if (options.flag('json')) return printJson(output, { traces: traces.map(traceJson) });
     traces.forEach((trace, i) => {
@@ -339,10 +340,12 @@ export const messageVerifyCommand: Command = {
   run: async ({ positionals, options, output }) => {
     const messageId = positionals[0]!;
     const input = { ...memberOf(options), messageId, topic: options.text('topic') };
-    const verified = await withAdmin(options, (admin) => admin.verifyMessage(input));
+    const verified = await withAdmin(options, (admin) => admin.clients.verifyMessage(input));
     const { clientId, consumed, reason } = verified;
     if (options.flag('json')) {
-      output.data(JSON.stringify({ messageId, group: input.group, clientId, consumed, reason }));
+      output.data(
+        JSON.stringify({ messageId, group: input.consumerGroup, clientId, consumed, reason }),
+      );
     } else {
       const words = reason === '' ? '' : `: ${printable(reason)}`;
       output.data(`client ${clientId} ${consumed ? 'consumed the message' : `failed${words}`}`);

@@ -11,7 +11,7 @@ export const raftStatusCommand: Command = {
   options: { ...ADMIN_OPTIONS, ...JSON_OPTION },
   notes: ['Replicas with an equal applied index have an equal digest of their state.'],
   run: async ({ options, output }) => {
-    const groups = await withAdmin(options, (admin) => admin.raftStatus());
+    const groups = await withAdmin(options, (admin) => admin.cluster.raftStatus());
     if (options.flag('json')) return printJson(output, { groups });
     const rows = groups.flatMap((group) =>
       group.replicas.map((replica) => [
@@ -51,8 +51,10 @@ export const raftTransferCommand: Command = {
   },
   run: async ({ positionals, options, output }) => {
     const group = positionals[0]!;
-    const target = options.has('to') ? options.integer('to', 0, 31) : -1;
-    await withAdmin(options, (admin) => admin.transferLeadership(group, target));
+    const target = options.has('to') ? options.integer('to', 0, 31) : undefined;
+    await withAdmin(options, (admin) =>
+      admin.brokerGroups.transferLeadership(group, { to: target }),
+    );
     tellChange({ options, output }, `the leadership of ${group} was handed over`, { group });
     return 0;
   },

@@ -1,4 +1,4 @@
-import { type ReplicaChange, type ReplicaProgress } from '@raftmq/client';
+import { type ReplicaProgress } from '@raftmq/client';
 import { type Command, JSON_OPTION, tellChange } from '../command.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
 import { type Output } from '../output.js';
@@ -35,7 +35,7 @@ export const raftReplaceCommand = changeCommand('replace', {
 });
 
 function changeCommand(
-  kind: ReplicaChange['kind'],
+  kind: 'add' | 'remove' | 'replace',
   help: Required<Pick<Command, 'positionals' | 'notes'>>,
 ): Command {
   return {
@@ -54,7 +54,7 @@ function changeCommand(
       const timeoutMs = options.durationMs('timeout', 100, TIMEOUT_MS_MAX);
       const onProgress = progressNotes(output);
       const voters = await withAdmin(options, (admin) =>
-        admin.changeReplicas({ brokerGroup: group, kind, replicas, timeoutMs, onProgress }),
+        admin.replicas[kind]({ brokerGroup: group, replicas, timeoutMs, onProgress }),
       );
       const ids = replicas.map(idOf).join(' and ');
       tellChange(

@@ -47,9 +47,9 @@ async function restore(admin: AdminClient, context: CommandContext): Promise<num
   const { type, queues, permission } = parts[0]!.topic.row;
   // What was committed goes in without another transaction.
   const typeMeanwhile = type === 'TRANSACTION' ? 'MIXED' : type;
-  await admin.putTopic({ name, type: typeMeanwhile, queues, permission: READ_AND_WRITE }, true);
+  await admin.topics.create({ name, type: typeMeanwhile, queues, permission: READ_AND_WRITE });
   const { sent, expired } = await send(parts, name, sinceMs, context);
-  await admin.putTopic({ name, type, queues, permission }, false);
+  await admin.topics.createOrUpdate({ name, type, queues, permission });
 
   let undecided = 0;
   for (const { topic } of parts) undecided += await topic.undecided();
@@ -61,7 +61,7 @@ async function restore(admin: AdminClient, context: CommandContext): Promise<num
 }
 
 async function needAbsent(admin: AdminClient, name: string): Promise<void> {
-  if ((await admin.topics()).every(({ topic }) => topic.name !== name)) return;
+  if ((await admin.topics.list()).every(({ topic }) => topic.name !== name)) return;
   throw new MqError(
     'BAD_REQUEST',
     `the cluster has a topic "${name}": give the restored one another name with --as, or delete that one first`,

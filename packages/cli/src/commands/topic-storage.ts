@@ -31,9 +31,9 @@ export const topicRetentionCommand: Command = {
       ...(options.isFlag('age') ? { retentionMs: limitOf(options, 'age', durationMsOf) } : {}),
       ...(options.isFlag('size') ? { retentionBytes: limitOf(options, 'size', bytesOf) } : {}),
     };
-    return withAdmin(options, async ({ operations }) => {
-      const storage = { ...(await operations.topicStorage(name)), ...change };
-      if (Object.keys(change).length > 0) await operations.putTopicRetention(name, storage);
+    return withAdmin(options, async ({ topics }) => {
+      const storage = { ...(await topics.getStorage(name)), ...change };
+      if (Object.keys(change).length > 0) await topics.setRetention(name, storage);
       tellChange({ options, output }, `topic ${name} has ${storageText(storage)}`, {
         name,
         ...storage,
@@ -65,7 +65,7 @@ export const topicPurgeCommand: Command = {
       ? { beforeMs: Math.max(0, parseTime('before', options.text('before'), Date.now())) }
       : {};
     const { messages, down } = await withAdmin(options, (admin) =>
-      admin.operations.purgeTopic(name, { ...before, dryRun }),
+      admin.topics.purge(name, { ...before, dryRun }),
     );
     tellChange(
       { options, output },

@@ -32,7 +32,7 @@ export const topicCreateCommand: Command = {
     const ifNew = options.flag('if-new');
     let had = 0;
     const topic = await withAdmin(options, async (admin) => {
-      const [known] = ifNew ? [] : await admin.topics(name);
+      const [known] = ifNew ? [] : await admin.topics.describe(name);
       had = known?.topic.queues ?? 0;
       const wanted = {
         name,
@@ -40,7 +40,9 @@ export const topicCreateCommand: Command = {
         queues: options.isFlag('queues') ? queues : (known?.topic.queues ?? queues),
         permission: options.isFlag('perm') ? permission : (known?.topic.permission ?? permission),
       };
-      await admin.putTopic(wanted, ifNew, options.text('broker-group'));
+      await admin.topics[ifNew ? 'create' : 'createOrUpdate'](wanted, {
+        brokerGroup: options.text('broker-group') || undefined,
+      });
       return wanted;
     });
     const sentence = `topic ${topic.name} (${topic.type}, ${topic.queues} queues per broker group) is there`;
@@ -59,7 +61,7 @@ export const topicDeleteCommand: Command = {
   options: { ...ADMIN_OPTIONS, ...JSON_OPTION },
   run: async ({ positionals, options, output }) => {
     const name = positionals[0]!;
-    await withAdmin(options, (admin) => admin.deleteTopic(name));
+    await withAdmin(options, (admin) => admin.topics.delete(name));
     tellChange({ options, output }, `topic ${name} is deleted`, { name });
     return 0;
   },
@@ -79,7 +81,7 @@ export const topicListCommand: Command = {
   positionals: [],
   options: { ...ADMIN_OPTIONS, ...JSON_OPTION },
   run: async ({ options, output }) => {
-    const topics = mergeTopics(await withAdmin(options, (admin) => admin.topics()));
+    const topics = mergeTopics(await withAdmin(options, (admin) => admin.topics.list()));
     if (options.flag('json')) return printJson(output, { topics });
     const rows = topics.map((topic) => [
       topic.name,
@@ -119,7 +121,7 @@ export const topicDescribeCommand: Command = {
   options: { ...ADMIN_OPTIONS, ...JSON_OPTION },
   run: async ({ positionals, options, output }) => {
     const name = positionals[0]!;
-    const statuses = await withAdmin(options, (admin) => admin.topics(name));
+    const statuses = await withAdmin(options, (admin) => admin.topics.describe(name));
     const first = statuses[0];
     if (first === undefined) throw noTopic(name);
     const queues = statuses.flatMap(({ brokerGroup, topic, queues: own }) =>

@@ -16,7 +16,7 @@ export const transactionGetCommand: Command = {
     'ID is the message id. Outcomes are kept for a day unless the brokers are told otherwise.',
   ],
   run: async ({ positionals, options, output }) => {
-    const found = await withAdmin(options, (admin) => admin.transaction(positionals[0]!));
+    const found = await withAdmin(options, (admin) => admin.transactions.describe(positionals[0]!));
     if (options.flag('json'))
       return printJson(output, { transactions: found.map(transactionJson) });
     for (const transaction of found) {
@@ -69,7 +69,9 @@ export const transactionListCommand: Command = {
     const state = options.choice('state', ['pending', 'parked', 'all']);
     const limit = options.integer('limit', 1, LIMIT_MAX);
     const filter = { topic: options.text('topic'), ...(state === 'all' ? {} : { state }) };
-    const transactions = await withAdmin(options, (admin) => admin.transactions(filter, limit));
+    const transactions = await withAdmin(options, (admin) =>
+      admin.transactions.list({ ...filter, limit }),
+    );
     if (options.flag('json'))
       return printJson(output, { transactions: transactions.map(transactionJson) });
     const rows = transactions.map((transaction) => [
@@ -104,7 +106,7 @@ export const transactionResumeCommand: Command = {
       throw new UsageError('raftmq transaction resume needs ID, --topic TOPIC or --all');
     }
     const resumed = await withAdmin(options, (admin) =>
-      admin.resumeTransactions({ topic, transactionId }),
+      admin.transactions.resume({ topic, transactionId }),
     );
     if (resumed === 0 && transactionId !== '') {
       throw new MqError('INVALID_TRANSACTION_ID', `no transaction ${transactionId} is parked`);
@@ -134,7 +136,7 @@ function decision(word: 'commit' | 'rollback', effect: string): Command {
     run: ({ positionals, options, output }) =>
       withAdmin(options, async (admin) => {
         const id = positionals[0]!;
-        const found = (await admin.transaction(id)).filter(
+        const found = (await admin.transactions.describe(id)).filter(
           ({ topic }) => !options.has('topic') || topic === options.text('topic'),
         );
         const open = found.filter(({ decidedAtMs }) => decidedAtMs === null);
@@ -148,7 +150,7 @@ function decision(word: 'commit' | 'rollback', effect: string): Command {
               : `may mean ${[...names].join(', or ')}; name one`;
           throw new MqError('INVALID_TRANSACTION_ID', `transaction ${id} ${why}`);
         }
-        for (const one of meant) await admin.operations.decideTransaction(one, word === 'commit');
+        for (const one of meant) await admin.transactions[word](one);
         const { transactionId, topic } = meant[0]!;
         const state = word === 'commit' ? 'committed' : 'rolled-back';
         tellChange({ options, output }, `transaction ${transactionId} is ${state}: ${effect}`, {

@@ -88,9 +88,9 @@ export class MirrorSide {
   /** Not while other calls of `admin` are under way. @throws MqError when no broker answers */
   async look(trouble: (text: string) => void): Promise<ClusterView> {
     try {
-      const known = await this.admin.knownGroups();
-      for (const { group, isDown } of known)
-        if (isDown === true) trouble(`broker group ${group} of ${this.#title} is down`);
+      const known = await this.admin.brokerGroups.list({ includeDown: true });
+      for (const { name, isDown } of known)
+        if (isDown === true) trouble(`broker group ${name} of ${this.#title} is down`);
       const addresses = known.flatMap(({ replicas }) => replicas.map((one) => one.grpcAddress));
       const endpoints = [...new Set([...this.#given.split(';'), ...addresses])]
         .filter((one) => one !== '')
@@ -101,7 +101,7 @@ export class MirrorSide {
         this.options = { ...this.options, endpoints };
         this.admin = new AdminClient(this.options);
       }
-      return new ClusterView(await this.admin.topics(), await groupsOf(this.admin));
+      return new ClusterView(await this.admin.topics.list(), await groupsOf(this.admin));
     } catch (error) {
       const { code, message } = callFailure(error);
       throw new MqError(code, `${this.#title} does not answer: ${message}`, { cause: error });
@@ -111,10 +111,10 @@ export class MirrorSide {
 
 /** Brokers tell the progress of a group only when it is asked for by name. */
 async function groupsOf(admin: AdminClient): Promise<readonly ConsumerGroupStatus[]> {
-  const names = [...new Set((await admin.consumerGroups()).map(({ group }) => group.name))];
+  const names = [...new Set((await admin.consumerGroups.list()).map(({ group }) => group.name))];
   const groups: ConsumerGroupStatus[] = [];
   while (names.length > 0) {
-    const some = names.splice(0, GROUPS_AT_ONCE).map((name) => admin.consumerGroups(name));
+    const some = names.splice(0, GROUPS_AT_ONCE).map((name) => admin.consumerGroups.describe(name));
     groups.push(...(await Promise.all(some)).flat());
   }
   return groups;

@@ -184,7 +184,7 @@ export class Mirror {
   async #putTopic(topic: TopicInfo, standby: ClusterView): Promise<boolean> {
     const there = standby.topics.get(topic.name);
     if (there === undefined)
-      await this.#to.admin.putTopic({ ...topic, permission: READ_WRITE }, true);
+      await this.#to.admin.topics.create({ ...topic, permission: READ_WRITE });
     else if (there.type !== topic.type || there.permission !== READ_WRITE) {
       this.#trouble(
         `${topic.name} waits: at the standby it has to be of type ${topic.type}, readable and writable`,
@@ -211,8 +211,8 @@ export class Mirror {
         isDeepStrictEqual(group, { consumeFrom: group.consumeFrom, ...there })
       )
         continue;
-      await this.#to.admin
-        .putGroup(group, false)
+      await this.#to.admin.consumerGroups
+        .createOrUpdate(group)
         .catch((error: unknown) =>
           this.#trouble(`the standby does not take consumer group ${name}: ${errorText(error)}`),
         );
@@ -232,10 +232,12 @@ export class Mirror {
     await running?.close();
     if (topics.length === 0) return;
     if (!active.groups.has(group))
-      await this.#from.admin.putGroup(
-        { name: group, fifo, maxAttempts: 1_000, retryPolicy: { kind: 'list', waitsMs: [1_000] } },
-        false,
-      );
+      await this.#from.admin.consumerGroups.createOrUpdate({
+        name: group,
+        fifo,
+        maxAttempts: 1_000,
+        retryPolicy: { kind: 'list', waitsMs: [1_000] },
+      });
     const closing = new AbortController();
     setMaxListeners(BATCHES_AT_ONCE, closing.signal);
     const consumer = new PushConsumer({
@@ -305,13 +307,13 @@ export class Mirror {
     offset: number,
     active: ClusterView,
   ): Promise<readonly Copy[]> {
-    const { messages } = await this.#to.admin.listMessages({
+    const { messages } = await this.#to.admin.messages.list({
       topic,
       brokerGroup: brokerName,
       queueId,
       start: { kind: 'offset', value: offset },
       count: PAGE_MESSAGES,
-      bodySizeMax: 0,
+      maxBodyBytes: 0,
     });
     const copies = messages.map(({ queueOffset, messageId, userProperties }) => ({
       queueOffset,
@@ -319,7 +321,7 @@ export class Mirror {
     }));
     for (const name of new Set(copies.flatMap(({ origin }) => origin?.brokerGroup ?? []))) {
       if (active.brokerGroups.has(name) || this.#hasLeft.has(name)) continue;
-      this.#hasLeft.set(name, (await this.#from.admin.moveOf(name).brokerGroupState()) === 'left');
+      this.#hasLeft.set(name, (await this.#from.admin.brokerGroups.getState(name)) === 'left');
     }
     return copies.sort((a, b) => a.queueOffset - b.queueOffset);
   }

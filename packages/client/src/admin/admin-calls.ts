@@ -1,6 +1,12 @@
 import { MqError } from '@raftmq/base';
 import { NameserverClient, statusCode } from '@raftmq/protocol';
-import { type CallSettings, type RpcService } from '@raftmq/rpc';
+import {
+  type adminProto,
+  type CallSettings,
+  type MethodOf,
+  type ProtoInput,
+  type RpcService,
+} from '@raftmq/rpc';
 import { ChannelPool } from '../channel-pool.js';
 import { addressesOf, parseEndpoints } from '../endpoints.js';
 import { CallHeaders } from '../headers.js';
@@ -11,30 +17,61 @@ import {
   type CompiledClientOptions,
 } from '../options.js';
 import { callFailure, isTransportFailure, statusToError } from '../status-error.js';
-import { type GroupInfo } from './model.js';
-import { downGroup, groupOf, leaderFirst } from './replica-view.js';
-import { type WireAdminResult, type WireBrokerGroups, type WireRaftStatus } from './wire.js';
+import { type BrokerGroupInfo } from './model.js';
+import { brokerGroupOf, downBrokerGroup, leaderFirst } from './replica-view.js';
 
-/** Give NameServers, brokers, or both; NameServers are asked first. */
+/**
+ * Options of an {@link AdminClient}. Set `namesrv`, `endpoints` or both. If both are set, the
+ * NameServers are used.
+ */
 export interface AdminClientOptions extends Omit<ClientOptions, 'endpoints'> {
-  /** NameServers, `host:port;host:port`. */
+  /** NameServer addresses, as `host:port;host:port`. */
   readonly namesrv?: string;
-  /** Brokers; every group of the cluster has to be among them. */
+  /** Broker gRPC addresses, as `host:port;host:port`. Include a replica of every broker group. */
   readonly endpoints?: string;
 }
 
+/** The methods of the admin service that have one response. */
+export type AdminMethod = MethodOf<adminProto.Admin>;
+export type AdminRequest<M extends keyof adminProto.Admin> = ProtoInput<
+  adminProto.Admin[M]['request']
+>;
+export type AdminResponse<M extends keyof adminProto.Admin> = adminProto.Admin[M]['response'];
+
+type MethodReturning<T> = {
+  [M in AdminMethod]: AdminResponse<M> extends T ? M : never;
+}[AdminMethod];
+
+/** The methods whose response reports success or failure in a `result` field. */
+export type ResultMethod = MethodReturning<{ readonly result: adminProto.AdminResult | null }>;
+
+/** Selects the broker groups of a call, and the failure that is expected from some of them. */
+export interface BroadcastOptions {
+  /** Default: all broker groups. */
+  readonly brokerGroup?: string | undefined;
+  /** The error code of a broker group that does not have the resource. */
+  readonly notFound?: MqError['code'];
+  readonly timeoutMs?: number;
+}
+
+export interface BrokerGroupResponse<M extends AdminMethod> {
+  readonly brokerGroup: string;
+  readonly response: AdminResponse<M>;
+}
+
 const ADMIN = 'raftmq.admin.v1.Admin';
-/** Changes wait for a leader; that may take an election. */
+/** A change needs a leader, so it may have to wait for an election. */
 export const CHANGE_TIMEOUT_MS = 10_000;
 
-/** Calls of the administration service: at one broker group, or at all of them. */
+/** Discovers the broker groups and calls the admin service, with failover between replicas. */
 export class AdminCalls {
   readonly #options: CompiledClientOptions;
   readonly #namesrv: NameserverClient | null;
   readonly #brokers: readonly string[];
   readonly #pool: ChannelPool;
   readonly #headers: CallHeaders;
-  /** @throws MqError CONFIG_INVALID when neither NameServers nor endpoints are given, or one cannot be read */
+
+  /** @throws MqError CONFIG_INVALID if no address is given, or an address is malformed */
   constructor(options: AdminClientOptions) {
     const addresses = (text: string | undefined): readonly string[] =>
       text === undefined || text === '' ? [] : addressesOf(parseEndpoints(text));
@@ -58,61 +95,58 @@ export class AdminCalls {
   }
 
   /**
-   * All broker groups, ordered by name.
-   * @throws MqError HA_NOT_AVAILABLE when nobody answers, PRECONDITION_FAILED when no group is known
+   * The broker groups that have a registered or reachable replica, ordered by name.
+   * @throws MqError HA_NOT_AVAILABLE if no server responds, PRECONDITION_FAILED if there is none
    */
-  async groups(): Promise<readonly GroupInfo[]> {
+  async brokerGroups(): Promise<readonly BrokerGroupInfo[]> {
     const groups =
       this.#namesrv === null
-        ? await this.#groupsOfBrokers(this.#brokers)
-        : await this.#namesrv.cluster();
+        ? await this.#discover(this.#brokers)
+        : (await this.#namesrv.cluster()).map(({ group, ...rest }) => ({ name: group, ...rest }));
     if (groups.length === 0) {
       throw new MqError(
         'PRECONDITION_FAILED',
         'no broker is registered at the NameServer: start one that has its address in --namesrv-addr, or name brokers as endpoints',
       );
     }
-    return [...groups].sort((a, b) => (a.group < b.group ? -1 : 1));
+    return [...groups].sort(byName);
   }
 
-  /** The same, with those that are down and that a broker remembers. */
-  async knownGroups(): Promise<readonly GroupInfo[]> {
-    let groups = await this.groups();
-    let names = new Set(groups.map(({ group }) => group));
+  /** As {@link brokerGroups}, plus the broker groups that are only in the cluster's metadata. */
+  async allBrokerGroups(): Promise<readonly BrokerGroupInfo[]> {
+    let groups = await this.brokerGroups();
+    let names = new Set(groups.map(({ name }) => name));
     for (const group of groups) {
-      const response = await this.unary<WireBrokerGroups>(
-        leaderFirst(group),
-        'ListBrokerGroups',
-        {},
-      ).catch(() => null);
+      const response = await this.unary(leaderFirst(group), 'ListBrokerGroups', {}).catch(
+        () => null,
+      );
       if (response === null) continue;
       let absent = response.groups.filter(({ name }) => !names.has(name));
       if (this.#namesrv === null) {
-        // None of its brokers was named to this client: it may well be up.
+        // A broker group that is missing from `endpoints` may still be running.
         const addresses = absent.flatMap(({ replicas }) => replicas.map((one) => one.grpcAddress));
-        const found = await this.#groupsOfBrokers(addresses).catch(() => []);
-        groups = [...groups, ...found.filter((one) => !names.has(one.group))];
-        names = new Set(groups.map((one) => one.group));
+        const found = await this.#discover(addresses).catch(() => []);
+        groups = [...groups, ...found.filter(({ name }) => !names.has(name))];
+        names = new Set(groups.map(({ name }) => name));
         absent = absent.filter(({ name }) => !names.has(name));
       }
-      const down = absent.map(({ name, replicas }) => downGroup(response.cluster, name, replicas));
-      return [...groups, ...down].sort((a, b) => (a.group < b.group ? -1 : 1));
+      const down = absent.map((known) => downBrokerGroup(response.cluster, known));
+      return [...groups, ...down].sort(byName);
     }
     return groups;
   }
 
-  /** Asks every broker which group it belongs to. */
-  async #groupsOfBrokers(addresses: readonly string[]): Promise<readonly GroupInfo[]> {
-    const found = new Map<string, GroupInfo>();
+  /** Finds the broker groups of these brokers. The status with the highest term wins. */
+  async #discover(addresses: readonly string[]): Promise<readonly BrokerGroupInfo[]> {
+    const found = new Map<string, BrokerGroupInfo>();
     let failure: unknown = null;
     await Promise.all(
       addresses.map(async (address) => {
         try {
-          const request = { withoutDigest: true };
-          const response = await this.unaryAt<WireRaftStatus>(address, 'GetRaftStatus', request);
+          const response = await this.unaryAt(address, 'GetRaftStatus', { withoutDigest: true });
           const before = found.get(response.group);
           if (before === undefined || response.term > before.term) {
-            found.set(response.group, groupOf(response, address));
+            found.set(response.group, brokerGroupOf(response, address));
           }
         } catch (error) {
           failure = error;
@@ -123,25 +157,17 @@ export class AdminCalls {
     return [...found.values()];
   }
 
-  /** Does something at all broker groups; `absent` at some of them is no failure, at all of them it is. */
-  async change(
-    method: string,
-    request: object,
-    brokerGroup?: string,
-    absent?: MqError['code'],
+  /** Applies a change at the selected broker groups. `notFound` fails only if all report it. */
+  async change<M extends MethodReturning<adminProto.AdminResult>>(
+    method: M,
+    request: AdminRequest<M>,
+    { brokerGroup, notFound }: BroadcastOptions = {},
   ): Promise<void> {
-    const groups = await this.selected(brokerGroup);
+    const groups = await this.select(brokerGroup);
     const outcomes = await Promise.all(
       groups.map(async (group) => {
         try {
-          checkResult(
-            await this.unary<WireAdminResult>(
-              leaderFirst(group),
-              method,
-              request,
-              CHANGE_TIMEOUT_MS,
-            ),
-          );
+          checkResult(await this.unary(leaderFirst(group), method, request, CHANGE_TIMEOUT_MS));
           return null;
         } catch (error) {
           return callFailure(error);
@@ -149,54 +175,57 @@ export class AdminCalls {
       }),
     );
     const failures = outcomes.filter((outcome) => outcome !== null);
-    const grave = failures.find((failure) => failure.code !== absent);
-    if (grave !== undefined) throw grave;
+    const unexpected = failures.find((failure) => failure.code !== notFound);
+    if (unexpected !== undefined) throw unexpected;
     if (failures.length > 0 && failures.length === outcomes.length) throw failures[0]!;
   }
 
-  /** Asks all broker groups, or one; those that answer with the code `absent` are left out. */
-  async askAll<T extends { readonly result: WireAdminResult | null }>(
-    method: string,
-    request: object,
-    absent: MqError['code'],
-    brokerGroup?: string,
-    timeoutMs?: number,
-  ): Promise<readonly { readonly group: string; readonly response: T }[]> {
-    const groups = await this.selected(brokerGroup);
+  /** Calls the selected broker groups in parallel, and omits those that report `notFound`. */
+  async broadcast<M extends ResultMethod>(
+    method: M,
+    request: AdminRequest<M>,
+    { brokerGroup, notFound, timeoutMs }: BroadcastOptions,
+  ): Promise<readonly BrokerGroupResponse<M>[]> {
+    const groups = await this.select(brokerGroup);
     const responses = await Promise.all(
       groups.map(async (group) => {
-        const response = await this.unary<T>(leaderFirst(group), method, request, timeoutMs);
+        const response = await this.unary(leaderFirst(group), method, request, timeoutMs);
         const failure = resultError(response.result);
-        if (failure !== null && failure.code !== absent) throw failure;
-        return { group: group.group, response, failure };
+        if (failure === null) return [{ brokerGroup: group.name, response }];
+        if (failure.code !== notFound) throw failure;
+        return [];
       }),
     );
-    return responses.filter((response) => response.failure === null);
+    return responses.flat();
   }
 
-  /** All broker groups, or the one of that name. @throws MqError BAD_REQUEST when it is not known */
-  async selected(brokerGroup: string | undefined): Promise<readonly GroupInfo[]> {
-    const groups = await this.groups();
-    if (brokerGroup === undefined || brokerGroup === '') return groups;
-    const found = groups.filter((group) => group.group === brokerGroup);
-    if (found.length > 0) return found;
+  /** The broker group with this name, or all broker groups. */
+  async select(name: string | undefined): Promise<readonly BrokerGroupInfo[]> {
+    return name === undefined ? this.brokerGroups() : [await this.brokerGroup(name)];
+  }
+
+  /** @throws MqError BAD_REQUEST if the broker group is unknown */
+  async brokerGroup(name: string): Promise<BrokerGroupInfo> {
+    const groups = await this.brokerGroups();
+    const found = groups.find((group) => group.name === name);
+    if (found !== undefined) return found;
     throw new MqError(
       'BAD_REQUEST',
-      `there is no broker group "${brokerGroup}"; known are ${groups.map((group) => group.group).join(', ')}`,
+      `there is no broker group "${name}"; known are ${groups.map((group) => group.name).join(', ')}`,
     );
   }
 
-  /** Tries the addresses in order until one answers. */
-  async unary<T extends object>(
+  /** Tries the addresses in order until one responds. Recently failed addresses come last. */
+  async unary<M extends AdminMethod>(
     addresses: readonly string[],
-    method: string,
-    request: object,
+    method: M,
+    request: AdminRequest<M>,
     timeoutMs?: number,
-  ): Promise<T> {
+  ): Promise<AdminResponse<M>> {
     let failure: unknown = new MqError('HA_NOT_AVAILABLE', 'the broker group has no address');
     for (const address of this.#pool.preferred(addresses)) {
       try {
-        return await this.unaryAt<T>(address, method, request, timeoutMs);
+        return await this.unaryAt(address, method, request, timeoutMs);
       } catch (error) {
         failure = error;
         if (!isTransportFailure(error)) break;
@@ -206,24 +235,27 @@ export class AdminCalls {
     throw callFailure(failure);
   }
 
-  /** One attempt at one address. @throws RpcError as the call ended */
-  unaryAt<T extends object>(
+  /**
+   * Makes one attempt at one address.
+   * @throws RpcError with the status of the failed call
+   */
+  unaryAt<M extends AdminMethod>(
     address: string,
-    method: string,
-    request: object,
+    method: M,
+    request: AdminRequest<M>,
     timeoutMs = this.#options.requestTimeoutMs,
-  ): Promise<T> {
-    return this.#stub(address).unary<T>(method, request, this.#settings(timeoutMs));
+  ): Promise<AdminResponse<M>> {
+    return this.#stub(address).unary<never>(method, request, this.#settings(timeoutMs));
   }
 
-  /** As {@link unaryAt}, with many answers. */
-  streamAt<T extends object>(
+  /** As {@link unaryAt}, for a server-streaming method. */
+  streamAt<M extends MethodOf<adminProto.Admin, 'serverStream'>>(
     address: string,
-    method: string,
-    request: object,
+    method: M,
+    request: AdminRequest<M>,
     timeoutMs: number,
-  ): AsyncIterable<T> {
-    return this.#stub(address).serverStream<T>(method, request, this.#settings(timeoutMs));
+  ): AsyncIterable<AdminResponse<M>> {
+    return this.#stub(address).serverStream<never>(method, request, this.#settings(timeoutMs));
   }
 
   #stub(address: string): RpcService {
@@ -236,14 +268,18 @@ export class AdminCalls {
   }
 }
 
-/** @throws MqError of a result that is not OK */
-export function checkResult(result: WireAdminResult | null): void {
+function byName(a: BrokerGroupInfo, b: BrokerGroupInfo): number {
+  return a.name < b.name ? -1 : 1;
+}
+
+/** @throws MqError if the result reports a failure */
+export function checkResult(result: adminProto.AdminResult | null): void {
   const failure = resultError(result);
   if (failure !== null) throw failure;
 }
 
-/** A result as an error; null = OK. */
-export function resultError(result: WireAdminResult | null): MqError | null {
+/** The failure that a result reports, or null on success. */
+export function resultError(result: adminProto.AdminResult | null): MqError | null {
   if (result === null || result.code === statusCode.OK) return null;
   return statusToError(result);
 }

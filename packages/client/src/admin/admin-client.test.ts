@@ -126,7 +126,7 @@ const topic = { name: 't', type: 'NORMAL', queues: 8, permission: 6 } as const;
 
 describe('AdminClient', () => {
   test('asks the leader to change something', async () => {
-    await admin.putTopic(topic, true);
+    await admin.topics.create(topic);
     expect(cluster.requests).toEqual([
       {
         method: 'PutTopic',
@@ -138,10 +138,10 @@ describe('AdminClient', () => {
 
   test('shows a broker group that is down, as brokers remember it', async () => {
     cluster.remembered = ['broker-a', 'broker-b'];
-    const [here, away] = await admin.knownGroups();
-    expect(here).toMatchObject({ group: 'broker-a', leaderId: 1 });
-    expect(away).toMatchObject({ group: 'broker-b', leaderId: -1, isDown: true });
-    const [, status] = await admin.raftStatus();
+    const [here, away] = await admin.brokerGroups.list({ includeDown: true });
+    expect(here).toMatchObject({ name: 'broker-a', leaderId: 1 });
+    expect(away).toMatchObject({ name: 'broker-b', leaderId: -1, isDown: true });
+    const [, status] = await admin.cluster.raftStatus();
     expect(status).toMatchObject({ group: 'broker-b', replicas: [{ id: 0, up: false }] });
   });
 
@@ -150,8 +150,8 @@ describe('AdminClient', () => {
     cluster.brokerGroupOf = (nodeId) => (nodeId === 0 ? 'broker-b' : 'broker-a');
     cluster.rememberedAt = 0;
     const direct = new AdminClient({ endpoints: cluster.address(1) });
-    const groups = await direct.knownGroups();
-    expect(groups.map(({ group, isDown = false }) => [group, isDown])).toEqual([
+    const groups = await direct.brokerGroups.list({ includeDown: true });
+    expect(groups.map(({ name, isDown = false }) => [name, isDown])).toEqual([
       ['broker-a', false],
       ['broker-b', false],
     ]);
@@ -162,14 +162,14 @@ describe('AdminClient', () => {
     const direct = new AdminClient({
       endpoints: `${cluster.address(2)};${cluster.address(0)};${cluster.address(1)}`,
     });
-    const groups = await direct.groups();
-    expect(groups).toMatchObject([{ group: 'broker-a', term: 3, leaderId: 1 }]);
+    const groups = await direct.brokerGroups.list();
+    expect(groups).toMatchObject([{ name: 'broker-a', term: 3, leaderId: 1 }]);
     expect(groups[0]!.replicas).toHaveLength(3);
     direct.close();
   });
 
   test('watches the processes of all replicas that answer', async () => {
-    expect(await admin.measure(10)).toEqual(
+    expect(await admin.replicas.measure({ durationMs: 10 })).toEqual(
       [0, 1].map((nodeId) => ({
         brokerGroup: 'broker-a',
         nodeId,
@@ -181,7 +181,7 @@ describe('AdminClient', () => {
   });
 
   test('shows the newest term, and replicas that are down', async () => {
-    expect(await admin.raftStatus()).toEqual([
+    expect(await admin.cluster.raftStatus()).toEqual([
       {
         group: 'broker-a',
         term: 3,
@@ -219,7 +219,7 @@ describe('AdminClient', () => {
 
   test('goes to another replica when the leader is gone', async () => {
     await cluster.servers[1]!.close(0);
-    expect(await admin.topics()).toMatchObject([
+    expect(await admin.topics.list()).toMatchObject([
       { brokerGroup: 'broker-a', queues: [{ queueId: 0 }, { queueId: 1 }] },
     ]);
     expect(cluster.requests.at(-1)).toMatchObject({ method: 'ListTopics', nodeId: 0 });
@@ -227,20 +227,22 @@ describe('AdminClient', () => {
 
   test('a refusal carries the code of the server', async () => {
     cluster.result = { code: 40402, message: 'no such topic' };
-    await expect(admin.deleteTopic('t')).rejects.toMatchObject({
+    await expect(admin.topics.delete('t')).rejects.toMatchObject({
       code: 'TOPIC_NOT_FOUND',
       message: 'no such topic',
     });
-    expect(await admin.topics('t')).toEqual([]);
+    expect(await admin.topics.describe('t')).toEqual([]);
     cluster.result = { code: 42800, message: 'exists with other settings' };
-    await expect(admin.putTopic(topic, true)).rejects.toMatchObject({
+    await expect(admin.topics.create(topic)).rejects.toMatchObject({
       code: 'PRECONDITION_FAILED',
     });
   });
 
   test('knows the groups that may be named', async () => {
-    await expect(admin.transferLeadership('broker-x', -1)).rejects.toThrow('known are broker-a');
-    await admin.transferLeadership('broker-a', 0);
+    await expect(admin.brokerGroups.transferLeadership('broker-x')).rejects.toThrow(
+      'known are broker-a',
+    );
+    await admin.brokerGroups.transferLeadership('broker-a', { to: 0 });
     expect(cluster.requests.at(-1)).toMatchObject({
       method: 'TransferLeadership',
       request: { target: 0 },
@@ -250,7 +252,7 @@ describe('AdminClient', () => {
   test('says when there is nobody to ask', async () => {
     expect(() => new AdminClient({})).toThrow(expect.objectContaining({ code: 'CONFIG_INVALID' }));
     const nobody = new AdminClient({ namesrv: '127.0.0.1:1' });
-    await expect(nobody.groups()).rejects.toMatchObject({ code: 'HA_NOT_AVAILABLE' });
+    await expect(nobody.brokerGroups.list()).rejects.toMatchObject({ code: 'HA_NOT_AVAILABLE' });
     nobody.close();
   });
 });

@@ -1,5 +1,6 @@
 import { clientType } from '@raftmq/protocol';
-import { type ReplicaResponse, outstanding } from './every-replica.js';
+import { type adminProto } from '@raftmq/rpc';
+import { describeFailures, type ReplicaResponse } from './every-replica.js';
 
 interface ClientTopic {
   readonly topic: string;
@@ -32,22 +33,17 @@ export interface ConnectedClients {
   /** The limit was reached: clients are missing, and so may be what some replica knows of those here. */
   readonly more: boolean;
   /** Replicas whose clients are missing, a sentence each. */
-  readonly outstanding: readonly string[];
-}
-
-export interface WireClients {
-  readonly clients: readonly (Omit<ConnectedClient, 'type'> & { readonly clientType: number })[];
-  readonly more: boolean;
+  readonly warnings: readonly string[];
 }
 
 /** Each client once, out of what the replicas know of it. */
 export function mergeClients(
-  replicas: readonly ReplicaResponse<WireClients>[],
+  replicas: readonly ReplicaResponse<adminProto.ListClientsResponse>[],
   countMax: number,
 ): ConnectedClients {
-  const merged = new Map<string, WireClients['clients'][number]>();
+  const merged = new Map<string, adminProto.KnownClient>();
   // Leaders first: they see the filter of each call, the others only what a client declared.
-  const leads = ({ status }: ReplicaResponse<WireClients>): number =>
+  const leads = ({ status }: ReplicaResponse<adminProto.ListClientsResponse>): number =>
     Number(status?.role === 'leader');
   const all = [...replicas]
     .sort((a, b) => leads(b) - leads(a))
@@ -80,11 +76,11 @@ export function mergeClients(
   return {
     clients: clients.slice(0, countMax),
     more: clients.length > countMax || replicas.some(({ response }) => response?.more),
-    outstanding: outstanding(replicas),
+    warnings: describeFailures(replicas),
   };
 }
 
-function keyOf(client: WireClients['clients'][number]): string {
+function keyOf(client: adminProto.KnownClient): string {
   if (client.protocol !== 'remoting') return client.clientId;
   return `${client.clientId} ${client.clientType === clientType.PRODUCER} ${client.group}`;
 }

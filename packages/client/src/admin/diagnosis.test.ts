@@ -1,14 +1,17 @@
 import { expect, test } from '@jest/globals';
-import { diagnose, type WireHealth } from './diagnosis.js';
+import { type adminProto } from '@raftmq/rpc';
+import { diagnose } from './diagnosis.js';
 import { type ReplicaResponse } from './every-replica.js';
-import { type WireRaftStatus } from './wire.js';
 
-const replica = (nodeId: number, health: Partial<WireHealth>): ReplicaResponse<WireHealth> => ({
+const replica = (
+  nodeId: number,
+  health: Partial<adminProto.GetHealthResponse>,
+): ReplicaResponse<adminProto.GetHealthResponse> => ({
   brokerGroup: 'a',
   nodeId,
   address: '',
   failure: '',
-  status: { leaderId: 0 } as WireRaftStatus,
+  status: { leaderId: 0 } as adminProto.RaftStatusResponse,
   response: { findings: [], leaderChanges: [], nowMs: 1_000, ...health },
 });
 const change = {
@@ -43,7 +46,7 @@ test.each([
 });
 
 test('the gravest comes first, and once; a replica that does not say how it is is not well', () => {
-  const full = (failing: boolean): Partial<WireHealth> => ({
+  const full = (failing: boolean): Partial<adminProto.GetHealthResponse> => ({
     findings: [{ code: 'disk-full', what: 'full', remedy: '', failing }],
   });
   expect(

@@ -1,3 +1,4 @@
+import { type adminProto } from '@raftmq/rpc';
 import { type ReplicaResponse } from './every-replica.js';
 
 /** Something that is wrong. */
@@ -38,13 +39,7 @@ export interface Diagnosis {
   readonly leaderChanges: readonly LeaderChange[];
 }
 
-export interface WireHealth {
-  readonly findings: readonly Omit<Finding, 'brokerGroup' | 'nodeIds'>[];
-  readonly leaderChanges: readonly Omit<LeaderChange, 'brokerGroup'>[];
-  readonly nowMs: number;
-}
-
-type Replicas = readonly ReplicaResponse<WireHealth>[];
+type Replicas = readonly ReplicaResponse<adminProto.GetHealthResponse>[];
 
 /** Each explains more than those before: followers found silent a leader which knows that it stood still. */
 const CAUSES = [

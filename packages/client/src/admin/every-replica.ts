@@ -1,37 +1,46 @@
+import { type adminProto } from '@raftmq/rpc';
 import { callFailure } from '../status-error.js';
-import { type AdminCalls } from './admin-calls.js';
-import { type GroupInfo } from './model.js';
-import { type WireRaftStatus } from './wire.js';
+import {
+  type AdminCalls,
+  type AdminMethod,
+  type AdminRequest,
+  type AdminResponse,
+} from './admin-calls.js';
+import { type BrokerGroupInfo } from './model.js';
 
-/** What one replica said. */
+/** The response of one replica. */
 export interface ReplicaResponse<T> {
   readonly brokerGroup: string;
   readonly nodeId: number;
   readonly address: string;
-  /** null = it is not there. */
-  readonly status: WireRaftStatus | null;
-  /** null = there is none, and `failure` says why. */
+  /** null if the replica is unreachable. */
+  readonly status: adminProto.RaftStatusResponse | null;
+  /** null if the call failed; `failure` then has the reason. */
   readonly response: T | null;
   readonly failure: string;
 }
 
 const RESPONSE_TIMEOUT_MS = 10_000;
 
-/** Asks each replica of each broker group, also those that no NameServer lists. @returns by broker group, then by node id */
-export async function askEveryReplica<T extends object>(
+/**
+ * Calls every replica of every broker group, including replicas that no NameServer lists.
+ * @returns the responses by broker group, and then by node ID
+ */
+export async function callEveryReplica<M extends AdminMethod>(
   calls: AdminCalls,
-  method: string,
-  request: object,
-): Promise<readonly (readonly ReplicaResponse<T>[])[]> {
-  const ask = async (
+  method: M,
+  request: AdminRequest<M>,
+): Promise<readonly (readonly ReplicaResponse<AdminResponse<M>>[])[]> {
+  type T = AdminResponse<M>;
+  const callReplica = async (
     brokerGroup: string,
     nodeId: number,
     address: string,
   ): Promise<ReplicaResponse<T>> => {
     const replica = { brokerGroup, nodeId, address, status: null, response: null, failure: '' };
-    let status: WireRaftStatus | null = null;
+    let status: adminProto.RaftStatusResponse | null = null;
     try {
-      status = await calls.unaryAt<WireRaftStatus>(address, 'GetRaftStatus', {
+      status = await calls.unaryAt(address, 'GetRaftStatus', {
         withoutDigest: true,
       });
       if (status.group !== brokerGroup || status.nodeId !== nodeId)
@@ -39,15 +48,15 @@ export async function askEveryReplica<T extends object>(
       return {
         ...replica,
         status,
-        response: await calls.unaryAt<T>(address, method, request, RESPONSE_TIMEOUT_MS),
+        response: await calls.unaryAt(address, method, request, RESPONSE_TIMEOUT_MS),
       };
     } catch (error) {
       return { ...replica, status, failure: callFailure(error).message };
     }
   };
-  const askGroup = async ({ group, replicas }: GroupInfo): Promise<ReplicaResponse<T>[]> => {
+  const callGroup = async ({ name, replicas }: BrokerGroupInfo): Promise<ReplicaResponse<T>[]> => {
     const listed = await Promise.all(
-      replicas.map((one) => ask(group, one.nodeId, one.grpcAddress)),
+      replicas.map((one) => callReplica(name, one.nodeId, one.grpcAddress)),
     );
     const [newest] = listed
       .flatMap(({ status }) => status ?? [])
@@ -55,14 +64,16 @@ export async function askEveryReplica<T extends object>(
     const missing = (newest?.replicas ?? []).filter(
       ({ nodeId }) => !listed.some((one) => one.nodeId === nodeId),
     );
-    const others = await Promise.all(missing.map((one) => ask(group, one.nodeId, one.grpcAddress)));
+    const others = await Promise.all(
+      missing.map((one) => callReplica(name, one.nodeId, one.grpcAddress)),
+    );
     return [...listed, ...others].sort((a, b) => a.nodeId - b.nodeId);
   };
-  return Promise.all((await calls.knownGroups()).map(askGroup));
+  return Promise.all((await calls.allBrokerGroups()).map(callGroup));
 }
 
-/** Who gave no answer, and why: a sentence each. */
-export function outstanding(replicas: readonly ReplicaResponse<object>[]): readonly string[] {
+/** One message for each replica that did not respond. */
+export function describeFailures(replicas: readonly ReplicaResponse<object>[]): readonly string[] {
   return replicas
     .filter(({ response }) => response === null)
     .map((one) => `replica ${one.nodeId} of ${one.brokerGroup} gave no answer: ${one.failure}`);

@@ -42,30 +42,49 @@ export interface FoundMessages {
   readonly missingBytes: number;
 }
 
-export interface QueryMessagesInput {
-  readonly topic: string;
-  readonly key: string;
-  /** Store time, inclusive. */
-  readonly fromMs?: number;
-  readonly throughMs?: number;
-  /** The newest ones; 64 when left out. */
-  readonly count?: number;
-  /** Bytes of each body; 4 MiB when left out. */
-  readonly bodySizeMax?: number;
+/** Options of `AdminClient.messages.trace`. */
+export interface TraceMessageOptions {
+  /** Searches this topic only. Default: all topics. */
+  readonly topic?: string | undefined;
 }
 
-export interface ListMessagesInput {
+/** Options of `AdminClient.messages.findById`. */
+export interface FindByIdOptions extends TraceMessageOptions {
+  /** Truncates each body to this many bytes. Default: 4 MiB. */
+  readonly maxBodyBytes?: number;
+}
+
+/** Options of `AdminClient.messages.findByKey`. */
+export interface FindByKeyOptions {
+  /** The topic to search. */
   readonly topic: string;
-  /** All broker groups when left out. */
+  /** One of the keys that the messages were sent with. */
+  readonly key: string;
+  /** The earliest store time, inclusive, in Unix milliseconds. Default: no limit. */
+  readonly fromMs?: number;
+  /** The latest store time, inclusive, in Unix milliseconds. Default: no limit. */
+  readonly throughMs?: number;
+  /** Maximum number of messages; the newest are returned. Default: 64. */
+  readonly count?: number;
+  /** Truncates each body to this many bytes. Default: 4 MiB. */
+  readonly maxBodyBytes?: number;
+}
+
+/** Options of `AdminClient.messages.list`. */
+export interface ListMessagesOptions {
+  /** The topic to read. */
+  readonly topic: string;
+  /** Reads this broker group only. Default: all broker groups. */
   readonly brokerGroup?: string;
-  /** All queues when left out. */
+  /** Reads this queue only. Default: all queues. */
   readonly queueId?: number;
-  /** Where to begin in every queue: at an offset, at a time (Unix milliseconds), or with the newest messages. */
+  /** Where to start in each queue: at an offset, at a time in Unix milliseconds, or at the end. */
   readonly start:
     { readonly kind: 'offset' | 'time'; readonly value: number } | { readonly kind: 'newest' };
-  /** 64 when left out. */
+  /** Maximum number of messages. Default: 64. */
   readonly count?: number;
-  readonly bodySizeMax?: number;
+  /** Truncates each body to this many bytes. Default: 4 MiB. */
+  readonly maxBodyBytes?: number;
 }
 
 /** Something that happened to a message after it was stored. */

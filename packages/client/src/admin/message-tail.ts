@@ -2,78 +2,85 @@ import { setTimeout } from 'node:timers/promises';
 import { type ErrorCode, isMqError, type MqError } from '@raftmq/base';
 import { noTopic } from '@raftmq/protocol';
 import { type AdminCalls, checkResult } from './admin-calls.js';
-import { byStoreTime, foundMessage, type WireMessages } from './message-admin.js';
+import { byStoreTime, DEFAULT_MAX_BODY_BYTES, foundMessage } from './found-message.js';
 import { type FoundMessage } from './message-model.js';
-import { type GroupInfo } from './model.js';
+import { type BrokerGroupInfo } from './model.js';
 import { leaderFirst } from './replica-view.js';
 
-export interface TailInput {
+/** Options of `AdminClient.messages.tail`. */
+export interface TailOptions {
+  /** The topic to follow. */
   readonly topic: string;
-  /** Messages from before that are given first; a broker group has `maxQueryMessages` of them at most. */
-  readonly last: number;
-  /** Bytes of each body. */
-  readonly bodySizeMax: number;
-  /** Ends it. */
+  /**
+   * The number of existing messages to yield first. Each broker group returns at most its
+   * `maxQueryMessages`. Default: 0.
+   */
+  readonly last?: number;
+  /** Truncates each body to this many bytes. Default: 4 MiB. */
+  readonly maxBodyBytes?: number;
+  /** Ends the iteration. */
   readonly signal: AbortSignal;
-  /** A broker group has ceased to answer; it is asked again, and nothing is left out. */
+  /** Called when a broker group becomes unavailable. Polling continues; no message is skipped. */
   readonly onWaiting?: (brokerGroup: string, error: MqError) => void;
 }
 
-type Page = WireMessages & { readonly nextOffsets: readonly number[] };
-
 const PAUSE_MS = 200;
 const GROUPS_AGE_MAX_MS = 5_000;
-const PASSING = new Set<ErrorCode>(['HA_NOT_AVAILABLE', 'REQUEST_TIMEOUT', 'TOO_MANY_REQUESTS']);
+const TRANSIENT = new Set<ErrorCode>(['HA_NOT_AVAILABLE', 'REQUEST_TIMEOUT', 'TOO_MANY_REQUESTS']);
 
-/** Follows a topic in all broker groups. Brokers keep nothing for it: where it stands is known here alone. */
+/** Polls a topic on all broker groups. The offsets are kept here; brokers keep no state for it. */
 export class MessageTail {
   readonly #calls: AdminCalls;
-  readonly #input: TailInput;
-  /** By broker group and queue; empty for one that does not have the topic. */
+  readonly #options: TailOptions;
+  /** The next offset of each queue, by broker group. Empty if the topic is not on that group. */
   readonly #offsets = new Map<string, readonly number[]>();
-  readonly #silent = new Set<string>();
+  readonly #unavailable = new Set<string>();
   #hasMore = false;
 
-  constructor(calls: AdminCalls, input: TailInput) {
+  constructor(calls: AdminCalls, options: TailOptions) {
     this.#calls = calls;
-    this.#input = input;
+    this.#options = options;
   }
 
   async *messages(): AsyncIterable<FoundMessage> {
-    const { topic, last, signal } = this.#input;
-    let groups = await this.#calls.knownGroups();
+    const { topic, last = 0, signal } = this.#options;
+    let groups = await this.#calls.allBrokerGroups();
     let groupsAtMs = performance.now();
     while (!signal.aborted) {
       const isFirst = this.#offsets.size === 0;
       this.#hasMore = false;
       const pages = await Promise.all(groups.map((group) => this.#next(group)));
-      const isThere = [...this.#offsets.values()].some((offsets) => offsets.length > 0);
-      if (!isThere && this.#silent.size === 0) throw noTopic(topic);
+      const exists = [...this.#offsets.values()].some((offsets) => offsets.length > 0);
+      if (!exists && this.#unavailable.size === 0) throw noTopic(topic);
       const messages = pages.flat().sort(byStoreTime);
       yield* isFirst ? messages.slice(-last) : messages;
       if (!this.#hasMore) await setTimeout(PAUSE_MS);
       if (performance.now() - groupsAtMs < GROUPS_AGE_MAX_MS) continue;
-      const known = new Set(groups.map(({ group }) => group));
-      groups = await this.#calls.knownGroups().catch(() => groups);
+      const known = new Set(groups.map(({ name }) => name));
+      groups = await this.#calls.allBrokerGroups().catch(() => groups);
       groupsAtMs = performance.now();
-      // All is new in one that has joined.
-      for (const { group } of groups)
+      // A broker group that has just joined is read from its first message.
+      for (const { name: group } of groups)
         if (!known.has(group) && !this.#offsets.has(group)) this.#offsets.set(group, []);
     }
   }
 
-  async #next(info: GroupInfo): Promise<readonly FoundMessage[]> {
-    const { topic, last, bodySizeMax, onWaiting } = this.#input;
-    const { group } = info;
+  async #next(info: BrokerGroupInfo): Promise<readonly FoundMessage[]> {
+    const { topic, last = 0, maxBodyBytes = DEFAULT_MAX_BODY_BYTES, onWaiting } = this.#options;
+    const { name: group } = info;
     const offsets = this.#offsets.get(group);
     const start =
       offsets === undefined
         ? { start: 'NEWEST', countMax: Math.max(1, last) }
         : { start: 'OFFSETS', offsets };
-    const request = { topic, queueId: -1, bodySizeMax, ...start };
-    const wasSilent = this.#silent.delete(group);
+    const wasUnavailable = this.#unavailable.delete(group);
     try {
-      const page = await this.#calls.unary<Page>(leaderFirst(info), 'ListMessages', request);
+      const page = await this.#calls.unary(leaderFirst(info), 'ListMessages', {
+        topic,
+        queueId: -1,
+        bodySizeMax: maxBodyBytes,
+        ...start,
+      });
       checkResult(page.result);
       this.#offsets.set(group, page.nextOffsets);
       this.#hasMore ||= page.nextPosition > 0;
@@ -82,9 +89,9 @@ export class MessageTail {
     } catch (error) {
       if (!isMqError(error)) throw error;
       if (error.code === 'TOPIC_NOT_FOUND') this.#offsets.set(group, []);
-      else if (PASSING.has(error.code)) this.#silent.add(group);
+      else if (TRANSIENT.has(error.code)) this.#unavailable.add(group);
       else throw error;
-      if (!wasSilent && this.#silent.has(group)) onWaiting?.(group, error);
+      if (!wasUnavailable && this.#unavailable.has(group)) onWaiting?.(group, error);
       return [];
     }
   }

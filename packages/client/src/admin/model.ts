@@ -11,9 +11,9 @@ export interface ReplicaInfo {
 }
 
 /** A broker group as the NameServer, or a replica, describes it. */
-export interface GroupInfo {
+export interface BrokerGroupInfo {
   readonly cluster: string;
-  readonly group: string;
+  readonly name: string;
   readonly term: number;
   /** -1 while no leader is known. */
   readonly leaderId: number;

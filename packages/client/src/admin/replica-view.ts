@@ -1,8 +1,11 @@
-import { type GroupInfo, type RaftGroupStatus, type RaftReplicaStatus } from './model.js';
-import { type WireBrokerGroups, type WireRaftStatus } from './wire.js';
+import { type adminProto } from '@raftmq/rpc';
+import { type BrokerGroupInfo, type RaftGroupStatus, type RaftReplicaStatus } from './model.js';
 
 /** A broker group as one of its replicas describes it. */
-export function groupOf(status: WireRaftStatus, askedAddress: string): GroupInfo {
+export function brokerGroupOf(
+  status: adminProto.RaftStatusResponse,
+  calledAddress: string,
+): BrokerGroupInfo {
   const replicas = status.replicas.map(({ nodeId, grpcAddress }) => ({
     nodeId,
     grpcAddress,
@@ -11,13 +14,13 @@ export function groupOf(status: WireRaftStatus, askedAddress: string): GroupInfo
   }));
   const own = {
     nodeId: status.nodeId,
-    grpcAddress: askedAddress,
+    grpcAddress: calledAddress,
     remotingAddress: '',
     metricsAddress: '',
   };
   return {
     cluster: status.cluster,
-    group: status.group,
+    name: status.group,
     term: status.term,
     leaderId: status.leaderId,
     replicas: replicas.length === 0 ? [own] : replicas,
@@ -25,22 +28,21 @@ export function groupOf(status: WireRaftStatus, askedAddress: string): GroupInfo
 }
 
 /** A broker group of which no replica is registered. */
-export function downGroup(
+export function downBrokerGroup(
   cluster: string,
-  group: string,
-  replicas: WireBrokerGroups['groups'][number]['replicas'],
-): GroupInfo {
+  { name, replicas }: adminProto.KnownBrokerGroup,
+): BrokerGroupInfo {
   const shown = replicas.map(({ nodeId, grpcAddress }) => ({
     nodeId,
     grpcAddress,
     remotingAddress: '',
     metricsAddress: '',
   }));
-  return { cluster, group, term: 0, leaderId: -1, replicas: shown, isDown: true };
+  return { cluster, name, term: 0, leaderId: -1, replicas: shown, isDown: true };
 }
 
-/** Addresses of its replicas, the leader's first. */
-export function leaderFirst(group: GroupInfo): readonly string[] {
+/** The gRPC addresses of a broker group, with the leader first. */
+export function leaderFirst(group: BrokerGroupInfo): readonly string[] {
   const { leaderId, replicas } = group;
   return [...replicas]
     .sort((a, b) => Number(b.nodeId === leaderId) - Number(a.nodeId === leaderId))
@@ -48,18 +50,18 @@ export function leaderFirst(group: GroupInfo): readonly string[] {
     .filter((address) => address !== '');
 }
 
-/** Whom to believe about the members: a replica that is behind may know those of long ago. */
-export function bestInformed(
-  responses: ReadonlyMap<number, WireRaftStatus>,
-): WireRaftStatus | undefined {
+/** The status with the highest commit index. A lagging replica may report an old membership. */
+export function mostUpToDate(
+  responses: ReadonlyMap<number, adminProto.RaftStatusResponse>,
+): adminProto.RaftStatusResponse | undefined {
   return [...responses.values()].sort((a, b) => b.commitIndex - a.commitIndex)[0];
 }
 
-/** The newest term wins: a replica that was cut off may still believe in an older leader. */
+/** Merges the statuses. The highest term wins: a partitioned replica may report an old leader. */
 export function summarize(
-  group: GroupInfo,
+  group: BrokerGroupInfo,
   ids: readonly number[],
-  responses: ReadonlyMap<number, WireRaftStatus>,
+  responses: ReadonlyMap<number, adminProto.RaftStatusResponse>,
 ): RaftGroupStatus {
   let term = -1;
   let leaderId = -1;
@@ -69,13 +71,13 @@ export function summarize(
     leaderId = response.leaderId;
   }
   if (responses.size === 0) ({ term, leaderId } = group);
-  const best = bestInformed(responses);
+  const best = mostUpToDate(responses);
   const isLearner = (id: number): boolean =>
     best !== undefined &&
     !best.voters.includes(id) &&
     best.replicas.some(({ nodeId }) => nodeId === id);
   return {
-    group: group.group,
+    group: group.name,
     term,
     leader: leaderId,
     replicas: ids.map((id) => ({
@@ -85,7 +87,10 @@ export function summarize(
   };
 }
 
-function replicaStatus(id: number, response: WireRaftStatus | undefined): RaftReplicaStatus {
+function replicaStatus(
+  id: number,
+  response: adminProto.RaftStatusResponse | undefined,
+): RaftReplicaStatus {
   if (response === undefined) {
     return {
       id,

@@ -204,6 +204,7 @@ export declare namespace adminProto {
     readonly sdk: string;
     readonly address: string;
     readonly topics: readonly ClientTopic[];
+    readonly protocol: string;
   }
   interface LeaderChange {
     readonly term: number;

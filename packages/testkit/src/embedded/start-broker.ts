@@ -83,7 +83,7 @@ async function putTopics(
   const admin = new AdminClient({ endpoints });
   try {
     for (const [name, type] of topics)
-      await admin.putTopic({ name, type, queues: QUEUES, permission: READ_AND_WRITE }, true);
+      await admin.topics.create({ name, type, queues: QUEUES, permission: READ_AND_WRITE });
   } finally {
     admin.close();
   }

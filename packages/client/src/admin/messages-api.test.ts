@@ -1,6 +1,7 @@
 import { expect, test } from '@jest/globals';
 import { gzipSync } from 'node:zlib';
-import { MessageAdmin, messageMissing, type AskGroups } from './message-admin.js';
+import { type AdminCalls, type BroadcastOptions } from './admin-calls.js';
+import { messageNotFound, MessagesApi } from './messages-api.js';
 
 interface Asked {
   readonly method: string;
@@ -10,17 +11,19 @@ interface Asked {
 
 /** Groups a and b, which answer what the test says. */
 function adminOf(respond: (asked: Asked, group: string) => object): {
-  readonly admin: MessageAdmin;
+  readonly admin: MessagesApi;
   readonly asked: Asked[];
 } {
   const asked: Asked[] = [];
-  const ask = ((method: string, request: object, _absent: string, group?: string) => {
+  const broadcast = (method: string, request: object, { brokerGroup: group }: BroadcastOptions) => {
     const call = { method, request: request as Record<string, unknown>, group };
     asked.push(call);
     const groups = group === undefined ? ['a', 'b'] : [group];
-    return Promise.resolve(groups.map((name) => ({ group: name, response: respond(call, name) })));
-  }) as unknown as AskGroups;
-  return { admin: new MessageAdmin(ask), asked };
+    return Promise.resolve(
+      groups.map((name) => ({ brokerGroup: name, response: respond(call, name) })),
+    );
+  };
+  return { admin: new MessagesApi({ broadcast } as unknown as AdminCalls), asked };
 }
 
 const wire = (messageId: string, storeTimestamp: number, fields: object = {}): object => ({
@@ -46,7 +49,7 @@ test('a query by key goes on page by page in every group, and merges them, newes
       ? { messages: [wire('a3', 30), wire('a2', 20)], nextPosition: 20, missingBytes: 0 }
       : { messages: [wire('a1', 10)], nextPosition: 0, missingBytes: 0 };
   });
-  const found = await admin.query({ topic: 't', key: 'k', count: 5 });
+  const found = await admin.findByKey({ topic: 't', key: 'k', count: 5 });
   expect(ids(found)).toEqual(['a3', 'b', 'a2', 'a1']);
   expect(found).toMatchObject({ more: false, missingBytes: 4 });
   expect(found.messages[0]!.userProperties).toEqual({ color: 'red' });
@@ -55,7 +58,7 @@ test('a query by key goes on page by page in every group, and merges them, newes
     { beforePosition: 0, countMax: 5 },
     { beforePosition: 20, countMax: 3 },
   ]);
-  const two = await admin.query({ topic: 't', key: 'k', count: 2 });
+  const two = await admin.findByKey({ topic: 't', key: 'k', count: 2 });
   expect(ids(two)).toEqual(['a3', 'b']);
   expect(two.more).toBe(true);
 });
@@ -89,7 +92,7 @@ test('bodies are decompressed when they are whole', async () => {
         : [],
     missingBytes: 0,
   }));
-  const { messages } = await admin.find('x', '', 100);
+  const { messages } = await admin.findById('x', { maxBodyBytes: 100 });
   expect(messages.map(({ body, bodyComplete }) => [body.length, bodyComplete])).toEqual([
     [9, true],
     [5, false],
@@ -125,7 +128,7 @@ test('a trace goes on until it is complete, and counts attempts by group', async
           missingBytes: 0,
         };
   });
-  const [trace] = await admin.trace('m', '');
+  const [trace] = await admin.trace('m');
   expect(trace!.events.map(({ what, group, attempt }) => `${what} ${group} ${attempt}`)).toEqual([
     'DELIVERED g 1',
     'DELIVERED h 1',
@@ -140,6 +143,10 @@ test('a trace goes on until it is complete, and counts attempts by group', async
 
 test('not found is said as honestly as it can be', async () => {
   const { admin } = adminOf(() => ({ messages: [], missingBytes: 5 }));
-  await expect(admin.trace('m', 't')).rejects.toThrow('10 bytes of the log could not be searched');
-  expect(messageMissing('m', '', 0).message).toContain('never stored, or retention');
+  await expect(admin.trace('m', { topic: 't' })).rejects.toThrow(
+    '10 bytes of the log could not be searched',
+  );
+  expect(messageNotFound({ messageId: 'm', missingBytes: 0 }).message).toContain(
+    'never stored, or retention',
+  );
 });

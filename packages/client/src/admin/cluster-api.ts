@@ -1,0 +1,62 @@
+import { type adminProto } from '@raftmq/rpc';
+import { callFailure, isTransportFailure } from '../status-error.js';
+import { type AdminCalls } from './admin-calls.js';
+import { diagnose, type Diagnosis } from './diagnosis.js';
+import { callEveryReplica } from './every-replica.js';
+import { type BrokerGroupInfo, type RaftGroupStatus } from './model.js';
+import { mostUpToDate, summarize } from './replica-view.js';
+
+/** Reports on the whole cluster. Available as `AdminClient.cluster`. */
+export class ClusterApi {
+  readonly #calls: AdminCalls;
+
+  /** @internal */
+  constructor(calls: AdminCalls) {
+    this.#calls = calls;
+  }
+
+  /** Runs the health checks of every replica, and returns the problems with their remedies. */
+  async diagnose(): Promise<Diagnosis> {
+    return diagnose(await callEveryReplica(this.#calls, 'GetHealth', {}));
+  }
+
+  /** Returns the Raft status of every broker group. An unreachable replica has `up: false`. */
+  async raftStatus(): Promise<readonly RaftGroupStatus[]> {
+    const groups = await this.#calls.allBrokerGroups();
+    return Promise.all(groups.map((group) => this.#raftStatusOf(group)));
+  }
+
+  async #raftStatusOf(group: BrokerGroupInfo): Promise<RaftGroupStatus> {
+    const addresses = new Map(
+      group.replicas.map((replica) => [replica.nodeId, replica.grpcAddress]),
+    );
+    const responses = new Map<number, adminProto.RaftStatusResponse>();
+    const fetchStatus = async (id: number, address: string): Promise<void> => {
+      try {
+        const response = await this.#calls.unaryAt(address, 'GetRaftStatus', {});
+        if (response.nodeId === id) responses.set(id, response);
+      } catch (error) {
+        if (!isTransportFailure(error)) throw callFailure(error);
+      }
+    };
+    await Promise.all([...addresses].map(([id, address]) => fetchStatus(id, address)));
+    // The NameServer drops a replica that is down, but its peers still list it.
+    const configured = mostUpToDate(responses)?.replicas ?? [];
+    const missing = new Map(
+      configured
+        .filter(({ nodeId, grpcAddress }) => !addresses.has(nodeId) && grpcAddress !== '')
+        .map(({ nodeId, grpcAddress }) => [nodeId, grpcAddress]),
+    );
+    await Promise.all([...missing].map(([id, address]) => fetchStatus(id, address)));
+    const ids = new Set([
+      ...addresses.keys(),
+      ...missing.keys(),
+      ...(mostUpToDate(responses)?.voters ?? []),
+    ]);
+    return summarize(
+      group,
+      [...ids].sort((a, b) => a - b),
+      responses,
+    );
+  }
+}

@@ -1,0 +1,185 @@
+import { type MqError } from '@raftmq/base';
+import { noGroup } from '@raftmq/protocol';
+import { type adminProto, type ProtoInput } from '@raftmq/rpc';
+import {
+  type AdminCalls,
+  type AdminRequest,
+  CHANGE_TIMEOUT_MS,
+  resultError,
+} from './admin-calls.js';
+import {
+  type ConsumerGroupInfo,
+  type ConsumerGroupStatus,
+  type ResetQueue,
+  type ResetTarget,
+} from './model.js';
+import { leaderFirst } from './replica-view.js';
+
+/** Options of {@link ConsumerGroupsApi.resetOffsets}. */
+export interface ResetOffsetsOptions {
+  /** The consumer group whose offsets are reset. */
+  readonly consumerGroup: string;
+  /** The topic in which they are reset. */
+  readonly topic: string;
+  /** The new position. */
+  readonly target: ResetTarget;
+  /** Resets this queue only. Default: all queues. */
+  readonly queueId?: number | undefined;
+  /** Resets on this broker group only. Default: every broker group that has the topic. */
+  readonly brokerGroup?: string | undefined;
+  /** Returns the result without changing anything. Default: false. */
+  readonly dryRun?: boolean | undefined;
+}
+
+const RESET_TARGETS = { beginning: 0, end: 1, timestamp: 2, offset: 3 } as const;
+const NOT_FOUND = { notFound: 'CONSUMER_GROUP_NOT_FOUND' } as const;
+
+/** Manages consumer groups. Available as `AdminClient.consumerGroups`. */
+export class ConsumerGroupsApi {
+  readonly #calls: AdminCalls;
+
+  /** @internal */
+  constructor(calls: AdminCalls) {
+    this.#calls = calls;
+  }
+
+  /** Lists all consumer groups, with one entry per consumer group and broker group. */
+  list(): Promise<readonly ConsumerGroupStatus[]> {
+    return this.#list({});
+  }
+
+  /**
+   * Returns one entry per broker group that has the consumer group, and none if it does not exist.
+   * Unlike `list`, it also reports subscription conflicts.
+   */
+  describe(name: string): Promise<readonly ConsumerGroupStatus[]> {
+    return this.#list({ name });
+  }
+
+  /**
+   * Creates a consumer group. Succeeds if it already exists with the same configuration.
+   * @throws MqError `PRECONDITION_FAILED` if it exists with a different configuration
+   */
+  create(config: ConsumerGroupInfo): Promise<void> {
+    return this.#calls.change('PutGroup', { group: toProto(config), createOnly: true });
+  }
+
+  /** Creates a consumer group, or replaces the configuration of an existing consumer group. */
+  createOrUpdate(config: ConsumerGroupInfo): Promise<void> {
+    return this.#calls.change('PutGroup', { group: toProto(config) });
+  }
+
+  /**
+   * Changes the given fields and keeps the others. It reads the configuration and writes it back,
+   * so it can overwrite a concurrent change.
+   * @throws MqError `CONSUMER_GROUP_NOT_FOUND`
+   */
+  async update(name: string, changes: Partial<Omit<ConsumerGroupInfo, 'name'>>): Promise<void> {
+    const [current] = await this.describe(name);
+    if (current === undefined) throw noGroup(name);
+    await this.createOrUpdate({ ...current.group, ...changes });
+  }
+
+  /**
+   * Deletes a consumer group and its offsets.
+   * @throws MqError `CONSUMER_GROUP_NOT_FOUND`, or `PRECONDITION_FAILED` while it has members
+   */
+  async delete(name: string): Promise<void> {
+    // The dry run keeps one broker group from deleting what another one refuses to delete.
+    for (const dryRun of [true, false])
+      await this.#calls.change('DeleteGroup', { name, dryRun }, NOT_FOUND);
+  }
+
+  /**
+   * Moves the offsets of a consumer group forward or backward. Running members continue from the
+   * new position, and the receipt handles of their in-flight messages become invalid.
+   * @returns one entry per broker group and queue
+   * @throws MqError `CONSUMER_GROUP_NOT_FOUND` or `TOPIC_NOT_FOUND` if no broker group has both, or
+   * `ILLEGAL_OFFSET`
+   */
+  async resetOffsets(options: ResetOffsetsOptions): Promise<readonly ResetQueue[]> {
+    const { consumerGroup, topic, target, queueId = -1, brokerGroup, dryRun } = options;
+    const value =
+      target.kind === 'timestamp'
+        ? target.timestampMs
+        : target.kind === 'offset'
+          ? target.offset
+          : 0;
+    const done: ResetQueue[] = [];
+    let notFound: MqError | null = null;
+    for (const broker of await this.#calls.select(brokerGroup)) {
+      const response = await this.#calls.unary(
+        leaderFirst(broker),
+        'ResetOffset',
+        { group: consumerGroup, topic, queueId, target: RESET_TARGETS[target.kind], value, dryRun },
+        CHANGE_TIMEOUT_MS,
+      );
+      const failure = resultError(response.result);
+      // A consumer group that was created on first use may be missing from some broker groups.
+      if (failure?.code === 'CONSUMER_GROUP_NOT_FOUND' || failure?.code === 'TOPIC_NOT_FOUND') {
+        notFound = failure;
+        continue;
+      }
+      if (failure !== null) throw failure;
+      for (const queue of response.queues) done.push({ brokerGroup: broker.name, ...queue });
+    }
+    if (done.length === 0 && notFound !== null) throw notFound;
+    return done;
+  }
+
+  async #list(request: AdminRequest<'ListGroups'>): Promise<readonly ConsumerGroupStatus[]> {
+    const responses = await this.#calls.broadcast('ListGroups', request, NOT_FOUND);
+    return responses.flatMap(({ brokerGroup, response }) =>
+      response.groups.map((entry) => ({
+        brokerGroup,
+        group: fromProto(entry.group!),
+        progress: [...entry.progress].sort(
+          (a, b) => a.topic.localeCompare(b.topic) || a.queueId - b.queueId,
+        ),
+        conflicts: entry.conflicts,
+      })),
+    );
+  }
+}
+
+function toProto(group: ConsumerGroupInfo): ProtoInput<adminProto.Group> {
+  const { name, fifo, maxAttempts, retryPolicy, consumeFrom, consumeEnabled } = group;
+  return {
+    name,
+    fifo,
+    maxAttempts,
+    ...(retryPolicy === undefined ? {} : { retryPolicy }),
+    consumeFrom: consumeFrom?.kind ?? '',
+    consumeFromTimestampMs: consumeFrom?.kind === 'timestamp' ? consumeFrom.timestampMs : 0,
+    paused: consumeEnabled === false,
+  };
+}
+
+/** Fields that have their default value, or that an older broker does not send, are omitted. */
+function fromProto(group: adminProto.Group): ConsumerGroupInfo {
+  const { name, fifo, maxAttempts, retryPolicy, consumeFrom, consumeFromTimestampMs } = group;
+  const waitsMs = retryPolicy?.waitsMs ?? [];
+  return {
+    name,
+    fifo,
+    maxAttempts,
+    ...(retryPolicy === null
+      ? {}
+      : {
+          retryPolicy:
+            waitsMs.length > 0
+              ? { kind: 'list', waitsMs }
+              : {
+                  kind: 'exponential',
+                  initialMs: retryPolicy.initialMs,
+                  maxMs: retryPolicy.maxMs,
+                  multiplier: retryPolicy.multiplier,
+                },
+        }),
+    ...(consumeFrom === 'last' ? { consumeFrom: { kind: 'last' } } : {}),
+    ...(consumeFrom === 'timestamp'
+      ? { consumeFrom: { kind: 'timestamp', timestampMs: consumeFromTimestampMs } }
+      : {}),
+    ...(group.paused ? { consumeEnabled: false } : {}),
+  };
+}

@@ -1,0 +1,218 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { isMqError, MqError } from '@raftmq/base';
+import { callFailure, isTransportFailure } from '../status-error.js';
+import {
+  type AdminCalls,
+  type AdminRequest,
+  CHANGE_TIMEOUT_MS,
+  checkResult,
+} from './admin-calls.js';
+import { type ReplicaUse } from './model.js';
+import { leaderFirst } from './replica-view.js';
+
+/** Options of a Raft membership change. Several replicas are changed sequentially. */
+export interface ReplicaChangeOptions {
+  /** The broker group to change. */
+  readonly brokerGroup: string;
+  /** Each replica as `id@raftHost:raftPort@grpcHost:grpcPort`, or only `id` for a removal. */
+  readonly replicas: readonly string[];
+  /** Called about ten times per second. */
+  readonly onProgress?: (replica: string, progress: ReplicaProgress) => void;
+  /** Maximum time without progress in milliseconds. Copying is progress. Default: 30,000. */
+  readonly timeoutMs?: number;
+}
+
+/** The progress of a membership change. */
+export interface ReplicaProgress {
+  /**
+   * `waiting` for a leader that can start the change, `connecting` to the replica, `installing` a
+   * snapshot, `learning` (catching up on the log), `committing` the new membership, or `done`.
+   */
+  readonly stage: 'waiting' | 'connecting' | 'installing' | 'learning' | 'committing' | 'done';
+  /** The number of log entries that the replica lacks while `learning`. */
+  readonly entriesBehind: number;
+  /** The node IDs of the voters. */
+  readonly voters: readonly number[];
+}
+
+/** Options of {@link ReplicasApi.readSnapshot}. */
+export interface ReadSnapshotOptions {
+  /** The gRPC address of the replica, as `host:port`. */
+  readonly address: string;
+  /** The call waits until the replica has applied the log entry with this index. */
+  readonly throughIndex: number;
+}
+
+/** Options of {@link ReplicasApi.readLog}. */
+export interface ReadLogOptions {
+  /** The gRPC address of the replica, as `host:port`. */
+  readonly address: string;
+  /** The index of the entry before the first entry to read. */
+  readonly afterIndex: number;
+  /** The term of the entry at `afterIndex`. */
+  readonly afterTerm: number;
+  /** The index of the last entry to read. */
+  readonly throughIndex: number;
+}
+
+type ChangeKind = 'add' | 'remove' | 'replace';
+
+const POLL_MS = 100;
+const STALL_TIMEOUT_MS = 30_000;
+/** Allows for a busy disk. */
+const READ_LOG_TIMEOUT_MS = 30_000;
+/** The longest call that a server allows. */
+const READ_SNAPSHOT_TIMEOUT_MS = 300_000;
+
+/** Manages the replicas of broker groups. Available as `AdminClient.replicas`. */
+export class ReplicasApi {
+  readonly #calls: AdminCalls;
+
+  /** @internal */
+  constructor(calls: AdminCalls) {
+    this.#calls = calls;
+  }
+
+  /**
+   * Adds replicas to a running broker group and waits until they vote. The call is idempotent.
+   * @returns the node IDs of the voters after the change
+   * @throws MqError `BAD_REQUEST` or `PRECONDITION_FAILED` if the change of a replica was rejected,
+   * or `REQUEST_TIMEOUT` if it stalled. A stalled change may still take effect.
+   */
+  add(options: ReplicaChangeOptions): Promise<readonly number[]> {
+    return this.#change('add', options);
+  }
+
+  /** Removes replicas from a running broker group. Returns and throws as `add`. */
+  remove(options: ReplicaChangeOptions): Promise<readonly number[]> {
+    return this.#change('remove', options);
+  }
+
+  /** Replaces replicas with new ones that have the same node IDs. Returns and throws as `add`. */
+  replace(options: ReplicaChangeOptions): Promise<readonly number[]> {
+    return this.#change('replace', options);
+  }
+
+  /**
+   * Measures the CPU time and event loop pauses of every reachable replica for `durationMs`
+   * milliseconds, at most 10,000. Meant for benchmarks: the replicas wake up every millisecond.
+   */
+  async measure({ durationMs }: { readonly durationMs: number }): Promise<readonly ReplicaUse[]> {
+    const uses = (await this.#calls.brokerGroups()).flatMap(({ replicas }) =>
+      replicas.map(async ({ grpcAddress }) => {
+        try {
+          const { group: brokerGroup, ...use } = await this.#calls.unaryAt(
+            grpcAddress,
+            'MeasureProcess',
+            { durationMs },
+            durationMs + CHANGE_TIMEOUT_MS,
+          );
+          return [{ brokerGroup, ...use }];
+        } catch (error) {
+          if (isTransportFailure(error)) return [];
+          throw callFailure(error);
+        }
+      }),
+    );
+    return (await Promise.all(uses)).flat();
+  }
+
+  /**
+   * Streams the blocks of a snapshot of one replica's state, for a backup.
+   * @throws MqError `HA_NOT_AVAILABLE` or `TOO_MANY_REQUESTS`
+   */
+  async *readSnapshot(options: ReadSnapshotOptions): AsyncGenerator<Buffer, void, void> {
+    const { address, throughIndex } = options;
+    try {
+      const responses = this.#calls.streamAt(
+        address,
+        'CopyState',
+        { throughIndex },
+        READ_SNAPSHOT_TIMEOUT_MS,
+      );
+      for await (const { result, block } of responses) {
+        checkResult(result);
+        yield block;
+      }
+    } catch (error) {
+      throw callFailure(error);
+    }
+  }
+
+  /**
+   * Reads the next few MiB of one replica's log, for a backup.
+   * @returns whole entries in their on-disk format, or null if the log does not contain the entry
+   * at `afterIndex` and `afterTerm`
+   */
+  async readLog(options: ReadLogOptions): Promise<Buffer | null> {
+    const { address, afterIndex, afterTerm, throughIndex } = options;
+    try {
+      const { result, gone, entries } = await this.#calls.unaryAt(
+        address,
+        'CopyLog',
+        { afterIndex, afterTerm, throughIndex },
+        READ_LOG_TIMEOUT_MS,
+      );
+      checkResult(result);
+      return gone || entries.length === 0 ? null : entries;
+    } catch (error) {
+      throw callFailure(error);
+    }
+  }
+
+  async #change(kind: ChangeKind, options: ReplicaChangeOptions): Promise<readonly number[]> {
+    const { brokerGroup, replicas } = options;
+    if (brokerGroup === '' || replicas.length === 0)
+      throw new MqError('BAD_REQUEST', 'a broker group and at least one replica are required');
+    // Resolved once, because the only broker in `endpoints` may be the one that is removed.
+    const addresses = leaderFirst(await this.#calls.brokerGroup(brokerGroup));
+    let voters: readonly number[] = [];
+    for (const replica of replicas)
+      voters = await this.#changeOne(addresses, kind, replica, options);
+    return voters;
+  }
+
+  async #changeOne(
+    addresses: readonly string[],
+    kind: ChangeKind,
+    replica: string,
+    options: ReplicaChangeOptions,
+  ): Promise<readonly number[]> {
+    const { brokerGroup, onProgress, timeoutMs = STALL_TIMEOUT_MS } = options;
+    for (let progressAtMs = performance.now(); ; await sleep(POLL_MS)) {
+      const progress = await this.#poll(addresses, { kind, replica });
+      onProgress?.(replica, progress);
+      const { stage, voters } = progress;
+      if (stage === 'done') return voters;
+      if (stage === 'learning' || stage === 'installing') progressAtMs = performance.now();
+      if (performance.now() - progressAtMs < timeoutMs) continue;
+      throw new MqError(
+        'REQUEST_TIMEOUT',
+        stage === 'connecting'
+          ? `the leader of ${brokerGroup} and replica ${replica} do not reach each other's raft ports, and go on trying: see their logs. ` +
+              'Ask again, with the right address if this one is wrong, or take it back with "raftmq raft remove"'
+          : `${brokerGroup} has no leader with a majority for this change, which may still take effect: see "raftmq raft status", and ask again`,
+      );
+    }
+  }
+
+  async #poll(
+    addresses: readonly string[],
+    request: AdminRequest<'ChangeReplicas'>,
+  ): Promise<ReplicaProgress> {
+    try {
+      const { result, stage, entriesBehind, voters } = await this.#calls.unary(
+        addresses,
+        'ChangeReplicas',
+        request,
+        CHANGE_TIMEOUT_MS,
+      );
+      checkResult(result);
+      return { stage: stage as ReplicaProgress['stage'], entriesBehind, voters };
+    } catch (error) {
+      if (!isMqError(error) || !['HA_NOT_AVAILABLE', 'REQUEST_TIMEOUT'].includes(error.code))
+        throw error;
+      return { stage: 'waiting', entriesBehind: 0, voters: [] };
+    }
+  }
+}

@@ -1,0 +1,174 @@
+import { noTopic, parseTopicType } from '@raftmq/protocol';
+import {
+  type AdminCalls,
+  type AdminRequest,
+  type AdminResponse,
+  CHANGE_TIMEOUT_MS,
+  resultError,
+} from './admin-calls.js';
+import { type TopicInfo, type TopicStatus } from './model.js';
+import { leaderFirst } from './replica-view.js';
+
+/** Options for creating or updating a topic. */
+export interface TopicOptions {
+  /** Puts the queues on this broker group only. Default: every broker group. */
+  readonly brokerGroup?: string | undefined;
+}
+
+/** The retention limits of a topic, which apply in addition to those of the commit log. */
+export interface TopicRetention {
+  /** Maximum age of a message in milliseconds; 0 means no limit. */
+  readonly retentionMs: number;
+  /** Maximum size of the topic on each broker group in bytes; 0 means no limit. */
+  readonly retentionBytes: number;
+}
+
+/** The size and the retention limits of a topic. */
+export interface TopicStorage extends TopicRetention {
+  /** Bytes of stored messages, summed over all broker groups and counting one replica of each. */
+  readonly sizeBytes: number;
+  /** Whether `sizeBytes` was estimated from samples. */
+  readonly sizeEstimated: boolean;
+}
+
+/** Options of {@link TopicsApi.purge}. */
+export interface PurgeTopicOptions {
+  /** Drops only messages stored before this time, in Unix milliseconds. Default: all messages. */
+  readonly beforeMs?: number | undefined;
+  /** Counts the messages without dropping them. Default: false. */
+  readonly dryRun?: boolean | undefined;
+}
+
+/** The result of {@link TopicsApi.purge}. */
+export interface PurgeTopicResult {
+  /** The number of messages dropped. */
+  readonly messages: number;
+  /** The broker groups that are down and therefore keep their messages. */
+  readonly down: readonly string[];
+}
+
+const NOT_FOUND = { notFound: 'TOPIC_NOT_FOUND' } as const;
+
+/** Manages topics. Available as `AdminClient.topics`. */
+export class TopicsApi {
+  readonly #calls: AdminCalls;
+
+  /** @internal */
+  constructor(calls: AdminCalls) {
+    this.#calls = calls;
+  }
+
+  /** Lists all topics, with one entry per topic and broker group. */
+  list(): Promise<readonly TopicStatus[]> {
+    return this.#list({});
+  }
+
+  /** Returns one entry per broker group that has the topic, and none if it does not exist. */
+  describe(name: string): Promise<readonly TopicStatus[]> {
+    return this.#list({ name });
+  }
+
+  /**
+   * Creates a topic. Succeeds if the topic already exists with the same configuration.
+   * @throws MqError `PRECONDITION_FAILED` if it exists with a different configuration
+   */
+  create(topic: TopicInfo, options: TopicOptions = {}): Promise<void> {
+    return this.#put({ topic, createOnly: true }, options);
+  }
+
+  /** Creates a topic, or replaces the configuration of an existing topic. */
+  createOrUpdate(topic: TopicInfo, options: TopicOptions = {}): Promise<void> {
+    return this.#put({ topic }, options);
+  }
+
+  /**
+   * Deletes a topic and its messages.
+   * @throws MqError `TOPIC_NOT_FOUND`
+   */
+  delete(name: string): Promise<void> {
+    return this.#calls.change('DeleteTopic', { name }, NOT_FOUND);
+  }
+
+  /**
+   * Returns the size and the retention limits of a topic.
+   * @throws MqError `TOPIC_NOT_FOUND`
+   */
+  async getStorage(name: string): Promise<TopicStorage> {
+    const responses = await this.#callOwners(name, 'GetTopicStorage', { topic: name });
+    const { retentionMs, retentionBytes } = responses[0]!;
+    return {
+      retentionMs,
+      retentionBytes,
+      sizeBytes: responses.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0),
+      sizeEstimated: responses.some(({ sizeEstimated }) => sizeEstimated),
+    };
+  }
+
+  /**
+   * Sets the retention limits of a topic. Messages beyond a limit are dropped, consumed or not.
+   * @throws MqError `TOPIC_NOT_FOUND`, or `BAD_REQUEST` for an invalid limit
+   */
+  setRetention(name: string, { retentionMs, retentionBytes }: TopicRetention): Promise<void> {
+    return this.#calls.change(
+      'PutTopicRetention',
+      { topic: name, retentionMs, retentionBytes },
+      NOT_FOUND,
+    );
+  }
+
+  /**
+   * Drops the messages in the queues of a topic, for all consumer groups. Delayed messages that are
+   * not yet due and undecided transactions are kept.
+   * @throws MqError `TOPIC_NOT_FOUND`
+   */
+  async purge(name: string, options: PurgeTopicOptions = {}): Promise<PurgeTopicResult> {
+    const { beforeMs = -1, dryRun } = options;
+    const down = (await this.#calls.allBrokerGroups())
+      .filter(({ isDown }) => isDown)
+      .map((group) => group.name);
+    const responses = await this.#callOwners(name, 'PurgeTopic', { topic: name, beforeMs, dryRun });
+    return { messages: responses.reduce((sum, { messages }) => sum + messages, 0), down };
+  }
+
+  async #list(request: AdminRequest<'ListTopics'>): Promise<readonly TopicStatus[]> {
+    const responses = await this.#calls.broadcast('ListTopics', request, NOT_FOUND);
+    return responses.flatMap(({ brokerGroup, response }) =>
+      response.topics.map(({ topic, queues }) => ({
+        brokerGroup,
+        topic: { ...topic!, type: parseTopicType(topic!.type) ?? 'NORMAL' },
+        queues: [...queues].sort((a, b) => a.queueId - b.queueId),
+      })),
+    );
+  }
+
+  #put(request: AdminRequest<'PutTopic'>, { brokerGroup }: TopicOptions): Promise<void> {
+    return this.#calls.change(
+      'PutTopic',
+      { ...request, here: brokerGroup !== undefined },
+      { brokerGroup },
+    );
+  }
+
+  /** Calls every running broker group that has the topic, even one missing from `endpoints`. */
+  async #callOwners<M extends 'GetTopicStorage' | 'PurgeTopic'>(
+    topic: string,
+    method: M,
+    request: AdminRequest<M>,
+  ): Promise<readonly AdminResponse<M>[]> {
+    const responses: AdminResponse<M>[] = [];
+    for (const group of await this.#calls.allBrokerGroups()) {
+      if (group.isDown) continue;
+      const response = await this.#calls.unary(
+        leaderFirst(group),
+        method,
+        request,
+        CHANGE_TIMEOUT_MS,
+      );
+      const failure = resultError(response.result);
+      if (failure === null) responses.push(response);
+      else if (failure.code !== 'TOPIC_NOT_FOUND') throw failure;
+    }
+    if (responses.length === 0) throw noTopic(topic);
+    return responses;
+  }
+}

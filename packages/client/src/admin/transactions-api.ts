@@ -1,0 +1,110 @@
+import { MqError } from '@raftmq/base';
+import { type AdminCalls, type AdminRequest } from './admin-calls.js';
+import { type TransactionInfo } from './model.js';
+
+/** Options of {@link TransactionsApi.list}. */
+export interface ListTransactionsOptions {
+  /** Lists the transactions of this topic only. Default: all topics. */
+  readonly topic?: string | undefined;
+  /** Lists the transactions in this state only. Default: both states. */
+  readonly state?: 'pending' | 'parked' | undefined;
+  /** Maximum number per broker group, from 1 to 10,000. Default: 100. */
+  readonly limit?: number | undefined;
+}
+
+/** Options of {@link TransactionsApi.resume}. */
+export interface ResumeTransactionsOptions {
+  /** Resumes the transactions of this topic only. Default: all topics. */
+  readonly topic?: string | undefined;
+  /** Resumes this transaction only. Default: all parked transactions. */
+  readonly transactionId?: string | undefined;
+}
+
+/** Identifies a transaction. Every {@link TransactionInfo} has these fields. */
+export type TransactionRef = Pick<TransactionInfo, 'brokerGroup' | 'topic' | 'transactionId'>;
+
+const NOT_FOUND = { notFound: 'INVALID_TRANSACTION_ID' } as const;
+
+/** Inspects and decides transactions. Available as `AdminClient.transactions`. */
+export class TransactionsApi {
+  readonly #calls: AdminCalls;
+
+  /** @internal */
+  constructor(calls: AdminCalls) {
+    this.#calls = calls;
+  }
+
+  /** Lists undecided transactions, oldest first. */
+  list(options: ListTransactionsOptions = {}): Promise<readonly TransactionInfo[]> {
+    const { topic, state, limit = 100 } = options;
+    return this.#find('ListTransactions', { topic, state, countMax: limit });
+  }
+
+  /**
+   * Returns an undecided or recently decided transaction. There are several entries if, for
+   * example, the producer retried the send at another broker group.
+   * @throws MqError `INVALID_TRANSACTION_ID` if no broker group has the transaction
+   */
+  async describe(transactionId: string): Promise<readonly TransactionInfo[]> {
+    const found = await this.#find('GetTransaction', { transactionId });
+    if (found.length > 0) return found;
+    throw new MqError(
+      'INVALID_TRANSACTION_ID',
+      `no transaction ${JSON.stringify(transactionId)} is known; outcomes are kept for a while only (broker setting transactionOutcomeMs)`,
+    );
+  }
+
+  /**
+   * Resumes the transaction checks of parked transactions.
+   * @returns the number of transactions resumed
+   */
+  async resume({ topic, transactionId }: ResumeTransactionsOptions = {}): Promise<number> {
+    const responses = await this.#calls.broadcast(
+      'ResumeTransactions',
+      { topic, transactionId },
+      NOT_FOUND,
+    );
+    return responses.reduce((sum, { response }) => sum + response.count, 0);
+  }
+
+  /**
+   * Commits a transaction on behalf of its producer. The call is idempotent.
+   * @throws MqError `INVALID_TRANSACTION_ID` if the transaction was rolled back
+   */
+  commit({ brokerGroup, topic, transactionId }: TransactionRef): Promise<void> {
+    return this.#calls.change(
+      'DecideTransaction',
+      { topic, transactionId, commit: true },
+      { brokerGroup },
+    );
+  }
+
+  /**
+   * Rolls a transaction back on behalf of its producer. The call is idempotent.
+   * @throws MqError `INVALID_TRANSACTION_ID` if the transaction was committed
+   */
+  rollback({ brokerGroup, topic, transactionId }: TransactionRef): Promise<void> {
+    return this.#calls.change(
+      'DecideTransaction',
+      { topic, transactionId, commit: false },
+      { brokerGroup },
+    );
+  }
+
+  async #find<M extends 'GetTransaction' | 'ListTransactions'>(
+    method: M,
+    request: AdminRequest<M>,
+  ): Promise<readonly TransactionInfo[]> {
+    const responses = await this.#calls.broadcast(method, request, NOT_FOUND);
+    const found = responses.flatMap(({ brokerGroup, response }) =>
+      response.transactions.map((entry) => ({
+        brokerGroup,
+        ...entry,
+        nextCheckAtMs: entry.nextCheckAtMs === 0 ? null : entry.nextCheckAtMs,
+        parkedAtMs: entry.parkedAtMs === 0 ? null : entry.parkedAtMs,
+        decidedAtMs: entry.decidedAtMs === 0 ? null : entry.decidedAtMs,
+      })),
+    );
+    return found.sort((a, b) => a.storedAtMs - b.storedAtMs);
+  }
+}
