@@ -54,7 +54,10 @@ function remotingTo(address: string): TestRemotingClient {
   return client;
 }
 
-/** A call of any kind, with one request. @returns how it ended: its gRPC status, or the Status in a version 5 answer */
+/**
+ * Makes a call of any kind, with one request.
+ * @returns the gRPC status, or the Status in a version 5 response
+ */
 function outcomeOf(
   channel: RpcChannel,
   [service, name]: readonly [string, string],
@@ -64,7 +67,7 @@ function outcomeOf(
   const method = loadService(service).get(name)!;
   const [bytes, settings] = [method.request.encode(request), { deadlineMs: null, headers }];
   const read = (response: Buffer): string => {
-    if (service !== MESSAGING) return 'answered';
+    if (service !== MESSAGING) return 'responded';
     const { code, message } = decodeStatusResponse(response);
     return `${code}: ${message}`;
   };
@@ -122,7 +125,7 @@ describe('a policy', () => {
     ['broker', 'health', HEALTH_SERVICE, 'UNAUTHENTICATED'],
     ['namesrv', 'namesrv', NAMESRV_SERVICE, 'UNAUTHENTICATED'],
     ['namesrv', 'health', HEALTH_SERVICE, 'UNAUTHENTICATED'],
-  ])('refuses every method at the %s, door %s', async (node, api, service, status) => {
+  ])('refuses every method at the %s, API %s', async (node, api, service, status) => {
     const signed = channelTo(addressOf(node), secretOf('a').signCall);
     const names = [...loadService(service).keys()];
     for (const name of names)
@@ -132,7 +135,7 @@ describe('a policy', () => {
     expect(await refused(node, api)).toBe(names.length);
   });
 
-  test.each(['broker', 'namesrv'])('refuses every classic request at the %s', async (node) => {
+  test.each(['broker', 'namesrv'])('refuses every remoting request at the %s', async (node) => {
     const client = remotingTo(addressOf(node));
     const names = Object.keys(requestCode) as RequestName[];
     // Twice: once with each kind of header.
@@ -210,7 +213,7 @@ describe('a policy', () => {
       expect(await outcomeOf(channel, [MESSAGING, 'QueryRoute'], route, FORWARDED)).toMatch(
         /^40100: only brokers/,
       );
-      expect(await outcomeOf(channel, [ADMIN, 'ListTopics'])).toBe('answered');
+      expect(await outcomeOf(channel, [ADMIN, 'ListTopics'])).toBe('responded');
       const registry = channelTo(addressOf(''), sign);
       expect(await outcomeOf(registry, [NAMESRV_SERVICE, 'Register'])).toMatch(NO_BROKER);
     }

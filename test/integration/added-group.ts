@@ -7,7 +7,7 @@ import { type DevCluster, RAFTMQ } from '@raftmq/simulator';
 
 export interface AddedGroup {
   readonly endpoints: string;
-  /** To be called before the cluster is stopped, in whose directory its data lies. */
+  /** Call this before stopping the cluster, whose directory holds this group's data. */
   readonly stop: () => Promise<void>;
 }
 

@@ -21,9 +21,9 @@ afterEach(async () => {
 });
 
 const folder = (): string => {
-  const made = mkdtempSync(join(tmpdir(), 'raftmq-backup-'));
-  closing.push(() => rmSync(made, { recursive: true, force: true }));
-  return made;
+  const created = mkdtempSync(join(tmpdir(), 'raftmq-backup-'));
+  closing.push(() => rmSync(created, { recursive: true, force: true }));
+  return created;
 };
 
 async function command(...words: string[]): Promise<string> {
@@ -32,7 +32,7 @@ async function command(...words: string[]): Promise<string> {
   return stdout;
 }
 
-/** @param answer to questions about transactions */
+/** @param response the producer's response to transaction checks */
 async function producerOf(
   endpoints: string,
   topics: readonly string[],

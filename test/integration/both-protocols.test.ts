@@ -34,7 +34,7 @@ async function makeTopic(name: string, queues: number, bodiesEach: string[] = []
     for (const body of bodiesEach) await sender.send(name, `${body}${e}`, {}, { e });
 }
 
-/** A classic member of group `name`: known at every replica, and talking to a follower. */
+/** A remoting consumer in group `name`, registered at every replica and connected to a follower. */
 async function remotingMember(name: string, topics = [name], messageModel = 'CLUSTERING') {
   const all = LocalGroup.ids.map((id) => new TestRemotingClient(group.endpointOf(id)));
   const leave = (): void => all.forEach(({ socket }) => socket.destroy());
@@ -88,7 +88,7 @@ async function receive(consumer: SimpleConsumer, count: number): Promise<Message
   return got;
 }
 
-test('each message comes to one side, and the queues of whoever leaves go to the other', async () => {
+test('each message goes to one protocol, and the queues of a leaving member go to the other', async () => {
   await makeTopic('both', 4, ['a', 'b']);
   const remoting = await remotingMember('both');
   expect(await remoting.members()).toEqual(['old']);
@@ -103,7 +103,7 @@ test('each message comes to one side, and the queues of whoever leaves go to the
   const v5 = await v5Member('both');
   const got = await receive(v5, 4);
   expect(bodies(got)).toEqual(['a2', 'a3', 'b2', 'b3']);
-  await waitFor(() => remoting.notices() > notices, 'the classic member is told');
+  await waitFor(() => remoting.notices() > notices, 'the remoting member is notified');
   expect(await remoting.members()).toEqual(['old', '~v5-0']);
   expect(
     await remoting.client.json(
@@ -115,7 +115,7 @@ test('each message comes to one side, and the queues of whoever leaves go to the
     messageQueueAssignments: [0, 1].map((queueId) => ({ messageQueue: { queueId } })),
   });
 
-  // A queue that goes to the classic side waits for its leases, and what they consumed does not come again.
+  // A queue moves to a remoting member when its leases end, without redelivering consumed messages.
   await sender.send('both', 'c2', {}, { e: 2 });
   expect(await remoting.pull(2)).toEqual([]);
   for (const message of got) await v5.ack(message);
@@ -132,7 +132,7 @@ test('each message comes to one side, and the queues of whoever leaves go to the
   expect(bodies(await receive(await v5Member('both'), 2))).toEqual(['b1', 'c2']);
 });
 
-test('a classic member begins at the first message of a queue that version 5 has not come to', async () => {
+test('a remoting member starts at the first message of a queue that gRPC members have not read', async () => {
   await makeTopic('begins', 2, ['a']);
   const remoting = await remotingMember('begins');
   await remoting.pull(1);
@@ -153,7 +153,7 @@ test('no queue is left to a member that does not read its topic, and broadcastin
   expect(bodies(await receive(await v5Member('cast'), 1))).toEqual(['a0']);
 });
 
-test('retries that the last classic member leaves behind come to version 5, which can do all with them', async () => {
+test('retries left by the last remoting member are delivered to gRPC members as normal messages', async () => {
   await admin.consumerGroups.create({ name: 'left', fifo: false, maxAttempts: 2 });
   await makeTopic('left', 1, ['a', 'b']);
   await makeTopic('other', 1, ['c']);
@@ -194,7 +194,7 @@ test('retries that the last classic member leaves behind come to version 5, whic
   expect(letter!.properties.get('DLQ_ORIGIN_TOPIC')).toBe('left');
 });
 
-test('the next leader leases nothing from a queue that an orderly classic member has locked', async () => {
+test('the next leader leases nothing from a queue that an orderly remoting member has locked', async () => {
   await admin.consumerGroups.create({ name: 'steps', fifo: true, maxAttempts: 3 });
   await makeTopic('steps', 2, ['a']);
   const remoting = await remotingMember('steps');

@@ -185,7 +185,7 @@ test('a process whose disk fails says so to the next one, which takes it that en
   const metrics = async (): Promise<string> =>
     (await fetch(`http://127.0.0.1:${metricsPort}/metrics`)).text();
   const elected = /raftmq_raft_elections_by_all_total\{[^}]*\} 1/;
-  // A group of one has nobody to ask.
+  // A group of one has no peer to ask.
   await waitFor(async () => elected.test(await metrics()), 'it leads again');
   second.child.kill('SIGTERM');
   expect((await second.ended).code).toBe(0);

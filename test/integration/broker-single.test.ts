@@ -166,7 +166,7 @@ function startReceive(
     client as never as Record<string, (...args: unknown[]) => ClientReadableStream<Part>>
   )['receiveMessage']!;
   const metadata = headers();
-  // For the broker alone: this process, when it stands still, would give the call up before it reads the answer.
+  // Only the broker gets this deadline: if this process stalls, it must still read the response.
   metadata.set('grpc-timeout', `${timeoutMs}m`);
   return receive.call(client, request, metadata, {});
 }
@@ -284,7 +284,7 @@ describe('sending and receiving', () => {
   });
 });
 
-describe('bad input is answered, and stores nothing', () => {
+describe('bad input gets an error response, and stores nothing', () => {
   const stored = async (): Promise<number> => {
     const match = /^raftmq_state_messages_total\{.*\} (\d+)$/m.exec(await metrics());
     return Number(match?.[1]);
@@ -366,7 +366,7 @@ describe('bad input is answered, and stores nothing', () => {
     expect(await ack('garbage')).toBe(40013);
     expect(await ack('')).toBe(40013);
     expect(await ack(edited)).toBe(40013);
-    expect(await ack(handle, 'strangers')).toBe(40013);
+    expect(await ack(handle, 'other-group')).toBe(40013);
     expect(await ack(handle, 'workers', 'orders')).toBe(40013);
     expect(await ack(handle)).toBe(OK);
   });

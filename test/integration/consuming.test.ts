@@ -66,18 +66,18 @@ async function killLeader(): Promise<void> {
 
 describe('operators', () => {
   test('have a member try a message, and see what it is doing, wherever it is connected', async () => {
-    await createTopic('tried', 1);
+    await createTopic('retried', 1);
     const seen: string[] = [];
     const consumer = push({
       group: 'triers',
-      subscriptions: { tried: '*' },
+      subscriptions: { retried: '*' },
       listener: (message) => {
         seen.push(text(message));
         if (seen.length === 3) throw new Error('enough');
       },
     });
     await consumer.start();
-    const { messageId } = await producer.send({ topic: 'tried', body: 'one' });
+    const { messageId } = await producer.send({ topic: 'retried', body: 'one' });
     const progress = async () => (await admin.consumerGroups.describe('triers'))[0]?.progress;
     await waitFor(async () => (await progress())?.[0]?.committedOffset === 1, 'acked');
     const before = await progress();
@@ -139,7 +139,7 @@ describe('pull', () => {
     await take(200);
     await consumer.commit();
     expect(new Set(seen).size).toBe(200);
-    // A late commit of somebody else does not move the group back.
+    // A late commit by another consumer does not move the group back.
     const rival = new PullConsumer({ endpoints, group: 'pullers' });
     await rival.start();
     rival.assign([queues[0]!]);
@@ -159,19 +159,19 @@ describe('pull', () => {
   });
 });
 
-describe('a topic that is deleted and made anew', () => {
+describe('a topic that is deleted and recreated', () => {
   test('is read from its first message by those who keep their own offsets', async () => {
-    await createTopic('anew', 1);
+    await createTopic('recreated', 1);
     const broadcast: string[] = [];
     const member = push({
-      group: 'anew-readers',
+      group: 'recreated-readers',
       subscriptions: { recreated: '*' },
       messageModel: 'broadcasting',
       listener: (message) => void broadcast.push(text(message)),
     });
-    const consumer = new PullConsumer({ endpoints, group: 'anew-pullers', autoCommit: true });
+    const consumer = new PullConsumer({ endpoints, group: 'recreated-pullers', autoCommit: true });
     await Promise.all([member.start(), consumer.start()]);
-    const [queue] = await consumer.queues('anew');
+    const [queue] = await consumer.queues('recreated');
     consumer.assign([queue!]);
     const pulled: string[] = [];
     const both = (count: number, what: string) =>
@@ -179,14 +179,14 @@ describe('a topic that is deleted and made anew', () => {
         pulled.push(...(await consumer.poll(100).catch(() => [])).map(text));
         return pulled.length >= count && broadcast.length >= count;
       }, what);
-    await sendAll('anew', 0, 10);
+    await sendAll('recreated', 0, 10);
     await both(10, 'the first topic is read');
-    await admin.topics.delete('anew');
-    await createTopic('anew', 1);
+    await admin.topics.delete('recreated');
+    await createTopic('recreated', 1);
     // Fewer than there were before, then more.
-    await sendAll('anew', 10, 5);
+    await sendAll('recreated', 10, 5);
     await both(15, 'the second topic is read');
-    await sendAll('anew', 15, 10);
+    await sendAll('recreated', 15, 10);
     await both(25, 'and goes on');
     const all = Array.from({ length: 25 }, (_, i) => String(i));
     for (const seen of [pulled, broadcast])
@@ -264,14 +264,14 @@ describe('graceful drain', () => {
     const handled: string[] = [];
     let working = 0;
     let release = (): void => undefined;
-    const gate = new Promise<void>((resolve) => (release = resolve));
+    const released = new Promise<void>((resolve) => (release = resolve));
     const leaving = push({
       group: 'drain-group',
       subscriptions: { drained: '*' },
       concurrency: 30,
       listener: async (message) => {
         working++;
-        await gate;
+        await released;
         handled.push(text(message));
       },
     });
@@ -325,7 +325,7 @@ describe('broadcasting', () => {
         messageModel: 'broadcasting',
         listener: (message) => {
           seen[n]!.push(text(message));
-          if (n === 1 && text(message) === '7') throw new Error('not tried again');
+          if (n === 1 && text(message) === '7') throw new Error('not retried');
         },
         ...more,
       });

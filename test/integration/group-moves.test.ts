@@ -12,7 +12,7 @@ afterAll(async () => {
   for (const end of ends.reverse()) await end();
 }, 60_000);
 
-test('a broker group joins and the first one retires, under a backlog of ordered messages', async () => {
+test('a broker group joins and the first one is decommissioned, under a backlog of ordered messages', async () => {
   const first = await DevCluster.start({ replicas: 1 });
   ends.push(() => first.stop());
   const decommission = (...flags: string[]): Promise<string> =>

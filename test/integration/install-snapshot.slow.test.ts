@@ -40,7 +40,7 @@ async function outgrow(node: ClusterNode): Promise<void> {
 }
 
 /** All replicas have the same state, and each of them, as leader, has all of these messages. */
-async function expectWhole(messages: ReadonlySet<number>): Promise<void> {
+async function expectIntact(messages: ReadonlySet<number>): Promise<void> {
   await cluster.allUp();
   expect(new Set(await settledDigests(cluster)).size).toBe(1);
   for (const { id, group } of cluster.brokers()) {
@@ -59,10 +59,10 @@ function followerOf(leader: ClusterNode): ClusterNode {
 test('a replica that was away for longer than the log of its leader reaches back', async () => {
   const leader = await cluster.leader();
   const victim = followerOf(leader);
-  // Dead, not stopped: what its leader sends would wait in the socket of a process that only stands still.
+  // Killed, not paused: the leader's messages would wait in the socket of a paused process.
   await cluster.whileDown(victim, () => outgrow(leader));
   const messages = await send(cluster, TOPIC, 100, leader.grpc);
-  await expectWhole(messages);
+  await expectIntact(messages);
   expect(Number(firstSegment(victim))).toBeGreaterThan(65_536);
 });
 
@@ -72,7 +72,7 @@ test('a replica that lost its disk, when no log has its beginning any more', asy
   const messages = await send(cluster, TOPIC, 100, leader.grpc);
   const victim = followerOf(leader);
   await cluster.whileDown(victim, () => renameSync(victim.dataDir, `${victim.dataDir}.lost`));
-  await expectWhole(messages);
+  await expectIntact(messages);
 });
 
 test('a replica that lost its state keeps its log', async () => {
@@ -86,6 +86,6 @@ test('a replica that lost its state keeps its log', async () => {
     rmSync(join(victim.dataDir, 'state'), { recursive: true });
   });
   await waitFor(() => existsSync(join(victim.dataDir, 'state')), 'it runs again');
-  await expectWhole(messages);
+  await expectIntact(messages);
   expect(Number(firstSegment(victim))).toBeGreaterThanOrEqual(Number(first));
 });

@@ -22,7 +22,7 @@ test('a replica that lost its data directory comes back, catches up, is admitted
   const digests = await settledDigests(cluster);
   expect(digests[0]).toMatch(/^[0-9a-f]{16,}$/);
   expect(new Set(digests).size).toBe(1);
-  // Standing 1 = takes part, and the index of the entry with which it was admitted; see peer-book.ts.
+  // Byte 16 is the replica state (1 = takes part), byte 24 the index at which it was admitted.
   const peerRegistry = join(victim!.dataDir, 'raft', 'peers-b');
   await waitFor(() => readFileSync(peerRegistry)[16] === 1, 'the replica is admitted');
   expect(readFileSync(peerRegistry).readBigInt64BE(24)).toBeGreaterThan(1n);
@@ -39,7 +39,7 @@ test('a replica that lost its data directory comes back, catches up, is admitted
 });
 
 test.each(['no data directory', 'an old copy of its data directory'])(
-  'with %s, it and one other replica are a majority, but elect nobody while the leader of before is away',
+  'with %s, it and one other replica are a majority, but elect no leader while the former leader is down',
   async (left) => {
     cluster = await DevCluster.start();
     await cluster.admin('topic', 'create', 'Forgotten');
@@ -47,7 +47,7 @@ test.each(['no data directory', 'an old copy of its data directory'])(
     const [wiped, lagging] = cluster.brokers().filter((node) => node.id !== leader.id);
     const { dataDir } = wiped!;
     const copy = `${dataDir}.copy`;
-    // Neither the lock nor the database, which changes its files meanwhile: the state is made anew from the log.
+    // Skip the lock and the database, whose files are changing: the state is rebuilt from the log.
     const isCopied = (path: string): boolean => !['lock.sock', 'state'].includes(basename(path));
     const hasCopy = left !== 'no data directory';
     if (hasCopy) cpSync(dataDir, copy, { recursive: true, filter: isCopied });

@@ -83,7 +83,7 @@ export class Machines {
     this.#flags = [...flags];
   }
 
-  /** Starts one, for the brokers that are made from now on. */
+  /** Starts one, for the brokers that are created from now on. */
   async startNameserver(): Promise<void> {
     const machine = await this.#make(-1, ({ grpc }) => ['namesrv', `--port=${grpc}`]);
     this.#flags.push(`--namesrv-addr=${(await machine.start()).endpoint}`);
@@ -131,7 +131,7 @@ export class Machines {
       .finally(() => admin.close());
   }
 
-  /** What the processes wrote last, for whoever looks for a fault. */
+  /** The last output of the processes, for diagnosing a failure. */
   get output(): string {
     return this.#all.map(({ line, output }) => `--- ${line}\n${output.slice(-2_000)}`).join('');
   }

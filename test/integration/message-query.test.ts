@@ -32,7 +32,7 @@ afterAll(async () => {
   await group?.close();
 });
 
-/** Asks one replica only, whoever leads. */
+/** Queries one replica only, whether it is the leader or not. */
 async function at<T>(id: number, work: (client: AdminClient) => Promise<T>): Promise<T> {
   const client = new AdminClient({ endpoints: group.endpointOf(id) });
   try {
@@ -49,7 +49,7 @@ const told = ({ events, groups, message }: MessageTrace): unknown => ({
 });
 
 describe('queries', () => {
-  test('are answered by every replica, by id, offset id, key, offset and time', async () => {
+  test('are served by every replica, by id, offset id, key, offset and time', async () => {
     for (const id of LocalGroup.ids) {
       const { messages } = await at(id, (client) => client.messages.findById(ids[7]!));
       expect(messages).toHaveLength(1);
@@ -142,7 +142,7 @@ describe('queries', () => {
         topic: 'orders',
         key: 'odd',
       });
-      // Never an answer that claims to be complete and is not.
+      // A response must never claim to be complete when it is not.
       if (missingBytes === 0) expect(messages).toHaveLength(30);
       return missingBytes === 0;
     }, 'the index is whole');

@@ -83,7 +83,7 @@ test('what is deleted in the new cluster while it runs comes again, and is not c
   await clusters[1]!.admin('topic', 'purge', 'orders');
   expect(await migration.round()).toMatchObject({ copied: 5, offsets: 1, obstacles: new Set() });
   expect(await offset()).toBe('7');
-  // Made anew by somebody else, between two rounds.
+  // Recreated by another client between two rounds.
   await fresh.ok('DELETE_TOPIC_IN_BROKER', { topic: 'orders' });
   await fresh.ok('UPDATE_AND_CREATE_TOPIC', { topic: 'orders', writeQueueNums: 8, perm: 6 });
   expect(await migration.round()).toMatchObject({ copied: 5, offsets: 1, obstacles: new Set() });
@@ -92,7 +92,7 @@ test('what is deleted in the new cluster while it runs comes again, and is not c
   migration.close();
 });
 
-/** Runs `work` with the address of an old cluster that answers some requests in its own way. */
+/** Runs `work` with the address of an old cluster that has custom responses to some requests. */
 async function withOddCluster(
   odd: (request: Frame, usual: () => Promise<Frame>) => Promise<FrameContent>,
   work: (address: string) => Promise<void>,
@@ -153,7 +153,7 @@ test('Ctrl-C does not wait for the round', async () => {
       child.stdout.on('data', (text: Buffer) => (said += text.toString()));
       await waitFor(() => questions > 0, 'it asks');
       child.kill('SIGINT');
-      // A round that came to its end would have said that the broker does not answer.
+      // A completed round would have reported that the broker does not respond.
       expect([(await once(child, 'close'))[0], said, questions]).toEqual([1, '', 1]);
     },
   );

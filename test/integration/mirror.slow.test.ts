@@ -105,7 +105,7 @@ test('consumers go on at the standby where they were, although the mirror and a 
     await transaction[body]();
   }
   for (const name of ['plain', 'orders']) await consume(active, name, 50);
-  // Half of what was consumed lies in a queue that is gone.
+  // Half of the consumed messages are stored in a queue that no longer exists.
   await admin.topics.createOrUpdate({ name: 'orders', type: 'FIFO', queues: 1, permission: 6 });
 
   const child = spawn(process.execPath, [RAFTMQ, ...command(active, standby)]);

@@ -119,7 +119,10 @@ function oddFrame(prng: Prng): Buffer {
   });
 }
 
-/** Sends at least `count` mutated frames; the last one of each connection is broken or cut off. @returns the connections made */
+/**
+ * Sends at least `count` mutated frames. The last frame of each connection is broken or truncated.
+ * @returns the number of connections opened
+ */
 export async function sendMutatedFrames(
   addresses: readonly string[],
   count: number,

@@ -57,7 +57,7 @@ const broker: BrokerRegistration = {
 
 type Registering = RpcStream<RegistrationAck, BrokerRegistration>;
 
-/** Registers and waits for the answer. */
+/** Registers and waits for the response. */
 async function register(
   namesrv: Namesrv,
   change: Partial<BrokerRegistration> = {},
@@ -71,12 +71,12 @@ async function register(
   let ended = false;
   stream.listen({ message: (ack) => void acks.push(ack), closed: () => void (ended = true) });
   stream.write({ ...broker, ...change });
-  await waitFor(() => acks.length > 0, 'the registration is answered');
+  await waitFor(() => acks.length > 0, 'the registration is acknowledged');
   return { stream, acks, ended: () => ended };
 }
 
 describe('a NameServer', () => {
-  test('answers what brokers registered, until their streams close', async () => {
+  test('serves the routes that brokers registered, until their streams close', async () => {
     const namesrv = await startNamesrv();
     const client = clientOf(namesrv);
     expect(await client.topicRoute('t')).toEqual([]);
@@ -121,7 +121,7 @@ describe('a NameServer', () => {
     const { acks, stream } = await register(namesrv, { grpcAddress: 'nonsense' });
     expect(acks[0]?.refused).toContain('is not host:port');
     stream.write(broker);
-    await waitFor(() => acks.length === 2, 'the second one is answered');
+    await waitFor(() => acks.length === 2, 'the second registration is acknowledged');
     expect(acks[1]?.refused).toBe('');
   });
 
@@ -148,7 +148,7 @@ describe('a client of several NameServers', () => {
     expect(await client.topicRoute('nowhere')).toEqual([]);
   });
 
-  test('names them all when none answers', async () => {
+  test('names them all when none responds', async () => {
     const client = clientOf('127.0.0.1:1', '127.0.0.1:2');
     const failure = client.cluster();
     await expect(failure).rejects.toMatchObject({ code: 'HA_NOT_AVAILABLE' });

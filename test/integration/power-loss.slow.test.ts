@@ -7,8 +7,9 @@ import { DevCluster, type ClusterNode } from '@raftmq/simulator';
 import { expectStored, replicas, send, settledDigests } from './group.js';
 
 /*
- * A power cut without one: the process is killed, what it wrote lately is cut off its log, and the file that stands in for
- * the kernel's boot id changes. Flushes are so rare that nothing of it is known to be on disk.
+ * Simulates a power loss: kills the process, truncates the recent writes from its log, and changes
+ * the file that replaces the kernel's boot id. Flushes are so rare that none of those writes is
+ * known to be on disk.
  */
 
 let cluster: DevCluster | undefined;
@@ -37,7 +38,7 @@ function logFile(node: ClusterNode): string {
 }
 
 /** Kills a broker and takes half of what its log got since it had `keptBytes`. The supervisor starts it again. */
-async function cutPower(node: ClusterNode, keptBytes: number): Promise<void> {
+async function simulatePowerLoss(node: ClusterNode, keptBytes: number): Promise<void> {
   await cluster!.whileDown(node, () => {
     const path = logFile(node);
     const sizeBytes = statSync(path).size;
@@ -56,19 +57,19 @@ async function readyz(node: ClusterNode): Promise<string> {
   return (await fetch(`http://${node.metrics}/readyz`)).text();
 }
 
-test('a replica that lost power elects nobody with one that is behind, and is brought up to date', async () => {
+test('a replica that lost power elects no leader together with a lagging replica, and catches up', async () => {
   cluster = await start('ASYNC_FLUSH');
-  await cluster.admin('topic', 'create', 'PowerCut');
+  await cluster.admin('topic', 'create', 'PowerLoss');
   const leader = await cluster.leader();
   const [victim, lagging] = cluster.brokers().filter((node) => node.id !== leader.id);
   const keptBytes = statSync(logFile(victim!)).size;
   let acknowledged: ReadonlySet<number>;
   process.kill(lagging!.pid, 'SIGSTOP');
   try {
-    acknowledged = await send(cluster, 'PowerCut', 100, leader.grpc);
+    acknowledged = await send(cluster, 'PowerLoss', 100, leader.grpc);
     process.kill(leader.pid, 'SIGSTOP');
     writeFileSync(bootIdFile, 'boot-2\n');
-    await cutPower(victim!, keptBytes);
+    await simulatePowerLoss(victim!, keptBytes);
   } finally {
     process.kill(lagging!.pid, 'SIGCONT');
   }
@@ -95,7 +96,7 @@ test('a replica that lost power elects nobody with one that is behind, and is br
     return all.size === 3 && [...all.values()].every((recovery) => recovery === undefined);
   };
   await waitFor(whole, 'all replicas take part');
-  await expectStored(cluster, 'PowerCut', acknowledged);
+  await expectStored(cluster, 'PowerLoss', acknowledged);
 });
 
 test('when all lose power, ASYNC_FLUSH waits for the last of them and loses nothing that a disk has', async () => {
@@ -110,7 +111,7 @@ test('when all lose power, ASYNC_FLUSH waits for the last of them and loses noth
   // The leader's kernel wrote everything back in time; it is the last to return.
   process.kill(leader.pid, 'SIGSTOP');
   writeFileSync(bootIdFile, 'boot-2\n');
-  for (const node of followers) await cutPower(node, kept.get(node.id)!);
+  for (const node of followers) await simulatePowerLoss(node, kept.get(node.id)!);
   const endpoint = followers[0]!.grpc;
   const both = async (): Promise<boolean> => {
     const known = await recoveries(endpoint);

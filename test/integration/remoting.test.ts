@@ -22,7 +22,7 @@ import {
 import { LocalGroup } from './local-group.js';
 import { metricSum, sendMutatedFrames } from './mutated-frames.js';
 
-/* The classic protocol frame by frame, at a follower unless a test says otherwise. The real clients: test/conformance/remoting. */
+/* The remoting protocol frame by frame, at a follower unless a test says otherwise. The real clients: test/conformance/remoting. */
 
 let namesrv: Namesrv;
 let group: LocalGroup;
@@ -32,9 +32,9 @@ let client: TestRemotingClient;
 const closers: (() => unknown)[] = [];
 
 function clientAt(address: string): TestRemotingClient {
-  const made = new TestRemotingClient(address);
-  closers.push(() => made.socket.destroy());
-  return made;
+  const created = new TestRemotingClient(address);
+  closers.push(() => created.socket.destroy());
+  return created;
 }
 
 const atLeader = async (): Promise<TestRemotingClient> =>
@@ -111,7 +111,7 @@ describe('producers', () => {
     });
   });
 
-  test('a batch lies in the chosen queue, at the positions that its ids name', async () => {
+  test('a batch is stored in the chosen queue, at the positions that its ids name', async () => {
     const { fields } = await client.ok(
       'SEND_BATCH_MESSAGE',
       { ...sendFields('batch'), e: 2 },
@@ -157,9 +157,9 @@ describe('producers', () => {
     ).ok(
       'SEND_REPLY_MESSAGE_V2',
       sendFields('c_REPLY_TOPIC', { REPLY_TO_CLIENT: 'asker' }),
-      Buffer.from('answer'),
+      Buffer.from('reply'),
     );
-    expect(bodies(client.asked.filter(({ code }) => code === 326))).toEqual(['answer']);
+    expect(bodies(client.asked.filter(({ code }) => code === 326))).toEqual(['reply']);
   });
 });
 
@@ -260,7 +260,7 @@ describe('both protocols crossed', () => {
     await client.send('plain', 'consumed');
     await client.send(
       'plain',
-      deflateSync('packed'),
+      deflateSync('compressed'),
       { UNIQ_KEY: 'id', TAGS: 't', KEYS: 'k l', own: 'ü' },
       { f: 1 },
     );
@@ -271,14 +271,14 @@ describe('both protocols crossed', () => {
       tag: 't',
       keys: ['k', 'l'],
       corrupted: false,
-      body: Buffer.from('packed'),
+      body: Buffer.from('compressed'),
     });
     expect([...got!.properties]).toEqual([['own', 'ü']]);
     await commit('plain', 1);
     expect(await committed('plain')).toBe('2');
   });
 
-  test('ordered: what a classic producer puts into one queue stays in order', async () => {
+  test('ordered: what a remoting producer puts into one queue stays in order', async () => {
     await admin.consumerGroups.create({ name: 'ordered', fifo: true, maxAttempts: 3 });
     for (const body of 'abcde') await client.send('ordered', body, {}, { e: 3 });
     expect(
@@ -336,7 +336,7 @@ describe('both protocols crossed', () => {
     ]);
   });
 
-  test('all four kinds from version 5 to a classic consumer', async () => {
+  test('all four kinds from version 5 to a remoting consumer', async () => {
     const topic = 'kinds';
     await makeTopic(topic);
     const { messageId } = await producer.send({
@@ -362,7 +362,7 @@ describe('both protocols crossed', () => {
     });
   });
 
-  test('retries: a classic consumer gives up what version 5 sent, and the dead letter is sent again', async () => {
+  test('retries: a remoting consumer gives up what version 5 sent, and the dead letter is sent again', async () => {
     await makeTopic('fails');
     const { messageId } = await producer.send({ topic: 'fails', body: 'a' });
     const sendBack = ([one]: StoredMessage[]): Promise<Frame> =>

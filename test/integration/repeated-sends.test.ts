@@ -10,18 +10,18 @@ import { runNode } from '@raftmq/simulator';
 import { startBroker } from './local-group.js';
 
 /*
- * The official Node.js SDK behind a relay that loses answers: the broker has stored the message and says so, the
- * connection breaks, and the SDK sends the message again with the same id.
+ * Send deduplication, with the official Node.js SDK behind a relay that drops responses. The broker
+ * stores the message, the connection breaks, and the SDK retries with the same message id.
  */
 
 const COUNT = Number(process.env['RAFTMQ_TEST_REPEATS'] ?? 100);
-/** Message ids of the SDKs. Of all that a broker sends to a producer, only the answer to a send has one. */
+/** An SDK message id. In the broker's traffic to a producer, only a send response contains one. */
 const MESSAGE_ID = /01[0-9A-F]{32}/;
 const topics = { NORMAL: 'RepeatedNormal', FIFO: 'RepeatedFifo', DELAY: 'RepeatedDelay' } as const;
 
-/** Passes bytes on in both directions, but swallows the first answer to each send, and breaks the connection. */
+/** A TCP proxy that drops the first response to each send and breaks the connection. */
 class Relay {
-  /** Ids of the messages whose answer was lost. */
+  /** Ids of the messages whose response was lost. */
   readonly swallowed = new Set<string>();
   readonly #server: Server;
   readonly #sockets = new Set<Socket>();
@@ -98,7 +98,7 @@ async function metric(name: string): Promise<number> {
 }
 
 test.each(['NORMAL', 'FIFO', 'DELAY'] as const)(
-  `${COUNT} %s messages whose answer is lost are stored once each`,
+  `${COUNT} %s messages whose response is lost are stored once each`,
   async (type) => {
     const topic = topics[type];
     await admin.topics.create({ name: topic, type, queues: 4, permission: 6 });
@@ -122,8 +122,8 @@ test.each(['NORMAL', 'FIFO', 'DELAY'] as const)(
     const [status] = await admin.topics.describe(topic);
     const stored = status!.queues.reduce((sum, queue) => sum + queue.maxOffset, 0);
     process.stderr.write(
-      `repeated sends, ${type}: ${COUNT} sent, ${swallowed} answers lost, ${resends} sent again by the SDK, ` +
-        `${repeated} answered from memory, ${stored} stored\n`,
+      `repeated sends, ${type}: ${COUNT} sent, ${swallowed} responses lost, ${resends} sent again by the SDK, ` +
+        `${repeated} deduplicated, ${stored} stored\n`,
     );
     expect({ swallowed, resends, repeated, stored, places }).toEqual({
       swallowed: COUNT,

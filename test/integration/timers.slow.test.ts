@@ -92,7 +92,7 @@ test('waiting messages survive the death of their leader: each comes once, none 
     .then(() => 'recalled')
     .catch((error: unknown) => (isMqError(error) ? error.code : 'unexpected'));
   if (recall === 'recalled') recalled.add(late);
-  // An answer that was lost leaves it open whether this one still comes.
+  // After a lost response, this message may or may not be delivered.
   const open = recall === 'recalled' || recall === 'RECALL_FAILED' ? 0 : 1;
   const expected = dues.length - recalled.size - open;
   await waitFor(() => found.size >= expected, 'all messages arrived');

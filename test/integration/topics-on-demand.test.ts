@@ -2,7 +2,7 @@ import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { DevCluster } from '@raftmq/simulator';
 import { Producer } from '@raftmq/client';
 
-/* A topic that nobody created has queues at all broker groups from its first message on, as one of `topic create`. */
+/* An auto-created topic gets queues in all broker groups, like one from `topic create`. */
 
 let cluster: DevCluster;
 beforeAll(async () => {

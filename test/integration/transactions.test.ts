@@ -13,7 +13,7 @@ import { LocalGroup } from './local-group.js';
 /* Three replicas in this process, and producers that know one of them each: whichever leads must not matter. */
 
 const CHECK_MAX = 3;
-/** Time to the first question: the producer that is to answer it may have to connect first. */
+/** The delay before the first transaction check: the producer may have to connect first. */
 const SOON_MS = 1_000;
 
 let group: LocalGroup;
@@ -70,7 +70,7 @@ async function producerAt(
   return { producer, asked };
 }
 
-/** @param recoveryMs how long nobody asks about it: enough, or questions about it are what the test is about */
+/** @param recoveryMs the delay before the first transaction check; long unless checks are tested */
 async function begin(producer: Producer, body: string, recoveryMs = 60_000): Promise<Transaction> {
   const transaction = producer.beginTransaction({ recoveryMs });
   await producer.send({ topic: 'orders', body, properties: { name: 'värde' } }, transaction);
@@ -120,7 +120,7 @@ describe('transactions of a group of three', () => {
     expect(await admin.transactions.list()).toEqual([]);
   });
 
-  test('another producer, at another replica, answers for one that is gone', async () => {
+  test('another producer, at another replica, handles the checks of a producer that is gone', async () => {
     const { producer: first } = await producerAt(await group.leader(), () => 'unknown');
     await begin(first, 'left to be committed', SOON_MS);
     await begin(first, 'left to be rolled back', SOON_MS);
@@ -130,7 +130,7 @@ describe('transactions of a group of three', () => {
     );
     await noneIsOpen();
     await drain();
-    // An answer that takes long is asked for again.
+    // A check is repeated if its response is slow.
     expect([...new Set(other.asked)].sort()).toEqual([
       'left to be committed',
       'left to be rolled back',

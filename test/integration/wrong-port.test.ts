@@ -43,7 +43,7 @@ const PROGRAM = `
   });
 `;
 
-async function complaintOf(port: number): Promise<string> {
+async function errorOf(port: number): Promise<string> {
   const args = ['-e', PROGRAM, `127.0.0.1:${port}`];
   const { stdout } = await promisify(execFile)(process.execPath, args, { cwd: __dirname });
   return stdout;
@@ -54,6 +54,5 @@ test('reads in its error which port is for it', async () => {
   await waitFor(() => namesrv.probe.registrations > 0, 'the broker has registered');
   const right = `RocketMQ clients (version 5, gRPC) need the endpoints ${broker.grpcAddress}.`;
   const ports = [namesrv.port, namesrv.metricsPort, broker.metricsPort];
-  for (const complaint of await Promise.all(ports.map(complaintOf)))
-    expect(complaint).toContain(right);
+  for (const complaint of await Promise.all(ports.map(errorOf))) expect(complaint).toContain(right);
 });

@@ -220,8 +220,8 @@ export interface ErrorEntry {
 export type ErrorCode = keyof typeof errorTable;
 
 /**
- * An expected failure, by code. `message` says what happened and what to do.
- * Branch on `code`, never on `instanceof`: errors may come from another copy of this module.
+ * An expected failure with an error code. `message` says what happened and what to do. Branch on
+ * `code`, never on `instanceof`: errors may come from another copy of this module.
  */
 export class MqError extends Error {
   override readonly name = 'MqError';

@@ -5,8 +5,9 @@ import { logText } from './log-text.js';
 export type LogFields = Readonly<Record<string, unknown>>;
 
 /**
- * Structured log: a constant message, values in fields.
- * fatal = we exit, error = a human must act, warn = degraded but healing, info = state changes, debug = per request.
+ * A structured logger: a constant message, with values in fields. Levels: fatal = the process
+ * exits, error = an operator must act, warn = degraded but recovering, info = state changes, debug
+ * = per request.
  */
 export interface Logger {
   fatal(fields: LogFields, message: string): void;

@@ -77,7 +77,7 @@ afterAll(async () => {
 const open = (address: string): ClientHttp2Session =>
   connectHttp2(`http://${address}`).on('error', () => undefined);
 
-/** @returns the answer, behind its length; null when the call ended without a status */
+/** @returns the response without its length prefix; null if the call ended without a status */
 function call(
   session: ClientHttp2Session,
   { path, requestStream, responseStream }: ProtoMethod,
@@ -116,7 +116,7 @@ function filled(value: unknown): unknown {
 }
 
 test.each(Object.keys(REQUESTS))(
-  '%s answers each request with an odd field or damaged bytes',
+  '%s responds to each request with an odd field or damaged bytes',
   async (service) => {
     const session = open(
       service.includes('namesrv') ? cluster.ready().namesrv[0]! : (await cluster.leader()).grpc,

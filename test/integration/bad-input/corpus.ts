@@ -47,7 +47,7 @@ export const TOPICS = {
   urgent: 'PRIORITY',
 } as const;
 
-/** By service. Fields that are left out at the top are tried too. */
+/** By service. Omitted top-level fields are tested too. */
 export const REQUESTS: Readonly<
   Record<string, readonly (readonly [method: string, request: object])[]>
 > = {

@@ -11,7 +11,10 @@ import { filesBelow } from '../../../chaos/src/machines/power-loss.js';
 import { startBroker } from '../local-group.js';
 import { FILE_DAMAGES } from './mutations.js';
 
-/* Whatever happens to a file: consumers get every message as it was sent, or somebody is told why not. `DAMAGE_ROUNDS=20` tries more. */
+/*
+ * Whatever happens to a file, consumers get every message unchanged, or the broker reports the
+ * damage. `DAMAGE_ROUNDS=20` tests more cases.
+ */
 
 const ROUNDS = Number(process.env['DAMAGE_ROUNDS'] ?? 1);
 const SEGMENT = '64KiB';
@@ -101,7 +104,7 @@ test.each<[string, RegExp, 'survived' | 'survived or refused']>([
       if (bytes === null) rmSync(path);
       else writeFileSync(path, bytes);
       try {
-        // A damaged queue is made anew at the next start.
+        // A damaged ConsumeQueue is rebuilt at the next start.
         const numbers = await withBroker(dataDir, drain).catch(() =>
           withBroker(dataDir, (address) => drain(address, 'others')),
         );

@@ -55,7 +55,9 @@ export interface DiskFile {
   sizeBytes(): number;
   /** Writes the buffers back to back from `position`. They must not change until it resolves. */
   write(buffers: readonly Buffer[], position: number): Promise<void>;
-  /** Up to `lengthBytes` bytes; shorter only at the end of the file. The result belongs to the caller. */
+  /**
+   * Reads up to `lengthBytes` bytes, fewer only at the end of the file. The caller owns the result.
+   */
   read(position: number, lengthBytes: number): Promise<Buffer>;
   /** Synchronous `read`, for startup and for data that is probably in the page cache. */
   readSync(position: number, lengthBytes: number): Buffer;

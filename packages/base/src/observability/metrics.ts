@@ -47,7 +47,7 @@ interface ProbedNumber extends MetricHead {
   readonly read: () => number | readonly Sample[] | Promise<readonly Sample[]>;
 }
 
-/** Registers metrics that cost nothing between scrapes. A name is registered once; prom-client throws otherwise. */
+/** Registers metrics that cost nothing between scrapes. Throws if a name is already registered. */
 export function exposeMetrics(registry: MetricsRegistry, metrics: readonly ProbedMetric[]): void {
   for (const metric of metrics) {
     if (metric.kind === 'histogram') {

@@ -266,12 +266,12 @@ export class BrokerChecker {
     this.#consumed(group, delivery);
   }
 
-  /** In an ordered group a message in the middle of a batch is consumed only once all before it are. */
+  /** In a FIFO group, a message of a batch counts as consumed only when all earlier ones are. */
   #consumed(group: string, delivery: SeenDelivery): void {
     const { topic, queueId, queueOffset, messageId } = delivery;
     const model = this.oracle.delivery(group, topic, queueId);
     if (this.oracle.placedAt({ group, topic, queueId }) > delivery.epoch) return;
-    // It went with its topic.
+    // The message was deleted with its topic.
     if (this.oracle.topics.get(topic)?.epoch !== delivery.topicEpoch) return;
     if (this.oracle.groups.get(group)?.fifo === true) return;
     if (model?.isConsumed(queueOffset) === true) return;

@@ -81,7 +81,7 @@ export class LogOracle {
     this.lites = new LiteLedger(options.violate);
   }
 
-  /** Every copy of a message, in the order of the log, also those of topics that are gone. */
+  /** All copies of a message in log order, including those in deleted topics. */
   places(messageId: string): readonly LoggedMessage[] {
     return this.#places.get(messageId) ?? [];
   }
@@ -140,7 +140,7 @@ export class LogOracle {
     return this.#lastIndex;
   }
 
-  /** The first message of a queue that the group wants and has not consumed; null = there is none. */
+  /** The first message of a queue that matches the group's filter and is unconsumed, or null. */
   unconsumed(group: string, topic: string, queueId: number): LoggedMessage | null {
     const key = `${group}/${topic}/${queueId}`;
     const model = this.delivery(group, topic, queueId);
@@ -517,7 +517,7 @@ export class LogOracle {
     );
   }
 
-  /** The message at an offset of one of {@link deliveryQueues}; null for what does not belong to the lite topic. */
+  /** The message at an offset of one of {@link deliveryQueues}; null if in another lite topic. */
   #deliverable(topic: string, queueId: number, offset: number): LoggedMessage | null {
     const lite = this.lites.byId(topic, queueId);
     if (lite === null) return this.message(topic, queueId, offset);

@@ -62,7 +62,7 @@ export class OrderedModel implements DeliveryModel {
     const hasAttempt = ({ attempt, suspended }: OrderedItem): boolean =>
       attempt + (suspended ? 0 : 1) <= this.#subject.maxAttempts();
     if (open.some(hasAttempt)) return true;
-    // What is left of the batch becomes dead letters, and the queue goes on behind it.
+    // The rest of the batch goes to the dead-letter queue, and delivery continues after it.
     for (let offset = this.#batch?.endOffset ?? this.#committed; offset < endOffset; offset++) {
       if (this.#gone(offset) || !this.#subject.wants(offset)) continue;
       if ((this.#attempts.get(offset) ?? 0) < this.#subject.maxAttempts()) return true;

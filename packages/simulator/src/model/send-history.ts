@@ -29,7 +29,10 @@ export class SendHistory {
     return this.#messages.get(messageId);
   }
 
-  /** One more attempt for these messages. @returns acknowledged offsets as of now, by {@link queueKey} */
+  /**
+   * Records one more attempt for these messages.
+   * @returns the offsets acknowledged so far, by {@link queueKey}
+   */
   attempt(topic: string, messageIds: readonly string[]): ReadonlyMap<string, number> {
     for (const id of messageIds) {
       const known = this.#messages.get(id);

@@ -26,7 +26,7 @@ export interface LedgerEntry {
 
 export type Violate = (invariant: string, message: string) => never;
 
-/** Every timer of the log: it fires once, at its time or later, or is recalled and never fires. */
+/** The reference model of timers: each fires once and never early, unless it is recalled. */
 export class TimerLedger {
   /** By id. */
   readonly timers = new Map<number, LoggedTimer>();

@@ -16,11 +16,11 @@ export interface LoggedHalf {
 
 type CommandOf<K extends Command['kind']> = Extract<Command, { readonly kind: K }>;
 
-/** Every transaction of the log: it is decided once, and its message is visible once, or never. */
+/** The reference model of transactions: each is decided once, and is visible at most once. */
 export class TransactionLedger {
   readonly #violate: Violate;
   readonly #byNumber = new Map<number, LoggedHalf>();
-  /** All halves that an id ever had, by topic and id: that of the message, and that of the transaction. */
+  /** All half messages by topic and id, under both the message id and the transaction id. */
   readonly #byKey = new Map<string, LoggedHalf[]>();
   #open = 0;
 

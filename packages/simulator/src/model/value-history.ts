@@ -47,7 +47,7 @@ export class ValueHistory {
     return this.#unknown;
   }
 
-  /** Highest log index of an acknowledged value: what a linearizable read that starts now must see. */
+  /** The highest index of an acknowledged value, which a new linearizable read must see. */
   get ackedIndexMax(): number {
     return this.#ackedIndexMax;
   }
@@ -103,7 +103,7 @@ export class ValueHistory {
     return this.#respond(record, value, 'unknown');
   }
 
-  /** Entry `index` of the one committed log holds the value; to be told once per entry, not once per replica. */
+  /** Records that committed entry `index` holds the value. Call once per entry, not per replica. */
   committed(value: number, index: number): HistoryFault | null {
     const record = this.#values.get(value);
     if (record === undefined)
@@ -143,7 +143,7 @@ export class ValueHistory {
     return open;
   }
 
-  /** Verdict at the end, when everything committed was told. */
+  /** The final check, after all committed entries were recorded. */
   finalFault(): HistoryFault | null {
     for (const [value, record] of this.#values) {
       if (record.outcome === 'acked' && record.index === 0) {

@@ -116,7 +116,9 @@ export class SimDisk {
     this.#directory.syncAll();
   }
 
-  /** The power went: only what was synced is certain to be there. To be called after {@link processDied}. */
+  /**
+   * Simulates a power loss: only synced data is sure to survive. Call after {@link processDied}.
+   */
   powerLoss(): void {
     this.#directory.powerLoss(this.#random);
     for (const inode of this.#directory.inodes()) inode.powerLoss(this.#random);

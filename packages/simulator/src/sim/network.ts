@@ -49,8 +49,8 @@ interface Endpoint {
 }
 
 /**
- * The network between the nodes: one stream per direction while a connection lasts, in order unless the seed says
- * otherwise. Connections come up by themselves between running nodes whose links are open both ways.
+ * The simulated network between nodes: one stream per direction and connection, in order unless the
+ * scenario allows reordering. Running nodes reconnect when both links are open.
  */
 export class SimNetwork {
   /** Called for every message that leaves a node, before anything else happens to it. */
@@ -106,7 +106,7 @@ export class SimNetwork {
       if (peer === id) continue;
       this.#close(peer, id);
       this.#link(id, peer).up = false;
-      // What it had sent before may still arrive, until the peer sees the end of the stream; or die with the machine.
+      // Messages in flight may arrive until the peer sees the close, or be lost with the machine.
       if (noticed) this.#loseSoon(peer, id);
       else if (this.#random.withProbability(0.5)) this.#link(id, peer).session++;
     }
@@ -128,7 +128,7 @@ export class SimNetwork {
     if (link.freeAtMs > this.#world.nowMs) this.reset(from, to);
   }
 
-  /** Breaks the connection between two nodes, both ways; both notice, and connect again when they can. */
+  /** Resets the connection between two nodes. Both notice, and reconnect when they can. */
   reset(a: NodeId, b: NodeId): void {
     if (!this.#endpoints.has(a) || !this.#endpoints.has(b)) return;
     if (!this.#link(a, b).up && !this.#link(b, a).up) return;

@@ -9,7 +9,7 @@ type Change =
   /** The remainder of a write after a failed sync: the file has at least this size. */
   | { readonly kind: 'extend'; readonly sizeBytes: number };
 
-/** Bytes that grow on demand; everything behind the end reads as zero. */
+/** A growable byte array; bytes past the end are zero. */
 class Bytes {
   #buffer = Buffer.alloc(1024);
   sizeBytes = 0;

@@ -34,7 +34,7 @@ export class World {
   #hash = 0x811c9dc5;
   #violation: Error | null = null;
 
-  /** @param trace gets a line per event and note; null keeps only the last few for a failure report */
+  /** @param trace receives a line per event and note; null disables tracing */
   constructor(trace: ((line: string) => void) | null) {
     this.#trace = trace;
   }
@@ -48,7 +48,7 @@ export class World {
     return this.#steps;
   }
 
-  /** Depends on every event so far, its time and its mark: two runs of one seed must agree on it. */
+  /** A hash of all events so far. Two runs of one seed must produce the same hash. */
   get hash(): number {
     return this.#hash >>> 0;
   }
@@ -103,8 +103,8 @@ export class World {
   }
 
   /**
-   * Runs events until `done` holds (asked before each one).
-   * @throws Violation when an invariant broke; whatever an event threw
+   * Runs events until `done`, which is checked before each event, returns true.
+   * @throws Violation when an invariant is violated, or any error thrown by an event
    */
   run(done: () => boolean): Promise<void> {
     return new Promise<void>((resolve, reject) => {
@@ -120,7 +120,7 @@ export class World {
         }
         queueMicrotask(again);
       };
-      // From a microtask, the next tick comes only when no microtask is left: all promises have settled by then.
+      // A tick queued from a microtask runs after all microtasks, so all promises have settled.
       const again = (): void => process.nextTick(pump);
       // Also before the first event: outside a microtask, ticks would run before pending
       // microtasks.

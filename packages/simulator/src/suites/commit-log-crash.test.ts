@@ -25,7 +25,7 @@ class CrashedLog {
   #log!: CommitLog;
   readonly #cutProbability: number;
   #term = 1;
-  /** What readers saw after each append since the last one that was acknowledged; that one is first. */
+  /** The log contents after each append, starting with the last acknowledged one. */
   #states: Entry[][] = [[]];
   /** Entries that must survive a power loss: acknowledged, and not truncated by a later call. */
   #guaranteedCount = 0;
@@ -54,7 +54,7 @@ class CrashedLog {
     return this.#provenCount;
   }
 
-  /** Opens the log; now and then it takes several attempts, because each but the last one crashes on its way. */
+  /** Opens the log, sometimes after several attempts that crash during recovery. */
   async open(): Promise<void> {
     while (this.#random.withProbability(0.3)) {
       void this.#start().catch(() => undefined);
@@ -232,7 +232,7 @@ describe('CommitLog and bit rot', () => {
       if (random.withProbability(0.5)) await crashed.settle();
       const { provenCount } = crashed;
       if (provenCount === 0) continue;
-      // The batch that was acknowledged last is left alone: without an idle moment nothing says that it was durable.
+      // Spare the last acknowledged batch: without an idle moment, nothing marks it as durable.
       const victim = crashed.entries[random.integer(0, provenCount - 1)]!;
       const name = (await crashed.disk.list(DIRECTORY))
         .filter((n) => /^\d+$/.test(n) && Number(n) <= victim.position)

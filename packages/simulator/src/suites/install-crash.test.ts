@@ -96,7 +96,7 @@ describe('a snapshot install', () => {
       from.log.firstPosition,
     ]);
     expect(await rowsOf(to)).toEqual([95, 200, 1]);
-    // It goes on from there, and a save ends the time in which queues are filled.
+    // Appends continue from there, and a save ends the ConsumeQueue rebuild.
     await to.disk.drive(to.log.append(entries.slice(to.log.lastIndex)));
     expect(to.log.lastIndex).toBe(100);
     await to.save(96, 1);
@@ -178,7 +178,7 @@ describe('a snapshot install', () => {
       await to.disk.drive(to.start());
       await to.disk.drive(to.log.append(entries.slice(0, 20)));
       await to.save(15, 3);
-      // The transfer, or the start behind it, ends somewhere in the middle; perhaps several times.
+      // Crash during the transfer or the following startup, possibly several times.
       const steps = random.integer(0, 40);
       const work = random.withProbability(0.3)
         ? transfer(from, to)

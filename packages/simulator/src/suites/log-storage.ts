@@ -11,7 +11,7 @@ interface LogStorageHarness {
    * logs that do not survive their process.
    */
   readonly crash?: () => Promise<void>;
-  /** Bytes of entries after which `compactThrough` can drop something; small, so that cases stay short. */
+  /** The amount of data after which `compactThrough` can drop entries. Small, for fast tests. */
   readonly compactionUnitBytes: number;
 }
 

@@ -76,7 +76,7 @@ export interface Scenario {
   readonly leaderStays: boolean;
   /** Mean pause between two faults. */
   readonly faultEveryMs: number;
-  /** How long faults last at most: cuts, pauses, stalls, downtime. */
+  /** The longest duration of a fault: a partition, pause, stall or downtime. */
   readonly faultLengthMaxMs: number;
   /** The probability of a fault on a newly elected leader. */
   readonly newLeaderFaultProbability: number;
@@ -176,7 +176,7 @@ function narrow(scenario: Scenario, unitMs: number, random: Prng): Scenario {
   };
 }
 
-/** Draws a scenario. The same seed gives the same scenario for as long as this function stays as it is. */
+/** Draws a scenario. A seed keeps its scenario as long as this function is unchanged. */
 export function drawScenario(seed: number, random: Prng): Scenario {
   const tiny = random.withProbability(0.75);
   const isContested = random.withProbability(0.1);

@@ -45,7 +45,7 @@ export interface RunResult {
   readonly hash: number;
   readonly faultsInjected: number;
   readonly entriesCommitted: number;
-  /** How often committed entries were lost, as may be where many machines lose power (ASYNC_FLUSH). */
+  /** How often committed entries were lost, which ASYNC_FLUSH allows after many power losses. */
   readonly losses: number;
   /** The number of snapshot installs. */
   readonly installs: number;
@@ -69,7 +69,7 @@ interface RunFailure {
   readonly recent: readonly string[];
 }
 
-/** Runs one seed from boot to verdict. Never rejects: whatever goes wrong is the result's `failure`. */
+/** Runs one seed. Never rejects: any error is reported in the result's `failure`. */
 export async function runSeed(options: RunOptions): Promise<RunResult> {
   const world = new World(options.trace ?? null);
   return runners[options.workload ?? 'raft'](options, world);

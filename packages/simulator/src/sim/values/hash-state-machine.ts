@@ -31,7 +31,7 @@ interface HashCheckpoint {
 const VALUE_OFFSET = 4;
 export const VALUE_RECORD_SIZE_BYTES_MIN = 12;
 
-/** Writes one record of `sizeBytes` at `at`; returns the offset behind it. */
+/** Writes one record of `sizeBytes` at `at`; returns the next offset. */
 export function writeValueRecord(
   frame: Buffer,
   at: number,
