@@ -188,7 +188,7 @@ describe('a policy', () => {
     policy = () => JSON.parse('') as null;
     expect(await client.call('GET_BROKER_CONFIG')).toMatchObject({
       code: 1,
-      remark: expect.stringMatching(/decided/),
+      remark: expect.stringMatching(/authorization failed/),
     });
   });
 
