@@ -92,32 +92,32 @@ services:
     ports: ['9878:9876']
   broker-a-0:
     <<: *broker-a
-    command: broker --group broker-a --node-id 0 --advertised-port 8081
+    command: broker --broker-group broker-a --node-id 0 --advertised-port 8081
     ports: ['8081:8081']
     volumes: ['broker-a-0:/var/lib/raftmq', *secret]
   broker-a-1:
     <<: *broker-a
-    command: broker --group broker-a --node-id 1 --advertised-port 8082
+    command: broker --broker-group broker-a --node-id 1 --advertised-port 8082
     ports: ['8082:8081']
     volumes: ['broker-a-1:/var/lib/raftmq', *secret]
   broker-a-2:
     <<: *broker-a
-    command: broker --group broker-a --node-id 2 --advertised-port 8083
+    command: broker --broker-group broker-a --node-id 2 --advertised-port 8083
     ports: ['8083:8081']
     volumes: ['broker-a-2:/var/lib/raftmq', *secret]
   broker-b-0:
     <<: *broker-b
-    command: broker --group broker-b --node-id 0 --advertised-port 8084
+    command: broker --broker-group broker-b --node-id 0 --advertised-port 8084
     ports: ['8084:8081']
     volumes: ['broker-b-0:/var/lib/raftmq', *secret]
   broker-b-1:
     <<: *broker-b
-    command: broker --group broker-b --node-id 1 --advertised-port 8085
+    command: broker --broker-group broker-b --node-id 1 --advertised-port 8085
     ports: ['8085:8081']
     volumes: ['broker-b-1:/var/lib/raftmq', *secret]
   broker-b-2:
     <<: *broker-b
-    command: broker --group broker-b --node-id 2 --advertised-port 8086
+    command: broker --broker-group broker-b --node-id 2 --advertised-port 8086
     ports: ['8086:8081']
     volumes: ['broker-b-2:/var/lib/raftmq', *secret]
 

@@ -300,7 +300,7 @@ spec:
             preStop:
               sleep: { seconds: 5 }
           env:
-            - name: RAFTMQ_GROUP
+            - name: RAFTMQ_BROKER_GROUP
               value: "broker-a"
             - name: RAFTMQ_NODE_ID
               valueFrom:
@@ -434,7 +434,7 @@ spec:
             preStop:
               sleep: { seconds: 5 }
           env:
-            - name: RAFTMQ_GROUP
+            - name: RAFTMQ_BROKER_GROUP
               value: "broker-b"
             - name: RAFTMQ_NODE_ID
               valueFrom:

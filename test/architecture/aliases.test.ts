@@ -25,7 +25,9 @@ describe.each(Object.entries(SETTING_ALIASES))('setting %s, now %s', (former, cu
   const other =
     typeof setting.default === 'number'
       ? setting.range.split(' .. ').find((bound) => bound !== usual)!
-      : String(setting.default !== true);
+      : setting.kind === 'flag'
+        ? String(setting.default !== true)
+        : `${usual}2`;
   const [formerFlag, currentFlag] = [`--${flagName(former)}`, `--${flagName(current)}`];
   const [formerVariable, currentVariable] = [environmentName(former), environmentName(current)];
   const parse = (argv: string[], environment = {}) =>

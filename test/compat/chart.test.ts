@@ -78,8 +78,8 @@ testWith('helm')('Helm finds no fault, and the plain manifests are what it rende
 
 test('the nodes take what the plain manifests give them', () => {
   expect(settingsIn(readFileSync(PLAIN, 'utf8'))).toMatchObject([
-    { group: 'broker-a', nodeId: 2 },
-    { group: 'broker-b', nodeId: 2 },
+    { brokerGroup: 'broker-a', nodeId: 2 },
+    { brokerGroup: 'broker-b', nodeId: 2 },
     { port: 9876 },
   ]);
 });

@@ -74,7 +74,7 @@ test('it says when it serves, refuses a second process on its data, and stops wi
   first.child.kill('SIGTERM');
   expect(await first.ended).toMatchObject({ code: 0, complaint: '' });
 
-  const unknownPeer = await run(...serving('one'), '--group', 'broker-b').ended;
+  const unknownPeer = await run(...serving('one'), '--broker-group', 'broker-b').ended;
   expect(unknownPeer.code).toBe(1);
   expect(unknownPeer.complaint).toMatch(/broker-a.*broker-b/);
 });
@@ -152,11 +152,11 @@ test.each([
 
 test('help and the effective settings go to stdout', async () => {
   const file = join(directory, 'config.json');
-  await writeFile(file, JSON.stringify({ group: 'broker-z', namesrvAddr: ['n:1', 'm:2'] }));
+  await writeFile(file, JSON.stringify({ brokerGroup: 'broker-z', namesrvAddr: ['n:1', 'm:2'] }));
   const printed = await run('--config', file, '--print-config').ended;
   expect(printed.code).toBe(0);
   expect(JSON.parse(printed.stdout)).toMatchObject({
-    group: 'broker-z',
+    brokerGroup: 'broker-z',
     namesrvAddr: ['n:1', 'm:2'],
   });
   const help = await run('--help').ended;

@@ -52,7 +52,7 @@ describe('a cluster of three real processes', () => {
     renameSync(second.dataDir, first.dataDir);
     renameSync(aside, second.dataDir);
     const ports = ['--grpc-port', '0', '--raft-port', '0', '--metrics-port', '0'];
-    const identity = ['--node-id', '0', '--group', first.group];
+    const identity = ['--node-id', '0', '--broker-group', first.group];
     const result = await raftmq(['broker', '--data-dir', first.dataDir, ...identity, ...ports]);
     expect(result.code).toBe(1);
     expect(result.stderr).toContain(first.dataDir);

@@ -16,7 +16,7 @@ test('a broker group joins and the first one is decommissioned, under a backlog 
   const first = await DevCluster.start({ replicas: 1 });
   ends.push(() => first.stop());
   const decommission = (...flags: string[]): Promise<string> =>
-    first.admin('cluster', 'retire', 'broker-a', '--linger', '0', ...flags);
+    first.admin('cluster', 'decommission', 'broker-a', '--linger', '0', ...flags);
   await first.admin('topic', 'create', 'orders', '--type', 'FIFO', '--queues', '2');
   await first.admin('group', 'create', 'billing', '--fifo');
   // It keeps its first routes all along.

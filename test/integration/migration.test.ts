@@ -64,7 +64,7 @@ test('the command says when it is safe', async () => {
     namesrv(0),
     '--to',
     namesrv(1),
-    '--calm',
+    '--quiet-period',
     '1',
     '--until-safe',
   ]);

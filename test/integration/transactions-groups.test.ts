@@ -36,7 +36,9 @@ beforeAll(async () => {
   await namesrv.start();
   const namesrvAddr = `127.0.0.1:${namesrv.port}`;
   brokers = await Promise.all(
-    GROUPS.map((group) => startBroker({ group, dataDir: join(directory, group), namesrvAddr })),
+    GROUPS.map((group) =>
+      startBroker({ brokerGroup: group, dataDir: join(directory, group), namesrvAddr }),
+    ),
   );
   channels = new Map(
     brokers.map(({ grpcAddress }, i) => [

@@ -65,7 +65,7 @@ async function main(): Promise<boolean> {
     await change('join', 'broker-b', ROUTES_MS);
     await load.phase('two groups', () => pause(CALM_MS));
     const isShared = await hasShare(second);
-    await change('retire', 'broker-a', 0);
+    await change('decommission', 'broker-a', 0);
     for (const node of first.brokers()) await first.kill(node);
     await load.phase('the new one', () => pause(CALM_MS));
     return check(await load.finish(), 'one group', 'two groups') && isShared;

@@ -75,7 +75,7 @@ async function open(env: Environment, count: number, settings: Settings): Promis
   const replicas: Replica[] = blocks.map(({ raft, grpc, remoting, metrics }, id) => {
     const server = new Machine(env, `broker-${id}`, [raft, grpc], (machine) =>
       command(machine, 'broker', {
-        group: GROUP,
+        brokerGroup: GROUP,
         nodeId: replicas[id]!.id,
         ...(replicas.some((one) => one.id >= count) ? { join: true } : { peers }),
         raftPort: raft,

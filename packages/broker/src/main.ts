@@ -62,7 +62,7 @@ async function run(
   { settings, anyMetricsPort }: ReplicaSpec,
   signalled: Promise<string>,
 ): Promise<number> {
-  const { group, nodeId, logLevel, logFormat } = settings;
+  const { brokerGroup: group, nodeId, logLevel, logFormat } = settings;
   const logger = createLogger({
     level: logLevel,
     format: logFormat,

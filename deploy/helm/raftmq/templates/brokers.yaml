@@ -45,7 +45,7 @@ spec:
             preStop:
               sleep: { seconds: {{ $broker.stopDelaySeconds }} }
           env:
-            - name: RAFTMQ_GROUP
+            - name: RAFTMQ_BROKER_GROUP
               value: {{ $group | quote }}
             - name: RAFTMQ_NODE_ID
               valueFrom:

@@ -59,6 +59,7 @@ export const SETTING_ALIASES: Readonly<Record<string, string>> = {
   topicsMax: 'maxTopics',
   queryAnswerBytesMax: 'maxQueryResponseBytes',
   trustLogAfterPowerCut: 'trustLogAfterPowerLoss',
+  group: 'brokerGroup',
 };
 
 type Aliases = Readonly<Record<string, string>>;

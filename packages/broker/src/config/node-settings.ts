@@ -26,7 +26,7 @@ export const nodeSettings = {
     scope: 'cluster',
     doc: 'Name of the cluster. A data directory and all peers must carry the same one.',
   }),
-  group: text({
+  brokerGroup: text({
     default: 'broker-a',
     pattern: /^[A-Za-z0-9_-]{1,127}$/,
     scope: 'cluster',
@@ -38,7 +38,7 @@ export const nodeSettings = {
     max: 64,
     doc:
       'Number of broker groups that this process runs a replica of, each on its own thread: broker-a, broker-a2 and so on, ' +
-      'named after group. Each adds 100 to all ports, also in peers, and has its own subdirectory of dataDir.',
+      'named after brokerGroup. Each adds 100 to all ports, also in peers, and has its own subdirectory of dataDir.',
   }),
   nodeId: count({
     default: 0,
@@ -437,7 +437,7 @@ export function checkNodeSettings(settings: NodeSettings): void {
       );
     }
   }
-  if (settings.routeAddress !== '') routeAddressOf(settings.routeAddress, settings.group);
+  if (settings.routeAddress !== '') routeAddressOf(settings.routeAddress, settings.brokerGroup);
   const ports = [settings.grpcPort, settings.raftPort, settings.metricsPort].filter(
     (port) => port !== 0,
   );

@@ -59,7 +59,7 @@ export function openApis(options: ApisOptions): Apis {
   lifecycle.opened('connections to peers', () => channels.close());
   const nameservers = openNameservers(settings.namesrvAddr, options.secret, lifecycle);
   const directory = new GroupDirectory({
-    ownGroup: settings.group,
+    ownGroup: settings.brokerGroup,
     role,
     ownReplicas: () => addresses.forRoutes(),
     ownPeers: () => addresses.forPeers(),
@@ -71,7 +71,7 @@ export function openApis(options: ApisOptions): Apis {
   });
   const watch = new LeaderWatch({ clock, role });
   const forwarder = new Forwarder({
-    ownGroup: settings.group,
+    ownGroup: settings.brokerGroup,
     self: messaging,
     watch,
     leaderAddress: (group) => directory.leaderAddress(group),
@@ -118,7 +118,7 @@ export function openApis(options: ApisOptions): Apis {
     leaderWatch: watch,
     channel: (address) => channels.to(address),
     nameservers,
-    ownGroup: settings.group,
+    ownGroup: settings.brokerGroup,
     settings,
     messaging,
     forwarder,
@@ -130,7 +130,7 @@ export function openApis(options: ApisOptions): Apis {
     lostClients,
     topicSpread: new TopicSpread({
       cluster: settings.cluster,
-      ownGroup: settings.group,
+      ownGroup: settings.brokerGroup,
       nameservers,
       channel: (address) => channels.to(address),
       logger,

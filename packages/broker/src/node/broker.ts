@@ -300,7 +300,7 @@ export class Broker {
       logger: this.#logger,
       settings: this.#settings,
       timerSettings: this.#settings,
-      brokerGroup: this.#settings.group,
+      brokerGroup: this.#settings.brokerGroup,
       storeHost: this.#addresses.storeHost,
     });
     this.#lifecycle.opened('messaging', () => messaging.stop());

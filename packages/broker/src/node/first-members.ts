@@ -34,7 +34,7 @@ export async function leaveBackedUpGroup(log: LogStorage, beginning: string): Pr
  * that started alone and lost its disk after the group grew would form a second group.
  */
 export async function joinsGroup({ settings, logger }: Start): Promise<boolean> {
-  const { join, peers, namesrvAddr: addresses, cluster, group, nodeId } = settings;
+  const { join, peers, namesrvAddr: addresses, cluster, brokerGroup: group, nodeId } = settings;
   if (join || peers.length > 1 || addresses.length === 0) return join;
   const nameservers = new NameserverClient({ addresses, timeoutMs: NAMESERVER_TIMEOUT_MS });
   const groups = await nameservers.cluster().catch((error: unknown) => {

@@ -22,7 +22,7 @@ export interface ReplicaSpec {
  *   overlook their data
  */
 export function settingsOfGroups(settings: BrokerSettings): readonly BrokerSettings[] {
-  const { groups, group, dataDir } = settings;
+  const { groups, brokerGroup: group, dataDir } = settings;
   const invalid = (why: string): MqError =>
     new MqError('CONFIG_INVALID', `setting "groups" is ${groups}, ${why}`);
   const hasLog = (directory: string): boolean => existsSync(join(directory, 'commitlog'));
@@ -49,7 +49,7 @@ export function settingsOfGroups(settings: BrokerSettings): readonly BrokerSetti
     const name = index === 0 ? group : `${group}${index + 1}`;
     return {
       ...settings,
-      group: name,
+      brokerGroup: name,
       dataDir: join(dataDir, name),
       grpcPort: shift(settings.grpcPort),
       advertisedPort: shift(settings.advertisedPort),
@@ -80,7 +80,7 @@ export async function runOnThreads(
   const stopAll = (signal: string): void => threads.forEach((one) => one.postMessage(signal));
   void signalled.then(stopAll);
   const ends = threads.map(async (thread, index) => {
-    const { group } = orders[index]!.settings;
+    const { brokerGroup: group } = orders[index]!.settings;
     thread.on('error', ({ message }) =>
       process.stderr.write(`raftmq broker: ${group}: ${message}\n`),
     );

@@ -24,7 +24,7 @@ export function openMetadataSync(parts: MetadataSyncParts): MetadataSync {
   const { settings, addresses, messaging, tables, api, clock, logger, lifecycle } = parts;
   const sync = new MetadataSync({
     cluster: settings.cluster,
-    brokerGroup: settings.group,
+    brokerGroup: settings.brokerGroup,
     role: () => messaging.role,
     metadata: messaging.cluster,
     sweep: () => messaging.fences.sweep(),

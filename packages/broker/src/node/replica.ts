@@ -90,7 +90,7 @@ export interface Replica {
  */
 export async function openReplica(given: ReplicaOptions): Promise<Replica> {
   const { settings, clock, logger, lifecycle } = given;
-  const { dataDir, cluster, group, nodeId } = settings;
+  const { dataDir, cluster, brokerGroup: group, nodeId } = settings;
   const lock = await lockDataDirectory(dataDir);
   lifecycle.opened('data directory lock', () => lock.release());
   const expected = { cluster, group, nodeId };
@@ -293,7 +293,7 @@ function openTransport(
   const { settings, authorizer, peers, addresses, logger, clock } = options;
   return new TcpTransport({
     cluster: settings.cluster,
-    group: settings.group,
+    group: settings.brokerGroup,
     nodeId: settings.nodeId,
     peerRegistry,
     hasLog,

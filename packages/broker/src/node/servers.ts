@@ -231,7 +231,7 @@ export class Servers {
     const { driver, state, log, messageIndex } = this.#parts.replica;
     return {
       cluster: this.#parts.settings.cluster,
-      group: this.#parts.settings.group,
+      group: this.#parts.settings.brokerGroup,
       nodeId: this.#parts.settings.nodeId,
       api: services.probe,
       hasTopic: (topic) => state.tables.topics.has(topic),
@@ -273,7 +273,7 @@ export class Servers {
   #adminSource(progress: ConsumerProgress): AdminSource {
     const { driver, state } = this.#parts.replica;
     const consumeQueues = this.#parts.messaging.queues;
-    const { cluster, group, nodeId } = this.#parts.settings;
+    const { cluster, brokerGroup: group, nodeId } = this.#parts.settings;
     return {
       cluster,
       group,

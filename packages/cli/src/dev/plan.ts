@@ -121,7 +121,7 @@ function brokerPlan(options: DevOptions, place: BrokerPlace): NodePlan {
     logFile: join(options.dataDir, 'logs', `${name}.log`),
     args: [
       'broker',
-      ...['--group', group],
+      ...['--broker-group', group],
       ...['--node-id', `${id}`],
       ...['--peers', peers],
       ...['--data-dir', dataDir],

@@ -68,7 +68,7 @@ export class Migration {
     if (old !== fresh || from.length === 0)
       throw new MqError(
         'PRECONDITION_FAILED',
-        `the broker groups that run are ${old} in the old cluster and ${fresh} in the new one: start the same in both (--group NAME)`,
+        `the broker groups that run are ${old} in the old cluster and ${fresh} in the new one: start the same in both (--broker-group NAME)`,
       );
     if (!this.#isChecked) {
       const { table } = await to[0]!.json<{ table: Record<string, string> }>(

@@ -37,7 +37,8 @@ interface ChangeProgress {
 }
 
 /** A joining broker's response to `GetRaftStatus`. */
-interface JoiningBroker extends Pick<NodeSettings, 'cluster' | 'group' | 'nodeId'> {
+interface JoiningBroker extends Pick<NodeSettings, 'cluster' | 'nodeId'> {
+  readonly group: string;
   readonly recovery: string;
   readonly lastIndex: number;
   readonly voters: readonly number[];
@@ -174,9 +175,9 @@ export class ReplicaChanges {
 
   /** Verifies the new broker, so that a typo neither uses up an id nor adds a foreign log. */
   async #checkJoiningBroker({ nodeId, grpcHost, grpcPort }: Peer, isNew: boolean): Promise<void> {
-    const { cluster, group } = this.#options.settings;
+    const { cluster, brokerGroup: group } = this.#options.settings;
     const address = formatHostPort(grpcHost, grpcPort);
-    const advice = `start it with an empty data directory and --join true --cluster ${cluster} --group ${group} --node-id ${nodeId}`;
+    const advice = `start it with an empty data directory and --join true --cluster ${cluster} --broker-group ${group} --node-id ${nodeId}`;
     const found = await this.#options
       .channel(address)
       .service('raftmq.admin.v1.Admin')

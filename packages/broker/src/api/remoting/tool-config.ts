@@ -172,7 +172,7 @@ function brokerConfig({ settings, messaging }: RemotingServices): FrameContent {
   const master = settings.brokerRole === 'ASYNC' ? 'ASYNC_MASTER' : 'SYNC_MASTER';
   return settingsResponse({
     brokerClusterName: settings.cluster,
-    brokerName: settings.group,
+    brokerName: settings.brokerGroup,
     brokerId: leads ? 0 : settings.nodeId + 1,
     brokerRole: leads ? master : 'SLAVE',
     ...Object.fromEntries([...OUR_NAMES].map(([theirs, ours]) => [theirs, settings[ours]])),

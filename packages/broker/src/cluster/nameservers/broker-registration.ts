@@ -73,7 +73,7 @@ export type Registration = Omit<BrokerRegistration, 'topics'> & {
 export function brokerRegistration(source: RegistrationSource): Registration {
   const { settings, addresses, messaging, lists, knownVersion } = source;
   const { metadata } = messaging;
-  const { cluster, group, nodeId } = settings;
+  const { cluster, brokerGroup: group, nodeId } = settings;
   const { term, leaderId } = messaging.role;
   const { host, port } = addresses.own;
   const topicsVersion = lists.versionOf(metadata);
