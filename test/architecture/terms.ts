@@ -37,7 +37,7 @@ const FIXED_NAMES: readonly RegExp[] = [
   // Paths of gRPC methods, which are on the wire.
   /AnswerFrame|FindClassicClients|AskClassicClient|RetireFromCluster/g,
   // How the admin API spells the state `decommissioning` on the wire.
-  /ON_WIRE = 'retiring'/g,
+  /(ON_WIRE = |'decommissioning', )'retiring'/g,
   // The key of a replicated metadata record.
   /['`]standing[/'`]/g,
   // The kind in the stored keys of placement records.

@@ -204,6 +204,6 @@ describe('raftmq namesrv', () => {
     expect(await run('--prot', '1')).toBe(2);
     expect(err).toContain('did you mean --port?');
     expect(await run('--help')).toBe(0);
-    expect(out).toContain('--broker-expiry-ms <ms>');
+    expect(out).toContain('--broker-expiry-ms <MS>');
   });
 });

@@ -1,5 +1,10 @@
 import { MqError } from '@raftmq/base';
-import { type BrokerGroupState, type MoveProgress, type RemainderKind } from '@raftmq/protocol';
+import {
+  decodeGroupStateName,
+  type BrokerGroupState,
+  type MoveProgress,
+  type RemainderKind,
+} from '@raftmq/protocol';
 import { type adminProto } from '@raftmq/rpc';
 import {
   type AdminCalls,
@@ -68,7 +73,7 @@ export class BrokerGroupsApi {
   async getState(name: string): Promise<BrokerGroupState> {
     const [first] = await this.#calls.brokerGroups();
     const response = await this.#call(first!, 'PrepareMove', { brokerGroup: name });
-    return response.brokerGroupState as BrokerGroupState;
+    return decodeGroupStateName(response.brokerGroupState);
   }
 
   /**
@@ -127,7 +132,7 @@ export class BrokerGroupsApi {
       prepared[i]!.brokerGroupState === brokerGroupState ? [] : group.name,
     );
     return {
-      brokerGroupState: brokerGroupState as BrokerGroupState,
+      brokerGroupState: decodeGroupStateName(brokerGroupState),
       topicsMoving,
       awaited: [...new Set([...awaited, ...outdated])],
       remains: remains.map((one) => ({ ...one, kind: one.kind as RemainderKind })),

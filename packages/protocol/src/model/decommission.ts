@@ -12,6 +12,11 @@ export function encodeGroupStateName(state: BrokerGroupState): string {
   return state === 'decommissioning' ? DECOMMISSIONING_ON_WIRE : state;
 }
 
+/** The inverse of {@link encodeGroupStateName}. */
+export function decodeGroupStateName(name: string): BrokerGroupState {
+  return name === DECOMMISSIONING_ON_WIRE ? 'decommissioning' : (name as BrokerGroupState);
+}
+
 /**
  * What keeps a broker group from leaving the cluster. `unread`: messages of a topic that no
  * consumer group reads. `old-routes`: remoting producers may still have the old routes.
