@@ -1,3 +1,9 @@
+/*
+ * The entry point of `raftmq chaos`: Jepsen-style fault injection against real processes and real
+ * clients. For each target, it runs a test, checks the history, and writes the reports.
+ *
+ * Brokers are used only as processes and through their network APIs. Loaded by the CLI launcher.
+ */
 import { mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createPrng, errorText, stopSignal } from '@raftmq/base';
@@ -40,25 +46,25 @@ export async function main(argv: readonly string[]): Promise<number> {
   }
 }
 
-/** @returns whether every promise held */
+/** @returns whether every guarantee held */
 async function run(options: Options): Promise<boolean> {
   const { directory, targets, command } = options;
-  if (readdirSync(made(directory)).length > 0)
-    throw new Error(`${directory} is not empty: name another directory with --out`);
+  if (readdirSync(ensureDirectory(directory)).length > 0)
+    throw new Error(`${directory} is not empty; choose another directory with --out`);
   const interrupt = new AbortController();
   void stopSignal().then(() => {
-    say('no further faults; the verdict follows. Ctrl-C again ends at once');
+    say('stopping the faults and checking the history; press Ctrl-C again to exit immediately');
     interrupt.abort();
   });
   const shim = buildShim(directory);
-  if (shim instanceof Error) say(`no faults of networks, disks and clocks: ${shim.message}`);
+  if (shim instanceof Error) say(`network, disk and clock faults are disabled: ${shim.message}`);
 
   const sections: ReportSection[] = [];
   for (const [i, target] of targets.entries()) {
     if (interrupt.signal.aborted) break;
     const share = targets.length === 1 ? 1 : i === 0 ? 0.75 : 0.25 / (targets.length - 1);
     const timeMs = Math.min(options.timeMs * share, (MESSAGES_MAX / options.rate) * 1000);
-    const section = await tryTarget(
+    const section = await testTarget(
       target,
       { ...options, timeMs },
       shim instanceof Error ? null : shim,
@@ -72,11 +78,11 @@ async function run(options: Options): Promise<boolean> {
       JSON.stringify({ command, trials: sections.map(({ summary }) => summary) }, null, 2),
     );
   }
-  process.stdout.write(`report: ${join(directory, 'report.html')}\nagain:  ${command}\n`);
+  process.stdout.write(`report: ${join(directory, 'report.html')}\nrepeat: ${command}\n`);
   return sections.every(({ summary }) => summary.passed);
 }
 
-async function tryTarget(
+async function testTarget(
   target: Target,
   options: Options,
   shim: string | null,
@@ -90,16 +96,18 @@ async function tryTarget(
   );
   const workloads = options.workloads.filter((one) => target.workloads.includes(one));
   const clients = options.clients.filter((one) => target.clients.includes(one));
-  if (clients.length === 0) throw new Error(`${target.title} serves none of these clients`);
+  if (clients.length === 0)
+    throw new Error(`${target.title} supports none of the selected clients`);
   if (faults.length === 0)
-    throw new Error(`none of these faults can be done here to ${target.title}`);
-  if (workloads.length === 0) throw new Error(`${target.title} has none of these workloads`);
+    throw new Error(`${target.title} supports none of the selected faults on this machine`);
+  if (workloads.length === 0)
+    throw new Error(`${target.title} supports none of the selected workloads`);
 
   const directory = join(options.directory, target.name);
-  const historyDirectory = made(join(directory, 'history'));
+  const historyDirectory = ensureDirectory(join(directory, 'history'));
   const env = {
     machinesDirectory: join(directory, 'machines'),
-    logDirectory: made(join(directory, 'logs')),
+    logDirectory: ensureDirectory(join(directory, 'logs')),
     history: new HistoryWriter(historyDirectory, 'run'),
     network: new Network(createPrng(options.seed).fork('network')),
     shim,
@@ -115,14 +123,14 @@ async function tryTarget(
 
   const verdict = check(events, target.guarantees);
   const summary = summarize(plan, options.faults, events, verdict);
-  // Data directories are evidence only where something went wrong.
+  // Keep the data directories only after a failure.
   if (summary.passed) rmSync(env.machinesDirectory, { recursive: true, force: true });
   const charts = timelines(events, verdict.findings);
   writeFileSync(join(directory, 'timeline.svg'), charts[0]!);
   return { summary, charts };
 }
 
-function made(directory: string): string {
+function ensureDirectory(directory: string): string {
   mkdirSync(directory, { recursive: true });
   return directory;
 }
