@@ -285,7 +285,7 @@ export class BrokerStateMachine implements StateMachine {
     );
   }
 
-  /** @returns the message's queue offset, or the error that its sender gets */
+  /** @returns the message's queue offset, or the error for its producer */
   #applyMessage(message: StoredView, position: number): number | MqError {
     const topic = this.#topicOf(message);
     if (topic === null) return this.#dropped(message.topic());

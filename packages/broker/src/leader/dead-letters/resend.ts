@@ -143,7 +143,7 @@ export class DeadLetterResend {
     return outcomes;
   }
 
-  /** @returns false when it had been sent before */
+  /** @returns false if an earlier call had already resent the dead letter */
   async #resendOne(group: string, row: TopicRow, queueOffset: number): Promise<boolean> {
     const key = `${row.config.name}/${queueOffset}`;
     if (row.resent.has(queueOffset)) return false;

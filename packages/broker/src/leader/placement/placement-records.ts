@@ -61,6 +61,7 @@ export const finishedKey = (topic: string, brokerGroup: string, group: string): 
   `finished/${topic}/${brokerGroup}/${group}`;
 export const brokerGroupStateKey = (brokerGroup: string): string => `standing/${brokerGroup}`;
 
+/** A state is stored as its index in this list. */
 const brokerGroupStates: readonly BrokerGroupState[] = ['active', 'decommissioning', 'left'];
 
 /**

@@ -144,7 +144,7 @@ function endOf({ outcome }: TransactionOutcome): TransactionEnd {
   return outcome === outcomeCode.ROLLED_BACK ? 'ROLLED_BACK' : 'DISCARDED';
 }
 
-/** What a group's delivery row says about one offset. */
+/** The consume status of one offset, according to the group's delivery row. */
 function statusOf(row: DeliveryRow | undefined, offset: number): ConsumeStatus {
   if (row === undefined) return 'NOT_CONSUMED';
   const { state } = row;

@@ -275,7 +275,7 @@ class Scan {
     while (scanBudget.left > 0 && found.length < countMax) {
       const slice = consumeQueues.read(topic, queueId, this.end, chunk);
       if (slice.count === 0) {
-        // Retention may have gone past everything that the group has seen.
+        // Retention may have deleted all messages up to and past the group's position.
         this.end = Math.max(
           this.end,
           Math.min(slice.fromOffset, consumeQueues.maxOffset(topic, queueId)),

@@ -237,7 +237,7 @@ describe('half messages and decisions', () => {
     expect(state.tables.halves.pendingCount).toBe(0);
   });
 
-  test('the first decision is final; the same one again is fine, the contrary one is told', async () => {
+  test('the first decision stands; the same one again is fine, the contrary one is told', async () => {
     await send('a');
     await send('b');
     await commit('a');

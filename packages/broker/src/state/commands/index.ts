@@ -84,7 +84,7 @@ export { type EndTransactionResult, type PutHalfResult } from './transactions.js
 
 /** First three bytes of a command's magic; the fourth is its kind. */
 const COMMAND_MAGIC = 0x524d5100;
-/** Size, magic and version in front of every command's body. */
+/** The size of the header before every command's body: size, magic and version. */
 export const COMMAND_HEADER_SIZE_BYTES = 9;
 const COMMAND_VERSION = 1;
 

@@ -39,7 +39,7 @@ export class BinaryWriter {
     this.#size = writeVarint(this.#bytes, value, this.#size);
   }
 
-  /** UTF-8 with its length in bytes in front. */
+  /** Writes a length-prefixed UTF-8 string. */
   text(value: string): void {
     const sizeBytes = Buffer.byteLength(value);
     this.varint(sizeBytes);

@@ -62,7 +62,7 @@ export interface DeliveryPlan {
 
 /** The delivery history of an unacknowledged message. */
 export interface DeliveryHistory {
-  /** Deliveries so far, the present one counted. */
+  /** The number of deliveries, including the current delivery. */
   readonly attempts: number;
   readonly firstAtMs: number;
   readonly lastAtMs: number;

@@ -132,7 +132,7 @@ export class ColdRows {
     return page.rows;
   }
 
-  /** What a checkpoint has to save; it stays readable here until {@link saved}. */
+  /** Captures the unsaved changes for a checkpoint. They stay readable until {@link saved}. */
   capture(): Steps<RowChanges> {
     this.#saving =
       this.#saving.size === 0 ? this.#unsaved : new Map([...this.#saving, ...this.#unsaved]);
@@ -140,7 +140,7 @@ export class ColdRows {
     return changesOf(this.#saving);
   }
 
-  /** What the last capture took is in the store. */
+  /** Called when the last capture is in the store. */
   saved(): void {
     this.#saves++;
     this.#saving = new Map();

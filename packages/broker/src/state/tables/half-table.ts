@@ -156,7 +156,7 @@ export class HalfTable {
     this.#owner = owner;
   }
 
-  /** Half messages that wait for a decision, parked ones left out. */
+  /** The number of undecided half messages, excluding parked half messages. */
   get pendingCount(): number {
     return this.#rows.size - this.#parked.size;
   }
@@ -170,7 +170,7 @@ export class HalfTable {
     return this.numbers.nextOutcome - this.numbers.firstOutcome;
   }
 
-  /** All of them, parked ones included, in the order of storage. */
+  /** All undecided half messages, including parked half messages, in storage order. */
   rows(): Iterable<HalfRow> {
     return this.#rows.values();
   }
@@ -232,7 +232,7 @@ export class HalfTable {
     this.#touch(row);
   }
 
-  /** The one that was parked first. */
+  /** The half message that was parked first. */
   oldestParked(): HalfRow | undefined {
     return this.#parked.values().next().value;
   }

@@ -37,7 +37,7 @@ export class IdTable {
   readonly #marks: Uint8Array;
   readonly #slotMask: number;
   readonly #headMask: number;
-  /** Number of the next entry, modulo 2^32; 0 is no number. */
+  /** The number of the next entry, modulo 2^32. The number 0 means "none". */
   #next = 1;
   #size = 0;
   /** The number of newest entries that are not linked into a chain yet. */
