@@ -2,12 +2,15 @@ import { type Steps } from '@raftmq/base';
 import { type StoredView } from '@raftmq/protocol';
 import { type Entry, type LogStorage, type Membership } from '@raftmq/raft';
 
-/** A key-value engine with ordered keys and atomic batches. RocksDB in production, memory in the simulator. */
+/** An ordered key-value engine with atomic batches: RocksDB, or memory in the simulator. */
 export interface KvEngine {
   get(key: Buffer): Promise<Buffer | null>;
   /** All pairs whose key starts with `prefix`, ascending. */
   scan(prefix: Buffer): AsyncIterable<KvPair>;
-  /** Pairs with from <= key < before, ascending; at most `countMax`, and after the first no more than fit `bytesMax`. */
+  /**
+   * Returns the pairs with from <= key < before, ascending. Returns at most `countMax` pairs, and
+   * stops before exceeding `bytesMax` unless the result would be empty.
+   */
   range(
     from: Buffer,
     before: Buffer,
@@ -216,7 +219,9 @@ export interface StateStore {
   load(): Promise<Checkpoint>;
   save(appliedIndex: number, rows: RowChanges, cold: RowChanges): Promise<void>;
   coldGet(key: string): Promise<Buffer | null>;
-  /** Cold rows with from <= key < before, ascending; at most `countMax`, and no more than about `bytesMax` (at least one). */
+  /**
+   * Returns the cold rows with from <= key < before, ascending, with limits as in `KvEngine.range`.
+   */
   coldRange(
     from: string,
     before: string,

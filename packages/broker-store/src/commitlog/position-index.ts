@@ -99,7 +99,9 @@ export class PositionIndex {
     return Math.min(BLOCK_ENTRIES, this.#count - (block << BLOCK_SHIFT));
   }
 
-  /** The positions of one block; at least `blockCount(block)` of them are set. Do not write to it. */
+  /**
+   * Returns the positions of one block, of which `blockCount(block)` are valid. Do not modify it.
+   */
   block(block: number): Uint32Array {
     const held = this.#blocks[block];
     if (held !== null && held !== undefined) return held;

@@ -160,7 +160,7 @@ function decodeMark(page: Buffer): DurableMark | null {
   };
 }
 
-/** The valid mark with the higher sequence among pages 1 and 2 of `head`; null when both are damaged. */
+/** Returns the valid mark with the higher sequence in `head`; null if both marks are damaged. */
 export function newestMark(head: Buffer): DurableMark | null {
   const even = decodeMark(head.subarray(PAGE_SIZE_BYTES, PAGE_SIZE_BYTES + MARK_SIZE_BYTES));
   const odd = decodeMark(head.subarray(2 * PAGE_SIZE_BYTES, 2 * PAGE_SIZE_BYTES + MARK_SIZE_BYTES));

@@ -1,8 +1,8 @@
 import { assert } from '@raftmq/base';
 
 /**
- * The terms of the log as ranges: one pair (first index, term) per change of term, ascending in both.
- * Grows with the number of elections that led to entries, not with entries.
+ * The terms of the log as ranges: one (first index, term) pair per term, in ascending order. Its
+ * size grows with the number of terms, not with the number of entries.
  */
 export class TermRanges {
   readonly #firsts: number[] = [];

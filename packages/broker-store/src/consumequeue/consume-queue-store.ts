@@ -217,8 +217,8 @@ export class FileConsumeQueueStore implements ConsumeQueueStore {
 }
 
 /**
- * Directory name of a topic: its name, with the bar written as `!`, a dot, and the CRC-32 of the name, so that names
- * which differ only in case stay apart on file systems that ignore case.
+ * Returns a topic's directory name: the topic with `|` replaced by `!`, a dot, and the CRC-32 of
+ * the topic. The CRC separates names that differ only in case on case-insensitive file systems.
  */
 export function topicDirectory(topic: string): string {
   assert(/^[A-Za-z0-9%|_-]+$/.test(topic), 'topic names are validated earlier');

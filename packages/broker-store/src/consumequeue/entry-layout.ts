@@ -16,7 +16,7 @@ import {
  *        4    4 format version (2)
  *        8    8 first queue offset in this file
  *       16    4 CRC-32 of the 16 bytes above
- *       20    4 number of leading entries never written, because retention had deleted their messages
+ *       20    4 number of leading entries never written, because their messages had expired
  *       24    8 reserved, 0
  *       32      entries, 20 bytes each, in offset order
  *

@@ -52,7 +52,7 @@ export interface InstallInboxOptions {
  * Stages a snapshot in `<data>/install`. The next startup opens the log and the state through
  * {@link openLog} and {@link install}, whose steps are all idempotent.
  *
- *   incoming ──complete, fsynced──► received ──► [log-begins, log reset] ──► rows replaced ──► empty
+ *   incoming ──fsync──► received ──► [log-begins, log reset] ──► rows replaced ──► empty
  */
 export class InstallInbox implements StateInbox {
   readonly #options: InstallInboxOptions;

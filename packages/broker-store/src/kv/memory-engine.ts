@@ -1,6 +1,6 @@
 import { type KvBatch, type KvEngine, type KvPair, type KvSnapshot } from '../ports.js';
 
-/** Keys and values in memory, for tests and for the simulator. `flush` marks what a crash would keep. */
+/** An in-memory engine for tests and the simulator. `flush` marks what survives a crash. */
 export class MemoryKvEngine implements KvEngine {
   #rows = new Map<string, Buffer>();
   #flushed = new Map<string, Buffer>();

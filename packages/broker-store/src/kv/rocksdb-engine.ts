@@ -31,7 +31,7 @@ const MARKER_NAME = 'DAMAGED';
 /** Loads the binding lazily, so that a missing system library can be reported clearly. */
 function loadLibrary(): typeof RocksDbNative.default {
   try {
-    // No `import()`: Jest, in which users run brokers, refuses those of installed packages.
+    // Not `import()`: users embed brokers in Jest, which rejects it for installed packages.
     // eslint-disable-next-line @typescript-eslint/no-require-imports
     return require('rocksdb-native') as typeof RocksDbNative.default;
   } catch (error) {

@@ -1,4 +1,4 @@
-/** The part of `rocksdb-native` that we use; only rocksdb-engine.ts knows the binding (ADR 0002). */
+/** The subset of `rocksdb-native` that rocksdb-engine.ts uses (ADR 0002). */
 declare module 'rocksdb-native' {
   export interface RocksDb {
     ready(): Promise<void>;

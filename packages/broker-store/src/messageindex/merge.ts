@@ -88,7 +88,7 @@ export async function mergeRuns(
 class Source implements HeapItem {
   high = 0;
   low = 0;
-  /** Relative to the merged run. */
+  /** The position, relative to the merged run. */
   relative = 0;
   heapIndex = -1;
   readonly #run: RunFile;
@@ -126,7 +126,7 @@ class Source implements HeapItem {
   }
 }
 
-/** Of equal hashes the pair of the earlier run comes first: positions ascend. */
+/** Orders equal hashes by position, so the pair of the earlier run comes first. */
 class SmallestFirst extends Heap<Source> {
   protected override isBefore(a: Source, b: Source): boolean {
     if (a.high !== b.high) return a.high < b.high;

@@ -27,7 +27,7 @@ import { TermCollector, type Term } from './term-collector.js';
 export interface FindRange {
   readonly fromPosition: number;
   readonly endPosition: number;
-  /** Oldest first, else newest first. */
+  /** True for oldest first, false for newest first. */
   readonly ascending: boolean;
   readonly countMax: number;
 }
@@ -121,7 +121,7 @@ export class MessageIndex implements TermSink {
     return this.#store.gaps.sizeBytes;
   }
 
-  /** Files: a gauge. */
+  /** Number of run files. */
   get runCount(): number {
     return this.#store.runCount;
   }

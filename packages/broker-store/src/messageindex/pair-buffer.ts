@@ -8,8 +8,8 @@ const GROUP_MAX = 64;
 const PAIRS_PER_STEP = 2_048;
 
 /**
- * (hash, position) pairs in typed arrays, 12 bytes each. Positions are kept relative to `from`, so a buffer spans less
- * than 4 GiB of log.
+ * (hash, position) pairs in typed arrays, 12 bytes each. Positions are relative to `from`, so a
+ * buffer spans less than 4 GiB of log.
  */
 export class PairBuffer {
   /** The log position that the stored positions are relative to. */

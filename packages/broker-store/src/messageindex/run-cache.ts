@@ -1,6 +1,6 @@
 import { type RunFile } from './run-file.js';
 
-/** Files kept open, and memory for their fences. */
+/** Limits on open files and on the memory of their fences. */
 const OPEN_RUNS_MAX = 64;
 const FENCES_SIZE_BYTES_MAX = 8 * 1024 * 1024;
 

@@ -19,7 +19,7 @@ export interface PairQuery {
   readonly low: number;
   readonly fromPosition: number;
   readonly endPosition: number;
-  /** Smallest position first, else largest first. */
+  /** True for the smallest position first, false for the largest first. */
   readonly ascending: boolean;
 }
 
@@ -158,7 +158,9 @@ export class RunFile {
     return bytes;
   }
 
-  /** The last block whose first pair is smaller than (hash, `relative`), at least the first block. */
+  /**
+   * Returns the last block whose first pair is below (hash, `relative`), or else the first block.
+   */
   async #lastBlockBelow(query: PairQuery, relative: number): Promise<number> {
     const fence = this.#fence!;
     let low = 0;

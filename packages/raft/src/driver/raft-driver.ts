@@ -97,7 +97,7 @@ export class RaftDriver {
   #turnEndScheduled = false;
   #applyScheduled = false;
   #lastTurnAtMs = 0;
-  /** When the timer fires that calls `#tick`; Infinity when none is set. */
+  /** When the timer for `#tick` fires; Infinity if none is set. */
   #tickAtMs = Infinity;
   #cancelTick: CancelTimer = () => undefined;
 

@@ -63,7 +63,7 @@ export class Acceptor {
     this.#options = options;
   }
 
-  /** Takes over a new connection. */
+  /** Takes ownership of a new connection. */
   accept(connection: Connection, peerAddress: string): void {
     let hello: Hello | null = null;
     this.#open.add(connection);

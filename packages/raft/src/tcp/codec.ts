@@ -263,7 +263,7 @@ function readAppendPart(reader: ControlReader, frame: Buffer): AppendPart {
   return { ...head, kind: 'append-part', wallMs, entries: [{ offset, entrySizeBytes, frame }] };
 }
 
-/** @returns a request that still lacks its entries and its time */
+/** @returns the request without its entries and group time, and the entry count */
 function readFromLeader(
   reader: ControlReader,
 ): [request: { -readonly [K in keyof AppendRequest]: AppendRequest[K] }, entryCount: number] {

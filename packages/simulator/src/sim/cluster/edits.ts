@@ -43,8 +43,8 @@ export const sourceMutations = {
   ]),
   'pre-votes-count': mutation('a late pre-vote response counts as a vote', [
     core('candidate'),
-    'if (!asked ||...return; if (response.pre...return;',
-    'if (!asked) return;',
+    'if (!isCampaigning ||...return; if (response.pre...return;',
+    'if (!isCampaigning) return;',
   ]),
   'no-pre-vote': mutation('a replica starts an election without a pre-vote', [
     core('follower'),
@@ -109,8 +109,8 @@ export const sourceMutations = {
   ]),
   'reads-unconfirmed': mutation('a leader serves reads without confirming its leadership', [
     core('leader'),
-    'let answered = 1',
-    'let answered = Infinity',
+    'let responded = 1',
+    'let responded = Infinity',
   ]),
   'read-round-reused': mutation('a read is confirmed by the previous heartbeat round', [
     core('leader'),
