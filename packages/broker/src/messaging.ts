@@ -120,7 +120,7 @@ export interface PullResult {
   readonly misplaced: 'before' | 'behind' | null;
 }
 
-/** What a client asks of its lite topics. Names are checked by the caller. */
+/** A change of a client's lite topic subscriptions. The caller validates the names. */
 export interface LiteSubscriptionChange {
   readonly topic: string;
   readonly group: string;
@@ -165,17 +165,17 @@ export interface SentMessage extends PublishMessage {
   readonly transactionRecoveryMs?: number | null;
 }
 
-/** What became of the messages of one call. */
+/** The result of one send request. */
 export interface SendResult {
-  /** Of the first message. */
+  /** The queue of the first message. */
   readonly queueId: number;
-  /** Of the first message; the others follow without a gap, unless there are outcomes. */
+  /** The offset of the first message; the others follow consecutively unless `outcomes` is set. */
   readonly firstQueueOffset: number;
   /** One per message, in order; null if this call stored all of them consecutively in one queue. */
   readonly outcomes: readonly SendOutcome[] | null;
 }
 
-/** What became of one message. */
+/** The result for one message. */
 export interface SendOutcome {
   /** The queue offset, or a half message's sequence number. 0 if delayed or not stored. */
   readonly offset: number;
@@ -212,7 +212,7 @@ export interface ReceiveRequest {
    * The caller is a remoting consumer, which is in the member list and reads `%RETRY%group` itself.
    */
   readonly isRemoting?: true;
-  /** Aborted when the caller is gone: what it would have got stays visible. */
+  /** Aborted when the caller disconnects; no messages are leased to it then. */
   readonly signal: CancelSignal;
 }
 
@@ -249,7 +249,7 @@ export interface Messaging {
   readonly receipts: ReceiptMessaging;
 }
 
-/** Topics and consumer groups. Any replica can be asked; one that does not lead may be behind. */
+/** Topics and consumer groups. Readable on any replica; a follower's view may be stale. */
 export interface Metadata {
   topic(name: string): TopicConfig | null;
   topics(): Iterable<TopicConfig>;
@@ -318,8 +318,8 @@ export interface ConsumerMessaging {
   /** The client terminated or expired: its auto-renewed messages become visible after 1 s. */
   clientGone(clientId: string, group: string | null): void;
   /**
-   * The client's connections broke. If this leader has not heard of it for so long either, what
-   * auto-renew held for it becomes visible after 1 s.
+   * The client's connections closed. If the leader has had no heartbeat for `silenceMs` either, the
+   * client's auto-renewed messages become visible after 1 s.
    */
   clientLost(clientId: string, silenceMs: number): void;
   /** Records a heartbeat, which keeps the client's auto-renewed leases alive. */
@@ -389,7 +389,7 @@ export interface TransactionStatus {
   readonly transactionId: string;
   readonly topic: string;
   readonly state: TransactionState;
-  /** Who sent the half message. */
+  /** The producer of the half message. */
   readonly clientId: string;
   readonly bodySizeBytes: number;
   readonly storedAtMs: number;

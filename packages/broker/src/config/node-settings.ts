@@ -450,8 +450,8 @@ export function checkNodeSettings(settings: NodeSettings): void {
 }
 
 /**
- * The host that clients are told: as set, else from peers, else the listening address when it is
- * one, else the first IPv4 address of this machine, else its name.
+ * The advertised host: the setting, else this replica's entry in `peers`, else a specific listening
+ * address, else the machine's first IPv4 address, else its host name.
  */
 export function advertisedHost(settings: NodeSettings, peers: readonly Peer[]): string {
   if (settings.advertisedHost !== '') return settings.advertisedHost;

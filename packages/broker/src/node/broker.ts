@@ -157,7 +157,7 @@ export class Broker {
     return this.#servers.readiness.reasons().some(({ reason }) => reason === why);
   }
 
-  /** What clients are told to connect to. */
+  /** The advertised client address. */
   get grpcAddress(): string {
     const { host, port } = this.#addresses.own;
     return formatHostPort(host, port);

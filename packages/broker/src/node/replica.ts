@@ -342,7 +342,7 @@ export async function readBootId(path: string, logger: Logger): Promise<string |
 export interface StateStoreOptions {
   readonly disk: Disk;
   readonly dataDir: string;
-  /** Other replicas can give their state when this one's is gone. */
+  /** Other replicas exist and can send a snapshot. */
   readonly hasPeers: boolean;
   readonly logger: Logger;
 }

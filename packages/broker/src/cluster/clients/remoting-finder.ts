@@ -86,7 +86,7 @@ export class RemotingFinder {
     return response === null ? null : decodeFrame(response.frame);
   }
 
-  /** As {@link ask}, for a client of this replica. */
+  /** Like {@link invoke}, for a client of this replica. */
   async invokeLocal({
     address,
     frame,

@@ -42,7 +42,7 @@ interface Group {
   sweptAtMs: number;
 }
 
-/** Topics remembered of one member. */
+/** The limit on tracked topics per member. */
 const TOPICS_MAX = 1_024;
 /** Groups without members whose filters are remembered. */
 const GROUPS_LEFT_MAX = 1_024;
@@ -61,11 +61,11 @@ const SILENT_INTERVAL_MS = 1_000;
  * legitimately differ during a rolling deployment.
  */
 export class SubscriptionWatch {
-  /** Times a member was found that disagrees with another one. */
+  /** How often a subscription mismatch was detected. */
   mismatches = 0;
   readonly #options: SubscriptionWatchOptions;
   readonly #groups = new Map<string, Group>();
-  /** Groups in which members disagreed when one of them was last looked at. */
+  /** Groups that had inconsistent subscriptions at their last check. */
   readonly #inconsistent = new Set<string>();
   /** The filter of the last member that left, by group and topic; `*` is not stored. */
   readonly #left = new Map<string, Map<string, string>>();

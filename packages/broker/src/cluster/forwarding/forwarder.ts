@@ -210,7 +210,7 @@ export class Forwarder {
     if (own) {
       const role = this.#options.self.role;
       if (role.writable) return await orNull(local());
-      // Elected, its first entry not applied yet: that takes one round trip, wait for it.
+      // Elected but not yet writable: its first entry commits within one round trip, so wait.
       if (role.role === 'leader') return null;
     }
     if (call.hops >= FORWARD_HOPS_MAX) throw notLeader(group);

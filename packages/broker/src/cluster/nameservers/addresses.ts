@@ -52,7 +52,7 @@ export class GroupAddresses {
     return this.#peers;
   }
 
-  /** What clients are told to connect to. */
+  /** The advertised client address of this replica. */
   get own(): ReplicaAddress {
     const { nodeId, advertisedHost: givenHost, advertisedPort } = this.#settings;
     // A port in `peers` may be one that a proxy or container maps to ours.

@@ -10,7 +10,7 @@ export interface FilteredBacklogSource {
 /** Messages of one queue that a group has not been given yet. */
 export interface QueueRun {
   readonly topic: string;
-  /** Tells the topic from an earlier one of the same name. */
+  /** Distinguishes the topic from a deleted one with the same name. */
   readonly topicEpoch: number;
   readonly queueId: number;
   readonly fromOffset: number;
@@ -129,10 +129,7 @@ export class FilteredBacklog {
     return { messages: messages + estimate, isEstimate: true };
   }
 
-  /**
-   * The newest messages are in memory: evenly spaced ones of them are asked, nothing is read from
-   * disk.
-   */
+  /** Samples evenly among the newest messages, which are in memory; never reads from disk. */
   *#sample(run: QueueRun, filters: readonly MessageFilter[], budget: ReadBudget): Steps<Matches> {
     const { fromOffset, endOffset } = run;
     const all = endOffset - fromOffset;

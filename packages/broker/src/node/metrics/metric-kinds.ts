@@ -29,7 +29,7 @@ export const gauge = (
   labels,
   read,
 });
-/** Durations, from which percentiles can be told. */
+/** A histogram of durations. */
 export const histogram = (
   name: string,
   help: string,

@@ -29,7 +29,7 @@ export function queueStats(
   }));
 }
 
-/** What tells how far consumer groups are. */
+/** The inputs for computing consumer progress. */
 export interface ProgressSource {
   readonly tables: Tables;
   readonly consumeQueues: Pick<ReadableQueues, 'minOffset' | 'countTags'>;
