@@ -46,7 +46,7 @@ test('a broker group joins and the first one is decommissioned, under a backlog 
     () =>
       decommission('--timeout', '1').then(
         () => false,
-        (error: Error) => /s for classic producers.*; \d+ messages of/.test(error.message),
+        (error: Error) => /s for remoting producers.*; \d+ messages of/.test(error.message),
       ),
     'it says what it waits for',
   );
@@ -55,7 +55,7 @@ test('a broker group joins and the first one is decommissioned, under a backlog 
     () =>
       decommission('--abandon', 'old-routes', '--timeout', '1').then(
         () => false,
-        (error: Error) => error.message.includes('messages of notes, which nobody reads'),
+        (error: Error) => error.message.includes('messages of notes, which has no consumer group'),
       ),
     'it says what else it waits for',
   );

@@ -165,7 +165,7 @@ test('it is not safe with consumers, delayed messages, or messages of others in 
   await old.send('orders', 'later', { DELAY: 18 });
   await old.ok('HEART_BEAT', {}, heartbeatOf('one', 'orders'));
   expect([...(await round()).obstacles]).toEqual(
-    ['1 delayed', 'consumers of orders', 'mixed .* no copies'].map((text) =>
+    ['1 delayed', 'consumers of orders', 'mixed .* not copies'].map((text) =>
       expect.stringMatching(text),
     ),
   );

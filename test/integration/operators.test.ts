@@ -208,7 +208,7 @@ test('the doctor follows a group from well to gone', async () => {
   const lines = (await run('doctor')).trim().split('\n');
   expect(lines[0]).toMatch(`3 ATTENTION: broker-a replica ${first}: it does not answer`);
   expect(lines.at(-1)).toMatch(
-    new RegExp(`Z broker-a: replica ${second} leads .*: replica ${first} handed over`),
+    new RegExp(`Z broker-a: replica ${second} leads .*: replica ${first} transferred leadership`),
   );
   await group.stop(await group.follower());
   await untilFound('group-down');

@@ -73,7 +73,7 @@ async function faults(cluster: DevCluster, admin: AdminClient, producer: Produce
     process.kill(pid, 'SIGCONT');
   }
   await well();
-  await run('doctor', 0, /stood still/);
+  await run('doctor', 0, /stalled \(its process/);
   const [first, ...others] = cluster.brokers().filter(({ group }) => group === 'broker-b');
   await cluster.whileDown(first!, async () => {
     for (const other of others) process.kill(other.pid, 'SIGKILL');

@@ -37,7 +37,7 @@ export {
   type SettingsOf,
   type SettingsTable,
 } from './config/config.js';
-export { tellUnknownVariables, unknownVariables } from './config/variables.js';
+export { logUnknownVariables, unknownVariables } from './config/variables.js';
 export { logSettings } from './config/log-settings.js';
 export { COMMAND_ALIASES, currentSettingName, settingNames } from './config/aliases.js';
 export { formatDuration, parseDurationMs } from './duration.js';

@@ -4,7 +4,7 @@ import {
   errorText,
   isMqError,
   stopSignal,
-  tellUnknownVariables,
+  logUnknownVariables,
   type Logger,
 } from '@raftmq/base';
 import { readCommandLine, type CommandLine } from '@raftmq/base/command-line';
@@ -68,7 +68,7 @@ async function run(
     format: logFormat,
     fields: { groupId: group, nodeId },
   });
-  tellUnknownVariables(process.env, logger);
+  logUnknownVariables(process.env, logger);
   const dieOf = (what: string) => (error: unknown) => die(logger, what, error);
   process.on('uncaughtException', dieOf('uncaught exception'));
   process.on('unhandledRejection', dieOf('unhandled rejection'));

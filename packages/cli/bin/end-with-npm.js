@@ -1,11 +1,11 @@
 'use strict';
 const { readFileSync } = require('node:fs');
 
-const LOOK_EVERY_MS = 250;
+const POLL_INTERVAL_MS = 250;
 
 /**
- * From now on this process stops, as by SIGTERM, when the npm or npx that started it is gone, however that ended. They pass
- * signals to a shell, which dies of them and leaves its program behind: a cluster would go on unseen, and hold its ports.
+ * Sends SIGTERM to this process when the npm or npx that started it exits. They forward signals
+ * only to a shell, which dies and would leave a cluster running and holding its ports.
  */
 function endWithNpm() {
   const before = starters();
@@ -13,13 +13,13 @@ function endWithNpm() {
     if (starters() === before) return;
     clearInterval(timer);
     process.kill(process.pid, 'SIGTERM');
-  }, LOOK_EVERY_MS);
+  }, POLL_INTERVAL_MS);
   timer.unref();
 }
 
 /**
- * Our parent, and what started it where it is a shell between npm and us. On Linux the shell may stay there; elsewhere it
- * becomes the program that it runs, and npm is our parent.
+ * Returns the parent's process ID, and the grandparent's if the parent is a shell. On Linux a shell
+ * may remain between npm and this process; elsewhere npm is the parent.
  */
 function starters() {
   const parent = process.ppid;
@@ -27,7 +27,7 @@ function starters() {
   try {
     status = readFileSync(`/proc/${parent}/stat`, 'latin1');
   } catch {
-    // Not Linux, or it ended just now, which the next look will tell.
+    // Not Linux, or the parent just exited, which the next check detects.
   }
   const [, name = '', above = ''] = /\((.*)\) \S (\d+)/s.exec(status) ?? [];
   return name.endsWith('sh') ? `${parent} ${above}` : `${parent}`;

@@ -3,7 +3,7 @@ import { MqError, nodeDisk } from '@raftmq/base';
 import { readManifest, type BackupManifest } from '@raftmq/broker-store';
 import { type ParsedOptions, UsageError } from './command.js';
 
-/** A backup holds a folder for each broker group. */
+/** The backup of one broker group: a subdirectory of the backup directory. */
 export interface FoundBackup {
   readonly group: string;
   readonly directory: string;
@@ -11,7 +11,11 @@ export interface FoundBackup {
   readonly manifest: BackupManifest | null;
 }
 
-/** Broker groups in a backup, also incomplete ones. @throws MqError BACKUP_DAMAGED when there are none */
+/**
+ * Lists the broker groups in a backup directory, including incomplete ones.
+ *
+ * @throws MqError BACKUP_DAMAGED if there are none
+ */
 export async function findBackups(folder: string): Promise<readonly FoundBackup[]> {
   const found: FoundBackup[] = [];
   for (const { name } of directoriesIn(folder)) {
@@ -24,7 +28,7 @@ export async function findBackups(folder: string): Promise<readonly FoundBackup[
   if (found.length > 0) return found;
   throw new MqError(
     'BACKUP_DAMAGED',
-    `${folder} holds no backup: name the folder that was given to \`raftmq backup --to\``,
+    `${folder} holds no backup: name the directory that was given to \`raftmq backup --to\``,
   );
 }
 
@@ -36,7 +40,12 @@ function directoriesIn(folder: string): readonly { readonly name: string }[] {
   }
 }
 
-/** The backup of the group that `--broker-group` names, or the only one. @throws UsageError, MqError BACKUP_DAMAGED */
+/**
+ * Returns the backup that `--broker-group` names, or the only one.
+ *
+ * @throws UsageError if that is not exactly one
+ * @throws MqError BACKUP_DAMAGED if it is incomplete
+ */
 export async function chosenBackup(
   folder: string,
   options: ParsedOptions,
@@ -48,7 +57,7 @@ export async function chosenBackup(
   if (fitting.length === 0)
     throw new UsageError(`${folder} has no backup of broker group "${name}"; it has ${names}`);
   if (fitting.length > 1)
-    throw new UsageError(`say which broker group: --broker-group, one of ${names}`);
+    throw new UsageError(`select a broker group with --broker-group, one of ${names}`);
   const { manifest, ...rest } = fitting[0]!;
   if (manifest !== null) return { ...rest, manifest };
   throw incomplete(rest.directory);
@@ -57,7 +66,7 @@ export async function chosenBackup(
 export function incomplete(directory: string): MqError {
   return new MqError(
     'BACKUP_DAMAGED',
-    `${directory} is incomplete: \`raftmq backup\` was interrupted. Run it again with the same folder, it goes on from there`,
+    `${directory} is incomplete: \`raftmq backup\` was interrupted. Run it again with the same directory to resume`,
   );
 }
 
@@ -68,17 +77,17 @@ export function megabytes(sizeBytes: number): string {
   return `${(sizeBytes / MB).toFixed(1)} MB`;
 }
 
-const TELL_EVERY_MS = 1_000;
+const REPORT_INTERVAL_MS = 1_000;
 
-/** Tells, once a second, how far something is that moves bytes. */
+/** Reports the progress and throughput of a transfer once per second. */
 export class ByteProgress {
-  readonly #tell: (text: string) => void;
+  readonly #report: (text: string) => void;
   readonly #startedAtMs = performance.now();
-  #toldAtMs = performance.now();
+  #reportedAtMs = performance.now();
   #bytes = 0;
 
-  constructor(tell: (text: string) => void) {
-    this.#tell = tell;
+  constructor(report: (text: string) => void) {
+    this.#report = report;
   }
 
   get bytes(): number {
@@ -91,12 +100,12 @@ export class ByteProgress {
     return `${megabytes(this.#bytes)}, ${megabytes(this.#bytes / seconds)}/s`;
   }
 
-  /** @param share of the whole, up to 1 */
+  /** @param share the completed fraction, from 0 to 1 */
   add(sizeBytes: number, share: number): void {
     this.#bytes += sizeBytes;
     const nowMs = performance.now();
-    if (nowMs - this.#toldAtMs < TELL_EVERY_MS) return;
-    this.#toldAtMs = nowMs;
-    this.#tell(`${Math.floor(share * 100)} %, ${this.text}`);
+    if (nowMs - this.#reportedAtMs < REPORT_INTERVAL_MS) return;
+    this.#reportedAtMs = nowMs;
+    this.#report(`${Math.floor(share * 100)} %, ${this.text}`);
   }
 }

@@ -10,14 +10,14 @@ export class UsageError extends Error {
 /** The flags of a command by name: the only definition of their defaults, variables and help. */
 export type OptionTable = Readonly<Record<string, FlagSpec>>;
 
-/** What a command gets to work with. */
+/** The inputs of a command handler. */
 export interface CommandContext {
   readonly positionals: readonly string[];
   readonly options: ParsedOptions;
   readonly output: Output;
   /** Environment variables, for child processes. */
   readonly variables: Readonly<Record<string, string | undefined>>;
-  /** Aborted on SIGINT and SIGTERM: finish soon, and cleanly. */
+  /** Aborted on SIGINT and SIGTERM; the handler should then stop cleanly. */
   readonly signal: AbortSignal;
 }
 
@@ -34,13 +34,13 @@ export interface Command extends Pick<
   readonly run: (context: CommandContext) => Promise<number>;
 }
 
-/** Values of the flags of one call, checked on reading. */
+/** The flag values of one invocation. Each getter validates the value that it reads. */
 export class ParsedOptions {
   readonly #table: OptionTable;
   readonly #values: ReadonlyMap<string, readonly string[]>;
   readonly #flags: ReadonlySet<string>;
 
-  /** @param flags names of the values that stand on the command line; the others come from the environment */
+  /** @param flags the names that were given on the command line rather than by a variable */
   constructor(
     table: OptionTable,
     values: ReadonlyMap<string, readonly string[]>,
@@ -51,7 +51,7 @@ export class ParsedOptions {
     this.#flags = flags;
   }
 
-  /** Whether it stands on the command line, and not only in the environment. */
+  /** Whether the flag was given on the command line rather than by a variable. */
   isFlag(name: string): boolean {
     return this.#flags.has(name);
   }
@@ -66,7 +66,11 @@ export class ParsedOptions {
     return this.#values.get(name)?.at(-1) ?? this.#table[name]?.default ?? '';
   }
 
-  /** The value of a flag that must be given. @throws UsageError */
+  /**
+   * Returns the value of a required flag.
+   *
+   * @throws UsageError if it is missing
+   */
   required(name: string): string {
     const value = this.text(name);
     if (value === '') throw new UsageError(`--${name} is missing: ${this.#table[name]!.doc}`);
@@ -85,7 +89,7 @@ export class ParsedOptions {
     throw new UsageError(`--${name} is "${value}"; it must be true or false`);
   }
 
-  /** @throws UsageError when it is no integer within the bounds */
+  /** @throws UsageError if the value is not an integer within the bounds */
   integer(name: string, min: number, max: number): number {
     const value = this.text(name);
     const number = Number(value);
@@ -95,7 +99,7 @@ export class ParsedOptions {
     return number;
   }
 
-  /** A duration such as `500ms`, `30s`, `5m` or `1h`; a bare number counts seconds. */
+  /** Parses a duration such as `500ms`, `30s` or `1d`. A plain number means seconds. */
   durationMs(name: string, minMs: number, maxMs: number): number {
     const value = this.text(name);
     const ms = parseDurationMs(value, 's') ?? NaN;
@@ -107,7 +111,7 @@ export class ParsedOptions {
     return ms;
   }
 
-  /** One of a closed list of words, any case. */
+  /** Returns one of a fixed list of words, ignoring case. */
   choice<const T extends string>(name: string, words: readonly T[]): T {
     const value = this.text(name);
     const found = words.find((word) => word.toLowerCase() === value.toLowerCase());
@@ -122,14 +126,14 @@ export class ParsedOptions {
 /** For commands that print data. */
 export const JSON_OPTION: OptionTable = { json: { doc: 'print JSON instead of text' } };
 
-/** Prints an object. @returns the exit code */
+/** Prints `value` as one line of JSON and returns exit code 0. */
 export function printJson(output: Output, value: object): number {
   output.data(JSON.stringify(value));
   return 0;
 }
 
-/** Prints what a command changed: a sentence, or with `--json` the object. */
-export function tellChange(
+/** Reports a change: as `sentence`, or with `--json` as the object `change`. */
+export function printChange(
   { options, output }: Pick<CommandContext, 'options' | 'output'>,
   sentence: string,
   change: object,

@@ -70,7 +70,10 @@ export function tlsOf(
   return { verify: true, rootCertificatesFile: file };
 }
 
-/** Where the cluster is. A flag wins over the environment, then `--endpoints` over `--namesrv`. */
+/**
+ * Returns the cluster's addresses. Flags override variables, then `--endpoints` overrides
+ * `--namesrv`.
+ */
 export function addressesOf(
   options: ParsedOptions,
 ): { readonly endpoints: string } | { readonly namesrv: string } {
@@ -94,7 +97,7 @@ export async function withAdmin<T>(
   }
 }
 
-/** Brokers as given, else those that the NameServer knows. */
+/** Returns the brokers from `--endpoints`, or else those registered with the NameServers. */
 export async function endpointsOf(options: ParsedOptions): Promise<string> {
   const addresses = addressesOf(options);
   if ('endpoints' in addresses) return addresses.endpoints;

@@ -1,3 +1,7 @@
+/*
+ * The parts of the CLI that tests, benchmarks and the chaos test import. The `raftmq` command
+ * itself starts in `main.ts`.
+ */
 export { loopbackPortIsFree, PortAllocator, type BrokerPorts } from './dev/ports.js';
 export { V8_THREADS } from './dev/node-process.js';
 export { RemotingBroker } from './migrate/remoting-broker.js';

@@ -4,11 +4,11 @@ import { type RaftGroupStatus, type TopicStatus } from '@raftmq/client';
 import { main } from './main.js';
 import { MemoryOutput } from './testing.js';
 
-/** What the fake administration client answers; commands reach it through `withAdmin`. */
+/** What the fake administration client returns; commands reach it through `withAdmin`. */
 const fake = {
   calls: [] as unknown[][],
   failure: null as Error | null,
-  /** No answer ever comes. */
+  /** No response ever comes. */
   silent: false,
   topics: [] as TopicStatus[],
   raft: [] as RaftGroupStatus[],
@@ -177,7 +177,7 @@ describe('failures', () => {
     [new MqError('TOPIC_NOT_FOUND', 'no such topic'), 1, 'TOPIC_NOT_FOUND: no such topic'],
     [new MqError('CONFIG_INVALID', 'bad address'), 2, 'bad address'],
     [new MqError('HA_NOT_AVAILABLE', 'cannot connect to h:1: refused'), 1, '`raftmq dev` starts'],
-    [new MqError('NOT_IMPLEMENTED', 'no method'), 1, '--namesrv those of NameServers'],
+    [new MqError('NOT_IMPLEMENTED', 'no method'), 1, '--namesrv for NameServers'],
     [new Error('odd'), 1, 'raftmq: odd'],
     [new AssertionFailure('impossible'), 70, 'impossible'],
   ])('%s', async (failure, code, text) => {
@@ -198,11 +198,11 @@ test('a change that finds no majority names the replicas that are missing', asyn
     { ...replica, id: 2, role: 'unknown', up: false },
   ];
   fake.raft = [{ group: 'broker-a', term: 2, leader: -1, replicas }];
-  fake.failure = new MqError('HA_NOT_AVAILABLE', 'no leader answered');
+  fake.failure = new MqError('HA_NOT_AVAILABLE', 'no leader responded');
   const { code, notes } = await run('topic delete t');
   [fake.failure, fake.raft] = [null, []];
   expect(code).toBe(1);
-  expect(notes).toContain('no leader answered');
+  expect(notes).toContain('no leader responded');
   expect(notes).toContain('start replicas 1, 2 again');
 });
 
@@ -210,11 +210,11 @@ test('a mistyped environment variable is named, and changes nothing', async () =
   const { code, notes } = await run('topic list', { RAFTMQ_ENDPONTS: 'h:1' });
   expect([code, notes]).toEqual([
     0,
-    'RAFTMQ_ENDPONTS is set, but nothing reads it; did you mean RAFTMQ_ENDPOINTS?',
+    'RAFTMQ_ENDPONTS is not a known environment variable; did you mean RAFTMQ_ENDPOINTS?',
   ]);
 });
 
-test('Ctrl-C ends a command that waits for an answer', async () => {
+test('Ctrl-C ends a command that waits for a response', async () => {
   fake.silent = true;
   const controller = new AbortController();
   const output = new MemoryOutput();

@@ -19,10 +19,10 @@ import { type AdminClient } from '@raftmq/client';
 import { type Command, parseCommandLine, type ParsedOptions, UsageError } from './command.js';
 import { COMMANDS, FAMILIES } from './commands/catalog.js';
 import { type Output, processOutput } from './output.js';
-import { withTimeout } from './retries.js';
+import { explainLostQuorum } from './lost-quorum.js';
 import { version } from './version.js';
 
-/** What `main` takes from the process; tests give their own. */
+/** The process environment of `main`. Tests pass their own. */
 export interface MainEnvironment {
   readonly variables: Readonly<Record<string, string | undefined>>;
   readonly output: Output;
@@ -68,7 +68,7 @@ export async function main(
       throw new UsageError(`raftmq ${spec.name} needs one of: ${names.join(', ')}`);
     }
     for (const { variable, nearest: near } of unknownVariables(environment.variables))
-      output.note(`${variable} is set, but nothing reads it; did you mean ${near}?`);
+      output.note(`${variable} is not a known environment variable; did you mean ${near}?`);
     const work = command.run({
       positionals: parsed.positionals,
       options: parsed.options,
@@ -80,14 +80,14 @@ export async function main(
       ? work
       : Promise.race([work, interrupted(environment.signal)]);
     const explained = 'endpoints' in command.options && !command.measures;
-    return await (explained ? withRetries(ended, parsed.options, output) : ended);
+    return await (explained ? withDiagnosis(ended, parsed.options, output) : ended);
   } catch (error) {
     return report(error, output);
   }
 }
 
-/** Tells why a cluster lets `ended` wait. */
-function withRetries(
+/** Waits for a command, and explains a delay that is caused by a lost quorum. */
+function withDiagnosis(
   ended: Promise<number>,
   options: ParsedOptions,
   output: Output,
@@ -96,13 +96,13 @@ function withRetries(
     const { withAdmin } = await import('./connection.js');
     return withAdmin(options, (admin) => admin.cluster.raftStatus());
   };
-  return withTimeout(ended, { output, status });
+  return explainLostQuorum(ended, { output, status });
 }
 
-/** Fails when somebody does not want to wait any longer. */
+/** Rejects when the user interrupts the command. */
 function interrupted(signal: AbortSignal): Promise<never> {
   return new Promise((_, reject) => {
-    const stop = (): void => reject(new Error('interrupted; what it asked for may still be done'));
+    const stop = (): void => reject(new Error('interrupted; the request may still take effect'));
     if (signal.aborted) stop();
     else signal.addEventListener('abort', stop, { once: true });
   });
@@ -181,16 +181,16 @@ function report(error: unknown, output: Output): number {
   return assertion ? 70 : 1;
 }
 
-/** What people who just began are likely to have missed. */
+/** Returns a hint for a common setup mistake, or null. */
 function hintAt({ code, message }: MqError): string | null {
   if (/certificate/i.test(message)) {
     return 'Use --tls-ca FILE to trust a private CA, or --insecure to skip verification.';
   }
   if (code === 'HA_NOT_AVAILABLE' && message.includes('cannot connect to')) {
-    return '`raftmq dev` starts a cluster on this machine; --namesrv or --endpoints say where another one is';
+    return '`raftmq dev` starts a local cluster. To reach another cluster, use --namesrv or --endpoints.';
   }
   if (code === 'NOT_IMPLEMENTED') {
-    return '--endpoints takes the gRPC addresses of brokers, --namesrv those of NameServers';
+    return 'Use --endpoints for the gRPC addresses of brokers, and --namesrv for NameServers.';
   }
   return null;
 }

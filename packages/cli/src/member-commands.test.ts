@@ -42,7 +42,7 @@ describe('message verify', () => {
   test('says who consumed the message, and whom else to ask', async () => {
     const { code, data, notes } = await run('message verify M1 --group g --timeout 2s --topic t');
     expect([code, data]).toEqual([0, 'client c1 consumed the message']);
-    expect(notes).toContain('--client chooses another one: c2');
+    expect(notes).toContain('use --client for another one: c2');
     expect(fake.calls).toEqual([
       [{ messageId: 'M1', topic: 't', group: 'g', clientId: '', timeoutMs: 2_000 }],
     ]);

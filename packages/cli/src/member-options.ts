@@ -4,9 +4,16 @@ import { type Output } from './output.js';
 
 /** Flags of commands that ask one member of a consumer group. */
 export const MEMBER_OPTIONS: OptionTable = {
-  group: { value: 'G', doc: 'the consumer group' },
-  client: { value: 'CLIENT_ID', doc: 'this member; when left out, one whose SDK can do it' },
-  timeout: { value: 'TIME', doc: 'how long the client may take, up to 50s', default: '10s' },
+  group: { value: 'NAME', doc: 'the consumer group' },
+  client: {
+    value: 'CLIENT_ID',
+    doc: 'the consumer to ask; by default any whose SDK supports the request',
+  },
+  timeout: {
+    value: 'DURATION',
+    doc: 'how long to wait for the consumer, at most 50s',
+    default: '10s',
+  },
 };
 
 /** @throws UsageError without a group */
@@ -20,7 +27,7 @@ export function memberOf(options: ParsedOptions): MemberOptions {
   };
 }
 
-/** Says who else could have been asked. */
+/** Prints the other consumers that `--client` could select. */
 export function noteOthers(
   output: Output,
   response: { readonly clientId: string; readonly clientIds: readonly string[] },
@@ -28,6 +35,6 @@ export function noteOthers(
   const others = response.clientIds.filter((id) => id !== response.clientId);
   if (others.length === 0) return;
   output.note(
-    `that was client ${response.clientId}; --client chooses another one: ${others.join(', ')}`,
+    `response from client ${response.clientId}; use --client for another one: ${others.join(', ')}`,
   );
 }

@@ -167,7 +167,7 @@ describe('message trace', () => {
     expect(data).toMatch(/ACKED +g +lease 9/);
     expect(data).toMatch(/DEAD_LETTERED +g +copied to the dead-letter queue/);
     expect(data).toMatch(/g +CONSUMED/);
-    expect(data).not.toContain('the beginning only');
+    expect(data).not.toContain('truncated');
     expect(notes).toContain('later events are missing');
     const json = JSON.parse((await run('message trace M1 --json')).data) as { traces: object[] };
     expect(json.traces[0]).toMatchObject({ complete: false, groups: [{ group: 'g' }] });

@@ -1,8 +1,8 @@
 import { type FoundMessage } from '@raftmq/client';
 import { UsageError } from './command.js';
-import { durationMsOf } from './times.js';
+import { timeOf } from './times.js';
 
-/** Text of strangers, fit for a terminal: control characters are written as escapes. */
+/** Escapes control characters, so that untrusted text is safe to print on a terminal. */
 export function printable(text: string): string {
   return text.replace(/[\u0000-\u001f\u007f-\u009f]/g, (character) => {
     if (character === '\n') return '\\n';
@@ -17,16 +17,15 @@ export function timeText(timestampMs: number): string {
 }
 
 /**
- * Reads a point in time: `2026-01-31T12:00:00Z`, or a duration ago such as `10m` or `-10m`.
- * @throws UsageError
+ * Parses the value of a time flag; see {@link timeOf}.
+ *
+ * @throws UsageError if the value is invalid
  */
 export function parseTime(flag: string, text: string, nowMs: number): number {
-  const agoMs = durationMsOf(text.replace(/^-/, ''));
-  if (agoMs !== null) return Math.max(0, nowMs - agoMs);
-  const timestampMs = /^\d{4}-\d\d-\d\d/.test(text) ? Date.parse(text) : NaN;
-  if (Number.isFinite(timestampMs)) return timestampMs;
+  const timestampMs = timeOf(text, nowMs);
+  if (timestampMs !== null) return timestampMs;
   throw new UsageError(
-    `--${flag} is "${text}"; it must be a time such as 2026-01-31T12:00:00Z, or so long ago as 10m, 2h or 1d`,
+    `--${flag} is "${text}"; it must be a time such as 2026-01-31T12:00:00Z, or an age such as 10m, 2h or 1d`,
   );
 }
 
@@ -47,14 +46,14 @@ export function bodyPreview(message: FoundMessage, length: number): string {
   return line.length > length || !message.bodyComplete ? `${line.slice(0, length)}…` : line;
 }
 
-/** A message as JSON tells it. */
+/** Converts a message for `--json`. */
 export function messageJson(message: FoundMessage): object {
   const { body, ...fields } = message;
   const { text, base64 } = bodyText(body);
   return { ...fields, ...(text === null ? { bodyBase64: base64 } : { body: text }) };
 }
 
-/** A message as lines of text, names in front. */
+/** Formats a message as lines of field names and values. */
 export function messageLines(message: FoundMessage): readonly string[] {
   const { text, base64 } = bodyText(message.body);
   const placed = message.offsetMessageId !== '';
@@ -64,7 +63,7 @@ export function messageLines(message: FoundMessage): readonly string[] {
     ['state', STATES[message.state] ?? message.state],
     ['topic', message.topic],
     [
-      'place',
+      'location',
       placed
         ? `broker group ${message.brokerGroup}, queue ${message.queueId}, offset ${message.queueOffset}, position ${message.position}`
         : `broker group ${message.brokerGroup}, position ${message.position}`,
@@ -78,7 +77,7 @@ export function messageLines(message: FoundMessage): readonly string[] {
   if (message.messageGroup !== '') rows.push(['message group', message.messageGroup]);
   for (const [name, value] of Object.entries(message.userProperties))
     rows.push([`property ${name}`, value]);
-  const cut = message.bodyComplete || message.body.length === 0 ? '' : ', the beginning only';
+  const cut = message.bodyComplete || message.body.length === 0 ? '' : ', truncated';
   rows.push([`body`, `${message.bodySize} bytes${cut}${text === null ? ', Base64' : ''}`]);
   const width = Math.max(...rows.map(([name]) => printable(name).length));
   const lines = rows.map(
@@ -90,15 +89,15 @@ export function messageLines(message: FoundMessage): readonly string[] {
 
 const STATES: Readonly<Record<string, string>> = {
   VISIBLE: 'in its queue',
-  HIDDEN: 'not in a queue: its topic was deleted or purged, or keeps it no longer',
-  TIMER: 'waits for its delivery time',
-  TIMER_OVER: 'waited for its delivery time, and was delivered or recalled',
-  HALF: 'half: waits for the end of its transaction',
-  HALF_OVER: 'half: its transaction was committed or rolled back',
+  HIDDEN: 'not in a queue: its topic was deleted or purged, or its retention expired',
+  TIMER: 'delayed: not due yet',
+  TIMER_OVER: 'delayed: delivered or recalled',
+  HALF: 'half message: its transaction is pending',
+  HALF_OVER: 'half message: its transaction was committed or rolled back',
 };
 
-/** Said when part of the log could not be searched; null when all was. */
+/** Returns the warning about log bytes that could not be searched, or null if there are none. */
 export function missingNote(missingBytes: number): string | null {
   if (missingBytes === 0) return null;
-  return `${missingBytes} bytes of the log could not be searched: their index is being made again, try again in a while`;
+  return `${missingBytes} bytes of the log could not be searched: the message index is being rebuilt; try again later`;
 }

@@ -1,21 +1,23 @@
-/** Where a command writes: data on stdout, everything for the person watching on stderr. */
+import stringWidth from 'string-width';
+
+/** The output of a command: data goes to stdout, progress and errors to stderr. */
 export interface Output {
   /** A line of data. */
   data(line: string): void;
-  /** A line about what is going on. */
+  /** A line of progress, a warning or an error. */
   note(line: string): void;
-  /** Nobody takes the data any more. */
+  /** The reader of stdout has closed it. */
   readonly isUnread?: boolean;
 }
 
-/** A pipe whose reader went away (`| head`), a terminal that was closed. */
-const NOBODY_READS = ['EPIPE', 'EIO'];
+/** Write errors from a closed pipe (`| head`) or a closed terminal. */
+const CLOSED_STREAM_CODES = ['EPIPE', 'EIO'];
 
-/** Writes to the streams of this process. A reader that went away ends the output, not the program. */
+/** Writes to the streams of this process. A closed stream ends the output, not the program. */
 export function processOutput(): Output {
   for (const stream of [process.stdout, process.stderr]) {
     stream.on('error', (error: NodeJS.ErrnoException) => {
-      if (!NOBODY_READS.includes(error.code ?? '')) throw error;
+      if (!CLOSED_STREAM_CODES.includes(error.code ?? '')) throw error;
     });
   }
   let isUnread = false;
@@ -29,32 +31,36 @@ export function processOutput(): Output {
   };
 }
 
-/** A number of things; a `~` tells an estimate from what was counted. */
+/** Formats a count, with a leading `~` if it is an estimate. */
 export function amount(value: number, isEstimate: boolean): string | number {
   return isEstimate ? `~${value}` : value;
 }
 
 /**
- * Lays out rows in columns, two blanks apart; columns of numbers, also estimated ones, or `-` for none, stand right.
- * @param rows every row as long as `heads`
+ * Formats a table with two spaces between columns. Numeric columns are right-aligned. Cells are
+ * padded by display width, so that Chinese text lines up.
+ *
+ * @param rows each as long as `heads`
  */
 export function table(
   heads: readonly string[],
   rows: readonly (readonly (string | number)[])[],
 ): readonly string[] {
   const widths = heads.map((head, column) =>
-    Math.max(head.length, ...rows.map((row) => String(row[column] ?? '').length)),
+    rows.reduce(
+      (width, row) => Math.max(width, stringWidth(String(row[column] ?? ''))),
+      stringWidth(head),
+    ),
   );
   const isNumber = (cell: string | number | undefined): boolean =>
     typeof cell === 'number' || cell === '-' || cell?.startsWith('~') === true;
   const numeric = heads.map((_, column) => rows.every((row) => isNumber(row[column])));
   const line = (cells: readonly (string | number)[]): string =>
     cells
-      .map((cell, column) =>
-        numeric[column] && rows.length > 0
-          ? String(cell).padStart(widths[column]!)
-          : String(cell).padEnd(widths[column]!),
-      )
+      .map((cell, column) => {
+        const padding = ' '.repeat(widths[column]! - stringWidth(String(cell)));
+        return numeric[column] && rows.length > 0 ? `${padding}${cell}` : `${cell}${padding}`;
+      })
       .join('  ')
       .trimEnd();
   return [line(heads), ...rows.map(line)];

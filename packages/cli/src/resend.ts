@@ -7,13 +7,13 @@ import {
   storedStoreTimestampMs,
 } from '@raftmq/protocol';
 
-/** Stored messages, some at a time. */
+/** Batches of stored messages. */
 export type Records = AsyncGenerator<readonly Buffer[], void>;
 
-/** Sent at once; the cluster has other work too. */
+/** The maximum number of messages in flight, which limits the load on the cluster. */
 const WINDOW_MESSAGES = 1_024;
 
-/** Those of several broker groups by their store time: a message group may have moved from one to another. */
+/** Merges broker groups by store time, because a message group may have moved between them. */
 export async function* inOrderOfStoring(sources: readonly Records[]): Records {
   const heads = new Map(sources.map((source) => [source, [] as readonly Buffer[]]));
   try {
@@ -41,10 +41,10 @@ export async function* inOrderOfStoring(sources: readonly Records[]): Records {
   }
 }
 
-/** Sends stored messages to a topic, with their ids and all else that their senders gave them. */
+/** Sends stored messages to a topic, preserving their IDs and properties. */
 export class Resender {
   sent = 0;
-  /** Left out, as their time to live is over. */
+  /** The number of messages skipped because their time to live has expired. */
   expired = 0;
   readonly #producer: Producer;
   readonly #topic: string;
@@ -56,7 +56,10 @@ export class Resender {
     this.#signal = signal;
   }
 
-  /** @param sinceMs those stored before are left out @throws what a send ends with */
+  /**
+   * @param sinceMs messages stored earlier are skipped
+   * @throws the error of a failed send
+   */
   async send(source: Records, sinceMs = 0): Promise<void> {
     for await (const records of source) {
       const wanted = records.filter((record) => storedStoreTimestampMs(record) >= sinceMs);
@@ -83,7 +86,7 @@ function messageOf(record: Buffer, topic: string): MessageInput | null {
   const { body, keys, tag, messageGroup, liteTopic, priority, traceContext, userProperties } =
     original;
   const dueMs = Number(original.properties.get(propertyName.TIMER_DELIVER_MS) ?? 0);
-  // The life of a delayed message begins when it is due.
+  // The time to live of a delayed message starts when it is due.
   if (storedExpiryMs(record) + Math.max(0, dueMs - original.storeTimestampMs) <= Date.now())
     return null;
   const pairs = userProperties.flatMap((name, i) =>

@@ -1,4 +1,4 @@
-import { createLogger, errorText, isMqError, stopSignal, tellUnknownVariables } from '@raftmq/base';
+import { createLogger, errorText, isMqError, stopSignal, logUnknownVariables } from '@raftmq/base';
 import { readCommandLine, type CommandLine } from '@raftmq/base/command-line';
 import { Namesrv } from './namesrv.js';
 import { namesrvSettings } from './settings.js';
@@ -31,7 +31,7 @@ export async function main(argv: readonly string[]): Promise<number> {
     format: settings.logFormat,
     fields: { role: 'namesrv' },
   });
-  tellUnknownVariables(process.env, logger);
+  logUnknownVariables(process.env, logger);
   const signalled = stopSignal();
   let namesrv: Namesrv;
   try {

@@ -59,7 +59,7 @@ export function unknownVariables(
 }
 
 /** Logs {@link unknownVariables}, for servers. */
-export function tellUnknownVariables(
+export function logUnknownVariables(
   environment: Readonly<Record<string, string | undefined>>,
   logger: Logger,
 ): void {

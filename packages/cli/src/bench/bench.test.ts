@@ -92,7 +92,7 @@ describe('runLoad', () => {
     expect(intended).toEqual(Array.from({ length: 50 }, (_, i) => 2 * i));
   });
 
-  test('a server that does not answer does not move the later start times', async () => {
+  test('a server that does not respond does not move the later start times', async () => {
     const fromMs = performance.now();
     const waiting: (() => void)[] = [];
     const intended: number[] = [];

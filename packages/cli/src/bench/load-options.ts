@@ -4,11 +4,12 @@ import { CLIENT_OPTIONS } from '../connection.js';
 /** Flags of all benchmarks. */
 export const LOAD_OPTIONS: OptionTable = {
   ...CLIENT_OPTIONS,
-  protocol: { value: 'NAME', doc: 'grpc', default: 'grpc' },
-  duration: { value: 'TIME', doc: 'how long, such as 30s', default: '30s' },
+  protocol: { value: 'NAME', doc: 'client protocol; only grpc is supported', default: 'grpc' },
+  duration: { value: 'DURATION', doc: 'how long to run', default: '30s' },
   watch: {
     value: 'WHAT',
-    doc: 'brokers = ask them for their CPU and pauses, which wakes them every millisecond; or nothing',
+    doc: '"brokers" reports their CPU use and event loop pauses, which wakes them every millisecond; "nothing" does not',
+    choices: ['brokers', 'nothing'],
     default: 'brokers',
   },
   json: { doc: 'print the result as one line of JSON at the end' },
@@ -16,24 +17,24 @@ export const LOAD_OPTIONS: OptionTable = {
 
 /** Flags of benchmarks that send. */
 export const SEND_OPTIONS: OptionTable = {
-  size: { value: 'BYTES', doc: 'body of a message', default: '1024' },
-  concurrency: { value: 'N', doc: 'requests under way at the same time', default: '64' },
-  batch: { value: 'N', doc: 'messages in one request', default: '1' },
+  size: { value: 'BYTES', doc: 'message body size', default: '1024' },
+  concurrency: { value: 'N', doc: 'requests in flight', default: '64' },
+  batch: { value: 'N', doc: 'messages per request', default: '1' },
   rate: {
     value: 'R',
-    doc: 'messages per second, at fixed times; 0 = as fast as answers come',
+    doc: 'messages per second on a fixed schedule; 0 = as fast as possible',
     default: '0',
   },
 };
 
 /** Flags of benchmarks that read a backlog. */
 export const READ_OPTIONS: OptionTable = {
-  topic: { value: 'NAME', doc: 'topic; created when it is missing', default: 'bench' },
+  topic: { value: 'NAME', doc: 'topic; created if it does not exist', default: 'bench' },
   group: { value: 'NAME', doc: 'consumer group', default: 'bench' },
-  count: { value: 'N', doc: 'end early after so many messages; 0 = do not', default: '0' },
+  count: { value: 'N', doc: 'stop after this many messages; 0 = no limit', default: '0' },
 };
 
-/** What a benchmark was asked for. */
+/** The parameters of a benchmark. */
 export interface LoadOptions {
   readonly durationMs: number;
   readonly sizeBytes: number;
@@ -54,7 +55,7 @@ export function readLoadOptions(options: ParsedOptions, sizeBytesMin: number): L
     rate: options.integer('rate', 0, 10_000_000),
   };
   if (load.batch * load.sizeBytes > 32 * 1024 * 1024) {
-    throw new UsageError('--batch times --size is over 32 MiB; servers refuse such a request');
+    throw new UsageError('--batch times --size exceeds the request limit of 32 MiB');
   }
   return load;
 }

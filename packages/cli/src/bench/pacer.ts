@@ -1,8 +1,17 @@
-/** One request of the load. @param intendedMs when it should start, on the clock of `performance.now` */
+/*
+ * The load generator of `raftmq bench`: a closed loop, or an open loop at a fixed rate that avoids
+ * coordinated omission. The other files in this folder send, receive and record latency
+ * percentiles. `commands/bench.ts` is the caller.
+ */
+/**
+ * Performs one request.
+ *
+ * @param intendedMs its scheduled start, as a `performance.now` time
+ */
 type IssueRequest = (intendedMs: number) => Promise<void>;
 
 interface PacerOptions {
-  /** Requests under way at the same time, at most. */
+  /** The maximum number of requests in flight. */
   readonly concurrency: number;
   /** Requests per second; 0 = the next one starts when one ends. */
   readonly requestsPerSecond: number;
@@ -11,10 +20,11 @@ interface PacerOptions {
 }
 
 /**
- * Starts requests for a while. With a rate, start times are fixed in advance, and a late start does not move the later
- * ones: latency counted from the intended time then includes the wait that a slow server causes (no coordinated
- * omission). Resolves when all requests have ended.
- * @returns requests that were due but not started, because all `concurrency` places were taken until the end
+ * Generates load for a duration, and resolves when all requests have finished. With a rate, start
+ * times are fixed in advance and a late start does not shift later ones, so latency includes the
+ * queueing that a slow server causes.
+ *
+ * @returns the number of requests that were due but never started because of the concurrency limit
  */
 export function runLoad(options: PacerOptions, issue: IssueRequest): Promise<number> {
   return new LoadLoop(options, issue).run();
@@ -64,7 +74,7 @@ class LoadLoop {
         this.#pump();
       });
     }
-    // Answers drive a closed loop; a rate needs the clock as well.
+    // Responses drive a closed loop; a fixed rate also needs a timer.
     if (requestsPerSecond > 0) {
       this.#timer ??= setTimeout(() => {
         this.#timer = null;

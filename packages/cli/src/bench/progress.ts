@@ -6,7 +6,7 @@ import { type LoadRecorder } from './recorder.js';
 
 const SLICE_MS = 1_000;
 
-/** What one broker process took, over all slices. */
+/** The resource use of one broker process over all samples. */
 interface Use {
   readonly leads: boolean;
   readonly cpuMs: number;
@@ -15,8 +15,8 @@ interface Use {
 }
 
 /**
- * Tells the person watching how a benchmark goes: a line every second, and at the end one for each broker, which is asked
- * meanwhile what its process takes and how long it holds up its work.
+ * Prints benchmark progress every second. Samples the brokers meanwhile, and at the end prints the
+ * CPU use and longest event loop pause of each.
  */
 export class Progress {
   readonly #output: Output;
@@ -42,7 +42,7 @@ export class Progress {
     this.#watching = watches ? this.#watch() : Promise.resolve();
   }
 
-  /** Ends it. @returns milliseconds from the start to this call */
+  /** Stops reporting and returns the elapsed milliseconds. */
   async stop(): Promise<number> {
     const elapsedMs = performance.now() - this.#startMs;
     clearInterval(this.#timer);
@@ -61,7 +61,7 @@ export class Progress {
     return elapsedMs;
   }
 
-  /** Until it is over, or nobody can be asked: an older broker, a proxy. */
+  /** Samples until the benchmark ends or the request fails, as with a proxy or an older broker. */
   async #watch(): Promise<void> {
     while (!this.#over) {
       const uses = await this.#admin.replicas

@@ -3,10 +3,14 @@ import { statusToError } from '@raftmq/client/internal';
 import { encodePullMessageRequest, filterType, type ReceivedMessage } from '@raftmq/protocol';
 import { FAILURE_PAUSE_MS, type BenchTarget } from './target.js';
 
-/** Gets the next messages of one queue. @throws MqError by the server's code */
+/**
+ * Pulls the next messages of one queue.
+ *
+ * @throws MqError with the server's error code
+ */
 type Pull = (signal: AbortSignal) => Promise<readonly ReceivedMessage[]>;
 
-/** One for each queue of the topic, from its first message on. */
+/** Returns one pull function per queue of the topic, each starting at the first message. */
 export function pullsOf(
   target: BenchTarget,
   group: string,

@@ -13,10 +13,10 @@ import { type BrokerTarget } from '@raftmq/client';
 import { FAILURE_PAUSE_MS, type BenchTarget } from './target.js';
 
 const INVISIBLE_MS = 60_000;
-/** Largest batch that servers hand out. */
+/** The largest batch that a broker delivers. */
 export const RECEIVE_BATCH_MAX = 32;
 
-/** What one poll brought, and from whom. */
+/** The messages of one poll, and the broker that delivered them. */
 interface Received {
   readonly broker: BrokerTarget | null;
   readonly messages: readonly ReceivedMessage[];
@@ -39,7 +39,11 @@ export class BenchReceiver {
     this.#pollMs = pollMs;
   }
 
-  /** One poll. @returns the messages, not acknowledged yet. @throws MqError by the server's code */
+  /**
+   * Polls once and returns the unacknowledged messages.
+   *
+   * @throws MqError with the server's error code
+   */
   async receive(signal: AbortSignal): Promise<Received> {
     const brokers = this.#target.brokers();
     const broker = brokers[this.#turn++ % Math.max(1, brokers.length)];
@@ -74,7 +78,7 @@ export class BenchReceiver {
     }
   }
 
-  /** Acknowledges in one call. @returns how many were taken */
+  /** Acknowledges a batch in one request, and returns the number of accepted acknowledgments. */
   async ack({ broker, messages }: Received): Promise<number> {
     if (broker === null || messages.length === 0) return 0;
     const { core, topic } = this.#target;

@@ -1,7 +1,7 @@
 import { build, type Histogram } from 'hdr-histogram-js';
 import { type Output } from '../output.js';
 
-/** Counts outcomes and latencies of one benchmark; latencies in an HDR histogram of microseconds, three digits. */
+/** Records outcomes, and latencies in an HDR histogram (microseconds, three significant digits). */
 export class LoadRecorder {
   /** Messages. */
   ok = 0;
@@ -29,7 +29,7 @@ export class LoadRecorder {
     if (this.#firstFailure === '') this.#firstFailure = reason;
   }
 
-  /** One line about the time since the last one. */
+  /** Returns a progress line for the interval since the previous call. */
   progress(elapsedMs: number, intervalMs: number): string {
     const rate = ((this.ok - this.#secondOk) * 1000) / intervalMs;
     const p99 =
@@ -96,7 +96,7 @@ function makeHistogram(): Histogram {
   });
 }
 
-/** Prints a result as its last line of JSON, or for people. @returns the exit code */
+/** Prints the result as JSON or as text, and returns the exit code. */
 export function printResult(
   output: Output,
   recorder: LoadRecorder,

@@ -2,10 +2,10 @@ import { randomBytes } from 'node:crypto';
 import { assert } from '@raftmq/base';
 import { encodeSendMessageRequest, messageType, type OutgoingMessage } from '@raftmq/protocol';
 
-/** Requests kept for another use. */
+/** The maximum number of request buffers kept for reuse. */
 const SPARE_MAX = 256;
 
-/** Bytes at the start of a body that tell one run and one send time. */
+/** The size of the stamp at the start of a body: run ID and send time. */
 export const STAMP_BYTES = 16;
 
 /**
@@ -20,11 +20,11 @@ export class SendTemplate {
   readonly runId = randomBytes(8);
   readonly messages: number;
   readonly #bytes: Buffer;
-  /** Where the last 8 digits of each message id stand. */
+  /** The position of the last 8 digits of each message ID. */
   readonly #idAt: readonly number[];
   readonly #bodyAt: readonly number[];
   readonly #stamped: boolean;
-  /** Requests that nobody needs any more. */
+  /** Request buffers that are free for reuse. */
   readonly #spare: Buffer[] = [];
   #counter = randomBytes(4).readUInt32BE();
 
@@ -53,7 +53,10 @@ export class SendTemplate {
     this.#bodyAt = bodyAt;
   }
 
-  /** The next request: ids never used before, bodies stamped with `sendTimeMs`. The caller owns it until it recycles it. */
+  /**
+   * Returns a request with new message IDs, stamped with `sendTimeMs`. The caller owns the buffer
+   * until it recycles it.
+   */
   next(sendTimeMs: number): Buffer {
     const request = this.#spare.pop() ?? Buffer.from(this.#bytes);
     for (let i = 0; i < this.messages; i++) {
@@ -64,7 +67,7 @@ export class SendTemplate {
     return request;
   }
 
-  /** Takes a request back that has left in whole: its answer is there. */
+  /** Returns a buffer to the pool. Call it only after the response has arrived. */
   recycle(request: Buffer): void {
     if (this.#spare.length < SPARE_MAX) this.#spare.push(request);
   }

@@ -10,7 +10,7 @@ import { decodeSendMessageResponse, decodeStatusResponse } from '@raftmq/protoco
 import { type SendTemplate } from './send-template.js';
 import { FAILURE_PAUSE_MS, type BenchTarget } from './target.js';
 
-/** Sends requests of one template, round robin over the brokers of the topic, at the preferred address of each. */
+/** Sends requests from one template, round robin over the topic's brokers. */
 export class BenchSender {
   readonly #target: BenchTarget;
   readonly #template: SendTemplate;

@@ -14,7 +14,7 @@ import { type Output } from '../output.js';
 export const FAILURE_PAUSE_MS = 50;
 const ROUTE_WAIT_MS = 10_000;
 const ROUTE_POLL_MS = 100;
-/** Under overload answers take long; they are latency, not failures. */
+/** Long, so that slow responses under overload count as latency rather than as failures. */
 const REQUEST_TIMEOUT_MS = 10_000;
 const QUEUES = 8;
 const READ_AND_WRITE = 6;
@@ -28,9 +28,10 @@ export interface BenchTarget {
 }
 
 /**
- * Connects, and creates the topic when it is missing.
- * @param group consumer group; '' = this client sends
- * @throws MqError when nobody answers or the topic cannot be created
+ * Connects, and creates the topic if it does not exist.
+ *
+ * @param group the consumer group, or '' for a producer
+ * @throws MqError if no broker responds or the topic cannot be created
  */
 export async function openTarget(
   options: ParsedOptions,

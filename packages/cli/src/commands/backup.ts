@@ -15,15 +15,15 @@ const BYTES_PER_MB = 1e6;
 export const backupCommand: Command = {
   positionals: [],
   options: {
-    to: { value: 'FOLDER', doc: 'where to; made when it is missing' },
-    'broker-group': { value: 'NAME', doc: 'only this one; without it all of the cluster' },
-    rate: { value: 'MB', doc: 'read at most so many megabytes a second' },
+    to: { value: 'DIR', doc: 'backup directory; created if it does not exist' },
+    'broker-group': { value: 'NAME', doc: 'back up only this broker group' },
+    rate: { value: 'MB', doc: 'maximum read rate in megabytes per second' },
     ...ADMIN_OPTIONS,
     ...JSON_OPTION,
   },
   notes: [
-    'Everything that was acknowledged before the command began is in the backup. It is read from a follower, if there is one.',
-    'In the folder of an earlier backup, or of one that was interrupted, only what is new is fetched.',
+    'The backup contains the messages, topics and consumer offsets acknowledged before the command started. It is read from a follower if one is available.',
+    'If the directory holds an earlier or interrupted backup, only new data is copied.',
   ],
   run: async ({ options, output }) => {
     const folder = options.required('to');
@@ -46,13 +46,13 @@ export const backupCommand: Command = {
   },
 };
 
-/** Also those that are down: a backup without them is not whole. */
+/** Includes broker groups that are down, because a backup without them is incomplete. */
 async function chosenGroups(admin: AdminClient, name: string): Promise<readonly BrokerGroupInfo[]> {
   const groups = await admin.brokerGroups.list({ includeDown: true });
   const chosen = groups.filter((group) => name === '' || group.name === name);
   if (chosen.length > 0) return chosen;
   const names = groups.map((group) => group.name).join(', ');
-  throw new MqError('BAD_REQUEST', `there is no broker group "${name}"; known are ${names}`);
+  throw new MqError('BAD_REQUEST', `there is no broker group "${name}"; the cluster has ${names}`);
 }
 
 async function backUp(
@@ -64,7 +64,7 @@ async function backUp(
 ): Promise<BackupManifest> {
   const status = (await admin.cluster.raftStatus()).find((one) => one.group === group);
   const up = status?.replicas.filter((replica) => replica.up) ?? [];
-  // One that recovers, or waits for a state, has less than the others.
+  // A replica that is recovering or installing a snapshot may lack committed entries.
   const whole = up.filter(
     ({ recovery, installedBytes }) => (recovery ?? installedBytes) === undefined,
   );
@@ -90,7 +90,7 @@ async function backUp(
         committedIndex,
         progress: (bytes, share) => progress.add(bytes, share),
       });
-      output.note(`${group}: complete through entry ${manifest.index}; new were ${progress.text}`);
+      output.note(`${group}: complete through entry ${manifest.index}; copied ${progress.text}`);
       return manifest;
     } catch (error) {
       failure = error;
@@ -101,7 +101,7 @@ async function backUp(
   throw failure;
 }
 
-/** Waits between two reads until the rate allows the next one. */
+/** Rate-limits the reads from a replica. */
 function throttledSource(
   { replicas }: AdminClient,
   address: string,
@@ -121,7 +121,7 @@ function throttledSource(
   };
 }
 
-const FROM_OPTION: OptionTable = { from: { value: 'FOLDER', doc: 'the folder of the backup' } };
+const FROM_OPTION: OptionTable = { from: { value: 'DIR', doc: 'backup directory' } };
 
 /** `raftmq backup list`. */
 export const backupListCommand: Command = {

@@ -30,13 +30,13 @@ function idPrefix(): string {
 export const benchProduceCommand: Command = {
   positionals: [],
   options: {
-    topic: { value: 'NAME', doc: 'topic; created when it is missing', default: 'bench' },
+    topic: { value: 'NAME', doc: 'topic; created if it does not exist', default: 'bench' },
     ...SEND_OPTIONS,
     ...LOAD_OPTIONS,
   },
   notes: [
-    'With --rate, start times are fixed in advance: a slow server shows in the latency, not in a lower load.',
-    'A failed request is counted, not repeated.',
+    'Latency is measured from the scheduled send time to the response. With --rate, the schedule is fixed, so a slow server raises the latency instead of lowering the load.',
+    'Failed requests are counted but not retried.',
   ],
   endsBySignal: true,
   measures: true,
@@ -81,12 +81,12 @@ export const benchConsumeCommand: Command = {
   positionals: [],
   options: {
     ...READ_OPTIONS,
-    concurrency: { value: 'N', doc: 'polls under way at the same time', default: '8' },
-    batch: { value: 'N', doc: `messages in one poll, 1 .. ${RECEIVE_BATCH_MAX}`, default: '32' },
+    concurrency: { value: 'N', doc: 'polls in flight', default: '8' },
+    batch: { value: 'N', doc: `messages per poll, 1 .. ${RECEIVE_BATCH_MAX}`, default: '32' },
     ...LOAD_OPTIONS,
   },
   notes: [
-    'A poll without messages counts for nothing. The size in the result is that of the bodies.',
+    'Latency covers the receive and its acknowledgment. Empty polls are not counted. Byte rates count message bodies only.',
   ],
   endsBySignal: true,
   measures: true,
@@ -111,7 +111,7 @@ export const benchPullCommand: Command = {
     ...READ_OPTIONS,
     batch: {
       value: 'N',
-      doc: `messages in one pull, 1 .. ${consumeLimits.pullBatchSizeMax}`,
+      doc: `messages per pull, 1 .. ${consumeLimits.pullBatchSizeMax}`,
       default: '512',
     },
     ...LOAD_OPTIONS,
@@ -129,12 +129,12 @@ export const benchPullCommand: Command = {
   },
 };
 
-/** Gets some messages; of `refused` among them the acknowledgement was not taken. */
+/** Reads a batch. `refused` counts the messages whose acknowledgment was rejected. */
 type Read = (
   signal: AbortSignal,
 ) => Promise<{ messages: readonly ReceivedMessage[]; refused: number }>;
 
-/** Repeats each of the reads, all at the same time. */
+/** Runs all read functions concurrently, each in a loop. */
 async function runReads(
   { options, output, signal }: CommandContext,
   readsOf: (target: BenchTarget, group: string) => readonly Read[],
@@ -147,7 +147,7 @@ async function runReads(
   const reads = readsOf(target, group);
   const recorder = new LoadRecorder(0);
   const over = new AbortController();
-  // Every poll under way listens to it.
+  // Every poll in flight adds a listener.
   setMaxListeners(reads.length + 1, over.signal);
   const end = (): void => over.abort();
   signal.addEventListener('abort', end, { once: true });
@@ -186,13 +186,13 @@ const TAIL_POLL_MS = 20;
 export const benchPipeCommand: Command = {
   positionals: [],
   options: {
-    topic: { value: 'NAME', doc: 'topic; created when it is missing', default: 'bench-pipe' },
+    topic: { value: 'NAME', doc: 'topic; created if it does not exist', default: 'bench-pipe' },
     group: { value: 'NAME', doc: 'consumer group', default: 'bench-pipe' },
-    consumers: { value: 'N', doc: 'polls under way at the same time', default: '4' },
+    consumers: { value: 'N', doc: 'polls in flight', default: '4' },
     ...SEND_OPTIONS,
     ...LOAD_OPTIONS,
   },
-  notes: ['Messages of other runs in the topic are acknowledged and not counted.'],
+  notes: ['Messages left by other runs are acknowledged but not counted.'],
   endsBySignal: true,
   measures: true,
   run: (context) => runPipe(context, readLoadOptions(context.options, STAMP_BYTES)),

@@ -10,14 +10,18 @@ export const clientListCommand: Command = {
   positionals: [],
   options: {
     group: { value: 'NAME', doc: 'only members of this consumer group' },
-    topic: { value: 'NAME', doc: 'only those that use this topic' },
-    client: { value: 'ID', doc: 'only this one' },
-    limit: { value: 'N', doc: 'clients at most; those that hold most come first', default: '200' },
+    topic: { value: 'NAME', doc: 'only clients that use this topic' },
+    client: { value: 'ID', doc: 'only this client' },
+    limit: {
+      value: 'N',
+      doc: 'maximum number of clients, ordered by held messages',
+      default: '200',
+    },
     ...ADMIN_OPTIONS,
     ...JSON_OPTION,
   },
   notes: [
-    'HELD: received, not acknowledged, and still invisible to the group. FOR: how long it has had the oldest of them.',
+    'HELD counts messages that are received, unacknowledged and still invisible to the group. FOR is how long the client has held the oldest one.',
   ],
   run: async ({ options, output }) => {
     const only = {
@@ -45,7 +49,7 @@ export const clientListCommand: Command = {
     for (const line of table(heads, clients.flatMap(rowsOf))) output.data(line);
     for (const sentence of all.warnings) output.note(sentence);
     if (more)
-      output.note('there are more clients: raise --limit, or choose with --group or --topic');
+      output.note('there are more clients: raise --limit, or filter with --group or --topic');
     return 0;
   },
 };

@@ -12,7 +12,7 @@ import {
   type CommandContext,
   JSON_OPTION,
   type OptionTable,
-  tellChange,
+  printChange,
   UsageError,
 } from '../command.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
@@ -21,15 +21,15 @@ const MOVING_PAUSE_MS = 200;
 const WAITING_PAUSE_MS = 1_000;
 const REMAINS_SHOWN = 5;
 const SECONDS_MAX = 10_000_000;
-/** Failures of a change of leader, or of a broker group that is away. */
-const PASSING: ReadonlySet<string> = new Set([
+/** Transient errors, caused by a leader change or an unavailable broker group. */
+const TRANSIENT: ReadonlySet<string> = new Set([
   'HA_NOT_AVAILABLE',
   'REQUEST_TIMEOUT',
   'TOO_MANY_REQUESTS',
 ]);
 
 const MOVE_OPTIONS: OptionTable = {
-  timeout: { value: 'SECONDS', doc: 'give up waiting; without it never' },
+  timeout: { value: 'SECONDS', doc: 'stop waiting after this long; by default, wait indefinitely' },
   ...ADMIN_OPTIONS,
   ...JSON_OPTION,
 };
@@ -39,13 +39,13 @@ export const clusterJoinCommand: Command = {
   positionals: ['BROKER_GROUP'],
   options: MOVE_OPTIONS,
   notes: [
-    'Of other topics it has queues from its start on. Order is kept: what waits in the old place is consumed first.',
-    'It also calls back a broker group that retires. When it was interrupted, say it again.',
+    'The broker group must be running. It has queues of unordered topics as soon as it starts. Message order is preserved: the backlog on the previous broker group is consumed first.',
+    'This command also cancels a decommission. If it is interrupted, run it again.',
   ],
   run: async (context) => {
     const name = context.positionals[0]!;
     await follow(context, 'active', []);
-    tellChange(context, `broker group ${name} has joined, and takes its share of the messages`, {
+    printChange(context, `broker group ${name} has joined and receives its share of the messages`, {
       name,
     });
     return 0;
@@ -58,18 +58,19 @@ export const clusterDecommissionCommand: Command = {
   options: {
     abandon: {
       value: 'KIND',
-      doc: `do not wait for these, which are lost then: ${remainderKinds.join(', ')}`,
+      doc: `discard these instead of waiting for them: ${remainderKinds.join(', ')}`,
+      choices: remainderKinds,
       multiple: true,
     },
     linger: {
       value: 'SECONDS',
-      doc: 'at the end, wait for clients to ask for new routes, which SDKs do every 30 s',
+      doc: 'final wait for clients to refresh their routes, which SDKs do every 30 s',
       default: '35',
     },
     ...MOVE_OPTIONS,
   },
   notes: [
-    'When it ends with 0, the replicas may be stopped. When it was interrupted, say it again, or undo it with "cluster join".',
+    'New messages go to the other broker groups while consumers drain this one. After exit code 0, you can stop its replicas. If the command is interrupted, run it again, or cancel with "raftmq cluster join".',
   ],
   run: async (context) => {
     const { positionals, options, output, signal } = context;
@@ -77,9 +78,11 @@ export const clusterDecommissionCommand: Command = {
     const lingerSeconds = options.integer('linger', 0, 3_600);
     await follow(context, 'left', options.list('abandon').map(kindOf));
     if (lingerSeconds > 0)
-      output.note(`${name}: in no route any more; ${lingerSeconds} s for clients to hear of it`);
+      output.note(
+        `${name}: removed from all routes; waiting ${lingerSeconds} s for clients to refresh`,
+      );
     await pause(lingerSeconds * 1_000, undefined, { signal });
-    tellChange(context, `broker group ${name} has left the cluster; its replicas may be stopped`, {
+    printChange(context, `broker group ${name} has left the cluster; its replicas may be stopped`, {
       name,
     });
     return 0;
@@ -92,7 +95,7 @@ function kindOf(word: string): RemainderKind {
   throw new UsageError(`--abandon is "${word}"; it must be one of ${remainderKinds.join(', ')}`);
 }
 
-/** Takes steps until all broker groups know that the goal is reached, and says what changes meanwhile. */
+/** Advances the reassignment until all broker groups confirm `goal`, and prints the progress. */
 function follow(
   { positionals, options, output, signal }: CommandContext,
   goal: BrokerGroupState,
@@ -102,7 +105,7 @@ function follow(
   const seconds = options.has('timeout') ? options.integer('timeout', 1, SECONDS_MAX) : Infinity;
   const untilMs = performance.now() + seconds * 1_000;
   return withAdmin(options, async (admin) => {
-    // A wrong address is not waited for.
+    // Fail at once if the address is wrong.
     await admin.brokerGroups.list();
     for (let said = ''; ;) {
       let state: string;
@@ -116,14 +119,14 @@ function follow(
         if (isMoving) pauseMs = MOVING_PAUSE_MS;
         state = describe(progress);
       } catch (error) {
-        if (!isMqError(error) || !PASSING.has(error.code)) throw error;
+        if (!isMqError(error) || !TRANSIENT.has(error.code)) throw error;
         state = `waiting: ${error.message}`;
       }
       if (state !== said) output.note(`${name}: ${(said = state)}`);
       if (performance.now() >= untilMs)
         throw new MqError(
           'PRECONDITION_FAILED',
-          `${name} is not done after ${seconds} s; the same command goes on from here`,
+          `${name} is not done after ${seconds} s; run the command again to resume`,
         );
       await pause(pauseMs, undefined, { signal });
     }
@@ -133,7 +136,7 @@ function follow(
 function describe({ topicsMoving, awaited, remains }: MoveProgress): string {
   const more = remains.length > REMAINS_SHOWN ? '; and more' : '';
   if (remains.length > 0)
-    return `is in no route for sends, and waits for ${remains.slice(0, REMAINS_SHOWN).map(remainderText).join('; ')}${more}`;
+    return `removed from the send routes; waits for ${remains.slice(0, REMAINS_SHOWN).map(remainderText).join('; ')}${more}`;
   const parts = [
     ...(topicsMoving > 0 ? [`topics to move: ${topicsMoving}`] : []),
     ...(awaited.length > 0 ? [`to be confirmed by ${awaited.join(', ')}`] : []),
@@ -148,8 +151,9 @@ function remainderText({ kind, topic, group, count }: Remainder): string {
     transactions: 'transactions to be decided',
     'lite-topics': `lite topics of ${topic} to be read to their end`,
     'dead-letters': `dead letters in ${topic} ("raftmq dlq resend", or --abandon ${kind})`,
-    unread: `messages of ${topic}, which nobody reads (--abandon ${kind})`,
-    'old-routes': 's for classic producers to ask for new routes; until then it takes their sends',
+    unread: `messages of ${topic}, which has no consumer group (--abandon ${kind})`,
+    'old-routes':
+      's for remoting producers to refresh their routes; it accepts their sends until then',
   };
   return `${count} ${texts[kind]}`;
 }

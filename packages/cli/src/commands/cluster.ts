@@ -1,4 +1,4 @@
-import { type Command, JSON_OPTION, tellChange } from '../command.js';
+import { type Command, JSON_OPTION, printChange } from '../command.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
 import { table } from '../output.js';
 
@@ -54,11 +54,11 @@ export const clusterListCommand: Command = {
 export const clusterForgetCommand: Command = {
   positionals: ['BROKER_GROUP'],
   options: { ...ADMIN_OPTIONS, ...JSON_OPTION },
-  notes: ['One that still runs is known again within seconds.'],
+  notes: ['A broker group that is still running registers again within seconds.'],
   run: async ({ positionals, options, output }) => {
     const name = positionals[0]!;
     await withAdmin(options, (admin) => admin.brokerGroups.forget(name));
-    tellChange({ options, output }, `broker group ${name} is forgotten`, { name });
+    printChange({ options, output }, `broker group ${name} is forgotten`, { name });
     return 0;
   },
 };

@@ -1,4 +1,4 @@
-import { type Command, JSON_OPTION, printJson, tellChange, UsageError } from '../command.js';
+import { type Command, JSON_OPTION, printJson, printChange, UsageError } from '../command.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
 import { table } from '../output.js';
 
@@ -6,11 +6,13 @@ import { table } from '../output.js';
 export const configListCommand: Command = {
   positionals: [],
   options: {
-    all: { doc: 'also those that only a restart changes' },
+    all: { doc: 'include settings that require a restart to change' },
     ...ADMIN_OPTIONS,
     ...JSON_OPTION,
   },
-  notes: ['FROM: default; start = flag, environment or file; cluster = "raftmq config set".'],
+  notes: [
+    'FROM is the source of the value: "default", "start" (a flag, variable or file), or "cluster" (raftmq config set).',
+  ],
   run: async ({ options, output }) => {
     const found = await withAdmin(options, (admin) => admin.settings.list());
     const settings = found.settings.filter(({ live }) => live || options.flag('all'));
@@ -31,13 +33,13 @@ export const configListCommand: Command = {
 const change: Command['run'] = async ({ positionals, options, output }) => {
   const [name = '', value = null] = positionals;
   if (value === '')
-    throw new UsageError('the value is empty; "raftmq config unset" takes one back');
+    throw new UsageError('the value is empty; use "raftmq config unset" to revert a setting');
   await withAdmin(options, (admin) =>
     value === null ? admin.settings.unset(name) : admin.settings.set(name, value),
   );
-  tellChange(
+  printChange(
     { options, output },
-    `${name} of each broker is now ${value ?? 'what it was started with'}`,
+    `${name} is now ${value ?? 'the startup value'} on every broker`,
     { name, value },
   );
   return 0;
@@ -47,7 +49,9 @@ const change: Command['run'] = async ({ positionals, options, output }) => {
 export const configSetCommand: Command = {
   positionals: ['NAME', 'VALUE'],
   options: { ...ADMIN_OPTIONS, ...JSON_OPTION },
-  notes: ['"raftmq config list" shows which can be changed.'],
+  notes: [
+    'The value persists across restarts and overrides flags, variables and files. "raftmq config list" shows the settings that can be changed.',
+  ],
   run: change,
 };
 

@@ -4,7 +4,7 @@ import { type DeadLetterInfo, type ResendOutcome } from '@raftmq/client';
 import { main } from '../main.js';
 import { MemoryOutput } from '../testing.js';
 
-/** What the fake administration client was asked, and what it answers. */
+/** What the fake administration client was asked, and what it returns. */
 const fake = {
   calls: [] as unknown[][],
   letters: [] as DeadLetterInfo[],
@@ -180,12 +180,12 @@ describe('group flags', () => {
   });
 
   test.each([
-    [['--retry-waits', '5'], 'no duration'],
+    [['--retry-waits', '5'], 'is not a duration'],
     [['--retry-exponential', '5s,2h'], 'three values'],
     [['--retry-exponential', '5s,2h,0.5'], 'three values'],
     [['--retry-policy', '{"type":"ODD"}'], '--retry-policy takes'],
     [['--retry-policy', 'no'], '--retry-policy takes'],
-    [['--retry-waits', '1s', '--retry-exponential', '1s,2s,2'], 'give one of'],
+    [['--retry-waits', '1s', '--retry-exponential', '1s,2s,2'], 'use only one of'],
     [['--consume-from', 'middle'], '--consume-from is "middle"'],
   ])('refused: %j', async (words, text) => {
     const { code, notes } = await run('group', 'create', 'g', ...words);
@@ -244,7 +244,7 @@ describe('dlq', () => {
     const { data } = await run('dlq', 'resend', 'g', '--filter', 'shop=odd', '--json');
     expect(fake.calls[1]).toEqual(['resend', 'broker-a', 'g', [1, 3]]);
     expect(JSON.parse(data)).toEqual({ group: 'g', matched: 2, sent: 2, sentBefore: 0, failed: 0 });
-    const none = await run('dlq', 'resend', 'g', '--id', 'nobody');
+    const none = await run('dlq', 'resend', 'g', '--id', 'unknown');
     expect(none.notes).toContain('no dead letter of group g fits');
   });
 

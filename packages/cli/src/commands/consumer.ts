@@ -17,7 +17,7 @@ import { timeOf } from '../times.js';
 export const consumerProgressCommand: Command = {
   positionals: ['GROUP'],
   options: {
-    topic: { value: 'T', doc: 'one topic; all that the group reads when left out' },
+    topic: { value: 'NAME', doc: 'only this topic' },
     ...ADMIN_OPTIONS,
     ...JSON_OPTION,
   },
@@ -55,7 +55,7 @@ export const consumerProgressCommand: Command = {
   },
 };
 
-/** Topics whose newest messages have none of the tags that the group asks for: most often one has a typing error. */
+/** Warns about topics whose newest messages match none of the group's tags, often due to a typo. */
 function refusals(
   queues: readonly {
     readonly topic: string;
@@ -69,7 +69,7 @@ function refusals(
     const fits = own.some((queue) => queue.maxOffset > 0 && queue.refused === 0);
     if (refused === 0 || fits) return [];
     return [
-      `${topic}: none of the last ${refused} messages has a tag that the group asks for; is it spelled right?`,
+      `${topic}: none of the last ${refused} messages has a tag that the group subscribes to; check the spelling`,
     ];
   });
 }
@@ -78,19 +78,22 @@ function refusals(
 export const consumerResetCommand: Command = {
   positionals: [],
   options: {
-    group: { value: 'G', doc: 'the consumer group' },
-    topic: { value: 'T', doc: 'the topic' },
+    group: { value: 'NAME', doc: 'the consumer group' },
+    topic: { value: 'NAME', doc: 'the topic' },
     to: {
-      value: 'beginning|end|TIME|OFFSET',
-      doc: 'TIME: 2026-01-31T12:00:00Z, 30m (ago), or @ and Unix milliseconds; OFFSET needs --queue',
+      value: 'POSITION',
+      choices: ['beginning', 'end'],
+      doc: 'beginning, end, an offset (requires --queue), or a time: 2026-01-31T12:00:00Z, 30m (ago), or @ and Unix milliseconds',
     },
-    queue: { value: 'N', doc: 'one queue; all of them when left out' },
-    'broker-group': { value: 'NAME', doc: 'at one broker group only' },
-    'dry-run': { doc: 'only say what would be done' },
+    queue: { value: 'N', doc: 'only this queue' },
+    'broker-group': { value: 'NAME', doc: 'only on this broker group' },
+    'dry-run': { doc: 'show the new offsets without changing them' },
     ...ADMIN_OPTIONS,
     ...JSON_OPTION,
   },
-  notes: ['What members hold is handed out again; what they acknowledge late is refused.'],
+  notes: [
+    'Consumers can keep running. Messages in flight are delivered again, and late acknowledgments are rejected.',
+  ],
   run: async ({ options, output }) => {
     const group = required(options, 'group');
     const topic = required(options, 'topic');
@@ -118,7 +121,7 @@ export const consumerResetCommand: Command = {
     ]);
     const heads = ['BROKER GROUP', 'QUEUE', 'FROM', 'TO', 'BACK'];
     for (const line of table(heads, rows)) output.data(line);
-    if (dryRun) output.note('nothing was changed: that was a dry run');
+    if (dryRun) output.note('dry run: nothing was changed');
     return 0;
   },
 };
@@ -141,7 +144,7 @@ function targetOf(to: string, oneQueue: boolean): ResetTarget {
   const timestampMs = timeOf(to, Date.now());
   if (timestampMs !== null) return { kind: 'timestamp', timestampMs };
   throw new UsageError(
-    `--to is "${to}"; it must be beginning, end, an offset, or a time as 2026-01-31T12:00:00Z or 30m (ago)`,
+    `--to is "${to}"; it must be beginning, end, an offset, or a time such as 2026-01-31T12:00:00Z or 30m (ago)`,
   );
 }
 
@@ -150,8 +153,8 @@ export const consumerStackCommand: Command = {
   positionals: [],
   options: { ...MEMBER_OPTIONS, ...ADMIN_OPTIONS, ...JSON_OPTION },
   notes: [
-    'Java and Go clients send their stacks, @raftmq/client says which messages its listeners work on, and for how long.',
-    'The other SDKs have no real answer.',
+    'Java and Go clients return their stacks. @raftmq/client returns the messages that its listeners are processing, and for how long.',
+    'The other SDKs return no useful information.',
   ],
   run: async ({ options, output }) => {
     const input = memberOf(options);

@@ -19,16 +19,17 @@ const EXIT_USAGE = 2;
 export const devCommand: Command = {
   positionals: [],
   options: {
-    groups: { value: 'N', doc: 'broker groups', default: '1', env: ['RAFTMQ_GROUPS'] },
+    groups: { value: 'N', doc: 'number of broker groups', default: '1', env: ['RAFTMQ_GROUPS'] },
     replicas: {
       value: 'N',
-      doc: 'replicas per group: 1, 3 or 5',
+      doc: 'replicas per broker group: 1, 3 or 5',
+      choices: ['1', '3', '5'],
       default: '3',
       env: ['RAFTMQ_REPLICAS'],
     },
     data: {
       value: 'DIR',
-      doc: 'data directory; without it a temporary one, removed at the end',
+      doc: 'data directory; by default a temporary one that is removed on exit',
       env: ['RAFTMQ_DATA'],
     },
     'grpc-port': {
@@ -39,25 +40,24 @@ export const devCommand: Command = {
     },
     'namesrv-port': {
       value: 'PORT',
-      doc: 'port of the NameServer; 0 = any',
+      doc: 'NameServer port; 0 = any free port',
       default: '9876',
       env: ['RAFTMQ_NAMESRV_PORT'],
     },
     'ready-file': {
       value: 'FILE',
-      doc: 'written when the cluster serves, and again when a process id changes',
+      doc: 'write addresses and process IDs to this file once the cluster is ready, and update it after a restart',
       env: ['RAFTMQ_READY_FILE'],
     },
-    quickstart: { doc: 'then send and receive 1000 messages' },
-    once: { doc: 'with --quickstart: stop after it' },
-    'no-restart': { doc: 'leave a node down that ended' },
-    set: { value: 'NAME=VALUE', doc: 'a setting of all brokers', multiple: true },
+    quickstart: { doc: 'send and receive 1000 messages after startup' },
+    once: { doc: 'stop the cluster after --quickstart' },
+    'no-restart': { doc: 'do not restart a node that exits' },
+    set: { value: 'NAME=VALUE', doc: 'a setting for all brokers', multiple: true },
   },
   notes: [
-    'Ports that are taken are passed over: each node gets the next free block. The other defaults are',
-    '10911 classic remoting, 10912 Raft and 5557 metrics; with --grpc-port 0 they are any ports, too.',
+    'The cluster runs until Ctrl-C. Each node takes the next free block of ports. Remoting ports start at 10911, Raft ports at 10912 and metrics ports at 5557; with --grpc-port 0, all are random.',
     'Logs are in DIR/logs. `raftmq broker --help` lists the settings for --set.',
-    'A broker of your own joins with --cluster-secret-file DIR/cluster-secret.',
+    'To add a broker of your own, start it with --cluster-secret-file DIR/cluster-secret.',
   ],
   endsBySignal: true,
   run: runDev,
@@ -86,7 +86,7 @@ async function runDev(context: CommandContext): Promise<number> {
     if (!(error instanceof ClusterStartError)) throw error;
     output.note(`raftmq dev: ${error.message}`);
     if (error.wrongUsage) return EXIT_USAGE;
-    // The logs will be wanted.
+    // Keep the logs for diagnosis.
     keep = true;
     return EXIT_FAILED;
   } finally {
@@ -94,7 +94,7 @@ async function runDev(context: CommandContext): Promise<number> {
   }
 }
 
-/** The first things that the nodes need; tells early that nothing can be written there. */
+/** Creates the log directory and the cluster secret; fails early if `dataDir` is not writable. */
 function prepareDirectory(dataDir: string): void {
   try {
     makeDirectories(join(dataDir, 'logs'));
@@ -113,7 +113,7 @@ function prepareDirectory(dataDir: string): void {
 
 /**
  * @returns the exit code
- * @throws ClusterStartError when it did not come to serve
+ * @throws ClusterStartError if the cluster does not become ready
  */
 async function runCluster(
   { options, output, signal, variables }: CommandContext,
@@ -151,7 +151,7 @@ async function runCluster(
   return exitCode;
 }
 
-/** In a process of its own: the supervisor stays small, and its event loop free. */
+/** Runs the quickstart in a child process, to keep the supervisor small and responsive. */
 function runQuickstart(plan: ClusterPlan, signal: AbortSignal): Promise<number> {
   const endpoints = plan.brokers.map((broker) => broker.grpc).join(';');
   const child = spawn(process.execPath, [LAUNCHER, 'quickstart', '--endpoints', endpoints], {
@@ -177,17 +177,17 @@ function summary(plan: ClusterPlan, dataDir: string, tookMs: number): readonly s
   const endpoints = plan.brokers.map((broker) => broker.grpc).join(';');
   const first = plan.brokers[0]!.grpc;
   return [
-    `RaftMQ serves after ${(tookMs / 1000).toFixed(1)} s: ${plan.brokers.length} brokers, 1 NameServer.`,
+    `RaftMQ is ready after ${(tookMs / 1000).toFixed(1)} s: ${plan.brokers.length} brokers, 1 NameServer.`,
     '',
     `  endpoints  ${endpoints}`,
     `  namesrv    ${plan.namesrv.grpc}`,
     `  metrics    ${plan.brokers.map((broker) => `http://${broker.metrics}/metrics`).join(' ')}`,
     `  data       ${dataDir}`,
     '',
-    'The first message, with this tool:',
+    'Send and receive a first message:',
     `  npx raftmq quickstart producer --endpoints '${endpoints}' --count 1`,
     `  npx raftmq quickstart consumer --endpoints '${endpoints}' --count 1`,
-    'and with the official SDK (npm install rocketmq-client-nodejs), in a .mjs file:',
+    'Or use the official SDK (npm install rocketmq-client-nodejs), in a .mjs file:',
     `  import { Producer } from 'rocketmq-client-nodejs';`,
     `  const producer = new Producer({ endpoints: '${first}' });`,
     `  await producer.startup();`,

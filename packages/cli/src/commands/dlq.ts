@@ -10,11 +10,11 @@ import {
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
 import { table, type Output } from '../output.js';
 
-/** Which dead letters a command is about. */
+/** Selects dead letters. */
 const FILTER_OPTION: OptionTable = {
   filter: {
     value: 'KEY=VALUE',
-    doc: 'a property of the message, or topic=, tag=, key= or reason=; may be repeated, all must hold',
+    doc: 'match a message property, or topic, tag, key or reason; all filters must match',
     multiple: true,
   },
 };
@@ -31,7 +31,7 @@ function letterFilter(options: ParsedOptions): (letter: DeadLetterInfo) => boole
 
 function testOf(name: string, value: string): (letter: DeadLetterInfo) => boolean {
   return (letter) => {
-    // A property of the sender wins over the words of this tool.
+    // A user property takes precedence over a built-in key of the same name.
     if (Object.hasOwn(letter.properties, name)) return letter.properties[name] === value;
     if (name === 'topic') return letter.originTopic === value;
     if (name === 'tag') return letter.tag === value;
@@ -45,12 +45,12 @@ export const dlqListCommand: Command = {
   positionals: ['GROUP'],
   options: {
     ...FILTER_OPTION,
-    waiting: { doc: 'only those that were not sent again' },
-    limit: { value: 'N', doc: 'at most so many', default: '1000' },
+    waiting: { doc: 'only messages that have not been resent' },
+    limit: { value: 'N', doc: 'maximum number of messages', default: '1000' },
     ...ADMIN_OPTIONS,
     ...JSON_OPTION,
   },
-  notes: ['The bodies are messages of topic %DLQ%GROUP: any consumer can subscribe to it.'],
+  notes: ['To read the message bodies, subscribe to the topic %DLQ%GROUP.'],
   endsBySignal: true,
   run: async ({ positionals, options, output, signal }) => {
     const group = positionals[0]!;
@@ -92,27 +92,27 @@ function row(letter: DeadLetterInfo): (string | number)[] {
   ];
 }
 
-/** Letters sent in one call, unless the rate asks for less. */
+/** The number of dead letters per request, unless `--rate` requires fewer. */
 const BATCH_MAX = 64;
 const PROGRESS_EVERY_MS = 1_000;
-/** Failures told one by one. */
+/** The number of failures that are printed individually. */
 const FAILURES_SHOWN = 10;
 
 /** `raftmq dlq resend`. */
 export const dlqResendCommand: Command = {
   positionals: ['GROUP'],
   options: {
-    id: { value: 'ID', doc: 'the message with this id; may be repeated', multiple: true },
+    id: { value: 'ID', doc: 'resend the message with this ID', multiple: true },
     ...FILTER_OPTION,
-    all: { doc: 'all of them' },
-    rate: { value: 'N', doc: 'at most so many messages a second' },
-    'dry-run': { doc: 'only count what would be sent' },
+    all: { doc: 'resend all dead letters' },
+    rate: { value: 'N', doc: 'maximum messages per second' },
+    'dry-run': { doc: 'count the messages without resending them' },
     ...ADMIN_OPTIONS,
     ...JSON_OPTION,
   },
   notes: [
-    'All consumer groups of that topic get the message, not only the one that gave it up.',
-    'What was sent again is marked: a second run sends what came since, and what failed.',
+    'Every consumer group of the original topic receives the message, not only the group that failed to process it.',
+    'Each message is resent only once. A second run resends new dead letters and those that failed.',
   ],
   endsBySignal: true,
   run: async ({ positionals, options, output, signal }) => {
@@ -130,7 +130,7 @@ export const dlqResendCommand: Command = {
       const sentence = `${sent} ${done}, ${sentBefore} had been sent before, ${failed} failed`;
       output.data(sentence);
     }
-    if (counts.matched === 0) output.note(`no dead letter of group ${group} fits`);
+    if (counts.matched === 0) output.note(`no dead letter of group ${group} matches`);
     return counts.failed > 0 || signal.aborted ? 1 : 0;
   },
 };
@@ -139,7 +139,8 @@ function selection(options: ParsedOptions): (letter: DeadLetterInfo) => boolean 
   const ids = new Set(options.list('id'));
   const filters = options.list('filter').length;
   const ways = Number(ids.size > 0) + Number(filters > 0) + Number(options.flag('all'));
-  if (ways !== 1) throw new UsageError('say which: --id ID, --filter KEY=VALUE, or --all');
+  if (ways !== 1)
+    throw new UsageError('select the messages with one of --id ID, --filter KEY=VALUE, or --all');
   if (ids.size > 0) return (letter) => ids.has(letter.messageId);
   return letterFilter(options);
 }
@@ -151,7 +152,7 @@ interface ResendCounts {
   failed: number;
 }
 
-/** One run through the letters of a group: collects small batches, sends them at the rate, and says how far it is. */
+/** Resends a group's dead letters in rate-limited batches, and prints the progress. */
 class Resend {
   readonly #admin: AdminClient;
   readonly #group: string;
@@ -161,7 +162,7 @@ class Resend {
   readonly #signal: AbortSignal;
   readonly #startedAtMs = performance.now();
   readonly #counts: ResendCounts = { matched: 0, sent: 0, sentBefore: 0, failed: 0 };
-  #toldAtMs = performance.now();
+  #reportedAtMs = performance.now();
   #paced = 0;
 
   constructor(
@@ -222,12 +223,12 @@ class Resend {
       });
     }
     const nowMs = performance.now();
-    if (nowMs - this.#toldAtMs < PROGRESS_EVERY_MS) return;
-    this.#toldAtMs = nowMs;
+    if (nowMs - this.#reportedAtMs < PROGRESS_EVERY_MS) return;
+    this.#reportedAtMs = nowMs;
     this.#output.note(`${counts.sent} sent again so far, ${counts.failed} failed`);
   }
 
-  /** Waits until the rate allows so many more. */
+  /** Waits until the rate limit allows `count` more messages. */
   async #pace(count: number): Promise<void> {
     const dueMs = this.#startedAtMs + (this.#paced / this.#rate) * 1000;
     this.#paced += count;

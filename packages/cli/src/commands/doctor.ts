@@ -7,14 +7,14 @@ import { printable, timeText } from '../message-text.js';
 const EXIT_CODES = { well: 0, failing: 1, attention: 3 } as const;
 const RECENT_MS = 3_600_000;
 const RECENT_MAX = 5;
-/** What became of the leader before. */
+/** What happened to the previous leader, by cause. */
 const CAUSES: Readonly<Record<string, string>> = {
-  'handed-over': 'handed over (a clean stop, or a command)',
-  'connection-lost': 'lost its connections (its process ended, or the network broke them)',
-  silent: 'fell silent (its machine or its network failed, or its process hung)',
-  'no-majority': 'heard no majority and stepped down (it was cut off, or the others were down)',
-  stalled: 'stood still (its process was paused, or got no CPU)',
-  outvoted: 'was replaced in an election that another replica began',
+  'handed-over': 'transferred leadership (a graceful shutdown, or a command)',
+  'connection-lost': 'lost its connections (its process exited, or the network failed)',
+  silent: 'stopped responding (its machine or its network failed, or its process hung)',
+  'no-majority': 'lost its quorum and stepped down (it was partitioned, or the others were down)',
+  stalled: 'stalled (its process was paused, or starved of CPU)',
+  outvoted: 'was replaced in an election that another replica started',
 };
 
 /** `raftmq doctor`. */
@@ -22,14 +22,12 @@ export const doctorCommand: Command = {
   positionals: [],
   options: {
     history: {
-      doc: 'all changes of leader that replicas remember, not only the last five within an hour',
+      doc: 'show all recorded leader changes, not only the last five of the past hour',
     },
     ...ADMIN_OPTIONS,
     ...JSON_OPTION,
   },
-  notes: [
-    'Ends with 0 when all is well, 3 when something needs attention, 1 when clients are refused.',
-  ],
+  notes: ['Exit codes: 0 healthy, 3 something needs attention, 1 client requests are failing.'],
   measures: true,
   run: async ({ options, output }) => {
     const diagnosis = await withAdmin(options, (admin) =>
@@ -42,7 +40,7 @@ export const doctorCommand: Command = {
   },
 };
 
-/** That nobody answers is a verdict, too. */
+/** Turns an unreachable cluster into a failing diagnosis. */
 function unreachable(error: unknown): Diagnosis {
   if (!isMqError(error)) throw error;
   const finding = {
@@ -51,7 +49,7 @@ function unreachable(error: unknown): Diagnosis {
     brokerGroup: '',
     nodeIds: [],
     what: error.message,
-    remedy: 'start the cluster, or say with --namesrv or --endpoints where it is',
+    remedy: 'start the cluster, or give its address with --namesrv or --endpoints',
   };
   return {
     verdict: 'failing',
@@ -64,14 +62,14 @@ function unreachable(error: unknown): Diagnosis {
 
 function linesOf(diagnosis: Diagnosis, wholeHistory: boolean): readonly string[] {
   const { verdict, brokerGroups, replicas, findings, leaderChanges } = diagnosis;
-  const [gravest, ...others] = findings.map(findingText);
+  const [mostSevere, ...others] = findings.map(findingText);
   const recent = leaderChanges
     .filter(({ cause, electedAtMs }) => cause !== 'start' && Date.now() - electedAtMs < RECENT_MS)
     .slice(-RECENT_MAX);
   return [
-    gravest === undefined
+    mostSevere === undefined
       ? `all is well: ${counted(brokerGroups, 'broker group')}, ${counted(replicas, 'replica')}`
-      : `${verdict.toUpperCase()}: ${gravest}`,
+      : `${verdict.toUpperCase()}: ${mostSevere}`,
     ...others.map((text) => `  also ${text}`),
     ...(wholeHistory ? leaderChanges : recent).map(changeText),
   ];
@@ -89,6 +87,6 @@ function findingText({ brokerGroup, nodeIds, what, remedy }: Finding): string {
 function changeText(change: LeaderChange): string {
   const { brokerGroup, term, leaderId, previousId, cause, electedAtMs, leaderlessMs } = change;
   const head = `  ${timeText(electedAtMs)} ${brokerGroup}: replica ${leaderId} leads term ${term}`;
-  if (cause === 'start') return `${head}, the first that a running replica remembers`;
+  if (cause === 'start') return `${head}, the earliest term that a running replica has recorded`;
   return `${head} after ${formatDuration(leaderlessMs)} without a leader: replica ${previousId} ${CAUSES[cause] ?? cause}`;
 }

@@ -5,31 +5,33 @@ import { durationMsOf, timeOf } from '../times.js';
 type RetryPolicy = NonNullable<ConsumerGroupInfo['retryPolicy']>;
 type ConsumeFrom = NonNullable<ConsumerGroupInfo['consumeFrom']>;
 
-/** Flags of a group's behaviour, shared by `group create` and `group update`. */
+/** Consumer group settings, shared by `group create` and `group update`. */
 export const GROUP_OPTIONS: OptionTable = {
   'retry-waits': {
     value: 'LIST',
-    doc: 'waits before a failed message comes again, as 1s,5s,30s; the last one holds on',
+    doc: 'delays before each retry, such as 1s,5s,30s; the last one repeats',
   },
   'retry-exponential': {
     value: 'INITIAL,MAX,FACTOR',
-    doc: 'growing waits instead, as 5s,2h,2',
+    doc: 'exponential backoff, such as 5s,2h,2',
   },
   'retry-policy': {
     value: 'JSON',
-    doc: 'the same as RocketMQ writes it: {"type":"EXPONENTIAL","exponentialRetryPolicy":{"initial":5000,"max":7200000,"multiplier":2}}',
+    doc: 'the retry policy in RocketMQ JSON format, of type EXPONENTIAL or CUSTOMIZED',
   },
   'consume-from': {
     value: 'first|last|TIME',
-    doc: 'where the group begins in a topic that it reads for the first time',
+    doc: 'start position in a topic that the group has not consumed yet',
+    choices: ['first', 'last'],
   },
   'consume-enable': {
     value: 'true|false',
-    doc: 'false pauses the group: nothing is handed out, polls are held',
+    doc: 'false pauses delivery to the group; long polls keep waiting',
+    choices: ['true', 'false'],
   },
 };
 
-/** What the flags change; fields that no flag names are left out. */
+/** Returns the settings that the flags give. The others are omitted. */
 export function groupChanges(options: ParsedOptions): {
   retryPolicy?: RetryPolicy;
   consumeFrom?: ConsumeFrom;
@@ -43,25 +45,25 @@ export function groupChanges(options: ParsedOptions): {
   };
 }
 
-/** One line about how failed messages come again. */
+/** Describes a retry policy in one line. */
 export function retryPolicyText(policy: RetryPolicy | undefined): string {
-  if (policy === undefined) return "retries after RocketMQ's waits, 1 s to 2 h";
+  if (policy === undefined) return "retries after RocketMQ's default delays, 1 s to 2 h";
   if (policy.kind === 'list') return `retries after ${policy.waitsMs.map(seconds).join(', ')}`;
   const { initialMs, maxMs, multiplier } = policy;
   return `retries after ${seconds(initialMs)}, times ${multiplier}, up to ${seconds(maxMs)}`;
 }
 
-/** One line about where the group begins. */
+/** Describes a group's start position. */
 export function consumeFromText(consumeFrom: ConsumeFrom | undefined): string {
   if (consumeFrom?.kind === 'timestamp') return new Date(consumeFrom.timestampMs).toISOString();
-  return consumeFrom?.kind === 'last' ? 'behind the last message' : 'at the first message';
+  return consumeFrom?.kind === 'last' ? 'after the last message' : 'at the first message';
 }
 
 function retryPolicyOf(options: ParsedOptions): RetryPolicy | null {
   const given = ['retry-waits', 'retry-exponential', 'retry-policy'].filter((name) =>
     options.has(name),
   );
-  if (given.length > 1) throw new UsageError(`give one of --${given.join(', --')}`);
+  if (given.length > 1) throw new UsageError(`use only one of --${given.join(', --')}`);
   if (options.has('retry-waits')) {
     const waitsMs = options.text('retry-waits').split(',');
     return { kind: 'list', waitsMs: waitsMs.map((wait) => duration('retry-waits', wait)) };
@@ -72,7 +74,7 @@ function retryPolicyOf(options: ParsedOptions): RetryPolicy | null {
       .split(',');
     const multiplier = Number(factor);
     if (rest.length > 0 || factor === '' || !(multiplier >= 1)) {
-      throw new UsageError('--retry-exponential takes three values, as 5s,2h,2');
+      throw new UsageError('--retry-exponential takes three values, such as 5s,2h,2');
     }
     const initialMs = duration('retry-exponential', initial);
     return {
@@ -100,7 +102,7 @@ function policyOfJson(text: string): RetryPolicy {
   try {
     json = JSON.parse(text) as JsonPolicy | null;
   } catch {
-    // Told below, with what is expected.
+    // Reported below, together with the expected format.
   }
   const { initial, max, multiplier } = json?.exponentialRetryPolicy ?? {};
   const next = json?.customizedRetryPolicy?.next;
@@ -131,14 +133,14 @@ function consumeFromOf(options: ParsedOptions): ConsumeFrom {
   const timestampMs = timeOf(word, Date.now());
   if (timestampMs !== null) return { kind: 'timestamp', timestampMs };
   throw new UsageError(
-    `--consume-from is "${word}"; it must be first, last, or a time as 2026-01-31T12:00:00Z or 30m (ago)`,
+    `--consume-from is "${word}"; it must be first, last, or a time such as 2026-01-31T12:00:00Z or 30m (ago)`,
   );
 }
 
 function duration(flag: string, text: string): number {
   const ms = durationMsOf(text.trim());
   if (ms !== null) return ms;
-  throw new UsageError(`--${flag}: "${text}" is no duration such as 500ms, 30s, 5m or 2h`);
+  throw new UsageError(`--${flag}: "${text}" is not a duration such as 500ms, 30s, 5m or 2h`);
 }
 
 function seconds(waitMs: number): string {

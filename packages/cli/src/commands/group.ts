@@ -1,6 +1,6 @@
 import { type ConsumerGroupStatus } from '@raftmq/client';
 import { noGroup } from '@raftmq/protocol';
-import { type Command, JSON_OPTION, tellChange, UsageError, printJson } from '../command.js';
+import { type Command, JSON_OPTION, printChange, UsageError, printJson } from '../command.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
 import { table, amount } from '../output.js';
 import { GROUP_OPTIONS, groupChanges, consumeFromText, retryPolicyText } from './group-flags.js';
@@ -9,19 +9,19 @@ import { GROUP_OPTIONS, groupChanges, consumeFromText, retryPolicyText } from '.
 export const groupCreateCommand: Command = {
   positionals: ['NAME'],
   options: {
-    fifo: { doc: 'consume in order: one batch of a queue at a time' },
+    fifo: { doc: 'consume in order: one batch per queue at a time' },
     'max-attempts': {
       value: 'N',
-      doc: 'deliveries before a message goes to the dead-letter queue',
+      doc: 'delivery attempts before a message moves to the dead-letter queue',
       default: '17',
     },
     ...GROUP_OPTIONS,
-    'if-new': { doc: 'fail when the group exists with other settings' },
+    'if-new': { doc: 'fail if the group exists with different settings' },
     ...ADMIN_OPTIONS,
     ...JSON_OPTION,
   },
   notes: [
-    'What no flag names gets its default, also in a group that exists: `group update` leaves it.',
+    'If the group exists, settings that you omit are reset to their defaults. To keep them, use "raftmq group update".',
   ],
   run: async ({ positionals, options, output }) => {
     const group = {
@@ -34,8 +34,8 @@ export const groupCreateCommand: Command = {
       admin.consumerGroups[options.flag('if-new') ? 'create' : 'createOrUpdate'](group),
     );
     const order = group.fifo ? 'in order' : 'concurrent';
-    const sentence = `consumer group ${group.name} (${order}, ${group.maxAttempts} attempts) is there`;
-    tellChange({ options, output }, sentence, group);
+    const sentence = `consumer group ${group.name} (${order}, ${group.maxAttempts} attempts) is ready`;
+    printChange({ options, output }, sentence, group);
     return 0;
   },
 };
@@ -44,17 +44,17 @@ export const groupCreateCommand: Command = {
 export const groupUpdateCommand: Command = {
   positionals: ['NAME'],
   options: {
-    fifo: { value: 'true|false', doc: 'consume in order: one batch of a queue at a time' },
+    fifo: { value: 'true|false', doc: 'consume in order: one batch per queue at a time' },
     'max-attempts': {
       value: 'N',
-      doc: 'deliveries before a message goes to the dead-letter queue',
+      doc: 'delivery attempts before a message moves to the dead-letter queue',
     },
     ...GROUP_OPTIONS,
     ...ADMIN_OPTIONS,
     ...JSON_OPTION,
   },
   notes: [
-    'Members that run are told at once; those of the official SDKs work in order, or no more, once they are started again.',
+    'Running consumers are notified immediately. Consumers that use an official SDK apply a change of --fifo only after a restart.',
   ],
   run: async ({ positionals, options, output }) => {
     const name = positionals[0]!;
@@ -65,9 +65,9 @@ export const groupUpdateCommand: Command = {
         : {}),
       ...groupChanges(options),
     };
-    if (Object.keys(changes).length === 0) throw new UsageError('say what to change; see --help');
+    if (Object.keys(changes).length === 0) throw new UsageError('no setting to change was given');
     await withAdmin(options, (admin) => admin.consumerGroups.update(name, changes));
-    tellChange({ options, output }, `consumer group ${name} is changed`, { name, ...changes });
+    printChange({ options, output }, `consumer group ${name} is updated`, { name, ...changes });
     return 0;
   },
 };
@@ -79,7 +79,7 @@ export const groupDeleteCommand: Command = {
   run: async ({ positionals, options, output }) => {
     const name = positionals[0]!;
     await withAdmin(options, (admin) => admin.consumerGroups.delete(name));
-    tellChange({ options, output }, `consumer group ${name} is deleted`, { name });
+    printChange({ options, output }, `consumer group ${name} is deleted`, { name });
     return 0;
   },
 };
@@ -169,7 +169,7 @@ export const groupDescribeCommand: Command = {
     for (const { group, topic, choices } of conflicts) {
       output.data('');
       output.data(
-        `Members subscribe differently to topic ${topic} (broker group ${group}); each loses what another one passes over:`,
+        `Members subscribe differently to topic ${topic} (broker group ${group}); each misses the messages that another one skips:`,
       );
       for (const { subscribed, filter, clientCount, clientIds } of choices) {
         const more = clientCount > clientIds.length ? ', …' : '';
@@ -183,7 +183,7 @@ export const groupDescribeCommand: Command = {
   },
 };
 
-/** A filter comes from a client: it may be long, and hold characters that a terminal obeys. */
+/** Truncates a filter and removes its control characters, because it comes from a client. */
 function readable(filter: string): string {
   const line = [...filter.slice(0, FILTER_SHOWN_MAX)]
     .map((char) => (char < ' ' || (char >= '\x7f' && char < '\xa0') ? ' ' : char))

@@ -11,13 +11,13 @@ export const messageTailCommand: Command = {
   positionals: [],
   options: {
     topic: { value: 'NAME', doc: 'topic' },
-    last: { value: 'N', doc: 'begins with so many that are there already', default: '10' },
-    count: { value: 'N', doc: 'ends after so many; without it, at Ctrl-C' },
+    last: { value: 'N', doc: 'start with this many existing messages', default: '10' },
+    count: { value: 'N', doc: 'stop after this many messages; by default, run until Ctrl-C' },
     ...ADMIN_OPTIONS,
     ...JSON_OPTION,
   },
   notes: [
-    'A line has time, broker group/queue/offset, message id, tag, keys and the beginning of the body.',
+    'Each line shows the store time, broker group/queue/offset, message ID, tag, keys and the start of the body.',
   ],
   endsBySignal: true,
   run: ({ options, output, signal }) => {

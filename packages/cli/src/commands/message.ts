@@ -36,13 +36,16 @@ export const messageSendCommand: Command = {
   positionals: [],
   options: {
     topic: { value: 'NAME', doc: 'topic' },
-    body: { value: 'TEXT', doc: 'body' },
-    'body-file': { value: 'FILE', doc: 'reads the body from a file, - = standard input' },
-    tag: { value: 'TAG', doc: 'tag' },
-    key: { value: 'KEY', doc: 'a key to find it by', multiple: true },
+    body: { value: 'TEXT', doc: 'message body' },
+    'body-file': {
+      value: 'FILE',
+      doc: 'read the body from a file, or from standard input if FILE is -',
+    },
+    tag: { value: 'TAG', doc: 'message tag' },
+    key: { value: 'KEY', doc: 'a message key, for "raftmq message query"', multiple: true },
     property: { value: 'NAME=VALUE', doc: 'a user property', multiple: true },
     'message-group': { value: 'NAME', doc: 'message group, for topics of type FIFO' },
-    delay: { value: 'TIME', doc: 'delivered so much later, for topics of type DELAY' },
+    delay: { value: 'DURATION', doc: 'delivery delay, for topics of type DELAY' },
     ...ADMIN_OPTIONS,
     ...JSON_OPTION,
   },
@@ -110,8 +113,7 @@ export const messageGetCommand: Command = {
     ...JSON_OPTION,
   },
   notes: [
-    'Nothing is consumed. There are several when a message was sent twice, waited for a delivery time, or was copied to',
-    'a dead-letter queue. Ends with 1 when there is none.',
+    'Nothing is consumed. One ID can match several messages if the message was sent twice, delayed, or copied to a dead-letter queue. Exits with code 1 if there is no match.',
   ],
   run: async ({ positionals, options, output }) => {
     const id = positionals[0]!;
@@ -138,10 +140,13 @@ export const messageQueryCommand: Command = {
   positionals: [],
   options: {
     topic: { value: 'NAME', doc: 'topic' },
-    key: { value: 'KEY', doc: 'key' },
-    from: { value: 'TIME', doc: 'stored at or after: 2026-01-31T12:00:00Z, or 2h ago' },
+    key: { value: 'KEY', doc: 'message key' },
+    from: {
+      value: 'TIME',
+      doc: 'stored at or after: a time such as 2026-01-31T12:00:00Z, or an age such as 2h',
+    },
     through: { value: 'TIME', doc: 'stored at or before' },
-    count: { value: 'N', doc: 'messages at most', default: '64' },
+    count: { value: 'N', doc: 'maximum number of messages', default: '64' },
     ...ADMIN_OPTIONS,
     ...JSON_OPTION,
   },
@@ -209,16 +214,16 @@ export const messageListCommand: Command = {
     topic: { value: 'NAME', doc: 'topic' },
     queue: { value: 'N', doc: 'only this queue, on each broker group that has it' },
     from: {
-      value: 'WHERE',
-      doc: 'an offset, a time such as 2026-01-31T12:00:00Z, so long ago as 10m, or newest',
+      value: 'POSITION',
+      doc: 'an offset, a time such as 2026-01-31T12:00:00Z, an age such as 10m, or "newest"',
       default: '0',
     },
-    count: { value: 'N', doc: 'messages at most', default: '64' },
+    count: { value: 'N', doc: 'maximum number of messages', default: '64' },
     ...ADMIN_OPTIONS,
     ...JSON_OPTION,
   },
   notes: [
-    'No consumer group is moved. A broker gives 64 messages a call unless its setting maxQueryMessages says otherwise.',
+    'Consumer offsets do not change. The broker setting maxQueryMessages (default 64) limits the messages per request.',
   ],
   run: async ({ options, output }) => {
     const topic = options.text('topic');
@@ -253,8 +258,7 @@ export const messageTraceCommand: Command = {
     ...JSON_OPTION,
   },
   notes: [
-    'Everything is read from the log of the broker group, as long as retention keeps the message; no client has to be',
-    'configured for it. Renewals of leases by living clients are not shown.',
+    'The trace is read from the commit log, so it needs no client configuration and is available as long as the message is retained. Automatic lease renewals are not shown.',
   ],
   run: async ({ positionals, options, output }) => {
     const traces = await withAdmin(options, (admin) =>
@@ -301,9 +305,7 @@ function show(
     for (const line of lines) output.data(line);
   }
   if (!complete)
-    output.note(
-      'the log behind the message is too long to be read to its end: later events are missing',
-    );
+    output.note('the trace reached the scan limit (maxTraceScanBytes): later events are missing');
   const note = missingNote(missingBytes);
   if (note !== null) output.note(note);
 }
@@ -334,8 +336,8 @@ export const messageVerifyCommand: Command = {
     ...JSON_OPTION,
   },
   notes: [
-    "The member's listener really runs. For the group nothing changes: no offset, no attempt, no other delivery.",
-    'Ends with 1 when the listener fails, and when there is no answer.',
+    "The consumer's listener really runs, including its side effects. Offsets and delivery attempts do not change.",
+    'Exits with code 1 if the listener fails or the consumer does not respond.',
   ],
   run: async ({ positionals, options, output }) => {
     const messageId = positionals[0]!;

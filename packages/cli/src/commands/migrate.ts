@@ -19,19 +19,19 @@ export const migrateCommand: Command = {
     from: { value: 'ADDRESSES', doc: 'NameServers of Apache RocketMQ, host:port;host:port' },
     to: {
       value: 'ADDRESSES',
-      doc: 'NameServers of RaftMQ, whose broker groups have the same names',
+      doc: 'NameServers of RaftMQ; the broker names of both clusters must match',
     },
-    except: { value: 'NAME', doc: 'a topic or consumer group that stays behind', multiple: true },
+    except: { value: 'NAME', doc: 'a topic or consumer group to skip', multiple: true },
     'quiet-period': {
       value: 'DURATION',
-      doc: 'it is safe when nothing was sent or consumed for so long',
+      doc: 'switching is safe after this long without sends or consumption',
       default: '30s',
     },
-    'until-safe': { doc: 'end with 0 then' },
+    'until-safe': { doc: 'exit with code 0 once it is safe to switch' },
     ...JSON_OPTION,
   },
   notes: [
-    'It only reads the old cluster, and keeps no files: started again, it goes on where it was. Run one at a time.',
+    'Reports when it is safe to switch clients to RaftMQ. The old cluster is only read. The command keeps no local state and resumes after a restart. Run only one instance at a time.',
   ],
   endsBySignal: true,
   run: async ({ options, output, signal }) => {
@@ -44,7 +44,7 @@ export const migrateCommand: Command = {
     });
     signal.addEventListener('abort', () => migration.close());
     try {
-      for (let said = '', copied = 0, busyAtMs = performance.now(); !signal.aborted;) {
+      for (let lastLine = '', copied = 0, busyAtMs = performance.now(); !signal.aborted;) {
         const beganAtMs = performance.now();
         const round = await migration.round();
         if (signal.aborted) break;
@@ -58,7 +58,7 @@ export const migrateCommand: Command = {
           safe: beganAtMs - busyAtMs >= quietMs,
         };
         const line = options.flag('json') ? JSON.stringify(progress) : describe(progress, quietMs);
-        if (line !== said) output.data((said = line));
+        if (line !== lastLine) output.data((lastLine = line));
         if (ends && progress.safe) return 0;
         if (round.lag === 0 || round.copied === 0)
           await pause(ROUND_PAUSE_MS, undefined, { signal }).catch(() => undefined);

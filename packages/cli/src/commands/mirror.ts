@@ -11,7 +11,7 @@ import { type Command, JSON_OPTION, type ParsedOptions } from '../command.js';
 import { TLS_OPTIONS, tlsOf } from '../connection.js';
 
 const TOPICS_SHOWN = 3;
-/** The first one may have looked at the standby before the last copy came. */
+/** The first round may have read the standby before the last copy arrived. */
 const ROUNDS_TO_BE_SURE = 2;
 
 /** `raftmq mirror`. */
@@ -19,30 +19,32 @@ export const mirrorCommand: Command = {
   positionals: [],
   options: {
     from: { value: 'ADDRESSES', doc: 'brokers of the active cluster, host:port;host:port' },
-    to: { value: 'ADDRESSES', doc: 'brokers of the standby' },
+    to: { value: 'ADDRESSES', doc: 'brokers of the standby cluster' },
     topic: {
       value: 'TOPIC',
-      doc: 'only these; without it all, also those that come later',
+      doc: 'a topic to mirror; by default all, including topics created later',
       multiple: true,
     },
     name: {
       value: 'NAME',
-      doc: 'its progress is kept under it: each standby needs its own',
+      doc: 'the name under which progress is stored; use one per standby',
       default: 'standby',
     },
     interval: {
       value: 'DURATION',
-      doc: 'how often offsets and new topics are carried over, and the lag is shown',
+      doc: 'how often to sync offsets and new topics, and to print the lag',
       default: '2s',
     },
-    'until-caught-up': { doc: 'end with 0 when nothing is left to copy, for a planned switch' },
+    'until-caught-up': {
+      doc: 'exit with code 0 once nothing is left to copy, for a planned switchover',
+    },
     'metrics-port': { value: 'PORT', doc: 'serve /metrics, /livez and /readyz' },
-    host: { value: 'HOST', doc: 'where that port listens', default: '127.0.0.1' },
+    host: { value: 'HOST', doc: 'listen address for --metrics-port', default: '127.0.0.1' },
     ...TLS_OPTIONS,
     ...JSON_OPTION,
   },
   notes: [
-    'It keeps no files: started again, on any machine, it goes on where it was. It waits for a cluster that is away.',
+    'The command keeps no local state and resumes after a restart on any machine. It waits while a cluster is unavailable.',
   ],
   endsBySignal: true,
   run: async ({ options, output, signal }) => {
@@ -60,11 +62,11 @@ export const mirrorCommand: Command = {
       lag: {},
       offsetsBehind: 0,
       skipped: [],
-      troubles: ['it has just started'],
+      troubles: ['the mirror is starting'],
     };
     const server = options.has('metrics-port') ? await serve(options, () => status) : null;
     try {
-      for (let said = '', calmRounds = 0; !signal.aborted;) {
+      for (let lastLine = '', caughtUpRounds = 0; !signal.aborted;) {
         try {
           status = await mirror.round();
         } catch (error) {
@@ -72,10 +74,12 @@ export const mirrorCommand: Command = {
           status = { ...status, lag: {}, troubles: [error.message] };
         }
         const line = options.flag('json') ? JSON.stringify(status) : describe(status);
-        if (line !== said) output.data((said = line));
-        calmRounds =
-          lagOf(status) + status.offsetsBehind + status.troubles.length === 0 ? calmRounds + 1 : 0;
-        if (ends && calmRounds === ROUNDS_TO_BE_SURE) return 0;
+        if (line !== lastLine) output.data((lastLine = line));
+        caughtUpRounds =
+          lagOf(status) + status.offsetsBehind + status.troubles.length === 0
+            ? caughtUpRounds + 1
+            : 0;
+        if (ends && caughtUpRounds === ROUNDS_TO_BE_SURE) return 0;
         await pause(intervalMs, undefined, { signal }).catch(() => undefined);
       }
       return ends ? 1 : 0;
@@ -120,7 +124,7 @@ async function serve(
     {
       kind: 'gauge',
       name: 'raftmq_mirror_lag_messages',
-      help: 'Messages yet to be copied; missing while a cluster does not answer.',
+      help: 'Messages not yet copied. Absent while a cluster does not respond.',
       labels: ['topic'],
       read: () =>
         Object.entries(status().lag).map(([topic, value]) => ({ labels: { topic }, value })),
@@ -134,7 +138,7 @@ async function serve(
     {
       kind: 'gauge',
       name: 'raftmq_mirror_troubles',
-      help: 'Things that are wrong; /readyz names them.',
+      help: 'Number of current problems; /readyz lists them.',
       read: () => status().troubles.length,
     },
   ]);

@@ -6,13 +6,13 @@ import { CLIENT_OPTIONS, tlsOf } from '../connection.js';
 const OPTIONS: OptionTable = {
   ...CLIENT_OPTIONS,
   topic: { value: 'NAME', doc: 'topic', default: 'TopicTest' },
-  count: { value: 'N', doc: 'messages', default: '1000' },
+  count: { value: 'N', doc: 'number of messages', default: '1000' },
 };
 
 const CONSUMER_OPTIONS: OptionTable = {
   ...OPTIONS,
   group: { value: 'NAME', doc: 'consumer group', default: 'quickstart' },
-  timeout: { value: 'TIME', doc: 'give up after so long', default: '60s' },
+  timeout: { value: 'DURATION', doc: 'stop receiving after this long', default: '60s' },
 };
 
 const SENDS_IN_FLIGHT = 64;
@@ -146,13 +146,13 @@ async function consume({ options, output, signal }: CommandContext): Promise<num
   if (acknowledged < count && !signal.aborted) {
     const group = options.text('group');
     output.note(
-      `no further message in time; \`raftmq consumer progress ${group}\` shows what is left`,
+      `timed out waiting for more messages; \`raftmq consumer progress ${group}\` shows what is left`,
     );
   }
   return acknowledged;
 }
 
-/** Starts a client; one that does not find its topic yet is made anew for a while. */
+/** Starts a client, and retries with a new one while the topic is not known to all brokers. */
 async function startWithRetries<T>(make: () => T, start: (client: T) => Promise<void>): Promise<T> {
   for (let attempt = 1; ; attempt++) {
     const client = make();

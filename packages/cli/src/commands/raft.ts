@@ -1,5 +1,5 @@
 import { type RaftReplicaStatus } from '@raftmq/client';
-import { type Command, JSON_OPTION, tellChange, printJson } from '../command.js';
+import { type Command, JSON_OPTION, printChange, printJson } from '../command.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
 import { table } from '../output.js';
 
@@ -9,7 +9,7 @@ const DIGEST_LENGTH_SHOWN = 12;
 export const raftStatusCommand: Command = {
   positionals: [],
   options: { ...ADMIN_OPTIONS, ...JSON_OPTION },
-  notes: ['Replicas with an equal applied index have an equal digest of their state.'],
+  notes: ['Replicas with the same applied index must have the same state digest.'],
   run: async ({ options, output }) => {
     const groups = await withAdmin(options, (admin) => admin.cluster.raftStatus());
     if (options.flag('json')) return printJson(output, { groups });
@@ -34,7 +34,7 @@ export const raftStatusCommand: Command = {
 function roleOf({ role, up, learner, recovery, installedBytes }: RaftReplicaStatus): string {
   if (!up) return learner ? 'down (learner)' : 'down';
   const notes = learner ? ['learner'] : [];
-  // A new group waits for all its replicas like this, too.
+  // The replicas of a new broker group report the same state while they wait for each other.
   const kind = recovery === 'lost-disk' ? 'new, or lost its disk' : recovery;
   if (kind !== undefined && !learner) notes.push(`recovering: ${kind}`);
   if (installedBytes !== undefined) notes.push(`installing: ${installedBytes} bytes`);
@@ -45,7 +45,7 @@ function roleOf({ role, up, learner, recovery, installedBytes }: RaftReplicaStat
 export const raftTransferCommand: Command = {
   positionals: ['BROKER_GROUP'],
   options: {
-    to: { value: 'ID', doc: 'replica to hand it to; without it the most advanced follower' },
+    to: { value: 'ID', doc: 'the new leader; by default the most up-to-date follower' },
     ...ADMIN_OPTIONS,
     ...JSON_OPTION,
   },
@@ -55,7 +55,7 @@ export const raftTransferCommand: Command = {
     await withAdmin(options, (admin) =>
       admin.brokerGroups.transferLeadership(group, { to: target }),
     );
-    tellChange({ options, output }, `the leadership of ${group} was handed over`, { group });
+    printChange({ options, output }, `the leadership of ${group} was transferred`, { group });
     return 0;
   },
 };

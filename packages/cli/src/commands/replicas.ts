@@ -1,18 +1,19 @@
 import { type ReplicaProgress } from '@raftmq/client';
-import { type Command, JSON_OPTION, tellChange } from '../command.js';
+import { type Command, JSON_OPTION, printChange } from '../command.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
 import { type Output } from '../output.js';
 
 const NOTE_INTERVAL_MS = 2_000;
 const TIMEOUT_MS_MAX = 3_600_000;
 const DONE = { add: 'added', remove: 'removed', replace: 'replaced' } as const;
-const FORM = 'REPLICA reads as a line of peers: id@raftHost:raftPort@grpcHost:grpcPort.';
+const FORM =
+  'REPLICA has the format of an entry of the peers setting: id@raftHost:raftPort@grpcHost:grpcPort.';
 
 /** `raftmq raft add`. */
 export const raftAddCommand = changeCommand('add', {
   positionals: ['BROKER_GROUP', 'REPLICA', '[REPLICA]'],
   notes: [
-    'Start each first, with an empty data directory, an id that the group never had, and --join true. It votes when it has caught up.',
+    'First start each new replica with an empty data directory, a node ID that the broker group has never used, and --join true. It becomes a voter once it has caught up.',
     FORM,
   ],
 });
@@ -21,7 +22,7 @@ export const raftAddCommand = changeCommand('add', {
 export const raftRemoveCommand = changeCommand('remove', {
   positionals: ['BROKER_GROUP', 'ID', '[ID]'],
   notes: [
-    'A leader hands over first. The process ends by itself, and its id cannot be used again.',
+    'A leader transfers its leadership first. The removed process exits, and its node ID cannot be reused.',
   ],
 });
 
@@ -29,7 +30,7 @@ export const raftRemoveCommand = changeCommand('remove', {
 export const raftReplaceCommand = changeCommand('replace', {
   positionals: ['BROKER_GROUP', 'REPLICA'],
   notes: [
-    'Start it first, with an empty data directory, the id of the lost one, and --join true.',
+    'First start the new replica with an empty data directory, the node ID of the lost replica, and --join true.',
     FORM,
   ],
 });
@@ -40,12 +41,12 @@ function changeCommand(
 ): Command {
   return {
     ...help,
-    notes: ['When it is interrupted, run it again: it goes on.', ...help.notes],
+    notes: ['If the command is interrupted, run it again to resume.', ...help.notes],
     options: {
       timeout: {
-        value: 'TIME',
+        value: 'DURATION',
         default: '30s',
-        doc: 'how long it may stand still; copying takes as long as it takes',
+        doc: 'fail after this long without progress; copying itself has no time limit',
       },
       ...ADMIN_OPTIONS,
       ...JSON_OPTION,
@@ -57,7 +58,7 @@ function changeCommand(
         admin.replicas[kind]({ brokerGroup: group, replicas, timeoutMs, onProgress }),
       );
       const ids = replicas.map(idOf).join(' and ');
-      tellChange(
+      printChange(
         { options, output },
         `${DONE[kind]} ${ids}: the replicas of ${group} are ${voters.join(', ')}`,
         { group, voters },
@@ -67,7 +68,7 @@ function changeCommand(
           `${voters.length} replicas survive no more failures than ${voters.length - 1}: add or remove one more`,
         );
       output.note(
-        `Set "join": true for all replicas of ${group}, so that one that loses its disk waits for the others. No restart is needed.`,
+        `Set "join": true for all replicas of ${group}, so that a replica that loses its disk waits for the others. No restart is needed.`,
       );
       return 0;
     },
@@ -78,7 +79,7 @@ function idOf(replica: string): string {
   return replica.split('@')[0]!;
 }
 
-/** A line for each stage, and every few seconds while one lasts. */
+/** Prints a line for each stage, and repeats it every few seconds while the stage lasts. */
 function progressNotes(output: Output): (replica: string, progress: ReplicaProgress) => void {
   let last = { what: '', atMs: 0 };
   return (replica, { stage, entriesBehind }) => {
@@ -87,10 +88,10 @@ function progressNotes(output: Output): (replica: string, progress: ReplicaProgr
     last = now;
     const lines = {
       waiting: 'waiting for a leader that can make the change',
-      connecting: 'the leader connects to it',
-      installing: 'it takes over the state of the leader',
-      learning: `it gets the log, ${entriesBehind} entries to go`,
-      committing: 'the group agrees on the change',
+      connecting: 'the leader is connecting',
+      installing: 'installing a snapshot from the leader',
+      learning: `catching up, ${entriesBehind} entries behind`,
+      committing: 'committing the membership change',
       done: 'done',
     };
     output.note(`replica ${idOf(replica)}: ${lines[stage]}`);

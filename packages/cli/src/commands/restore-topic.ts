@@ -2,7 +2,7 @@ import { MqError, nodeDisk } from '@raftmq/base';
 import { BackupTopic, checkBackup } from '@raftmq/broker-store';
 import { Producer, type AdminClient } from '@raftmq/client';
 import { ByteProgress, findBackups, incomplete } from '../backup-folder.js';
-import { type Command, type CommandContext, JSON_OPTION, tellChange } from '../command.js';
+import { type Command, type CommandContext, JSON_OPTION, printChange } from '../command.js';
 import { ADMIN_OPTIONS, endpointsOf, tlsOf, withAdmin } from '../connection.js';
 import { parseTime } from '../message-text.js';
 import { endIfInterrupted, inOrderOfStoring, Resender } from '../resend.js';
@@ -11,7 +11,7 @@ const READ_AND_WRITE = 6;
 /** Enough to outlast an election, or a broker that is short of memory for a while. */
 const ATTEMPTS_MAX = 30;
 
-/** What one broker group had of the topic. */
+/** The part of the topic in one broker group's backup. */
 interface Part {
   readonly topic: BackupTopic;
   readonly segments: Awaited<ReturnType<typeof checkBackup>>;
@@ -22,14 +22,17 @@ interface Part {
 export const restoreTopicCommand: Command = {
   positionals: ['TOPIC'],
   options: {
-    from: { value: 'FOLDER', doc: 'the folder of the backup' },
-    as: { value: 'NAME', doc: 'another name for it; the cluster must not have the topic yet' },
-    since: { value: 'TIME', doc: 'only messages stored from then on: 2026-01-31T12:00:00Z, or 2h' },
+    from: { value: 'DIR', doc: 'backup directory' },
+    as: { value: 'NAME', doc: 'restore under this name; the topic must not exist yet' },
+    since: {
+      value: 'TIME',
+      doc: 'only messages stored since a time such as 2026-01-31T12:00:00Z, or an age such as 2h',
+    },
     ...ADMIN_OPTIONS,
     ...JSON_OPTION,
   },
   notes: [
-    'Messages keep their ids, and their order within a message group. They get new offsets: consumer groups begin anew.',
+    'Messages keep their IDs and their order within a message group. They get new offsets, so consumer offsets are not restored.',
   ],
   endsBySignal: true,
   run: (context) => withAdmin(context.options, (admin) => restore(admin, context)),
@@ -42,10 +45,10 @@ async function restore(admin: AdminClient, context: CommandContext): Promise<num
   const sinceMs = options.has('since') ? parseTime('since', options.text('since'), Date.now()) : 0;
   await needAbsent(admin, name);
   const parts = await checkedParts(folder, positionals[0]!, context);
-  // That took a while, and a producer may have created it.
+  // Verification takes time, and a producer may have created the topic meanwhile.
   await needAbsent(admin, name);
   const { type, queues, permission } = parts[0]!.topic.row;
-  // What was committed goes in without another transaction.
+  // Committed messages are restored without a new transaction.
   const typeMeanwhile = type === 'TRANSACTION' ? 'MIXED' : type;
   await admin.topics.create({ name, type: typeMeanwhile, queues, permission: READ_AND_WRITE });
   const { sent, expired } = await send(parts, name, sinceMs, context);
@@ -53,10 +56,10 @@ async function restore(admin: AdminClient, context: CommandContext): Promise<num
 
   let undecided = 0;
   for (const { topic } of parts) undecided += await topic.undecided();
-  if (expired > 0) output.note(`left out: ${expired} messages whose time to live is over`);
-  if (undecided > 0) output.note(`left out: ${undecided} transactions that were not decided`);
+  if (expired > 0) output.note(`skipped ${expired} expired messages`);
+  if (undecided > 0) output.note(`skipped ${undecided} pending transactions`);
   const facts = { topic: name, messages: sent, expired, undecided };
-  tellChange(context, `${name} (${type}) is restored with ${sent} messages`, facts);
+  printChange(context, `${name} (${type}) is restored with ${sent} messages`, facts);
   return 0;
 }
 
@@ -64,11 +67,15 @@ async function needAbsent(admin: AdminClient, name: string): Promise<void> {
   if ((await admin.topics.list()).every(({ topic }) => topic.name !== name)) return;
   throw new MqError(
     'BAD_REQUEST',
-    `the cluster has a topic "${name}": give the restored one another name with --as, or delete that one first`,
+    `the cluster has a topic "${name}": restore under another name with --as, or delete the topic first`,
   );
 }
 
-/** At least one. @throws MqError BACKUP_DAMAGED, BAD_REQUEST */
+/**
+ * Verifies the backup and returns the parts of the topic, at least one.
+ *
+ * @throws MqError BACKUP_DAMAGED, or BAD_REQUEST if the backup lacks the topic
+ */
 async function checkedParts(
   folder: string,
   name: string,
@@ -89,7 +96,7 @@ async function checkedParts(
   if (parts.length > 0) return parts;
   throw new MqError(
     'BAD_REQUEST',
-    `the backup in ${folder} has no topic "${name}"; if that was deleted before, take an older backup`,
+    `the backup in ${folder} has no topic "${name}"; if it was deleted earlier, use an older backup`,
   );
 }
 
@@ -123,7 +130,7 @@ async function send(
     for (const { topic } of parts) await resender.send(topic.delayed());
     return resender;
   } catch (error) {
-    output.note(`${name} is incomplete: say \`raftmq topic delete ${name}\`, and restore it again`);
+    output.note(`${name} is incomplete: run \`raftmq topic delete ${name}\`, and restore it again`);
     throw error;
   } finally {
     await producer.close();

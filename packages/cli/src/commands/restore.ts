@@ -1,24 +1,27 @@
 import { nodeDisk, silentLogger } from '@raftmq/base';
 import { checkBackup, restoreBackup } from '@raftmq/broker-store';
 import { ByteProgress, chosenBackup } from '../backup-folder.js';
-import { type Command, JSON_OPTION, tellChange } from '../command.js';
+import { type Command, JSON_OPTION, printChange } from '../command.js';
 
 /** `raftmq restore`. */
 export const restoreCommand: Command = {
   positionals: [],
   options: {
-    from: { value: 'FOLDER', doc: 'the folder of the backup' },
-    'broker-group': { value: 'NAME', doc: 'which one, when the backup has several' },
+    from: { value: 'DIR', doc: 'backup directory' },
+    'broker-group': {
+      value: 'NAME',
+      doc: 'the broker group to restore, if the backup has several',
+    },
     'data-dir': {
       value: 'DIR',
-      doc: 'an empty data directory of a replica; repeat it for several on this machine',
+      doc: 'the empty data directory of a replica',
       multiple: true,
     },
     ...JSON_OPTION,
   },
   notes: [
-    'Give each replica of the group the same backup, then start them all: they begin as one group, as of the backup.',
-    'Everything is compared with its checksums before anything is written.',
+    'Restore the same backup for every replica of the broker group, then start them all.',
+    'All checksums are verified before anything is written.',
   ],
   run: async ({ options, output }) => {
     const { group, directory, manifest } = await chosenBackup(options.required('from'), options);
@@ -46,7 +49,7 @@ export const restoreCommand: Command = {
     const text =
       `${group} is restored through entry ${index} into ${dataDirectories.join(', ')}. ` +
       'Start all replicas of the group once each of them has this backup.';
-    tellChange({ options, output }, text, { group, index, dataDirectories });
+    printChange({ options, output }, text, { group, index, dataDirectories });
     return 0;
   },
 };

@@ -4,7 +4,7 @@ import {
   type Command,
   JSON_OPTION,
   type ParsedOptions,
-  tellChange,
+  printChange,
   UsageError,
 } from '../command.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
@@ -17,13 +17,13 @@ const SIZE_UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB'];
 export const topicRetentionCommand: Command = {
   positionals: ['NAME'],
   options: {
-    age: { value: 'TIME', doc: 'such as 30m, 12h or 2d; or none' },
-    size: { value: 'SIZE', doc: 'on each broker group, such as 500MiB or 2GiB; or none' },
+    age: { value: 'DURATION', doc: 'maximum age, such as 30m, 12h or 2d; or none' },
+    size: { value: 'SIZE', doc: 'maximum size per broker group, such as 500MiB or 2GiB; or none' },
     ...ADMIN_OPTIONS,
     ...JSON_OPTION,
   },
   notes: [
-    'What no flag names stays as it is. Disk space comes back with the retention of the whole log only.',
+    'The oldest messages are deleted whether or not they were consumed. A limit that you omit does not change. Disk space is reclaimed only by the retention of the whole commit log.',
   ],
   run: ({ positionals, options, output }) => {
     const name = positionals[0]!;
@@ -34,7 +34,7 @@ export const topicRetentionCommand: Command = {
     return withAdmin(options, async ({ topics }) => {
       const storage = { ...(await topics.getStorage(name)), ...change };
       if (Object.keys(change).length > 0) await topics.setRetention(name, storage);
-      tellChange({ options, output }, `topic ${name} has ${storageText(storage)}`, {
+      printChange({ options, output }, `topic ${name} has ${storageText(storage)}`, {
         name,
         ...storage,
       });
@@ -49,14 +49,14 @@ export const topicPurgeCommand: Command = {
   options: {
     before: {
       value: 'TIME',
-      doc: 'only those stored before 2026-01-31T12:00:00Z, or longer ago than 2h',
+      doc: 'only messages older than a time such as 2026-01-31T12:00:00Z, or an age such as 2h',
     },
-    'dry-run': { doc: 'only count them' },
+    'dry-run': { doc: 'count the messages without deleting them' },
     ...ADMIN_OPTIONS,
     ...JSON_OPTION,
   },
   notes: [
-    'It cannot be undone. Delayed messages that are not due and undecided transactions stay.',
+    'This affects all consumer groups and cannot be undone. Delayed messages that are not due and pending transactions are kept.',
   ],
   run: async ({ positionals, options, output }) => {
     const name = positionals[0]!;
@@ -67,18 +67,18 @@ export const topicPurgeCommand: Command = {
     const { messages, down } = await withAdmin(options, (admin) =>
       admin.topics.purge(name, { ...before, dryRun }),
     );
-    tellChange(
+    printChange(
       { options, output },
       `${messages} messages of topic ${name} ${dryRun ? 'would be' : 'are'} dropped`,
       { name, messages, dryRun, down },
     );
     for (const group of down)
-      output.note(`${group} is down and keeps what it has: purge again when it is back`);
+      output.note(`${group} is down and was not purged: run the command again when it is back`);
     return down.length === 0 ? 0 : 1;
   },
 };
 
-/** A bare number is none: a unit that was forgotten would empty the topic. */
+/** Parses a retention limit. The unit is required, because omitting it could empty the topic. */
 function limitOf(
   options: ParsedOptions,
   flag: string,
@@ -89,7 +89,7 @@ function limitOf(
   const limit = parse(text) ?? 0;
   if (limit > 0 && Number.isSafeInteger(limit)) return limit;
   throw new UsageError(
-    `--${flag} is "${text}"; it must be above 0 and have a unit, ${topicRetentionCommand.options[flag]!.doc}`,
+    `--${flag} is "${text}"; it must be above 0 and have a unit: ${topicRetentionCommand.options[flag]!.doc}`,
   );
 }
 

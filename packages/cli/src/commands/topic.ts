@@ -1,6 +1,6 @@
 import { type TopicStatus } from '@raftmq/client';
 import { topicTypes, noTopic } from '@raftmq/protocol';
-import { type Command, JSON_OPTION, tellChange, printJson } from '../command.js';
+import { type Command, JSON_OPTION, printChange, printJson } from '../command.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
 import { table } from '../output.js';
 
@@ -16,14 +16,18 @@ export const topicCreateCommand: Command = {
       default: 'NORMAL',
       choices: topicTypes,
     },
-    queues: { value: 'N', doc: 'queues on each broker group', default: '8' },
-    perm: { value: 'BITS', doc: '6 = read and write, 4 = read only, 2 = write only', default: '6' },
+    queues: { value: 'N', doc: 'queues per broker group', default: '8' },
+    perm: {
+      value: 'BITS',
+      doc: 'permission: 6 = read and write, 4 = read only, 2 = write only',
+      default: '6',
+    },
     'broker-group': { value: 'NAME', doc: 'only on this broker group' },
-    'if-new': { doc: 'fail when the topic exists with other settings' },
+    'if-new': { doc: 'fail if the topic exists with different settings' },
     ...ADMIN_OPTIONS,
     ...JSON_OPTION,
   },
-  notes: ['A topic that exists keeps what no flag names.'],
+  notes: ['If the topic exists, settings that you omit keep their current values.'],
   run: async ({ positionals, options, output }) => {
     const name = positionals[0]!;
     const type = options.choice('type', topicTypes);
@@ -45,12 +49,12 @@ export const topicCreateCommand: Command = {
       });
       return wanted;
     });
-    const sentence = `topic ${topic.name} (${topic.type}, ${topic.queues} queues per broker group) is there`;
+    const sentence = `topic ${topic.name} (${topic.type}, ${topic.queues} queues per broker group) is ready`;
     const rest =
       topic.queues < had
-        ? '; the queues that it had besides take nothing new, and go when they are consumed'
+        ? '; the extra queues accept no new messages and are removed once consumed'
         : '';
-    tellChange({ options, output }, sentence + rest, topic);
+    printChange({ options, output }, sentence + rest, topic);
     return 0;
   },
 };
@@ -62,7 +66,7 @@ export const topicDeleteCommand: Command = {
   run: async ({ positionals, options, output }) => {
     const name = positionals[0]!;
     await withAdmin(options, (admin) => admin.topics.delete(name));
-    tellChange({ options, output }, `topic ${name} is deleted`, { name });
+    printChange({ options, output }, `topic ${name} is deleted`, { name });
     return 0;
   },
 };
@@ -130,14 +134,14 @@ export const topicDescribeCommand: Command = {
         queueId,
         minOffset,
         maxOffset,
-        // The topic has fewer queues now: it takes nothing new, and goes when it is consumed.
+        // The queue count was reduced: this queue accepts no sends and is removed once consumed.
         leaving: queueId >= topic.queues,
       })),
     );
     const leaving = queues.filter((queue) => queue.leaving).length;
     const { type, permission } = first.topic;
     if (options.flag('json')) return printJson(output, { name, type, permission, queues });
-    const rest = leaving === 0 ? '' : `, and ${leaving} that go when they are consumed`;
+    const rest = leaving === 0 ? '' : `, and ${leaving} to be removed once consumed`;
     const count = `${queues.length - leaving} queues${rest}`;
     output.data(`${name}: ${type}, ${permissionText(permission)}, ${count}`);
     const rows = queues.map((queue) => [

@@ -95,9 +95,7 @@ describe('raftmq transaction', () => {
 
   test('resume wants to know which', async () => {
     expect((await run('transaction resume')).notes).toContain('needs ID, --topic TOPIC or --all');
-    expect((await run('transaction resume id-1')).data).toBe(
-      '1 transactions are asked about again',
-    );
+    expect((await run('transaction resume id-1')).data).toBe('resumed checks for 1 transactions');
     expect((await run('transaction resume --topic orders --json')).data).toBe('{"resumed":1}');
     resumed = 0;
     expect(await run('transaction resume --all')).toMatchObject({ code: 0 });

@@ -1,6 +1,6 @@
 import { MqError } from '@raftmq/base';
 import { type TransactionInfo } from '@raftmq/client';
-import { type Command, JSON_OPTION, UsageError, printJson, tellChange } from '../command.js';
+import { type Command, JSON_OPTION, UsageError, printJson, printChange } from '../command.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
 import { table } from '../output.js';
 
@@ -10,10 +10,10 @@ export const transactionGetCommand: Command = {
   options: {
     ...ADMIN_OPTIONS,
     ...JSON_OPTION,
-    body: { doc: 'print the body of the message, too, while the transaction is open' },
+    body: { doc: 'also print the message body, if the transaction is still open' },
   },
   notes: [
-    'ID is the message id. Outcomes are kept for a day unless the brokers are told otherwise.',
+    'ID is the message ID. Outcomes are kept for one day by default (setting transactionOutcomeMs).',
   ],
   run: async ({ positionals, options, output }) => {
     const found = await withAdmin(options, (admin) => admin.transactions.describe(positionals[0]!));
@@ -28,15 +28,15 @@ export const transactionGetCommand: Command = {
 
 function describe(transaction: TransactionInfo, withBody: boolean): string[] {
   const { message, state } = transaction;
-  const by = transaction.decidedByCheck ? ', in answer to a question of the broker' : '';
+  const by = transaction.decidedByCheck ? ', in response to a transaction check' : '';
   const lines: [string, string | null][] = [
     ['transaction', transaction.transactionId],
     ['state', state],
     ['topic', `${transaction.topic} (broker group ${transaction.brokerGroup})`],
     ['sent by', transaction.clientId],
     ['stored', timeText(transaction.storedAtMs)],
-    ['asked', `${transaction.checks} times`],
-    ['asked next', timeText(transaction.nextCheckAtMs)],
+    ['checked', `${transaction.checks} times`],
+    ['next check', timeText(transaction.nextCheckAtMs)],
     ['parked', timeText(transaction.parkedAtMs)],
     ['decided', transaction.decidedAtMs === null ? null : timeText(transaction.decidedAtMs) + by],
     ['body', `${transaction.bodySizeBytes} bytes`],
@@ -61,9 +61,14 @@ export const transactionListCommand: Command = {
   options: {
     ...ADMIN_OPTIONS,
     ...JSON_OPTION,
-    topic: { value: 'TOPIC', doc: 'only those of this topic' },
-    state: { value: 'STATE', doc: 'pending, parked, or all', default: 'all' },
-    limit: { value: 'N', doc: 'of each broker group', default: '100' },
+    topic: { value: 'TOPIC', doc: 'only transactions of this topic' },
+    state: {
+      value: 'STATE',
+      doc: 'pending, parked, or all',
+      choices: ['pending', 'parked', 'all'],
+      default: 'all',
+    },
+    limit: { value: 'N', doc: 'maximum number of transactions per broker group', default: '100' },
   },
   run: async ({ options, output }) => {
     const state = options.choice('state', ['pending', 'parked', 'all']);
@@ -83,7 +88,7 @@ export const transactionListCommand: Command = {
       timeText(transaction.nextCheckAtMs ?? transaction.parkedAtMs),
       transaction.clientId,
     ]);
-    const heads = ['ID', 'TOPIC', 'STATE', 'ASKED', 'STORED', 'ASKED NEXT / PARKED', 'CLIENT'];
+    const heads = ['ID', 'TOPIC', 'STATE', 'CHECKS', 'STORED', 'NEXT CHECK / PARKED', 'CLIENT'];
     for (const line of table(heads, rows)) output.data(line);
     return 0;
   },
@@ -95,10 +100,12 @@ export const transactionResumeCommand: Command = {
   options: {
     ...ADMIN_OPTIONS,
     ...JSON_OPTION,
-    topic: { value: 'TOPIC', doc: 'all parked ones of this topic' },
-    all: { doc: 'all parked ones of all topics' },
+    topic: { value: 'TOPIC', doc: 'all parked transactions of this topic' },
+    all: { doc: 'all parked transactions' },
   },
-  notes: ['Name one transaction by its message id, or many with --topic or --all.'],
+  notes: [
+    'A transaction is parked when its checks are exhausted. Select one by its message ID, or several with --topic or --all.',
+  ],
   run: async ({ positionals, options, output }) => {
     const [transactionId = ''] = positionals;
     const topic = options.text('topic');
@@ -112,7 +119,7 @@ export const transactionResumeCommand: Command = {
       throw new MqError('INVALID_TRANSACTION_ID', `no transaction ${transactionId} is parked`);
     }
     if (options.flag('json')) output.data(JSON.stringify({ resumed }));
-    else output.data(`${resumed} transactions are asked about again`);
+    else output.data(`resumed checks for ${resumed} transactions`);
     return 0;
   },
 };
@@ -126,12 +133,12 @@ function decision(word: 'commit' | 'rollback', effect: string): Command {
   return {
     positionals: ['ID'],
     options: {
-      topic: { value: 'TOPIC', doc: 'the one of this topic' },
+      topic: { value: 'TOPIC', doc: 'the topic, if the ID is ambiguous' },
       ...ADMIN_OPTIONS,
       ...JSON_OPTION,
     },
     notes: [
-      'The first decision stands, whoever made it: look first what the producer did in its own database.',
+      'The first decision is final. Check the outcome of the local transaction in the database of the producer before you decide.',
     ],
     run: ({ positionals, options, output }) =>
       withAdmin(options, async (admin) => {
@@ -141,7 +148,7 @@ function decision(word: 'commit' | 'rollback', effect: string): Command {
         );
         const open = found.filter(({ decidedAtMs }) => decidedAtMs === null);
         const meant = open.length > 0 ? open : found;
-        // A send that was repeated at another broker group is one transaction in two places.
+        // A send that was retried on another broker group stores one transaction twice.
         const names = new Set(meant.map((one) => `${one.transactionId} --topic ${one.topic}`));
         if (names.size !== 1) {
           const why =
@@ -153,7 +160,7 @@ function decision(word: 'commit' | 'rollback', effect: string): Command {
         for (const one of meant) await admin.transactions[word](one);
         const { transactionId, topic } = meant[0]!;
         const state = word === 'commit' ? 'committed' : 'rolled-back';
-        tellChange({ options, output }, `transaction ${transactionId} is ${state}: ${effect}`, {
+        printChange({ options, output }, `transaction ${transactionId} is ${state}: ${effect}`, {
           transactionId,
           topic,
           state,
@@ -163,7 +170,7 @@ function decision(word: 'commit' | 'rollback', effect: string): Command {
   };
 }
 
-/** A time as people read it; '' for none. */
+/** Formats a time as ISO 8601, or returns '' for null. */
 function timeText(timeMs: number | null): string {
   return timeMs === null ? '' : new Date(timeMs).toISOString();
 }

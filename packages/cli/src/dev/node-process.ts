@@ -13,10 +13,9 @@ export interface NodeExit {
 
 const TAIL_BYTES = 16 * 1024;
 /**
- * How the C library is to keep memory; it can only be told before a process starts, and other libraries than glibc do not
- * look at it. Left alone, each of a broker's threads has a heap of its own, and what one has freed stays with it; and a
- * large block, once freed, makes the next ones up to its size be cut out of these heaps, which then have holes that the
- * system never gets back. After a burst that was up to a hundred MiB.
+ * glibc malloc tuning. It must be set before a process starts; other C libraries ignore it. By
+ * default each thread has its own arena, and freeing a large block raises the mmap threshold, so
+ * the arenas fragment and a broker can stay up to 100 MiB larger after a burst.
  */
 const MALLOC_SETTINGS = {
   MALLOC_ARENA_MAX: '2',
@@ -24,13 +23,10 @@ const MALLOC_SETTINGS = {
   MALLOC_TRIM_THRESHOLD_: String(4 * 1024 * 1024),
 };
 
-/** V8 collects and compiles on four threads beside the main one: with fewer cores they push it aside. */
+/** Limits V8's four background threads, which otherwise starve the main thread on few cores. */
 export const V8_THREADS = `--v8-pool-size=${Math.min(4, Math.max(1, availableParallelism() - 1))}`;
 
-/**
- * One child process of the development cluster. Started and stopped by the supervisor, which also decides about
- * restarts; this class only knows the process at hand.
- */
+/** One child process of the development cluster. The supervisor starts, stops and restarts it. */
 export class NodeProcess {
   readonly plan: NodePlan;
   readonly #launcher: string;
@@ -43,7 +39,7 @@ export class NodeProcess {
 
   /**
    * @param launcher path of the script that takes `plan.args`
-   * @param variables environment of the process; what it says of memory goes first
+   * @param variables environment of the process; it overrides the malloc tuning
    * @param onExit called once for every start, also when the process could not be started at all
    */
   constructor(
@@ -81,7 +77,7 @@ export class NodeProcess {
           ...MALLOC_SETTINGS,
           ...this.#variables,
           RAFTMQ_STOP_WITH_PARENT: '1',
-          // It was meant for `raftmq dev`, which has a process for each replica.
+          // This variable configures `raftmq dev`, which runs one process per replica.
           RAFTMQ_GROUPS: undefined,
         },
       });

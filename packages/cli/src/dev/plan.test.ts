@@ -45,7 +45,7 @@ describe('planCluster', () => {
     expect(args.slice(-4)).toEqual(['--flush-disk-type', 'ASYNC_FLUSH', '--text', 'a=b']);
   });
 
-  test('passes over a block when one of its ports is taken', async () => {
+  test('skips a block when one of its ports is taken', async () => {
     const taken = new Set([8081, 10_921, 10_932, 5560, 9876]);
     const ports = new PortAllocator(
       (port) => Promise.resolve(!taken.has(port)),

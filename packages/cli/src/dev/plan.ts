@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import { flagName, MqError } from '@raftmq/base';
 import { type BrokerPorts, type PortAllocator } from './ports.js';
 
-/** What `raftmq dev` was asked for. */
+/** The options of `raftmq dev`. */
 export interface DevOptions {
   readonly groups: number;
   readonly replicas: number;
@@ -21,7 +21,7 @@ export interface NodePlan {
   /** '' for a NameServer. */
   readonly group: string;
   readonly id: number;
-  /** Name for people and for the log file. */
+  /** The name in messages and of the log file. */
   readonly name: string;
   readonly grpc: string;
   /** '' when the node does not listen there. */
@@ -29,7 +29,7 @@ export interface NodePlan {
   readonly metrics: string;
   readonly dataDir: string;
   readonly logFile: string;
-  /** Words behind `raftmq`. */
+  /** The arguments after `raftmq`. */
   readonly args: readonly string[];
 }
 

@@ -16,16 +16,16 @@ type PortProbe = (port: number) => Promise<boolean>;
 
 const REMOTING_BASE = 10_911;
 const RAFT_BASE = 10_912;
-/** Remoting and Raft share a neighbourhood, so blocks keep a distance there. */
+/** Remoting and Raft ports are adjacent, so their blocks are spaced apart. */
 const REMOTING_STRIDE = 10;
 const METRICS_BASE = 5_557;
 const BLOCKS_MAX = 500;
-/** "Any" ports come from below the range that the kernel hands to outgoing connections. */
+/** Random ports come from below the kernel's ephemeral port range. */
 const ANY_FROM = 15_000;
 const ANY_THROUGH = 31_999;
 const PORT_MAX = 65_535;
 
-/** Hands out ports that are free now, none twice. */
+/** Allocates ports that are currently free, each at most once. */
 export class PortAllocator {
   readonly #isFree: PortProbe;
   readonly #random: () => number;
@@ -75,18 +75,25 @@ export class PortAllocator {
     throw new MqError('CONFIG_INVALID', `no free port from ${base} on; use 0 for any`);
   }
 
-  /** The metrics port of a node that is no broker. */
+  /** Returns a metrics port for a NameServer. */
   metricsPort(any: boolean): Promise<number> {
     return any ? this.any() : this.next(METRICS_BASE);
   }
 
-  /** Any free port. @param needed all that have to be free with it */
+  /**
+   * Returns a random free port.
+   *
+   * @param needed all ports that must be free together with a candidate
+   */
   async any(needed = (port: number): number[] => [port]): Promise<number> {
     for (let attempt = 0; attempt < BLOCKS_MAX; attempt++) {
       const port = ANY_FROM + Math.floor(this.#random() * (ANY_THROUGH - ANY_FROM + 1));
       if (await this.#take(needed(port))) return port;
     }
-    throw new MqError('CONFIG_INVALID', 'no free port was found; end other programs that listen');
+    throw new MqError(
+      'CONFIG_INVALID',
+      'no free port was found; stop other programs that listen on ports',
+    );
   }
 
   async #take(ports: readonly number[]): Promise<boolean> {

@@ -36,7 +36,7 @@ describe('decodeClusterFrame', () => {
     expect(decodeClusterFrame(frame(Buffer.alloc(0)))).toEqual([]);
   });
 
-  test('anything else is no answer', () => {
+  test('anything else is not a valid response', () => {
     const whole = frame(field(1, field(2, 'broker-a')));
     for (let end = 0; end < whole.length; end++) {
       expect(decodeClusterFrame(whole.subarray(0, end))).toBeNull();

@@ -15,8 +15,8 @@ const PROBE_TIMEOUT_MS = 1_000;
 const RESPONSE_BYTES_MAX = 1024 * 1024;
 
 /**
- * Whether the cluster serves: every group has a leader that all its replicas are registered with, and every broker
- * calls itself ready. Any failure to ask is "not yet".
+ * Whether every broker group has a leader, and every broker is registered and ready. A failed probe
+ * counts as not ready.
  */
 export async function clusterServes(plan: ClusterPlan): Promise<boolean> {
   const views = await askNameServer(plan.namesrv.grpc);
@@ -25,7 +25,7 @@ export async function clusterServes(plan: ClusterPlan): Promise<boolean> {
   return ready.every((reasons) => reasons === null);
 }
 
-/** How many entries of their logs the brokers have yet to apply, as far as they tell. */
+/** Returns the number of log entries that the brokers report as not yet applied. */
 export async function entriesToApply(plan: ClusterPlan): Promise<number> {
   const all = await Promise.all(plan.brokers.map(whyUnready));
   return all.reduce(
@@ -39,7 +39,7 @@ function isRegistered(broker: NodePlan, views: readonly GroupView[]): boolean {
   return view !== undefined && view.leaderId >= 0 && view.nodeIds.includes(broker.id);
 }
 
-/** @returns null when it is ready; '' when it does not answer */
+/** @returns the body of `/readyz`: null if the broker is ready, '' if it does not respond */
 function whyUnready(broker: NodePlan): Promise<string | null> {
   return new Promise((resolve) => {
     const request = get(
@@ -131,7 +131,7 @@ interface ProtoField {
   readonly bytes: Buffer | null;
 }
 
-/** @throws RangeError when `bytes` is cut off or uses a wire type that the answer never has */
+/** @throws RangeError if `bytes` is truncated or has an unexpected wire type */
 function protoFields(bytes: Buffer): readonly ProtoField[] {
   const fields: ProtoField[] = [];
   let at = 0;

@@ -23,7 +23,7 @@ export function readyFileText(namesrv: NodeProcess, brokers: readonly NodeProces
   );
 }
 
-/** Makes room for a ready file: one that an earlier cluster left would tell its readers that this one serves. */
+/** Removes a stale ready file, which would make the new cluster look ready. */
 export function clearReadyFile(path: string): void {
   mkdirSync(dirname(path), { recursive: true });
   rmSync(path, { force: true });

@@ -203,7 +203,7 @@ describe('Supervisor', () => {
       serves: () => Promise.resolve(false),
       timing: { startDeadlineMs: 50 },
     });
-    await expect(cluster.start(never)).rejects.toThrow('did not serve within 50 ms');
+    await expect(cluster.start(never)).rejects.toThrow('was not ready within 50 ms');
   });
 
   test('waits as long as brokers get on with their logs, and no longer', async () => {
@@ -213,8 +213,8 @@ describe('Supervisor', () => {
       entriesToApply: () => Promise.resolve(Math.max(2, entries--)),
       timing: { startDeadlineMs: 50, progressMs: 0 },
     });
-    await expect(cluster.start(never)).rejects.toThrow('did not serve');
-    expect(notes.at(-1)).toBe('the brokers read their logs: 2 entries are left');
+    await expect(cluster.start(never)).rejects.toThrow('was not ready');
+    expect(notes.at(-1)).toBe('the brokers are replaying their logs: 2 entries are left');
   });
 
   test('kills a node that does not stop in time', async () => {

@@ -1,3 +1,8 @@
+/*
+ * The process supervisor of `raftmq dev`: starts a local cluster, waits until it is ready, restarts
+ * nodes that exit, and stops them in order. A node keeps its ports and data directory across
+ * restarts, and never outlives the supervisor. `commands/dev.ts` is the caller.
+ */
 import { setTimeout as pause } from 'node:timers/promises';
 import { assert, errorText } from '@raftmq/base';
 import { type Output } from '../output.js';
@@ -13,25 +18,25 @@ export interface SupervisorOptions {
   readonly plan: ClusterPlan;
   /** '' = none. */
   readonly readyFile: string;
-  /** Start a node again when it ends by itself. */
+  /** Whether to restart a node that exits. */
   readonly restart: boolean;
   readonly output: Output;
-  /** Whether the cluster serves now; asked again until it does. */
+  /** The readiness probe; polled until it returns true. */
   readonly serves: (plan: ClusterPlan) => Promise<boolean>;
-  /** A start may take as long as these get fewer. */
+  /** Log entries left to apply. The startup deadline is extended while this number falls. */
   readonly entriesToApply: (plan: ClusterPlan) => Promise<number>;
   readonly timing?: Partial<SupervisorTiming>;
 }
 
 /** Milliseconds. */
 interface SupervisorTiming {
-  /** Between two questions whether the cluster serves. */
+  /** The interval of the readiness probe. */
   readonly probeMs: number;
-  /** Between two words on a start that takes long. */
+  /** The interval of progress messages during a slow startup. */
   readonly progressMs: number;
-  /** Longest time from start to serving, or from one progress to the next. */
+  /** The longest time without readiness or progress. */
   readonly startDeadlineMs: number;
-  /** From the end of a node to its next start. */
+  /** The delay before a restart. */
   readonly restartDelayMs: number;
   /** Longest pause between starts of a node that keeps failing. */
   readonly restartDelayMaxMs: number;
@@ -52,7 +57,7 @@ const LINES_SHOWN = 12;
 /** Exit code of a node with wrong settings. */
 const NODE_EXIT_USAGE = 2;
 
-/** A node failed before the cluster served, or it never came to serve. `message` is made for people. */
+/** A node failed during startup, or the cluster did not become ready in time. */
 export class ClusterStartError extends Error {
   override readonly name = 'ClusterStartError';
   /** A node refused its settings. */
@@ -65,10 +70,8 @@ export class ClusterStartError extends Error {
 }
 
 /**
- * Keeps the processes of a development cluster running.
- *
- * `start` resolves when the cluster serves; from then on a node that ends is started again on the same ports and
- * directory. `stop` ends everything, brokers first. Every start after the first writes the ready file again.
+ * Keeps the processes of a development cluster running. After `start` has resolved, a node that
+ * exits is restarted and the ready file is rewritten.
  */
 export class Supervisor {
   readonly #options: SupervisorOptions;
@@ -121,13 +124,15 @@ export class Supervisor {
         const entries = await this.#options.entriesToApply(this.#options.plan);
         if (entries > 0 && entries < entriesBefore) {
           movedAtMs = nowMs;
-          this.#options.output.note(`the brokers read their logs: ${entries} entries are left`);
+          this.#options.output.note(
+            `the brokers are replaying their logs: ${entries} entries are left`,
+          );
         }
         entriesBefore = entries;
       }
       if (nowMs - movedAtMs > this.#timing.startDeadlineMs) {
         throw new ClusterStartError(
-          `the cluster did not serve within ${this.#timing.startDeadlineMs} ms\n` +
+          `the cluster was not ready within ${this.#timing.startDeadlineMs} ms\n` +
             this.nodes.map((node) => this.#tail(node)).join('\n'),
         );
       }
@@ -135,7 +140,7 @@ export class Supervisor {
     }
   }
 
-  /** Stops all nodes, brokers first, and resolves when they are gone. A node that does not stop in time is killed. */
+  /** Stops all nodes, brokers first. A node that does not exit in time is killed. */
   async stop(): Promise<void> {
     this.#state = 'stopping';
     for (const timer of this.#restarts.values()) clearTimeout(timer);
@@ -166,7 +171,7 @@ export class Supervisor {
       this.#options.output.note(`${node.plan.name} (pid ${node.pid}) ended: ${how}; it stays down`);
       return;
     }
-    // A killed process comes back after the plain delay; one that fails by itself waits longer each time.
+    // A killed process restarts after the base delay; repeated failures back off exponentially.
     const failures = exit.signal === null ? (this.#failures.get(node) ?? 0) + 1 : 1;
     this.#failures.set(node, failures);
     const delayMs = Math.min(
@@ -185,7 +190,7 @@ export class Supervisor {
         try {
           this.#writeReadyFile();
         } catch (error) {
-          // A full disk: the cluster is worth more than the file.
+          // For example, the disk is full. Keep the cluster running anyway.
           this.#options.output.note(`cannot write the ready file: ${errorText(error)}`);
         }
         this.#options.output.note(`${node.plan.name} started again, pid ${node.pid}`);

@@ -13,16 +13,16 @@ export interface GroupEntry {
   readonly retryMaxTimes: number;
 }
 
-/** What a broker has, by name. */
+/** The topics and consumer groups of a broker, by name. */
 export interface Catalog {
-  /** With those of the system. */
+  /** Includes system topics. */
   readonly allTopics: ReadonlyMap<string, TopicEntry>;
-  /** Those of users, and the retries and dead letters of their groups. */
+  /** User topics, and the retry and dead-letter topics of user groups. */
   readonly topics: ReadonlyMap<string, TopicEntry>;
   readonly groups: ReadonlyMap<string, GroupEntry>;
 }
 
-/** Of RocketMQ and its proxy, beside the names that RaftMQ reserves too. */
+/** System names of RocketMQ and its proxy, in addition to those that RaftMQ reserves. */
 const SYSTEM_NAME = /^(RMQ_SYS_|rmq_sys_|(CID_)?DefaultHeartBeatSyncerTopic$|SCHEDULE_CONSUMER$)/;
 const RESERVED_LENGTH_MAX = 64;
 
@@ -35,14 +35,14 @@ export async function readCatalog(broker: RemotingBroker): Promise<Catalog> {
     subscriptionGroupTable: Record<string, GroupEntry>;
   }>('GET_ALL_SUBSCRIPTIONGROUP_CONFIG');
   const groups = new Map(
-    Object.entries(subscriptionGroupTable).filter(([name]) => isOfUsers(name, checkGroupName)),
+    Object.entries(subscriptionGroupTable).filter(([name]) => isUserDefined(name, checkGroupName)),
   );
   const ofBroker = [broker.name, broker.cluster, `${broker.cluster}_REPLY_TOPIC`];
   const all = Object.entries(topicConfigTable);
   const topics = all.filter(([name]) => {
     const group = groupOfGroupTopic(name);
     return group === null
-      ? isOfUsers(name, checkTopicName) && !ofBroker.includes(name)
+      ? isUserDefined(name, checkTopicName) && !ofBroker.includes(name)
       : groups.has(group);
   });
   return { allTopics: new Map(all), topics: new Map(topics), groups };
@@ -57,8 +57,8 @@ export function typeOf({ attributes }: TopicEntry): string {
   return attributes?.['message.type'] ?? 'UNSPECIFIED';
 }
 
-/** Whether it is not reserved. One that is too long, or has characters that are not allowed, counts: its users have to hear of it. */
-function isOfUsers(name: string, check: (name: string) => void): boolean {
+/** Whether a name is not reserved. An invalid name counts as a user's, so that it is reported. */
+function isUserDefined(name: string, check: (name: string) => void): boolean {
   try {
     // No reserved name has this character.
     check(name.slice(0, RESERVED_LENGTH_MAX).replace(/[^\w%-]/g, '|'));

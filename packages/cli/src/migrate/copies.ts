@@ -14,9 +14,9 @@ import { type RemotingBroker } from './remoting-broker.js';
 /** The user property of a copy: `offset/topic/message id` of its original. */
 const MIGRATED_PROPERTY = 'raftmq-migrated';
 const BATCH_SIZE_BYTES_MAX = 1024 * 1024;
-/** So no retry becomes a dead letter on its way. */
+/** Prevents a copied retry message from becoming a dead letter. */
 const RETRIES_MAX = 0x7fff_ffff;
-/** What lies in its queue has waited already. */
+/** Delay properties, which are removed: a message in its queue has already been delayed. */
 const WAITS = [
   propertyName.DELAY_LEVEL,
   propertyName.TIMER_DELAY_MS,
@@ -24,7 +24,10 @@ const WAITS = [
   propertyName.TIMER_DELIVER_MS,
 ];
 
-/** Where the original of a copy lies in its queue; null for other messages, also when they took over the properties of one. */
+/**
+ * Returns the queue offset of a copy's original. Returns null for any other message, even one that
+ * inherited the properties of a copy.
+ */
 export function originalOffset(message: StoredMessage): number | null {
   const mark = message.properties.get(MIGRATED_PROPERTY) ?? '';
   const offset = parseInt(mark);
@@ -34,7 +37,9 @@ export function originalOffset(message: StoredMessage): number | null {
     : null;
 }
 
-/** Stores messages of one queue in the same queue of `to`. When it fails, what is stored has no gap: one send at a time. */
+/**
+ * Copies messages into the same queue on `to`. Sends are sequential, so a failure leaves no gap.
+ */
 export async function sendCopies(
   to: RemotingBroker,
   messages: readonly StoredMessage[],
@@ -42,7 +47,7 @@ export async function sendCopies(
   for (const batch of batchesOf(messages)) {
     const first = batch[0]!;
     const parts = batch.map(copyOf);
-    // The largest body has no room for the head of a batch.
+    // A body of the maximum size would not fit together with batch framing.
     const isBatch = batch.length > 1;
     const header = {
       producerGroup: 'raftmq-migrate',
@@ -62,7 +67,7 @@ export async function sendCopies(
   }
 }
 
-/** Neighbours that are alike in what the header of a batch says for all. */
+/** Splits messages into batches of consecutive messages that can share a batch header. */
 function batchesOf(messages: readonly StoredMessage[]): StoredMessage[][] {
   const batches: StoredMessage[][] = [];
   let sizeBytes = Infinity;
@@ -90,7 +95,7 @@ function copyOf(message: StoredMessage): SendPart {
   const { topic, queueOffset, messageId, flag = 0, body } = message;
   const properties = new Map(message.properties);
   for (const name of WAITS) properties.delete(name);
-  // A copy that has expired could not be read back, to go on behind it.
+  // Resuming reads the last copy back, which would fail if it had expired.
   properties.delete(TTL_PROPERTY);
   properties.set(MIGRATED_PROPERTY, `${queueOffset}/${topic}/${messageId}`);
   properties.set(BORN_AT_PROPERTY, String(message.bornTimestampMs));

@@ -1,3 +1,10 @@
+/*
+ * Migration from Apache RocketMQ: copies topics, consumer groups, offsets and messages queue by
+ * queue over the remoting protocol. The old cluster is only read. Progress is stored in the copies
+ * themselves, so a migration resumes after any failure. `commands/migrate.ts` is the caller; see
+ * docs/migration.md.
+ */
+import pMap from 'p-map';
 import { errorText, isMqError, MqError } from '@raftmq/base';
 import { checkGroupName, checkTopicName, groupOfGroupTopic, READ_WRITE } from '@raftmq/protocol';
 import { RemotingClient } from '@raftmq/rpc';
@@ -6,7 +13,7 @@ import { RemotingBroker, type Queue } from './remoting-broker.js';
 import { QueueCopy, type Pair } from './queue-copy.js';
 import { hasMembers, unfinishedAt } from './unfinished.js';
 
-/** Of one broker group. */
+/** Queues copied concurrently per broker group. */
 const QUEUES_AT_ONCE = 16;
 const RETRIES_MAX = 999;
 
@@ -14,22 +21,22 @@ export interface MigrationOptions {
   /** NameServers of the old cluster, and of the new one: `host:port`. */
   readonly from: readonly string[];
   readonly to: readonly string[];
-  /** Topics and consumer groups that stay behind. */
+  /** Topics and consumer groups to skip. */
   readonly except: readonly string[];
 }
 
 /** What one round found. */
 export interface MigrationRound {
-  /** Messages: in this round, and left for the next. */
+  /** Messages copied in this round; `lag` counts those that remain. */
   copied: number;
   lag: number;
-  /** Offsets of consumer groups that were carried over. */
+  /** Consumer offsets that changed in this round. */
   offsets: number;
-  /** What else keeps applications from switching, as sentences. */
+  /** Other reasons why switching is not safe yet, one sentence each. */
   readonly obstacles: Set<string>;
 }
 
-/** Copies a cluster of Apache RocketMQ into one of RaftMQ, queue for queue; docs/migration.md. It only reads the old one. */
+/** Copies an Apache RocketMQ cluster into a RaftMQ cluster, one round at a time. */
 export class Migration {
   readonly #options: MigrationOptions;
   readonly #client = new RemotingClient();
@@ -40,7 +47,11 @@ export class Migration {
     this.#options = options;
   }
 
-  /** Looks at everything once. @throws MqError CONFIG_INVALID; what may pass is among the obstacles */
+  /**
+   * Syncs every queue once. Transient errors are returned as obstacles.
+   *
+   * @throws MqError CONFIG_INVALID
+   */
   async round(): Promise<MigrationRound> {
     const round: MigrationRound = { copied: 0, lag: 0, offsets: 0, obstacles: new Set() };
     await attempt(round, async () => {
@@ -55,12 +66,14 @@ export class Migration {
     return round;
   }
 
-  /** A round that is under way ends at once, and what it returns says nothing. */
+  /** Aborts the round in progress, whose result must then be ignored. */
   close(): void {
     this.#client.close();
   }
 
-  /** Equal names also show an old broker that is down, which its NameServers forget. */
+  /**
+   * Pairs brokers by name. This also detects an old broker that is down and no longer registered.
+   */
   async #pairs(): Promise<Pair[]> {
     const from = await RemotingBroker.find(this.#client, this.#options.from);
     const to = await RemotingBroker.find(this.#client, this.#options.to);
@@ -68,7 +81,7 @@ export class Migration {
     if (old !== fresh || from.length === 0)
       throw new MqError(
         'PRECONDITION_FAILED',
-        `the broker groups that run are ${old} in the old cluster and ${fresh} in the new one: start the same in both (--broker-group NAME)`,
+        `the running broker groups are ${old} in the old cluster and ${fresh} in the new one: start the same in both (--broker-group NAME)`,
       );
     if (!this.#isChecked) {
       const { table } = await to[0]!.json<{ table: Record<string, string> }>(
@@ -77,7 +90,7 @@ export class Migration {
       if (table['brokerVersionDesc'] !== 'RaftMQ')
         throw new MqError(
           'CONFIG_INVALID',
-          '--to is no cluster of RaftMQ: are --from and --to the wrong way round?',
+          '--to is not a RaftMQ cluster; check that --from and --to are not swapped',
         );
       this.#isChecked = true;
     }
@@ -93,7 +106,7 @@ export class Migration {
     const { from, to } = pair;
     const isWanted = (name: string): boolean =>
       !this.#options.except.some((left) => left === name || left === groupOfGroupTopic(name));
-    // Before the queues: what has ceased to wait is in one of them.
+    // Check before copying: a message that becomes due meanwhile is then in a copied queue.
     for (const sentence of await unfinishedAt(from, old, isWanted)) round.obstacles.add(sentence);
     const made = await readCatalog(to);
     const groups = new Set<string>();
@@ -111,28 +124,24 @@ export class Migration {
           round.obstacles.add(`consumers of ${name} are connected to the old cluster`);
       });
     }
-    const turns: (() => Promise<void>)[] = [];
+    const tasks: (() => Promise<void>)[] = [];
     for (const [topic, entry] of old.topics) {
       if (!isWanted(topic)) continue;
       await attempt(round, async () => {
         const group = groupOfGroupTopic(topic);
         if (group === null) needLegal(topic, checkTopicName);
         else needLegal(group, checkGroupName);
-        // RaftMQ gives a topic as many queues in each broker group.
+        // In RaftMQ, a topic has the same number of queues in every broker group.
         const queues = Math.max(...all.map(({ topics }) => queuesOf(topics.get(topic))));
         await makeTopic(to, entry, queues, made.topics.get(topic));
         const readers = (await from.readersOf(topic)).filter((name) => groups.has(name));
         for (let queueId = 0; queueId < queuesOf(entry); queueId++) {
           const copy = this.#copyOf(from, { topic, queueId });
-          turns.push(() => takeTurn(round, pair, copy, entry, readers));
+          tasks.push(() => syncQueue(round, pair, copy, entry, readers));
         }
       });
     }
-    const next = turns.values();
-    const work = async (): Promise<void> => {
-      for (const turn of next) await attempt(round, turn);
-    };
-    await Promise.all(Array.from({ length: QUEUES_AT_ONCE }, work));
+    await pMap(tasks, (task) => attempt(round, task), { concurrency: QUEUES_AT_ONCE });
   }
 
   #copyOf({ name }: RemotingBroker, queue: Queue): QueueCopy {
@@ -176,20 +185,20 @@ async function makeTopic(
   });
 }
 
-async function takeTurn(
+async function syncQueue(
   round: MigrationRound,
   pair: Pair,
   copy: QueueCopy,
   entry: TopicEntry,
   readers: readonly string[],
 ): Promise<void> {
-  const { copied, lag } = await copy.turn(pair);
+  const { copied, lag } = await copy.copyMessages(pair);
   round.copied += copied;
   round.lag += lag;
   for (const group of readers) {
-    const { hasMoved, backlog } = await copy.carry(pair, group);
+    const { hasMoved, backlog } = await copy.syncOffset(pair, group);
     if (hasMoved) round.offsets++;
-    // Message groups have other queues in RaftMQ: their next messages would overtake.
+    // RaftMQ maps message groups to different queues, so new messages could overtake.
     if (backlog > 0 && typeOf(entry) === 'FIFO')
       round.obstacles.add(
         `${group} has to consume the FIFO topic ${entry.topicName} to its end in the old cluster`,
@@ -197,7 +206,7 @@ async function takeTurn(
   }
 }
 
-/** A failure keeps nothing else from being copied, and the next round tries again. */
+/** Records a failure as an obstacle, so that other work continues and the next round retries. */
 async function attempt({ obstacles }: MigrationRound, work: () => Promise<void>): Promise<void> {
   try {
     await work();

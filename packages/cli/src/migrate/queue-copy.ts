@@ -3,45 +3,46 @@ import { type RemotingBroker, type Queue } from './remoting-broker.js';
 import { originalOffset, sendCopies } from './copies.js';
 
 const READ_MESSAGES_MAX = 512;
-/** Then other queues have their turn, and progress is shown. */
-const READS_A_TURN = 32;
+/** After this many reads, other queues are served and progress is printed. */
+const READS_PER_ROUND = 32;
 
-/** A broker group of the old cluster, and its namesake in the new one. */
+/** A broker group of the old cluster, and the one with the same name in the new cluster. */
 export interface Pair {
   readonly from: RemotingBroker;
   readonly to: RemotingBroker;
 }
 
 /**
- * Copies one queue into its namesake. How far it is stands in the last copy, so it goes on after any failure, also in
- * another process. Whatever was stored twice, behind any copy follow those of all later messages.
+ * Copies one queue into the same queue of the new cluster. The last copy records the progress, so
+ * any process can resume. Even after duplicates, every copy is followed by copies of all later
+ * messages.
  */
 export class QueueCopy {
   readonly #queue: Queue;
-  /** In the old queue; null before the first turn. */
+  /** The next offset in the old queue; null before the first call of `copyMessages`. */
   #nextOffset: number | null = null;
-  /** Where the copies ended after the last turn: in the new queue, and in the old one. */
+  /** The end of the copies after the last call: `new offset/old offset`. */
   #copiesEnd = '';
-  /** By consumer group, its offset in the old queue, and that of the copy: the search is done once. */
+  /** Caches, per consumer group, its old offset and the offset of the matching copy. */
   readonly #places = new Map<string, { readonly offset: number; readonly copyOffset: number }>();
 
   constructor(queue: Queue) {
     this.#queue = queue;
   }
 
-  /** Copies for a while. @returns messages that it copied, and that are left */
-  async turn({ from, to }: Pair): Promise<{ copied: number; lag: number }> {
+  /** Copies a limited number of messages, and returns how many were copied and how many remain. */
+  async copyMessages({ from, to }: Pair): Promise<{ copied: number; lag: number }> {
     const queue = this.#queue;
     const endOffset = await from.offset('GET_MAX_OFFSET', queue);
-    // Asked each time: copies may have been deleted, and nothing is put behind what somebody else has sent.
+    // Read every time: copies may have been deleted, and none may follow a foreign message.
     const [first, end] = await this.#range(to);
     let offset = first === end ? 0 : (await this.#originalOf(to, end - 1)) + 1;
-    // Whatever has changed there, the copies may lie at other offsets now.
+    // The new queue changed unexpectedly, so the cached offsets may be wrong.
     if (`${end}/${offset}` !== this.#copiesEnd) this.#places.clear();
     if (endOffset < offset)
       throw this.#mismatch(from, 'has fewer messages in the old cluster than were copied');
     let copied = 0;
-    for (let i = 0; i < READS_A_TURN && offset < endOffset; i++) {
+    for (let i = 0; i < READS_PER_ROUND && offset < endOffset; i++) {
       const { messages, nextOffset } = await from.read(queue, offset, READ_MESSAGES_MAX);
       if (nextOffset <= offset) break;
       await sendCopies(to, messages);
@@ -54,10 +55,12 @@ export class QueueCopy {
   }
 
   /**
-   * After a turn, moves a consumer group forward to the copy of the first message that it has not consumed.
-   * @returns whether it has moved since the last time, here or there, and the copies that it has yet to consume
+   * Advances a consumer group to the copy of its first unconsumed message. Call `copyMessages`
+   * first.
+   *
+   * @returns whether the offset changed in either cluster, and the number of unconsumed copies
    */
-  async carry(
+  async syncOffset(
     { from, to }: Pair,
     consumerGroup: string,
   ): Promise<{ hasMoved: boolean; backlog: number }> {
@@ -69,7 +72,7 @@ export class QueueCopy {
     const known = this.#places.get(consumerGroup);
     const commitOffset =
       known?.offset === offset ? known.copyOffset : await this.#firstCopyFrom(to, offset);
-    // Asked each time too: the group may have been deleted.
+    // Read every time: the group may have been deleted.
     const isBehind = commitOffset > ((await to.committedOffset(consumerGroup, queue)) ?? -1);
     if (isBehind)
       await to.call('UPDATE_CONSUMER_OFFSET', { consumerGroup, ...queue, commitOffset });
@@ -100,11 +103,11 @@ export class QueueCopy {
     if (copy === undefined)
       throw new MqError(
         'OFFSET_NOT_FOUND',
-        `retention has just taken copies of ${this.#queue.topic}`,
+        `retention has just deleted copies of ${this.#queue.topic}`,
       );
     const original = originalOffset(copy);
     if (original === null)
-      throw this.#mismatch(to, 'has messages in the new cluster that are no copies');
+      throw this.#mismatch(to, 'has messages in the new cluster that are not copies');
     return original;
   }
 
@@ -112,7 +115,7 @@ export class QueueCopy {
     const { topic, queueId } = this.#queue;
     return new MqError(
       'PRECONDITION_FAILED',
-      `queue ${queueId} of ${topic} at ${name} ${what}: leave the topic out, or, if nobody needs what the new cluster has of it, delete it there`,
+      `queue ${queueId} of ${topic} at ${name} ${what}: skip the topic with --except, or delete it in the new cluster if its messages there are not needed`,
     );
   }
 }

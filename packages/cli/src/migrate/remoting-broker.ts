@@ -34,7 +34,7 @@ export class RemotingBroker extends TypedRemotingClient {
     this.cluster = cluster;
   }
 
-  /** All that the first NameServer that answers knows, in the order of their names. */
+  /** Returns the brokers known to the first NameServer that responds, sorted by name. */
   static async find(
     client: RemotingClient,
     [first, ...others]: readonly string[],
@@ -80,7 +80,7 @@ export class RemotingBroker extends TypedRemotingClient {
       .groupList;
   }
 
-  /** Reads without moving any group. What retention has taken is passed over. */
+  /** Reads without changing any consumer offset. Skips messages that retention has deleted. */
   async read(
     queue: Queue,
     queueOffset: number,

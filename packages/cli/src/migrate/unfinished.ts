@@ -7,8 +7,9 @@ const HALVES = { topic: 'RMQ_SYS_TRANS_HALF_TOPIC', queueId: 0 };
 const HALVES_GROUP = 'CID_RMQ_SYS_TRANS';
 
 /**
- * Messages that a broker has acknowledged, and that are in no queue which is copied: a sentence for each kind.
- * @param isWanted false for a topic or a group that stays behind
+ * Describes the acknowledged messages that are not yet in any copied queue, one sentence per kind.
+ *
+ * @param isWanted returns false for a topic or group that is skipped
  */
 export async function unfinishedAt(
   broker: RemotingBroker,
@@ -26,8 +27,8 @@ export async function unfinishedAt(
     );
   const counts = {
     'delayed messages, retries or leases that are not due yet': delayed,
-    // Version 4 does not list the topic of the halves before its first check.
-    'transactions that it has not seen to their end': catalog.allTopics.has(LEVELS_TOPIC)
+    // Version 4 does not list the half message topic before its first transaction check.
+    'unresolved transactions': catalog.allTopics.has(LEVELS_TOPIC)
       ? await backlogOf(broker, HALVES_GROUP, HALVES)
       : 0,
     'retries of POP or version 5 consumers, which have to be consumed there': await popRetries(
@@ -52,7 +53,7 @@ export async function hasMembers(broker: RemotingBroker, consumerGroup: string):
   return code === responseCode.SUCCESS && body.includes('"clientAddr"');
 }
 
-/** They lie in `%RETRY%group_topic` or `%RETRY%group+topic`, for which RaftMQ has no use. */
+/** Counts POP retries. Their topics (`%RETRY%group_topic`, `%RETRY%group+topic`) are not copied. */
 async function popRetries(
   broker: RemotingBroker,
   { allTopics, topics, groups }: Catalog,

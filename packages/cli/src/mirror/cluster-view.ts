@@ -1,3 +1,4 @@
+import pMap from 'p-map';
 import { MqError } from '@raftmq/base';
 import {
   AdminClient,
@@ -17,11 +18,11 @@ export interface SeenQueue extends PullQueue {
   readonly maxOffset: number;
 }
 
-/** What a cluster had when it was asked. */
+/** A snapshot of a cluster's topics, queues, consumer groups and offsets. */
 export class ClusterView {
   readonly topics = new Map<string, TopicInfo>();
   readonly groups = new Map<string, ConsumerGroupInfo>();
-  /** Those that answered. */
+  /** The broker groups that responded. */
   readonly brokerGroups = new Set<string>();
   readonly #queues = new Map<string, SeenQueue[]>();
   readonly #readers = new Map<string, Set<string>>();
@@ -38,7 +39,7 @@ export class ClusterView {
       this.groups.set(group.name, group);
       for (const { topic, queueId, committedOffset, maxOffset, lag, lagEstimated } of progress) {
         this.#readers.set(topic, (this.#readers.get(topic) ?? new Set<string>()).add(group.name));
-        // What its filter refuses may lie behind the committed offset for long.
+        // Messages that the filter skips can stay above the committed offset for a long time.
         const offset = lag === 0 && !lagEstimated ? maxOffset : committedOffset;
         this.#offsets.set(`${group.name}/${queueKey({ topic, brokerName, queueId })}`, offset);
       }
@@ -54,11 +55,11 @@ export class ClusterView {
     return [...(this.#readers.get(topic) ?? [])];
   }
 
-  /** The group wants nothing below it. */
+  /** Returns the offset below which the group needs no more messages. */
   offset(group: string, queue: PullQueue): number {
     const at = (queueId: number): number | undefined =>
       this.#offsets.get(`${group}/${queueKey({ ...queue, queueId })}`);
-    // Of a topic that the group reads, only queues are left out that were taken away, and that it has finished.
+    // If the group reads the topic, a queue is missing only if it was removed and fully consumed.
     return at(queue.queueId) ?? (at(0) === undefined ? 0 : Infinity);
   }
 
@@ -85,8 +86,12 @@ export class MirrorSide {
     this.admin = new AdminClient(options);
   }
 
-  /** Not while other calls of `admin` are under way. @throws MqError when no broker answers */
-  async look(trouble: (text: string) => void): Promise<ClusterView> {
+  /**
+   * Fetches a snapshot. May replace `admin`, so no other request may be in flight.
+   *
+   * @throws MqError if no broker responds
+   */
+  async fetchView(trouble: (text: string) => void): Promise<ClusterView> {
     try {
       const known = await this.admin.brokerGroups.list({ includeDown: true });
       for (const { name, isDown } of known)
@@ -104,18 +109,14 @@ export class MirrorSide {
       return new ClusterView(await this.admin.topics.list(), await groupsOf(this.admin));
     } catch (error) {
       const { code, message } = callFailure(error);
-      throw new MqError(code, `${this.#title} does not answer: ${message}`, { cause: error });
+      throw new MqError(code, `${this.#title} does not respond: ${message}`, { cause: error });
     }
   }
 }
 
-/** Brokers tell the progress of a group only when it is asked for by name. */
+/** Fetches every consumer group by name, because only then do brokers include its offsets. */
 async function groupsOf(admin: AdminClient): Promise<readonly ConsumerGroupStatus[]> {
   const names = [...new Set((await admin.consumerGroups.list()).map(({ group }) => group.name))];
-  const groups: ConsumerGroupStatus[] = [];
-  while (names.length > 0) {
-    const some = names.splice(0, GROUPS_AT_ONCE).map((name) => admin.consumerGroups.describe(name));
-    groups.push(...(await Promise.all(some)).flat());
-  }
-  return groups;
+  const describe = (name: string) => admin.consumerGroups.describe(name);
+  return (await pMap(names, describe, { concurrency: GROUPS_AT_ONCE })).flat();
 }

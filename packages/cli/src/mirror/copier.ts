@@ -17,14 +17,14 @@ import { decodeOrigin, encodeOrigin, ORIGIN_PROPERTY } from './origin.js';
 
 const ATTEMPTS = 3;
 const RETRY_PAUSE_MS = 1_000;
-/** Of the bodies of one request, unless one alone is larger. */
+/** The total body size per request, unless a single body is larger. */
 const REQUEST_BYTES_MAX = 1024 * 1024;
-/** Refusals that lie in the message. All others are waited out. */
-const HOPELESS = /^(MESSAGE_(BODY|PROPERTIES)_|ILLEGAL_MESSAGE_)/;
+/** Errors caused by the message itself. All other errors are retried. */
+const PERMANENT_ERRORS = /^(MESSAGE_(BODY|PROPERTIES)_|ILLEGAL_MESSAGE_)/;
 
 /**
- * Stores copies of messages at the standby. A copy is the same, and goes to the same broker group, whenever it is made: so the
- * standby knows one that comes again after a crash.
+ * Stores copies of messages on the standby. A copy has the same content and broker group every
+ * time, so the standby deduplicates a copy that is resent after a crash.
  */
 export class Copier {
   copied = 0;
@@ -34,7 +34,7 @@ export class Copier {
   readonly #transactions: TransactionEnder;
   readonly #trouble: (text: string) => void;
 
-  /** @param core of the standby, with a client id that outlasts the process */
+  /** @param core the standby's client; its client ID must be stable across restarts */
   constructor(name: string, core: ClientCore, trouble: (text: string) => void) {
     this.#name = name;
     this.#core = core;
@@ -50,11 +50,11 @@ export class Copier {
    */
   async copy(messages: readonly MessageView[], signal: AbortSignal): Promise<void> {
     const copies = messages.flatMap((message) => this.#copyOf(message) ?? []);
-    const refusal = await this.#insist(messages[0]!.topic, requestsOf(copies), signal);
+    const refusal = await this.#storeWithRetries(messages[0]!.topic, requestsOf(copies), signal);
     if (refusal !== null) throw new RejectedMessage(refusal);
   }
 
-  /** @returns null for what came from the other side */
+  /** @returns null for a message that was itself mirrored from the other cluster */
   #copyOf(view: MessageView): OutgoingMessage | null {
     const message = MessageView.received(view);
     const { messageId, queueId, queueOffset } = message;
@@ -66,14 +66,14 @@ export class Copier {
       ...message,
       userProperties: [...properties].flat(),
       messageType: message.messageType as MessageType,
-      // It has waited already, and brokers count the delay of an old message from its birth.
+      // Already delayed once. Brokers measure an old message's delay from its born timestamp.
       deliveryTimestampMs:
         message.messageType === messageType.DELAY ? message.bornTimestampMs : null,
     };
   }
 
-  /** @returns why one was refused for good; null = none was */
-  async #insist(
+  /** @returns the reason if a message was permanently rejected, otherwise null */
+  async #storeWithRetries(
     topic: string,
     requests: readonly (readonly OutgoingMessage[])[],
     signal: AbortSignal,
@@ -83,12 +83,12 @@ export class Copier {
       for (;;) {
         const failure = await this.#store(topic, copies).then(() => null, callFailure);
         if (failure === null) break;
-        if (HOPELESS.test(failure.code)) {
+        if (PERMANENT_ERRORS.test(failure.code)) {
           if (copies.length === 1)
             refusal = `the standby refuses ${copies[0]!.messageId}: ${failure.message}`;
           else
             refusal =
-              (await this.#insist(
+              (await this.#storeWithRetries(
                 topic,
                 copies.map((copy) => [copy]),
                 signal,
@@ -104,7 +104,7 @@ export class Copier {
 
   async #store(topic: string, messages: readonly OutgoingMessage[]): Promise<void> {
     const { writable, acceptMessageTypes } = await this.#core.routes.get(topic);
-    // What was committed comes as a normal message, which its topic does not take.
+    // A committed message arrives as a normal message, which a transaction topic rejects.
     const asHalves =
       acceptMessageTypes.length === 1 && acceptMessageTypes[0] === messageType.TRANSACTION;
     const copies = asHalves
@@ -115,11 +115,11 @@ export class Copier {
       names.length < 2 ? names[0] : fifoBrokerGroup(messageGroup ?? messageId, names),
     );
     const parts = await Promise.all(
-      [...new Set(owners)].map((home) =>
+      [...new Set(owners)].map((owner) =>
         this.#dispatcher.send(
           topic,
-          copies.filter((_, i) => owners[i] === home),
-          writable.find(({ name }) => name === home),
+          copies.filter((_, i) => owners[i] === owner),
+          writable.find(({ name }) => name === owner),
         ),
       ),
     );
@@ -135,7 +135,7 @@ export class Copier {
   }
 }
 
-/** Cuts where the type changes, or a request is full. */
+/** Splits copies into requests, at each change of message type and at the size limit. */
 function requestsOf(copies: readonly OutgoingMessage[]): readonly OutgoingMessage[][] {
   const requests: OutgoingMessage[][] = [];
   let sizeBytes = 0;

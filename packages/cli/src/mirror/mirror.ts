@@ -1,5 +1,12 @@
+/*
+ * Mirroring for disaster recovery: asynchronous replication of topics, messages, consumer groups
+ * and offsets from an active cluster to a standby. The mirror has no local state: it consumes from
+ * the active cluster, and each copy records the position of its original. Offset translation never
+ * skips an unconsumed message. `commands/mirror.ts` is the caller; see docs/mirror.md.
+ */
 import { setMaxListeners } from 'node:events';
 import { isDeepStrictEqual } from 'node:util';
+import pMap from 'p-map';
 import { errorText, MqError } from '@raftmq/base';
 import {
   type ConsumerGroupInfo,
@@ -30,7 +37,7 @@ interface MirrorOptions {
   readonly name: string;
   readonly from: ClientOptions;
   readonly to: ClientOptions;
-  /** None = all, also those that come later. */
+  /** Empty means all topics, including those created later. */
   readonly topics: readonly string[];
 }
 
@@ -39,7 +46,7 @@ export interface MirrorStatus {
   readonly copied: number;
   /** Messages yet to be copied, by topic. */
   readonly lag: Readonly<Record<string, number>>;
-  /** Queues of the standby where consumer groups have further to go. */
+  /** The number of standby queues whose consumer offsets are not up to date. */
   readonly offsetsBehind: number;
   /** Topics of type LITE, which are not mirrored. */
   readonly skipped: readonly string[];
@@ -47,7 +54,7 @@ export interface MirrorStatus {
   readonly troubles: readonly string[];
 }
 
-/** Takes from the ordered topics, or from the others. */
+/** The consumer of either the ordered or the unordered topics. */
 interface Reader {
   readonly topics: readonly string[];
   readonly close: () => Promise<void>;
@@ -57,15 +64,12 @@ const GROUP_PREFIX = 'raftmq-mirror-';
 const TROUBLES_MAX = 20;
 const BATCHES_AT_ONCE = 128;
 const QUEUES_AT_ONCE = 8;
-/** Of one queue in one round. */
+/** Pages read per queue and round. */
 const PAGES_MAX = 500;
 const PAGE_MESSAGES = 1_000;
 const DRAIN_MS = 3_000;
 
-/**
- * Keeps a standby cluster supplied with the topics, messages, consumer groups and offsets of an active one (`docs/mirror.md`).
- * It has no state of its own: it is a consumer of the active cluster, and each copy says where its original lies.
- */
+/** Mirrors one active cluster to one standby. */
 export class Mirror {
   readonly #options: MirrorOptions;
   readonly #from: MirrorSide;
@@ -75,7 +79,9 @@ export class Mirror {
   /** By consumer group. */
   readonly #readers = new Map<string, Reader>();
   readonly #troubles = new Set<string>();
-  /** Whether broker groups that did not answer in this round have retired: then they were consumed empty. */
+  /**
+   * Whether a broker group that did not respond in this round was decommissioned, and so drained.
+   */
   readonly #hasLeft = new Map<string, boolean>();
   readonly #trouble = (text: string): void => {
     if (this.#troubles.size < TROUBLES_MAX) this.#troubles.add(text);
@@ -87,7 +93,7 @@ export class Mirror {
     if (!/^\w{1,64}$/.test(name))
       throw new MqError(
         'CONFIG_INVALID',
-        `the name of a mirror has up to 64 letters, digits and "_"; "${name}" is none`,
+        `the name of a mirror has up to 64 letters, digits and "_"; "${name}" is invalid`,
       );
     this.#options = options;
     this.#from = new MirrorSide('the active cluster', from);
@@ -104,13 +110,17 @@ export class Mirror {
   }
 
   /**
-   * Brings topics, consumer groups and offsets up to date; one round at a time. Messages flow from the first one on.
-   * @throws MqError when a cluster does not answer; CONFIG_INVALID when the two are one, or for too many topics
+   * Syncs topics, consumer groups and offsets. Rounds must not overlap. Messages are copied
+   * continuously from the first round on.
+   *
+   * @throws MqError if a cluster does not respond; CONFIG_INVALID if both sides are the same
+   *   cluster, or there are too many topics
    */
   async round(): Promise<MirrorStatus> {
-    // In this order no copy is judged by offsets that are older than it, which may be those of an earlier topic of its name.
-    const standby = await this.#to.look(this.#trouble);
-    const active = await this.#from.look(this.#trouble);
+    // Read the standby first, so that no copy is compared with offsets older than itself, which
+    // could belong to a deleted topic of the same name.
+    const standby = await this.#to.fetchView(this.#trouble);
+    const active = await this.#from.fetchView(this.#trouble);
     const addresses = this.#from.options.endpoints.split(';');
     const shared = this.#to.options.endpoints.split(';').find((one) => addresses.includes(one));
     if (shared !== undefined)
@@ -219,7 +229,7 @@ export class Mirror {
     }
   }
 
-  /** Has a consumer run for just these topics. */
+  /** Ensures that a consumer runs for exactly these topics. */
   async #read(fifo: boolean, topics: readonly string[], active: ClusterView): Promise<void> {
     const group = this.#group(fifo);
     if (active.lag(group, deadLetterTopic(group)) > 0)
@@ -246,7 +256,7 @@ export class Mirror {
       subscriptions: Object.fromEntries(topics.map((topic) => [topic, '*'])),
       batchListener: (messages) => this.#copier.copy(messages, closing.signal),
       concurrency: BATCHES_AT_ONCE,
-      // Each poll that waits takes some room.
+      // Each waiting long poll reserves cache capacity.
       cacheMessagesMax: 4_096 + 32 * topics.length * active.brokerGroups.size,
       listenerTimeoutMs: 2 ** 31 - 1,
     });
@@ -268,23 +278,21 @@ export class Mirror {
   ): Promise<number> {
     this.#hasLeft.clear();
     let behind = queues.length;
-    const work = async (): Promise<void> => {
-      for (let queue = queues.pop(); queue !== undefined; queue = queues.pop()) {
-        try {
-          if (await this.#moveIn(queue, active, standby)) behind--;
-        } catch (error) {
-          this.#trouble(`offsets in ${queue.topic} are not moved: ${errorText(error)}`);
-        }
+    const move = async (queue: SeenQueue): Promise<void> => {
+      try {
+        if (await this.#moveIn(queue, active, standby)) behind--;
+      } catch (error) {
+        this.#trouble(`offsets in ${queue.topic} are not moved: ${errorText(error)}`);
       }
     };
-    await Promise.all(Array.from({ length: QUEUES_AT_ONCE }, work));
+    await pMap(queues, move, { concurrency: QUEUES_AT_ONCE });
     return behind;
   }
 
   async #moveIn(queue: SeenQueue, active: ClusterView, standby: ClusterView): Promise<boolean> {
     const { topic, minOffset, maxOffset } = queue;
     const groups = active.readers(topic).filter(isMirrored);
-    // A commit would make one that is missing, with other settings.
+    // A commit would auto-create a missing group, with the wrong settings.
     const present = groups.filter((group) => standby.groups.has(group));
     const { moved, isDone } = await translateOffsets({
       offsets: new Map(
@@ -339,7 +347,7 @@ function isMirrored(group: string): boolean {
   return !group.startsWith(GROUP_PREFIX);
 }
 
-/** One that began at "last" at the standby would pass over its backlog. */
+/** A group that started at "last" on the standby would skip its backlog. */
 function fromFirst(group: ConsumerGroupInfo): ConsumerGroupInfo {
   return { ...group, consumeFrom: { kind: 'first' } };
 }

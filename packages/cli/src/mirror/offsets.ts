@@ -3,13 +3,13 @@ import { type Origin } from './origin.js';
 /** A message in a queue of the standby. */
 export interface Copy {
   readonly queueOffset: number;
-  /** null = it was sent there by somebody else. */
+  /** Null if the message was not sent by this mirror. */
   readonly origin: Origin | null;
 }
 
 /** One queue of the standby. */
 export interface QueueWalk {
-  /** Where consumer groups stand in it. */
+  /** The current offset of each consumer group. */
   readonly offsets: ReadonlyMap<string, number>;
   readonly endOffset: number;
   /** Some messages from an offset on. */
@@ -19,9 +19,10 @@ export interface QueueWalk {
 }
 
 /**
- * Moves each consumer group over the copies whose originals it has consumed, and never over anything else. Groups that are at
- * the same place share what is read.
- * @returns the new offsets of those that moved, and whether all are as far as they can be
+ * Advances each consumer group past the copies whose originals it has consumed, and never past any
+ * other message. Groups at the same offset share reads.
+ *
+ * @returns the changed offsets, and whether no group can advance further
  */
 export async function translateOffsets(
   walk: QueueWalk,

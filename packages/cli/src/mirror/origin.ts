@@ -1,7 +1,7 @@
 /** The user property of a copy: `mirror/broker group/queue id/offset/message id`. */
 export const ORIGIN_PROPERTY = 'raftmq-origin';
 
-/** Where the original of a copy lies. */
+/** The position of a copy's original. */
 export interface Origin {
   readonly brokerGroup: string;
   readonly queueId: number;
@@ -12,7 +12,7 @@ export function encodeOrigin(mirror: string, messageId: string, origin: Origin):
   return `${mirror}/${origin.brokerGroup}/${origin.queueId}/${origin.queueOffset}/${messageId}`;
 }
 
-/** @returns null when the message is no copy of this mirror; so is one that an application gave the properties of a copy */
+/** @returns null unless this mirror made the copy; inherited properties do not count */
 export function decodeOrigin(mirror: string, messageId: string, text = ''): Origin | null {
   const [, brokerGroup = '', queueId, queueOffset] = text.split('/');
   const origin = { brokerGroup, queueId: Number(queueId), queueOffset: Number(queueOffset) };

@@ -2,33 +2,34 @@ import { type ErrorCode, isMqError, MqError } from '@raftmq/base';
 import { type RaftGroupStatus } from '@raftmq/client';
 import { type Output } from './output.js';
 
-/** A command that takes longer looks for the reason. */
+/** After this long, the cluster status is fetched to explain the delay. */
 const TIMEOUT_MS = 2_000;
-/** How calls end that no leader answers. */
+/** The errors of a request that no leader responds to. */
 const MAJORITY_MISSING = new Set<ErrorCode>(['HA_NOT_AVAILABLE', 'REQUEST_TIMEOUT']);
 
-interface TimeoutOptions {
+interface ExplainOptions {
   readonly output: Output;
-  /** Asks the cluster how its groups are. */
+  /** Fetches the Raft status of all broker groups. */
   readonly status: () => Promise<readonly RaftGroupStatus[]>;
   readonly timeoutMs?: number;
 }
 
 /**
- * Waits for `work`, which a broker group without a majority may hold up until its last attempt: tells the person in front
- * of the screen soon what it waits for, and says it in the error, too.
- * @throws what `work` throws; where no majority may be the reason, it names the replicas that are missing
+ * Waits for `work`. If it is slow because a broker group has lost its quorum, prints which replicas
+ * are down.
+ *
+ * @throws the error of `work`, extended with the missing replicas if they may be the cause
  */
-export async function withTimeout<T>(work: Promise<T>, options: TimeoutOptions): Promise<T> {
+export async function explainLostQuorum<T>(work: Promise<T>, options: ExplainOptions): Promise<T> {
   const { output, status, timeoutMs = TIMEOUT_MS } = options;
-  // Nobody to ask is no answer to the question what is wrong: the error of the command tells.
-  const trouble = (): Promise<string | null> =>
+  // If the status is unavailable too, the command's own error is the best explanation.
+  const diagnose = (): Promise<string | null> =>
     status()
-      .then(troubleOf)
+      .then(describeLeaderless)
       .catch(() => null);
   let over = false;
   const timer = setTimeout(() => {
-    void trouble().then((found) => {
+    void diagnose().then((found) => {
       if (found !== null && !over) output.note(`waiting: ${found}`);
     });
   }, timeoutMs);
@@ -36,7 +37,7 @@ export async function withTimeout<T>(work: Promise<T>, options: TimeoutOptions):
     return await work;
   } catch (error) {
     over = true;
-    const found = isMqError(error) && MAJORITY_MISSING.has(error.code) ? await trouble() : null;
+    const found = isMqError(error) && MAJORITY_MISSING.has(error.code) ? await diagnose() : null;
     if (found === null) throw error;
     const { code, message } = error as MqError;
     throw new MqError(code, `${message}\n${found}`, { cause: error });
@@ -46,8 +47,8 @@ export async function withTimeout<T>(work: Promise<T>, options: TimeoutOptions):
   }
 }
 
-/** What keeps broker groups from taking writes, and what to do; null = nothing. */
-export function troubleOf(groups: readonly RaftGroupStatus[]): string | null {
+/** Describes the broker groups that have no leader, with a fix. Returns null if there are none. */
+export function describeLeaderless(groups: readonly RaftGroupStatus[]): string | null {
   const sentences = groups.flatMap(({ group, replicas }) => {
     if (replicas.some(({ role }) => role === 'leader')) return [];
     const down = replicas.filter(({ up }) => !up).map(({ id }) => id);
@@ -55,11 +56,9 @@ export function troubleOf(groups: readonly RaftGroupStatus[]): string | null {
     const upCount = replicas.length - down.length;
     const counted = `broker group ${group} has no leader: ${upCount} of its ${replicas.length} replicas`;
     if (upCount >= majority)
-      return [
-        `${counted} answer; they elect one, or "raftmq raft status" shows what they wait for`,
-      ];
+      return [`${counted} respond; an election should follow, otherwise see "raftmq raft status"`];
     const which = `replica${down.length === 1 ? '' : 's'} ${down.join(', ')}`;
-    return [`${counted} answer, ${majority} are needed; start ${which} again`];
+    return [`${counted} respond, ${majority} are needed; start ${which} again`];
   });
   return sentences.length === 0 ? null : sentences.join('\n');
 }

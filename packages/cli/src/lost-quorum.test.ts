@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals';
 import { MqError } from '@raftmq/base';
 import { type RaftGroupStatus } from '@raftmq/client';
-import { troubleOf, withTimeout } from './retries.js';
+import { describeLeaderless, explainLostQuorum } from './lost-quorum.js';
 import { MemoryOutput } from './testing.js';
 
 const group = (...roles: readonly string[]): RaftGroupStatus => ({
@@ -20,13 +20,13 @@ const group = (...roles: readonly string[]): RaftGroupStatus => ({
 });
 const broken = group('unknown', 'follower', 'unknown');
 const text =
-  'broker group broker-a has no leader: 1 of its 3 replicas answer, 2 are needed; start replicas 0, 2 again';
+  'broker group broker-a has no leader: 1 of its 3 replicas respond, 2 are needed; start replicas 0, 2 again';
 
 test('the trouble of a cluster is what keeps a group from having a leader', () => {
-  expect(troubleOf([group('leader', 'follower', 'unknown')])).toBeNull();
-  expect(troubleOf([group('leader'), broken])).toBe(text);
-  expect(troubleOf([group('candidate', 'follower', 'unknown')])).toContain(
-    '2 of its 3 replicas answer; they',
+  expect(describeLeaderless([group('leader', 'follower', 'unknown')])).toBeNull();
+  expect(describeLeaderless([group('leader'), broken])).toBe(text);
+  expect(describeLeaderless([group('candidate', 'follower', 'unknown')])).toContain(
+    '2 of its 3 replicas respond; an election',
   );
 });
 
@@ -36,12 +36,12 @@ test('a command that waits for a majority says so while it waits, and when it gi
   const work = new Promise<void>((_, reject) => (fail = reject));
   output.note = (line) => {
     output.noteLines.push(line);
-    fail(new MqError('REQUEST_TIMEOUT', 'no answer in time'));
+    fail(new MqError('REQUEST_TIMEOUT', 'no response in time'));
   };
   const status = (): Promise<readonly RaftGroupStatus[]> => Promise.resolve([broken]);
-  await expect(withTimeout(work, { output, status, timeoutMs: 1 })).rejects.toMatchObject({
+  await expect(explainLostQuorum(work, { output, status, timeoutMs: 1 })).rejects.toMatchObject({
     code: 'REQUEST_TIMEOUT',
-    message: `no answer in time\n${text}`,
+    message: `no response in time\n${text}`,
   });
   expect(output.noteLines).toEqual([`waiting: ${text}`]);
 });
@@ -51,12 +51,16 @@ test('a refusal, and a failure of which the cluster knows nothing, stay as they 
   let asked = 0;
   const status = (): Promise<never> => {
     asked++;
-    return Promise.reject(new Error('nobody answers'));
+    return Promise.reject(new Error('no response'));
   };
   const refusal = new MqError('ILLEGAL_TOPIC');
-  await expect(withTimeout(Promise.reject(refusal), { output, status })).rejects.toBe(refusal);
+  await expect(explainLostQuorum(Promise.reject(refusal), { output, status })).rejects.toBe(
+    refusal,
+  );
   expect(asked).toBe(0);
   const failure = new MqError('HA_NOT_AVAILABLE');
-  await expect(withTimeout(Promise.reject(failure), { output, status })).rejects.toBe(failure);
+  await expect(explainLostQuorum(Promise.reject(failure), { output, status })).rejects.toBe(
+    failure,
+  );
   expect([asked, output.noteLines]).toEqual([1, []]);
 });
