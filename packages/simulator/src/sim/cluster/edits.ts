@@ -139,7 +139,8 @@ export const sourceMutations = {
   ]),
   'lease-unchecked': mutation(
     'the leader lease is checked by a timer only, not before sends and acknowledgments',
-    [EARLY, '!core.leaseValid(nowMs)', 'core.role !== "leader"'],
+    // The replacement must not name `core`: the bundler renames that parameter.
+    [EARLY, 'leaseValid(nowMs)', 'role.startsWith("leader")'],
     [core('raft-core'), 'input.kind !== "propose"', 'input.kind === "tick"'],
     [DRIVER, 'gapMs <= this.#config.stallMs', 'true'],
   ),
