@@ -14,7 +14,7 @@ import { fileURLToPath } from 'node:url';
 const ROOT = fileURLToPath(new URL('..', import.meta.url));
 const OUTPUT = 'packages/rpc/src/generated';
 /** Each name stands for `proto/raftmq/NAME/v1/NAME.proto`. */
-const PACKAGES = ['admin'];
+const PACKAGES = ['admin', 'peer'];
 const GENERATOR = createRequire(import.meta.url).resolve(
   '@grpc/proto-loader/build/bin/proto-loader-gen-types.js',
 );

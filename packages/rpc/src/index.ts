@@ -16,7 +16,7 @@ export {
   type StreamWriter,
 } from './call.js';
 export { RpcChannel, RpcService, type CallSettings, type CallSigner } from './client/channel.js';
-export { type ClientTls } from './client/root-certificates.js';
+export { type ClientTls, RootCertificates } from './client/root-certificates.js';
 export { type ListenerProbe } from './server/listener.js';
 export { Health, HEALTH_SERVICE } from './server/health.js';
 export {
@@ -31,7 +31,7 @@ export { RpcServer, type RpcServerOptions } from './server/server.js';
 export { newWrongPortResponder } from './server/wrong-port-responder.js';
 export { type RpcServerProbe } from './server/call-runner.js';
 export { type ConnectionProbe } from './http2/frames/limits.js';
-export { isRpcError, RpcError, rpcErrorToMqError } from './status.js';
+export { isRpcError, RpcError, rpcErrorToMqError, rpcStatusName } from './status.js';
 export { type RemotingConnection, type RemotingHandler } from './remoting/connection.js';
 export {
   decodeFrame,
@@ -42,4 +42,11 @@ export {
 } from './remoting/frame.js';
 export { RemotingClient, RemotingLink } from './remoting/client.js';
 export { type adminProto } from './generated/admin.js';
-export { type MethodOf, type ProtoInput } from './proto-types.js';
+export { type peerProto } from './generated/peer.js';
+export {
+  type MethodOf,
+  type ProtoComplete,
+  type ProtoInput,
+  type UnaryHandlers,
+  type UnaryStub,
+} from './proto-types.js';

@@ -2,6 +2,8 @@
  * Types that tie gRPC calls and handlers to the `.proto` files by method name. A type parameter `S`
  * is a service from `generated/`, such as `adminProto.Admin`.
  */
+import { type CallContext } from './call.js';
+import { type CallSettings } from './client/channel.js';
 
 /** A message to encode. Any field may be omitted; the receiver then sees its default value. */
 export type ProtoInput<T> = T extends Buffer
@@ -17,3 +19,37 @@ export type MethodOf<S, Kind extends 'unary' | 'serverStream' = 'unary'> = {
   [M in keyof S]: S[M] extends { kind: Kind } ? M : never;
 }[keyof S] &
   string;
+
+/**
+ * A message to encode that names every field, so that a renamed or added field is a compile error.
+ * A field that is `undefined` is not sent.
+ */
+export type ProtoComplete<T> = T extends Buffer
+  ? Uint8Array
+  : T extends readonly (infer Element)[]
+    ? readonly ProtoComplete<Element>[]
+    : T extends object
+      ? { readonly [Field in keyof T]: ProtoComplete<T[Field]> | undefined }
+      : T;
+
+/** The constraint for a generated service. */
+type ProtoService<S> = Record<keyof S, { request: object; response: object }>;
+
+/** Handlers for some unary methods of a service, typed by method name. */
+export type UnaryHandlers<S extends ProtoService<S>> = {
+  readonly [M in keyof S]?: {
+    readonly unary: (
+      request: S[M]['request'],
+      context: CallContext,
+    ) => ProtoComplete<S[M]['response']> | Promise<ProtoComplete<S[M]['response']>>;
+  };
+};
+
+/** A stub for the unary methods of a service, typed by method name. */
+export interface UnaryStub<S extends ProtoService<S>> {
+  unary<M extends MethodOf<S>>(
+    method: M,
+    request: ProtoInput<S[M]['request']>,
+    settings: CallSettings,
+  ): Promise<S[M]['response']>;
+}

@@ -6,6 +6,7 @@ import {
   nearest,
   settingNames,
 } from '@raftmq/base';
+import { type adminProto } from '@raftmq/rpc';
 import { type MetadataTable } from '../state/tables/metadata-table.js';
 import { type BrokerSettings, brokerSettings } from './settings.js';
 
@@ -99,7 +100,7 @@ export class LiveSettings {
   }
 
   /** All settings, as `raftmq.admin.v1.Setting`. */
-  *list(): Iterable<object> {
+  *list(): Iterable<adminProto.Setting> {
     for (const name of Object.keys(brokerSettings) as Name[]) {
       const value = [this.current[name]].flat().join(';');
       const own = value === [brokerSettings[name].default].flat().join(';') ? 'default' : 'start';

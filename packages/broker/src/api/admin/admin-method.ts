@@ -1,7 +1,14 @@
 import { isMqError, MqError } from '@raftmq/base';
 import { type GrpcApi } from '@raftmq/auth';
 import { statusCode, statusOf } from '@raftmq/protocol';
-import { loadService, RpcError, type ProtoMethod, type RawMethod } from '@raftmq/rpc';
+import {
+  type adminProto,
+  type ProtoComplete,
+  loadService,
+  RpcError,
+  type ProtoMethod,
+  type RawMethod,
+} from '@raftmq/rpc';
 import { apiCall, requireOwnGroup, type ApiCall } from '../../cluster/forwarding/api-call.js';
 import { reportUnexpected, type ApiServices } from '../common/services.js';
 import { countCall } from '../common/api-probe.js';
@@ -10,10 +17,20 @@ import { ADMIN_PERMISSIONS, type AdminMethod, type Names } from './permissions.j
 
 const SERVICE = 'raftmq.admin.v1.Admin';
 
-interface Result {
-  readonly code: number;
-  readonly message: string;
-}
+type Result = adminProto.AdminResult;
+type Request<M extends AdminMethod> = adminProto.Admin[M]['request'];
+type Response<M extends AdminMethod> = adminProto.Admin[M]['response'];
+
+/** Every field of a response. A list may be a generator, which is encoded in parts. */
+type Fields<T> = {
+  readonly [Field in keyof T]: T[Field] extends readonly (infer Element)[]
+    ? Iterable<ProtoComplete<Element>>
+    : ProtoComplete<T[Field]> | undefined;
+};
+
+/** What an `atLeader` handler returns: its response without the result. */
+export type Reply<M extends AdminMethod> =
+  Response<M> extends Result ? void : Fields<Omit<Response<M>, 'result'>>;
 
 export const DONE: Result = { code: statusCode.OK, message: 'OK' };
 
@@ -44,11 +61,11 @@ export const asResult = (result: Result): object => result;
 export const inResult = (result: Result, lists: object | void): object => ({ result, ...lists });
 
 /** A method that runs on the leader; other replicas forward the request. */
-export function atLeader<Request extends object>(
+export function atLeader<M extends AdminMethod>(
   { services, methods }: AdminContext,
-  name: AdminMethod,
+  name: M,
   shape: (result: Result, lists: object | void) => object,
-  handle: (request: Request) => Promise<object | void>,
+  handle: (request: Request<M>) => Promise<Reply<M>>,
 ): RawMethod {
   const { path, request: requests, response: responses } = methods.get(name)!;
   const probe = services.probe.method(`Admin.${name}`);
@@ -58,7 +75,7 @@ export function atLeader<Request extends object>(
     handler: async (bytes, context) => {
       const startedMs = services.clock.monotonicMs();
       const call = apiCall(context, services.clock, services.settings.maxRequestTimeoutMs);
-      const request = decodeRequest<Request>(requests, name, bytes);
+      const request = decodeRequest<Request<M>>(requests, name, bytes);
       let code: number = statusCode.OK;
       let response: Buffer;
       try {
@@ -78,10 +95,10 @@ export function atLeader<Request extends object>(
 }
 
 /** A method that runs on the replica that was called. */
-export function here<Request extends object>(
+export function here<M extends AdminMethod>(
   { services, methods }: AdminContext,
-  name: AdminMethod,
-  handle: (request: Request) => object | Promise<object>,
+  name: M,
+  handle: (request: Request<M>) => Fields<Response<M>> | Promise<Fields<Response<M>>>,
 ): RawMethod {
   const { path, request: requests, response } = methods.get(name)!;
   const probe = services.probe.method(`Admin.${name}`);
@@ -89,7 +106,7 @@ export function here<Request extends object>(
     kind: 'unary',
     path,
     handler: async (bytes) => {
-      const request = decodeRequest<Request>(requests, name, bytes);
+      const request = decodeRequest<Request<M>>(requests, name, bytes);
       const reply = await writeLongResponse(response, await handle(request), services.clock);
       countCall(probe, statusCode.OK, 0);
       return reply;
@@ -97,13 +114,13 @@ export function here<Request extends object>(
   };
 }
 
-export function decodeRequest<Request extends object>(
+export function decodeRequest<T extends object>(
   codec: ProtoMethod['request'],
   name: string,
   bytes: Buffer,
-): Request {
+): T {
   try {
-    return codec.decode(bytes) as Request;
+    return codec.decode(bytes) as T;
   } catch (error) {
     throw new MqError(
       'BAD_REQUEST',

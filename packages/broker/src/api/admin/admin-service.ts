@@ -16,21 +16,14 @@ import {
   noTopic,
   parseTopicType,
 } from '@raftmq/protocol';
-import { type RawMethod } from '@raftmq/rpc';
+import { type adminProto, type ProtoComplete, type RawMethod } from '@raftmq/rpc';
 import { type ApiServices } from '../common/services.js';
-import { type SyncMetadataRequest } from '../../cluster/metadata/metadata-exchange.js';
-import {
-  READ_WRITE,
-  type GroupConfig,
-  type TopicConfig,
-  type TopicReach,
-} from '../../messaging.js';
+import { READ_WRITE, type GroupConfig, type TopicConfig } from '../../messaging.js';
 import {
   type SubscriptionConflict,
   type SubscriptionWatch,
 } from '../../cluster/clients/subscription-watch.js';
 import { type ConnectedClient } from '../../cluster/clients/connected-client.js';
-import { type ChangeReplicasRequest } from './replica-changes.js';
 import { adminContext, asResult, atLeader, here, inResult } from './admin-method.js';
 import { type AdminSource } from './admin-source.js';
 import { copyMethods } from './backup-methods.js';
@@ -38,95 +31,65 @@ import { memberMethods } from './member-methods.js';
 import { messageMethods } from './message-methods.js';
 import { moveMethods } from './move-methods.js';
 import { transactionMethods } from './transaction-methods.js';
-import { groupFromWire, groupToWire, sameGroup, type WireGroup } from './wire-group.js';
-import {
-  listDeadLetters,
-  resendDeadLetters,
-  resetOffset,
-  type WireListDeadLetters,
-  type WireResend,
-  type WireReset,
-} from './offset-methods.js';
+import { groupFromWire, groupToWire, sameGroup } from './wire-group.js';
+import { listDeadLetters, resendDeadLetters, resetOffset } from './offset-methods.js';
 
 const QUEUES_MAX = 1_024;
 /** The upper limit of a consumer group's `maxAttempts`. */
 export const MAX_ATTEMPTS_MAX = 1_000;
 const MEASURE_MS_MAX = 10_000;
 
-type WireTopic = {
-  readonly name: string;
-  readonly type: string;
-  readonly queues: number;
-  readonly permission: number;
-};
-
 /** The methods of `raftmq.admin.v1.Admin`. */
 export function adminMethods(services: ApiServices, source: AdminSource): readonly RawMethod[] {
   const { messaging } = services;
   const context = adminContext(services);
   return [
-    atLeader<{ topic: WireTopic | null; createOnly: boolean } & TopicReach>(
+    atLeader(
       context,
       'PutTopic',
       asResult,
-      async ({ topic, createOnly, here: isHere = false, onDemand = false }) => {
+      async ({ topic, createOnly, here: isHere, onDemand }) => {
         const old = messaging.metadata.topic(topic?.name ?? '');
         const config = checkTopic(topic, old?.queues ?? brokerDefaults.queuesPerTopic);
         checkTopicChange(old, config, createOnly);
         await messaging.metadata.putTopic(config, { here: isHere, onDemand });
       },
     ),
-    atLeader<SyncMetadataRequest>(context, 'SyncMetadata', inResult, (request) =>
+    atLeader(context, 'SyncMetadata', inResult, (request) =>
       source.metadataExchange.respond(request),
     ),
-    atLeader<{ name: string }>(context, 'DeleteTopic', asResult, async ({ name }) => {
+    atLeader(context, 'DeleteTopic', asResult, async ({ name }) => {
       checkTopicName(name);
       const { metadata } = messaging;
       if ((metadata.topic(name) ?? metadata.clusterTopic(name)) === null) throw noTopic(name);
       await messaging.metadata.deleteTopic(name);
     }),
-    atLeader<{ group: WireGroup | null; createOnly: boolean }>(
-      context,
-      'PutGroup',
-      asResult,
-      async ({ group, createOnly }) => {
-        const config = checkGroup(group, services.settings.groupMaxAttempts);
-        checkGroupChange(messaging.metadata.group(config.name), config, createOnly);
-        await messaging.metadata.putGroup(config);
-      },
-    ),
-    atLeader<{ name: string; dryRun: boolean }>(
-      context,
-      'DeleteGroup',
-      asResult,
-      async ({ name, dryRun }) => {
-        checkGroupName(name);
-        if (messaging.metadata.group(name) === null) throw noGroup(name);
-        requireNoMembers(name, await services.members.find(name));
-        if (!dryRun) await messaging.metadata.deleteGroup(name);
-      },
-    ),
-    atLeader<{ name: string }>(context, 'ListTopics', inResult, async ({ name }) => ({
+    atLeader(context, 'PutGroup', asResult, async ({ group, createOnly }) => {
+      const config = checkGroup(group, services.settings.groupMaxAttempts);
+      checkGroupChange(messaging.metadata.group(config.name), config, createOnly);
+      await messaging.metadata.putGroup(config);
+    }),
+    atLeader(context, 'DeleteGroup', asResult, async ({ name, dryRun }) => {
+      checkGroupName(name);
+      if (messaging.metadata.group(name) === null) throw noGroup(name);
+      requireNoMembers(name, await services.members.find(name));
+      if (!dryRun) await messaging.metadata.deleteGroup(name);
+    }),
+    atLeader(context, 'ListTopics', inResult, async ({ name }) => ({
       topics: listTopics(source, name),
     })),
-    atLeader<{ name: string }>(context, 'ListGroups', inResult, async ({ name }) => ({
+    atLeader(context, 'ListGroups', inResult, async ({ name }) => ({
       groups: await listGroups(source, services.subscriptions, name),
     })),
-    atLeader<WireReset>(context, 'ResetOffset', inResult, (request) =>
-      resetOffset(messaging, request),
-    ),
-    atLeader<WireListDeadLetters>(context, 'ListDeadLetters', inResult, (request) =>
+    atLeader(context, 'ResetOffset', inResult, (request) => resetOffset(messaging, request)),
+    atLeader(context, 'ListDeadLetters', inResult, (request) =>
       listDeadLetters(source.deadLetterResend, request),
     ),
-    atLeader<WireResend>(context, 'ResendDeadLetters', inResult, (request) =>
+    atLeader(context, 'ResendDeadLetters', inResult, (request) =>
       resendDeadLetters(source.deadLetterResend, request),
     ),
-    atLeader<{ target: number }>(context, 'TransferLeadership', asResult, ({ target }) =>
-      transfer(source, target),
-    ),
-    atLeader<ChangeReplicasRequest>(context, 'ChangeReplicas', inResult, (request) =>
-      source.changes.advance(request),
-    ),
+    atLeader(context, 'TransferLeadership', asResult, ({ target }) => transfer(source, target)),
+    atLeader(context, 'ChangeReplicas', inResult, (request) => source.changes.advance(request)),
     here(context, 'ListBrokerGroups', () => ({
       cluster: source.cluster,
       groups: messaging.metadata.brokerGroups().map(({ name, replicas }) => ({
@@ -134,16 +97,15 @@ export function adminMethods(services: ApiServices, source: AdminSource): readon
         replicas: replicas.map(({ nodeId, host, port }) => ({
           nodeId,
           grpcAddress: formatHostPort(host, port),
+          raftAddress: undefined,
         })),
       })),
     })),
-    atLeader<{ name: string }>(context, 'ForgetBrokerGroup', asResult, ({ name }) =>
+    atLeader(context, 'ForgetBrokerGroup', asResult, ({ name }) =>
       messaging.metadata.forgetBrokerGroup(name),
     ),
-    here<{ withoutDigest: boolean }>(context, 'GetRaftStatus', ({ withoutDigest }) =>
-      raftStatus(source, withoutDigest),
-    ),
-    here<{ durationMs: number }>(context, 'MeasureProcess', async ({ durationMs }) => {
+    here(context, 'GetRaftStatus', ({ withoutDigest }) => raftStatus(source, withoutDigest)),
+    here(context, 'MeasureProcess', async ({ durationMs }) => {
       const { group, nodeId } = source;
       const use = await measureProcess(Math.min(Math.max(1, durationMs), MEASURE_MS_MAX));
       return { group, nodeId, leads: source.raft.status().role === 'leader', ...use };
@@ -157,7 +119,7 @@ export function adminMethods(services: ApiServices, source: AdminSource): readon
 }
 
 /** @param queuesLeftOut the number of queues if the request specifies none */
-export function checkTopic(topic: WireTopic | null, queuesLeftOut: number): TopicConfig {
+export function checkTopic(topic: adminProto.Topic | null, queuesLeftOut: number): TopicConfig {
   if (topic === null) throw new MqError('BAD_REQUEST', 'the request contains no topic');
   checkTopicName(topic.name);
   const type = parseTopicType(topic.type === '' ? 'NORMAL' : topic.type);
@@ -194,7 +156,7 @@ function checkTopicChange(old: TopicConfig | null, config: TopicConfig, createOn
   }
 }
 
-function checkGroup(group: WireGroup | null, defaultMaxAttempts: number): GroupConfig {
+function checkGroup(group: adminProto.Group | null, defaultMaxAttempts: number): GroupConfig {
   if (group === null) throw new MqError('BAD_REQUEST', 'the request contains no group');
   checkGroupName(group.name);
   const maxAttempts = group.maxAttempts === 0 ? defaultMaxAttempts : group.maxAttempts;
@@ -216,14 +178,20 @@ function checkGroupChange(old: GroupConfig | null, config: GroupConfig, createOn
   );
 }
 
-function listTopics(source: AdminSource, name: string): Iterable<object> {
+function listTopics(
+  source: AdminSource,
+  name: string,
+): Iterable<ProtoComplete<adminProto.TopicStats>> {
   const { metadata } = source.messaging;
   if (name !== '' && metadata.topic(name) === null) throw noTopic(name);
   const topics = name === '' ? byName(metadata.topics()) : [metadata.topic(name)!];
   return withQueues(source, topics);
 }
 
-function* withQueues(source: AdminSource, topics: readonly TopicConfig[]): Iterable<object> {
+function* withQueues(
+  source: AdminSource,
+  topics: readonly TopicConfig[],
+): Iterable<ProtoComplete<adminProto.TopicStats>> {
   for (const topic of topics) yield { topic, queues: source.queueStats(topic.name) };
 }
 
@@ -253,7 +221,7 @@ async function listGroups(
   source: AdminSource,
   watch: SubscriptionWatch,
   name: string,
-): Promise<object[]> {
+): Promise<ProtoComplete<adminProto.GroupStats>[]> {
   if (name === '') {
     return byName(source.messaging.metadata.groups()).map((group) => ({
       group: groupToWire(group),
@@ -267,7 +235,9 @@ async function listGroups(
   return [{ group: groupToWire(group), progress: await source.groupProgress(name), conflicts }];
 }
 
-function wireConflicts(conflicts: readonly SubscriptionConflict[]): object[] {
+function wireConflicts(
+  conflicts: readonly SubscriptionConflict[],
+): adminProto.SubscriptionConflict[] {
   return conflicts.map(({ topic, choices }) => ({
     topic,
     choices: choices.map(({ filter, clientCount, clientIds }) => ({
@@ -293,7 +263,7 @@ async function transfer(source: AdminSource, target: number): Promise<void> {
 async function raftStatus(
   { raft, ...source }: AdminSource,
   withoutDigest: boolean,
-): Promise<object> {
+): Promise<adminProto.RaftStatusResponse> {
   const { appliedIndex, hex: digest } = withoutDigest
     ? { appliedIndex: raft.appliedIndex, hex: '' }
     : await raft.digest();

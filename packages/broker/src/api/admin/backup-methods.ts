@@ -1,7 +1,14 @@
 import { setImmediate } from 'node:timers/promises';
 import { MqError } from '@raftmq/base';
-import { type RawMethod, type StreamWriter } from '@raftmq/rpc';
-import { asFailure, DONE, decodeRequest, here, type AdminContext } from './admin-method.js';
+import { type adminProto, type RawMethod, type StreamWriter } from '@raftmq/rpc';
+import {
+  asFailure,
+  DONE,
+  decodeRequest,
+  here,
+  type AdminContext,
+  type Reply,
+} from './admin-method.js';
 import { type AdminSource } from './admin-source.js';
 
 /** The size of one synchronous read, which blocks the event loop for a few milliseconds. */
@@ -14,16 +21,6 @@ const STATE_COPIES_MAX = 2;
 const CATCH_UP_MS = 60_000;
 const CATCH_UP_STEP_MS = 50;
 
-interface CopyStateRequest {
-  readonly throughIndex: number;
-}
-
-interface CopyLogRequest {
-  readonly afterIndex: number;
-  readonly afterTerm: number;
-  readonly throughIndex: number;
-}
-
 /**
  * The methods for `raftmq backup`: a snapshot of this replica's state, then its log in chunks. The
  * server keeps nothing between chunks, so the caller can resume later or at another replica.
@@ -31,11 +28,15 @@ interface CopyLogRequest {
 export function copyMethods(context: AdminContext, source: AdminSource): readonly RawMethod[] {
   return [
     copyState(context, source),
-    here<CopyLogRequest>(context, 'CopyLog', async (request) => {
+    here(context, 'CopyLog', async (request) => {
       try {
         return { result: DONE, ...(await readLog(source, request)) };
       } catch (error) {
-        return { result: asFailure(context.services, 'CopyLog', error) };
+        return {
+          result: asFailure(context.services, 'CopyLog', error),
+          gone: undefined,
+          entries: undefined,
+        };
       }
     }),
   ];
@@ -48,7 +49,11 @@ function copyState({ services, methods }: AdminContext, source: AdminSource): Ra
     kind: 'server-stream',
     path,
     handler: async (bytes, writer) => {
-      const { throughIndex } = decodeRequest<CopyStateRequest>(requests, 'CopyState', bytes);
+      const { throughIndex } = decodeRequest<adminProto.CopyStateRequest>(
+        requests,
+        'CopyState',
+        bytes,
+      );
       open++;
       try {
         if (open > STATE_COPIES_MAX)
@@ -104,13 +109,14 @@ async function writeState(
 
 async function readLog(
   { copies, raft }: AdminSource,
-  { afterIndex, afterTerm, throughIndex }: CopyLogRequest,
-): Promise<object> {
+  { afterIndex, afterTerm, throughIndex }: adminProto.CopyLogRequest,
+): Promise<Reply<'CopyLog'>> {
   const { log } = copies;
   const last = Math.min(throughIndex, raft.appliedIndex, log.lastIndex);
   if (afterIndex >= last)
     throw new MqError('BAD_REQUEST', `this replica has applied nothing after entry ${afterIndex}`);
-  if (afterIndex < log.base.index || log.termAt(afterIndex) !== afterTerm) return { gone: true };
+  if (afterIndex < log.base.index || log.termAt(afterIndex) !== afterTerm)
+    return { gone: true, entries: undefined };
   const frames: Buffer[] = [];
   let sizeBytes = 0;
   for (let index = afterIndex; index < last && sizeBytes < RESPONSE_BYTES;) {
@@ -123,5 +129,5 @@ async function readLog(
     }
     await setImmediate();
   }
-  return { entries: Buffer.concat(frames) };
+  return { gone: undefined, entries: Buffer.concat(frames) };
 }

@@ -8,7 +8,7 @@ import {
   statusCode,
   statusCodeName,
 } from '@raftmq/protocol';
-import { type RawMethod } from '@raftmq/rpc';
+import { type adminProto, type RawMethod } from '@raftmq/rpc';
 import { type MemberFinder, type ReachableMember } from '../../cluster/peers/member-finder.js';
 import { type FoundMessage } from '../../leader/query/found-message.js';
 import { type ClientResponse } from '../../cluster/clients/client-commands.js';
@@ -22,19 +22,6 @@ import {
   verifyCommand,
   type RemotingCommand,
 } from './remoting-members.js';
-
-interface MemberRequest {
-  readonly group: string;
-  /** '' = any member. */
-  readonly clientId: string;
-  readonly timeoutMs: number;
-}
-
-interface VerifyRequest extends MemberRequest {
-  readonly messageId: string;
-  /** '' = anywhere. */
-  readonly topic: string;
-}
 
 interface MemberResponse extends ClientResponse {
   readonly member: ReachableMember;
@@ -68,7 +55,7 @@ export function memberMethods(
 ): readonly RawMethod[] {
   const { members, ownGroup } = context.services;
   return [
-    atLeader<VerifyRequest>(context, 'VerifyMessage', inResult, async (request) => {
+    atLeader(context, 'VerifyMessage', inResult, async (request) => {
       const { messageId, topic } = request;
       checkMessageId(messageId);
       if (topic !== '') checkTopicName(topic);
@@ -88,7 +75,7 @@ export function memberMethods(
         clientIds: response.clientIds,
       };
     }),
-    atLeader<MemberRequest>(context, 'PrintStack', inResult, async (request) => {
+    atLeader(context, 'PrintStack', inResult, async (request) => {
       const response = await ask(members, request, able.stack, {
         grpc: (nonce) =>
           telemetryCommandCodec().encode({ printThreadStackTraceCommand: { nonce } }),
@@ -129,7 +116,7 @@ async function messageInQueue(
 
 async function ask(
   members: MemberFinder,
-  { group, clientId, timeoutMs }: MemberRequest,
+  { group, clientId, timeoutMs }: adminProto.PrintStackRequest,
   languages: ReadonlySet<string>,
   command: MemberCommand,
 ): Promise<MemberResponse> {

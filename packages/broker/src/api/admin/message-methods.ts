@@ -1,33 +1,13 @@
 import { MqError } from '@raftmq/base';
 import { checkTopicName } from '@raftmq/protocol';
-import { type RawMethod } from '@raftmq/rpc';
+import { type adminProto, type RawMethod } from '@raftmq/rpc';
 import { type FoundMessage } from '../../leader/query/found-message.js';
 import { type ListQuery, type QueryResponse } from '../../leader/query/message-queries.js';
 import { type TraceResponse } from '../../leader/query/message-trace.js';
-import { atLeader, inResult, type AdminContext } from './admin-method.js';
+import { atLeader, inResult, type AdminContext, type Reply } from './admin-method.js';
 import { type QuerySource } from './admin-source.js';
 
 const MESSAGE_ID_LENGTH_MAX = 256;
-
-interface ListRequest {
-  readonly topic: string;
-  readonly queueId: number;
-  readonly start: string;
-  readonly startValue: number;
-  readonly offsets: readonly number[];
-  readonly countMax: number;
-  readonly bodySizeMax: number;
-}
-
-interface QueryRequest {
-  readonly topic: string;
-  readonly key: string;
-  readonly fromTimestamp: number;
-  readonly throughTimestamp: number;
-  readonly beforePosition: number;
-  readonly countMax: number;
-  readonly bodySizeMax: number;
-}
 
 /** The message queries. They are read-only and run on the leader. */
 export function messageMethods(
@@ -35,17 +15,12 @@ export function messageMethods(
   { messages, traces }: QuerySource,
 ): readonly RawMethod[] {
   return [
-    atLeader<{ messageId: string; topic: string; bodySizeMax: number }>(
-      context,
-      'GetMessage',
-      inResult,
-      async ({ messageId, topic, bodySizeMax }) => {
-        checkMessageId(messageId);
-        if (topic !== '') checkTopicName(topic);
-        return wireResponse(await messages.byId(messageId, topic), bodySizeMax);
-      },
-    ),
-    atLeader<QueryRequest>(context, 'QueryMessages', inResult, async (request) => {
+    atLeader(context, 'GetMessage', inResult, async ({ messageId, topic, bodySizeMax }) => {
+      checkMessageId(messageId);
+      if (topic !== '') checkTopicName(topic);
+      return wireResponse(await messages.byId(messageId, topic), bodySizeMax);
+    }),
+    atLeader(context, 'QueryMessages', inResult, async (request) => {
       const { topic, key, fromTimestamp, throughTimestamp, beforePosition, bodySizeMax } = request;
       checkTopicName(topic);
       if (key === '') throw new MqError('BAD_REQUEST', 'a query by key needs a key');
@@ -59,7 +34,7 @@ export function messageMethods(
       });
       return wireResponse(response, bodySizeMax);
     }),
-    atLeader<ListRequest>(context, 'ListMessages', inResult, async (request) => {
+    atLeader(context, 'ListMessages', inResult, async (request) => {
       const { topic, queueId, countMax, bodySizeMax } = request;
       checkTopicName(topic);
       const response = await messages.list({
@@ -68,14 +43,10 @@ export function messageMethods(
         start: startOf(request),
         countMax: countOf(countMax),
       });
-      return { ...wireResponse(response, bodySizeMax), nextOffsets: response.nextOffsets };
+      return { ...wireResponse(response, bodySizeMax), nextOffsets: response.nextOffsets ?? [] };
     }),
-    atLeader<{ position: number; fromPosition: number }>(
-      context,
-      'TraceMessage',
-      inResult,
-      async ({ position, fromPosition }) =>
-        wireTrace(await traces.trace(position, fromPosition === 0 ? null : fromPosition)),
+    atLeader(context, 'TraceMessage', inResult, async ({ position, fromPosition }) =>
+      wireTrace(await traces.trace(position, fromPosition === 0 ? null : fromPosition)),
     ),
   ];
 }
@@ -93,7 +64,11 @@ function countOf(countMax: number): number {
   return countMax <= 0 ? Infinity : countMax;
 }
 
-function startOf({ start, startValue, offsets }: ListRequest): ListQuery['start'] {
+function startOf({
+  start,
+  startValue,
+  offsets,
+}: adminProto.ListMessagesRequest): ListQuery['start'] {
   if (startValue < 0)
     throw new MqError('BAD_REQUEST', `an offset or a time must not be negative: ${startValue}`);
   switch (start) {
@@ -116,15 +91,22 @@ function startOf({ start, startValue, offsets }: ListRequest): ListQuery['start'
 function wireResponse(
   { messages, nextPosition, missingBytes }: QueryResponse,
   bodySizeMax: number,
-): object {
+): Reply<'GetMessage'> {
   return {
     messages: messages.map((message) => wireMessage(message, bodySizeMax)),
     nextPosition: nextPosition ?? 0,
     missingBytes,
+    nextOffsets: [],
   };
 }
 
-function wireTrace({ found, events, groups, nextPosition, missingBytes }: TraceResponse): object {
+function wireTrace({
+  found,
+  events,
+  groups,
+  nextPosition,
+  missingBytes,
+}: TraceResponse): Reply<'TraceMessage'> {
   return {
     message: wireMessage(found, 0),
     events: events.map(({ timeMs, ...event }) => ({ ...event, timestamp: timeMs })),
@@ -134,7 +116,7 @@ function wireTrace({ found, events, groups, nextPosition, missingBytes }: TraceR
   };
 }
 
-function wireMessage(found: FoundMessage, bodySizeMax: number): object {
+function wireMessage(found: FoundMessage, bodySizeMax: number): adminProto.FoundMessage {
   const { message, entry } = found;
   const { userProperties } = message;
   const pairs = [];

@@ -1,35 +1,15 @@
 import { MqError } from '@raftmq/base';
 import { checkGroupName, checkTopicName, noTopic, OK_STATUS, statusOf } from '@raftmq/protocol';
+import { type adminProto } from '@raftmq/rpc';
 import { deadLetterLimits, type DeadLetterResend } from '../../leader/dead-letters/resend.js';
 import { type Messaging, type ResetTarget } from '../../messaging.js';
-
-/**
- * Requests of `raftmq.admin.v1.Admin` about offsets and dead letters, as the generic codec shows
- * them.
- */
-export interface WireReset {
-  readonly group: string;
-  readonly topic: string;
-  readonly queueId: number;
-  /** A number of ResetOffsetRequest.Target. */
-  readonly target: number;
-  readonly value: number;
-  readonly dryRun: boolean;
-}
-
-export interface WireListDeadLetters {
-  readonly group: string;
-  readonly fromOffset: number;
-  readonly countMax: number;
-}
-
-export interface WireResend {
-  readonly group: string;
-  readonly offsets: readonly number[];
-}
+import { type Reply } from './admin-method.js';
 
 /** ResetOffset. */
-export async function resetOffset(messaging: Messaging, request: WireReset): Promise<object> {
+export async function resetOffset(
+  messaging: Messaging,
+  request: adminProto.ResetOffsetRequest,
+): Promise<Reply<'ResetOffset'>> {
   const { group, topic, queueId, dryRun } = request;
   checkGroupName(group);
   checkTopicName(topic);
@@ -39,7 +19,7 @@ export async function resetOffset(messaging: Messaging, request: WireReset): Pro
   return { queues: await messaging.consumers.resetOffset(group, topic, queue, target, dryRun) };
 }
 
-function targetOf({ target, value }: WireReset): ResetTarget {
+function targetOf({ target, value }: adminProto.ResetOffsetRequest): ResetTarget {
   switch (target) {
     case 0:
       return { kind: 'beginning' };
@@ -50,15 +30,15 @@ function targetOf({ target, value }: WireReset): ResetTarget {
     case 3:
       return { kind: 'offset', offset: value };
     default:
-      throw new MqError('BAD_REQUEST', `the target ${target} of a reset is not known`);
+      throw new MqError('BAD_REQUEST', `the target ${String(target)} of a reset is not known`);
   }
 }
 
 /** ListDeadLetters. */
 export async function listDeadLetters(
   deadLetters: Pick<DeadLetterResend, 'page'>,
-  { group, fromOffset, countMax }: WireListDeadLetters,
-): Promise<object> {
+  { group, fromOffset, countMax }: adminProto.ListDeadLettersRequest,
+): Promise<Reply<'ListDeadLetters'>> {
   checkGroupName(group);
   const count = countMax > 0 ? countMax : deadLetterLimits.pageMax;
   const { letters, nextOffset, endOffset } = await deadLetters.page(group, fromOffset, count);
@@ -76,8 +56,8 @@ export async function listDeadLetters(
 /** ResendDeadLetters. */
 export async function resendDeadLetters(
   deadLetters: Pick<DeadLetterResend, 'resend'>,
-  { group, offsets }: WireResend,
-): Promise<object> {
+  { group, offsets }: adminProto.ResendDeadLettersRequest,
+): Promise<Reply<'ResendDeadLetters'>> {
   checkGroupName(group);
   const outcomes = await deadLetters.resend(group, offsets);
   return {

@@ -2,7 +2,7 @@ import { setImmediate } from 'node:timers/promises';
 import { runYielding } from '@raftmq/base';
 import { type RaftDriver } from '@raftmq/raft';
 import { type RawMethod } from '@raftmq/rpc';
-import { type ClientQuery, listClients } from '../../cluster/clients/client-list.js';
+import { listClients } from '../../cluster/clients/client-list.js';
 import { type LiveSettings } from '../../config/live-settings.js';
 import { type MessagingService } from '../../leader/messaging-service.js';
 import { type DeliveryRow } from '../../state/tables/tables.js';
@@ -47,31 +47,21 @@ export function operatorMethods(
       leaderChanges: source.leaderChanges(),
       nowMs: Math.round(source.nowMs()),
     })),
-    here<ClientQuery>(context, 'ListClients', (query) => {
+    here(context, 'ListClients', (query) => {
       const deliveries = source.deliveries();
       const clients = { registry, subscriptions, deliveries, nowMs: source.nowMs() };
       return runYielding(listClients(clients, query), () => setImmediate());
     }),
     here(context, 'ListSettings', () => ({ settings: settings.list() })),
-    atLeader<{ name: string; value: string }>(context, 'PutSetting', asResult, ({ name, value }) =>
+    atLeader(context, 'PutSetting', asResult, ({ name, value }) =>
       cluster.put(...settings.recordOf(name, value)),
     ),
-    atLeader<{ topic: string }>(context, 'GetTopicStorage', inResult, ({ topic }) =>
-      retention.storage(topic),
+    atLeader(context, 'GetTopicStorage', inResult, ({ topic }) => retention.storage(topic)),
+    atLeader(context, 'PutTopicRetention', asResult, ({ topic, ...limits }) =>
+      retention.limit(topic, limits, settings.current.retentionMs),
     ),
-    atLeader<{ topic: string; retentionMs: number; retentionBytes: number }>(
-      context,
-      'PutTopicRetention',
-      asResult,
-      ({ topic, ...limits }) => retention.limit(topic, limits, settings.current.retentionMs),
-    ),
-    atLeader<{ topic: string; beforeMs: number; dryRun: boolean }>(
-      context,
-      'PurgeTopic',
-      inResult,
-      async ({ topic, beforeMs, dryRun }) => ({
-        messages: await retention.purge(topic, beforeMs === -1 ? Infinity : beforeMs, dryRun),
-      }),
-    ),
+    atLeader(context, 'PurgeTopic', inResult, async ({ topic, beforeMs, dryRun }) => ({
+      messages: await retention.purge(topic, beforeMs === -1 ? Infinity : beforeMs, dryRun),
+    })),
   ];
 }

@@ -5,7 +5,7 @@ import {
   type RaftDriver,
   type TcpTransport,
 } from '@raftmq/raft';
-import { type RpcChannel } from '@raftmq/rpc';
+import { type adminProto, type RpcChannel } from '@raftmq/rpc';
 import { feature } from '../../cluster/metadata/metadata-sync.js';
 import { type GroupAddresses } from '../../cluster/nameservers/addresses.js';
 import {
@@ -15,17 +15,11 @@ import {
   type NodeSettings,
   type Peer,
 } from '../../config/node-settings.js';
-import { type PeerCalls } from '../../cluster/peers/peer-calls.js';
+import { adminStub, type PeerCalls } from '../../cluster/peers/peer-calls.js';
 
 const ASK_TIMEOUT_MS = 2_000;
 /** A replica that has not responded for this long is reported as `connecting`. */
 const SILENT_MS = 1_000;
-
-/** `ChangeReplicasRequest` of `admin.proto`. */
-export interface ChangeReplicasRequest {
-  readonly kind: string;
-  readonly replica: string;
-}
 
 type Stage = 'waiting' | 'connecting' | 'installing' | 'learning' | 'committing' | 'done';
 
@@ -33,14 +27,6 @@ type Stage = 'waiting' | 'connecting' | 'installing' | 'learning' | 'committing'
 interface ChangeProgress {
   readonly stage: Stage;
   readonly entriesBehind: number;
-  readonly voters: readonly number[];
-}
-
-/** A joining broker's response to `GetRaftStatus`. */
-interface JoiningBroker extends Pick<NodeSettings, 'cluster' | 'nodeId'> {
-  readonly group: string;
-  readonly recovery: string;
-  readonly lastIndex: number;
   readonly voters: readonly number[];
 }
 
@@ -73,7 +59,7 @@ export class ReplicaChanges {
    * Starts the change unless it is already in the log, and reports its progress.
    * @throws MqError BAD_REQUEST, PRECONDITION_FAILED; nothing was changed
    */
-  async advance({ kind, replica }: ChangeReplicasRequest): Promise<ChangeProgress> {
+  async advance({ kind, replica }: adminProto.ChangeReplicasRequest): Promise<ChangeProgress> {
     if (kind === 'remove') {
       if (/^\d{1,2}$/.test(replica)) return this.#remove(Number(replica));
       throw new MqError(
@@ -161,11 +147,7 @@ export class ReplicaChanges {
   async #checkVersions(): Promise<void> {
     const { peers, driver } = this.#options;
     if (driver.status().members.some(({ address }) => address !== '')) return;
-    const responses = await peers.askOthers<{ features: readonly string[] }>(
-      'GetFeatures',
-      {},
-      ASK_TIMEOUT_MS,
-    );
+    const responses = await peers.askOthers('GetFeatures', {}, ASK_TIMEOUT_MS);
     const old = responses.find(({ response }) => !response.features.includes(feature.MEMBERS));
     if (old !== undefined)
       throw refused(
@@ -178,14 +160,8 @@ export class ReplicaChanges {
     const { cluster, brokerGroup: group } = this.#options.settings;
     const address = formatHostPort(grpcHost, grpcPort);
     const advice = `start it with an empty data directory and --join true --cluster ${cluster} --broker-group ${group} --node-id ${nodeId}`;
-    const found = await this.#options
-      .channel(address)
-      .service('raftmq.admin.v1.Admin')
-      .unary<JoiningBroker>(
-        'GetRaftStatus',
-        { withoutDigest: true },
-        { deadlineMs: Date.now() + ASK_TIMEOUT_MS },
-      )
+    const found = await adminStub(this.#options.channel(address))
+      .unary('GetRaftStatus', { withoutDigest: true }, { deadlineMs: Date.now() + ASK_TIMEOUT_MS })
       .catch((error: unknown) => {
         throw refused(
           `the leader cannot reach a broker at ${address} (${errorText(error)}): ${advice}`,

@@ -1,6 +1,6 @@
 import { MqError } from '@raftmq/base';
 import { decodeStoredMessage, isBlank, transactionSource } from '@raftmq/protocol';
-import { type RawMethod } from '@raftmq/rpc';
+import { type adminProto, type RawMethod } from '@raftmq/rpc';
 import { type TransactionFilter, type TransactionStatus } from '../../messaging.js';
 import { asResult, atLeader, inResult, type AdminContext } from './admin-method.js';
 
@@ -11,55 +11,35 @@ const LIST_MAX = 10_000;
 export function transactionMethods(context: AdminContext): readonly RawMethod[] {
   const { transactions } = context.services.messaging;
   return [
-    atLeader<{ transactionId: string }>(
-      context,
-      'GetTransaction',
-      inResult,
-      async ({ transactionId }) => {
-        if (isBlank(transactionId)) throw unknownTransaction(transactionId);
-        const statuses = await transactions.find(transactionId);
-        if (statuses.length === 0) throw unknownTransaction(transactionId);
-        return {
-          transactions: await Promise.all(
-            statuses.map(async (status) => {
-              const record = await transactions.message(status.topic, status.transactionId);
-              return {
-                ...wireStatus(status),
-                message: record === null ? null : wireMessage(record),
-              };
-            }),
-          ),
-        };
-      },
-    ),
-    atLeader<{ topic: string; state: string; countMax: number }>(
-      context,
-      'ListTransactions',
-      inResult,
-      async (request) => ({
-        transactions: transactions.list(checkFilter(request)).map(wireStatus),
-      }),
-    ),
-    atLeader<{ topic: string; transactionId: string }>(
-      context,
-      'ResumeTransactions',
-      inResult,
-      async ({ topic, transactionId }) => ({
-        count: await transactions.resume(orNull(topic), orNull(transactionId)),
-      }),
-    ),
-    atLeader<{ topic: string; transactionId: string; commit: boolean }>(
-      context,
-      'DecideTransaction',
-      asResult,
-      async ({ topic, transactionId, commit }) => {
-        await transactions.end(topic, transactionId, commit, transactionSource.UNSPECIFIED);
-        context.services.logger.info(
-          { topic, transactionId, commit },
-          'transaction decided by an operator',
-        );
-      },
-    ),
+    atLeader(context, 'GetTransaction', inResult, async ({ transactionId }) => {
+      if (isBlank(transactionId)) throw unknownTransaction(transactionId);
+      const statuses = await transactions.find(transactionId);
+      if (statuses.length === 0) throw unknownTransaction(transactionId);
+      return {
+        transactions: await Promise.all(
+          statuses.map(async (status) => {
+            const record = await transactions.message(status.topic, status.transactionId);
+            return {
+              ...wireStatus(status),
+              message: record === null ? null : wireMessage(record),
+            };
+          }),
+        ),
+      };
+    }),
+    atLeader(context, 'ListTransactions', inResult, async (request) => ({
+      transactions: transactions.list(checkFilter(request)).map(wireStatus),
+    })),
+    atLeader(context, 'ResumeTransactions', inResult, async ({ topic, transactionId }) => ({
+      count: await transactions.resume(orNull(topic), orNull(transactionId)),
+    })),
+    atLeader(context, 'DecideTransaction', asResult, async ({ topic, transactionId, commit }) => {
+      await transactions.end(topic, transactionId, commit, transactionSource.UNSPECIFIED);
+      context.services.logger.info(
+        { topic, transactionId, commit },
+        'transaction decided by an operator',
+      );
+    }),
   ];
 }
 
@@ -67,11 +47,7 @@ function checkFilter({
   topic,
   state,
   countMax,
-}: {
-  readonly topic: string;
-  readonly state: string;
-  readonly countMax: number;
-}): TransactionFilter {
+}: adminProto.ListTransactionsRequest): TransactionFilter {
   if (state !== '' && state !== 'pending' && state !== 'parked') {
     throw new MqError(
       'BAD_REQUEST',
@@ -91,16 +67,17 @@ function checkFilter({
   };
 }
 
-function wireStatus(status: TransactionStatus): object {
+function wireStatus(status: TransactionStatus): adminProto.Transaction {
   return {
     ...status,
+    message: null,
     nextCheckAtMs: status.nextCheckAtMs ?? 0,
     parkedAtMs: status.parkedAtMs ?? 0,
     decidedAtMs: status.decidedAtMs ?? 0,
   };
 }
 
-function wireMessage(record: Buffer): object {
+function wireMessage(record: Buffer): adminProto.TransactionMessage {
   const message = decodeStoredMessage(record);
   const { userProperties, bornHost, body, keys } = message;
   const properties: [string, string][] = [];

@@ -1,26 +1,11 @@
 import { isDeepStrictEqual } from 'node:util';
 import { MqError } from '@raftmq/base';
 import { checkRetryPolicy, type RetryPolicy } from '@raftmq/protocol';
+import { type adminProto, type ProtoComplete } from '@raftmq/rpc';
 import { type ConsumeFrom, type GroupConfig } from '../../messaging.js';
 
-/** `raftmq.admin.v1.Group` as the generic codec shows it. */
-export interface WireGroup {
-  readonly name: string;
-  readonly fifo: boolean;
-  readonly maxAttempts: number;
-  readonly retryPolicy?: {
-    readonly waitsMs: readonly number[];
-    readonly initialMs: number;
-    readonly maxMs: number;
-    readonly multiplier: number;
-  } | null;
-  readonly consumeFrom: string;
-  readonly consumeFromTimestampMs: number;
-  readonly paused: boolean;
-}
-
 /** @throws MqError BAD_REQUEST for a policy or a start that cannot be used */
-export function groupFromWire(group: WireGroup, maxAttempts: number): GroupConfig {
+export function groupFromWire(group: adminProto.Group, maxAttempts: number): GroupConfig {
   const retryPolicy = retryPolicyOf(group);
   const consumeFrom = consumeFromOf(group);
   return {
@@ -33,13 +18,19 @@ export function groupFromWire(group: WireGroup, maxAttempts: number): GroupConfi
   };
 }
 
-export function groupToWire(group: GroupConfig): object {
+export function groupToWire(group: GroupConfig): ProtoComplete<adminProto.Group> {
   const { name, fifo, maxAttempts, retryPolicy, consumeFrom } = group;
   return {
     name,
     fifo,
     maxAttempts,
-    ...(retryPolicy === undefined ? {} : { retryPolicy }),
+    retryPolicy: retryPolicy && {
+      waitsMs: undefined,
+      initialMs: undefined,
+      maxMs: undefined,
+      multiplier: undefined,
+      ...retryPolicy,
+    },
     consumeFrom: consumeFrom?.kind ?? 'first',
     consumeFromTimestampMs: consumeFrom?.kind === 'timestamp' ? consumeFrom.timestampMs : 0,
     paused: group.consumeEnabled === false,
@@ -51,7 +42,7 @@ export function sameGroup(a: GroupConfig, b: GroupConfig): boolean {
   return isDeepStrictEqual(groupToWire(a), groupToWire(b));
 }
 
-function retryPolicyOf({ retryPolicy: wire }: WireGroup): RetryPolicy | null {
+function retryPolicyOf({ retryPolicy: wire }: adminProto.Group): RetryPolicy | null {
   if (wire === null || wire === undefined) return null;
   const { waitsMs, initialMs, maxMs, multiplier } = wire;
   if (waitsMs.length === 0 && initialMs === 0 && maxMs === 0 && multiplier === 0) return null;
@@ -66,7 +57,7 @@ function retryPolicyOf({ retryPolicy: wire }: WireGroup): RetryPolicy | null {
 function consumeFromOf({
   consumeFrom: kind,
   consumeFromTimestampMs: timestampMs,
-}: WireGroup): ConsumeFrom | null {
+}: adminProto.Group): ConsumeFrom | null {
   if (kind === '' || kind === 'first') return null;
   if (kind === 'last') return { kind };
   if (kind === 'timestamp' && Number.isSafeInteger(timestampMs) && timestampMs >= 0)

@@ -1,9 +1,8 @@
 import { isMqError } from '@raftmq/base';
-import { type ProtoHandlers } from '@raftmq/rpc';
+import { type peerProto, type UnaryHandlers } from '@raftmq/rpc';
 import { FEATURES } from '../../cluster/metadata/metadata-sync.js';
-import { MEMBERS_MAX, type AskClientResponse } from '../../cluster/peers/member-finder.js';
+import { MEMBERS_MAX } from '../../cluster/peers/member-finder.js';
 import { PRODUCERS_MAX } from '../../cluster/peers/producer-finder.js';
-import { type ClientCommand } from '../../cluster/clients/client-commands.js';
 import { type ApiServices } from '../common/services.js';
 
 /** The methods of `raftmq.peer.v1.Peer` that give other replicas access to local gRPC clients. */
@@ -11,26 +10,29 @@ export function peerHandlers({
   registry,
   clientCommands,
   lostClients,
-}: Pick<ApiServices, 'registry' | 'clientCommands' | 'lostClients'>): ProtoHandlers {
+}: Pick<
+  ApiServices,
+  'registry' | 'clientCommands' | 'lostClients'
+>): UnaryHandlers<peerProto.Peer> {
   return {
     GetFeatures: { unary: () => ({ features: FEATURES }) },
     FindProducers: {
-      unary: ({ topic, countMax }: { topic: string; countMax: number }) => ({
+      unary: ({ topic, countMax }) => ({
         clientIds: registry.grpc.producersOf(topic, Math.min(countMax, PRODUCERS_MAX)),
       }),
     },
     HandCommand: {
-      unary: ({ clientId, command }: { clientId: string; command: Buffer }) => ({
+      unary: ({ clientId, command }) => ({
         written: registry.grpc.streamOf(clientId)?.send(command) ?? false,
       }),
     },
     FindMembers: {
-      unary: ({ group, countMax }: { group: string; countMax: number }) => ({
+      unary: ({ group, countMax }) => ({
         members: registry.grpc.membersOf(group, Math.min(countMax, MEMBERS_MAX)),
       }),
     },
     AskClient: {
-      unary: async (question: ClientCommand): Promise<AskClientResponse> => {
+      unary: async (question) => {
         try {
           return { error: '', ...(await clientCommands.invoke(question)) };
         } catch (error) {
@@ -40,7 +42,7 @@ export function peerHandlers({
       },
     },
     ClientsLost: {
-      unary({ clientIds }: { clientIds: readonly string[] }): object {
+      unary({ clientIds }) {
         lostClients.take(clientIds);
         return {};
       },

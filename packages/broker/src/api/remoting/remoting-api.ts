@@ -26,13 +26,12 @@ import {
   type CallContext,
   type Frame,
   type FrameContent,
-  type ProtoHandlers,
+  type peerProto,
+  type UnaryHandlers,
   type RemotingConnection,
   type RemotingHandler,
 } from '@raftmq/rpc';
 import { type ClientSearch } from '../../cluster/clients/remoting-clients.js';
-import { type RemotingInvocation } from '../../cluster/clients/remoting-finder.js';
-import { type QueueClaim } from '../../cluster/clients/orderly-lock-table.js';
 import { apiCall } from '../../cluster/forwarding/api-call.js';
 import { isNotAvailable } from '../../cluster/forwarding/forwarder.js';
 import { PEER_SERVICE } from '../../cluster/peers/peer-calls.js';
@@ -96,23 +95,23 @@ export class RemotingApi {
   };
 
   /** The methods of `raftmq.peer.v1.Peer` that concern remoting clients. */
-  peerHandlers(): ProtoHandlers {
+  peerHandlers(): UnaryHandlers<peerProto.Peer> {
     const { registry, remoting, orderlyLocks: owners } = this.#services;
     return {
       AnswerFrame: {
-        unary: ({ frame }: { frame: Buffer }, context) => this.#forwarded(frame, context),
+        unary: ({ frame }, context) => this.#forwarded(frame, context),
       },
       FindClassicClients: {
-        unary: (search: ClientSearch) => ({ clients: registry.remoting.find(search) }),
+        unary: (search) => ({ clients: registry.remoting.find(search as ClientSearch) }),
       },
       AskClassicClient: {
-        async unary(question: RemotingInvocation): Promise<object> {
+        async unary(question) {
           const response = await remoting.invokeLocal(question);
-          return response === null ? {} : { frame: encodeFrame(response) };
+          return { frame: response === null ? undefined : encodeFrame(response) };
         },
       },
       NoteQueueOwner: {
-        unary(decision: QueueClaim & { owns: boolean }): object {
+        unary(decision) {
           owners.note(decision);
           return {};
         },

@@ -41,11 +41,7 @@ export class RemotingFinder {
     const isHere = search.kind === 'client' && this.#local.find(search).length > 0;
     const others = isHere
       ? []
-      : await this.#peers.askOthers<{ clients: RemotingClientInfo[] }>(
-          'FindClassicClients',
-          search,
-          PEER_ROUND_TRIP_MS,
-        );
+      : await this.#peers.askOthers('FindClassicClients', search, PEER_ROUND_TRIP_MS);
     const found = new Map<string, ReachableClient>();
     for (const replica of [
       ...others,
@@ -77,7 +73,7 @@ export class RemotingFinder {
   ): Promise<FrameContent | null> {
     const question = { address, frame, timeoutMs };
     if (nodeId === this.#peers.nodeId) return this.invokeLocal(question);
-    const response = await this.#peers.ask<{ frame: Buffer }>(
+    const response = await this.#peers.ask(
       nodeId,
       'AskClassicClient',
       question,

@@ -1,4 +1,5 @@
 import { MqError, type Logger } from '@raftmq/base';
+import { type adminProto } from '@raftmq/rpc';
 import { checkPlacementRecord, placementKey } from '../../leader/placement/placement-records.js';
 import { type ClusterMetadata } from '../../leader/metadata/cluster-metadata.js';
 import { decodeClusterGroup, decodeClusterTopic } from '../../state/tables/config-codec.js';
@@ -7,35 +8,11 @@ import {
   METADATA_BUCKETS,
   type MetadataRecord,
   type MetadataTable,
-  type MetadataVersion,
   VALUE_BYTES_MAX,
 } from '../../state/tables/metadata-table.js';
 
-/** Messages of `raftmq.admin.v1`, decoded. */
-interface WireRecord {
-  readonly key: string;
-  readonly version: MetadataVersion | null;
-  readonly deletion: MetadataVersion | null;
-  readonly deleted: boolean;
-  readonly value: Buffer;
-}
-
-export interface SyncMetadataRequest {
-  readonly cluster: string;
-  readonly brokerGroup: string;
-  readonly sums: Buffer;
-  readonly fromBucket: number;
-  readonly records: readonly WireRecord[];
-  readonly forgotten: number;
-}
-
-export interface SyncMetadataResponse {
-  readonly joined: boolean;
-  readonly open: boolean;
-  readonly buckets: readonly number[];
-  readonly records: readonly WireRecord[];
-  readonly forgotten: number;
-}
+export type SyncMetadataRequest = adminProto.SyncMetadataRequest;
+export type SyncMetadataResponse = Omit<adminProto.SyncMetadataResponse, 'result'>;
 
 /** The state of another broker group: `new` has no metadata yet; `closed` cannot share it yet. */
 export type OtherState = 'joined' | 'new' | 'closed';
@@ -70,7 +47,7 @@ export class MetadataExchange {
   ): Promise<OtherState> {
     const { cluster, brokerGroup, metadata } = this.#options;
     const { table } = metadata;
-    let records: readonly WireRecord[] = [];
+    let records: readonly adminProto.MetadataRecord[] = [];
     for (let fromBucket = 0; ;) {
       const sums = encodeSums(table.checksums);
       const { forgotten } = table;
@@ -108,7 +85,7 @@ export class MetadataExchange {
     await this.#take(request.records.map(fromWire), request.forgotten);
     const sums = encodeSums(table.checksums);
     const buckets: number[] = [];
-    const records: WireRecord[] = [];
+    const records: adminProto.MetadataRecord[] = [];
     for (let at = request.fromBucket; at < METADATA_BUCKETS; at++) {
       if (sums.compare(request.sums, at * 8, at * 8 + 8, at * 8, at * 8 + 8) === 0) continue;
       buckets.push(at);
@@ -161,7 +138,10 @@ function encodeSums(sums: Readonly<Uint32Array>): Buffer {
  * A topic record travels with its placement record. Otherwise a newly added broker group would own
  * message groups before the reassignment.
  */
-function withPlacement(table: MetadataTable, record: MetadataRecord): readonly WireRecord[] {
+function withPlacement(
+  table: MetadataTable,
+  record: MetadataRecord,
+): readonly adminProto.MetadataRecord[] {
   const { key } = record;
   const placement = key.startsWith('topic/')
     ? table.row(placementKey(key.slice('topic/'.length)))
@@ -169,11 +149,17 @@ function withPlacement(table: MetadataTable, record: MetadataRecord): readonly W
   return (placement === undefined ? [record] : [record, placement.record]).map(toWire);
 }
 
-function toWire({ key, version, deletion, value }: MetadataRecord): WireRecord {
+function toWire({ key, version, deletion, value }: MetadataRecord): adminProto.MetadataRecord {
   return { key, version, deletion, deleted: value === null, value: value ?? Buffer.alloc(0) };
 }
 
-function fromWire({ key, version, deletion, deleted, value }: WireRecord): MetadataRecord {
+function fromWire({
+  key,
+  version,
+  deletion,
+  deleted,
+  value,
+}: adminProto.MetadataRecord): MetadataRecord {
   return {
     key,
     version: version ?? { counter: 0, brokerGroup: '' },

@@ -23,7 +23,7 @@ import { newRecord, brokerGroupStateIn } from '../../leader/placement/placement-
 import { type ClusterMetadata } from '../../leader/metadata/cluster-metadata.js';
 import { decodeBrokerGroup, encodeBrokerGroup } from '../../state/tables/config-codec.js';
 import { type ReplicaAddress } from '../../messaging.js';
-import { type PeerCalls } from '../peers/peer-calls.js';
+import { adminStub, type PeerCalls } from '../peers/peer-calls.js';
 import {
   MetadataExchange,
   type OtherState,
@@ -234,11 +234,7 @@ export class MetadataSync {
 
   async #featuresOfOthers(): Promise<readonly (readonly string[])[]> {
     const { peers } = this.#options;
-    const responses = await peers.askOthers<{ features: readonly string[] }>(
-      'GetFeatures',
-      {},
-      CALL_TIMEOUT_MS,
-    );
+    const responses = await peers.askOthers('GetFeatures', {}, CALL_TIMEOUT_MS);
     return responses.map(({ response }) => response.features);
   }
 
@@ -287,9 +283,9 @@ export class MetadataSync {
     const { logger, channel } = this.#options;
     let failure: unknown = new Error('it has no address');
     for (const address of other.addresses) {
-      const admin = channel(address).service('raftmq.admin.v1.Admin');
+      const admin = adminStub(channel(address));
       const ask = async (request: SyncMetadataRequest): Promise<SyncMetadataResponse> => {
-        const response = await admin.unary<WireResponse>('SyncMetadata', request, {
+        const response = await admin.unary('SyncMetadata', request, {
           deadlineMs: Date.now() + CALL_TIMEOUT_MS,
         });
         const { code = 0, message = '' } = response.result ?? {};
@@ -342,8 +338,4 @@ export class MetadataSync {
     if (suppressed === null) return;
     this.#options.logger.warn({ reason, suppressed }, message);
   }
-}
-
-interface WireResponse extends SyncMetadataResponse {
-  readonly result: { readonly code: number; readonly message: string } | null;
 }

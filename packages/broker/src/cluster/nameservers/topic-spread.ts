@@ -2,6 +2,7 @@ import { errorText, type Logger } from '@raftmq/base';
 import { statusCode, type GroupRoute, type NameserverClient } from '@raftmq/protocol';
 import { type RpcChannel } from '@raftmq/rpc';
 import { type TopicConfig } from '../../messaging.js';
+import { adminStub } from '../peers/peer-calls.js';
 
 export interface TopicSpreadOptions {
   readonly cluster: string;
@@ -47,8 +48,8 @@ export class TopicSpread {
     try {
       const address = group.replicas.find(({ grpcAddress }) => grpcAddress !== '')?.grpcAddress;
       if (address === undefined) throw new Error('it has no address');
-      const admin = this.#options.channel(address).service('raftmq.admin.v1.Admin');
-      const { code, message } = await admin.unary<{ code: number; message: string }>(
+      const admin = adminStub(this.#options.channel(address));
+      const { code, message } = await admin.unary(
         'PutTopic',
         { topic, createOnly: true, onDemand: true },
         { deadlineMs: Date.now() + CREATE_TIMEOUT_MS },

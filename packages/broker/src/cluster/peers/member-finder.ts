@@ -7,7 +7,7 @@ import {
   type ClientCommand,
   type ClientCommands,
 } from '../clients/client-commands.js';
-import { type GrpcClients, type GrpcMember } from '../clients/grpc-clients.js';
+import { type GrpcClients } from '../clients/grpc-clients.js';
 import { type ConnectedClient } from '../clients/connected-client.js';
 import { consumerTypeOf } from '../clients/remoting-clients.js';
 import { type RemotingFinder } from '../clients/remoting-finder.js';
@@ -73,7 +73,7 @@ export class MemberFinder {
   /** Like {@link find}, but only the members with an open Telemetry stream. */
   async findGrpc(group: string): Promise<readonly ReachableMember[]> {
     const own = this.#registry.membersOf(group, MEMBERS_MAX);
-    const others = await this.#peers.askOthers<{ members: readonly GrpcMember[] }>(
+    const others = await this.#peers.askOthers(
       'FindMembers',
       { group, countMax: MEMBERS_MAX },
       FIND_TIMEOUT_MS,
@@ -114,12 +114,7 @@ export class MemberFinder {
   async invokeGrpc(nodeId: number, question: ClientCommand): Promise<ClientResponse> {
     if (nodeId === this.#peers.nodeId) return this.#clientCommands.invoke(question);
     const timeoutMs = question.timeoutMs + PEER_ROUND_TRIP_MS;
-    const response = await this.#peers.ask<AskClientResponse>(
-      nodeId,
-      'AskClient',
-      question,
-      timeoutMs,
-    );
+    const response = await this.#peers.ask(nodeId, 'AskClient', question, timeoutMs);
     if (response === null) {
       throw new MqError(
         'HA_NOT_AVAILABLE',

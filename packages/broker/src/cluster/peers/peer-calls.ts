@@ -8,11 +8,25 @@
 
 import { errorText, formatHostPort, type Logger } from '@raftmq/base';
 import { type ClusterSecret } from '@raftmq/auth';
-import { RpcChannel } from '@raftmq/rpc';
+import {
+  type adminProto,
+  type MethodOf,
+  type peerProto,
+  type ProtoComplete,
+  type UnaryStub,
+  RpcChannel,
+} from '@raftmq/rpc';
 import { type ReplicaAddress } from '../../messaging.js';
 
 /** The gRPC service for calls between replicas. */
 export const PEER_SERVICE = 'raftmq.peer.v1.Peer';
+
+type PeerResponse<M extends keyof peerProto.Peer> = peerProto.Peer[M]['response'];
+
+/** The admin service of another broker, typed by method name. */
+export function adminStub(channel: RpcChannel): UnaryStub<adminProto.Admin> {
+  return channel.service('raftmq.admin.v1.Admin') as UnaryStub<adminProto.Admin>;
+}
 
 export interface PeerCallsOptions {
   readonly nodeId: number;
@@ -36,18 +50,20 @@ export class PeerCalls {
    * Calls one replica.
    * @returns null if the call fails or the replica does not exist
    */
-  async ask<T extends object>(
+  async ask<M extends MethodOf<peerProto.Peer>>(
     nodeId: number,
-    method: string,
-    request: object,
+    method: M,
+    request: ProtoComplete<peerProto.Peer[M]['request']>,
     timeoutMs: number,
-  ): Promise<T | null> {
+  ): Promise<PeerResponse<M> | null> {
     const { replicas, channel, logger } = this.#options;
     const replica = replicas().find((other) => other.nodeId === nodeId);
     if (replica === undefined) return null;
     try {
       const stub = channel(formatHostPort(replica.host, replica.port)).service(PEER_SERVICE);
-      return await stub.unary<T>(method, request, { deadlineMs: Date.now() + timeoutMs });
+      return await stub.unary<PeerResponse<M>>(method, request, {
+        deadlineMs: Date.now() + timeoutMs,
+      });
     } catch (error) {
       logger.debug({ replica: nodeId, method, error: errorText(error) }, 'peer call failed');
       return null;
@@ -58,16 +74,16 @@ export class PeerCalls {
    * Calls all other replicas in parallel.
    * @returns the successful responses, each with its replica
    */
-  async askOthers<T extends object>(
-    method: string,
-    request: object,
+  async askOthers<M extends MethodOf<peerProto.Peer>>(
+    method: M,
+    request: ProtoComplete<peerProto.Peer[M]['request']>,
     timeoutMs: number,
-  ): Promise<readonly { readonly nodeId: number; readonly response: T }[]> {
+  ): Promise<readonly { readonly nodeId: number; readonly response: PeerResponse<M> }[]> {
     const others = this.#options.replicas().filter(({ nodeId }) => nodeId !== this.nodeId);
     const responses = await Promise.all(
       others.map(async ({ nodeId }) => ({
         nodeId,
-        response: await this.ask<T>(nodeId, method, request, timeoutMs),
+        response: await this.ask(nodeId, method, request, timeoutMs),
       })),
     );
     return responses.flatMap(({ nodeId, response }) =>

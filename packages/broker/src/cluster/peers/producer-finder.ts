@@ -35,7 +35,7 @@ export class ProducerFinder implements ProducerLink {
   async #findGrpc(topic: string): Promise<readonly ReachableProducer[]> {
     const { nodeId } = this.#peers;
     const own = this.#registry.producersOf(topic, PRODUCERS_MAX);
-    const others = await this.#peers.askOthers<{ clientIds: readonly string[] }>(
+    const others = await this.#peers.askOthers(
       'FindProducers',
       { topic, countMax: PRODUCERS_MAX },
       FIND_TIMEOUT_MS,
@@ -51,12 +51,7 @@ export class ProducerFinder implements ProducerLink {
     if (nodeId === this.#peers.nodeId)
       return this.#registry.streamOf(clientId)?.send(command) ?? false;
     const request = { clientId, command };
-    const response = await this.#peers.ask<{ written: boolean }>(
-      nodeId,
-      'HandCommand',
-      request,
-      SEND_TIMEOUT_MS,
-    );
+    const response = await this.#peers.ask(nodeId, 'HandCommand', request, SEND_TIMEOUT_MS);
     return response?.written === true;
   }
 }

@@ -1,0 +1,103 @@
+// Generated from proto/raftmq/peer/v1/peer.proto by `npm run generate:proto`. Do not edit.
+export declare namespace peerProto {
+  interface Peer {
+    AnswerFrame: { kind: 'unary'; request: RemotingFrame; response: RemotingFrame };
+    AskClassicClient: { kind: 'unary'; request: AskRemotingClientRequest; response: RemotingFrame };
+    AskClient: { kind: 'unary'; request: AskClientRequest; response: AskClientResponse };
+    ClientsLost: { kind: 'unary'; request: ClientsLostRequest; response: ClientsLostResponse };
+    FindClassicClients: { kind: 'unary'; request: FindRemotingClientsRequest; response: FindRemotingClientsResponse };
+    FindMembers: { kind: 'unary'; request: FindMembersRequest; response: FindMembersResponse };
+    FindProducers: { kind: 'unary'; request: FindProducersRequest; response: FindProducersResponse };
+    GetFeatures: { kind: 'unary'; request: GetFeaturesRequest; response: GetFeaturesResponse };
+    HandCommand: { kind: 'unary'; request: HandCommandRequest; response: HandCommandResponse };
+    NoteQueueOwner: { kind: 'unary'; request: NoteQueueOwnerRequest; response: NoteQueueOwnerResponse };
+  }
+  interface AskClientRequest {
+    readonly clientId: string;
+    readonly nonce: string;
+    readonly command: Buffer;
+    readonly timeoutMs: number;
+  }
+  interface AskClientResponse {
+    readonly error: string;
+    readonly code: number;
+    readonly text: string;
+  }
+  interface AskRemotingClientRequest {
+    readonly address: string;
+    readonly frame: Buffer;
+    readonly timeoutMs: number;
+  }
+  interface ClientsLostRequest {
+    readonly clientIds: readonly string[];
+  }
+  interface ClientsLostResponse {
+  }
+  interface FindMembersRequest {
+    readonly group: string;
+    readonly countMax: number;
+  }
+  interface FindMembersResponse {
+    readonly members: readonly Member[];
+  }
+  interface FindProducersRequest {
+    readonly topic: string;
+    readonly countMax: number;
+  }
+  interface FindProducersResponse {
+    readonly clientIds: readonly string[];
+  }
+  interface FindRemotingClientsRequest {
+    readonly kind: string;
+    readonly name: string;
+  }
+  interface FindRemotingClientsResponse {
+    readonly clients: readonly RemotingClientInfo[];
+  }
+  interface GetFeaturesRequest {
+  }
+  interface GetFeaturesResponse {
+    readonly features: readonly string[];
+  }
+  interface HandCommandRequest {
+    readonly clientId: string;
+    readonly command: Buffer;
+  }
+  interface HandCommandResponse {
+    readonly written: boolean;
+  }
+  interface Member {
+    readonly clientId: string;
+    readonly clientType: number;
+    readonly language: string;
+  }
+  interface NoteQueueOwnerRequest {
+    readonly group: string;
+    readonly clientId: string;
+    readonly queues: readonly string[];
+    readonly owns: boolean;
+  }
+  interface NoteQueueOwnerResponse {
+  }
+  interface RemotingClientInfo {
+    readonly address: string;
+    readonly clientId: string;
+    readonly language: string;
+    readonly version: number;
+    readonly group: string;
+    readonly consumeType: string;
+    readonly messageModel: string;
+    readonly consumeFromWhere: string;
+    readonly subscriptions: readonly RemotingSubscription[];
+    readonly seenAtMs: number;
+  }
+  interface RemotingFrame {
+    readonly frame: Buffer;
+  }
+  interface RemotingSubscription {
+    readonly topic: string;
+    readonly expressionType: string;
+    readonly subString: string;
+    readonly subVersion: number;
+  }
+}
