@@ -104,14 +104,15 @@ describe('dependencies between packages', () => {
     expect(published).toEqual([]);
   });
 
-  test('one file knows the RocksDB binding, only rpc knows grpc-js, and in raft only tcp/ knows sockets', () => {
+  test('one file knows the RocksDB binding, one file knows grpc-js, and in raft only tcp/ knows sockets', () => {
     const knowing = (specifier: string): string[] =>
       sources
         .filter((source) => source.owner !== '' && !isTest(source))
         .filter(({ imports }) => imports.some((one) => one.specifier.startsWith(specifier)))
         .map(({ path }) => path.slice('packages/'.length));
     expect(knowing('rocksdb-native')).toEqual(['broker-store/src/kv/rocksdb-engine.ts']);
-    expect(knowing('@grpc/').filter((path) => !path.startsWith('rpc/'))).toEqual([]);
+    expect(knowing('@grpc/grpc-js')).toEqual(['client/src/admin/grpc-transport.ts']);
+    expect(knowing('@grpc/proto-loader').filter((path) => !path.startsWith('rpc/'))).toEqual([]);
     expect(knowing('node:net').filter((path) => /^raft\/src\/(?!tcp\/)/.test(path))).toEqual([]);
   });
 

@@ -1,14 +1,8 @@
 import { MqError } from '@raftmq/base';
 import { NameserverClient, statusCode } from '@raftmq/protocol';
-import {
-  type adminProto,
-  type CallSettings,
-  type MethodOf,
-  type ProtoInput,
-  type RpcService,
-} from '@raftmq/rpc';
-import { ChannelPool } from '../channel-pool.js';
+import { type adminProto, type MethodOf, type ProtoInput } from '@raftmq/rpc';
 import { addressesOf, parseEndpoints } from '../endpoints.js';
+import { FailedAddresses } from '../failed-addresses.js';
 import { CallHeaders } from '../headers.js';
 import { createClientId } from '../ids.js';
 import {
@@ -17,6 +11,7 @@ import {
   type CompiledClientOptions,
 } from '../options.js';
 import { callFailure, isTransportFailure, statusToError } from '../status-error.js';
+import { GrpcTransport } from './grpc-transport.js';
 import { type BrokerGroupInfo } from './model.js';
 import { brokerGroupOf, downBrokerGroup, leaderFirst } from './replica-view.js';
 
@@ -59,7 +54,6 @@ export interface BrokerGroupResponse<M extends AdminMethod> {
   readonly response: AdminResponse<M>;
 }
 
-const ADMIN = 'raftmq.admin.v1.Admin';
 /** A change needs a leader, so it may have to wait for an election. */
 export const CHANGE_TIMEOUT_MS = 10_000;
 
@@ -68,8 +62,8 @@ export class AdminCalls {
   readonly #options: CompiledClientOptions;
   readonly #namesrv: NameserverClient | null;
   readonly #brokers: readonly string[];
-  readonly #pool: ChannelPool;
-  readonly #headers: CallHeaders;
+  readonly #transport: GrpcTransport;
+  readonly #failed = new FailedAddresses();
 
   /** @throws MqError CONFIG_INVALID if no address is given, or an address is malformed */
   constructor(options: AdminClientOptions) {
@@ -85,13 +79,13 @@ export class AdminCalls {
       namesrv.length === 0
         ? null
         : new NameserverClient({ addresses: namesrv, timeoutMs: this.#options.requestTimeoutMs });
-    this.#pool = new ChannelPool(this.#options);
-    this.#headers = new CallHeaders(this.#options, createClientId());
+    const headers = new CallHeaders(this.#options, createClientId());
+    this.#transport = new GrpcTransport(this.#options.tls, headers);
   }
 
   close(): void {
     this.#namesrv?.close();
-    this.#pool.close();
+    this.#transport.close();
   }
 
   /**
@@ -223,13 +217,13 @@ export class AdminCalls {
     timeoutMs?: number,
   ): Promise<AdminResponse<M>> {
     let failure: unknown = new MqError('HA_NOT_AVAILABLE', 'the broker group has no address');
-    for (const address of this.#pool.preferred(addresses)) {
+    for (const address of this.#failed.preferred(addresses)) {
       try {
         return await this.unaryAt(address, method, request, timeoutMs);
       } catch (error) {
         failure = error;
         if (!isTransportFailure(error)) break;
-        this.#pool.isolate(address);
+        this.#failed.isolate(address);
       }
     }
     throw callFailure(failure);
@@ -245,7 +239,7 @@ export class AdminCalls {
     request: AdminRequest<M>,
     timeoutMs = this.#options.requestTimeoutMs,
   ): Promise<AdminResponse<M>> {
-    return this.#stub(address).unary<never>(method, request, this.#settings(timeoutMs));
+    return this.#transport.unary(address, method, request, timeoutMs) as Promise<AdminResponse<M>>;
   }
 
   /** As {@link unaryAt}, for a server-streaming method. */
@@ -255,16 +249,9 @@ export class AdminCalls {
     request: AdminRequest<M>,
     timeoutMs: number,
   ): AsyncIterable<AdminResponse<M>> {
-    return this.#stub(address).serverStream<never>(method, request, this.#settings(timeoutMs));
-  }
-
-  #stub(address: string): RpcService {
-    return this.#pool.channel(address).service(ADMIN);
-  }
-
-  #settings(timeoutMs: number): CallSettings {
-    const nowMs = Date.now();
-    return { deadlineMs: nowMs + timeoutMs, headers: this.#headers.at(nowMs) };
+    return this.#transport.stream(address, method, request, timeoutMs) as AsyncIterable<
+      AdminResponse<M>
+    >;
   }
 }
 
