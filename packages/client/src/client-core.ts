@@ -27,15 +27,15 @@ import { isOk } from './status-error.js';
 import { stackText } from './stack-text.js';
 import { TelemetrySession } from './telemetry-session.js';
 
-/** One broker that this client has routes to. */
+/** A broker that appears in a cached route. */
 interface KnownBroker {
   target: BrokerTarget;
   readonly session: TelemetrySession;
 }
 
 /**
- * What producers and consumers have in common: routes, a Telemetry stream and heartbeats to every broker of these
- * routes, and the settings that servers send. `start` once, `stop` once.
+ * The part that producers and consumers share: the route cache, a Telemetry stream and heartbeats
+ * to every broker in the routes, and the settings that servers send. It cannot be restarted.
  */
 export class ClientCore {
   readonly clientId: string;
@@ -50,7 +50,7 @@ export class ClientCore {
   #settings: ServerSettings;
   #state: 'new' | 'running' | 'stopped' = 'new';
 
-  /** @throws MqError CONFIG_INVALID for endpoints that cannot be read */
+  /** @throws MqError CONFIG_INVALID for malformed endpoints */
   constructor(
     options: ClientOptions,
     role: ClientRole,
@@ -68,7 +68,7 @@ export class ClientCore {
     this.routes.onChange = (route) => this.#onRoute(route);
   }
 
-  /** What the servers decided; it may change at any time. */
+  /** The latest settings from the servers, which can change at any time. */
   get settings(): ServerSettings {
     return this.#settings;
   }
@@ -77,14 +77,14 @@ export class ClientCore {
     return this.#state === 'running';
   }
 
-  /** A topic or group as requests name it. */
+  /** The name of a topic or group with its namespace. */
   resource(name: string): Resource {
     return { namespace: this.options.namespace, name };
   }
 
   /**
-   * Fetches the routes of `topics` and waits a moment for the server's settings.
-   * @throws MqError TOPIC_NOT_FOUND and what else a route query may end with; the client is stopped then
+   * Fetches the routes of `topics` and waits briefly for the server's settings.
+   * @throws MqError TOPIC_NOT_FOUND or another error of a route query; the client is then stopped
    */
   async start(topics: readonly string[]): Promise<void> {
     if (this.#state !== 'new') {
@@ -115,12 +115,12 @@ export class ClientCore {
     );
   }
 
-  /** Tells all brokers our settings, after a subscription changed. */
+  /** Sends the client's settings to all brokers, after a subscription has changed. */
   syncSettings(): void {
     for (const { session } of this.#brokers.values()) session.sync();
   }
 
-  /** Says goodbye to the brokers and closes all connections. */
+  /** Notifies the brokers of the termination and closes all connections. */
   async stop(): Promise<void> {
     if (this.#state === 'stopped') return;
     this.#state = 'stopped';
@@ -210,7 +210,7 @@ export class ClientCore {
     this.#probeIsolated(request);
   }
 
-  /** Addresses that failed get their chance back by answering a heartbeat, not by losing a message. */
+  /** Probes failed addresses with a heartbeat, so that no message is risked to detect recovery. */
   #probeIsolated(request: Buffer): void {
     const all = new Set([...this.#brokers.values()].flatMap(({ target }) => target.addresses));
     for (const address of all) {
@@ -221,12 +221,12 @@ export class ClientCore {
     }
   }
 
-  /** Where a broker was when it gave a message, and where it is now: its replicas may have changed since. */
+  /** The current and the earlier addresses of a broker, whose replicas may have changed. */
   addressesOf({ name, addresses }: BrokerTarget): readonly string[] {
     return [...new Set([...addresses, ...(this.#brokers.get(name)?.target.addresses ?? [])])];
   }
 
-  /** For calls that any server answers. */
+  /** The addresses for calls that any server can handle. */
   get accessAddresses(): readonly string[] {
     return this.routes.servers;
   }

@@ -6,8 +6,9 @@ import { addressScheme, type Endpoints } from '@raftmq/protocol';
 const SCHEME_PREFIX = /^(?:https?:\/\/|ipv[46]:(?=.*:))/;
 
 /**
- * Reads `host:port;host:port`. IPv6 hosts stand in brackets. An `ipv4:` or `ipv6:` in front of a host is dropped.
- * @throws MqError CONFIG_INVALID naming the part that is no address
+ * Parses `host:port;host:port`. IPv6 hosts are in brackets. An `ipv4:` or `ipv6:` prefix is
+ * dropped.
+ * @throws MqError CONFIG_INVALID naming the malformed address
  */
 export function parseEndpoints(text: string): Endpoints {
   const parts = text
@@ -27,7 +28,7 @@ export function parseEndpoints(text: string): Endpoints {
   return { scheme, addresses };
 }
 
-/** The addresses as a channel wants them, `host:port`, in the server's order. */
+/** Formats each address as `host:port`, in the server's order. */
 export function addressesOf(endpoints: Endpoints): readonly string[] {
   return endpoints.addresses.map(({ host, port }) => {
     const plain = host.replace(/^ipv[46]:/, '').replace(/^\[|\]$/g, '');

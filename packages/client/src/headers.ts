@@ -1,11 +1,12 @@
 import { createHmac } from 'node:crypto';
 import { type CompiledClientOptions } from './options.js';
 
-/** Our version, as servers see it. */
+/** The SDK version that is reported to servers. */
 export const CLIENT_VERSION = '5.1.0';
 
 /**
- * The headers of every call. Rebuilt once a second at most: only the date, and the signature over it, change.
+ * The headers of every call, including the authentication signature. They are rebuilt at most once
+ * per second, when the date and its signature change.
  */
 export class CallHeaders {
   readonly #options: CompiledClientOptions;

@@ -3,7 +3,7 @@ import { hostname, networkInterfaces } from 'node:os';
 
 let clientCount = 0;
 
-/** `host@pid@counter@random`: different for every client object, as RocketMQ's own clients make it. */
+/** A unique client ID in RocketMQ's format: `host@pid@counter@random`. */
 export function createClientId(): string {
   return `${hostname()}@${process.pid}@${clientCount++}@${randomBytes(6).toString('hex')}`;
 }
@@ -13,12 +13,12 @@ const EPOCH_SECONDS = 1_609_459_200;
 const TWO_32 = 0x1_0000_0000;
 
 /**
- * Makes message ids of RocketMQ's version 1: 34 upper-case hex digits for 17 bytes, big-endian.
+ * Generates RocketMQ version 1 message IDs: 17 big-endian bytes as 34 uppercase hex digits.
  *
  *   01 | 6 bytes machine address | 2 bytes pid | 4 bytes seconds since 2021 | 4 bytes counter
  *
- * The clock is read once, at the first id; later seconds show in the counter only, so ids of one process never repeat
- * within 2^32 of them. The counter starts at a random place, so that a pid in use again within a second is no danger.
+ * The clock is read only once, so uniqueness within a process comes from the counter, which wraps
+ * after 2^32 IDs. It starts at a random value in case a pid is reused within one second.
  */
 export class MessageIdGenerator {
   readonly #prefix: string;

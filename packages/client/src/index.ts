@@ -1,3 +1,9 @@
+/*
+ * `@raftmq/client`: producers, consumers and the admin client for applications. Producers and
+ * consumers speak the RocketMQ 5 gRPC protocol; `AdminClient` speaks RaftMQ's admin API. Delivery
+ * is at least once, and operations fail with an `MqError`. Everything exported here is public API
+ * and must have TSDoc. Tools in this repository may also import `internal.ts`.
+ */
 export { type AdminClientOptions } from './admin/admin-calls.js';
 export { AdminClient } from './admin/admin-client.js';
 export {

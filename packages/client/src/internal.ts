@@ -1,4 +1,6 @@
-/* For tools of this repository: the parts below the public classes. */
+/*
+ * Internals for the tools in this repository. They are not public API.
+ */
 export { ClientCore } from './client-core.js';
 export { MessageIdGenerator } from './ids.js';
 export { messagingPath } from './messaging-rpc.js';

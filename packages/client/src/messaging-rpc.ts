@@ -35,21 +35,21 @@ export const messagingPath = {
   telemetry: `${SERVICE}Telemetry`,
 } as const;
 
-/** What a ReceiveMessage stream brought. */
+/** The contents of a ReceiveMessage stream. */
 export interface ReceiveResponse {
   readonly status: Status;
   readonly messages: readonly ReceivedMessage[];
 }
 
-/** What a PullMessage stream brought. */
+/** The contents of a PullMessage stream. */
 export interface PullResponse {
   readonly status: Status;
   readonly messages: readonly ReceivedMessage[];
-  /** Null when the answer came from no leader: the offset asked for still holds. */
+  /** Null if the response did not come from a leader; the requested offset then still applies. */
   readonly nextOffset: number | null;
 }
 
-/** A TelemetryCommand as the generic codec shows it, as far as clients look at it or write it. */
+/** The fields of a decoded TelemetryCommand that clients read or write. */
 export interface TelemetryCommand {
   readonly status?: Status | null;
   readonly settings?: object | null;
@@ -60,7 +60,7 @@ export interface TelemetryCommand {
 
 const NO_STATUS: Status = { code: statusCode.OK, message: '' };
 
-/** Calls of the public messaging service, as bytes, with headers, deadlines and fail-over between addresses. */
+/** Calls the messaging service with encoded requests, adding headers, deadlines and failover. */
 export class MessagingRpc {
   readonly pool: ChannelPool;
   readonly #options: CompiledClientOptions;
@@ -90,7 +90,7 @@ export class MessagingRpc {
         headers:
           more === undefined ? this.#headers.at(nowMs) : { ...this.#headers.at(nowMs), ...more },
       });
-      // A server that is shut off may still know routes; everything else shows that it works.
+      // A server that is cut off may still serve cached routes, so a route query proves nothing.
       if (path !== messagingPath.queryRoute) this.pool.restore(address);
       return response;
     } catch (error) {
@@ -100,8 +100,8 @@ export class MessagingRpc {
   }
 
   /**
-   * Tries the addresses one after another until one answers. For calls that may be carried out twice.
-   * @param headers beside those of every call
+   * Tries the addresses in order until one responds. The request must be safe to execute twice.
+   * @param headers sent in addition to the standard headers
    * @throws MqError of the last failure
    */
   async unary(
@@ -123,9 +123,9 @@ export class MessagingRpc {
   }
 
   /**
-   * Receives at the first address that takes the call.
-   * @param pollMs how long the server may hold the call
-   * @throws MqError when the transport fails at all addresses; business outcomes are in the status
+   * Calls ReceiveMessage at the first address that accepts the call.
+   * @param pollMs the long polling timeout
+   * @throws MqError if the transport fails at all addresses; other failures are in the status
    */
   async receive(
     addresses: readonly string[],
@@ -149,7 +149,7 @@ export class MessagingRpc {
     return { status, messages };
   }
 
-  /** Pulls at the first address that takes the call; as {@link receive}. */
+  /** As {@link receive}, for PullMessage. */
   async pull(
     addresses: readonly string[],
     request: Buffer,
@@ -174,7 +174,7 @@ export class MessagingRpc {
     return { status, messages, nextOffset };
   }
 
-  /** All answers of a call, from the first address that takes it: what was received before a failure does not count. */
+  /** Collects all responses of a call, with failover. Responses of a failed attempt are dropped. */
   async #stream(
     addresses: readonly string[],
     path: string,
@@ -219,7 +219,7 @@ function noAddress(): MqError {
   return new MqError('HA_NOT_AVAILABLE', 'the route has no address');
 }
 
-/** The codec of Telemetry commands; loaded at first use, since it reads the `.proto` files. */
+/** The codec of Telemetry commands. It is loaded on first use, because it reads `.proto` files. */
 export function telemetryCodec(): MessageCodec<TelemetryCommand> {
   return loadMessage<TelemetryCommand>('apache.rocketmq.v2.TelemetryCommand');
 }

@@ -1,24 +1,27 @@
 import { type Logger, silentLogger } from '@raftmq/base';
 import { type ClientTls } from '@raftmq/rpc';
 
-/** What every client of this package takes. */
+/** The options that all clients share. */
 export interface ClientOptions {
-  /** Addresses of brokers or proxies, `host:port;host:port`; one that answers is enough. */
+  /** Broker or proxy addresses, as `host:port;host:port`. One reachable address is enough. */
   readonly endpoints: string;
-  /** Time for one call, without the time a poll waits. Default 3000. */
+  /** Timeout of one request in milliseconds, excluding long polling. Default: 3000. */
   readonly requestTimeoutMs?: number;
-  /** null = plaintext, the default. */
+  /** TLS settings. Default: null, which means plaintext. */
   readonly tls?: ClientTls | null;
-  /** Put in front of topics and groups by the server; default none. */
+  /** A namespace that the server prefixes to topic and group names. Default: none. */
   readonly namespace?: string;
-  /** Signs every call when given. */
+  /** The keys that sign every request. Default: requests are not signed. */
   readonly credentials?: ClientCredentials | null;
-  /** Default: nothing is logged. */
+  /** Receives warnings about background work. Default: nothing is logged. */
   readonly logger?: Logger;
 }
 
+/** The keys of an access control account. */
 export interface ClientCredentials {
+  /** The account name, which is sent with every request. */
   readonly accessKey: string;
+  /** The signing key, which is never sent. */
   readonly secretKey: string;
 }
 
@@ -36,18 +39,18 @@ export function compileClientOptions(options: ClientOptions): CompiledClientOpti
   };
 }
 
-/** Fixed numbers of all clients. */
+/** Intervals and limits that are the same for all clients. */
 export const clientLimits = {
   heartbeatMs: 10_000,
   routeRefreshMs: 30_000,
   settingsSyncMs: 300_000,
   telemetryReopenMs: 1_000,
-  /** How long `start` waits for the server's settings before it goes on with defaults. */
+  /** How long `start` waits for the server's settings before it continues with defaults. */
   settingsWaitMs: 3_000,
-  /** A failed address is tried last for this long, or until it answers a heartbeat. */
+  /** A failed address is tried last for this long, or until it responds to a heartbeat. */
   isolationMs: 10_000,
-  /** Connections of one client. */
+  /** Maximum number of connections per client. */
   channelsMax: 512,
-  /** Topics that one client keeps routes of. */
+  /** Maximum number of cached topic routes per client. */
   maxTopics: 10_000,
 } as const;

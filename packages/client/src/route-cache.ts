@@ -11,33 +11,37 @@ import { type MessagingRpc, messagingPath } from './messaging-rpc.js';
 import { clientLimits } from './options.js';
 import { isOk, statusToError } from './status-error.js';
 
-/** One broker as routes name it. */
+/** A broker group in the route of a topic. */
 export interface BrokerTarget {
+  /** The name of the broker group, which RocketMQ calls the broker name. */
   readonly name: string;
+  /** The addresses in the protocol's format. */
   readonly endpoints: Endpoints;
-  /** `host:port`, in the server's order: the leader first, where the server knows leaders. */
+  /** The addresses as `host:port`, with the leader first if the server knows the leader. */
   readonly addresses: readonly string[];
-  /** Number of queues of the topic there. */
+  /** The number of queues that the topic has on this broker group. */
   readonly queues: number;
-  /** A queue id there, for requests that must name one. */
+  /** One of the queue IDs, for requests that must name a queue. */
   readonly queueId: number;
 }
 
-/** Where a topic lives. */
+/** The queues and broker groups of a topic. */
 export interface Route {
+  /** The name of the topic. */
   readonly topic: string;
+  /** The queues of the topic. */
   readonly queues: readonly RouteQueue[];
-  /** Brokers with a queue that may be written to, in a stable order. */
+  /** The broker groups that have a writable queue, in a stable order. */
   readonly writable: readonly BrokerTarget[];
-  /** Brokers with a queue that may be read. */
+  /** The broker groups that have a readable queue. */
   readonly readable: readonly BrokerTarget[];
-  /** Numbers of MessageType that all queues take. */
+  /** The message types that all queues accept, as values of the protocol's `MessageType` enum. */
   readonly acceptMessageTypes: readonly number[];
 }
 
 /**
- * Routes of the topics in use: asked at first use, again every 30 s, and at once when somebody has a reason to doubt.
- * Failures are not remembered; a route that cannot be refreshed stays as it was.
+ * Caches topic routes. A route is fetched on first use, every 30 s, and on `refresh`. Failures are
+ * not cached, and a failed refresh keeps the previous route.
  */
 export class RouteCache {
   readonly #rpc: MessagingRpc;
@@ -48,7 +52,7 @@ export class RouteCache {
   readonly #routes = new Map<string, Route>();
   readonly #asking = new Map<string, Promise<Route>>();
   #timer: NodeJS.Timeout | null = null;
-  /** Called with every route that is new or different. */
+  /** Called for every new or changed route. */
   onChange: (route: Route) => void = () => undefined;
 
   constructor(rpc: MessagingRpc, endpoints: Endpoints, namespace: string, logger: Logger) {
@@ -71,8 +75,8 @@ export class RouteCache {
   }
 
   /**
-   * Servers that answer for the whole cluster: those that were configured, then all that routes told of. In a client that
-   * runs for long, brokers may have moved one after the other until none of the first is left.
+   * The servers for route queries: the configured addresses, then those from routes. During the
+   * life of a client, every configured broker may be replaced.
    */
   get servers(): readonly string[] {
     const told = [...this.#routes.values()].flatMap(({ readable, writable }) =>
@@ -81,25 +85,25 @@ export class RouteCache {
     return [...new Set([...this.#addresses, ...told])];
   }
 
-  /** All routes known now. */
+  /** All cached routes. */
   known(): Iterable<Route> {
     return this.#routes.values();
   }
 
-  /** The route if it is known, without asking. */
+  /** The cached route, or null. */
   peek(topic: string): Route | null {
     return this.#routes.get(topic) ?? null;
   }
 
   /**
-   * The route, from memory or from a server.
-   * @throws MqError TOPIC_NOT_FOUND, or what the call ended with
+   * The cached route, which is fetched if necessary.
+   * @throws MqError TOPIC_NOT_FOUND, or the error of the call
    */
   async get(topic: string): Promise<Route> {
     return this.#routes.get(topic) ?? (await this.#ask(topic));
   }
 
-  /** Asks again now, in the background. */
+  /** Refreshes a route in the background. */
   refresh(topic: string): void {
     this.#ask(topic).catch((error: unknown) => {
       this.#logger.warn({ topic, error: errorText(error) }, 'route not refreshed');
@@ -140,7 +144,7 @@ export class RouteCache {
   }
 }
 
-/** Makes a route out of the queues of an answer; replicas that are no masters are left out. */
+/** Builds a route from the queues of a response. Queues of non-master brokers are omitted. */
 export function compileRoute(topic: string, queues: readonly RouteQueue[]): Route {
   const masters = queues.filter((queue) => queue.brokerId === 0);
   const { READ, WRITE, READ_WRITE } = queuePermission;
@@ -157,7 +161,10 @@ export function compileRoute(topic: string, queues: readonly RouteQueue[]): Rout
   };
 }
 
-/** RaftMQ lists replicas known by host name as brokers of their own, `broker-a@1` beside `broker-a`: one target here. */
+/**
+ * Groups queues by broker. RaftMQ lists a replica that has a host name as a separate broker
+ * (`broker-a@1` next to `broker-a`); such entries are merged.
+ */
 function brokersOf(queues: readonly RouteQueue[]): readonly BrokerTarget[] {
   const byName = new Map<string, RouteQueue[]>();
   for (const queue of queues) {

@@ -34,10 +34,10 @@ export interface WireSettings {
   } | null;
 }
 
-/** What a server decided for this client; RocketMQ's defaults until it has spoken. */
+/** The settings that a server sends to a client. RocketMQ's defaults apply until they arrive. */
 export interface ServerSettings {
   readonly maxAttempts: number;
-  /** Pause before attempt n + 2, by n from 0; the last one holds for all later attempts. */
+  /** Element n is the backoff before attempt n + 2. The last applies to all later attempts. */
   readonly backoffMs: readonly number[];
   readonly bodySizeBytesMax: number;
   readonly validateMessageType: boolean;
@@ -49,7 +49,7 @@ export interface ServerSettings {
 const BODY_SIZE_BYTES_MAX = 4 * 1024 * 1024;
 const BACKOFF_STEPS_MAX = 64;
 
-/** What producers assume before the first Settings. */
+/** The settings of a producer until the server sends its own. */
 export const defaultProducerSettings: ServerSettings = {
   maxAttempts: settingsDefaults.producerMaxAttempts,
   backoffMs: exponential(
@@ -64,14 +64,14 @@ export const defaultProducerSettings: ServerSettings = {
   longPollingMs: settingsDefaults.longPollingMs,
 };
 
-/** What consumers assume before the first Settings. */
+/** The settings of a consumer until the server sends its own. */
 export const defaultConsumerSettings: ServerSettings = {
   ...defaultProducerSettings,
   maxAttempts: settingsDefaults.groupRetriesMax + 1,
   backoffMs: settingsDefaults.consumerBackoffMs,
 };
 
-/** Merges what a server sent into what was known; absent and senseless values leave the old ones. */
+/** Merges received settings into the previous ones. Absent and invalid values are ignored. */
 export function readServerSettings(before: ServerSettings, wire: WireSettings): ServerSettings {
   const { backoffPolicy, publishing, subscription } = wire;
   return {
@@ -110,7 +110,10 @@ function exponential(initialMs: number, maxMs: number, multiplier: number): read
   return steps;
 }
 
-/** The pause before the next attempt. @param attempt the one that failed, from 1 */
+/**
+ * The backoff before the next attempt.
+ * @param attempt the number of the failed attempt, from 1
+ */
 export function backoffMs(settings: ServerSettings, attempt: number): number {
   const steps = settings.backoffMs;
   return steps[Math.min(Math.max(attempt, 1), steps.length) - 1] ?? 0;
@@ -124,7 +127,7 @@ function millis(duration: DurationMessage | null | undefined): number {
   return duration === null || duration === undefined ? 0 : durationMs(duration);
 }
 
-/** A topic and which of its messages to receive. */
+/** A topic and its message filter. */
 export interface Subscription {
   readonly topic: string;
   /** A {@link filterType} number. */
@@ -132,7 +135,7 @@ export interface Subscription {
   readonly expression: string;
 }
 
-/** What a client says about itself. */
+/** What a client declares to brokers, and its handlers for their commands. */
 export interface ClientRole {
   /** A number of the wire enum ClientType. */
   readonly clientType: number;
@@ -141,13 +144,13 @@ export interface ClientRole {
   /** Topics that a producer declares. */
   readonly topics: () => readonly string[];
   readonly subscriptions: () => readonly Subscription[];
-  /** How long polls wait; for consumers. */
+  /** The long polling timeout of a consumer. */
   readonly longPollingMs: number;
-  /** A broker asks what became of a transaction; for producers. */
+  /** Handles a transaction check. Producers only. */
   readonly orphaned?: (orphan: OrphanedTransaction, broker: BrokerTarget) => void;
-  /** An operator has a message tried; for consumers with a listener. */
+  /** Handles a request to verify a message. Push consumers only. */
   readonly tried?: (message: ReceivedMessage, broker: BrokerTarget) => Promise<Status>;
-  /** What it is doing, in lines for an operator. */
+  /** Describes the running work for `raftmq consumer stack`. */
   readonly atWork?: () => readonly string[];
 }
 

@@ -1,8 +1,7 @@
 /**
- * What this process is doing, for an operator who asks for its threads. JavaScript keeps no stacks of functions that
- * wait, so it says what they work on and what is open. A process whose only thread is busy does not come to answer, which
- * is an answer too.
- * @param atWork lines about the client's own work
+ * The response to `raftmq consumer stack`. JavaScript has no stacks for suspended functions, so
+ * this lists the running listeners and open resources. A blocked event loop cannot respond at all.
+ * @param atWork lines that describe the client's own work
  */
 export function stackText(clientId: string, atWork: readonly string[]): string {
   const open = new Map<string, number>();

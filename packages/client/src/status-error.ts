@@ -7,7 +7,7 @@ for (const [code, { status }] of Object.entries(errorTable)) {
   if (!codeByStatus.has(status)) codeByStatus.set(status, code as ErrorCode);
 }
 
-/** The error code that stands for a status number; for one without an exact match, that of its family. */
+/** The error code for a status number. Without an exact match, the code of its range is used. */
 function errorCodeOf(status: number): ErrorCode {
   const exact = codeByStatus.get(status);
   if (exact !== undefined) return exact;
@@ -22,7 +22,9 @@ function errorCodeOf(status: number): ErrorCode {
   return 'INTERNAL_ERROR';
 }
 
-/** A Status of a server as an error: its own text, and its code where ours has no equal one. */
+/**
+ * Converts a server's status to an error. A status without a matching code is named in the text.
+ */
 export function statusToError(status: Status): MqError {
   const code = errorCodeOf(status.code);
   const exact = errorTable[code].status === status.code;
@@ -33,19 +35,19 @@ export function statusToError(status: Status): MqError {
   );
 }
 
-/** Whether a status means that the request was carried out. */
+/** Whether a status reports success. */
 export function isOk(status: Status): boolean {
   return status.code === statusCode.OK;
 }
 
-/** Any failure of a call as an MqError. */
+/** Converts any failure of a call to an MqError. */
 export function callFailure(error: unknown): MqError {
   if (isMqError(error)) return error;
   if (isRpcError(error)) return rpcErrorToMqError(error);
   return new MqError('INTERNAL_ERROR', 'the client failed in an unexpected way', { cause: error });
 }
 
-/** Whether another server may do better: the transport failed, not the request. */
+/** Whether the transport failed, so that failing over to another server may help. */
 export function isTransportFailure(error: unknown): error is RpcError {
   return (
     isRpcError(error) &&

@@ -14,22 +14,23 @@ import { type MessagingRpc, type TelemetryCommand, telemetryCodec } from './mess
 import { clientLimits } from './options.js';
 import { type WireSettings } from './settings.js';
 
-/** Where a session gets its settings from and brings the server's to. */
+/** The client that owns a session: it supplies the settings and handles the server's commands. */
 export interface TelemetryOwner {
-  /** Our settings as they are now. */
+  /** The client's current settings. */
   settings(): object;
   received(settings: WireSettings): void;
-  /** The broker asks what became of a transaction. */
+  /** Handles a transaction check. */
   orphaned(orphan: OrphanedTransaction): void;
-  /** An operator has a message tried. Never rejects. */
+  /** Handles a request to verify a message. Never rejects. */
   tried(message: ReceivedMessage): Promise<Status>;
-  /** What the client is doing, for an operator. */
+  /** The response to a request for the stack trace. */
   stack(): string;
 }
 
 /**
- * The Telemetry stream to one broker: says who we are, hears what the server decides. A stream that ends is opened
- * again after a second, at the next address if there are several. Commands that are not known here are passed over.
+ * The Telemetry stream to one broker: it sends the client's settings and receives the server's
+ * settings and commands. A closed stream is reopened after one second, at the next address if there
+ * are several. Unknown commands are ignored.
  */
 export class TelemetrySession {
   readonly #rpc: MessagingRpc;
@@ -40,7 +41,7 @@ export class TelemetrySession {
   #reopen: NodeJS.Timeout | null = null;
   #stopped = false;
   #settled: () => void = () => undefined;
-  /** Resolves at the first settings of the server, or at its first refusal. */
+  /** Resolves when the server first sends settings or rejects the client. */
   readonly firstResponse: Promise<void>;
 
   constructor(
@@ -56,7 +57,7 @@ export class TelemetrySession {
     this.firstResponse = new Promise((resolve) => (this.#settled = resolve));
   }
 
-  /** The addresses changed; the stream stays where it is. */
+  /** Sets the addresses for the next reconnect. An open stream is kept. */
   moveTo(addresses: readonly string[]): void {
     this.#addresses = addresses;
   }
@@ -77,7 +78,7 @@ export class TelemetrySession {
     }
   }
 
-  /** Sends our settings (again). */
+  /** Sends the client's current settings. */
   sync(): void {
     this.#stream?.write(telemetryCodec().encode({ settings: this.#owner.settings() }));
   }
@@ -119,7 +120,7 @@ export class TelemetrySession {
   async #try({ message, nonce }: MessageTrial): Promise<void> {
     const stream = this.#stream;
     const status = await this.#owner.tried(message);
-    // Whoever asked waits at this stream, and at no later one.
+    // The broker waits for the response on this stream only.
     if (stream === this.#stream)
       stream?.write(telemetryCodec().encode({ status, verifyMessageResult: { nonce } }));
   }

@@ -2,7 +2,7 @@ import { type MqError } from '@raftmq/base';
 import { type MessageView } from './message-view.js';
 import { type Receipts } from './receipts.js';
 
-/** Pause before a failed acknowledgement is repeated. */
+/** The delay before a failed acknowledgment is retried. */
 export const SETTLE_RETRY_MS = 1_000;
 
 interface PendingAck {
@@ -11,8 +11,9 @@ interface PendingAck {
 }
 
 /**
- * Acknowledges in the background: what becomes done while a call is under way shares the next one. A failure is
- * repeated every second until it succeeds or the receipt is no longer valid. Its size is bounded by the message cache.
+ * Batches acknowledgments in the background: those that arrive while a call is in flight share the
+ * next call. A failure is retried every second until it succeeds or the receipt handle is invalid.
+ * The message cache bounds the size of the queue.
  */
 export class AckBatcher {
   readonly #receipts: Receipts;
@@ -21,13 +22,13 @@ export class AckBatcher {
   #busy = false;
   #stopped = false;
 
-  /** @param onRefused told of acknowledgements that can never succeed: the message may come again */
+  /** @param onRefused called when an acknowledgment fails permanently; redelivery may follow */
   constructor(receipts: Receipts, onRefused: (message: MessageView, failure: MqError) => void) {
     this.#receipts = receipts;
     this.#onRefused = onRefused;
   }
 
-  /** Resolves when the message is acknowledged or can never be. */
+  /** Resolves when the acknowledgment has succeeded or failed permanently. */
   ack(message: MessageView): Promise<void> {
     return new Promise((resolve) => {
       this.#pending.push({ message, settled: resolve });
@@ -37,7 +38,7 @@ export class AckBatcher {
     });
   }
 
-  /** Repeats nothing more; what waits stays unsettled. */
+  /** Stops retrying. Pending messages stay unacknowledged. */
   stop(): void {
     this.#stopped = true;
   }

@@ -13,11 +13,11 @@ import { type AssignedQueue, QueuePoller } from './queue-poller.js';
 
 const ASSIGNMENT_SCAN_MS = 5_000;
 
-/** Polls the queues that the server assigns: each message goes to one member of the group. */
+/** Clustering mode: polls the queues that the server assigns to this member of the group. */
 export class AssignedFeed implements Feed {
   readonly #options: FeedOptions;
   readonly #pollers = new Map<string, QueuePoller>();
-  /** Also those whose last poll is not over. */
+  /** Includes the pollers of revoked queues whose last poll is still in flight. */
   readonly #polling = new Map<QueuePoller, Promise<void>>();
   #timer: NodeJS.Timeout | null = null;
   #running = false;
@@ -81,7 +81,7 @@ export class AssignedFeed implements Feed {
       });
   }
 
-  /** Starts polls of queues that are new, follows those whose broker moved; ends those that went away. */
+  /** Applies an assignment (a rebalance): starts, redirects and finishes the queue pollers. */
   #assign(subscription: Subscription, queues: readonly AssignedQueue[]): void {
     if (!this.#running) return;
     const wanted = new Map(queues.map((queue) => [queue.key, queue]));

@@ -15,7 +15,7 @@ import { type ProgressStore } from './progress-store.js';
 
 export interface BroadcastOptions extends FeedOptions {
   readonly progress: ProgressStore;
-  /** Where to begin in a topic without saved progress. */
+  /** Where to start in a topic that has no saved offsets. */
   readonly consumeFrom: OffsetPlace;
 }
 
@@ -24,8 +24,8 @@ const SAVE_MS = 5_000;
 const ERROR_PAUSE_MS = 1_000;
 
 /**
- * Pulls all queues of the subscribed topics: every member of the group gets every message. How far it is, is kept here
- * and not on the server.
+ * Broadcasting mode: pulls all queues of the subscribed topics, so every member of the group
+ * receives every message. Offsets are stored by the client, not by the server.
  */
 export class BroadcastFeed implements Feed {
   readonly #options: BroadcastOptions;
@@ -34,9 +34,9 @@ export class BroadcastFeed implements Feed {
   readonly #pulling = new Set<Promise<void>>();
   readonly #stop = new AbortController();
   #saved: ReadonlyMap<string, number> = new Map();
-  /** Topics whose queues were seen before: a queue that is new now is read from its first message. */
+  /** A queue that is added to one of these topics is read from its first message. */
   readonly #topicsSeen = new Set<string>();
-  /** Where to begin in a topic that was not seen before. */
+  /** Where to start in a topic that is not in `#topicsSeen`. */
   #place: OffsetPlace;
   #timers: NodeJS.Timeout[] = [];
 
@@ -46,7 +46,7 @@ export class BroadcastFeed implements Feed {
     this.#calls = new OffsetCalls(options.core, options.group);
   }
 
-  /** @throws MqError CONFIG_INVALID for progress that cannot be read */
+  /** @throws MqError CONFIG_INVALID if the saved offsets cannot be read */
   async start(): Promise<void> {
     this.#saved = await this.#options.progress.load();
     for (const { topic } of this.#options.subscriptions) {
@@ -56,7 +56,7 @@ export class BroadcastFeed implements Feed {
     const startedMs = Date.now();
     await this.#scan();
     if (this.#stop.signal.aborted) return;
-    // A broker group that did not answer may get messages before it is asked again.
+    // A broker group that did not respond may receive messages before the next attempt.
     if (this.#place === 'last') this.#place = { timestampMs: startedMs };
     this.#timers = [
       setInterval(() => void this.#scan(), SCAN_MS).unref(),
@@ -91,7 +91,7 @@ export class BroadcastFeed implements Feed {
     );
   }
 
-  /** Starts to pull a queue that is not pulled yet. */
+  /** Starts pulling a queue, unless it is already being pulled. */
   async #begin(queue: PullQueue, subscription: Subscription, place: OffsetPlace): Promise<void> {
     const key = queueKey(queue);
     if (this.#queues.has(key)) return;
@@ -137,7 +137,7 @@ class QueueFeed {
   readonly #calls: OffsetCalls;
   readonly #signal: AbortSignal;
   readonly #share: () => number;
-  /** Delivered and not finished; ascending, as messages come in order. */
+  /** The offsets that are delivered but not yet processed, in ascending order. */
   #open = new Set<number>();
   #place: ReadPlace;
 
@@ -160,7 +160,7 @@ class QueueFeed {
     this.#share = share;
   }
 
-  /** Everything below is consumed. */
+  /** All messages below this offset are consumed. */
   get consumedOffset(): number {
     for (const offset of this.#open) return offset;
     return this.#place.offset;
@@ -199,7 +199,7 @@ class QueueFeed {
     }
   }
 
-  /** The topic was deleted. One of its name that comes later is another one. */
+  /** Resets the offsets after the topic was deleted: a recreated topic starts at offset 0. */
   #beginAgain(): void {
     this.#place = { offset: 0, storedMs: 0 };
     this.#open = new Set();

@@ -4,16 +4,16 @@ import { type Subscription } from '../settings.js';
 import { type MessageCache } from './message-cache.js';
 import { type MessageView } from './message-view.js';
 
-/** Where a push consumer's messages come from. */
+/** The source of a push consumer's messages. */
 export interface Feed {
   start(): Promise<void>;
-  /** Brings nothing more once this resolves. */
+  /** Stops fetching. No message is delivered after the promise resolves. */
   stop(): Promise<void>;
-  /** The last call: everything that was worked on is settled. */
+  /** Called last, after all processed messages are settled. */
   close(): Promise<void>;
 }
 
-/** What every feed works with. */
+/** The dependencies of a feed. */
 export interface FeedOptions {
   readonly core: ClientCore;
   readonly group: string;
@@ -24,7 +24,10 @@ export interface FeedOptions {
   readonly deliver: Deliver;
 }
 
-/** Takes what came of one queue, in its order. `finished` is told of each message that was worked on; null = nobody is. */
+/**
+ * Receives the messages of one queue in order. `finished`, if set, is called for each processed
+ * message.
+ */
 type Deliver = (
   queueKey: string,
   messages: readonly MessageView[],

@@ -2,11 +2,11 @@ import { type MessageView } from './message-view.js';
 
 type Listener = (messages: readonly MessageView[]) => Promise<void> | void;
 
-/** Lines of one account; what is left out is younger. */
+/** Maximum number of listener calls in a report. The newest are omitted. */
 const LINES_MAX = 100;
 const LOOK_INTERVAL_MS = 1_000;
 
-/** One call of the listener that has not returned. */
+/** A listener call that has not returned. */
 interface AtWork {
   readonly messages: readonly MessageView[];
   readonly begunAtMs: number;
@@ -14,12 +14,12 @@ interface AtWork {
 }
 
 /**
- * Knows which messages listeners work on, and for how long: what an operator asks for when a consumer hangs. A listener that
- * does not end in time counts as failed, so that it does not keep its place from other messages for ever.
+ * Tracks the running listener calls for `raftmq consumer stack`, and enforces the listener timeout.
+ * A call that times out counts as failed, so that it does not occupy a worker forever.
  */
 export class ListenerWatch {
   readonly #timeoutMs: number;
-  /** The oldest first. */
+  /** Oldest first. */
   readonly #atWork = new Set<AtWork>();
   #timer: NodeJS.Timeout | undefined;
 
@@ -27,7 +27,7 @@ export class ListenerWatch {
     this.#timeoutMs = timeoutMs;
   }
 
-  /** The listener, watched. It rejects when its time is over; what the listener does after that has no effect. */
+  /** Wraps a listener so that it rejects on timeout. A later result of the listener is ignored. */
   over(listener: Listener): Listener {
     return (messages) =>
       new Promise((resolve, reject) => {
@@ -49,7 +49,7 @@ export class ListenerWatch {
     clearInterval(this.#timer);
   }
 
-  /** One line per call of the listener that has not returned, the oldest first. */
+  /** One line per running listener call, oldest first. */
   lines(): readonly string[] {
     const nowMs = performance.now();
     const calls = [...this.#atWork];

@@ -9,10 +9,10 @@ import { type ClientCore } from '../client-core.js';
 import { messagingPath } from '../messaging-rpc.js';
 import { isOk, statusToError } from '../status-error.js';
 
-/** The server forgets a client that does not repeat its subscriptions. */
+/** The server expires subscriptions that are not renewed. */
 const REPEAT_MS = 30_000;
 
-/** The lite topics of one topic of type LITE that a consumer takes messages from. */
+/** A consumer's subscriptions to lite topics within one parent topic of type LITE. */
 export class LiteSubscriptions {
   readonly #core: ClientCore;
   readonly #group: string;
@@ -20,18 +20,22 @@ export class LiteSubscriptions {
   readonly #names = new Set<string>();
   #timer: NodeJS.Timeout | null = null;
 
+  /** @internal */
   constructor(core: ClientCore, group: string, topic: string) {
     this.#core = core;
     this.#group = group;
     this.#topic = topic;
   }
 
-  /** What is subscribed now. */
+  /** The subscribed lite topics. */
   get names(): ReadonlySet<string> {
     return this.#names;
   }
 
-  /** Tells the servers of a consumer without lite topics so far, and again every 30 s. @throws MqError by their code */
+  /**
+   * Sends the subscriptions to the servers now and every 30 s.
+   * @internal
+   */
   async start(): Promise<void> {
     await this.#sync(liteAction.COMPLETE_ADD, [...this.#names], null);
     this.#timer = setInterval(() => {
@@ -44,15 +48,20 @@ export class LiteSubscriptions {
     }, REPEAT_MS).unref();
   }
 
+  /**
+   * Stops renewing the subscriptions.
+   * @internal
+   */
   stop(): void {
     if (this.#timer !== null) clearInterval(this.#timer);
     this.#timer = null;
   }
 
   /**
-   * @param start where a group that is new to a lite topic begins; at its first message when left out
-   * @throws MqError LITE_SUBSCRIPTION_QUOTA_EXCEEDED, LITE_TOPIC_QUOTA_EXCEEDED, ILLEGAL_LITE_TOPIC and others: nothing is
-   *   subscribed then
+   * Subscribes to lite topics. If the call fails, `names` does not change.
+   * @param start where a group starts in a lite topic that is new to it; default: the first message
+   * @throws MqError `LITE_SUBSCRIPTION_QUOTA_EXCEEDED`, `LITE_TOPIC_QUOTA_EXCEEDED` or
+   * `ILLEGAL_LITE_TOPIC`, among others
    */
   async subscribe(names: readonly string[], start: LiteStart | null = null): Promise<void> {
     this.#core.checkRunning();
@@ -60,7 +69,10 @@ export class LiteSubscriptions {
     for (const name of names) this.#names.add(name);
   }
 
-  /** @throws MqError by the server's code: everything stays subscribed then */
+  /**
+   * Unsubscribes from lite topics. If the call fails, `names` does not change.
+   * @throws MqError with the server's code
+   */
   async unsubscribe(names: readonly string[]): Promise<void> {
     this.#core.checkRunning();
     await this.#sync(liteAction.PARTIAL_REMOVE, names, null);
@@ -80,7 +92,7 @@ export class LiteSubscriptions {
       version: 0,
       start,
     });
-    // Any server passes it on to every broker group of the topic.
+    // Any server forwards the request to every broker group of the topic.
     const { rpc, accessAddresses } = this.#core;
     const response = await rpc.unary(accessAddresses, messagingPath.syncLiteSubscription, request);
     const status = decodeStatusResponse(response);
@@ -88,7 +100,10 @@ export class LiteSubscriptions {
   }
 }
 
-/** The parent topic of a consumer of lite topics. @throws MqError CONFIG_INVALID for more than one, or with a filter */
+/**
+ * The parent topic of a lite topic consumer.
+ * @throws MqError CONFIG_INVALID unless there is exactly one subscription, with the filter `*`
+ */
 export function liteParent(subscriptions: Readonly<Record<string, unknown>>): string {
   const [first, ...more] = Object.entries(subscriptions);
   if (first !== undefined && more.length === 0 && first[1] === '*') return first[0];

@@ -1,6 +1,6 @@
 /**
- * Counts what a push consumer holds: messages received and not settled yet. Polls ask for room before they receive, so
- * the limits hold up to one poll per queue.
+ * Backpressure for a push consumer: counts the messages that are received but not yet settled. A
+ * poll reserves capacity first, so the limits are exceeded by at most one poll per queue.
  */
 export class MessageCache {
   readonly #messagesMax: number;
@@ -18,17 +18,17 @@ export class MessageCache {
     return this.#messages;
   }
 
-  /** How many messages may be received now; 0 = none until `changed`. */
+  /** The number of messages that may be received now. If it is 0, wait for `changed`. */
   get room(): number {
     return this.#bytes >= this.#bytesMax ? 0 : Math.max(0, this.#messagesMax - this.#messages);
   }
 
-  /** Takes room ahead of a poll, given back by `cancel` or turned into messages by `add`. */
+  /** Reserves capacity for a poll. `settle` releases the reservation. */
   reserve(messages: number): void {
     this.#messages += messages;
   }
 
-  /** A poll that reserved room is over. @param bytes of the messages that it brought */
+  /** Replaces the reservation of a poll with the messages and body bytes that it returned. */
   settle(reserved: number, messages: number, bytes: number): void {
     this.#messages += messages - reserved;
     this.#bytes += bytes;
@@ -41,7 +41,7 @@ export class MessageCache {
     this.#wake();
   }
 
-  /** Resolves at the next time that something leaves, or at `wakeAll`. */
+  /** Resolves when capacity is next released, or on `wakeAll`. */
   changed(): Promise<void> {
     return new Promise((resolve) => this.#waiting.push(resolve));
   }

@@ -3,8 +3,9 @@ import { type Status, statusCode } from '@raftmq/protocol';
 import { type MessageView } from './message-view.js';
 
 /**
- * Has a listener work on a message that an operator chose; nobody is told but the operator. Never rejects.
- * @param fifo the group is consumed in order, which a message out of turn would break
+ * Runs a listener on a message for `raftmq message verify`. The message is not acknowledged, and
+ * only the operator sees the result. Never rejects.
+ * @param fifo whether the group consumes in order, which an extra message would violate
  */
 export async function tryMessage(
   message: MessageView,

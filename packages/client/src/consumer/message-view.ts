@@ -4,32 +4,43 @@ import { type BrokerTarget } from '../route-cache.js';
 
 const DECOMPRESSED_BYTES_MAX = 64 * 1024 * 1024;
 
-/** A message as a consumer sees it. It belongs to the receiver; its body is a view of what the network delivered. */
+/** A received message. */
 export class MessageView {
+  /** The topic that the message was received from. */
   readonly topic: string;
+  /** The ID that the producer generated. It is the same in every redelivery. */
   readonly messageId: string;
-  /** Unpacked when the sender compressed it. */
+  /** The payload, decompressed if necessary. It may share memory with other received messages. */
   readonly body: Buffer;
+  /** The tag, or null if the message has none. */
   readonly tag: string | null;
+  /** The keys that the message was sent with. */
   readonly keys: readonly string[];
+  /** The message group of a FIFO message, otherwise null. */
   readonly messageGroup: string | null;
-  /** From 1. Grows with each local attempt of a push consumer in order mode, too. */
+  /** The delivery attempt, from 1. It includes the local retries of a FIFO push consumer. */
   deliveryAttempt: number;
+  /** When the producer created the message, in Unix milliseconds. */
   readonly bornTimestampMs: number;
+  /** When the broker stored the message, in Unix milliseconds; null if it is not reported. */
   readonly storeTimestampMs: number | null;
+  /** The queue within the broker group. */
   readonly queueId: number;
+  /** The offset within the queue. */
   readonly queueOffset: number;
-  /** The body is not what its sum says; it was damaged on the way or cannot be unpacked. */
+  /** Whether the body does not match its checksum or cannot be decompressed. */
   readonly corrupted: boolean;
-  /** Where it comes from, when it was read from a dead-letter queue. */
+  /** The original topic and ID of a message from a dead-letter queue, otherwise null. */
   readonly deadLetter: { readonly topic: string; readonly messageId: string } | null;
-  /** The right to acknowledge this delivery; replaced when its invisible time is changed. */
+  /** Identifies this delivery in an acknowledgment. Changing the invisible time replaces it. */
   receiptHandle: string;
-  /** The broker that handed it out. */
+  /** The broker group that delivered the message. */
   readonly broker: BrokerTarget;
+  /** The lite topic, or null if the message has none. */
   readonly liteTopic: string | null;
   readonly #received: ReceivedMessage;
 
+  /** @internal */
   constructor(message: ReceivedMessage, broker: BrokerTarget) {
     this.topic = message.topic.name;
     this.messageId = message.messageId;
@@ -54,12 +65,12 @@ export class MessageView {
     this.body = decompressed ?? message.body;
   }
 
-  /** A message as the broker sent it, with its body still packed. */
+  /** Returns the message as the broker sent it, without decompressing the body. */
   static received(view: MessageView): ReceivedMessage {
     return view.#received;
   }
 
-  /** User properties by name. */
+  /** The user properties. Each access builds a new map. */
   get properties(): ReadonlyMap<string, string> {
     const { userProperties } = this.#received;
     const map = new Map<string, string>();

@@ -15,43 +15,52 @@ import { type Subscription } from '../settings.js';
 import { isOk, statusToError } from '../status-error.js';
 import { MessageView } from './message-view.js';
 
-/** One queue of a topic at one broker group. */
+/** One queue of a topic on one broker group. */
 export interface PullQueue {
+  /** The name of the topic. */
   readonly topic: string;
+  /** The name of the broker group. */
   readonly brokerName: string;
+  /** The number of the queue within the broker group, from 0. */
   readonly queueId: number;
 }
 
-/** A name for a queue that serves as a key. */
+/** A map key for a queue. */
 export function queueKey({ topic, brokerName, queueId }: PullQueue): string {
   return `${topic}/${brokerName}/${queueId}`;
 }
 
 export interface PulledMessages {
   readonly messages: readonly MessageView[];
-  /** Where to go on. */
+  /** The offset for the next pull. */
   readonly nextOffset: number;
-  /** The offset asked for is not in the queue, and why; `nextOffset` is where its reader misses nothing that is. */
+  /**
+   * Set to the reason if the requested offset is out of range. Continuing at `nextOffset` then
+   * skips no stored message.
+   */
   readonly misplaced: string | null;
 }
 
-/** How far a reader is in a queue. */
+/** The position of a reader in a queue. */
 export interface ReadPlace {
   readonly offset: number;
-  /** When the newest message that it read was stored; 0 = it has read none. */
+  /** The store time of the newest message read, or 0 if none was read. */
   readonly storedMs: number;
 }
 
-/** The place behind these messages. */
+/** The position after these messages. */
 export function placeAfter(before: ReadPlace, pulled: PulledMessages): ReadPlace {
   const storedMs = pulled.messages.at(-1)?.storeTimestampMs ?? before.storedMs;
   return { offset: pulled.nextOffset, storedMs };
 }
 
-/** A place in a queue by name. */
+/**
+ * A position in a queue: the oldest retained message (`first`), the end of the queue (`last`), or
+ * the first message stored at or after a time in Unix milliseconds.
+ */
 export type OffsetPlace = 'first' | 'last' | { readonly timestampMs: number };
 
-/** The calls of consumers that keep their own offsets. */
+/** The calls of consumers that manage their own offsets. */
 export class OffsetCalls {
   readonly #core: ClientCore;
   readonly #group: string;
@@ -61,7 +70,10 @@ export class OffsetCalls {
     this.#group = group;
   }
 
-  /** All queues of a topic that may be read, in a stable order. @throws MqError TOPIC_NOT_FOUND */
+  /**
+   * All readable queues of a topic, in a stable order.
+   * @throws MqError TOPIC_NOT_FOUND
+   */
   async queues(topic: string): Promise<readonly PullQueue[]> {
     const { readable } = await this.#core.routes.get(topic);
     return readable.flatMap(({ name: brokerName, queues }) =>
@@ -70,8 +82,10 @@ export class OffsetCalls {
   }
 
   /**
-   * @throws MqError by the server's code; HA_NOT_AVAILABLE when nobody could be reached; TOPIC_NOT_FOUND when the topic was
-   *   deleted: one of that name that comes later is to be read from its first message
+   * Pulls messages with long polling.
+   * @throws MqError with the server's code; HA_NOT_AVAILABLE if no broker is reachable;
+   * TOPIC_NOT_FOUND if the topic was deleted, in which case a recreated topic must be read from its
+   * first message
    */
   async pull(
     queue: PullQueue,
@@ -104,14 +118,17 @@ export class OffsetCalls {
     if (status.code === statusCode.OFFSET_NOT_FOUND && nextOffset !== null)
       return { messages, nextOffset, misplaced: status.message };
     if (status.code === statusCode.ILLEGAL_OFFSET) {
-      // Queues never get shorter: the topic was deleted and made anew, and nothing in it was read.
+      // The end of a queue never moves back, so the topic was recreated and all of it is unread.
       const unread = await this.query(queue, { timestampMs: storedMs });
       return { messages, nextOffset: unread, misplaced: status.message };
     }
     throw statusToError(status);
   }
 
-  /** Everything below `offset` is consumed by the group. @throws MqError ILLEGAL_OFFSET beyond the queue */
+  /**
+   * Commits an offset: the group has consumed all messages below it.
+   * @throws MqError ILLEGAL_OFFSET if it is beyond the end of the queue
+   */
   async update(queue: PullQueue, offset: number): Promise<void> {
     const request = encodeGroupOffsetRequest({ ...this.#name(queue), offset });
     const status = decodeStatusResponse(
@@ -130,7 +147,7 @@ export class OffsetCalls {
     return offset;
   }
 
-  /** The offset of a place; of a time, that of the first message stored then or later. */
+  /** Resolves a position to an offset. */
   async query(queue: PullQueue, place: OffsetPlace): Promise<number> {
     const policy =
       place === 'first'

@@ -2,13 +2,13 @@ import { mkdir, readFile, rename, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { MqError } from '@raftmq/base';
 
-/** Keeps how far a broadcasting consumer is: the offset of the first message not consumed, by queue. */
+/** The local offset store of a broadcasting consumer: the first unconsumed offset of each queue. */
 export interface ProgressStore {
   load(): Promise<ReadonlyMap<string, number>>;
   save(offsets: ReadonlyMap<string, number>): Promise<void>;
 }
 
-/** Forgets with the process. */
+/** Keeps the offsets in memory only. */
 export class MemoryProgress implements ProgressStore {
   load(): Promise<ReadonlyMap<string, number>> {
     return Promise.resolve(new Map());
@@ -22,8 +22,8 @@ export class MemoryProgress implements ProgressStore {
 const VERSION = 1;
 
 /**
- * One JSON file: `{"version":1,"group":"g","offsets":{"topic/broker/queue":7}}`. It is replaced in one step, so a reader never
- * sees half of it; it belongs to one consumer at a time.
+ * Keeps the offsets in a JSON file: `{"version":1,"group":"g","offsets":{"topic/broker/queue":7}}`.
+ * The file is replaced atomically, and only one consumer may use it at a time.
  */
 export class FileProgress implements ProgressStore {
   readonly #path: string;
@@ -34,7 +34,7 @@ export class FileProgress implements ProgressStore {
     this.#group = group;
   }
 
-  /** @throws MqError CONFIG_INVALID for a file that is another group's, or none of ours */
+  /** @throws MqError CONFIG_INVALID if the file is malformed or belongs to another group */
   async load(): Promise<ReadonlyMap<string, number>> {
     let text: string;
     try {

@@ -15,15 +15,19 @@ import {
 import { type Assigned, beginAgain, newAssigned } from './read-queue.js';
 import { compileSubscription, type FilterInput } from './subscription.js';
 
+/** Options of a {@link PullConsumer}. */
 export interface PullConsumerOptions extends ClientOptions {
+  /** The consumer group under which offsets are committed. */
   readonly group: string;
-  /** Where to begin in a queue in which the group has no offset. Default: its first message. */
+  /** Where to start in a queue that has no committed offset. Default: `first`. */
   readonly consumeFrom?: OffsetPlace;
-  /** Commits what `poll` returned when the next `poll` is called, and on `close`. Default false. */
+  /**
+   * Commits the messages that `poll` returned on the next `poll` and on `close`. Default: false.
+   */
   readonly autoCommit?: boolean;
-  /** Messages of one pull. Default 32, at most 1024. */
+  /** Maximum messages per pull request, at most 1024. Default: 32. */
   readonly batchSize?: number;
-  /** Body bytes fetched ahead of `poll`. Default 64 MiB. */
+  /** Prefetching pauses when this many body bytes are buffered. Default: 64 MiB. */
   readonly prefetchBytesMax?: number;
 }
 
@@ -32,9 +36,19 @@ const ERROR_PAUSE_MS = 1_000;
 const BUSY_PAUSE_MS = 50;
 
 /**
- * Reads queues that its user assigns, from offsets that its user decides on, and commits when its user says so. Nothing is
- * leased and nothing is balanced: two consumers with the same queue both get its messages. `start` once, `close` once;
- * one `poll` at a time.
+ * Reads manually assigned queues by offset. There are no leases and no rebalancing: two consumers
+ * that are assigned the same queue both receive its messages. Do not call `poll` concurrently. A
+ * closed consumer cannot be restarted.
+ *
+ * @example
+ * ```ts
+ * const consumer = new PullConsumer({ endpoints: '127.0.0.1:8081', group: 'audit' });
+ * await consumer.start();
+ * consumer.assign(await consumer.queues('orders'));
+ * for (const message of await consumer.poll(5_000)) console.log(message.body.toString());
+ * await consumer.commit();
+ * await consumer.close();
+ * ```
  */
 export class PullConsumer {
   readonly #core: ClientCore;
@@ -49,7 +63,11 @@ export class PullConsumer {
   #turn = 0;
   #wake: () => void = () => undefined;
 
-  /** @throws MqError CONFIG_INVALID for endpoints that cannot be read, ILLEGAL_CONSUMER_GROUP without a group */
+  /**
+   * Creates a consumer. Call `start` before any other method.
+   * @throws MqError `CONFIG_INVALID` for malformed endpoints, `ILLEGAL_CONSUMER_GROUP` for an empty
+   * group
+   */
   constructor(options: PullConsumerOptions) {
     if (options.group === '') throw new MqError('ILLEGAL_CONSUMER_GROUP', 'the group is empty');
     this.#consumeFrom = options.consumeFrom ?? 'first';
@@ -71,21 +89,27 @@ export class PullConsumer {
     this.#logger = this.#core.options.logger.child({ group: options.group });
   }
 
-  /** @throws MqError PRECONDITION_FAILED when it was started before */
+  /**
+   * Starts the consumer.
+   * @throws MqError `PRECONDITION_FAILED` if it was already started
+   */
   start(): Promise<void> {
     return this.#core.start([]);
   }
 
-  /** All queues of a topic, in a stable order. @throws MqError TOPIC_NOT_FOUND */
+  /**
+   * Returns the readable queues of a topic, in a stable order.
+   * @throws MqError `TOPIC_NOT_FOUND`
+   */
   queues(topic: string): Promise<readonly PullQueue[]> {
     this.#core.checkRunning();
     return this.#calls.queues(topic);
   }
 
   /**
-   * Reads exactly these queues from now on; those that were assigned before keep their positions. It begins where the
-   * group has committed, else where `consumeFrom` says.
-   * @param filter which messages of them; queues whose filter changes begin anew at their position
+   * Replaces the assignment. A queue that was already assigned keeps its position. A new queue
+   * starts at the group's committed offset, or at `consumeFrom` if there is none.
+   * @param filter applies to all these queues; changing it discards prefetched messages
    */
   assign(queues: readonly PullQueue[], filter: FilterInput = '*'): void {
     this.#core.checkRunning();
@@ -112,12 +136,16 @@ export class PullConsumer {
     this.#wake();
   }
 
-  /** The queues that are read. */
+  /** The assigned queues. */
   get assignment(): readonly PullQueue[] {
     return [...this.#assigned.values()].map(({ queue }) => queue);
   }
 
-  /** The next `poll` returns messages from this offset on. @throws MqError PRECONDITION_FAILED for a queue not assigned */
+  /**
+   * Sets the offset from which the next `poll` reads a queue.
+   * @throws MqError `PRECONDITION_FAILED` if the queue is not assigned, `ILLEGAL_OFFSET` if the
+   * offset is not a non-negative integer
+   */
   seek(queue: PullQueue, offset: number): void {
     if (!Number.isSafeInteger(offset) || offset < 0)
       throw new MqError('ILLEGAL_OFFSET', `${offset} is no offset; offsets count from 0`);
@@ -128,13 +156,13 @@ export class PullConsumer {
     this.#wake();
   }
 
-  /** Seeks to the first message kept, behind the last one, or to the first one stored at or after a time. */
+  /** Seeks to the start of an assigned queue, to its end, or to a time. */
   async seekTo(queue: PullQueue, place: OffsetPlace): Promise<void> {
     this.#known(queue);
     this.seek(queue, await this.#calls.query(queue, place));
   }
 
-  /** Offset of the next message that `poll` returns of this queue. */
+  /** Returns the offset from which the next `poll` reads an assigned queue. */
   async position(queue: PullQueue): Promise<number> {
     const assigned = this.#known(queue);
     if (assigned.position < 0) await this.#locate(assigned);
@@ -142,10 +170,11 @@ export class PullConsumer {
   }
 
   /**
-   * The next messages of the assigned queues, in order within each.
-   * @param messagesMax at most so many
-   * @returns [] when there is none in time, or nothing is assigned
-   * @throws MqError of a queue that could not be read; the others go on, and so does this one with the next call
+   * Returns the next messages of the assigned queues, in order within each queue.
+   * @param timeoutMs how long to wait for a message, in milliseconds
+   * @param messagesMax the maximum number of messages; default: 1024
+   * @returns the messages, or an empty array on timeout
+   * @throws MqError if a queue could not be read; a later call retries that queue
    */
   async poll(timeoutMs: number, messagesMax = 1_024): Promise<readonly MessageView[]> {
     this.#core.checkRunning();
@@ -172,9 +201,10 @@ export class PullConsumer {
   }
 
   /**
-   * Commits how far `poll` has come, of these queues or all: what it returned counts as consumed by the group. Where the
-   * group was reset to an earlier offset meanwhile, nothing is committed, and `poll` goes on there.
-   * @throws MqError of the first queue that could not be committed, after all were tried
+   * Commits the current positions, so the messages that `poll` returned count as consumed. If the
+   * group's offset was reset to an earlier one, the consumer seeks there instead of committing.
+   * @param queues default: all assigned queues
+   * @throws MqError of the first queue that failed, after all queues were attempted
    */
   async commit(queues: readonly PullQueue[] = this.assignment): Promise<void> {
     this.#core.checkRunning();
@@ -185,7 +215,7 @@ export class PullConsumer {
         if (position < 0 || position === assigned.committed) return;
         const group = (await this.#calls.committed(queue)) ?? Infinity;
         if (group < assigned.committed) {
-          // An operator put the group back: this consumer goes there, instead of undoing it.
+          // An operator reset the offset. Follow the reset instead of overwriting it.
           assigned.committed = group;
           if (this.#assigned.get(queueKey(queue)) === assigned) this.seek(queue, group);
           return;
@@ -198,13 +228,16 @@ export class PullConsumer {
     if (failed !== undefined) throw failed.reason;
   }
 
-  /** The group's committed offset; null when it has none. */
+  /** Returns the group's committed offset for a queue, or null if there is none. */
   committed(queue: PullQueue): Promise<number | null> {
     this.#core.checkRunning();
     return this.#calls.committed(queue);
   }
 
-  /** The offset of the first message of each queue stored at or after its time; the queue's end when there is none. */
+  /**
+   * Returns, for each queue, the offset of the first message stored at or after a time in Unix
+   * milliseconds, or the end of the queue if there is none.
+   */
   async offsetsForTimes(
     times: ReadonlyMap<PullQueue, number>,
   ): Promise<ReadonlyMap<PullQueue, number>> {
@@ -218,13 +251,13 @@ export class PullConsumer {
     return new Map(found);
   }
 
-  /** The first offset kept, or the one that the next message gets. */
+  /** Returns the offset of the start of a queue, of its end, or of a time, without seeking. */
   offsetOf(queue: PullQueue, place: OffsetPlace): Promise<number> {
     this.#core.checkRunning();
     return this.#calls.query(queue, place);
   }
 
-  /** Ends pulls that wait, commits when that is automatic, says goodbye and closes the connections. */
+  /** Cancels waiting pulls, commits if `autoCommit` is set, and closes the connections. */
   async close(): Promise<void> {
     for (const assigned of this.#assigned.values()) this.#forgetFetched(assigned);
     if (this.#autoCommit && this.#core.running) {
@@ -251,7 +284,7 @@ export class PullConsumer {
     throw new MqError('PRECONDITION_FAILED', `queue ${queueKey(queue)} is not assigned`);
   }
 
-  /** Takes from each queue in turn; the next call begins with another one. */
+  /** Takes buffered messages queue by queue. Each call starts at the next queue, for fairness. */
   #take(messagesMax: number): MessageView[] {
     const all = [...this.#assigned.values()];
     const taken: MessageView[] = [];
@@ -263,7 +296,7 @@ export class PullConsumer {
         this.#bufferedBytes -= message.body.length;
         taken.push(message);
       }
-      // Messages that the filter passed over count once all before them are returned.
+      // Once the buffer is empty, the position also moves past messages that the filter skipped.
       if (part.length > 0)
         assigned.position =
           assigned.buffer.length > 0 ? assigned.buffer[0]!.queueOffset : assigned.next.offset;
@@ -271,7 +304,10 @@ export class PullConsumer {
     return taken;
   }
 
-  /** Starts a pull for each queue that has nothing. @returns how long the first paused one has to wait */
+  /**
+   * Starts a pull for each queue with an empty buffer.
+   * @returns milliseconds until the first paused queue may be pulled again
+   */
   #fetchAll(): number {
     let pausedMs = Infinity;
     const nowMs = performance.now();
@@ -349,7 +385,7 @@ export class PullConsumer {
   }
 }
 
-/** Waits for the promise, so long at most. */
+/** Waits for the promise, for at most `timeoutMs`. */
 async function before(promise: Promise<void>, timeoutMs: number): Promise<void> {
   let timer: NodeJS.Timeout | undefined;
   await Promise.race([

@@ -1,3 +1,10 @@
+/*
+ * The push consumer, and the entry to this folder, which also has the simple and the pull consumer.
+ * A `Feed` fetches messages with long polling, the `MessageCache` applies backpressure, a
+ * `WorkPool` runs the listener, and the result becomes an acknowledgment, a retry or a dead letter.
+ * Invariants: a message is acknowledged only after its listener succeeded; in a FIFO group, a
+ * message is settled before its successor is processed. Callers: applications and the CLI.
+ */
 import { errorText, type Logger, MqError } from '@raftmq/base';
 import { clientType } from '@raftmq/protocol';
 import { ClientCore } from '../client-core.js';
@@ -20,74 +27,95 @@ import { compileSubscription, type SubscriptionsInput } from './subscription.js'
 import { type WorkOutcome, WorkPool } from './work-pool.js';
 
 /**
- * Works on a message. Returning means done; a throw means that it has to be delivered again, and a throw of
- * {@link RejectedMessage} that it must not be.
+ * Processes a message. Returning acknowledges it. Throwing causes a retry, except that {@link
+ * RejectedMessage} moves it to the dead-letter queue.
  */
 export type MessageListener = (message: MessageView) => Promise<void> | void;
 
-/** Works on several messages at once, which succeed or fail together. */
+/** Processes several messages, which succeed or fail together. */
 export type MessageBatchListener = (messages: readonly MessageView[]) => Promise<void> | void;
 
-/** Thrown by a listener: trying again is of no use, the message goes to the dead-letter queue now. */
+/** Throw this from a listener to move the message to the dead-letter queue without retries. */
 export class RejectedMessage extends Error {
+  /** Always `RejectedMessage`. */
   override readonly name = 'RejectedMessage';
 
-  /** @param reason for those who read the dead letter; at most 512 characters are kept */
+  /**
+   * Creates the error.
+   * @param reason stored with the dead letter; at most 512 characters are kept
+   */
   constructor(reason: string) {
     super(reason);
   }
 }
 
+/** Options of a {@link PushConsumer}. */
 export interface PushConsumerOptions extends ClientOptions {
+  /** The consumer group. */
   readonly group: string;
+  /** The topics and their filters. All members of a group should use the same subscriptions. */
   readonly subscriptions: SubscriptionsInput;
-  /** This, or `batchListener`. */
+  /** Processes one message at a time. Set either this or `batchListener`. */
   readonly listener?: MessageListener;
+  /** Processes messages in batches. Set either this or `listener`. */
   readonly batchListener?: MessageBatchListener;
-  /** Messages that a batch listener gets at once, at most: what one poll brought is not waited for. Default 32. */
+  /** Maximum messages per batch. The consumer does not wait to fill a batch. Default: 32. */
   readonly batchSizeMax?: number;
   /**
-   * `clustering`, the default: each message goes to one member of the group. `broadcasting`: every member gets all
-   * messages; how far it is, is its own affair, and a message that fails is logged and not tried again.
+   * With `clustering` (the default), each message goes to one member of the group. With
+   * `broadcasting`, every member receives all messages and keeps its own offsets, and a failed
+   * message is logged but not retried.
    */
   readonly messageModel?: 'clustering' | 'broadcasting';
-  /** Broadcasting: the file that keeps how far this member is. Left out: it begins anew with each start. */
+  /** Broadcasting only: the file for this member's offsets. Default: offsets are not saved. */
   readonly progressFile?: string;
-  /** Broadcasting: where to begin in a topic without saved progress. Default `last`. */
+  /** Broadcasting only: where to start in a topic without saved offsets. Default: `last`. */
   readonly consumeFrom?: OffsetPlace;
-  /** Takes from lite topics of the one topic in `subscriptions`; see {@link PushConsumer.lite}. */
+  /** Consumes lite topics of the only topic in `subscriptions`. See {@link PushConsumer.lite}. */
   readonly liteTopics?: boolean;
-  /** Messages, or batches, worked on at the same time. Default 20. */
+  /** Maximum concurrent listener calls. Default: 20. */
   readonly concurrency?: number;
   /**
-   * A listener that takes longer has failed: the message is tried again, and its place goes to others. Default 15 minutes, as in
-   * the classic clients.
+   * Milliseconds after which a listener call counts as failed and its message is retried. The call
+   * itself is not interrupted. Default: 15 minutes, as in RocketMQ's remoting clients.
    */
   readonly listenerTimeoutMs?: number;
-  /** Messages held, worked on and waiting. Default 1024. */
+  /** Maximum messages that are received but not yet settled. Default: 1024. */
   readonly cacheMessagesMax?: number;
-  /** Body bytes held. Default 64 MiB. */
+  /** Maximum body bytes that are received but not yet settled. Default: 64 MiB. */
   readonly cacheBytesMax?: number;
 }
 
-/** Messages that are worked on together: one, unless there is a batch listener. */
+/** The messages of one listener call. */
 interface Held {
   readonly messages: readonly MessageView[];
-  /** Broadcasting: told of each message that was worked on. */
+  /** Broadcasting only: called for each processed message. */
   readonly finished: ((message: MessageView) => void) | null;
 }
 
 const LISTENER_TIMEOUT_MS = 15 * 60_000;
-/** Messages given back at a time when the consumer closes. */
+/** The number of messages that are released in parallel on close. */
 const GIVE_BACK_PARALLEL = 64;
 
 /**
- * Brings messages to a listener as they come, and settles them with the server.
+ * Calls a listener for each message, and acknowledges or retries the message.
  *
- * A plain group is worked on concurrently; a failed message comes again after the pause that the server's policy says,
- * until the server moves it to the dead-letter queue. A group in order mode is worked on one message at a time per
- * queue and message group; a failed one is repeated here, before its successors, and moved to the dead-letter queue
- * when its attempts are used up. Start it once, close it once.
+ * Messages are processed concurrently. A failed message is redelivered after the group's retry
+ * backoff, and moves to the dead-letter queue after its last attempt. In a FIFO group, each message
+ * group is processed sequentially, and a failed message is retried locally before its successors. A
+ * closed consumer cannot be restarted.
+ *
+ * @example
+ * ```ts
+ * const consumer = new PushConsumer({
+ *   endpoints: '127.0.0.1:8081',
+ *   group: 'billing',
+ *   subscriptions: { orders: '*' },
+ *   listener: (message) => console.log(message.body.toString()),
+ * });
+ * await consumer.start();
+ * process.once('SIGTERM', () => void consumer.close());
+ * ```
  */
 export class PushConsumer {
   readonly #core: ClientCore;
@@ -105,7 +133,11 @@ export class PushConsumer {
   #unordered = 0;
   #state: 'new' | 'running' | 'draining' | 'closed' = 'new';
 
-  /** @throws MqError CONFIG_INVALID for options that do not go together, ILLEGAL_CONSUMER_GROUP without a group */
+  /**
+   * Creates a consumer. It connects on `start`.
+   * @throws MqError `CONFIG_INVALID` for conflicting options, `ILLEGAL_CONSUMER_GROUP` for an empty
+   * group
+   */
   constructor(options: PushConsumerOptions) {
     if (options.group === '') throw new MqError('ILLEGAL_CONSUMER_GROUP', 'the group is empty');
     this.#watch = new ListenerWatch(options.listenerTimeoutMs ?? LISTENER_TIMEOUT_MS);
@@ -159,12 +191,15 @@ export class PushConsumer {
     this.#feed = broadcasting ? broadcastFeed(feed, options) : new AssignedFeed(feed);
   }
 
-  /** Messages held now, worked on and waiting, together with the room that polls under way have taken. */
+  /** The number of unsettled messages, plus the capacity that in-flight polls have reserved. */
   get held(): number {
     return this.#cache.messages;
   }
 
-  /** The lite topics it takes from. @throws MqError PRECONDITION_FAILED without the option `liteTopics` */
+  /**
+   * The lite topic subscriptions.
+   * @throws MqError `PRECONDITION_FAILED` without the option `liteTopics`
+   */
   get lite(): LiteSubscriptions {
     if (this.#lite !== null) return this.#lite;
     throw new MqError(
@@ -173,7 +208,11 @@ export class PushConsumer {
     );
   }
 
-  /** @throws MqError TOPIC_NOT_FOUND, or what else a route query may end with; CONFIG_INVALID for a wrong progress file */
+  /**
+   * Connects and starts delivering messages to the listener.
+   * @throws MqError `TOPIC_NOT_FOUND` or another error of a route query, or `CONFIG_INVALID` for an
+   * invalid `progressFile`
+   */
   async start(): Promise<void> {
     await this.#core.start(this.#subscriptions.map(({ topic }) => topic));
     try {
@@ -188,9 +227,9 @@ export class PushConsumer {
   }
 
   /**
-   * Receives nothing more, lets listeners finish what they work on (at most `drainMs`) and acknowledges it, gives back at
-   * once what they have not begun, says goodbye and closes the connections. What listeners do not finish in time is
-   * delivered again, to somebody else.
+   * Shuts down gracefully: stops receiving, releases the messages that were not started, waits for
+   * running listeners, and closes the connections. Unfinished messages are redelivered.
+   * @param drainMs the maximum wait in milliseconds; default: 30,000
    */
   async close(drainMs = 30_000): Promise<void> {
     if (this.#state === 'closed' || this.#state === 'draining') return;
@@ -241,7 +280,7 @@ export class PushConsumer {
     for (const [lane, batch] of lanes) this.#pool.push(lane, { messages: batch, finished });
   }
 
-  /** One attempt at some messages. Never rejects. */
+  /** Makes one attempt to process the messages. Never rejects. */
   async #work(held: Held): Promise<WorkOutcome> {
     const { settings } = this.#core;
     const sound = held.messages.filter((message) => !message.corrupted);
@@ -275,7 +314,7 @@ export class PushConsumer {
     return 'done';
   }
 
-  /** Tells the server of a plain group what became of a message. */
+  /** Reports the result of an attempt in a group that is not FIFO. */
   #settle(message: MessageView, outcome: WorkResult): Promise<void> {
     if (outcome === 'done' && !message.corrupted) return this.#acks.ack(message);
     if (typeof outcome === 'object' && !message.corrupted)
@@ -286,7 +325,7 @@ export class PushConsumer {
     return this.#untilSettled(message, () => this.#receipts.changeInvisible(message, pauseMs));
   }
 
-  /** Tells the server of a group in order mode what became of a message for good. */
+  /** Reports the final result of a message in a FIFO group. */
   #settleInOrder(message: MessageView, outcome: WorkResult): Promise<void> {
     if (outcome === 'done' && !message.corrupted) return this.#acks.ack(message);
     const reason = typeof outcome === 'object' ? outcome.reason : '';
@@ -311,13 +350,13 @@ export class PushConsumer {
     }
   }
 
-  /** Somebody else gets these now, and the delivery to this consumer does not count as an attempt. */
+  /** Releases messages for immediate redelivery, without counting a delivery attempt. */
   async #giveBack(messages: readonly MessageView[]): Promise<void> {
     for (let at = 0; at < messages.length; at += GIVE_BACK_PARALLEL) {
       await Promise.all(
         messages.slice(at, at + GIVE_BACK_PARALLEL).map(async (message) => {
           try {
-            // A message that was pulled is nobody's.
+            // A pulled message has no lease to release.
             if (message.receiptHandle !== '')
               await this.#receipts.changeInvisible(message, 0, true);
           } catch (error) {
@@ -332,7 +371,7 @@ export class PushConsumer {
     }
   }
 
-  /** Repeats `settle` every second until it succeeds, or the receipt is no longer valid, or the consumer is closed. */
+  /** Retries `settle` every second until it succeeds, the handle is invalid, or `close` ends. */
   async #untilSettled(message: MessageView, settle: () => Promise<void>): Promise<void> {
     for (;;) {
       try {
@@ -348,7 +387,7 @@ export class PushConsumer {
   }
 }
 
-/** How the listener ended; an object = it rejected the messages. */
+/** The result of a listener call. An object means that the listener rejected the messages. */
 type WorkResult = 'done' | 'failed' | { readonly reason: string };
 
 function listenerOf({ listener, batchListener }: PushConsumerOptions): MessageBatchListener {

@@ -19,18 +19,18 @@ export interface AssignedQueue {
 const BUSY_PAUSE_MS = 50;
 const ERROR_PAUSE_MS = 1_000;
 
-/** Polls one assigned queue for as long as it is assigned, and hands over what comes. */
+/** Long-polls one queue while it is assigned, and delivers its messages. */
 export class QueuePoller {
   #queue: AssignedQueue;
   readonly #options: FeedOptions;
   readonly #share: () => number;
-  /** Ends the poll, or the pause, that is under way. */
+  /** Aborts the current poll or backoff. */
   #interrupt = new AbortController();
   #isAssigned = true;
-  /** Kept until a poll brings messages: a server repeats the batch of an answer that got lost. */
+  /** Reused until a poll returns messages, so that the server can resend a lost response. */
   #attemptId: string = randomUUID();
 
-  /** @param share how many messages one poll may ask for, so that polls that wait leave room for the others */
+  /** @param share the maximum per poll, so that waiting polls leave capacity for the others */
   constructor(queue: AssignedQueue, options: FeedOptions, share: () => number) {
     this.#queue = queue;
     this.#options = options;
@@ -41,7 +41,7 @@ export class QueuePoller {
     return this.#queue;
   }
 
-  /** Polls until `retire` or `stop`. */
+  /** Polls until `finish` or `stop`. */
   async run(): Promise<void> {
     const { core, cache, logger, deliver } = this.#options;
     while (this.#isAssigned) {
@@ -76,7 +76,10 @@ export class QueuePoller {
     }
   }
 
-  /** Goes on at other addresses with the same attempt: only so does the broker learn that an answer was thrown away. */
+  /**
+   * Continues at new addresses with the same attempt ID, which is how the broker learns that a
+   * response was discarded.
+   */
   follow(queue: AssignedQueue): void {
     if (queue.broker.addresses.join() === this.#queue.broker.addresses.join()) return;
     this.#queue = queue;
@@ -84,13 +87,16 @@ export class QueuePoller {
     this.#interrupt = new AbortController();
   }
 
-  /** The poll under way is the last one. It is heard to its end: the broker keeps its messages for this consumer. */
+  /**
+   * Stops after the current poll. That poll is not aborted, because the broker reserves its
+   * messages for this consumer.
+   */
   decommission(): void {
     this.#isAssigned = false;
     this.#options.cache.wakeAll();
   }
 
-  /** Ends the poll that waits; messages on their way here become visible again when the consumer has left. */
+  /** Aborts the current poll. Its messages become visible again after the consumer has left. */
   stop(): void {
     this.decommission();
     this.#interrupt.abort();

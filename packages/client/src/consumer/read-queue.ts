@@ -3,25 +3,25 @@ import { type Subscription } from '../settings.js';
 import { type MessageView } from './message-view.js';
 import { type PullQueue, type ReadPlace } from './offset-calls.js';
 
-/** A queue that is assigned to a PullConsumer: what was fetched for it, and how far the user is. */
+/** The prefetch buffer and the position of a queue that is assigned to a PullConsumer. */
 export interface Assigned {
   readonly queue: PullQueue;
   readonly subscription: Subscription;
   /** Offset of the next message that `poll` returns; -1 until it is known. */
   position: number;
-  /** Where the next pull goes on. */
+  /** The position of the next pull. */
   next: ReadPlace;
   /** Fetched and not returned yet. */
   buffer: MessageView[];
   committed: number;
-  /** The pull under way. */
+  /** The pull that is in flight. */
   fetching: AbortController | null;
   failure: MqError | null;
   /** No pull before this time, on the monotonic clock. */
   pauseUntilMs: number;
 }
 
-/** @param before the same queue until now, if it was assigned */
+/** @param before the previous state of this queue, if it was already assigned */
 export function newAssigned(
   queue: PullQueue,
   subscription: Subscription,
@@ -41,7 +41,7 @@ export function newAssigned(
   };
 }
 
-/** The topic was deleted. One of its name that comes later is another one, and nothing in it is committed. */
+/** Resets the state after the topic was deleted: a recreated topic has no committed offsets. */
 export function beginAgain(assigned: Assigned): void {
   assigned.position = 0;
   assigned.next = { offset: 0, storedMs: 0 };

@@ -13,10 +13,10 @@ import { messagingPath } from '../messaging-rpc.js';
 import { callFailure, isOk, statusToError } from '../status-error.js';
 import { type MessageView } from './message-view.js';
 
-/** Messages acknowledged in one call. */
+/** Maximum number of acknowledgments per call. */
 const ACK_ENTRIES_MAX = 256;
 
-/** What consumers do with messages they were given: acknowledge, put off, give up. All of it may be repeated. */
+/** The calls that settle a delivery: acknowledge, change the invisible time, and dead-letter. */
 export class Receipts {
   readonly #core: ClientCore;
   readonly #group: string;
@@ -27,8 +27,8 @@ export class Receipts {
   }
 
   /**
-   * Acknowledges messages, those of one broker and topic together.
-   * @returns one outcome per message, in order: null = acknowledged
+   * Acknowledges messages, batched by broker and topic.
+   * @returns one outcome per message, in order; null means success
    */
   async ack(messages: readonly MessageView[]): Promise<readonly (MqError | null)[]> {
     const outcomes = new Array<MqError | null>(messages.length).fill(null);
@@ -76,9 +76,10 @@ export class Receipts {
   }
 
   /**
-   * The message is delivered again after `invisibleMs`. Its receipt handle is replaced.
-   * @param suspend the delivery so far does not count as an attempt
-   * @throws MqError INVALID_RECEIPT_HANDLE when this delivery is over; ILLEGAL_INVISIBLE_TIME; or the call's failure
+   * Schedules redelivery after `invisibleMs`, and replaces the message's receipt handle.
+   * @param suspend whether the current delivery is not counted as an attempt
+   * @throws MqError INVALID_RECEIPT_HANDLE if the delivery has expired, ILLEGAL_INVISIBLE_TIME, or
+   * the error of the call
    */
   async changeInvisible(message: MessageView, invisibleMs: number, suspend = false): Promise<void> {
     const request = encodeChangeInvisibleDurationRequest({
@@ -103,7 +104,7 @@ export class Receipts {
 
   /**
    * Moves the message to the group's dead-letter queue.
-   * @param reason for those who read it there; '' = the server says what it sees
+   * @param reason stored with the dead letter; if it is empty, the server supplies a reason
    * @throws MqError as `changeInvisible`
    */
   async deadLetter(message: MessageView, attemptsMax: number, reason = ''): Promise<void> {
@@ -130,7 +131,7 @@ export class Receipts {
 
 const REASON_LENGTH_MAX = 512;
 
-/** Headers are ASCII. Half a surrogate pair, which has no encoding, becomes U+FFFD on its way through UTF-8. */
+/** Encodes a reason for an ASCII header. A lone surrogate becomes U+FFFD. */
 function encodeReason(reason: string): string {
   return encodeURIComponent(Buffer.from(reason.slice(0, REASON_LENGTH_MAX)).toString());
 }

@@ -11,18 +11,36 @@ import { MessageView } from './message-view.js';
 import { Receipts } from './receipts.js';
 import { compileSubscription, type FilterInput, type SubscriptionsInput } from './subscription.js';
 
+/** Options of a {@link SimpleConsumer}. */
 export interface SimpleConsumerOptions extends ClientOptions {
+  /** The consumer group. */
   readonly group: string;
+  /** The topics and their filters. All members of a group should use the same subscriptions. */
   readonly subscriptions: SubscriptionsInput;
-  /** How long `receive` waits for a message when there is none. Default 20 s. */
+  /** The long polling timeout of `receive` in milliseconds. Default: 20,000. */
   readonly awaitMs?: number;
-  /** Takes from lite topics of the one topic in `subscriptions`; see {@link SimpleConsumer.lite}. */
+  /** Consumes lite topics of the only topic in `subscriptions`. See {@link SimpleConsumer.lite}. */
   readonly liteTopics?: boolean;
 }
 
 /**
- * Receives when asked. The caller acknowledges each message within the invisible time that it chose, or the message is
- * delivered again. Start it once, close it once.
+ * Receives messages on request. A message that is not acknowledged within its invisible time is
+ * redelivered. A closed consumer cannot be restarted.
+ *
+ * @example
+ * ```ts
+ * const consumer = new SimpleConsumer({
+ *   endpoints: '127.0.0.1:8081',
+ *   group: 'billing',
+ *   subscriptions: { orders: '*' },
+ * });
+ * await consumer.start();
+ * for (const message of await consumer.receive(16, 30_000)) {
+ *   console.log(message.body.toString());
+ *   await consumer.ack(message);
+ * }
+ * await consumer.close();
+ * ```
  */
 export class SimpleConsumer {
   readonly #core: ClientCore;
@@ -34,9 +52,13 @@ export class SimpleConsumer {
   readonly #lite: LiteSubscriptions | null;
   #turn = 0;
 
-  /** @throws MqError CONFIG_INVALID for endpoints that cannot be read, ILLEGAL_CONSUMER_GROUP without a group */
+  /**
+   * Creates a consumer. It connects on `start`.
+   * @throws MqError `CONFIG_INVALID` for malformed endpoints, `ILLEGAL_CONSUMER_GROUP` for an empty
+   * group
+   */
   constructor(options: SimpleConsumerOptions) {
-    // Each receive that is under way listens.
+    // Every in-flight receive adds a listener.
     setMaxListeners(0, this.#closing.signal);
     if (options.group === '') throw new MqError('ILLEGAL_CONSUMER_GROUP', 'the group is empty');
     this.#group = options.group;
@@ -60,13 +82,19 @@ export class SimpleConsumer {
     this.#lite = lite === null ? null : new LiteSubscriptions(this.#core, options.group, lite);
   }
 
-  /** @throws MqError TOPIC_NOT_FOUND, or what else a route query may end with */
+  /**
+   * Connects and fetches the routes of the subscribed topics.
+   * @throws MqError `TOPIC_NOT_FOUND`, or another error of a route query
+   */
   async start(): Promise<void> {
     await this.#core.start([...this.#subscriptions.keys()]);
     await this.#lite?.start();
   }
 
-  /** The lite topics it takes from. @throws MqError PRECONDITION_FAILED without the option `liteTopics` */
+  /**
+   * The lite topic subscriptions.
+   * @throws MqError `PRECONDITION_FAILED` without the option `liteTopics`
+   */
   get lite(): LiteSubscriptions {
     if (this.#lite !== null) return this.#lite;
     throw new MqError(
@@ -75,7 +103,10 @@ export class SimpleConsumer {
     );
   }
 
-  /** Adds or changes a subscription. @throws MqError TOPIC_NOT_FOUND and others: the subscription is not taken then */
+  /**
+   * Adds a subscription or changes its filter. If the call fails, nothing changes.
+   * @throws MqError `TOPIC_NOT_FOUND`, or another error of a route query
+   */
   async subscribe(topic: string, filter: FilterInput = '*'): Promise<void> {
     this.#core.checkRunning();
     const subscription = compileSubscription(topic, filter);
@@ -84,18 +115,20 @@ export class SimpleConsumer {
     this.#core.syncSettings();
   }
 
+  /** Removes the subscription to a topic. */
   unsubscribe(topic: string): void {
     this.#subscriptions.delete(topic);
     this.#core.syncSettings();
   }
 
   /**
-   * Asks one broker of one subscribed topic, the next one at each call.
-   * @param messagesMax at most 32 come, whatever is asked for
-   * @param invisibleMs how long the messages are this consumer's; 10 s to 12 h
-   * @param awaitMs how long the server may wait for messages; default as in the options
-   * @returns [] when none came in time
-   * @throws MqError by the server's code; HA_NOT_AVAILABLE when nobody could be reached
+   * Receives messages with long polling. Each call polls one topic on one broker group, in
+   * round-robin order.
+   * @param messagesMax the maximum number of messages; the server returns at most 32
+   * @param invisibleMs how long other consumers cannot receive the messages, from 10 s to 12 h
+   * @param awaitMs the long polling timeout; default: the option `awaitMs`
+   * @returns the messages, or an empty array on timeout
+   * @throws MqError with the server's code, or `HA_NOT_AVAILABLE` if no broker is reachable
    */
   async receive(
     messagesMax: number,
@@ -155,30 +188,35 @@ export class SimpleConsumer {
   }
 
   /**
-   * The message is done and not delivered again.
-   * @throws MqError INVALID_RECEIPT_HANDLE when this delivery is over: it may have been delivered again
+   * Acknowledges a message, so that it is not redelivered.
+   * @throws MqError `INVALID_RECEIPT_HANDLE` if the delivery has expired; the message may then be
+   * redelivered
    */
   async ack(message: MessageView): Promise<void> {
     const [failure] = await this.ackAll([message]);
     if (failure !== null && failure !== undefined) throw failure;
   }
 
-  /** As `ack`, many in few calls. @returns one outcome per message, in order: null = acknowledged */
+  /**
+   * Acknowledges messages in batches.
+   * @returns one outcome per message, in order; null means success
+   */
   ackAll(messages: readonly MessageView[]): Promise<readonly (MqError | null)[]> {
     this.#core.checkRunning();
     return this.#receipts.ack(messages);
   }
 
   /**
-   * The message is delivered again `invisibleMs` from now, unless it is acknowledged before.
-   * @throws MqError INVALID_RECEIPT_HANDLE when this delivery is over
+   * Changes the invisible time: unless it is acknowledged, the message is redelivered `invisibleMs`
+   * milliseconds from now.
+   * @throws MqError `INVALID_RECEIPT_HANDLE` if the delivery has expired
    */
   async changeInvisible(message: MessageView, invisibleMs: number): Promise<void> {
     this.#core.checkRunning();
     await this.#receipts.changeInvisible(message, invisibleMs);
   }
 
-  /** Ends polls that wait, says goodbye and closes the connections. */
+  /** Cancels waiting `receive` calls, notifies the brokers, and closes the connections. */
   async close(): Promise<void> {
     this.#closing.abort();
     this.#lite?.stop();

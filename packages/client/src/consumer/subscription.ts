@@ -2,10 +2,10 @@ import { MqError } from '@raftmq/base';
 import { filterType } from '@raftmq/protocol';
 import { type Subscription } from '../settings.js';
 
-/** Which messages of a topic: `*`, `TagA`, `TagA || TagB`, or an SQL-92 condition over properties. */
+/** A message filter: a tag expression (`*`, `TagA`, `TagA || TagB`) or an SQL92 condition. */
 export type FilterInput = string | { readonly sql: string };
 
-/** Subscriptions by topic, as users write them. */
+/** The filter for each subscribed topic, such as `{ orders: '*' }`. */
 export type SubscriptionsInput = Readonly<Record<string, FilterInput>>;
 
 /** @throws MqError ILLEGAL_TOPIC for an empty name */

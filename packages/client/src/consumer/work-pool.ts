@@ -1,21 +1,21 @@
 import { RingQueue } from '@raftmq/base';
 
-/** What became of an item: done with, or to be worked on again, before its successors, after a pause. */
+/** The result of an attempt: done, or retry after a delay and before the item's successors. */
 export type WorkOutcome = 'done' | { readonly againInMs: number };
 
 interface Lane<T> {
   readonly key: string;
   readonly waiting: RingQueue<T>;
-  /** The item that is worked on, or waits to be worked on again. */
+  /** The item that is being processed or waits for a retry. */
   head: T | null;
   running: boolean;
   timer: NodeJS.Timeout | null;
 }
 
 /**
- * Works on items, at most `concurrency` at a time. Items of one lane are worked on one after another, in their order,
- * each until it is done; an item that waits for its next attempt blocks its lane and nothing else. It has no limit of
- * its own: whoever fills it enforces one.
+ * Processes at most `concurrency` items at a time. The items of one lane are processed
+ * sequentially, each until it is done; an item that waits for a retry blocks only its own lane. The
+ * queue is unbounded, so the caller must limit it.
  */
 export class WorkPool<T> {
   readonly #concurrency: number;
@@ -43,7 +43,10 @@ export class WorkPool<T> {
     this.#pump();
   }
 
-  /** Starts nothing more. @returns what was not worked on, or waited to be worked on again, lane by lane */
+  /**
+   * Starts no more work.
+   * @returns the items that were not started or were waiting for a retry, lane by lane
+   */
   stop(): readonly T[] {
     this.#stopped = true;
     const left: T[] = [];
@@ -57,7 +60,7 @@ export class WorkPool<T> {
     return left;
   }
 
-  /** Resolves when nothing is worked on. */
+  /** Resolves when no item is being processed. */
   idle(): Promise<void> {
     return this.#running === 0
       ? Promise.resolve()

@@ -1,29 +1,29 @@
 import { MqError } from '@raftmq/base';
 import { DEFAULT_DELAY_LEVELS, delayOfLevel, parseDelayLevels } from '@raftmq/protocol';
 
-/** When a message shall be delivered; at most one of these. A time that has passed means at once. */
+/** The delivery time of a delayed message. Set at most one field. A past time means now. */
 export interface DeliveryTimeInput {
-  /** Not delivered before; Unix milliseconds. */
+  /** The earliest delivery time, in Unix milliseconds. */
   readonly deliveryTimestampMs?: number;
-  /** Not delivered before. */
+  /** The earliest delivery time. */
   readonly deliverAt?: Date;
-  /** Not delivered before so many milliseconds from now, by this machine's clock. */
+  /** The delay in milliseconds from now, by this machine's clock. */
   readonly delayMs?: number;
-  /** A delay level, as classic RocketMQ producers name them: 1 = 1 s … 18 = 2 h by default; 0 = no delay. */
+  /** A RocketMQ 4.x delay level: by default from 1 (1 s) to 18 (2 h). 0 means no delay. */
   readonly delayLevel?: number;
 }
 
 /** Delays by level, in milliseconds. */
 export type DelayLevels = readonly number[];
 
-/** @throws MqError CONFIG_INVALID for a list that cannot be read */
+/** @throws MqError CONFIG_INVALID for a malformed list */
 export function delayLevels(text = DEFAULT_DELAY_LEVELS): DelayLevels {
   return parseDelayLevels(text);
 }
 
 /**
- * The delivery time of a message, Unix milliseconds; null = at once.
- * @throws MqError ILLEGAL_DELIVERY_TIME for what is no time, or for several
+ * The delivery time of a message in Unix milliseconds, or null if it is not delayed.
+ * @throws MqError ILLEGAL_DELIVERY_TIME if the time is invalid or several fields are set
  */
 export function deliveryTimeMs(
   input: DeliveryTimeInput,

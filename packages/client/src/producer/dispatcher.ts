@@ -17,10 +17,10 @@ import { backoffMs } from '../settings.js';
 import { callFailure, isOk, isTransportFailure, statusToError } from '../status-error.js';
 import { type SendReceipt } from './message.js';
 
-/** What became of one message. */
+/** The result of sending one message. */
 export type SendOutcome = SendReceipt | MqError;
 
-/** Failures that the same request may survive a moment later. */
+/** Transient failures, which are retried. */
 const RETRYABLE: ReadonlySet<string> = new Set([
   'TOO_MANY_REQUESTS',
   'HA_NOT_AVAILABLE',
@@ -28,24 +28,24 @@ const RETRYABLE: ReadonlySet<string> = new Set([
   'REQUEST_TIMEOUT',
 ]);
 
-/** Refusals after which nothing was stored, and nothing will be: another broker group may take the messages. */
+/** Failures that guarantee that nothing was stored, so the retry may use another broker group. */
 const NOT_STORED: ReadonlySet<string> = new Set(['TOO_MANY_REQUESTS', 'HA_NOT_AVAILABLE']);
 
 interface Attempt {
-  /** Outcomes, in the order of the messages that were tried. */
+  /** One outcome per message of the attempt, in order. */
   readonly outcomes: readonly SendOutcome[];
-  /** Nobody can say whether the messages were stored. */
+  /** Whether the messages may or may not have been stored. */
   readonly unknown: boolean;
-  /** Where they may be stored still, or already: they must not go elsewhere. Null = nowhere. */
+  /** The broker group that may have stored the messages; retries must go there. Null if none. */
   readonly mayBeAt: BrokerTarget | null;
-  /** Another address is worth a try at once. */
+  /** Whether to fail over to another address without a backoff. */
   readonly moveOn: boolean;
 }
 
 /**
- * Sends the messages of one request until each one is stored, refused for good, or out of attempts. A repeated message
- * keeps its id, so that a broker group that remembers ids stores it once. Groups know nothing of each other's messages:
- * what one of them may have stored is repeated there and nowhere else, however long it is silent.
+ * Retries the messages of one request until each is stored, permanently rejected, or out of
+ * attempts. A retry keeps the message ID, so that the broker group can deduplicate it. Broker
+ * groups do not share IDs, so a message that one may have stored is retried only there.
  */
 export class SendDispatcher {
   readonly #core: ClientCore;
@@ -58,7 +58,7 @@ export class SendDispatcher {
   }
 
   /**
-   * @param place the broker group that is to take them; null = any
+   * @param place the broker group that must store the messages, or null for any
    * @returns one outcome per message, in order; never rejects
    */
   async send(
@@ -152,7 +152,7 @@ export class SendDispatcher {
         mayBeAt: NOT_STORED.has(error.code) ? null : broker,
       };
     }
-    // RocketMQ's own proxy stores a batch and answers with one entry for all of it.
+    // RocketMQ's proxy responds to a batch with a single entry.
     const one = entries.length !== batch.length;
     const outcomes = batch.map((message, i) =>
       receiptOf(message, topic, broker.name, one ? entries[0]! : entries[i]!, one && i > 0),
@@ -162,7 +162,7 @@ export class SendDispatcher {
     return { outcomes, unknown, mayBeAt: open ? broker : null, moveOn: false };
   }
 
-  /** Round robin; a message group goes where it lives, as any broker would send it there. */
+  /** Chooses round robin, except that a message group goes to its owning broker group. */
   #chooseBroker(route: Route, messageGroup: string | null): BrokerTarget {
     const { writable } = route;
     if (writable.length === 0) {
@@ -225,7 +225,7 @@ function failed(batch: readonly OutgoingMessage[], error: MqError): Attempt {
   return { outcomes: batch.map(() => error), unknown: false, mayBeAt: null, moveOn: false };
 }
 
-/** After an attempt with an open outcome, a later refusal does not prove that the message was not stored. */
+/** After an attempt with an unknown outcome, a rejection does not prove that nothing was stored. */
 function asUnknown(outcome: SendOutcome): SendOutcome {
   if (!('code' in outcome) || outcome.code === 'REQUEST_TIMEOUT') return outcome;
   return new MqError(

@@ -2,7 +2,7 @@ import { type MqError, RingQueue } from '@raftmq/base';
 import { type OutgoingMessage } from '@raftmq/protocol';
 import { type SendReceipt } from './message.js';
 
-/** What one call of `send` or `sendBatch` waits for. Its messages travel in one request, in their order. */
+/** The messages of one `send` or `sendBatch` call. They are sent in one request, in order. */
 export interface SendUnit {
   readonly messages: readonly OutgoingMessage[];
   readonly sizeBytes: number;
@@ -12,20 +12,20 @@ export interface SendUnit {
   readonly reject: (error: MqError) => void;
 }
 
-/** When a lane hands out a request, and how large it may be. */
+/** The batching limits of a lane. */
 export interface BatchLimits {
   readonly messagesMax: number;
   readonly bytesMax: number;
-  /** Requests under way at the same time. */
+  /** Maximum number of requests in flight. */
   readonly inFlightMax: number;
-  /** How long the first message waits for company; 0 = until the end of this turn of the event loop. */
+  /** How long the first message waits for others; 0 means until the end of this event loop turn. */
   readonly lingerMs: number;
 }
 
 /**
- * Messages on their way to the same place: all messages of a topic without a message group, or those of one message
- * group. Gathers them into requests, and keeps to the limit of requests under way; with a limit of one, order holds
- * whatever is retried. A pure queue: the producer asks it, and tells it what happened.
+ * The batching queue for one message group, or for a topic's messages without a message group. It
+ * limits the requests in flight; with a limit of one, retries cannot reorder messages. It does no
+ * I/O: the producer takes requests from it and reports their completion.
  */
 export class Lane {
   readonly topic: string;
@@ -35,9 +35,9 @@ export class Lane {
   #waitingMessages = 0;
   #waitingBytes = 0;
   #inFlight = 0;
-  /** When the oldest waiting unit came, on the monotonic clock. */
+  /** The monotonic time at which the oldest waiting unit arrived. */
   #oldestMs = 0;
-  /** Set by the producer while the lane is on its list of lanes to look at. */
+  /** Whether the producer has scheduled a flush of this lane. */
   scheduled = false;
   /** The producer's timer for the end of the linger time. */
   lingerTimer: NodeJS.Timeout | null = null;
@@ -48,7 +48,7 @@ export class Lane {
     this.#limits = limits;
   }
 
-  /** Nothing waits and nothing is under way. */
+  /** Whether nothing is waiting or in flight. */
   get idle(): boolean {
     return this.#waiting.size === 0 && this.#inFlight === 0;
   }
@@ -61,7 +61,8 @@ export class Lane {
   }
 
   /**
-   * Milliseconds until `take` has something to give: 0 = now, null = not before a request comes back or a unit comes in.
+   * Milliseconds until the next request is due. Null means that none is due before a request
+   * completes or a unit arrives.
    */
   dueInMs(nowMs: number): number | null {
     if (this.#waiting.size === 0 || this.#inFlight >= this.#limits.inFlightMax) return null;
@@ -72,7 +73,7 @@ export class Lane {
     return full ? 0 : Math.max(0, this.#oldestMs + this.#limits.lingerMs - nowMs);
   }
 
-  /** The units of the next request, which is under way from now on: at least one, as many as the limits allow. */
+  /** Removes the units of the next request, at least one, and counts the request as in flight. */
   take(nowMs: number): readonly SendUnit[] {
     const units: SendUnit[] = [];
     let messages = 0;
@@ -94,12 +95,12 @@ export class Lane {
     return units;
   }
 
-  /** A request came back. */
+  /** Records that a request has completed. */
   settled(): void {
     this.#inFlight--;
   }
 
-  /** Takes everything that waits, to refuse it. */
+  /** Removes all waiting units, so that the caller can reject them. */
   drain(): readonly SendUnit[] {
     const units: SendUnit[] = [];
     for (let unit = this.#waiting.shift(); unit !== undefined; unit = this.#waiting.shift()) {

@@ -8,47 +8,60 @@ import {
 } from '@raftmq/protocol';
 import { deliveryTimeMs, type DelayLevels, type DeliveryTimeInput } from './delivery-time.js';
 
-/** What nine digits can say. */
+/** The TTL property has at most nine digits. */
 const TTL_MS_MAX = 999_999_999;
 
 /** A message to send. */
 export interface MessageInput extends DeliveryTimeInput {
+  /** The topic to send to. */
   readonly topic: string;
-  /** Text is sent as UTF-8. A Buffer must not be changed until the send has settled. */
+  /** The non-empty payload. A string is sent as UTF-8. Do not modify a Buffer during the send. */
   readonly body: Buffer | string;
-  /** One word to filter by. */
+  /** A tag that consumers can filter by. */
   readonly tag?: string;
-  /** Words to find the message by. */
+  /** Keys by which the message can be looked up, such as an order ID. */
   readonly keys?: readonly string[];
+  /** User properties, which SQL92 filters can refer to. */
   readonly properties?: Readonly<Record<string, string>>;
-  /** Nobody gets the message when it has been stored for this long. Whole milliseconds, at least 1; kept by RaftMQ brokers. */
+  /**
+   * Time to live in whole milliseconds, from 1 to 999,999,999. A message that has been stored for
+   * this long is no longer delivered. RaftMQ brokers only.
+   */
   readonly ttlMs?: number;
-  /** Messages of one group are delivered in the order in which they were sent. */
+  /** Makes this a FIFO message. The messages of one group are delivered in send order. */
   readonly messageGroup?: string;
+  /** The lite topic, within a topic of type LITE. */
   readonly liteTopic?: string;
+  /** The priority, for a topic of type PRIORITY. */
   readonly priority?: number;
   /** A W3C trace context. */
   readonly traceContext?: string;
-  /** For tools that copy a message: it keeps these. `gzip` says that `body` is packed. */
+  /**
+   * For tools that copy messages: the fields to preserve. `gzip` means that `body` is compressed.
+   */
   readonly original?: Pick<OutgoingMessage, 'messageId' | 'bornTimestampMs' | 'bornHost' | 'gzip'>;
 }
 
-/** Where a message was stored. */
+/** Confirms that a message was stored. */
 export interface SendReceipt {
+  /** The message ID, which the producer generated. */
   readonly messageId: string;
-  /** For `commit` and `rollback`; the message id. */
+  /** The ID of the transaction, for a transactional message. */
   readonly transactionId: string;
+  /** The topic of the message. */
   readonly topic: string;
-  /** -1 when the server does not say, or the message waits for its delivery time. */
+  /** The offset in the queue; -1 for a delayed message or if the server does not report it. */
   readonly queueOffset: number;
+  /** The broker group that the message was sent to. */
   readonly brokerName: string;
-  /** For `Producer.recall`; '' unless the message waits for its delivery time. */
+  /** The handle for `Producer.recall`; empty unless the message is delayed. */
   readonly recallHandle: string;
 }
 
 /**
- * Makes the wire form of a message and checks what a server would refuse anyway.
- * @throws MqError MESSAGE_BODY_EMPTY, MESSAGE_BODY_TOO_LARGE, ILLEGAL_DELIVERY_TIME, BAD_REQUEST (`ttlMs`), or the code of a text with control characters or half a surrogate pair
+ * Validates a message and converts it to the protocol's format.
+ * @throws MqError MESSAGE_BODY_EMPTY, MESSAGE_BODY_TOO_LARGE, ILLEGAL_DELIVERY_TIME, BAD_REQUEST
+ * for `ttlMs`, or the code of the field that has a control character or a lone surrogate
  */
 export function toOutgoing(
   input: MessageInput,

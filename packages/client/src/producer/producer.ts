@@ -1,3 +1,9 @@
+/*
+ * The producer. A send passes the backpressure limits, waits in a `Lane` for batching, and is then
+ * sent and retried by the `SendDispatcher`. Invariants: a message group has at most one request in
+ * flight, so its order is kept; a retry keeps the message ID, so the broker can deduplicate it.
+ * Callers: applications, the CLI and the chaos runner.
+ */
 import { hostname } from 'node:os';
 import { isMqError, MqError } from '@raftmq/base';
 import { clientType, messageType, type OutgoingMessage } from '@raftmq/protocol';
@@ -17,45 +23,61 @@ import {
   type TransactionOptions,
 } from './transaction.js';
 
+/** Options of a {@link Producer}. */
 export interface ProducerOptions extends ClientOptions {
-  /** Topics whose routes are fetched at the start; others are fetched at their first send. */
+  /** Topics whose routes `start` fetches. Other routes are fetched on the first send. */
   readonly topics?: readonly string[];
-  /** Attempts for one message, the first one counted. Default 5. */
+  /** Maximum attempts per message, including the first. Default: 5. */
   readonly attemptsMax?: number;
-  /** How long a message waits for company, milliseconds. Default 0: until the end of this turn of the event loop. */
+  /**
+   * How long a message waits for others to batch with, in milliseconds. Default: 0, which means
+   * until the end of the current event loop turn.
+   */
   readonly lingerMs?: number;
-  /** Messages in one request. Default 32; 1 turns automatic batching off. */
+  /** Maximum messages per request; 1 turns automatic batching off. Default: 32. */
   readonly batchMessagesMax?: number;
-  /** Body bytes in one request. Default 1 MiB; a larger message travels alone. */
+  /** Maximum bytes per request. A larger message is sent alone. Default: 1 MiB. */
   readonly maxBatchBytes?: number;
-  /** Requests under way per topic. Default 16. Messages of one message group: always one. */
+  /** Maximum requests in flight per topic. For a message group it is always 1. Default: 16. */
   readonly inFlightMax?: number;
   /**
-   * Gather messages of one message group, too. Default false: right only with servers that put a request of several
-   * messages where its message group belongs. RaftMQ does; RocketMQ's proxy spreads them over queues.
+   * Also batches the messages of a message group. This is safe with RaftMQ, but not with RocketMQ's
+   * proxy, which spreads batches over queues. Default: false.
    */
   readonly batchFifo?: boolean;
-  /** Messages waiting or under way; more are refused with TOO_MANY_REQUESTS. Default 50,000. */
+  /**
+   * Maximum messages that are queued or in flight. Further sends fail with `TOO_MANY_REQUESTS`.
+   * Default: 50,000.
+   */
   readonly pendingMessagesMax?: number;
-  /** Body bytes waiting or under way. Default 64 MiB. */
+  /** Maximum bytes that are queued or in flight. Default: 64 MiB. */
   readonly pendingBytesMax?: number;
-  /** Needed for transactions: says what became of those that nobody ended. */
+  /** Resolves undecided transactions. Required for `beginTransaction`. */
   readonly checker?: TransactionChecker;
-  /** Questions of brokers about transactions that are answered at the same time. Default 64. */
+  /** Maximum concurrent transaction checks. The broker repeats any others later. Default: 64. */
   readonly checksMax?: number;
-  /** What the delay levels mean; as the brokers' setting of this name. Default: RocketMQ's 18 levels. */
+  /** The delays of the delay levels, such as `1s 5s 10s`. Default: RocketMQ's 18 levels. */
   readonly messageDelayLevel?: string;
 }
 
 const MIB = 1024 * 1024;
-/** Rough size of a message beside its body: keeps tiny messages from filling a request without end. */
+/** The estimated size of a message without its body, so that tiny messages count toward limits. */
 const MESSAGE_OVERHEAD_BYTES = 200;
 
 /**
- * Sends messages. Many sends at once share requests; nothing is reordered within a message group.
+ * Sends messages. Concurrent sends are batched, and the order within a message group is kept.
  *
- * Every send ends in one of three ways: a receipt, an error that says the message was not stored, or REQUEST_TIMEOUT,
- * which leaves it open. All limits answer TOO_MANY_REQUESTS. Start it once, close it once.
+ * A send returns a receipt or fails with an `MqError`. `REQUEST_TIMEOUT` means that the message may
+ * have been stored; any other error means that it was not. A closed producer cannot be restarted.
+ *
+ * @example
+ * ```ts
+ * const producer = new Producer({ endpoints: '127.0.0.1:8081' });
+ * await producer.start();
+ * const receipt = await producer.send({ topic: 'orders', tag: 'created', body: 'order 42' });
+ * console.log(receipt.messageId);
+ * await producer.close();
+ * ```
  */
 export class Producer {
   readonly #core: ClientCore;
@@ -77,7 +99,10 @@ export class Producer {
   #drained: (() => void)[] = [];
   #closing = false;
 
-  /** @throws MqError CONFIG_INVALID for endpoints or delay levels that cannot be read */
+  /**
+   * Creates a producer. It connects on `start`.
+   * @throws MqError `CONFIG_INVALID` for malformed endpoints or delay levels
+   */
   constructor(options: ProducerOptions) {
     this.#levels = delayLevels(options.messageDelayLevel);
     this.#topics = new Set(options.topics ?? []);
@@ -112,16 +137,19 @@ export class Producer {
     this.#pendingBytesMax = options.pendingBytesMax ?? 64 * MIB;
   }
 
-  /** @throws MqError TOPIC_NOT_FOUND, or what else a route query may end with, for the declared topics */
+  /**
+   * Starts the producer and fetches the routes of `options.topics`.
+   * @throws MqError `TOPIC_NOT_FOUND`, or another error of a route query
+   */
   start(): Promise<void> {
     return this.#core.start([...this.#topics]);
   }
 
   /**
    * Sends one message.
-   * @param transaction from `beginTransaction`: consumers get the message once that is committed
-   * @throws MqError TOO_MANY_REQUESTS at a limit of this producer or of the server; REQUEST_TIMEOUT when the outcome is
-   *   unknown; the code of a refusal otherwise
+   * @param transaction from `beginTransaction`; the message is delivered only after its commit
+   * @throws MqError `TOO_MANY_REQUESTS` at a limit of the producer or the server, `REQUEST_TIMEOUT`
+   * if the outcome is unknown, or the code with which the message was rejected
    */
   async send(input: MessageInput, transaction?: Transaction): Promise<SendReceipt> {
     transaction?.take();
@@ -132,16 +160,17 @@ export class Producer {
   }
 
   /**
-   * Begins a transaction, for one message of a topic of type TRANSACTION.
-   * @throws MqError PRECONDITION_FAILED when the producer has no checker, or does not run
+   * Begins a transaction for one message to a topic of type TRANSACTION.
+   * @throws MqError `PRECONDITION_FAILED` if the producer has no `checker` or is not running
    */
   beginTransaction(options: TransactionOptions = {}): Transaction {
     return this.#transactions.begin(options);
   }
 
   /**
-   * Sends messages of one topic in one request, in their order.
-   * @throws MqError as `send`, for the first message that failed; others of the request may have been stored
+   * Sends messages in one request, in order. They must have the same topic and message group.
+   * @returns one receipt per message
+   * @throws MqError as `send`, for the first message that failed; others may have been stored
    */
   sendBatch(inputs: readonly MessageInput[]): Promise<readonly SendReceipt[]> {
     if (inputs.length === 0) return Promise.resolve([]);
@@ -158,17 +187,21 @@ export class Producer {
   }
 
   /**
-   * Takes back a message that waits for its delivery time. Doing so again has no further effect.
-   * @param recallHandle of the message's receipt
-   * @returns the message's id
-   * @throws MqError RECALL_FAILED when the handle is not of this topic, or the message was delivered; else why the call failed
+   * Cancels a delayed message before its delivery time. The call is idempotent.
+   * @param recallHandle from the message's {@link SendReceipt}
+   * @returns the message ID
+   * @throws MqError `RECALL_FAILED` if the handle is not for this topic or the message was
+   * delivered
    */
   async recall(topic: string, recallHandle: string): Promise<string> {
     this.#core.checkRunning();
     return recallMessage(this.#core, topic, recallHandle);
   }
 
-  /** Sends what waits (at most `deadlineMs`), then closes the connections. Further sends are refused. */
+  /**
+   * Rejects new sends, waits for pending sends, and closes the connections.
+   * @param deadlineMs the maximum wait in milliseconds; default: 10,000
+   */
   async close(deadlineMs = 10_000): Promise<void> {
     this.#closing = true;
     if (this.#pendingMessages > 0) {
@@ -248,7 +281,7 @@ export class Producer {
     }
   }
 
-  /** A topic that is new to the brokers' picture of this client. */
+  /** Adds a topic to the settings that this client declares to brokers. */
   #declare(topic: string): void {
     if (this.#topics.has(topic)) return;
     this.#topics.add(topic);
@@ -265,7 +298,9 @@ export class Producer {
     return lane;
   }
 
-  /** Looks at `lane` at the end of this turn: sends of the same turn then share a request. */
+  /**
+   * Flushes `lane` at the end of this event loop turn, so that the turn's sends share a request.
+   */
   #look(lane: Lane): void {
     if (lane.scheduled) return;
     lane.scheduled = true;

@@ -9,9 +9,9 @@ import { messagingPath } from '../messaging-rpc.js';
 import { isOk, statusToError } from '../status-error.js';
 
 /**
- * Takes back a message that waits for its delivery time; any broker of the topic takes the call.
- * @returns the message's id
- * @throws MqError RECALL_FAILED when the handle is none, or the message was delivered; else why the call failed
+ * Cancels a delayed message. Any broker of the topic accepts the call.
+ * @returns the message ID
+ * @throws MqError RECALL_FAILED if the handle is invalid or the message was delivered
  */
 export async function recallMessage(
   core: ClientCore,

@@ -15,25 +15,28 @@ import { backoffMs } from '../settings.js';
 import { isOk, statusToError } from '../status-error.js';
 import { type SendReceipt } from './message.js';
 
-/** What became of a local transaction; `unknown` lets the broker ask again later. */
+/** The outcome of a local transaction. After `unknown`, the broker checks again later. */
 export type TransactionResolution = 'commit' | 'rollback' | 'unknown';
 
 /**
- * Says what became of a transaction that nobody ended: its producer died, or its decision was lost. Brokers ask any
- * producer of the topic, so the answer has to come from where all of them look, such as the database of the local
- * transaction.
+ * Resolves a transaction that stayed undecided because its producer crashed or its decision was
+ * lost. The broker may ask any producer of the topic, so look the outcome up in shared state, such
+ * as the database of the local transaction.
  */
 export interface TransactionChecker {
+  /** Returns the outcome for this message. If it throws, the broker checks again later. */
   check(message: MessageView): Promise<TransactionResolution> | TransactionResolution;
 }
 
-/** What only transactional messages have. */
+/** Options of `Producer.beginTransaction`. */
 export interface TransactionOptions {
-  /** Time until brokers ask about the message for the first time; at most an hour. Default: the broker's own. */
+  /**
+   * Milliseconds until the first transaction check, at most one hour. Default: set by the broker.
+   */
   readonly recoveryMs?: number;
 }
 
-/** Failures that the same decision may survive a moment later; a decision that is made twice counts once. */
+/** Transient failures. Retrying is safe, because a decision is idempotent. */
 const RETRYABLE: ReadonlySet<string> = new Set([
   'TOO_MANY_REQUESTS',
   'HA_NOT_AVAILABLE',
@@ -42,37 +45,45 @@ const RETRYABLE: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * One message whose delivery waits for a decision: send it with `Producer.send(message, transaction)`, do the local
- * work, then `commit` or `rollback`. Without either, brokers ask the checker of some producer of the topic.
+ * A transaction with one message. Send the message with `Producer.send(message, transaction)`, run
+ * the local transaction, then call `commit` or `rollback`. Without a decision, the broker calls the
+ * {@link TransactionChecker} of a producer of the topic.
  */
 export class Transaction {
-  /** null = the broker's own. */
+  /** Milliseconds until the first transaction check, or null for the broker's default. */
   readonly recoveryMs: number | null;
   readonly #ender: TransactionEnder;
   #taken = false;
   #receipt: SendReceipt | null = null;
 
-  /** Made by `Producer.beginTransaction`. */
+  /** @internal */
   constructor(ender: TransactionEnder, options: TransactionOptions) {
     this.#ender = ender;
     this.recoveryMs = options.recoveryMs ?? null;
   }
 
   /**
-   * Consumers get the message.
-   * @throws MqError INVALID_TRANSACTION_ID when the transaction was rolled back before, by a checker for instance;
-   *   REQUEST_TIMEOUT when the outcome is unknown: committing again is fine
+   * Commits the transaction, which makes the message visible to consumers.
+   * @throws MqError `INVALID_TRANSACTION_ID` if it was already rolled back, for example by a
+   * checker; `REQUEST_TIMEOUT` if the outcome is unknown, in which case it is safe to commit again
    */
   commit(): Promise<void> {
     return this.#end(transactionResolution.COMMIT);
   }
 
-  /** Nobody gets the message. @throws MqError as `commit`, when it was committed before */
+  /**
+   * Rolls the transaction back, so the message is never delivered.
+   * @throws MqError `INVALID_TRANSACTION_ID` if it was already committed, or `REQUEST_TIMEOUT`
+   */
   rollback(): Promise<void> {
     return this.#end(transactionResolution.ROLLBACK);
   }
 
-  /** From the producer: a message is on its way. @throws MqError PRECONDITION_FAILED for a second one */
+  /**
+   * Reserves the transaction for one message.
+   * @throws MqError PRECONDITION_FAILED for a second message
+   * @internal
+   */
   take(): void {
     if (this.#taken) {
       throw new MqError(
@@ -83,7 +94,10 @@ export class Transaction {
     this.#taken = true;
   }
 
-  /** From the producer: the message was stored. */
+  /**
+   * Records that the half message was stored.
+   * @internal
+   */
   stored(receipt: SendReceipt): void {
     this.#receipt = receipt;
   }
@@ -100,7 +114,7 @@ export class Transaction {
   }
 }
 
-/** Tells brokers how transactions end: at the wish of the application, and in answer to their questions. */
+/** Sends commits and rollbacks, for the application and in response to transaction checks. */
 export class TransactionEnder {
   readonly #core: ClientCore;
   readonly #attemptsMax: number;
@@ -109,7 +123,7 @@ export class TransactionEnder {
   readonly #logger: Logger;
   #checking = 0;
 
-  /** @param checksMax questions that are answered at the same time */
+  /** @param checksMax the maximum number of concurrent transaction checks */
   constructor(
     core: ClientCore,
     attemptsMax: number,
@@ -140,7 +154,7 @@ export class TransactionEnder {
     const { topic, messageId, transactionId, brokerName } = receipt;
     const { writable, readable } = await this.#core.routes.get(topic);
     const brokers = [...writable, ...readable];
-    // Any broker brings it to the one that has the message; that one itself is the shortest way.
+    // Any broker forwards the decision; trying the one that has the message first saves a hop.
     const own = brokers.find((broker) => broker.name === brokerName);
     const addresses = new Set([own, ...brokers].flatMap((broker) => broker?.addresses ?? []));
     await this.#tell(
@@ -153,7 +167,7 @@ export class TransactionEnder {
     );
   }
 
-  /** A broker asks. Beyond the limit it is left without an answer, and asks again later. */
+  /** Handles a transaction check. A check beyond the limit is dropped; the broker repeats it. */
   asked(orphan: OrphanedTransaction, broker: BrokerTarget): void {
     const { transactionId } = orphan;
     if (this.#checker === null || this.#checking >= this.#checksMax) {

@@ -1,3 +1,6 @@
+/*
+ * An in-process fake broker for the unit tests of producers and consumers. It is not published.
+ */
 import { silentLogger, type CancelSignal } from '@raftmq/base';
 import {
   type AckEntry,
@@ -42,7 +45,7 @@ import {
 } from '@raftmq/rpc';
 import { messagingPath, type TelemetryCommand } from '../messaging-rpc.js';
 
-/** What a test may decide about a call: a Buffer is the answer, null leaves it to the fake. */
+/** Overrides a call: a Buffer is sent as the response, and null selects the default behavior. */
 type Hook<T> = (request: T, call: number) => Promise<Buffer | null> | Buffer | null;
 
 interface WaitingMessage {
@@ -53,8 +56,8 @@ interface WaitingMessage {
 }
 
 /**
- * A broker of the v5 protocol in this process, for tests: one queue per topic, no leases, every call on record. Tests
- * put their own answers in front of its own with the hooks.
+ * A fake broker for the gRPC protocol, with one queue per topic and no leases. It records every
+ * call, and tests can override its responses with hooks.
  */
 export class FakeBroker {
   readonly #server = new RpcServer({ host: '127.0.0.1', port: 0, tls: null, logger: silentLogger });
@@ -71,10 +74,10 @@ export class FakeBroker {
   readonly changed: ChangeInvisibleRequest[] = [];
   readonly deadLettered: ForwardToDeadLetterRequest[] = [];
   readonly recalled: RecallRequest[] = [];
-  /** Answer of RecallMessage. */
+  /** The status that RecallMessage returns. */
   recallStatus: Status = OK_STATUS;
   readonly received: ReceiveMessageRequest[] = [];
-  /** What clients answered to commands. */
+  /** The responses of clients to commands. */
   readonly clientResponses: TelemetryCommand[] = [];
   /** Settings commands of clients. */
   readonly settingsSeen: Record<string, unknown>[] = [];
@@ -90,7 +93,7 @@ export class FakeBroker {
   settings: { readonly backoffPolicy?: object; readonly fifo?: boolean } = {};
   /** Addresses in routes; default: this broker's own. */
   routeAddresses: readonly { readonly host: string; readonly port: number }[] | null = null;
-  /** The answer to SyncLiteSubscription. */
+  /** The status that SyncLiteSubscription returns. */
   liteStatus: Status = OK_STATUS;
   onSend: Hook<readonly DecodedMessage[]> = () => null;
   onAck: Hook<readonly AckEntry[]> = () => null;
@@ -113,7 +116,7 @@ export class FakeBroker {
     return this.#calls.get(messagingPath[method]) ?? 0;
   }
 
-  /** Puts a message in front of consumers. */
+  /** Makes a message available to consumers. */
   offer(topic: string, message: DecodedMessage, attempt = 1): void {
     this.#waiting.push({ topic, message, attempt, handle: `handle-${this.#handles++}` });
     for (const wake of this.#polls) wake();
@@ -274,7 +277,7 @@ export class FakeBroker {
     });
   }
 
-  /** Writes a TelemetryCommand to all open streams; answers come into `clientResponses`. */
+  /** Writes a TelemetryCommand to all open streams. Responses arrive in `clientResponses`. */
   push(command: Buffer): void {
     for (const stream of this.#telemetry) stream.write(command);
   }
@@ -315,7 +318,7 @@ export class FakeBroker {
   }
 }
 
-/** One message of a ReceiveMessage answer, through the generic codec: nothing of the hot one checks itself here. */
+/** Encodes one ReceiveMessage response with the generic codec, independently of the fast codec. */
 function receivePart({ topic, message, attempt, handle }: WaitingMessage): Buffer {
   return loadMessage('apache.rocketmq.v2.ReceiveMessageResponse').encode({
     message: {
