@@ -105,7 +105,7 @@ describe('Producer', () => {
   });
 
   test('bytes limit a request, too; a larger message travels alone', async () => {
-    await start({ maxBatchBytes: 3_000 });
+    await start({ batchBytesMax: 3_000 });
     await Promise.all(
       [1_000, 1_000, 1_000, 5_000].map((size) =>
         producer.send({ topic: 'topic', body: Buffer.alloc(size, 1) }),

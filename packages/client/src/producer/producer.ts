@@ -37,7 +37,7 @@ export interface ProducerOptions extends ClientOptions {
   /** Maximum messages per request; 1 turns automatic batching off. Default: 32. */
   readonly batchMessagesMax?: number;
   /** Maximum bytes per request. A larger message is sent alone. Default: 1 MiB. */
-  readonly maxBatchBytes?: number;
+  readonly batchBytesMax?: number;
   /** Maximum requests in flight per topic. For a message group it is always 1. Default: 16. */
   readonly inFlightMax?: number;
   /**
@@ -124,7 +124,7 @@ export class Producer {
     this.#transactions = new TransactionEnder(this.#core, attemptsMax, checker, checksMax);
     this.#plainLimits = {
       messagesMax: options.batchMessagesMax ?? 32,
-      bytesMax: options.maxBatchBytes ?? MIB,
+      bytesMax: options.batchBytesMax ?? MIB,
       inFlightMax: options.inFlightMax ?? 16,
       lingerMs: options.lingerMs ?? 0,
     };
