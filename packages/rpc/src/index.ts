@@ -41,6 +41,7 @@ export {
   type FrameContent,
 } from './remoting/frame.js';
 export { RemotingClient, RemotingLink } from './remoting/client.js';
+export { type UnaryStub } from './client/unary-stub.js';
 export { type adminProto } from './generated/admin.js';
 export { type peerProto } from './generated/peer.js';
 export {
@@ -48,5 +49,4 @@ export {
   type ProtoComplete,
   type ProtoInput,
   type UnaryHandlers,
-  type UnaryStub,
 } from './proto-types.js';

@@ -3,7 +3,6 @@
  * is a service from `generated/`, such as `adminProto.Admin`.
  */
 import { type CallContext } from './call.js';
-import { type CallSettings } from './client/channel.js';
 
 /** A message to encode. Any field may be omitted; the receiver then sees its default value. */
 export type ProtoInput<T> = T extends Buffer
@@ -33,7 +32,7 @@ export type ProtoComplete<T> = T extends Buffer
       : T;
 
 /** The constraint for a generated service. */
-type ProtoService<S> = Record<keyof S, { request: object; response: object }>;
+export type ProtoService<S> = Record<keyof S, { request: object; response: object }>;
 
 /** Handlers for some unary methods of a service, typed by method name. */
 export type UnaryHandlers<S extends ProtoService<S>> = {
@@ -44,12 +43,3 @@ export type UnaryHandlers<S extends ProtoService<S>> = {
     ) => ProtoComplete<S[M]['response']> | Promise<ProtoComplete<S[M]['response']>>;
   };
 };
-
-/** A stub for the unary methods of a service, typed by method name. */
-export interface UnaryStub<S extends ProtoService<S>> {
-  unary<M extends MethodOf<S>>(
-    method: M,
-    request: ProtoInput<S[M]['request']>,
-    settings: CallSettings,
-  ): Promise<S[M]['response']>;
-}
