@@ -1,9 +1,11 @@
-import { varintSizeBytes, writeVarint, type ErrorCode, MqError } from '@raftmq/base';
-
 /*
  * The protobuf reader and writer behind this folder's hand-written codecs for RocketMQ's gRPC API,
  * which brokers and the client use on the message hot path instead of the generic codec.
+ *
+ * The reader checks every length against its buffer, and returns bodies as views without copying.
  */
+
+import { varintSizeBytes, writeVarint, type ErrorCode, MqError } from '@raftmq/base';
 
 /** Wire types. The groups of proto2 (3 and 4) are rejected. */
 const wireType = { VARINT: 0, FIXED64: 1, LENGTH: 2, FIXED32: 5 } as const;
