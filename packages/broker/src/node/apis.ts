@@ -21,7 +21,7 @@ import { type BrokerSettings } from '../config/settings.js';
 import { ClientCommands } from '../cluster/clients/client-commands.js';
 import { ClientRegistry } from '../cluster/clients/client-registry.js';
 import { SubscriptionWatch } from '../cluster/clients/subscription-watch.js';
-import { RemotingFinder } from '../cluster/clients/remoting-finder.js';
+import { RemotingFinder } from '../cluster/peers/remoting-finder.js';
 
 export interface ApisOptions {
   readonly settings: BrokerSettings;

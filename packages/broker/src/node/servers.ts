@@ -42,7 +42,7 @@ import { MessageTraces } from '../leader/query/message-trace.js';
 import { type MetadataSync } from '../cluster/metadata/metadata-sync.js';
 import { type Replica } from './replica.js';
 import { type BrokerSettings } from '../config/settings.js';
-import { OrderlyLockTable } from '../cluster/clients/orderly-lock-table.js';
+import { OrderlyLockTable } from '../cluster/peers/orderly-lock-table.js';
 import { RemotingApi } from '../api/remoting/remoting-api.js';
 
 /** How long open calls may take to finish at shutdown. */

@@ -12,7 +12,7 @@ import { MemberFinder } from '../cluster/peers/member-finder.js';
 import { PeerCalls } from '../cluster/peers/peer-calls.js';
 import { LeaderWatch } from '../cluster/forwarding/leader-watch.js';
 import { type Messaging, type ReplicaAddress, type TopicConfig } from '../messaging.js';
-import { RemotingFinder } from '../cluster/clients/remoting-finder.js';
+import { RemotingFinder } from '../cluster/peers/remoting-finder.js';
 import { ApiProbe } from '../api/common/api-probe.js';
 import { ClientCommands } from '../cluster/clients/client-commands.js';
 import { ClientRegistry } from '../cluster/clients/client-registry.js';

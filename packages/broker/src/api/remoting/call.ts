@@ -13,8 +13,8 @@ import {
   type FrameContent,
   type RemotingConnection,
 } from '@raftmq/rpc';
-import { type RemotingFinder } from '../../cluster/clients/remoting-finder.js';
-import { type OrderlyLockTable } from '../../cluster/clients/orderly-lock-table.js';
+import { type RemotingFinder } from '../../cluster/peers/remoting-finder.js';
+import { type OrderlyLockTable } from '../../cluster/peers/orderly-lock-table.js';
 import { type LiveSettings } from '../../config/live-settings.js';
 import { type BrokerSettings } from '../../config/settings.js';
 import { type MessagingService } from '../../leader/messaging-service.js';

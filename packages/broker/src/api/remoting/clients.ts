@@ -2,7 +2,7 @@ import { isMqError, MqError } from '@raftmq/base';
 import { jsonResponse, retryTopic, SUCCESS, TOOLS_GROUP, Values } from '@raftmq/protocol';
 import { type FrameContent, type RemotingConnection } from '@raftmq/rpc';
 import { type Membership } from '../../cluster/clients/remoting-clients.js';
-import { type QueueClaim } from '../../cluster/clients/orderly-lock-table.js';
+import { type QueueClaim } from '../../cluster/peers/orderly-lock-table.js';
 import { openGroupTopic, type Call, type Methods, type RemotingServices } from './call.js';
 
 /** Heartbeats, consumer group membership, and queue locks for orderly consumption. */

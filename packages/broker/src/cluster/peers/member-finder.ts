@@ -10,7 +10,7 @@ import {
 import { type GrpcClients } from '../clients/grpc-clients.js';
 import { type ConnectedClient } from '../clients/connected-client.js';
 import { consumerTypeOf } from '../clients/remoting-clients.js';
-import { type RemotingFinder } from '../clients/remoting-finder.js';
+import { type RemotingFinder } from './remoting-finder.js';
 import { type PeerCalls } from './peer-calls.js';
 
 /** The limit on gRPC members of one group that a replica reports. */

@@ -4,7 +4,7 @@ import {
   type ReachableProducer,
 } from '../../leader/transactions/producers.js';
 import { type GrpcClients } from '../clients/grpc-clients.js';
-import { type RemotingFinder } from '../clients/remoting-finder.js';
+import { type RemotingFinder } from './remoting-finder.js';
 import { type PeerCalls } from './peer-calls.js';
 
 /** The limit on producers of one topic that a replica reports. */

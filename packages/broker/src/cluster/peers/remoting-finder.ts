@@ -1,11 +1,11 @@
 import { SUCCESS } from '@raftmq/protocol';
 import { decodeFrame, type FrameContent } from '@raftmq/rpc';
-import { type PeerCalls } from '../peers/peer-calls.js';
+import { type PeerCalls } from './peer-calls.js';
 import {
   type RemotingClients,
   type RemotingClientInfo,
   type ClientSearch,
-} from './remoting-clients.js';
+} from '../clients/remoting-clients.js';
 
 /** A remoting client, and the replica that it is connected to. */
 export interface ReachableClient extends RemotingClientInfo {

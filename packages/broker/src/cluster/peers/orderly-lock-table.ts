@@ -1,6 +1,6 @@
 import { MqError, type Clock } from '@raftmq/base';
 import { type QueueShares } from '../../leader/receive/queue-shares.js';
-import { type PeerCalls } from '../peers/peer-calls.js';
+import { type PeerCalls } from './peer-calls.js';
 
 /** Queues that a client wants to lock or unlock. */
 export interface QueueClaim {
