@@ -206,14 +206,14 @@ test('the doctor follows a group from well to gone', async () => {
   await group.stop(first);
   const second = await group.leader();
   const lines = (await run('doctor')).trim().split('\n');
-  expect(lines[0]).toMatch(`3 ATTENTION: broker-a replica ${first}: it does not answer`);
+  expect(lines[0]).toMatch(`3 ATTENTION: broker-a replica ${first}: the replica does not respond`);
   expect(lines.at(-1)).toMatch(
     new RegExp(`Z broker-a: replica ${second} leads .*: replica ${first} transferred leadership`),
   );
   await group.stop(await group.follower());
   await untilFound('group-down');
   expect(await run('doctor')).toMatch(
-    /^1 FAILING: broker-a: .*1 of 3 replicas answer. To do: start replica \d, \d again\n/,
+    /^1 FAILING: broker-a: .*1 of 3 replicas respond. To do: start replica \d, \d again\n/,
   );
   await group.stop(second);
   expect(await run('doctor --json')).toMatch(/^1 {"verdict":"failing".*"unreachable"/);

@@ -22,7 +22,7 @@ export class ChannelPool extends FailedAddresses {
     if (this.#channels.size >= clientLimits.channelsMax) {
       throw new MqError(
         'TOO_MANY_REQUESTS',
-        `one client keeps ${clientLimits.channelsMax} connections at most; use a client per cluster`,
+        `the client has reached its limit of ${clientLimits.channelsMax} connections; use one client per cluster`,
       );
     }
     const channel = new RpcChannel({ address, tls: this.#options.tls, reconnectMaxMs: 1_000 });

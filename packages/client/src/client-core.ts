@@ -88,7 +88,10 @@ export class ClientCore {
    */
   async start(topics: readonly string[]): Promise<void> {
     if (this.#state !== 'new') {
-      throw new MqError('PRECONDITION_FAILED', 'a client starts once; make a new one');
+      throw new MqError(
+        'PRECONDITION_FAILED',
+        'the client was already started; create a new client',
+      );
     }
     this.#state = 'running';
     try {
@@ -175,12 +178,12 @@ export class ClientCore {
           orphaned: (orphan) => {
             this.#role.orphaned?.(orphan, this.#brokers.get(target.name)?.target ?? target);
           },
-          tried: async (message) =>
-            this.#role.tried?.(message, target) ?? {
+          verify: async (message) =>
+            this.#role.verify?.(message, target) ?? {
               code: statusCode.UNSUPPORTED,
               message: 'this client has no listener',
             },
-          stack: () => stackText(this.clientId, this.#role.atWork?.() ?? []),
+          stack: () => stackText(this.clientId, this.#role.activity?.() ?? []),
         },
         this.#logger,
       );
@@ -216,7 +219,10 @@ export class ClientCore {
     for (const address of all) {
       if (!this.rpc.pool.isIsolated(address)) continue;
       this.rpc.unaryAt(address, messagingPath.heartbeat, request).catch((error: unknown) => {
-        this.#logger.debug({ address, error: errorText(error) }, 'address still fails');
+        this.#logger.debug(
+          { address, error: errorText(error) },
+          'isolated address still unreachable',
+        );
       });
     }
   }

@@ -50,7 +50,7 @@ export class RouteCache {
   readonly #namespace: string;
   readonly #logger: Logger;
   readonly #routes = new Map<string, Route>();
-  readonly #asking = new Map<string, Promise<Route>>();
+  readonly #fetching = new Map<string, Promise<Route>>();
   #timer: NodeJS.Timeout | null = null;
   /** Called for every new or changed route. */
   onChange: (route: Route) => void = () => undefined;
@@ -106,23 +106,23 @@ export class RouteCache {
   /** Refreshes a route in the background. */
   refresh(topic: string): void {
     this.#ask(topic).catch((error: unknown) => {
-      this.#logger.warn({ topic, error: errorText(error) }, 'route not refreshed');
+      this.#logger.warn({ topic, error: errorText(error) }, 'route refresh failed');
     });
   }
 
   #ask(topic: string): Promise<Route> {
-    const asking = this.#asking.get(topic);
+    const asking = this.#fetching.get(topic);
     if (asking !== undefined) return asking;
     if (this.#routes.size >= clientLimits.maxTopics && !this.#routes.has(topic)) {
       return Promise.reject(
         new MqError(
           'TOO_MANY_REQUESTS',
-          `one client knows ${clientLimits.maxTopics} topics at most`,
+          `the client has reached its limit of ${clientLimits.maxTopics} topics`,
         ),
       );
     }
-    const response = this.#query(topic).finally(() => this.#asking.delete(topic));
-    this.#asking.set(topic, response);
+    const response = this.#query(topic).finally(() => this.#fetching.delete(topic));
+    this.#fetching.set(topic, response);
     return response;
   }
 

@@ -149,9 +149,9 @@ export interface ClientRole {
   /** Handles a transaction check. Producers only. */
   readonly orphaned?: (orphan: OrphanedTransaction, broker: BrokerTarget) => void;
   /** Handles a request to verify a message. Push consumers only. */
-  readonly tried?: (message: ReceivedMessage, broker: BrokerTarget) => Promise<Status>;
+  readonly verify?: (message: ReceivedMessage, broker: BrokerTarget) => Promise<Status>;
   /** Describes the running work for `raftmq consumer stack`. */
-  readonly atWork?: () => readonly string[];
+  readonly activity?: () => readonly string[];
 }
 
 const NODE_JS = 8;

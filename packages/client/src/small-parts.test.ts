@@ -193,7 +193,7 @@ describe('failures', () => {
     expect(error.message).toContain('what happened');
   });
 
-  test('keeps what nobody foresaw apart', () => {
+  test('reports an unexpected error as an internal error', () => {
     expect(callFailure(new TypeError('odd')).code).toBe('INTERNAL_ERROR');
   });
 });

@@ -1,15 +1,15 @@
 /**
  * The response to `raftmq consumer stack`. JavaScript has no stacks for suspended functions, so
  * this lists the running listeners and open resources. A blocked event loop cannot respond at all.
- * @param atWork lines that describe the client's own work
+ * @param activity lines that describe the client's own work
  */
-export function stackText(clientId: string, atWork: readonly string[]): string {
+export function stackText(clientId: string, activity: readonly string[]): string {
   const open = new Map<string, number>();
   for (const kind of process.getActiveResourcesInfo()) open.set(kind, (open.get(kind) ?? 0) + 1);
   const resources = [...open].map(([kind, count]) => `${count} ${kind}`).join(', ');
   return [
     `client ${clientId}, process ${process.pid}, Node.js ${process.version}, up for ${Math.round(process.uptime())} s`,
-    ...atWork,
-    `open in the process: ${resources}`,
+    ...activity,
+    `open resources: ${resources}`,
   ].join('\n');
 }

@@ -22,7 +22,7 @@ export interface TelemetryOwner {
   /** Handles a transaction check. */
   orphaned(orphan: OrphanedTransaction): void;
   /** Handles a request to verify a message. Never rejects. */
-  tried(message: ReceivedMessage): Promise<Status>;
+  verify(message: ReceivedMessage): Promise<Status>;
   /** The response to a request for the stack trace. */
   stack(): string;
 }
@@ -100,7 +100,7 @@ export class TelemetrySession {
       if (trial !== null) return void this.#try(trial);
       command = telemetryCodec().decode(bytes);
     } catch (error) {
-      this.#logger.warn({ error: errorText(error) }, 'telemetry command not understood');
+      this.#logger.warn({ error: errorText(error) }, 'invalid telemetry command');
       return;
     }
     const { status, settings, printThreadStackTraceCommand: print } = command;
@@ -119,7 +119,7 @@ export class TelemetrySession {
 
   async #try({ message, nonce }: MessageTrial): Promise<void> {
     const stream = this.#stream;
-    const status = await this.#owner.tried(message);
+    const status = await this.#owner.verify(message);
     // The broker waits for the response on this stream only.
     if (stream === this.#stream)
       stream?.write(telemetryCodec().encode({ status, verifyMessageResult: { nonce } }));

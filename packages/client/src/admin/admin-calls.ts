@@ -72,7 +72,7 @@ export class AdminCalls {
     const namesrv = addresses(options.namesrv);
     this.#brokers = addresses(options.endpoints);
     if (namesrv.length + this.#brokers.length === 0) {
-      throw new MqError('CONFIG_INVALID', 'give the address of a NameServer or of a broker');
+      throw new MqError('CONFIG_INVALID', 'no address is configured: set namesrv or endpoints');
     }
     this.#options = compileClientOptions({ ...options, endpoints: options.endpoints ?? '' });
     this.#namesrv =
@@ -100,7 +100,7 @@ export class AdminCalls {
     if (groups.length === 0) {
       throw new MqError(
         'PRECONDITION_FAILED',
-        'no broker is registered at the NameServer: start one that has its address in --namesrv-addr, or name brokers as endpoints',
+        'no broker is registered at the NameServer: start a broker with this NameServer in --namesrv-addr, or connect to brokers with endpoints',
       );
     }
     return [...groups].sort(byName);

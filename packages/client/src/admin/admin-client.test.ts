@@ -7,7 +7,7 @@ import { AdminClient } from './admin-client.js';
 class FakeCluster {
   readonly servers: RpcServer[] = [];
   readonly requests: { method: string; nodeId: number; request: unknown }[] = [];
-  /** What every change answers. */
+  /** The result of every change. */
   result = { code: 20000, message: 'OK' };
   registered: readonly number[] = [0, 1];
   remembered: readonly string[] = ['broker-a'];
@@ -145,7 +145,7 @@ describe('AdminClient', () => {
     expect(status).toMatchObject({ group: 'broker-b', replicas: [{ id: 0, up: false }] });
   });
 
-  test('a broker group that it was told no broker of is up when one answers', async () => {
+  test('a broker group that is missing from endpoints is up if a replica responds', async () => {
     cluster.remembered = ['broker-a', 'broker-b'];
     cluster.brokerGroupOf = (nodeId) => (nodeId === 0 ? 'broker-b' : 'broker-a');
     cluster.rememberedAt = 0;
@@ -168,7 +168,7 @@ describe('AdminClient', () => {
     direct.close();
   });
 
-  test('watches the processes of all replicas that answer', async () => {
+  test('measures the processes of all replicas that respond', async () => {
     expect(await admin.replicas.measure({ durationMs: 10 })).toEqual(
       [0, 1].map((nodeId) => ({
         brokerGroup: 'broker-a',
@@ -249,10 +249,12 @@ describe('AdminClient', () => {
     });
   });
 
-  test('says when there is nobody to ask', async () => {
+  test('fails without a configured or reachable server', async () => {
     expect(() => new AdminClient({})).toThrow(expect.objectContaining({ code: 'CONFIG_INVALID' }));
-    const nobody = new AdminClient({ namesrv: '127.0.0.1:1' });
-    await expect(nobody.brokerGroups.list()).rejects.toMatchObject({ code: 'HA_NOT_AVAILABLE' });
-    nobody.close();
+    const unreachable = new AdminClient({ namesrv: '127.0.0.1:1' });
+    await expect(unreachable.brokerGroups.list()).rejects.toMatchObject({
+      code: 'HA_NOT_AVAILABLE',
+    });
+    unreachable.close();
   });
 });

@@ -2,47 +2,56 @@ import { clientType } from '@raftmq/protocol';
 import { type adminProto } from '@raftmq/rpc';
 import { describeFailures, type ReplicaResponse } from './every-replica.js';
 
+/** A topic that a client produces to or consumes from. */
 interface ClientTopic {
+  /** The name of the topic. */
   readonly topic: string;
-  /** `*`, `TAG a || b` or `SQL a > 5`; '' of producers. */
+  /** The filter: `*`, `TAG a || b` or `SQL a > 5`. Empty for producers. */
   readonly filter: string;
-  /** Messages that it got and has not acknowledged, and that are still invisible to its group. */
+  /** The number of in-flight messages: received, unacknowledged and still invisible. */
   readonly held: number;
-  /** For how long it has had the oldest of them. */
+  /** Milliseconds since the oldest in-flight message was delivered. */
   readonly heldMs: number;
 }
 
+/** A producer or consumer, as the brokers see it. */
 export interface ConnectedClient {
+  /** The ID that the client chose. */
   readonly clientId: string;
-  /** `PRODUCER`, `PUSH_CONSUMER`, `SIMPLE_CONSUMER` and so on; `UNSPECIFIED` when it has not said. */
+  /** `PRODUCER`, `PUSH_CONSUMER`, `SIMPLE_CONSUMER` and so on; `UNSPECIFIED` if unknown. */
   readonly type: string;
   /** `grpc` or `remoting`; '' for a lease holder that no replica knows. */
   readonly protocol: string;
-  /** The consumer or producer group; '' for gRPC producers. A remoting client is listed per group. */
+  /**
+   * The consumer or producer group; empty for gRPC producers. A remoting client has one entry per
+   * group.
+   */
   readonly group: string;
-  /** Language and version; '' = it is not connected, but holds messages. */
+  /** The language and version; empty if the client is disconnected but has in-flight messages. */
   readonly sdk: string;
   /** `host:port` of one of its connections. */
   readonly address: string;
+  /** The topics that the client uses. */
   readonly topics: readonly ClientTopic[];
 }
 
+/** The result of `AdminClient.clients.list`. */
 export interface ConnectedClients {
-  /** Those that hold most come first. */
+  /** The clients, with those that have the most in-flight messages first. */
   readonly clients: readonly ConnectedClient[];
-  /** The limit was reached: clients are missing, and so may be what some replica knows of those here. */
+  /** Whether the limit was reached. Clients are then missing, and entries may be incomplete. */
   readonly more: boolean;
-  /** Replicas whose clients are missing, a sentence each. */
+  /** One message for each replica that did not respond. */
   readonly warnings: readonly string[];
 }
 
-/** Each client once, out of what the replicas know of it. */
+/** Merges the reports of all replicas into one entry per client. */
 export function mergeClients(
   replicas: readonly ReplicaResponse<adminProto.ListClientsResponse>[],
   countMax: number,
 ): ConnectedClients {
   const merged = new Map<string, adminProto.KnownClient>();
-  // Leaders first: they see the filter of each call, the others only what a client declared.
+  // Leaders come first: they see each request's filter, followers only the declared one.
   const leads = ({ status }: ReplicaResponse<adminProto.ListClientsResponse>): number =>
     Number(status?.role === 'leader');
   const all = [...replicas]

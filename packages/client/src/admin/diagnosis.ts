@@ -1,47 +1,62 @@
 import { type adminProto } from '@raftmq/rpc';
 import { type ReplicaResponse } from './every-replica.js';
 
-/** Something that is wrong. */
+/** A problem found by a health check. */
 export interface Finding {
-  /** A fixed word: see `docs/troubleshooting.md`. */
+  /** A stable identifier, such as `replica-down`. The troubleshooting guide lists all codes. */
   readonly code: string;
-  /** Clients are refused because of it. */
+  /** Whether client requests fail because of the problem. */
   readonly failing: boolean;
+  /** The affected broker group. */
   readonly brokerGroup: string;
-  /** The replicas that have it; none = the broker group as a whole. */
+  /** The affected replicas; empty if the problem concerns the whole broker group. */
   readonly nodeIds: readonly number[];
+  /** A description of the problem. */
   readonly what: string;
+  /** What to do about the problem. */
   readonly remedy: string;
 }
 
+/** A leader election in a broker group. */
 export interface LeaderChange {
+  /** The broker group. */
   readonly brokerGroup: string;
+  /** The Raft term of the new leader. */
   readonly term: number;
+  /** The node ID of the new leader. */
   readonly leaderId: number;
-  /** Both -1 when no replica that runs remembers a leader before. */
+  /** The term of the previous leader, or -1 if no running replica remembers one. */
   readonly previousTerm: number;
+  /** The node ID of the previous leader, or -1 if no running replica remembers one. */
   readonly previousId: number;
   /** `stalled`, `handed-over`, `no-majority`, `connection-lost`, `silent`, `outvoted` or `start`. */
   readonly cause: string;
-  /** Unix milliseconds. */
+  /** The time of the election, in Unix milliseconds. */
   readonly electedAtMs: number;
-  /** Time before that without a leader. */
+  /** Milliseconds without a leader before the election. */
   readonly leaderlessMs: number;
 }
 
+/** The result of `AdminClient.cluster.diagnose`. */
 export interface Diagnosis {
+  /** `well` without findings, `failing` if any finding is failing, otherwise `attention`. */
   readonly verdict: 'well' | 'attention' | 'failing';
+  /** The number of broker groups checked. */
   readonly brokerGroups: number;
+  /** The number of replicas, including those that did not respond. */
   readonly replicas: number;
-  /** The gravest first. */
+  /** The problems, with the failing ones first. */
   readonly findings: readonly Finding[];
-  /** Oldest first; a replica remembers 32, until it stops. */
+  /** Recent elections, oldest first. Each replica remembers the last 32 since its start. */
   readonly leaderChanges: readonly LeaderChange[];
 }
 
 type Replicas = readonly ReplicaResponse<adminProto.GetHealthResponse>[];
 
-/** Each explains more than those before: followers found silent a leader which knows that it stood still. */
+/**
+ * The causes of a leader change, from least to most specific. For example, followers report a
+ * `silent` leader, while that leader knows that it `stalled`.
+ */
 const CAUSES = [
   'start',
   'outvoted',
@@ -54,7 +69,7 @@ const CAUSES = [
 const UNSTEADY_CHANGES = 3;
 const UNSTEADY_WINDOW_MS = 600_000;
 
-/** One verdict out of what the replicas of all broker groups said. */
+/** Combines the health reports of all replicas into one diagnosis. */
 export function diagnose(groups: readonly Replicas[]): Diagnosis {
   const findings = groups
     .flatMap((replicas) => [...ofGroup(replicas), ...ofReplicas(replicas)])
@@ -73,21 +88,23 @@ function* ofGroup(replicas: Replicas): Iterable<Finding> {
   if (replicas.length === 0) return;
   const { brokerGroup } = replicas[0]!;
   const whole = { brokerGroup, nodeIds: [] };
-  // A leader that only this client cannot reach is still followed.
+  // A leader that is unreachable only from this client still has followers that name it.
   if (!replicas.some(({ status }) => status !== null && status.leaderId >= 0)) {
     const down = replicas.filter(({ status }) => status === null);
     const start = `start replica ${down.map(({ nodeId }) => nodeId).join(', ')} again`;
     const forget =
       down.length === replicas.length
-        ? `, or say "raftmq cluster forget ${brokerGroup}" if it is gone for good`
+        ? `, or run "raftmq cluster forget ${brokerGroup}" if it is permanently lost`
         : '';
     yield {
       ...whole,
       code: 'group-down',
       failing: true,
-      what: `it has no leader and takes no messages, ${replicas.length - down.length} of ${replicas.length} replicas answer`,
+      what: `the broker group has no leader and accepts no messages; ${replicas.length - down.length} of ${replicas.length} replicas respond`,
       remedy:
-        down.length === 0 ? 'check that they reach each other at their Raft ports' : start + forget,
+        down.length === 0
+          ? 'check that the replicas can reach each other on their Raft ports'
+          : start + forget,
     };
   }
   for (const { nodeId, address, status, response, failure } of replicas) {
@@ -97,14 +114,14 @@ function* ofGroup(replicas: Replicas): Iterable<Finding> {
       ? {
           ...one,
           code: 'replica-down',
-          what: `it does not answer at ${address}`,
-          remedy: 'start it again or replace it, and stop no other replica meanwhile',
+          what: `the replica does not respond at ${address}`,
+          remedy: 'restart or replace the replica, and do not stop another one until then',
         }
       : {
           ...one,
           code: 'not-examined',
-          what: `it does not say how it is (${failure})`,
-          remedy: 'read its log; update it if it has an older version',
+          what: `the health check of the replica failed (${failure})`,
+          remedy: 'read its log; upgrade it if it runs an older version',
         };
   }
   const sinceMs =
@@ -118,13 +135,13 @@ function* ofGroup(replicas: Replicas): Iterable<Finding> {
       ...whole,
       code: 'leader-unsteady',
       failing: false,
-      what: `it lost its leader ${unasked.length} times in 10 minutes`,
+      what: `the broker group lost its leader ${unasked.length} times in 10 minutes`,
       remedy:
-        'check CPU, memory and network of its machines; "raftmq doctor --history" has the causes',
+        'check CPU, memory and network of its machines; "raftmq doctor --history" shows the causes',
     };
 }
 
-/** What several replicas say alike is said once. */
+/** Merges identical findings of several replicas. */
 function ofReplicas(replicas: Replicas): Iterable<Finding> {
   const found = new Map<string, Finding>();
   for (const { brokerGroup, nodeId, response } of replicas) {
@@ -141,14 +158,14 @@ function ofReplicas(replicas: Replicas): Iterable<Finding> {
   return found.values();
 }
 
-/** One for each term: the times of the replica that knew first, and the cause that explains most. */
+/** One change per term, with the earliest reported time and the most specific cause. */
 function leaderChanges(replicas: Replicas): readonly LeaderChange[] {
   const seen = replicas.flatMap(({ brokerGroup, response }) =>
     (response?.leaderChanges ?? []).map((change) => ({ brokerGroup, ...change })),
   );
   return [...new Set(seen.map(({ term }) => term))].map((term) => {
     const ofTerm = seen.filter((change) => change.term === term);
-    // One that was away speaks of an earlier leader.
+    // A replica that was down reports an older leader as the previous one.
     const previousTerm = Math.max(...ofTerm.map((change) => change.previousTerm));
     const witnesses = ofTerm.filter((change) => change.previousTerm === previousTerm);
     const { cause } = witnesses.sort(

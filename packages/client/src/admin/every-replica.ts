@@ -44,7 +44,10 @@ export async function callEveryReplica<M extends AdminMethod>(
         withoutDigest: true,
       });
       if (status.group !== brokerGroup || status.nodeId !== nodeId)
-        return { ...replica, failure: `replica ${status.nodeId} of ${status.group} answers there` };
+        return {
+          ...replica,
+          failure: `the address belongs to replica ${status.nodeId} of ${status.group}`,
+        };
       return {
         ...replica,
         status,
@@ -76,5 +79,5 @@ export async function callEveryReplica<M extends AdminMethod>(
 export function describeFailures(replicas: readonly ReplicaResponse<object>[]): readonly string[] {
   return replicas
     .filter(({ response }) => response === null)
-    .map((one) => `replica ${one.nodeId} of ${one.brokerGroup} gave no answer: ${one.failure}`);
+    .map((one) => `replica ${one.nodeId} of ${one.brokerGroup} did not respond: ${one.failure}`);
 }

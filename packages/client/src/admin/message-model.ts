@@ -1,44 +1,65 @@
-/** How a message lies in the log; see `docs/cli.md`. */
+/**
+ * The state of a stored message. `VISIBLE`: in its queue. `HIDDEN`: in the log, but not referenced
+ * by its queue. `TIMER`: waiting for its delivery time. `HALF`: waiting for its transaction.
+ * `TIMER_OVER` and `HALF_OVER`: no longer waiting.
+ */
 export type FoundState = 'VISIBLE' | 'HIDDEN' | 'TIMER' | 'TIMER_OVER' | 'HALF' | 'HALF_OVER';
 
-/** A stored message as a query finds it. Times are Unix milliseconds. */
+/** A stored message that a query returned. */
 export interface FoundMessage {
+  /** The broker group that stores the message. */
   readonly brokerGroup: string;
+  /** Whether the message is in its queue or waiting. */
   readonly state: FoundState;
+  /** The topic. */
   readonly topic: string;
+  /** The queue within the broker group. */
   readonly queueId: number;
+  /** The offset within the queue; 0 if the message is not in a queue. */
   readonly queueOffset: number;
-  /** Byte in the commit log of its broker group. */
+  /** The byte position in the commit log of the broker group. */
   readonly position: number;
-  /** The client's. */
+  /** The ID that the producer generated. */
   readonly messageId: string;
-  /** RocketMQ's; '' for messages that have no place in a queue. */
+  /** RocketMQ's offset message ID; empty if the message is not in a queue. */
   readonly offsetMessageId: string;
+  /** The tag; may be empty. */
   readonly tag: string;
+  /** The keys that the message was sent with. */
   readonly keys: readonly string[];
+  /** The message group of a FIFO message, otherwise empty. */
   readonly messageGroup: string;
+  /** The user properties. */
   readonly userProperties: Readonly<Record<string, string>>;
+  /** When the producer created the message, in Unix milliseconds. */
   readonly bornTimestamp: number;
+  /** The producer's host. */
   readonly bornHost: string;
+  /** When the message was stored, in Unix milliseconds. */
   readonly storeTimestamp: number;
+  /** The address of the broker that stored the message. */
   readonly storeHost: string;
-  /** Delivery time of a message that waits for it, else 0. */
+  /** The delivery time of a delayed message in Unix milliseconds, otherwise 0. */
   readonly dueTimestamp: number;
-  /** Bytes of the body as stored. */
+  /** The size of the stored body in bytes. */
   readonly bodySize: number;
-  /** As much of it as was asked for; decompressed when it is complete. */
+  /** The body, truncated to `maxBodyBytes`. It is decompressed only if it is complete. */
   readonly body: Buffer;
+  /** Whether `body` is the whole body. */
   readonly bodyComplete: boolean;
-  /** The log entry that brought it. */
+  /** The index of the Raft log entry that contains the message. */
   readonly entryIndex: number;
+  /** The term of that log entry. */
   readonly entryTerm: number;
 }
 
+/** The result of a message query. */
 export interface FoundMessages {
+  /** The matching messages. */
   readonly messages: readonly FoundMessage[];
-  /** There are more than were asked for, or than fit into an answer. */
+  /** Whether more messages match than were requested or fit into a response. */
   readonly more: boolean;
-  /** Bytes of log that could not be searched: their index is being made again. */
+  /** Bytes of log that were not searched, because their index is being rebuilt. */
   readonly missingBytes: number;
 }
 
@@ -87,35 +108,42 @@ export interface ListMessagesOptions {
   readonly maxBodyBytes?: number;
 }
 
-/** Something that happened to a message after it was stored. */
+/** An event in the history of a stored message. */
 export interface TraceEvent {
+  /** The time of the event, in Unix milliseconds. */
   readonly timestamp: number;
   /**
-   * DELIVERED, ACKED, INVISIBLE_CHANGED, DEAD_LETTERED; COMMITTED, ROLLED_BACK, DISCARDED of a half message. Brokers of a
-   * newer version may know more.
+   * `DELIVERED`, `ACKED`, `INVISIBLE_CHANGED` or `DEAD_LETTERED`; for a half message `COMMITTED`,
+   * `ROLLED_BACK` or `DISCARDED`. Newer brokers may report other values.
    */
   readonly what: string;
+  /** The consumer group. */
   readonly group: string;
-  /** Who got it; '' for events that do not say. */
+  /** The client that received the message; empty if the event does not record it. */
   readonly clientId: string;
-  /** Deliveries to this group so far. */
+  /** The number of delivery attempts to this consumer group so far. */
   readonly attempt: number;
-  /** The lease that the client showed; 0 for events that show none. */
+  /** The lease that the client presented, or 0 if the event has none. */
   readonly leaseId: number;
-  /** Hidden from its group for so long from then on; 0 = not. */
+  /** The invisible time that starts with this event, in milliseconds; 0 if there is none. */
   readonly invisibleMs: number;
+  /** The byte position of the event in the commit log. */
   readonly position: number;
 }
 
+/** The state of a message for one consumer group. */
 export type ConsumeStatus = 'CONSUMED' | 'DEAD_LETTERED' | 'IN_FLIGHT' | 'NOT_CONSUMED';
 
-/** What happened to one stored message. */
+/** The history of one stored message. */
 export interface MessageTrace {
+  /** The message, without its body. */
   readonly message: FoundMessage;
+  /** The events, in log order. */
   readonly events: readonly TraceEvent[];
-  /** Groups that read the topic, and where they stand with the message now. */
+  /** The current state of the message for each consumer group of the topic. */
   readonly groups: readonly { readonly group: string; readonly status: ConsumeStatus }[];
-  /** false: the log behind the message is so long that the trace was given up; events at its end are missing. */
+  /** False if the scan limit was reached, so that the latest events may be missing. */
   readonly complete: boolean;
+  /** Bytes of log that were not searched, because their index is being rebuilt. */
   readonly missingBytes: number;
 }

@@ -9,7 +9,7 @@ interface Asked {
   readonly group: string | undefined;
 }
 
-/** Groups a and b, which answer what the test says. */
+/** Broker groups a and b, whose responses come from `respond`. */
 function adminOf(respond: (asked: Asked, group: string) => object): {
   readonly admin: MessagesApi;
   readonly asked: Asked[];

@@ -241,10 +241,10 @@ export function messageNotFound(search: {
   readonly missingBytes: number;
 }): MqError {
   const { messageId, topic, missingBytes } = search;
-  const where = topic ? `not in topic ${topic}` : 'in no topic';
+  const where = topic ? `not in topic ${topic}` : 'not in any topic';
   const why =
     missingBytes > 0
-      ? `; but ${missingBytes} bytes of the log could not be searched, because their index is being made again: try again in a while`
+      ? `; but ${missingBytes} bytes of the log could not be searched, because their index is being rebuilt: try again later`
       : ': it was never stored, or retention has deleted it';
   return new MqError('MESSAGE_NOT_FOUND', `message ${messageId} is ${where}${why}`);
 }

@@ -3,219 +3,295 @@ import { type RetryPolicy, type TopicType } from '@raftmq/protocol';
 
 /** One replica of a broker group. */
 export interface ReplicaInfo {
+  /** The ID of the replica within its broker group. */
   readonly nodeId: number;
-  /** `host:port`; '' when unknown. */
+  /** The gRPC address as `host:port`; empty if unknown. */
   readonly grpcAddress: string;
+  /** The address for the remoting protocol; empty if unknown. */
   readonly remotingAddress: string;
+  /** The address of the metrics endpoint; empty if unknown. */
   readonly metricsAddress: string;
 }
 
-/** A broker group as the NameServer, or a replica, describes it. */
+/** A broker group, as the NameServer or one of its replicas describes it. */
 export interface BrokerGroupInfo {
+  /** The name of the cluster. */
   readonly cluster: string;
+  /** The name of the broker group, such as `broker-a`. */
   readonly name: string;
+  /** The current Raft term. */
   readonly term: number;
-  /** -1 while no leader is known. */
+  /** The node ID of the leader, or -1 if no leader is known. */
   readonly leaderId: number;
+  /** The known replicas. */
   readonly replicas: readonly ReplicaInfo[];
-  /** No replica of it is registered; other broker groups remember it. */
+  /** Set if no replica is registered, and only the cluster's metadata names the broker group. */
   readonly isDown?: true;
 }
 
+/** The configuration of a topic. */
 export interface TopicInfo {
+  /** The name of the topic. */
   readonly name: string;
+  /** The type of message that the topic accepts, such as `NORMAL` or `FIFO`. */
   readonly type: TopicType;
-  /** Queues on each broker group. */
+  /** The number of queues on each broker group, from 1 to 1024. */
   readonly queues: number;
-  /** Bits: 4 readable, 2 writable. */
+  /** RocketMQ's permission bits: 4 is read, 2 is write, and 6 is both. */
   readonly permission: number;
 }
 
-/** What the process of one replica did over some time. */
+/** The resource usage of one replica's process during a measurement. */
 export interface ReplicaUse {
+  /** The broker group of the replica. */
   readonly brokerGroup: string;
+  /** The node ID of the replica. */
   readonly nodeId: number;
+  /** Whether the replica was the leader at the end of the measurement. */
   readonly leads: boolean;
-  /** CPU time in milliseconds, of all threads. */
+  /** The CPU time of all threads, in milliseconds. */
   readonly cpuMs: number;
-  /** Longest time in which it took up nothing new. */
+  /** The longest time that the event loop was blocked, in milliseconds. */
   readonly longestPauseMs: number;
 }
 
-/** A topic as one broker group has it. */
+/** A topic on one broker group. */
 export interface TopicStatus {
+  /** The broker group. */
   readonly brokerGroup: string;
+  /** The configuration on this broker group. */
   readonly topic: TopicInfo;
+  /** The queues, ordered by ID. */
   readonly queues: readonly {
+    /** The number of the queue, from 0. */
     readonly queueId: number;
+    /** The offset of the oldest retained message. */
     readonly minOffset: number;
     /** The offset that the next message gets. */
     readonly maxOffset: number;
   }[];
 }
 
+/** The configuration of a consumer group. */
 export interface ConsumerGroupInfo {
+  /** The name of the consumer group. */
   readonly name: string;
+  /** Whether the messages of each message group are consumed in order. */
   readonly fifo: boolean;
-  /** Deliveries before a message goes to the dead-letter queue, the first one counted. */
+  /** Maximum deliveries, including the first, before a message is dead-lettered; 1 to 1000. */
   readonly maxAttempts: number;
-  /** Left out: RocketMQ's list of waits. */
+  /** The backoff between deliveries. Default: RocketMQ's list of delays. */
   readonly retryPolicy?: RetryPolicy;
-  /** Where the group begins in a topic that it reads for the first time. Left out: at its first message. */
+  /** Where the group starts in a topic that it has not read yet. Default: `first`. */
   readonly consumeFrom?:
     | { readonly kind: 'first' | 'last' }
     | { readonly kind: 'timestamp'; readonly timestampMs: number };
-  /** false = paused: nothing is handed out. Left out: true. */
+  /** False pauses delivery to the group. Default: true. */
   readonly consumeEnabled?: boolean;
 }
 
-/** A consumer group as one broker group has it. */
+/** A consumer group on one broker group. */
 export interface ConsumerGroupStatus {
+  /** The broker group. */
   readonly brokerGroup: string;
+  /** The configuration of the consumer group. */
   readonly group: ConsumerGroupInfo;
+  /** The progress in each queue. Only `describe` fills it. */
   readonly progress: readonly {
+    /** The topic of the queue. */
     readonly topic: string;
+    /** The number of the queue. */
     readonly queueId: number;
-    /** Everything below is acknowledged. */
+    /** All messages below this offset are acknowledged. */
     readonly committedOffset: number;
+    /** The offset that the next message gets. */
     readonly maxOffset: number;
-    /** Handed out and not yet acknowledged. */
+    /** The number of messages that are delivered but not yet acknowledged. */
     readonly inFlight: number;
-    /** Messages that the group will get, or has without an ack; those that its filter refuses do not count. */
+    /** The number of unacknowledged messages that match the group's filter. */
     readonly lag: number;
-    /** The lag comes from samples. */
+    /** Whether `lag` was estimated from samples. */
     readonly lagEstimated: boolean;
-    /** The newest messages, 1,000 at most, when none of them has a tag that the group asks for; else 0. */
+    /**
+     * If none of the newest messages (at most 1,000) has a subscribed tag, their number; otherwise
+     * 0.
+     */
     readonly refused: number;
   }[];
-  /** Topics to which members subscribe in different ways, as far as the group's leader knows. Only when asked for by name. */
+  /** The subscription conflicts that the leader knows of. Only `describe` fills it. */
   readonly conflicts: readonly SubscriptionConflict[];
 }
 
-/** Members of a group that subscribe to a topic in different ways: each loses what another one's filter passes over. */
+/**
+ * A topic to which the members of a consumer group subscribe differently. Each member then loses
+ * the messages that another member's filter skips.
+ */
 export interface SubscriptionConflict {
+  /** The topic. */
   readonly topic: string;
-  /** At least two, the most common first. */
+  /** The different subscriptions: at least two, with the most common first. */
   readonly choices: readonly {
-    /** false = these members do not subscribe to the topic. */
+    /** False if these members do not subscribe to the topic. */
     readonly subscribed: boolean;
     /** `*`, `TAG a || b` or `SQL a > 5`. */
     readonly filter: string;
+    /** The number of members with this subscription. */
     readonly clientCount: number;
-    /** Some of them. */
+    /** A sample of these members. */
     readonly clientIds: readonly string[];
   }[];
 }
 
-/** What one replica says about its part in Raft; all numbers -1 when it did not answer. */
+/** The Raft status of one replica. If it did not respond, the indexes are -1. */
 export interface RaftReplicaStatus {
+  /** The node ID. */
   readonly id: number;
-  /** `follower`, `pre-candidate`, `candidate`, `leader`, or `unknown` when it did not answer. */
+  /** `follower`, `pre-candidate`, `candidate`, `leader`, or `unknown` if it did not respond. */
   readonly role: string;
+  /** Whether the replica responded. */
   readonly up: boolean;
+  /** The index of its last log entry. */
   readonly lastIndex: number;
+  /** The highest index that it knows to be committed. */
   readonly commitIndex: number;
+  /** The highest index that it has applied. */
   readonly appliedIndex: number;
-  /** Of the state as of `appliedIndex`; equal index means equal digest. */
+  /** A hash of the state at `appliedIndex`. Replicas at the same index have the same digest. */
   readonly digest: string;
   /**
-   * There while the replica has no full vote: `log-unverified` when the end of its log may be missing after a power cut,
-   * `lost-disk` when its disk is new to the group.
+   * Set while the replica's vote is restricted: `log-unverified` if a power loss may have cut off
+   * the end of its log, or `lost-disk` if its data directory is new to the group.
    */
   readonly recovery?: string;
-  /** There while the replica is being added: it gets the log, and does not vote yet. */
+  /** Set while the replica is being added: it receives the log, but does not vote yet. */
   readonly learner?: true;
-  /** There while the replica takes over the state of its leader, whose log no longer reaches back: bytes that came so far. */
+  /** Set while the replica installs a snapshot: the bytes received so far. */
   readonly installedBytes?: number;
 }
 
+/** The Raft status of one broker group. */
 export interface RaftGroupStatus {
+  /** The name of the broker group. */
   readonly group: string;
+  /** The highest term that a replica reported. */
   readonly term: number;
-  /** -1 = none known. */
+  /** The node ID of the leader, or -1 if no leader is known. */
   readonly leader: number;
+  /** The replicas, ordered by node ID. */
   readonly replicas: readonly RaftReplicaStatus[];
 }
 
-/** A transaction as one broker group has it. */
+/** A transaction on one broker group. */
 export interface TransactionInfo {
+  /** The broker group that stores the half message. */
   readonly brokerGroup: string;
-  /** The id of its message. */
+  /** The ID of the transaction, which is the ID of its message. */
   readonly transactionId: string;
+  /** The topic of the message. */
   readonly topic: string;
-  /** `pending`, `parked`, `committed`, `rolled-back` or `discarded`: parked, and given up at the limit. */
+  /**
+   * `pending`, `parked` (no longer checked), `committed`, `rolled-back`, or `discarded` (dropped at
+   * the limit for parked transactions).
+   */
   readonly state: string;
-  /** Who sent the message. */
+  /** The producer that sent the message. */
   readonly clientId: string;
+  /** The size of the message body in bytes. */
   readonly bodySizeBytes: number;
-  /** Unix milliseconds, as all times here. */
+  /** When the half message was stored, in Unix milliseconds. */
   readonly storedAtMs: number;
-  /** Times that producers were asked. */
+  /** The number of transaction checks so far. */
   readonly checks: number;
+  /** When the next check is due, in Unix milliseconds; null if none is scheduled. */
   readonly nextCheckAtMs: number | null;
+  /** When the transaction was parked, in Unix milliseconds; otherwise null. */
   readonly parkedAtMs: number | null;
+  /** When the transaction was decided, in Unix milliseconds; otherwise null. */
   readonly decidedAtMs: number | null;
-  /** Decided in answer to a question of the broker. */
+  /** Whether the decision was the response to a transaction check. */
   readonly decidedByCheck: boolean;
-  /** Of an open transaction, when it was asked for by its id. */
+  /** The half message. Only `describe` returns it, and only for an undecided transaction. */
   readonly message: TransactionMessage | null;
 }
 
+/** The half message of a transaction. */
 export interface TransactionMessage {
+  /** The tag; may be empty. */
   readonly tag: string;
+  /** The keys that the message was sent with. */
   readonly keys: readonly string[];
+  /** The user properties. */
   readonly userProperties: Readonly<Record<string, string>>;
+  /** The message group; may be empty. */
   readonly messageGroup: string;
+  /** When the producer created the message, in Unix milliseconds. */
   readonly bornTimestampMs: number;
+  /** The producer's host. */
   readonly bornHost: string;
+  /** The body, as stored. */
   readonly body: Buffer;
 }
 
-/** Where a reset puts a group. */
+/** The new position of an offset reset. `timestampMs` is in Unix milliseconds. */
 export type ResetTarget =
   | { readonly kind: 'beginning' | 'end' }
   | { readonly kind: 'timestamp'; readonly timestampMs: number }
   | { readonly kind: 'offset'; readonly offset: number };
 
-/** What a reset did to one queue. */
+/** The effect of an offset reset on one queue. */
 export interface ResetQueue {
+  /** The broker group of the queue. */
   readonly brokerGroup: string;
+  /** The number of the queue. */
   readonly queueId: number;
-  /** Committed offsets. */
+  /** The committed offset before the reset. */
   readonly before: number;
+  /** The committed offset after the reset. */
   readonly after: number;
 }
 
 /** A dead letter without its body. */
 export interface DeadLetterInfo {
+  /** The broker group that stores the dead letter. */
   readonly brokerGroup: string;
-  /** In the group's dead-letter queue on that broker group. */
+  /** The offset in the consumer group's dead-letter queue on that broker group. */
   readonly queueOffset: number;
+  /** The ID of the message. */
   readonly messageId: string;
+  /** The topic from which the message was consumed. */
   readonly originTopic: string;
-  /** -1 = not known. */
+  /** The original queue, or -1 if it is unknown. */
   readonly originQueueId: number;
+  /** The offset in the original queue. */
   readonly originQueueOffset: number;
+  /** Why the message was dead-lettered. */
   readonly reason: string;
+  /** The number of delivery attempts. */
   readonly attempts: number;
-  /** Unix milliseconds; 0 = not known. */
+  /** The time of the first delivery in Unix milliseconds, or 0 if it is unknown. */
   readonly firstDeliveryMs: number;
+  /** The time of the last delivery in Unix milliseconds, or 0 if it is unknown. */
   readonly lastDeliveryMs: number;
+  /** When the dead letter was stored, in Unix milliseconds. */
   readonly storedMs: number;
-  /** '' = none. */
+  /** The tag; may be empty. */
   readonly tag: string;
+  /** The keys that the message was sent with. */
   readonly keys: readonly string[];
+  /** The user properties. */
   readonly properties: Readonly<Record<string, string>>;
+  /** The size of the body in bytes. */
   readonly bodySizeBytes: number;
-  /** It was sent again. */
+  /** Whether the dead letter has been resent. */
   readonly resent: boolean;
 }
 
-/** What became of one dead letter that was to be sent again. */
+/** The result of resending one dead letter. */
 export interface ResendOutcome {
+  /** The offset of the dead letter. */
   readonly queueOffset: number;
-  /** null = it was sent, now or before. */
+  /** The failure, or null if the dead letter was resent by this or an earlier call. */
   readonly error: MqError | null;
-  /** Sent by this call. */
+  /** Whether this call resent the dead letter. */
   readonly sent: boolean;
 }

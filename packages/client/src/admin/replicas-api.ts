@@ -189,9 +189,9 @@ export class ReplicasApi {
       throw new MqError(
         'REQUEST_TIMEOUT',
         stage === 'connecting'
-          ? `the leader of ${brokerGroup} and replica ${replica} do not reach each other's raft ports, and go on trying: see their logs. ` +
-              'Ask again, with the right address if this one is wrong, or take it back with "raftmq raft remove"'
-          : `${brokerGroup} has no leader with a majority for this change, which may still take effect: see "raftmq raft status", and ask again`,
+          ? `the leader of ${brokerGroup} and replica ${replica} cannot reach each other's Raft ports and are still retrying: see their logs. ` +
+              'Repeat the command, with a corrected address if necessary, or undo it with "raftmq raft remove"'
+          : `${brokerGroup} has no leader with a majority for this change, which may still take effect: check "raftmq raft status" and repeat the command`,
       );
     }
   }

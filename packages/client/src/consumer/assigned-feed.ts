@@ -52,7 +52,7 @@ export class AssignedFeed implements Feed {
         } catch (error) {
           this.#options.logger.warn(
             { topic: subscription.topic, error: errorText(error) },
-            'assignment not refreshed',
+            'assignment refresh failed',
           );
         }
       }),
@@ -93,7 +93,7 @@ export class AssignedFeed implements Feed {
         wanted.delete(key);
         continue;
       }
-      poller.decommission();
+      poller.finish();
       this.#pollers.delete(key);
     }
     for (const [key, queue] of wanted) {

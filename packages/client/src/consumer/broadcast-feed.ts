@@ -85,7 +85,10 @@ export class BroadcastFeed implements Feed {
           await Promise.all(queues.map((queue) => this.#begin(queue, subscription, place)));
           this.#topicsSeen.add(topic);
         } catch (error) {
-          this.#options.logger.warn({ topic, error: errorText(error) }, 'queues not refreshed');
+          this.#options.logger.warn(
+            { topic, error: errorText(error) },
+            'queue list refresh failed',
+          );
         }
       }),
     );
@@ -123,7 +126,7 @@ export class BroadcastFeed implements Feed {
       await this.#options.progress.save(offsets);
       this.#saved = offsets;
     } catch (error) {
-      this.#options.logger.error({ error: errorText(error) }, 'progress not saved');
+      this.#options.logger.error({ error: errorText(error) }, 'saving offsets failed');
     }
   }
 }
@@ -169,7 +172,7 @@ class QueueFeed {
   async run(): Promise<void> {
     const { core, cache, logger } = this.#options;
     while (!this.#signal.aborted) {
-      const batch = Math.min(cache.room, core.settings.receiveBatchSize, this.#share());
+      const batch = Math.min(cache.capacity, core.settings.receiveBatchSize, this.#share());
       if (batch === 0) {
         await cache.changed();
         continue;
@@ -181,7 +184,7 @@ class QueueFeed {
         messages = await this.#pull(batch);
       } catch (error) {
         failed = true;
-        if (isMqError(error) && error.code === 'TOPIC_NOT_FOUND') this.#beginAgain();
+        if (isMqError(error) && error.code === 'TOPIC_NOT_FOUND') this.#resetAfterTopicDeletion();
         if (!this.#signal.aborted)
           logger.warn({ queue: this.#key, error: errorText(error) }, 'pull failed');
       }
@@ -200,7 +203,7 @@ class QueueFeed {
   }
 
   /** Resets the offsets after the topic was deleted: a recreated topic starts at offset 0. */
-  #beginAgain(): void {
+  #resetAfterTopicDeletion(): void {
     this.#place = { offset: 0, storedMs: 0 };
     this.#open = new Set();
   }
@@ -219,7 +222,7 @@ class QueueFeed {
     if (misplaced !== null) {
       logger.warn(
         { queue: this.#key, offset: this.#place.offset, nextOffset, misplaced },
-        'the offset is not in the queue; going on at the first message not read',
+        'offset out of range; continuing at the first unread message',
       );
     }
     this.#place = placeAfter(this.#place, pulled);

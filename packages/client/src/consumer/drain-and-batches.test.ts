@@ -203,7 +203,7 @@ describe('a message that the listener rejects', () => {
 });
 
 describe('broadcasting', () => {
-  test('what came to a broker that did not answer at the start is not passed over', async () => {
+  test('messages of a broker that did not respond at the start are not skipped', async () => {
     jest.useFakeTimers({ doNotFake: [...NOT_INTERVALS] });
     try {
       const asked: QueryOffsetRequest[] = [];

@@ -7,7 +7,7 @@ const LINES_MAX = 100;
 const LOOK_INTERVAL_MS = 1_000;
 
 /** A listener call that has not returned. */
-interface AtWork {
+interface RunningCall {
   readonly messages: readonly MessageView[];
   readonly begunAtMs: number;
   readonly giveUp: (error: Error) => void;
@@ -20,7 +20,7 @@ interface AtWork {
 export class ListenerWatch {
   readonly #timeoutMs: number;
   /** Oldest first. */
-  readonly #atWork = new Set<AtWork>();
+  readonly #running = new Set<RunningCall>();
   #timer: NodeJS.Timeout | undefined;
 
   constructor(timeoutMs: number) {
@@ -32,8 +32,8 @@ export class ListenerWatch {
     return (messages) =>
       new Promise((resolve, reject) => {
         const call = { messages, begunAtMs: performance.now(), giveUp: reject };
-        this.#atWork.add(call);
-        const ended = (): void => void this.#atWork.delete(call);
+        this.#running.add(call);
+        const ended = (): void => void this.#running.delete(call);
         const run = async (): Promise<void> => listener(messages);
         run().finally(ended).then(resolve, reject);
       });
@@ -52,25 +52,25 @@ export class ListenerWatch {
   /** One line per running listener call, oldest first. */
   lines(): readonly string[] {
     const nowMs = performance.now();
-    const calls = [...this.#atWork];
+    const calls = [...this.#running];
     const lines = calls.slice(0, LINES_MAX).map(({ messages, begunAtMs }) => {
       const { messageId, topic, queueId, queueOffset, deliveryAttempt } = messages[0]!;
       const others = messages.length === 1 ? '' : ` and ${messages.length - 1} more`;
       const forMs = Math.round(nowMs - begunAtMs);
-      return `listener at work for ${forMs} ms: message ${messageId}${others}, topic ${topic}, queue ${queueId}, offset ${queueOffset}, attempt ${deliveryAttempt}`;
+      return `listener running for ${forMs} ms: message ${messageId}${others}, topic ${topic}, queue ${queueId}, offset ${queueOffset}, attempt ${deliveryAttempt}`;
     });
     if (calls.length > lines.length)
       lines.push(`and ${calls.length - lines.length} more listeners`);
-    return lines.length === 0 ? ['no listener is at work'] : lines;
+    return lines.length === 0 ? ['no listener is running'] : lines;
   }
 
   #look(): void {
     const latestMs = performance.now() - this.#timeoutMs;
-    for (const { begunAtMs, giveUp } of this.#atWork) {
+    for (const { begunAtMs, giveUp } of this.#running) {
       if (begunAtMs > latestMs) return;
       giveUp(
         new Error(
-          `the listener did not end within ${this.#timeoutMs} ms (option listenerTimeoutMs): the message is tried again, and others go on`,
+          `the listener did not return within ${this.#timeoutMs} ms (option listenerTimeoutMs); the attempt counts as failed`,
         ),
       );
     }

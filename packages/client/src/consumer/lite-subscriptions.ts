@@ -42,7 +42,7 @@ export class LiteSubscriptions {
       this.#sync(liteAction.COMPLETE_ADD, [...this.#names], null).catch((error: unknown) => {
         this.#core.options.logger.warn(
           { topic: this.#topic, error: errorText(error) },
-          'lite subscriptions could not be repeated',
+          'lite subscription renewal failed',
         );
       });
     }, REPEAT_MS).unref();
@@ -109,6 +109,6 @@ export function liteParent(subscriptions: Readonly<Record<string, unknown>>): st
   if (first !== undefined && more.length === 0 && first[1] === '*') return first[0];
   throw new MqError(
     'CONFIG_INVALID',
-    "a consumer of lite topics has one subscription: their parent topic, with the filter '*'",
+    "a consumer of lite topics must have one subscription: the parent topic, with the filter '*'",
   );
 }

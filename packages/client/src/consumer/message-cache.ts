@@ -19,7 +19,7 @@ export class MessageCache {
   }
 
   /** The number of messages that may be received now. If it is 0, wait for `changed`. */
-  get room(): number {
+  get capacity(): number {
     return this.#bytes >= this.#bytesMax ? 0 : Math.max(0, this.#messagesMax - this.#messages);
   }
 

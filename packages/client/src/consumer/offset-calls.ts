@@ -178,6 +178,6 @@ export class OffsetCalls {
     const broker = readable.find(({ name }) => name === brokerName);
     if (broker !== undefined) return broker;
     this.#core.routes.refresh(topic);
-    throw new MqError('FORBIDDEN', `broker ${brokerName} has no queue of topic ${topic} to read`);
+    throw new MqError('FORBIDDEN', `broker ${brokerName} has no readable queue of topic ${topic}`);
   }
 }

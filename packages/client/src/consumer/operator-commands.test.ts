@@ -11,7 +11,9 @@ import { Producer } from '../producer/producer.js';
 import { FakeBroker, fakeMessage } from '../testing/fake-broker.js';
 import { type MessageListener, PushConsumer } from './push-consumer.js';
 
-/* What a client answers when a broker asks on behalf of an operator. */
+/*
+ * How a client responds to the commands that a broker sends on behalf of an operator.
+ */
 
 let broker: FakeBroker;
 let client: PushConsumer | Producer;
@@ -32,7 +34,10 @@ async function consume(listener: MessageListener): Promise<void> {
   await client.start();
 }
 
-/** Has the client try a message. @returns the status of its answer */
+/**
+ * Makes the client verify a message.
+ * @returns the status of its response
+ */
 async function verify(): Promise<unknown> {
   const record = encodeStoredMessage(
     prepareStoredMessage(
@@ -67,7 +72,7 @@ async function stack(): Promise<string> {
 }
 
 describe('a message to try', () => {
-  test('goes to the listener, and no broker hears of it but by the answer', async () => {
+  test('goes to the listener, and the broker receives only the response', async () => {
     const seen: string[] = [];
     await consume((message) => {
       seen.push(`${message.messageId} ${message.body.toString()} ${message.properties.get('a')}`);
@@ -98,13 +103,13 @@ describe('a message to try', () => {
 test('the stack of a consumer says what its listeners work on', async () => {
   let finish: (() => void) | null = null;
   await consume(() => new Promise((resolve) => (finish = resolve)));
-  expect(await stack()).toContain('no listener is at work');
+  expect(await stack()).toContain('no listener is running');
   broker.offer('topic', fakeMessage('slow'), 3);
   await waitFor(() => finish !== null);
   expect(await stack()).toMatch(
-    /listener at work for \d+ ms: message slow, topic topic, .* attempt 3/,
+    /listener running for \d+ ms: message slow, topic topic, .* attempt 3/,
   );
   finish!();
   await waitFor(() => broker.acked.length === 1);
-  expect(await stack()).toContain('no listener is at work');
+  expect(await stack()).toContain('no listener is running');
 });

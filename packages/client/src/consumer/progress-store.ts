@@ -47,10 +47,10 @@ export class FileProgress implements ProgressStore {
     try {
       json = JSON.parse(text) as typeof json;
     } catch (error) {
-      throw this.#invalid('is no JSON', error);
+      throw this.#invalid('is not valid JSON', error);
     }
     if (json?.version !== VERSION) throw this.#invalid('has an unknown version');
-    if (json.group !== this.#group) throw this.#invalid(`is not that of group ${this.#group}`);
+    if (json.group !== this.#group) throw this.#invalid(`does not belong to group ${this.#group}`);
     const offsets = Object.entries((json.offsets ?? {}) as Record<string, unknown>);
     const wrong = offsets.find(([, offset]) => !Number.isSafeInteger(offset));
     if (wrong !== undefined) throw this.#invalid(`has no offset for ${wrong[0]}`);
@@ -73,7 +73,7 @@ export class FileProgress implements ProgressStore {
   #invalid(what: string, cause?: unknown): MqError {
     return new MqError(
       'CONFIG_INVALID',
-      `the progress file ${this.#path} ${what}; give another file, or remove it to begin anew`,
+      `the progress file ${this.#path} ${what}; use another file, or delete it to discard the saved offsets`,
       { cause },
     );
   }

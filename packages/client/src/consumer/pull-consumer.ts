@@ -12,7 +12,7 @@ import {
   type PullQueue,
   queueKey,
 } from './offset-calls.js';
-import { type Assigned, beginAgain, newAssigned } from './read-queue.js';
+import { type Assigned, resetAfterTopicDeletion, newAssigned } from './read-queue.js';
 import { compileSubscription, type FilterInput } from './subscription.js';
 
 /** Options of a {@link PullConsumer}. */
@@ -148,7 +148,10 @@ export class PullConsumer {
    */
   seek(queue: PullQueue, offset: number): void {
     if (!Number.isSafeInteger(offset) || offset < 0)
-      throw new MqError('ILLEGAL_OFFSET', `${offset} is no offset; offsets count from 0`);
+      throw new MqError(
+        'ILLEGAL_OFFSET',
+        `${offset} is not a valid offset; use an integer of at least 0`,
+      );
     const assigned = this.#known(queue);
     this.#forgetFetched(assigned);
     assigned.position = offset;
@@ -262,7 +265,7 @@ export class PullConsumer {
     for (const assigned of this.#assigned.values()) this.#forgetFetched(assigned);
     if (this.#autoCommit && this.#core.running) {
       await this.commit().catch((error: unknown) => {
-        this.#logger.warn({ error: errorText(error) }, 'the last offsets were not committed');
+        this.#logger.warn({ error: errorText(error) }, 'final offset commit failed');
       });
     }
     await this.#core.stop();
@@ -338,7 +341,7 @@ export class PullConsumer {
       if (!controller.signal.aborted) this.#fetched(assigned, pulled);
     } catch (error) {
       if (controller.signal.aborted) return;
-      if (isMqError(error) && error.code === 'TOPIC_NOT_FOUND') beginAgain(assigned);
+      if (isMqError(error) && error.code === 'TOPIC_NOT_FOUND') resetAfterTopicDeletion(assigned);
       assigned.failure = isMqError(error)
         ? error
         : new MqError('INTERNAL_ERROR', errorText(error), { cause: error });
@@ -356,7 +359,7 @@ export class PullConsumer {
       assigned.committed = -1;
       this.#logger.warn(
         { queue: queueKey(assigned.queue), offset: assigned.next.offset, nextOffset, misplaced },
-        'the offset is not in the queue; going on at the first message not read',
+        'offset out of range; continuing at the first unread message',
       );
     }
     assigned.next = placeAfter(assigned.next, pulled);

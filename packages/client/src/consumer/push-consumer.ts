@@ -18,7 +18,7 @@ import { type Feed, type FeedOptions } from './feed.js';
 import { liteParent, LiteSubscriptions } from './lite-subscriptions.js';
 import { ListenerWatch } from './listener-watch.js';
 import { MessageCache } from './message-cache.js';
-import { tryMessage } from './message-trial.js';
+import { verifyMessage } from './verify-message.js';
 import { MessageView } from './message-view.js';
 import { type OffsetPlace } from './offset-calls.js';
 import { FileProgress, MemoryProgress } from './progress-store.js';
@@ -95,7 +95,7 @@ interface Held {
 
 const LISTENER_TIMEOUT_MS = 15 * 60_000;
 /** The number of messages that are released in parallel on close. */
-const GIVE_BACK_PARALLEL = 64;
+const RELEASE_PARALLEL = 64;
 
 /**
  * Calls a listener for each message, and acknowledges or retries the message.
@@ -158,10 +158,10 @@ export class PushConsumer {
         topics: () => [],
         subscriptions: () => this.#subscriptions,
         longPollingMs: defaultConsumerSettings.longPollingMs,
-        tried: (message, broker) =>
-          tryMessage(new MessageView(message, broker), this.#core.settings.fifo, this.#listener),
-        atWork: () => [
-          `messages held, room for polls included: ${this.held}`,
+        verify: (message, broker) =>
+          verifyMessage(new MessageView(message, broker), this.#core.settings.fifo, this.#listener),
+        activity: () => [
+          `messages held, including capacity reserved for polls: ${this.held}`,
           ...this.#watch.lines(),
         ],
       },
@@ -176,7 +176,7 @@ export class PushConsumer {
     this.#acks = new AckBatcher(this.#receipts, (message, failure) => {
       this.#logger.warn(
         { messageId: message.messageId, error: failure.message },
-        'acknowledged too late, the message may come again',
+        'acknowledgment rejected; the message may be redelivered',
       );
     });
     const feed: FeedOptions = {
@@ -204,7 +204,7 @@ export class PushConsumer {
     if (this.#lite !== null) return this.#lite;
     throw new MqError(
       'PRECONDITION_FAILED',
-      'this consumer takes from whole topics; make it with the option liteTopics',
+      'this consumer does not consume lite topics; create it with the option liteTopics',
     );
   }
 
@@ -238,7 +238,7 @@ export class PushConsumer {
     const endsAt = performance.now() + drainMs;
     await this.#feed.stop();
     const left = this.#pool.stop();
-    await before(this.#giveBack(left.flatMap(({ messages }) => messages)), endsAt);
+    await before(this.#release(left.flatMap(({ messages }) => messages)), endsAt);
     while (this.#cache.messages > 0 && performance.now() < endsAt) {
       await before(this.#cache.changed(), endsAt);
     }
@@ -255,7 +255,7 @@ export class PushConsumer {
     finished: ((message: MessageView) => void) | null,
   ): void {
     if (this.#state !== 'running') {
-      void this.#giveBack(messages);
+      void this.#release(messages);
       return;
     }
     const { fifo } = this.#core.settings;
@@ -301,7 +301,7 @@ export class PushConsumer {
     const attempt = Math.max(...held.messages.map(({ deliveryAttempt }) => deliveryAttempt));
     if (outcome === 'failed' && sound.length > 0 && attempt < settings.maxAttempts) {
       if (this.#state !== 'running') {
-        await this.#giveBack(held.messages);
+        await this.#release(held.messages);
         return 'done';
       }
       for (const message of held.messages) message.deliveryAttempt++;
@@ -351,10 +351,10 @@ export class PushConsumer {
   }
 
   /** Releases messages for immediate redelivery, without counting a delivery attempt. */
-  async #giveBack(messages: readonly MessageView[]): Promise<void> {
-    for (let at = 0; at < messages.length; at += GIVE_BACK_PARALLEL) {
+  async #release(messages: readonly MessageView[]): Promise<void> {
+    for (let at = 0; at < messages.length; at += RELEASE_PARALLEL) {
       await Promise.all(
-        messages.slice(at, at + GIVE_BACK_PARALLEL).map(async (message) => {
+        messages.slice(at, at + RELEASE_PARALLEL).map(async (message) => {
           try {
             // A pulled message has no lease to release.
             if (message.receiptHandle !== '')
@@ -362,7 +362,7 @@ export class PushConsumer {
           } catch (error) {
             this.#logger.warn(
               { messageId: message.messageId, error: errorText(error) },
-              'not given back; it becomes visible soon after the goodbye',
+              'releasing a message failed; it becomes visible soon after the consumer has closed',
             );
           }
           this.#cache.remove(message.body.length);
@@ -379,7 +379,10 @@ export class PushConsumer {
         return;
       } catch (error) {
         const failure = callFailure(error);
-        this.#logger.warn({ messageId: message.messageId, error: failure.message }, 'not settled');
+        this.#logger.warn(
+          { messageId: message.messageId, error: failure.message },
+          'settling a message failed',
+        );
         if (failure.code === 'INVALID_RECEIPT_HANDLE' || this.#state === 'closed') return;
       }
       await new Promise((resolve) => setTimeout(resolve, SETTLE_RETRY_MS));
@@ -394,7 +397,7 @@ function listenerOf({ listener, batchListener }: PushConsumerOptions): MessageBa
   if (batchListener !== undefined && listener === undefined) return batchListener;
   if (listener !== undefined && batchListener === undefined)
     return (messages) => listener(messages[0]!);
-  throw new MqError('CONFIG_INVALID', 'give a listener or a batchListener, and not both');
+  throw new MqError('CONFIG_INVALID', 'set exactly one of listener and batchListener');
 }
 
 function clientTypeOf(broadcasting: boolean, lite: boolean): number {

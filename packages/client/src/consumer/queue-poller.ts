@@ -47,7 +47,7 @@ export class QueuePoller {
     while (this.#isAssigned) {
       const { signal } = this.#interrupt;
       const { receiveBatchSize } = core.settings;
-      const batch = Math.min(cache.room, receiveBatchSize, this.#share());
+      const batch = Math.min(cache.capacity, receiveBatchSize, this.#share());
       if (batch === 0) {
         await cache.changed();
         continue;
@@ -91,14 +91,14 @@ export class QueuePoller {
    * Stops after the current poll. That poll is not aborted, because the broker reserves its
    * messages for this consumer.
    */
-  decommission(): void {
+  finish(): void {
     this.#isAssigned = false;
     this.#options.cache.wakeAll();
   }
 
   /** Aborts the current poll. Its messages become visible again after the consumer has left. */
   stop(): void {
-    this.decommission();
+    this.finish();
     this.#interrupt.abort();
   }
 

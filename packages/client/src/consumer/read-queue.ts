@@ -42,7 +42,7 @@ export function newAssigned(
 }
 
 /** Resets the state after the topic was deleted: a recreated topic has no committed offsets. */
-export function beginAgain(assigned: Assigned): void {
+export function resetAfterTopicDeletion(assigned: Assigned): void {
   assigned.position = 0;
   assigned.next = { offset: 0, storedMs: 0 };
   assigned.committed = -1;

@@ -99,7 +99,7 @@ export class SimpleConsumer {
     if (this.#lite !== null) return this.#lite;
     throw new MqError(
       'PRECONDITION_FAILED',
-      'this consumer takes from whole topics; make it with the option liteTopics',
+      'this consumer does not consume lite topics; create it with the option liteTopics',
     );
   }
 
@@ -142,7 +142,7 @@ export class SimpleConsumer {
     const { readable } = route;
     if (readable.length === 0) {
       this.#core.routes.refresh(route.topic);
-      throw new MqError('FORBIDDEN', `the topic ${route.topic} has no queue that may be read`);
+      throw new MqError('FORBIDDEN', `the topic ${route.topic} has no readable queue`);
     }
     const broker = readable[Math.floor(turn / this.#subscriptions.size) % readable.length]!;
     return this.#receiveFrom(broker, subscription, messagesMax, invisibleMs, awaitMs);

@@ -35,7 +35,7 @@ export function deliveryTimeMs(
   if (given.filter((value) => value !== undefined).length > 1) {
     throw new MqError(
       'ILLEGAL_DELIVERY_TIME',
-      'give one of deliveryTimestampMs, deliverAt, delayMs and delayLevel, not several',
+      'set only one of deliveryTimestampMs, deliverAt, delayMs and delayLevel',
     );
   }
   let timeMs = deliveryTimestampMs ?? deliverAt?.getTime();
@@ -47,5 +47,5 @@ export function deliveryTimeMs(
   }
   if (timeMs === undefined) return null;
   if (Number.isFinite(timeMs)) return Math.ceil(timeMs);
-  throw new MqError('ILLEGAL_DELIVERY_TIME', `${timeMs} is no delivery time`);
+  throw new MqError('ILLEGAL_DELIVERY_TIME', `${timeMs} is not a valid delivery time`);
 }

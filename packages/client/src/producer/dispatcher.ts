@@ -68,11 +68,11 @@ export class SendDispatcher {
   ): Promise<readonly SendOutcome[]> {
     const results: SendOutcome[] = new Array<SendOutcome>(messages.length);
     let left = messages.map((_, i) => i);
-    let tried: string[] = [];
+    let attempted: string[] = [];
     let unknown = false;
     for (let attempt = 1; left.length > 0; attempt++) {
       const batch = left.map((i) => messages[i]!);
-      const outcome = await this.#attempt(topic, batch, tried, place);
+      const outcome = await this.#attempt(topic, batch, attempted, place);
       unknown ||= outcome.unknown;
       place ??= outcome.mayBeAt;
       const again: number[] = [];
@@ -84,7 +84,7 @@ export class SendDispatcher {
       left = again;
       if (left.length === 0 || attempt >= this.#attemptsMax || !this.#core.running) break;
       if (!outcome.moveOn) {
-        tried = [];
+        attempted = [];
         await pause(jitter(backoffMs(this.#core.settings, attempt)));
       }
     }
@@ -94,7 +94,7 @@ export class SendDispatcher {
   async #attempt(
     topic: string,
     batch: readonly OutgoingMessage[],
-    tried: string[],
+    attempted: string[],
     place: BrokerTarget | null,
   ): Promise<Attempt> {
     let route: Route;
@@ -112,8 +112,8 @@ export class SendDispatcher {
       return failed(batch, callFailure(error));
     }
     const addresses = this.#core.rpc.pool.preferred(broker.addresses);
-    const address = addresses.find((candidate) => !tried.includes(candidate)) ?? addresses[0]!;
-    tried.push(address);
+    const address = addresses.find((candidate) => !attempted.includes(candidate)) ?? addresses[0]!;
+    attempted.push(address);
     let response: SendResponse;
     try {
       response = decodeSendMessageResponse(
@@ -126,7 +126,7 @@ export class SendDispatcher {
         ...failed(batch, callFailure(error)),
         unknown,
         mayBeAt: unknown ? broker : null,
-        moveOn: isTransportFailure(error) && addresses.some((other) => !tried.includes(other)),
+        moveOn: isTransportFailure(error) && addresses.some((other) => !attempted.includes(other)),
       };
     }
     return this.#readResponse(response, topic, broker, batch);
@@ -141,7 +141,7 @@ export class SendDispatcher {
     const { entries, status } = response;
     if (entries.length === 0) {
       const error = isOk(status)
-        ? new MqError('INTERNAL_ERROR', 'the server answered OK without a result')
+        ? new MqError('INTERNAL_ERROR', 'the server returned OK without a result')
         : statusToError(status);
       if (error.code === 'FORBIDDEN' || error.code === 'TOPIC_NOT_FOUND') {
         this.#core.routes.refresh(topic);
@@ -167,10 +167,7 @@ export class SendDispatcher {
     const { writable } = route;
     if (writable.length === 0) {
       this.#core.routes.refresh(route.topic);
-      throw new MqError(
-        'FORBIDDEN',
-        `the topic ${route.topic} has no queue that may be written to`,
-      );
+      throw new MqError('FORBIDDEN', `the topic ${route.topic} has no writable queue`);
     }
     if (messageGroup !== null) {
       const owner = fifoBrokerGroup(
@@ -230,7 +227,7 @@ function asUnknown(outcome: SendOutcome): SendOutcome {
   if (!('code' in outcome) || outcome.code === 'REQUEST_TIMEOUT') return outcome;
   return new MqError(
     'REQUEST_TIMEOUT',
-    `the outcome is unknown, an attempt got no answer; the last one ended with ${outcome.code}: ${outcome.message}`,
+    `the outcome is unknown because an attempt got no response; the last attempt failed with ${outcome.code}: ${outcome.message}`,
     { cause: outcome },
   );
 }

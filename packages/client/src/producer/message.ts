@@ -74,13 +74,13 @@ export function toOutgoing(
   if (body.length === 0) {
     throw new MqError(
       'MESSAGE_BODY_EMPTY',
-      'the message body is empty; RocketMQ stores no such message',
+      'the message body is empty; RocketMQ does not allow empty bodies',
     );
   }
   if (body.length > bodySizeBytesMax) {
     throw new MqError(
       'MESSAGE_BODY_TOO_LARGE',
-      `the body has ${body.length} bytes; the server takes ${bodySizeBytesMax} at most`,
+      `the body has ${body.length} bytes; the server accepts at most ${bodySizeBytesMax}`,
     );
   }
   if (input.topic === '') throw new MqError('ILLEGAL_TOPIC', 'the topic is empty');
@@ -126,7 +126,7 @@ function propertiesOf({ properties, ttlMs }: MessageInput): readonly string[] {
   if (!Number.isSafeInteger(ttlMs) || ttlMs < 1 || ttlMs > TTL_MS_MAX) {
     throw new MqError(
       'BAD_REQUEST',
-      `ttlMs is ${ttlMs}; give whole milliseconds from 1 to ${TTL_MS_MAX}`,
+      `ttlMs is ${ttlMs}; use whole milliseconds from 1 to ${TTL_MS_MAX}`,
     );
   }
   return flatten({ ...properties, [TTL_PROPERTY]: `${ttlMs}ms` });

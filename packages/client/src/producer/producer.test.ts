@@ -151,7 +151,7 @@ describe('Producer', () => {
   test('a message group keeps its order while its requests fail and are repeated', async () => {
     const refused = new Set<string>();
     broker.onSend = ([message], call) => {
-      // Once each: which group a call is of is chance, and nobody sends for ever.
+      // Fail once per group: calls of the groups arrive in any order, and attempts are limited.
       if (call % 3 !== 1 || refused.has(message!.messageId)) return null;
       refused.add(message!.messageId);
       return encodeStatusResponse(statusWithName(statusCode.TOO_MANY_REQUESTS));
@@ -172,7 +172,7 @@ describe('Producer', () => {
     expect(broker.batches.every((size) => size === 1)).toBe(true);
   });
 
-  test('batchFifo gathers a group while a request is under way', async () => {
+  test('batchFifo batches a message group while a request is in flight', async () => {
     const { opened, open } = gate();
     broker.onSend = (_, call) => (call === 1 ? opened : null);
     await start({ batchFifo: true });
@@ -227,7 +227,7 @@ describe('Producer', () => {
     expect(bodies()).toEqual(['b']);
   });
 
-  test('one entry for a whole batch counts for all of it, as the original answers', async () => {
+  test('one entry for a whole batch counts for all of it, as RocketMQ responds', async () => {
     broker.onSend = (messages) =>
       encodeSendMessageResponse({
         status: OK_STATUS,
@@ -266,7 +266,7 @@ describe('Producer', () => {
     await other.stop();
   });
 
-  test('an attempt without an answer leaves the outcome open', async () => {
+  test('an attempt without a response leaves the outcome unknown', async () => {
     broker.onSend = (_, call) => {
       if (call === 1) throw new RpcError('UNAVAILABLE', 'connection dropped');
       return encodeStatusResponse(statusWithName(statusCode.FORBIDDEN));

@@ -93,7 +93,7 @@ export class Producer {
   readonly #levels: DelayLevels;
   readonly #lanes = new Map<string, Lane>();
   #dirty: Lane[] = [];
-  #lookScheduled = false;
+  #flushScheduled = false;
   #pendingMessages = 0;
   #pendingBytes = 0;
   #drained: (() => void)[] = [];
@@ -114,7 +114,7 @@ export class Producer {
         topics: () => [...this.#topics],
         subscriptions: () => [],
         longPollingMs: 0,
-        orphaned: (orphan, broker) => this.#transactions.asked(orphan, broker),
+        orphaned: (orphan, broker) => this.#transactions.onCheck(orphan, broker),
       },
       defaultProducerSettings,
     );
@@ -180,7 +180,10 @@ export class Producer {
     );
     if (mixed) {
       return Promise.reject(
-        new MqError('BAD_REQUEST', 'a batch has one topic and one message group; split it'),
+        new MqError(
+          'BAD_REQUEST',
+          'all messages of a batch must have the same topic and message group; split the batch',
+        ),
       );
     }
     return this.#enqueue(inputs, false);
@@ -241,7 +244,7 @@ export class Producer {
         this.#declare(inputs[0]!.topic);
         const lane = this.#laneOf(inputs[0]!.topic, first.messageGroup);
         lane.push({ messages, sizeBytes, joinable, resolve, reject }, performance.now());
-        this.#look(lane);
+        this.#scheduleFlush(lane);
       } catch (error) {
         reject(
           isMqError(error)
@@ -270,13 +273,13 @@ export class Producer {
     if (this.#pendingMessages + messages > this.#pendingMessagesMax) {
       throw new MqError(
         'TOO_MANY_REQUESTS',
-        `${this.#pendingMessages} messages wait to be sent, the limit is ${this.#pendingMessagesMax}; await some sends first`,
+        `${this.#pendingMessages} messages are pending, and the limit is ${this.#pendingMessagesMax}; await some sends first`,
       );
     }
     if (this.#pendingMessages > 0 && this.#pendingBytes + sizeBytes > this.#pendingBytesMax) {
       throw new MqError(
         'TOO_MANY_REQUESTS',
-        `${this.#pendingBytes} bytes wait to be sent, the limit is ${this.#pendingBytesMax}; await some sends first`,
+        `${this.#pendingBytes} bytes are pending, and the limit is ${this.#pendingBytesMax}; await some sends first`,
       );
     }
   }
@@ -301,14 +304,14 @@ export class Producer {
   /**
    * Flushes `lane` at the end of this event loop turn, so that the turn's sends share a request.
    */
-  #look(lane: Lane): void {
+  #scheduleFlush(lane: Lane): void {
     if (lane.scheduled) return;
     lane.scheduled = true;
     this.#dirty.push(lane);
-    if (this.#lookScheduled) return;
-    this.#lookScheduled = true;
+    if (this.#flushScheduled) return;
+    this.#flushScheduled = true;
     setImmediate(() => {
-      this.#lookScheduled = false;
+      this.#flushScheduled = false;
       const lanes = this.#dirty;
       this.#dirty = [];
       for (const one of lanes) {

@@ -21,7 +21,7 @@ export async function recallMessage(
   if (recallHandle === '') {
     throw new MqError(
       'RECALL_FAILED',
-      'the recall handle is empty: only a message that waits for its delivery time has one',
+      'the recall handle is empty: only a delayed message has one',
     );
   }
   const route = await core.routes.get(topic);

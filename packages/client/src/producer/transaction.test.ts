@@ -18,18 +18,18 @@ import { type TransactionChecker, type TransactionResolution } from './transacti
 
 let broker: FakeBroker;
 let producer: Producer;
-let asked: string[];
+let onCheck: string[];
 let response: TransactionResolution | Error;
 let checker: TransactionChecker;
 
 beforeEach(async () => {
   broker = new FakeBroker();
   await broker.start();
-  asked = [];
+  onCheck = [];
   response = 'commit';
   checker = {
     check: (message) => {
-      asked.push(`${message.messageId} ${message.body.toString()}`);
+      onCheck.push(`${message.messageId} ${message.body.toString()}`);
       if (typeof response !== 'string') throw response;
       return response;
     },
@@ -124,7 +124,7 @@ describe('transactions', () => {
     expect(await codeOf(() => producer.beginTransaction())).toBe('PRECONDITION_FAILED');
   });
 
-  test('a decision is repeated until it is answered; a refusal is not', async () => {
+  test('a decision is retried until it gets a response; a rejected one is not', async () => {
     await start();
     const transaction = producer.beginTransaction();
     await producer.send({ topic: 'topic', body: 'x' }, transaction);
@@ -142,14 +142,14 @@ describe('transactions', () => {
 });
 
 describe('questions of brokers', () => {
-  test('are answered by the checker', async () => {
+  test('are resolved by the checker', async () => {
     await start();
     broker.push(orphan('a'));
     await waitFor(() => broker.ended.length === 1);
     response = 'rollback';
     broker.push(orphan('b'));
     await waitFor(() => broker.ended.length === 2);
-    expect(asked).toEqual(['a body', 'b body']);
+    expect(onCheck).toEqual(['a body', 'b body']);
     expect(broker.ended).toMatchObject([
       { transactionId: 'a', resolution: 1, source: 2, topic: { namespace: 'ns', name: 'topic' } },
       { transactionId: 'b', resolution: 2, source: 2 },
@@ -160,10 +160,10 @@ describe('questions of brokers', () => {
     await start();
     response = 'unknown';
     broker.push(orphan('a'));
-    await waitFor(() => asked.length === 1);
+    await waitFor(() => onCheck.length === 1);
     response = new Error('the database is away');
     broker.push(orphan('b'));
-    await waitFor(() => asked.length === 2);
+    await waitFor(() => onCheck.length === 2);
     response = 'commit';
     broker.push(orphan('c'));
     await waitFor(() => broker.ended.length === 1);
@@ -174,26 +174,26 @@ describe('questions of brokers', () => {
     const open: (() => void)[] = [];
     checker = {
       check: async ({ messageId }) => {
-        asked.push(messageId);
+        onCheck.push(messageId);
         await new Promise<void>((resolve) => open.push(resolve));
         return 'commit' as const;
       },
     };
     await start({ checksMax: 2 });
     for (const id of ['a', 'b', 'c']) broker.push(orphan(id));
-    // Settings answered behind the questions: all of them have arrived then.
+    // The settings arrive after the checks on the same stream, so all checks have arrived.
     const seen = broker.settingsSeen.length;
     await producer.send({ topic: 'topic', body: 'x' });
     broker.topics.add('other');
     await producer.send({ topic: 'other', body: 'x' });
-    await waitFor(() => broker.settingsSeen.length > seen && asked.length === 2);
+    await waitFor(() => broker.settingsSeen.length > seen && onCheck.length === 2);
     for (const done of open) done();
     await waitFor(() => broker.ended.length === 2);
-    expect(asked).toEqual(['a', 'b']);
-    // Answered behind the decisions: these are over for the producer, too.
+    expect(onCheck).toEqual(['a', 'b']);
+    // This response follows those of the decisions, so the producer has finished them too.
     await producer.send({ topic: 'topic', body: 'x' });
     broker.push(orphan('c'));
-    await waitFor(() => asked.length === 3);
+    await waitFor(() => onCheck.length === 3);
     open.at(-1)!();
     await waitFor(() => broker.ended.length === 3);
   });

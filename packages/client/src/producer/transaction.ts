@@ -88,7 +88,7 @@ export class Transaction {
     if (this.#taken) {
       throw new MqError(
         'PRECONDITION_FAILED',
-        'a transaction has one message; begin another one for the next',
+        'a transaction can have only one message; begin a new transaction',
       );
     }
     this.#taken = true;
@@ -107,7 +107,7 @@ export class Transaction {
     if (receipt === null) {
       throw new MqError(
         'PRECONDITION_FAILED',
-        'the message of the transaction was not sent, or not stored: there is nothing to end',
+        'the message of the transaction was not sent, or not stored: there is nothing to commit or roll back',
       );
     }
     await this.#ender.end(receipt, resolution);
@@ -143,7 +143,7 @@ export class TransactionEnder {
     if (this.#checker === null) {
       throw new MqError(
         'PRECONDITION_FAILED',
-        'transactions need a checker that can say what became of them: give one to the producer',
+        'transactions need a checker: set the producer option checker',
       );
     }
     return new Transaction(this, options);
@@ -157,7 +157,7 @@ export class TransactionEnder {
     // Any broker forwards the decision; trying the one that has the message first saves a hop.
     const own = brokers.find((broker) => broker.name === brokerName);
     const addresses = new Set([own, ...brokers].flatMap((broker) => broker?.addresses ?? []));
-    await this.#tell(
+    await this.#send(
       [...addresses],
       this.#core.resource(topic),
       messageId,
@@ -168,11 +168,11 @@ export class TransactionEnder {
   }
 
   /** Handles a transaction check. A check beyond the limit is dropped; the broker repeats it. */
-  asked(orphan: OrphanedTransaction, broker: BrokerTarget): void {
+  onCheck(orphan: OrphanedTransaction, broker: BrokerTarget): void {
     const { transactionId } = orphan;
     if (this.#checker === null || this.#checking >= this.#checksMax) {
-      const why = this.#checker === null ? 'no checker' : 'too many questions at once';
-      this.#logger.warn({ transactionId, why }, 'question about a transaction not answered');
+      const why = this.#checker === null ? 'no checker' : 'too many concurrent checks';
+      this.#logger.warn({ transactionId, why }, 'transaction check dropped');
       return;
     }
     this.#checking++;
@@ -180,7 +180,7 @@ export class TransactionEnder {
       .catch((error: unknown) => {
         this.#logger.warn(
           { transactionId, error: errorText(error) },
-          'question about a transaction not answered; the broker asks again',
+          'transaction check failed; the broker will check again',
         );
       })
       .finally(() => this.#checking--);
@@ -193,7 +193,7 @@ export class TransactionEnder {
   ): Promise<void> {
     const resolution = await checker.check(new MessageView(message, broker));
     if (resolution === 'unknown') return;
-    await this.#tell(
+    await this.#send(
       broker.addresses,
       message.topic,
       message.messageId,
@@ -203,7 +203,7 @@ export class TransactionEnder {
     );
   }
 
-  async #tell(
+  async #send(
     addresses: readonly string[],
     topic: Resource,
     messageId: string,

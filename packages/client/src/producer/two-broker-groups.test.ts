@@ -60,7 +60,7 @@ test('what one broker group may have stored is stored at no other one', async ()
       if (call % 3 === 0) return refusal(statusCode.TOO_MANY_REQUESTS);
       store(at, messages);
       if (lost.has(id) || call % 2 === 0) return null;
-      // Stored, and the answer does not come.
+      // The message is stored, but the response never arrives.
       lost.add(id);
       if (call % 5 === 0) return refusal(statusCode.PROXY_TIMEOUT);
       throw new RpcError('UNAVAILABLE', 'connection dropped');

@@ -1,3 +1,8 @@
+/*
+ * Starts a real single-replica broker inside the test's process, with a temporary data directory
+ * and a clock that the test can advance. It listens on loopback by default. Callers: application
+ * tests.
+ */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -6,27 +11,31 @@ import { Broker, brokerSettings } from '@raftmq/broker';
 import { AdminClient, type TopicInfo } from '@raftmq/client';
 import { TurnableClock } from './turnable-clock.js';
 
-/** A broker in this process, for one test or a file of them. */
+/** A broker that runs in this process. */
 export interface TestBroker {
-  /** What clients connect to: `127.0.0.1:PORT`. */
+  /** The value for a client's `endpoints` option: `127.0.0.1:PORT`. */
   readonly endpoints: string;
-  /** Turns the broker's time forward: delayed messages come, invisible times and retries end, transactions are asked about. */
+  /**
+   * Advances the broker's clock by `ms` milliseconds. Delayed messages, invisible times, retries
+   * and transaction checks that become due fire on the next turn of the event loop.
+   */
   turnForward(ms: number): void;
-  /** Ends it, and deletes its messages. */
+  /** Stops the broker and deletes its data directory. */
   stop(): Promise<void>;
 }
 
+/** Options of {@link startBroker}. */
 export interface TestBrokerOptions {
   /**
-   * Topics and their types: `{ orders: 'FIFO', reminders: 'DELAY' }`. Others are made when they are first used, for normal
-   * messages.
+   * Topics to create with 8 queues, and their types: `{ orders: 'FIFO', reminders: 'DELAY' }`. Any
+   * other topic is created on first use, with the type NORMAL.
    */
   readonly topics?: Readonly<Record<string, TopicInfo['type']>>;
-  /** Any setting of a broker, by its name in `docs/configuration.md`: `{ groupMaxAttempts: 3 }`. */
+  /** Broker settings by name, such as `{ groupMaxAttempts: 3 }`. */
   readonly settings?: Readonly<Record<string, string | number | boolean>>;
 }
 
-/** Short, as nobody else votes; and nothing has to outlive the test. */
+/** A single voter needs no election timeout, and test data needs no durability. */
 const DEFAULTS = {
   host: '127.0.0.1',
   grpcPort: 0,
@@ -37,13 +46,25 @@ const DEFAULTS = {
   minFirstElectionTimeoutMs: 1,
   maxFirstElectionTimeoutMs: 1,
 };
-const LOOK_INTERVAL_MS = 2;
+const POLL_INTERVAL_MS = 2;
 const QUEUES = 8;
 const READ_AND_WRITE = 6;
 
 /**
- * Starts a broker that is ready for messages: on any free port, with an empty directory of its own.
- * @throws MqError CONFIG_INVALID for a wrong setting
+ * Starts a broker on a free port with an empty temporary data directory, and waits until it accepts
+ * messages.
+ * @throws MqError `CONFIG_INVALID` for an invalid setting
+ *
+ * @example
+ * ```ts
+ * const broker = await startBroker({ topics: { reminders: 'DELAY' } });
+ * const producer = new Producer({ endpoints: broker.endpoints });
+ * await producer.start();
+ * await producer.send({ topic: 'reminders', body: 'call back', delayMs: 3_600_000 });
+ * broker.turnForward(3_600_000); // The message is now due.
+ * await producer.close();
+ * await broker.stop();
+ * ```
  */
 export async function startBroker(options: TestBrokerOptions = {}): Promise<TestBroker> {
   const dataDir = await mkdtemp(join(tmpdir(), 'raftmq-test-'));
@@ -62,9 +83,9 @@ export async function startBroker(options: TestBrokerOptions = {}): Promise<Test
       throw error;
     },
   });
-  while (!broker.role.writable) await new Promise((done) => setTimeout(done, LOOK_INTERVAL_MS));
+  while (!broker.role.writable) await new Promise((done) => setTimeout(done, POLL_INTERVAL_MS));
   const endpoints = `127.0.0.1:${broker.grpcPort}`;
-  await putTopics(endpoints, Object.entries(options.topics ?? {}));
+  await createTopics(endpoints, Object.entries(options.topics ?? {}));
   return {
     endpoints,
     turnForward: (ms) => clock.turnForward(ms),
@@ -75,7 +96,7 @@ export async function startBroker(options: TestBrokerOptions = {}): Promise<Test
   };
 }
 
-async function putTopics(
+async function createTopics(
   endpoints: string,
   topics: readonly (readonly [name: string, type: TopicInfo['type']])[],
 ): Promise<void> {

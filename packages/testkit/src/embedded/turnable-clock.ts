@@ -1,6 +1,6 @@
 import { type CancelTimer, type Clock } from '@raftmq/base';
 
-/** A broker group's time comes closer to the wall clock by a thousandth of what passes (`docs/adr/0013-group-time.md`). */
+/** Group time slews toward the wall clock at this rate (`docs/adr/0013-group-time.md`). */
 const SLEW = 0.001;
 
 interface Timer {
@@ -10,8 +10,8 @@ interface Timer {
 }
 
 /**
- * The clock of this machine, which can be turned forward: more time passes then. What people read of the time stays as it is; a
- * broker goes by the time that passes.
+ * The system clock with a monotonic time that can be advanced. The wall-clock time is unchanged;
+ * the broker derives its group time from the monotonic time.
  */
 export class TurnableClock implements Clock {
   #aheadMs = 0;
@@ -35,7 +35,7 @@ export class TurnableClock implements Clock {
     };
   }
 
-  /** What is due by then happens with the next turn of the event loop. */
+  /** Advances the time. Timers that become due fire on the next turn of the event loop. */
   turnForward(ms: number): void {
     this.#aheadMs += ms / (1 - SLEW) + 1;
     for (const timer of this.#timers) {

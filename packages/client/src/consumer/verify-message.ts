@@ -7,14 +7,14 @@ import { type MessageView } from './message-view.js';
  * only the operator sees the result. Never rejects.
  * @param fifo whether the group consumes in order, which an extra message would violate
  */
-export async function tryMessage(
+export async function verifyMessage(
   message: MessageView,
   fifo: boolean,
   listener: (messages: readonly MessageView[]) => Promise<void> | void,
 ): Promise<Status> {
   if (fifo) return { code: statusCode.VERIFY_FIFO_MESSAGE_UNSUPPORTED, message: '' };
   if (message.corrupted)
-    return { code: statusCode.MESSAGE_CORRUPTED, message: 'its body does not have its sum' };
+    return { code: statusCode.MESSAGE_CORRUPTED, message: 'the body does not match its checksum' };
   try {
     await listener([message]);
     return { code: statusCode.OK, message: '' };
