@@ -141,7 +141,12 @@ export interface MessageTrace {
   /** The events, in log order. */
   readonly events: readonly TraceEvent[];
   /** The current state of the message for each consumer group of the topic. */
-  readonly groups: readonly { readonly group: string; readonly status: ConsumeStatus }[];
+  readonly groups: readonly {
+    /** The consumer group. */
+    readonly group: string;
+    /** The state of the message for this consumer group. */
+    readonly status: ConsumeStatus;
+  }[];
   /** False if the scan limit was reached, so that the latest events may be missing. */
   readonly complete: boolean;
   /** Bytes of log that were not searched, because their index is being rebuilt. */

@@ -163,8 +163,8 @@ describe('batches', () => {
   });
 
   test.each([
-    [{}, 'give a listener'],
-    [{ listener: nothing, batchListener: nothing }, 'not both'],
+    [{}, 'set exactly one of listener'],
+    [{ listener: nothing, batchListener: nothing }, 'exactly one of listener and batchListener'],
     [{ listener: nothing, messageModel: 'broadcasting', liteTopics: true }, 'lite topics cannot'],
   ] as const)('options that do not go together: %#', async (options, text) => {
     await start({ listener: (): void => undefined });
