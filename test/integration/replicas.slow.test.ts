@@ -78,7 +78,7 @@ test('a group grows from one replica to five, shrinks to another one, and is res
   await expect(change(a, 'add', c.line.replace('2@', '1@'))).rejects.toThrow('is replica 2');
   await expect(change(a, 'add', '1@nowhere')).rejects.toThrow('must read');
   // With a wrong raft port it stays a learner, which holds up other changes, until it is added with the right one.
-  await expect(change(a, 'add', b.line.replace(/:\d+/, ':1'), 200)).rejects.toThrow('raft ports');
+  await expect(change(a, 'add', b.line.replace(/:\d+/, ':1'), 200)).rejects.toThrow('Raft ports');
   await expect(change(a, 'add', c.line)).rejects.toThrow('1 is still being added');
   expect(await raft(a, 'add', b.line, c.line)).toContain('are 0, 1, 2');
   await works(a, b, c);
