@@ -21,12 +21,12 @@ export interface CommandContext {
   readonly signal: AbortSignal;
 }
 
-/** The arguments and the handler of a command. Its name and summary are in `commands/catalog.ts`. */
+/** The arguments and handler of a command. Its name and summary are in `commands/catalog.ts`. */
 export interface Command extends Pick<
   CommandSpec,
   'positionals' | 'choices' | 'options' | 'notes'
 > {
-  /** The handler watches `signal` and returns by itself. Other handlers are abandoned on a signal. */
+  /** The handler watches `signal` and returns by itself. Others are abandoned on a signal. */
   readonly endsBySignal?: true;
   /** The command measures the cluster, so no diagnostic requests are sent while it runs. */
   readonly measures?: true;

@@ -9,8 +9,8 @@ const SPARE_MAX = 256;
 export const STAMP_BYTES = 16;
 
 /**
- * A SendMessageRequest that is encoded once and then sent again and again with new message ids and stamps: load must cost
- * the client little, since client and servers often share a machine.
+ * A SendMessageRequest that is encoded once and reused with new message IDs and stamps. This keeps
+ * the client's CPU use low, which matters because it often shares a machine with the brokers.
  *
  *   body: 8 bytes run id | 8 bytes send time (double, big-endian, milliseconds) | random bytes
  *

@@ -69,8 +69,8 @@ export class NodeProcess {
     this.#logFromBytes = fstatSync(log).size;
     try {
       const child = spawn(process.execPath, [V8_THREADS, this.#launcher, ...this.plan.args], {
-        // Its own process group: Ctrl-C reaches the supervisor alone, which then stops the nodes in order. The pipe
-        // on stdin closes when the supervisor dies, and the launcher ends the node then.
+        // A separate process group, so that Ctrl-C reaches only the supervisor, which stops the
+        // nodes in order. If the supervisor dies, stdin closes and the launcher stops the node.
         detached: true,
         stdio: ['pipe', log, log],
         env: {

@@ -37,9 +37,10 @@ export class PortAllocator {
   }
 
   /**
-   * The ports of the next broker: the first free block from `grpcBase` on, all four ports one step further per block.
-   * With `grpcBase` 0 all four are any free ports.
-   * @throws MqError CONFIG_INVALID when no block is free
+   * Returns the ports of the next broker: the first free block at or above `grpcBase`, or four
+   * random ports if `grpcBase` is 0.
+   *
+   * @throws MqError CONFIG_INVALID if no block is free
    */
   async brokerPorts(grpcBase: number): Promise<BrokerPorts> {
     if (grpcBase === 0) {

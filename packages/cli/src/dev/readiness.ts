@@ -58,8 +58,8 @@ function whyUnready(broker: NodePlan): Promise<string | null> {
 }
 
 /**
- * Asks GetCluster with Node's own HTTP/2 client: the supervisor runs as long as the cluster, and must not hold a
- * gRPC library in memory for a handful of calls.
+ * Calls GetCluster with the HTTP/2 client of Node.js, so that the long-running supervisor does not
+ * keep a gRPC library in memory.
  */
 function askNameServer(address: string): Promise<readonly GroupView[] | null> {
   return new Promise((resolve) => {

@@ -21,7 +21,10 @@ export interface Queue {
   readonly queueId: number;
 }
 
-/** The master of a broker group, of RocketMQ or RaftMQ. All calls throw MqError, whose text names the group. */
+/**
+ * The master of a RocketMQ or RaftMQ broker group. Every method throws an MqError whose message
+ * names the broker group.
+ */
 export class RemotingBroker extends TypedRemotingClient {
   readonly name: string;
   readonly cluster: string;

@@ -43,7 +43,7 @@ export async function unfinishedAt(
   );
 }
 
-/** Whether a member of the group is connected to the broker itself; those behind a proxy are not seen. */
+/** Whether a consumer of the group is connected directly. Consumers behind a proxy are not seen. */
 export async function hasMembers(broker: RemotingBroker, consumerGroup: string): Promise<boolean> {
   const { code, body } = await broker.call(
     'GET_CONSUMER_CONNECTION_LIST',
