@@ -16,59 +16,74 @@ const fake = {
 
 jest.mock('./connection.js', () => {
   const real = jest.requireActual<object>('./connection.js');
-  const admin = new Proxy(
-    {},
-    {
-      get:
-        (_, name: string) =>
-        (...values: unknown[]) => {
-          fake.calls.push([name, ...values]);
-          if (fake.silent) return new Promise(() => undefined);
-          const known = name === 'raftStatus' && fake.raft.length > 0;
-          if (fake.failure !== null && !known) return Promise.reject(fake.failure);
-          const responses: Record<string, unknown> = {
-            topics: fake.topics,
-            raftStatus: fake.raft,
-            groups: [
-              {
-                cluster: 'c',
-                group: 'broker-a',
-                term: 2,
-                leaderId: 1,
-                replicas: [
-                  { nodeId: 1, grpcAddress: 'h:1', remotingAddress: 'h:2', metricsAddress: 'h:3' },
-                ],
-              },
-            ],
-            consumerGroups: [
-              {
-                brokerGroup: 'broker-a',
-                group: { name: 'g', fifo: true, maxAttempts: 5 },
-                progress: [
-                  { topic: 't', queueId: 0, committedOffset: 3, maxOffset: 9, inFlight: 2, lag: 6 },
-                ],
-                conflicts: [
-                  {
-                    topic: 't',
-                    choices: [
-                      { subscribed: true, filter: '*', clientCount: 6, clientIds: ['c1', 'c2'] },
-                      {
-                        subscribed: true,
-                        filter: "SQL a = '\u001b[2J'",
-                        clientCount: 1,
-                        clientIds: ['c7'],
-                      },
-                      { subscribed: false, filter: '', clientCount: 1, clientIds: ['c8'] },
-                    ],
-                  },
-                ],
-              },
-            ],
-          };
-          return Promise.resolve(responses[name === 'knownGroups' ? 'groups' : name]);
-        },
-    },
-  );
+  const resource = (api: string) =>
+    new Proxy(
+      {},
+      {
+        get:
+          (_, method: string) =>
+          (...values: unknown[]) => {
+            const name = `${api}.${method}`;
+            fake.calls.push([name, ...values]);
+            if (fake.silent) return new Promise(() => undefined);
+            const known = method === 'raftStatus' && fake.raft.length > 0;
+            if (fake.failure !== null && !known) return Promise.reject(fake.failure);
+            const responses: Record<string, unknown> = {
+              topics: fake.topics,
+              cluster: fake.raft,
+              brokerGroups: [
+                {
+                  cluster: 'c',
+                  name: 'broker-a',
+                  term: 2,
+                  leaderId: 1,
+                  replicas: [
+                    {
+                      nodeId: 1,
+                      grpcAddress: 'h:1',
+                      remotingAddress: 'h:2',
+                      metricsAddress: 'h:3',
+                    },
+                  ],
+                },
+              ],
+              consumerGroups: [
+                {
+                  brokerGroup: 'broker-a',
+                  group: { name: 'g', fifo: true, maxAttempts: 5 },
+                  progress: [
+                    {
+                      topic: 't',
+                      queueId: 0,
+                      committedOffset: 3,
+                      maxOffset: 9,
+                      inFlight: 2,
+                      lag: 6,
+                    },
+                  ],
+                  conflicts: [
+                    {
+                      topic: 't',
+                      choices: [
+                        { subscribed: true, filter: '*', clientCount: 6, clientIds: ['c1', 'c2'] },
+                        {
+                          subscribed: true,
+                          filter: "SQL a = '\u001b[2J'",
+                          clientCount: 1,
+                          clientIds: ['c7'],
+                        },
+                        { subscribed: false, filter: '', clientCount: 1, clientIds: ['c8'] },
+                      ],
+                    },
+                  ],
+                },
+              ],
+            };
+            return Promise.resolve(responses[api]);
+          },
+      },
+    );
+  const admin = new Proxy({}, { get: (_, api: string) => resource(api) });
   return {
     ...real,
     withAdmin: (_: unknown, work: (client: unknown) => Promise<unknown>) => work(admin),
@@ -235,8 +250,8 @@ describe('administration', () => {
     expect(code).toBe(0);
     const topic = { name: 't', type: 'FIFO', queues: 3, permission: 6 };
     expect(fake.calls).toEqual([
-      ['topics', 't'],
-      ['putTopic', topic, false, 'broker-b'],
+      ['topics.describe', 't'],
+      ['topics.createOrUpdate', topic, { brokerGroup: 'broker-b' }],
     ]);
   });
 
@@ -245,13 +260,13 @@ describe('administration', () => {
     await run('topic create t --queues 9');
     fake.topics = [];
     const topic = { name: 't', type: 'FIFO', queues: 9, permission: 4 };
-    expect(fake.calls.at(-1)).toEqual(['putTopic', topic, false, '']);
+    expect(fake.calls.at(-1)).toEqual(['topics.createOrUpdate', topic, {}]);
   });
 
   test('group create', async () => {
     await run('group create g --fifo --max-attempts 4 --if-new');
     const group = { name: 'g', fifo: true, maxAttempts: 4 };
-    expect(fake.calls).toEqual([['putGroup', group, true]]);
+    expect(fake.calls).toEqual([['consumerGroups.create', group]]);
   });
 
   test('topic list adds up the broker groups', async () => {
@@ -315,7 +330,7 @@ describe('administration', () => {
 
   test('cluster forget', async () => {
     expect((await run('cluster forget broker-b')).data).toContain('broker-b is forgotten');
-    expect(fake.calls).toContainEqual(['forgetGroup', 'broker-b']);
+    expect(fake.calls).toContainEqual(['brokerGroups.forget', 'broker-b']);
   });
 
   test('raft status has the shape that scripts rely on', async () => {
@@ -364,8 +379,8 @@ describe('administration', () => {
 
   test('raft transfer', async () => {
     await run('raft transfer broker-a');
-    expect(fake.calls).toEqual([['transferLeadership', 'broker-a', -1]]);
+    expect(fake.calls).toEqual([['brokerGroups.transferLeadership', 'broker-a', {}]]);
     await run('raft transfer broker-a --to 2');
-    expect(fake.calls).toEqual([['transferLeadership', 'broker-a', 2]]);
+    expect(fake.calls).toEqual([['brokerGroups.transferLeadership', 'broker-a', { to: 2 }]]);
   });
 });

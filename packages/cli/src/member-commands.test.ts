@@ -10,19 +10,19 @@ const fake = {
 };
 
 jest.mock('./connection.js', () => {
-  const admin = {
+  const clients = {
     verifyMessage: (...values: unknown[]) => {
       fake.calls.push(values);
       return Promise.resolve(fake.verified);
     },
-    memberStack: (...values: unknown[]) => {
+    getStack: (...values: unknown[]) => {
       fake.calls.push(values);
       return Promise.resolve(fake.stack);
     },
   };
   return {
     ...jest.requireActual<object>('./connection.js'),
-    withAdmin: (_: unknown, work: (client: unknown) => Promise<unknown>) => work(admin),
+    withAdmin: (_: unknown, work: (client: unknown) => Promise<unknown>) => work({ clients }),
   };
 });
 
@@ -44,7 +44,7 @@ describe('message verify', () => {
     expect([code, data]).toEqual([0, 'client c1 consumed the message']);
     expect(notes).toContain('use --client for another one: c2');
     expect(fake.calls).toEqual([
-      [{ messageId: 'M1', topic: 't', group: 'g', clientId: '', timeoutMs: 2_000 }],
+      [{ messageId: 'M1', topic: 't', consumerGroup: 'g', clientId: '', timeoutMs: 2_000 }],
     ]);
   });
 

@@ -42,20 +42,20 @@ const fake = {
 
 jest.mock('./connection.js', () => {
   const real = jest.requireActual<object>('./connection.js');
-  const admin = new Proxy(
+  const messages = new Proxy(
     {},
     {
       get:
         (_, name: string) =>
         (...values: unknown[]) => {
           fake.calls.push([name, ...values]);
-          return Promise.resolve(name === 'traceMessage' ? fake.traces : fake.found);
+          return Promise.resolve(name === 'trace' ? fake.traces : fake.found);
         },
     },
   );
   return {
     ...real,
-    withAdmin: (_: unknown, work: (client: unknown) => Promise<unknown>) => work(admin),
+    withAdmin: (_: unknown, work: (client: unknown) => Promise<unknown>) => work({ messages }),
   };
 });
 
@@ -71,7 +71,7 @@ describe('message get', () => {
   test('shows everything, safe for a terminal', async () => {
     const { code, data } = await run('message get M1 --topic orders');
     expect(code).toBe(0);
-    expect(fake.calls).toEqual([['findMessages', 'M1', 'orders']]);
+    expect(fake.calls).toEqual([['findById', 'M1', { topic: 'orders' }]]);
     expect(data).toContain('broker group broker-a, queue 2, offset 7, position 4711');
     expect(data).toContain('2023-11-14T22:13:20.005Z at 10.0.0.1:10911');
     expect(data).toContain('red\\u001b[2J');
@@ -132,7 +132,7 @@ describe('message query and list', () => {
     ['message list --topic t --count 0', '--count is "0"'],
     ['message send --topic t', 'one of --body and --body-file'],
     ['message send --topic t --body x --property color', 'NAME=VALUE'],
-    ['message trace', 'needs ID'],
+    ['message trace', "missing required argument 'ID'"],
   ])('%s', async (line, text) => {
     const { code, notes } = await run(line);
     expect(code).toBe(2);

@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { MqError } from '@raftmq/base';
-import { type DeadLetterInfo, type ResendOutcome } from '@raftmq/client';
+import { type AdminClient, type DeadLetterInfo, type ResendOutcome } from '@raftmq/client';
 import { main } from '../main.js';
 import { MemoryOutput } from '../testing.js';
 
@@ -12,9 +12,12 @@ const fake = {
 };
 
 jest.mock('../connection.js', () => {
-  const admin = {
-    consumerGroups: (name: string) => {
-      fake.calls.push(['consumerGroups', name]);
+  const client = jest.requireActual<{ AdminClient: typeof AdminClient }>('@raftmq/client');
+  const real = new client.AdminClient({ endpoints: '127.0.0.1:1' });
+  real.close();
+  const consumerGroups = {
+    describe: (name: string) => {
+      fake.calls.push(['describe', name]);
       const group = { name: 'g', fifo: true, maxAttempts: 5, consumeFrom: { kind: 'last' } };
       const entry = { topic: 't', queueId: 1, committedOffset: 3, maxOffset: 9, inFlight: 2 };
       const progress = [
@@ -24,26 +27,32 @@ jest.mock('../connection.js', () => {
       ];
       return Promise.resolve(name === 'g' ? [{ brokerGroup: 'broker-a', group, progress }] : []);
     },
-    putGroup: (...values: unknown[]) => {
-      fake.calls.push(['putGroup', ...values]);
+    // The real method, which merges the changes through the fake `describe` and `createOrUpdate`.
+    update: real.consumerGroups.update,
+    createOrUpdate: (...values: unknown[]) => {
+      fake.calls.push(['createOrUpdate', ...values]);
       return Promise.resolve();
     },
-    resetOffset: (request: unknown) => {
-      fake.calls.push(['resetOffset', request]);
+    resetOffsets: (request: unknown) => {
+      fake.calls.push(['resetOffsets', request]);
       return Promise.resolve([{ brokerGroup: 'broker-a', queueId: 0, before: 9, after: 2 }]);
     },
-    deadLetters: async function* (group: string) {
+  };
+  const deadLetters = {
+    list: async function* ({ consumerGroup: group }: { consumerGroup: string }) {
       fake.calls.push(['deadLetters', group]);
       yield* fake.letters;
     },
-    resendDeadLetters: (brokerGroup: string, group: string, offsets: readonly number[]) => {
+    resend: (request: { brokerGroup: string; consumerGroup: string; offsets: number[] }) => {
+      const { brokerGroup, consumerGroup: group, offsets } = request;
       fake.calls.push(['resend', brokerGroup, group, offsets]);
       return Promise.resolve(offsets.map((offset) => fake.resend(offset)));
     },
   };
   return {
     ...jest.requireActual<object>('../connection.js'),
-    withAdmin: (_: unknown, work: (client: unknown) => Promise<unknown>) => work(admin),
+    withAdmin: (_: unknown, work: (client: unknown) => Promise<unknown>) =>
+      work({ consumerGroups, deadLetters }),
   };
 });
 
@@ -99,7 +108,9 @@ describe('consumer reset', () => {
   ])('%j', async (words, request) => {
     const { code, data } = await reset(...words);
     expect(code).toBe(0);
-    expect(fake.calls).toEqual([['resetOffset', { ...base, ...request }]]);
+    expect(fake.calls).toEqual([
+      ['resetOffsets', { consumerGroup: 'g', topic: 't', dryRun: false, ...request }],
+    ]);
     expect(data).toMatch(/broker-a +0 +9 +2 +7/);
   });
 
@@ -176,7 +187,7 @@ describe('group flags', () => {
     [['--consume-enable', 'false'], { consumeEnabled: false }],
   ])('create %j', async (words, fields) => {
     expect((await run('group', 'create', 'g', ...words)).code).toBe(0);
-    expect(fake.calls).toEqual([['putGroup', { ...base, ...fields }, false]]);
+    expect(fake.calls).toEqual([['createOrUpdate', { ...base, ...fields }]]);
   });
 
   test.each([
@@ -196,9 +207,8 @@ describe('group flags', () => {
   test('update leaves what no flag names', async () => {
     expect((await run('group', 'update', 'g', '--consume-enable', 'false')).code).toBe(0);
     expect(fake.calls[1]).toEqual([
-      'putGroup',
+      'createOrUpdate',
       { ...base, fifo: true, maxAttempts: 5, consumeFrom: { kind: 'last' }, consumeEnabled: false },
-      false,
     ]);
     expect((await run('group', 'update', 'g')).code).toBe(2);
     expect((await run('group', 'update', 'x', '--fifo', 'true')).code).toBe(1);
@@ -245,7 +255,7 @@ describe('dlq', () => {
     expect(fake.calls[1]).toEqual(['resend', 'broker-a', 'g', [1, 3]]);
     expect(JSON.parse(data)).toEqual({ group: 'g', matched: 2, sent: 2, sentBefore: 0, failed: 0 });
     const none = await run('dlq', 'resend', 'g', '--id', 'unknown');
-    expect(none.notes).toContain('no dead letter of group g fits');
+    expect(none.notes).toContain('no dead letter of group g matches');
   });
 
   test('a failure is told, the rest goes on, and the exit code is 1', async () => {

@@ -34,9 +34,11 @@ jest.mock('../connection.js', () => ({
   ...jest.requireActual<object>('../connection.js'),
   withAdmin: (_: unknown, work: (client: unknown) => Promise<unknown>) =>
     work({
-      transaction: (...values: unknown[]) => respond(['get', ...values], [parked]),
-      transactions: (...values: unknown[]) => respond(['list', ...values], [parked]),
-      resumeTransactions: (...values: unknown[]) => respond(['resume', ...values], resumed),
+      transactions: {
+        describe: (...values: unknown[]) => respond(['get', ...values], [parked]),
+        list: (...values: unknown[]) => respond(['list', ...values], [parked]),
+        resume: (...values: unknown[]) => respond(['resume', ...values], resumed),
+      },
     }),
 }));
 
@@ -67,7 +69,7 @@ describe('raftmq transaction', () => {
       'topic        orders (broker group broker-a)',
       'sent by      client@1',
       'stored       2023-11-14T22:13:20.000Z',
-      'asked        15 times',
+      'checked      15 times',
       'parked       2023-11-14T22:21:20.000Z',
       'body         4 bytes',
       'tag          tag',
@@ -87,8 +89,8 @@ describe('raftmq transaction', () => {
     expect(data).toMatch(/^id-1 +orders +parked +15 +2023-11-14T22:13:20/m);
     await run('transaction list');
     expect(calls).toEqual([
-      ['list', { topic: 'orders', state: 'parked' }, 5],
-      ['list', { topic: '' }, 100],
+      ['list', { topic: 'orders', state: 'parked', limit: 5 }],
+      ['list', { topic: '', limit: 100 }],
     ]);
     expect((await run('transaction list --state gone')).code).toBe(2);
   });
