@@ -62,7 +62,7 @@ async function faults(cluster: DevCluster, admin: AdminClient, producer: Produce
   await run('message tail --topic orders --last 2 --count 2', 0, /order \d+\n.*order \d+\n$/);
   await cluster.whileDown(await cluster.leader(), async () => {
     await caused('connection-lost');
-    await run('doctor', 3, /does not answer.*lost its connections/s);
+    await run('doctor', 3, /does not respond.*lost its connections/s);
   });
   await well();
   const { pid } = await cluster.leader();
