@@ -25,7 +25,7 @@ type PeerResponse<M extends keyof peerProto.Peer> = peerProto.Peer[M]['response'
 
 /** The admin service of another broker, typed by method name. */
 export function adminStub(channel: RpcChannel): UnaryStub<adminProto.Admin> {
-  return channel.service('raftmq.admin.v1.Admin') as UnaryStub<adminProto.Admin>;
+  return channel.service('raftmq.admin.v1.Admin');
 }
 
 export interface PeerCallsOptions {
