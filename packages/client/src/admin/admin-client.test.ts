@@ -56,6 +56,11 @@ class FakeCluster {
     return {
       PutTopic: record('PutTopic', () => this.result),
       DeleteTopic: record('DeleteTopic', () => this.result),
+      PutGroup: record('PutGroup', () => this.result),
+      ListGroups: record('ListGroups', () => ({
+        result: this.result,
+        groups: [{ group: { name: 'g', fifo: true, maxAttempts: 3 } }],
+      })),
       TransferLeadership: record('TransferLeadership', () => this.result),
       ListTopics: record('ListTopics', () => ({
         result: this.result,
@@ -134,6 +139,23 @@ describe('AdminClient', () => {
         request: expect.objectContaining({ createOnly: true }),
       },
     ]);
+  });
+
+  test.each([true, false])('the deprecated putTopic sends createOnly: %s', async (createOnly) => {
+    await admin.putTopic(topic, createOnly);
+    expect(cluster.requests).toMatchObject([{ request: { topic, createOnly, here: false } }]);
+  });
+
+  test('an update keeps the other fields of a consumer group, which must exist', async () => {
+    await admin.consumerGroups.update('g', { maxAttempts: 7 });
+    expect(cluster.requests.at(-1)).toMatchObject({
+      method: 'PutGroup',
+      request: { group: { name: 'g', fifo: true, maxAttempts: 7 }, createOnly: false },
+    });
+    cluster.result = { code: 40403, message: 'no such group' };
+    await expect(admin.consumerGroups.update('h', { fifo: true })).rejects.toMatchObject({
+      code: 'CONSUMER_GROUP_NOT_FOUND',
+    });
   });
 
   test('shows a broker group that is down, as brokers remember it', async () => {
