@@ -28,6 +28,7 @@ jest.mock('../connection.js', () => {
       return Promise.resolve(name === 'g' ? [{ brokerGroup: 'broker-a', group, progress }] : []);
     },
     // The real method, which merges the changes through the fake `describe` and `createOrUpdate`.
+    // eslint-disable-next-line @typescript-eslint/unbound-method
     update: real.consumerGroups.update,
     createOrUpdate: (...values: unknown[]) => {
       fake.calls.push(['createOrUpdate', ...values]);
