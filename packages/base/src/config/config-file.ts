@@ -1,5 +1,5 @@
 import { readFileSync } from 'node:fs';
-import { isAlias, isMap, isNode, isScalar, isSeq, LineCounter, parseDocument } from 'yaml';
+import type * as Yaml from 'yaml';
 import { errorText, MqError } from '../errors.js';
 import { type ConfigFile } from './config.js';
 
@@ -15,6 +15,9 @@ const EXPONENT = /^-?\d+(\.\d+)?e[+-]?\d+$/i;
  * @throws MqError CONFIG_INVALID with the path and line number
  */
 export function readConfigFile(path: string): ConfigFile {
+  // eslint-disable-next-line @typescript-eslint/no-require-imports -- most starts read no file
+  const yaml = require('yaml') as typeof Yaml;
+  const { isAlias, isMap, isNode, isScalar, isSeq, LineCounter, parseDocument } = yaml;
   const lineCounter = new LineCounter();
   const document = parseDocument(readText(path), { lineCounter, prettyErrors: false });
   const lineOf = (node: unknown): number =>
