@@ -217,7 +217,7 @@ export function loadConfig<T extends SettingsTable>(
       return value === undefined ? [] : [{ name, value, from: name }];
     });
   for (const { name, from } of [...inFile, ...inFlags]) {
-    if (Object.hasOwn(table, currentSettingName(name))) continue;
+    if (Object.hasOwn(table, name) || Object.hasOwn(table, currentSettingName(name))) continue;
     const where = from === 'flag' ? 'flags' : from;
     const near = nearest(name, Object.keys(table));
     throw invalid(`unknown setting "${name}" in ${where}; did you mean "${near}"?`);
