@@ -95,6 +95,7 @@ test('reports the status of the server, and a deadline', async () => {
   });
   await expect(health(transport, address, 50)).rejects.toMatchObject({
     status: 'DEADLINE_EXCEEDED',
+    message: `${address} did not respond in time`,
   });
 });
 
@@ -109,6 +110,21 @@ test('names the address that refuses a connection, and reconnects without a back
   });
   await serve(HEALTHY, port);
   expect(await health(transport, address)).toMatchObject({ nowMs: 7 });
+});
+
+test.each([
+  ['closes the connection', (socket: Socket) => socket.end()],
+  ['speaks HTTP/1', (socket: Socket) => socket.end('HTTP/1.1 400 Bad Request\r\n\r\n')],
+])('suggests checking the port and TLS when the server %s', async (_, onConnection) => {
+  const server = createServer((socket) =>
+    onConnection(socket.on('error', () => undefined).resume()),
+  );
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  cleanups.push(() => server.close());
+  const address = `127.0.0.1:${(server.address() as AddressInfo).port}`;
+  await expect(health(transportOf(), address)).rejects.toMatchObject({
+    message: `cannot connect to ${address}: the HTTP/2 handshake failed; check the port, and whether TLS is used there`,
+  });
 });
 
 test('leaving a stream early cancels the call', async () => {

@@ -40,6 +40,9 @@ const CHANNEL_OPTIONS: Grpc.ChannelOptions = {
 const CONNECT_FAILURE =
   /^(?:No connection established\. Last error: (?:Error: )?|(?=Name resolution failed))(.*?)\.?(?: Resolution note:.*)?$/s;
 
+/** The causes that grpc-js reports when the server closes the connection or is not HTTP/2. */
+const HANDSHAKE_FAILURE = /^(Failed to connect|Protocol error)\b/;
+
 let library: typeof Grpc | undefined;
 
 function grpc(): typeof Grpc {
@@ -176,12 +179,20 @@ export class GrpcTransport {
 
 function toRpcError(address: string, error: Grpc.ServiceError): RpcError {
   const status = rpcStatusName(error.code);
-  const reason = CONNECT_FAILURE.exec(error.details)?.[1];
-  const message =
-    reason !== undefined
-      ? `cannot connect to ${address}: ${reason}`
-      : status === 'DEADLINE_EXCEEDED' || status === 'CANCELLED'
-        ? `the call to ${address} failed: ${error.details}`
-        : error.details;
-  return new RpcError(status, message, { cause: error });
+  return new RpcError(status, describeFailure(address, status, error.details), { cause: error });
+}
+
+/** Rewords the failures that grpc-js itself reports, which lack the address and advice. */
+function describeFailure(address: string, status: RpcError['status'], details: string): string {
+  const cause = CONNECT_FAILURE.exec(details)?.[1];
+  if (cause !== undefined) {
+    const reason = HANDSHAKE_FAILURE.test(cause)
+      ? 'the HTTP/2 handshake failed; check the port, and whether TLS is used there'
+      : cause;
+    return `cannot connect to ${address}: ${reason}`;
+  }
+  if (status === 'DEADLINE_EXCEEDED') return `${address} did not respond in time`;
+  if (status === 'CANCELLED' || details.startsWith('Received HTTP status'))
+    return `the call to ${address} failed: ${details}`;
+  return details;
 }
