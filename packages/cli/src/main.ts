@@ -65,7 +65,7 @@ export async function main(
     }
     if (command === undefined) {
       const names = (spec.subcommands ?? []).map(({ name }) => name);
-      throw new UsageError(`raftmq ${spec.name} needs one of: ${names.join(', ')}`);
+      throw new UsageError(`"${spec.name}" needs one of: ${names.join(', ')}`);
     }
     for (const { variable, nearest: near } of unknownVariables(environment.variables))
       output.note(`${variable} is not a known environment variable; did you mean ${near}?`);

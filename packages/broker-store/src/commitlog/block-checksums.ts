@@ -7,7 +7,7 @@ export const BLOCK_SIZE_BYTES = 4 * 1024;
  * Running CRC-32 checksums of an entry's payload, one at the end of each block, which allow
  * verified partial reads. Once the last value has matched the entry's checksum, any range of blocks
  * can be verified alone: the CRC before the range, continued over its bytes, must equal the CRC
- * after it.
+ * after it. Crash recovery verifies whole entries instead; see `scan.ts`.
  */
 export class BlockChecksums {
   /** Element i is the CRC-32 of the first i blocks. */

@@ -15,7 +15,7 @@ export interface StateDigest {
 
 /** The number of rows hashed, and of hashes added, per step. */
 const ROWS = 64;
-const SUMS = 4_096;
+const HASHES = 4_096;
 const HASH_SIZE_BYTES = 32;
 
 /**
@@ -54,7 +54,7 @@ function* sumOf(hashes: Iterable<string>): Steps<string> {
   let added = 0;
   for (const each of hashes) {
     for (let i = 0; i < HASH_SIZE_BYTES; i++) sum[i] = sum[i]! + each.charCodeAt(i);
-    if (++added % SUMS === 0) yield;
+    if (++added % HASHES === 0) yield;
   }
   return sum.toString('hex');
 }

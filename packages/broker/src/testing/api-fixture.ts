@@ -289,7 +289,7 @@ export async function callStream(
   context: CallContext = callContext(method.path),
   writer = new FakeWriter(),
 ): Promise<readonly Buffer[]> {
-  if (method.kind !== 'server-stream') throw new Error(`${method.path} is no server stream`);
+  if (method.kind !== 'server-stream') throw new Error(`${method.path} is not a server stream`);
   await method.handler(request, writer, context);
   return writer.written;
 }

@@ -62,7 +62,7 @@ export const mirrorCommand: Command = {
       lag: {},
       offsetsBehind: 0,
       skipped: [],
-      troubles: ['the mirror is starting'],
+      problems: ['the mirror is starting'],
     };
     const server = options.has('metrics-port') ? await serve(options, () => status) : null;
     try {
@@ -71,12 +71,12 @@ export const mirrorCommand: Command = {
           status = await mirror.round();
         } catch (error) {
           if (!isMqError(error) || error.code === 'CONFIG_INVALID') throw error;
-          status = { ...status, lag: {}, troubles: [error.message] };
+          status = { ...status, lag: {}, problems: [error.message] };
         }
         const line = options.flag('json') ? JSON.stringify(status) : describe(status);
         if (line !== lastLine) output.data((lastLine = line));
         caughtUpRounds =
-          lagOf(status) + status.offsetsBehind + status.troubles.length === 0
+          lagOf(status) + status.offsetsBehind + status.problems.length === 0
             ? caughtUpRounds + 1
             : 0;
         if (ends && caughtUpRounds === ROUNDS_TO_BE_SURE) return 0;
@@ -95,9 +95,9 @@ function lagOf({ lag }: MirrorStatus): number {
 }
 
 function describe(status: MirrorStatus): string {
-  const { copied, lag, offsetsBehind, skipped, troubles } = status;
+  const { copied, lag, offsetsBehind, skipped, problems } = status;
   const topics = Object.entries(lag).sort(([, a], [, b]) => b - a);
-  if (topics.length === 0 && troubles.length > 0) return `waiting: ${troubles.join('; ')}`;
+  if (topics.length === 0 && problems.length > 0) return `waiting: ${problems.join('; ')}`;
   const largest = topics
     .slice(0, TOPICS_SHOWN)
     .flatMap(([topic, count]) => (count > 0 ? `${topic} ${count}` : []));
@@ -105,7 +105,7 @@ function describe(status: MirrorStatus): string {
     `topics ${topics.length}, copied ${copied}, lag ${lagOf(status)}${largest.length > 0 ? ` (${largest.join(', ')})` : ''}`,
     ...(offsetsBehind > 0 ? [`offsets are behind in ${offsetsBehind} queues`] : []),
     ...(skipped.length > 0 ? [`not mirrored, of type LITE: ${skipped.join(', ')}`] : []),
-    ...troubles,
+    ...problems,
   ].join('; ');
 }
 
@@ -137,16 +137,16 @@ async function serve(
     },
     {
       kind: 'gauge',
-      name: 'raftmq_mirror_troubles',
+      name: 'raftmq_mirror_problems',
       help: 'Number of current problems; /readyz lists them.',
-      read: () => status().troubles.length,
+      read: () => status().problems.length,
     },
   ]);
   const server = new ObservabilityServer({
     host: options.text('host'),
     port: options.integer('metrics-port', 1, 65_535),
     registry,
-    notReady: () => status().troubles,
+    notReady: () => status().problems,
     logger: silentLogger,
   });
   await server.start();

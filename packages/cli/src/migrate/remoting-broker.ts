@@ -50,7 +50,7 @@ export class RemotingBroker extends TypedRemotingClient {
       });
       const response = await nameserver.invoke('GET_BROKER_CLUSTER_INFO');
       if (response.code !== responseCode.SUCCESS)
-        throw new MqError('CONFIG_INVALID', `${first} is no NameServer: ${response.remark}`);
+        throw new MqError('CONFIG_INVALID', `${first} is not a NameServer: ${response.remark}`);
       return Object.values(
         parseJsonBody<{ brokerAddrTable: Record<string, BrokerData> }>(response).brokerAddrTable,
       )

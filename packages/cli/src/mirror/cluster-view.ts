@@ -91,11 +91,11 @@ export class MirrorSide {
    *
    * @throws MqError if no broker responds
    */
-  async fetchView(trouble: (text: string) => void): Promise<ClusterView> {
+  async fetchView(reportProblem: (text: string) => void): Promise<ClusterView> {
     try {
       const known = await this.admin.brokerGroups.list({ includeDown: true });
       for (const { name, isDown } of known)
-        if (isDown === true) trouble(`broker group ${name} of ${this.#title} is down`);
+        if (isDown === true) reportProblem(`broker group ${name} of ${this.#title} is down`);
       const addresses = known.flatMap(({ replicas }) => replicas.map((one) => one.grpcAddress));
       const endpoints = [...new Set([...this.#given.split(';'), ...addresses])]
         .filter((one) => one !== '')

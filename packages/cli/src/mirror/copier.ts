@@ -32,15 +32,15 @@ export class Copier {
   readonly #core: ClientCore;
   readonly #dispatcher: SendDispatcher;
   readonly #transactions: TransactionEnder;
-  readonly #trouble: (text: string) => void;
+  readonly #reportProblem: (text: string) => void;
 
   /** @param core the standby's client; its client ID must be stable across restarts */
-  constructor(name: string, core: ClientCore, trouble: (text: string) => void) {
+  constructor(name: string, core: ClientCore, reportProblem: (text: string) => void) {
     this.#name = name;
     this.#core = core;
     this.#dispatcher = new SendDispatcher(core, ATTEMPTS);
     this.#transactions = new TransactionEnder(core, ATTEMPTS, null, 0);
-    this.#trouble = trouble;
+    this.#reportProblem = reportProblem;
   }
 
   /**
@@ -95,7 +95,7 @@ export class Copier {
               )) ?? refusal;
           break;
         }
-        this.#trouble(`the standby does not take messages of ${topic}: ${failure.message}`);
+        this.#reportProblem(`the standby does not take messages of ${topic}: ${failure.message}`);
         await pause(RETRY_PAUSE_MS, undefined, { signal });
       }
     }

@@ -51,7 +51,7 @@ export interface MirrorStatus {
   /** Topics of type LITE, which are not mirrored. */
   readonly skipped: readonly string[];
   /** What is wrong, a sentence each. */
-  readonly troubles: readonly string[];
+  readonly problems: readonly string[];
 }
 
 /** The consumer of either the ordered or the unordered topics. */
@@ -61,7 +61,7 @@ interface Reader {
 }
 
 const GROUP_PREFIX = 'raftmq-mirror-';
-const TROUBLES_MAX = 20;
+const PROBLEMS_MAX = 20;
 const BATCHES_AT_ONCE = 128;
 const QUEUES_AT_ONCE = 8;
 /** Pages read per queue and round. */
@@ -78,13 +78,13 @@ export class Mirror {
   readonly #copier: Copier;
   /** By consumer group. */
   readonly #readers = new Map<string, Reader>();
-  readonly #troubles = new Set<string>();
+  readonly #problems = new Set<string>();
   /**
    * Whether a broker group that did not respond in this round was decommissioned, and so drained.
    */
   readonly #hasLeft = new Map<string, boolean>();
-  readonly #trouble = (text: string): void => {
-    if (this.#troubles.size < TROUBLES_MAX) this.#troubles.add(text);
+  readonly #reportProblem = (text: string): void => {
+    if (this.#problems.size < PROBLEMS_MAX) this.#problems.add(text);
   };
 
   /** @throws MqError CONFIG_INVALID */
@@ -106,7 +106,7 @@ export class Mirror {
       longPollingMs: 0,
     };
     this.#core = new ClientCore(to, role, defaultProducerSettings, GROUP_PREFIX + name);
-    this.#copier = new Copier(name, this.#core, this.#trouble);
+    this.#copier = new Copier(name, this.#core, this.#reportProblem);
   }
 
   /**
@@ -119,8 +119,8 @@ export class Mirror {
   async round(): Promise<MirrorStatus> {
     // Read the standby first, so that no copy is compared with offsets older than itself, which
     // could belong to a deleted topic of the same name.
-    const standby = await this.#to.fetchView(this.#trouble);
-    const active = await this.#from.fetchView(this.#trouble);
+    const standby = await this.#to.fetchView(this.#reportProblem);
+    const active = await this.#from.fetchView(this.#reportProblem);
     const addresses = this.#from.options.endpoints.split(';');
     const shared = this.#to.options.endpoints.split(';').find((one) => addresses.includes(one));
     if (shared !== undefined)
@@ -148,8 +148,8 @@ export class Mirror {
       active,
       standby,
     );
-    const troubles = [...this.#troubles];
-    this.#troubles.clear();
+    const problems = [...this.#problems];
+    this.#problems.clear();
     return {
       copied: this.#copier.copied,
       lag: Object.fromEntries(
@@ -157,7 +157,7 @@ export class Mirror {
       ),
       offsetsBehind,
       skipped: chosen.filter(({ type }) => type === 'LITE').map(({ name }) => name),
-      troubles,
+      problems,
     };
   }
 
@@ -176,9 +176,9 @@ export class Mirror {
     const wanted = this.#options.topics;
     for (const name of wanted) {
       const type = topics.get(name)?.type;
-      if (type === undefined) this.#trouble(`the active cluster has no topic ${name}`);
+      if (type === undefined) this.#reportProblem(`the active cluster has no topic ${name}`);
       else if (type === 'LITE' || isInternal(name))
-        this.#trouble(`topics like ${name} cannot be mirrored`);
+        this.#reportProblem(`topics like ${name} cannot be mirrored`);
     }
     const chosen = [...topics.values()].filter(
       ({ name }) => !isInternal(name) && (wanted.length === 0 || wanted.includes(name)),
@@ -196,7 +196,7 @@ export class Mirror {
     if (there === undefined)
       await this.#to.admin.topics.create({ ...topic, permission: READ_WRITE });
     else if (there.type !== topic.type || there.permission !== READ_WRITE) {
-      this.#trouble(
+      this.#reportProblem(
         `${topic.name} waits: at the standby it has to be of type ${topic.type}, readable and writable`,
       );
       return false;
@@ -224,7 +224,9 @@ export class Mirror {
       await this.#to.admin.consumerGroups
         .createOrUpdate(group)
         .catch((error: unknown) =>
-          this.#trouble(`the standby does not take consumer group ${name}: ${errorText(error)}`),
+          this.#reportProblem(
+            `the standby does not take consumer group ${name}: ${errorText(error)}`,
+          ),
         );
     }
   }
@@ -233,7 +235,7 @@ export class Mirror {
   async #read(fifo: boolean, topics: readonly string[], active: ClusterView): Promise<void> {
     const group = this.#group(fifo);
     if (active.lag(group, deadLetterTopic(group)) > 0)
-      this.#trouble(
+      this.#reportProblem(
         `some messages could not be copied: "raftmq dlq list ${group}" at the active cluster says why`,
       );
     const running = this.#readers.get(group);
@@ -282,7 +284,7 @@ export class Mirror {
       try {
         if (await this.#moveIn(queue, active, standby)) behind--;
       } catch (error) {
-        this.#trouble(`offsets in ${queue.topic} are not moved: ${errorText(error)}`);
+        this.#reportProblem(`offsets in ${queue.topic} are not moved: ${errorText(error)}`);
       }
     };
     await pMap(queues, move, { concurrency: QUEUES_AT_ONCE });

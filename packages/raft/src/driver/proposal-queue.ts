@@ -38,6 +38,7 @@ interface Mark {
  *   p p p p p p p          proposals, oldest first
  *   [header|p p p p] p p p the next entry: as many as fit the batch limits, at least one
  *
+ * Backpressure: a full queue rejects new proposals.
  * The queue allocates nothing per proposal. Ages are tracked by marks, a few per timeout.
  */
 export class ProposalQueue {

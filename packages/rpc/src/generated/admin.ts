@@ -464,7 +464,7 @@ export declare namespace adminProto {
   interface SyncMetadataRequest {
     readonly cluster: string;
     readonly brokerGroup: string;
-    readonly sums: Buffer;
+    readonly checksums: Buffer;
     readonly fromBucket: number;
     readonly records: readonly MetadataRecord[];
     readonly forgotten: number;

@@ -49,9 +49,16 @@ export class MetadataExchange {
     const { table } = metadata;
     let records: readonly adminProto.MetadataRecord[] = [];
     for (let fromBucket = 0; ;) {
-      const sums = encodeSums(table.checksums);
+      const checksums = encodeChecksums(table.checksums);
       const { forgotten } = table;
-      const response = await ask({ cluster, brokerGroup, sums, fromBucket, records, forgotten });
+      const response = await ask({
+        cluster,
+        brokerGroup,
+        checksums,
+        fromBucket,
+        records,
+        forgotten,
+      });
       if (!response.open) return 'closed';
       const theirs = response.records.map(fromWire);
       const versions = new Map(theirs.map(({ key, version }) => [key, version]));
@@ -83,11 +90,12 @@ export class MetadataExchange {
     const { isOpen: open } = table;
     if (!open) return { open, joined: false, buckets: [], records: [], forgotten: 0 };
     await this.#take(request.records.map(fromWire), request.forgotten);
-    const sums = encodeSums(table.checksums);
+    const checksums = encodeChecksums(table.checksums);
     const buckets: number[] = [];
     const records: adminProto.MetadataRecord[] = [];
     for (let at = request.fromBucket; at < METADATA_BUCKETS; at++) {
-      if (sums.compare(request.sums, at * 8, at * 8 + 8, at * 8, at * 8 + 8) === 0) continue;
+      if (checksums.compare(request.checksums, at * 8, at * 8 + 8, at * 8, at * 8 + 8) === 0)
+        continue;
       buckets.push(at);
       for (const record of table.inBucket(at)) records.push(...withPlacement(table, record));
       if (records.length >= RECORDS_PER_RESPONSE) break;
@@ -128,9 +136,9 @@ function isReadable({ key, version, value }: MetadataRecord): boolean {
   }
 }
 
-function encodeSums(sums: Readonly<Uint32Array>): Buffer {
-  const bytes = Buffer.allocUnsafe(sums.length * 4);
-  for (let at = 0; at < sums.length; at++) bytes.writeUInt32BE(sums[at]!, at * 4);
+function encodeChecksums(checksums: Readonly<Uint32Array>): Buffer {
+  const bytes = Buffer.allocUnsafe(checksums.length * 4);
+  for (let at = 0; at < checksums.length; at++) bytes.writeUInt32BE(checksums[at]!, at * 4);
   return bytes;
 }
 

@@ -108,7 +108,9 @@ export class TopicsAndGroups implements Metadata {
     if (!known.includes(name) || name === metadata.brokerGroup) {
       throw new MqError(
         'BAD_REQUEST',
-        `broker group ${name} cannot be forgotten: it is the broker group that received the request, or is not among ${known.join(', ')}`,
+        name === metadata.brokerGroup
+          ? `broker group ${name} cannot be forgotten: it is running, and received this request`
+          : `broker group ${name} cannot be forgotten: the known broker groups are ${known.join(', ')}`,
       );
     }
     const version = { counter: metadata.clock + 1, brokerGroup: metadata.brokerGroup };
