@@ -3,14 +3,14 @@ import { raftmq } from '@raftmq/simulator';
 
 // `raftmq sim --mutation all` has the others too.
 test.each(['votes-twice,vote-forgotten', 'longest-log-wins,tail-not-rewritten'])(
-  'mistakes that are written into the program are found: %s',
+  'bugs that are injected into the source are found: %s',
   async (names) => {
     const { stdout, stderr } = await raftmq(['sim', '--mutation', names, '--seeds', '200']);
     expect(stdout + stderr).toContain('2 of 2 found');
   },
 );
 
-test('every mistake still fits the code that it is written into', async () => {
+test('every source mutation still matches the code', async () => {
   const { stdout, stderr } = await raftmq(['sim', '--mutation', 'all', '--seeds', '0']);
   expect(stdout + stderr).toMatch(/^0 of \d+ found/m);
 });
