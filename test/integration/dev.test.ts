@@ -31,7 +31,8 @@ async function start(command: string, words: readonly string[]): Promise<readonl
   child = spawn(command, [...words, 'dev', ...anyPorts, '--ready-file', readyFile], {
     cwd: checkout,
     stdio: 'ignore',
-    env: { ...process.env, TMPDIR: join(directory, 'tmp') },
+    // On Node.js 22 and newer, npx would leave its compile cache in the temporary directory.
+    env: { ...process.env, TMPDIR: join(directory, 'tmp'), NODE_DISABLE_COMPILE_CACHE: '1' },
   });
   await waitFor(() => existsSync(readyFile), 'the cluster serves');
   const { nodes } = JSON.parse(readFileSync(readyFile, 'utf8')) as { nodes: { pid: number }[] };
