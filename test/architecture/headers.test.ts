@@ -6,8 +6,7 @@ import { isTest, sources } from './sources.js';
 const HEADER = /^\/\*(?:(?!\*\/)[^]){120,}\*\//;
 
 const files = sources.filter(
-  (source) =>
-    !isTest(source) && !/^test\/|\/(testing|generated)\//.test(source.path),
+  (source) => !isTest(source) && !/^test\/|\/(testing|generated)\//.test(source.path),
 );
 
 test('every folder has a main file that starts with its purpose and invariants', () => {

@@ -19,17 +19,20 @@ function filesIn(folder: string): string[] {
     });
 }
 
-test.each(FOLDERS)('file names, identifiers, texts and comments in %s use standard terms', (folder) => {
-  const files = filesIn(folder).filter((path) => !EXEMPT.test(path));
-  expect(files).not.toEqual([]);
-  const found = files.flatMap((path) =>
-    [
-      ...findPrivateTerms(path).map((finding) => finding.replace(/^1/, ' file name')),
-      ...findPrivateTerms(readFileSync(join(root, path), 'utf8')),
-    ].map((finding) => `${path}:${finding}`),
-  );
-  expect(found).toEqual([]);
-});
+test.each(FOLDERS)(
+  'file names, identifiers, texts and comments in %s use standard terms',
+  (folder) => {
+    const files = filesIn(folder).filter((path) => !EXEMPT.test(path));
+    expect(files).not.toEqual([]);
+    const found = files.flatMap((path) =>
+      [
+        ...findPrivateTerms(path).map((finding) => finding.replace(/^1/, ' file name')),
+        ...findPrivateTerms(readFileSync(join(root, path), 'utf8')),
+      ].map((finding) => `${path}:${finding}`),
+    );
+    expect(found).toEqual([]);
+  },
+);
 
 test.each([
   ['class FrontDoor {}', 'door'],
