@@ -33,8 +33,8 @@ x-namesrv: &namesrv
   mem_limit: 256m
   environment: *secret-file
   volumes: [*secret]
-  healthcheck:
-    &healthcheck # Avoids Node.js, whose startup would take CPU and memory from the container.
+  # Avoids Node.js, whose startup would take CPU and memory from the container.
+  healthcheck: &healthcheck
     test:
       - CMD
       - bash
