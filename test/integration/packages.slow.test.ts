@@ -77,7 +77,7 @@ test('the CLI has the licenses of the libraries in its bundles', () => {
 test('the client has types', async () => {
   writeFileSync(
     join(folder, 'typed.ts'),
-    `import { Producer, type SendReceipt, SimpleConsumer } from '@raftmq/client';
+    `import { Producer, type SendReceipt } from '@raftmq/client';
      export const send = (producer: Producer): Promise<SendReceipt> => producer.send({ topic: 't', body: 'x' });`,
   );
   const options = ['--noEmit', '--strict', '--module', 'nodenext', '--target', 'es2022'];
@@ -147,7 +147,8 @@ async function runExample(example: Example): Promise<string> {
 
 /** A program that fails when the broker refuses the filter. */
 function receiverWith(sql: string): string {
-  return `    const subscriptions = { filtered: { sql: ${JSON.stringify(sql)} } };
+  return `import { SimpleConsumer } from '@raftmq/client';
+    const subscriptions = { filtered: { sql: ${JSON.stringify(sql)} } };
     const consumer = new SimpleConsumer({ endpoints: '127.0.0.1:8081', group: 'sql', subscriptions, awaitMs: 100 });
     await consumer.start();
     await consumer.receive(1, 30_000);
