@@ -1,0 +1,17 @@
+/*
+ * The routes of the HTTP API, one file per area; `../route.ts` says how to declare one. Handlers
+ * hold no state and make no access decisions: they translate between JSON and `@raftmq/client`.
+ * The web app imports the types in this file, and nothing else of the server.
+ */
+import { type Wire } from '../route.js';
+import { settingsRoutes } from './settings.js';
+
+export { type ApiError } from '../errors.js';
+
+/** All routes by `METHOD /path`, in the order of the reference page. */
+export const routes = {
+  ...settingsRoutes,
+};
+
+/** The request and response types of every route, such as `Api['GET /settings']['response']`. */
+export type Api = { readonly [K in keyof typeof routes]: Wire<(typeof routes)[K]> };
