@@ -57,3 +57,4 @@ export {
   type ProtoInput,
   type UnaryHandlers,
 } from './proto-types.js';
+export { signedRequest } from './remoting/signature.js';

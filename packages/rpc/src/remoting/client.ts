@@ -8,6 +8,7 @@ import { MqError, parseHostPort } from '@raftmq/base';
 import { ByteBudget } from '../http2/message-memory.js';
 import { RemotingConnection, type RemotingHandler } from './connection.js';
 import { FRAME_BYTES_MAX, type Frame, type FrameContent } from './frame.js';
+import { type Credentials, signedRequest } from './signature.js';
 import { WritePages } from './write-pages.js';
 
 const NOT_SUPPORTED: FrameContent = { code: 3 };
@@ -65,10 +66,20 @@ export class RemotingLink {
   }
 }
 
+interface RemotingClientOptions {
+  /** Signs every request. Default: requests are not signed. */
+  readonly credentials?: Credentials | null;
+}
+
 /** Keeps one connection to each server, and connects or reconnects when a request needs it. */
 export class RemotingClient {
   readonly #links = new Map<string, RemotingLink>();
+  readonly #options: RemotingClientOptions;
   #isClosed = false;
+
+  constructor(options: RemotingClientOptions = {}) {
+    this.#options = options;
+  }
 
   /** Sends a request to the server at `host:port`; see {@link RemotingLink.invoke}. */
   async invoke(address: string, request: FrameContent, timeoutMs: number): Promise<Frame> {
@@ -78,7 +89,8 @@ export class RemotingClient {
       link = new RemotingLink(address, { onClose: () => this.#links.delete(address) });
       this.#links.set(address, link);
     }
-    return link.invoke(request, timeoutMs);
+    const { credentials } = this.#options;
+    return link.invoke(credentials ? signedRequest(request, credentials) : request, timeoutMs);
   }
 
   /** Closes all connections. Requests in flight and later requests fail. */
