@@ -11,13 +11,13 @@ const packages = join(__dirname, '..', '..', 'packages');
 const path = join(packages, 'base/src/config/variables.ts');
 const LINE_LENGTH_MAX = 120;
 
-/** Variables of the flags of all commands. */
+/** Variables that the commands read. */
 function flagVariables(): string[] {
   const directory = join(packages, 'cli/src');
   return readdirSync(directory, { recursive: true, encoding: 'utf8' })
     .filter((name) => name.endsWith('.ts') && !name.endsWith('.test.ts'))
-    .flatMap((name) => readFileSync(join(directory, name), 'utf8').match(/env: \[[^\]]*\]/g) ?? [])
-    .flatMap((list) => list.match(/RAFTMQ_\w+/g) ?? []);
+    .map((name) => readFileSync(join(directory, name), 'utf8'))
+    .flatMap((source) => source.match(/(?<=')RAFTMQ_\w+(?=')/g) ?? []);
 }
 
 function list(): string {

@@ -10,13 +10,16 @@ export class UsageError extends Error {
 /** The flags of a command by name: the only definition of their defaults, variables and help. */
 export type OptionTable = Readonly<Record<string, FlagSpec>>;
 
+/** Environment variables by name. */
+export type Variables = Readonly<Record<string, string | undefined>>;
+
 /** The inputs of a command handler. */
 export interface CommandContext {
   readonly positionals: readonly string[];
   readonly options: ParsedOptions;
   readonly output: Output;
   /** Environment variables, for child processes. */
-  readonly variables: Readonly<Record<string, string | undefined>>;
+  readonly variables: Variables;
   /** Aborted on SIGINT and SIGTERM; the handler should then stop cleanly. */
   readonly signal: AbortSignal;
 }
@@ -30,6 +33,8 @@ export interface Command extends Pick<
   readonly endsBySignal?: true;
   /** The command measures the cluster, so no diagnostic requests are sent while it runs. */
   readonly measures?: true;
+  /** The command takes connection flags but does not connect, so no context applies. */
+  readonly isOffline?: true;
   /** @returns the exit code */
   readonly run: (context: CommandContext) => Promise<number>;
 }
@@ -49,6 +54,25 @@ export class ParsedOptions {
     this.#table = table;
     this.#values = values;
     this.#flags = flags;
+  }
+
+  /** Returns a copy in which these values count as flags. Undefined removes a value. */
+  with(changes: Readonly<Record<string, string | undefined>>): ParsedOptions {
+    const values = new Map(this.#values);
+    const flags = new Set(this.#flags);
+    for (const [name, value] of Object.entries(changes)) {
+      values.delete(name);
+      flags.delete(name);
+      if (value === undefined) continue;
+      values.set(name, [value]);
+      flags.add(name);
+    }
+    return new ParsedOptions(this.#table, values, flags);
+  }
+
+  /** Whether a flag or a variable gives a value. A default does not count. */
+  isGiven(name: string): boolean {
+    return this.#values.has(name);
   }
 
   /** Whether the flag was given on the command line rather than by a variable. */
@@ -159,7 +183,7 @@ type ParsedCommandLine =
 export function parseCommandLine(
   spec: CommandSpec,
   words: readonly string[],
-  environment: Readonly<Record<string, string | undefined>>,
+  environment: Variables,
 ): ParsedCommandLine {
   let parsed;
   try {

@@ -1,14 +1,16 @@
 import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { errorText } from '@raftmq/base';
-import { AdminClient } from '@raftmq/client';
-import { type OptionTable, type ParsedOptions, UsageError } from './command.js';
+import { AdminClient, type ClientCredentials, type ClientOptions } from '@raftmq/client';
+import { type OptionTable, type ParsedOptions, UsageError, type Variables } from './command.js';
+import { type Context, contextNamed, readContexts } from './contexts.js';
+import { readPasswordFile } from './password-input.js';
 
 const DEFAULT_NAMESRV = '127.0.0.1:9876';
 const heading = 'Connection options:';
 
 /** TLS flags; see {@link tlsOf}. */
-export const TLS_OPTIONS: OptionTable = {
+const TLS_OPTIONS: OptionTable = {
   tls: { doc: "connect with TLS and verify the server's certificate", heading },
   'tls-ca': {
     value: 'FILE',
@@ -18,8 +20,34 @@ export const TLS_OPTIONS: OptionTable = {
   insecure: { doc: 'accept any certificate; implies --tls', heading },
 };
 
-/** Flags of the commands that administer a cluster. */
-export const ADMIN_OPTIONS: OptionTable = {
+/** The flags that say who you are and how the connection is protected; see {@link securityOf}. */
+const SECURITY_OPTIONS: OptionTable = {
+  user: {
+    value: 'NAME',
+    doc: 'sign requests as this user; the password comes from RAFTMQ_PASSWORD or --password-file',
+    env: ['RAFTMQ_USER'],
+    heading,
+  },
+  'password-file': {
+    value: 'FILE',
+    doc: "a file with the user's password",
+    env: ['RAFTMQ_PASSWORD_FILE'],
+    heading,
+  },
+  ...TLS_OPTIONS,
+};
+
+const CONTEXT_OPTION: OptionTable = {
+  context: {
+    value: 'NAME',
+    doc: 'use the connection options that "raftmq context set" saved',
+    env: ['RAFTMQ_CONTEXT'],
+    heading,
+  },
+};
+
+/** The flags that a context saves. */
+export const CONTEXT_OPTIONS: OptionTable = {
   namesrv: {
     value: 'ADDRESSES',
     doc: 'NameServers, as host:port;host:port',
@@ -33,11 +61,15 @@ export const ADMIN_OPTIONS: OptionTable = {
     env: ['RAFTMQ_ENDPOINTS'],
     heading,
   },
-  ...TLS_OPTIONS,
+  ...SECURITY_OPTIONS,
 };
+
+/** Flags of the commands that administer a cluster. */
+export const ADMIN_OPTIONS: OptionTable = { ...CONTEXT_OPTION, ...CONTEXT_OPTIONS };
 
 /** Flags of the commands that send or receive messages. */
 export const CLIENT_OPTIONS: OptionTable = {
+  ...CONTEXT_OPTION,
   endpoints: {
     value: 'ADDRESSES',
     doc: 'brokers, as host:port;host:port',
@@ -45,8 +77,164 @@ export const CLIENT_OPTIONS: OptionTable = {
     env: ['RAFTMQ_ENDPOINTS'],
     heading,
   },
-  ...TLS_OPTIONS,
+  ...SECURITY_OPTIONS,
 };
+
+const SIDE_VARIABLES = {
+  from: {
+    user: 'RAFTMQ_FROM_USER',
+    password: 'RAFTMQ_FROM_PASSWORD',
+    file: 'RAFTMQ_FROM_PASSWORD_FILE',
+  },
+  to: { user: 'RAFTMQ_TO_USER', password: 'RAFTMQ_TO_PASSWORD', file: 'RAFTMQ_TO_PASSWORD_FILE' },
+} as const;
+type Side = keyof typeof SIDE_VARIABLES;
+
+/** Flags of the commands that connect to two clusters; see {@link sideOf}. */
+export const TWO_CLUSTER_OPTIONS: OptionTable = {
+  ...sideOptions('from'),
+  ...sideOptions('to'),
+  ...SECURITY_OPTIONS,
+};
+
+function sideOptions(side: Side): OptionTable {
+  const { user, password, file } = SIDE_VARIABLES[side];
+  return {
+    [`${side}-context`]: {
+      value: 'NAME',
+      doc: `a saved context with the addresses, user and TLS options for --${side}`,
+      heading,
+    },
+    [`${side}-user`]: {
+      value: 'NAME',
+      doc: `the user for --${side}, instead of --user; the password comes from ${password} or --${side}-password-file`,
+      env: [user],
+      heading,
+    },
+    [`${side}-password-file`]: {
+      value: 'FILE',
+      doc: `a file with the password of --${side}-user`,
+      env: [file],
+      heading,
+    },
+  };
+}
+
+/**
+ * Completes the connection flags of a command with its context and its password.
+ *
+ * Flags override the context, and the context replaces the variables. The current context applies
+ * only if no address is given, so that its credentials never reach another cluster by accident.
+ *
+ * @param table the flags of the command
+ * @throws UsageError if the context is unknown, or has no address that the command can use
+ */
+export function withConnection(
+  options: ParsedOptions,
+  table: OptionTable,
+  variables: Variables,
+): ParsedOptions {
+  const hasAddress = options.isGiven('endpoints') || options.isGiven('namesrv');
+  if (hasAddress && !options.has('context')) return withPassword(options, variables);
+  const contexts = readContexts(variables);
+  const name = options.has('context') ? options.text('context') : contexts.current;
+  if (name === null) return withPassword(options, variables);
+  const completed = withContext(options, contextNamed(contexts, name), variables);
+  if (!('namesrv' in table) && !completed.isGiven('endpoints'))
+    throw new UsageError(
+      `this command connects to brokers, but the context ${name} has no --endpoints; add them to the command or to the context`,
+    );
+  return completed;
+}
+
+function withContext(
+  options: ParsedOptions,
+  context: Context,
+  variables: Variables,
+): ParsedOptions {
+  const anyFlag = (...names: string[]): boolean => names.some((name) => options.isFlag(name));
+  // Values that belong together are overridden together.
+  const overridden = [
+    ...(anyFlag('endpoints', 'namesrv') ? ['endpoints', 'namesrv'] : []),
+    ...(anyFlag('user', 'password-file') ? ['password', 'password-file'] : []),
+  ];
+  const saved = (name: string): string | undefined =>
+    overridden.includes(name) ? undefined : context[name];
+  const names = Object.keys(CONTEXT_OPTIONS).filter((name) => !options.isFlag(name));
+  return options.with({
+    ...Object.fromEntries(names.map((name) => [name, saved(name)])),
+    password: saved('password') ?? variables['RAFTMQ_PASSWORD'],
+  });
+}
+
+/** Without a user, the variables of the first admin apply: a broker's container has them. */
+function withPassword(options: ParsedOptions, variables: Variables): ParsedOptions {
+  if (options.has('user') || options.has('password-file'))
+    return options.with({ password: variables['RAFTMQ_PASSWORD'] });
+  const password = variables['RAFTMQ_ADMIN_PASSWORD'];
+  const file = variables['RAFTMQ_ADMIN_PASSWORD_FILE'];
+  if (!password && !file) return options;
+  const user = variables['RAFTMQ_ADMIN_USER'] || 'admin';
+  return options.with({ user, password, 'password-file': file });
+}
+
+/** How a client authenticates, and how it protects its connections. */
+export type Security = Pick<ClientOptions, 'credentials' | 'tls'>;
+
+/**
+ * Returns the security options of a client.
+ *
+ * @throws UsageError if a user has no password, a password has no user, or a file is unusable
+ */
+export function securityOf(options: ParsedOptions): Security {
+  return { credentials: credentialsOf(options), tls: tlsOf(options) };
+}
+
+function credentialsOf(options: ParsedOptions): ClientCredentials | null {
+  const accessKey = options.text('user');
+  const file = options.text('password-file');
+  const secretKey = file === '' ? options.text('password') : readPasswordFile(file);
+  if (accessKey !== '' && secretKey === '')
+    throw new UsageError(
+      `the user ${accessKey} has no password: set RAFTMQ_PASSWORD, or use --password-file`,
+    );
+  if (accessKey === '' && file !== '')
+    throw new UsageError('--password-file needs a user: add --user, or set RAFTMQ_USER');
+  return accessKey === '' ? null : { accessKey, secretKey };
+}
+
+/**
+ * Returns the connection to one of the two clusters of a command. The flags of that side override
+ * its context, which overrides the flags for both sides.
+ *
+ * @param kind which addresses of a context the command needs
+ * @throws UsageError if the side has no address, or its credentials are incomplete
+ */
+export function sideOf<Kind extends 'endpoints' | 'namesrv'>(
+  { options, variables }: { readonly options: ParsedOptions; readonly variables: Variables },
+  side: Side,
+  kind: Kind,
+): Security & Record<Kind, string> {
+  let own = withPassword(options, variables);
+  const name = options.text(`${side}-context`);
+  if (name !== '') {
+    const unset = Object.keys(CONTEXT_OPTIONS).map((flag) => [flag, undefined] as const);
+    const context = contextNamed(readContexts(variables), name);
+    own = withContext(options.with(Object.fromEntries(unset)), context, variables);
+    if (!options.has(side) && !own.isGiven(kind))
+      throw new UsageError(`the context ${name} has no --${kind}: add --${side} ADDRESSES`);
+  }
+  const variable = SIDE_VARIABLES[side].password;
+  const [password, file] = [variables[variable], options.text(`${side}-password-file`)];
+  if (password || file !== '') own = own.with({ password, 'password-file': file });
+  else if (options.has(`${side}-user`))
+    throw new UsageError(
+      `--${side}-user has no password: set ${variable}, or use --${side}-password-file`,
+    );
+  if (options.has(`${side}-user`)) own = own.with({ user: options.text(`${side}-user`) });
+  const addresses = name === '' || options.has(side) ? options.required(side) : own.text(kind);
+  return { ...({ [kind]: addresses } as Record<Kind, string>), ...securityOf(own) };
+}
 
 /**
  * Returns the client's TLS options, or null for plaintext. Certificates are verified unless
@@ -89,7 +277,7 @@ export async function withAdmin<T>(
   options: ParsedOptions,
   work: (admin: AdminClient) => Promise<T>,
 ): Promise<T> {
-  const admin = new AdminClient({ ...addressesOf(options), tls: tlsOf(options) });
+  const admin = new AdminClient({ ...addressesOf(options), ...securityOf(options) });
   try {
     return await work(admin);
   } finally {

@@ -69,9 +69,17 @@ export async function main(
     }
     for (const { variable, nearest: near } of unknownVariables(environment.variables))
       output.note(`${variable} is not a known environment variable; did you mean ${near}?`);
+    const connects = 'endpoints' in command.options && !command.isOffline;
+    const options = connects
+      ? (await import('./connection.js')).withConnection(
+          parsed.options,
+          command.options,
+          environment.variables,
+        )
+      : parsed.options;
     const work = command.run({
       positionals: parsed.positionals,
-      options: parsed.options,
+      options,
       output,
       variables: environment.variables,
       signal: environment.signal,
@@ -79,8 +87,7 @@ export async function main(
     const ended = command.endsBySignal
       ? work
       : Promise.race([work, interrupted(environment.signal)]);
-    const explained = 'endpoints' in command.options && !command.measures;
-    return await (explained ? withDiagnosis(ended, parsed.options, output) : ended);
+    return await (connects && !command.measures ? withDiagnosis(ended, options, output) : ended);
   } catch (error) {
     return report(error, output);
   }
@@ -183,6 +190,9 @@ function report(error: unknown, output: Output): number {
 
 /** Returns a hint for a common setup mistake, or null. */
 function hintAt({ code, message }: MqError): string | null {
+  if (message.includes('username cannot be null')) {
+    return 'Set RAFTMQ_USER and RAFTMQ_PASSWORD, or save a user with "raftmq context set".';
+  }
   if (/certificate/i.test(message)) {
     return 'Use --tls-ca FILE to trust a private CA, or --insecure to skip verification.';
   }

@@ -7,7 +7,7 @@ import {
 } from '@raftmq/client/internal';
 import { clientType, filterType } from '@raftmq/protocol';
 import { type ParsedOptions } from '../command.js';
-import { tlsOf } from '../connection.js';
+import { securityOf } from '../connection.js';
 import { type Output } from '../output.js';
 
 /** Pause after a failure: a dead server must not be asked in a busy loop. */
@@ -64,7 +64,7 @@ function makeCore(options: ParsedOptions, topic: string, group: string): ClientC
   return new ClientCore(
     {
       endpoints: options.text('endpoints'),
-      tls: tlsOf(options),
+      ...securityOf(options),
       requestTimeoutMs: REQUEST_TIMEOUT_MS,
     },
     {
@@ -84,7 +84,7 @@ function brokersOf(route: Route | null, sends: boolean): readonly BrokerTarget[]
 }
 
 async function createTopic(options: ParsedOptions, topic: string): Promise<void> {
-  const admin = new AdminClient({ endpoints: options.text('endpoints'), tls: tlsOf(options) });
+  const admin = new AdminClient({ endpoints: options.text('endpoints'), ...securityOf(options) });
   try {
     await admin.topics.createOrUpdate({
       name: topic,

@@ -43,6 +43,30 @@ const SECTIONS: Readonly<Record<string, readonly Entry[]>> = {
       load: async () => (await import('./quickstart.js')).quickstartConsumerCommand,
     },
     {
+      name: 'context set',
+      summary: 'Save the addresses, user and TLS options of a cluster under a name',
+      example: 'raftmq context set prod --endpoints mq.example.com:8081 --user alice --tls',
+      load: async () => (await import('./context.js')).contextSetCommand,
+    },
+    {
+      name: 'context use',
+      summary: 'Choose the context that commands use by default',
+      example: 'raftmq context use prod',
+      load: async () => (await import('./context.js')).contextUseCommand,
+    },
+    {
+      name: 'context list',
+      summary: 'List the saved contexts',
+      example: 'raftmq context list',
+      load: async () => (await import('./context.js')).contextListCommand,
+    },
+    {
+      name: 'context delete',
+      summary: 'Delete a saved context',
+      example: 'raftmq context delete prod',
+      load: async () => (await import('./context.js')).contextDeleteCommand,
+    },
+    {
       name: 'completion',
       summary: 'Print a shell completion script for bash, zsh or fish',
       example: 'raftmq completion bash',
@@ -396,6 +420,7 @@ export const COMMANDS: readonly (Entry & { readonly heading: string })[] = Objec
 
 /** Summaries of the families that are not commands themselves. */
 export const FAMILIES: Readonly<Record<string, string>> = {
+  context: 'Save connection options under a name',
   topic: 'Manage topics',
   message: 'Send, find and trace messages',
   transaction: 'Inspect and resolve transactions',

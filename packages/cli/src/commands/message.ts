@@ -16,7 +16,7 @@ import {
   UsageError,
   printJson,
 } from '../command.js';
-import { ADMIN_OPTIONS, endpointsOf, tlsOf, withAdmin } from '../connection.js';
+import { ADMIN_OPTIONS, endpointsOf, securityOf, withAdmin } from '../connection.js';
 import { MEMBER_OPTIONS, memberOf, noteOthers } from '../member-options.js';
 import {
   messageJson,
@@ -53,7 +53,7 @@ export const messageSendCommand: Command = {
     const message = messageOf(options);
     const producer = new Producer({
       endpoints: await endpointsOf(options),
-      tls: tlsOf(options),
+      ...securityOf(options),
       topics: [message.topic],
     });
     try {

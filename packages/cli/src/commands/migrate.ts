@@ -1,6 +1,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { Migration } from '../migrate/migration.js';
 import { type Command, JSON_OPTION } from '../command.js';
+import { sideOf, TWO_CLUSTER_OPTIONS } from '../connection.js';
 
 const ROUND_PAUSE_MS = 1_000;
 const OBSTACLES_SHOWN = 4;
@@ -36,19 +37,23 @@ export const migrateCommand: Command = {
       default: '30s',
     },
     'until-safe': { doc: 'exit with code 0 once it is safe to switch' },
+    ...TWO_CLUSTER_OPTIONS,
     ...JSON_OPTION,
   },
   notes: [
     'Reports when it is safe to switch clients to RaftMQ: nothing is left to copy, and all messages were read from both clusters and found equal. The old cluster is only read. The command keeps no local state and resumes after a restart. Run only one instance at a time.',
   ],
   endsBySignal: true,
-  run: async ({ options, output, signal }) => {
+  run: async ({ options, output, signal, variables }) => {
     const quietMs = options.durationMs('quiet-period', 1_000, 3_600_000);
     const ends = options.flag('until-safe');
     const except = options.list('except');
+    const from = sideOf({ options, variables }, 'from', 'namesrv');
+    const to = sideOf({ options, variables }, 'to', 'namesrv');
     const migration = new Migration({
-      from: options.required('from').split(';'),
-      to: options.required('to').split(';'),
+      from: from.namesrv.split(';'),
+      to: to.namesrv.split(';'),
+      security: { from, to },
       except,
       acceptGaps: options.list('accept-gap'),
     });

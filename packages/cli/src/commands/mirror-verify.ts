@@ -1,6 +1,6 @@
 import { AdminClient } from '@raftmq/client';
 import { type Command, JSON_OPTION, printJson } from '../command.js';
-import { TLS_OPTIONS, tlsOf } from '../connection.js';
+import { sideOf, TWO_CLUSTER_OPTIONS } from '../connection.js';
 import { verifyMirror } from '../verify/verify-mirror.js';
 
 /** `raftmq mirror verify`. */
@@ -11,17 +11,16 @@ export const mirrorVerifyCommand: Command = {
     to: { value: 'ADDRESSES', doc: 'brokers of the standby cluster' },
     topic: { value: 'TOPIC', doc: 'a topic to compare; by default all', multiple: true },
     name: { value: 'NAME', doc: 'the name of the mirror, if several have copied to the standby' },
-    ...TLS_OPTIONS,
+    ...TWO_CLUSTER_OPTIONS,
     ...JSON_OPTION,
   },
   notes: [
     'Reads every message from both clusters and changes nothing. Exits with code 0 only if they agree. Messages that are not copied yet count as a disagreement, so stop the producers first.',
   ],
   endsBySignal: true,
-  run: async ({ options, output, signal }) => {
-    const tls = tlsOf(options);
-    const from = new AdminClient({ endpoints: options.required('from'), tls });
-    const to = new AdminClient({ endpoints: options.required('to'), tls });
+  run: async ({ options, output, signal, variables }) => {
+    const from = new AdminClient(sideOf({ options, variables }, 'from', 'endpoints'));
+    const to = new AdminClient(sideOf({ options, variables }, 'to', 'endpoints'));
     try {
       const report = await verifyMirror({
         from,

@@ -8,7 +8,7 @@ import {
 import { Mirror } from '../mirror/mirror.js';
 import { isCaughtUp, type MirrorStatus } from '../mirror/status.js';
 import { type Command, JSON_OPTION, type ParsedOptions } from '../command.js';
-import { TLS_OPTIONS, tlsOf } from '../connection.js';
+import { sideOf, TWO_CLUSTER_OPTIONS } from '../connection.js';
 
 const TOPICS_SHOWN = 3;
 /** One quiet round could be a pause of a producer that still runs. */
@@ -48,21 +48,20 @@ export const mirrorCommand: Command = {
     },
     'metrics-port': { value: 'PORT', doc: 'serve /metrics, /livez and /readyz' },
     host: { value: 'HOST', doc: 'listen address for --metrics-port', default: '127.0.0.1' },
-    ...TLS_OPTIONS,
+    ...TWO_CLUSTER_OPTIONS,
     ...JSON_OPTION,
   },
   notes: [
     'The command keeps no local state and resumes after a restart on any machine. It waits while a cluster is unavailable.',
   ],
   endsBySignal: true,
-  run: async ({ options, output, signal }) => {
+  run: async ({ options, output, signal, variables }) => {
     const intervalMs = options.durationMs('interval', 1_000, 3_600_000);
     const ends = options.flag('until-caught-up');
-    const tls = tlsOf(options);
     const mirror = new Mirror({
       name: options.text('name'),
-      from: { endpoints: options.required('from'), tls },
-      to: { endpoints: options.required('to'), tls },
+      from: sideOf({ options, variables }, 'from', 'endpoints'),
+      to: sideOf({ options, variables }, 'to', 'endpoints'),
       topics: options.list('topic'),
       acceptLoss: options.list('accept-loss'),
       retryGraceMs: Math.max(RETRY_GRACE_MS_MIN, 3 * intervalMs),

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { errorText, isMqError } from '@raftmq/base';
 import { AdminClient, Producer, SimpleConsumer } from '@raftmq/client';
 import { type Command, type CommandContext, type OptionTable } from '../command.js';
-import { CLIENT_OPTIONS, tlsOf } from '../connection.js';
+import { CLIENT_OPTIONS, securityOf } from '../connection.js';
 
 const OPTIONS: OptionTable = {
   ...CLIENT_OPTIONS,
@@ -80,7 +80,7 @@ export const quickstartCommand: Command = {
     const suffix = randomBytes(4).toString('hex');
     const topic = `${options.text('topic')}-${suffix}`;
     const group = `${options.text('group')}-${suffix}`;
-    const admin = new AdminClient({ endpoints: options.text('endpoints'), tls: tlsOf(options) });
+    const admin = new AdminClient({ endpoints: options.text('endpoints'), ...securityOf(options) });
     try {
       // If the cluster is unreachable, this fails while there is nothing to clean up.
       await admin.brokerGroups.list();
@@ -156,7 +156,11 @@ async function produce(context: CommandContext, topic: string): Promise<number> 
   const count = countOf(context);
   const producer = await startWithRetries(
     () =>
-      new Producer({ endpoints: options.text('endpoints'), tls: tlsOf(options), topics: [topic] }),
+      new Producer({
+        endpoints: options.text('endpoints'),
+        ...securityOf(options),
+        topics: [topic],
+      }),
   );
   let next = 0;
   let sent = 0;
@@ -190,7 +194,7 @@ async function consume(context: CommandContext, topic: string, group: string): P
     () =>
       new SimpleConsumer({
         endpoints: options.text('endpoints'),
-        tls: tlsOf(options),
+        ...securityOf(options),
         group,
         subscriptions: { [topic]: '*' },
         awaitMs: AWAIT_MS,

@@ -11,6 +11,7 @@ import { isMqError, MqError } from '@raftmq/base';
 import { AdminClient } from '@raftmq/client';
 import { consumeLimits, groupOfGroupTopic, READ_WRITE } from '@raftmq/protocol';
 import { RemotingClient } from '@raftmq/rpc';
+import { type Security } from '../connection.js';
 import { TopicCopy } from '../copy/topic-copy.js';
 import { describeExample, describeFinding } from '../verify/report.js';
 import { Verifier } from '../verify/verifier.js';
@@ -39,6 +40,8 @@ export interface MigrationOptions {
   /** NameServers of the old cluster, and of the new one: `host:port`. */
   readonly from: readonly string[];
   readonly to: readonly string[];
+  /** Default: no credentials and no TLS. */
+  readonly security?: { readonly from: Security; readonly to: Security };
   /** Topics and consumer groups to skip. */
   readonly except: readonly string[];
   /** Topics in which messages may be missing because the old cluster deleted them too early. */
@@ -64,7 +67,8 @@ interface Part extends TopicPart, Pair {
 /** Copies an Apache RocketMQ cluster into a RaftMQ cluster, one round at a time. */
 export class Migration {
   readonly #options: MigrationOptions;
-  readonly #client = new RemotingClient();
+  readonly #client: RemotingClient;
+  readonly #oldClient: RemotingClient;
   readonly #admin: AdminClient;
   readonly #oldAdmin: AdminClient;
   readonly #closing = new AbortController();
@@ -73,8 +77,11 @@ export class Migration {
 
   constructor(options: MigrationOptions) {
     this.#options = options;
-    this.#admin = new AdminClient({ namesrv: options.to.join(';') });
-    this.#oldAdmin = new AdminClient({ namesrv: options.from.join(';') });
+    const { from, to } = options.security ?? {};
+    this.#client = new RemotingClient(to);
+    this.#oldClient = new RemotingClient(from);
+    this.#admin = new AdminClient({ ...to, namesrv: options.to.join(';') });
+    this.#oldAdmin = new AdminClient({ ...from, namesrv: options.from.join(';') });
   }
 
   /**
@@ -130,6 +137,7 @@ export class Migration {
   close(): void {
     this.#closing.abort();
     this.#client.close();
+    this.#oldClient.close();
     this.#admin.close();
     this.#oldAdmin.close();
   }
@@ -186,7 +194,7 @@ export class Migration {
    * Pairs brokers by name. This also detects an old broker that is down and no longer registered.
    */
   async #pairs(): Promise<Pair[]> {
-    const from = await RemotingBroker.find(this.#client, this.#options.from);
+    const from = await RemotingBroker.find(this.#oldClient, this.#options.from);
     const to = await RemotingBroker.find(this.#client, this.#options.to);
     const [old, fresh] = [from, to].map((all) => all.map(({ name }) => name).join(', ') || 'none');
     for (const { name } of from) this.#oldBrokers.add(name);
