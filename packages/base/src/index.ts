@@ -68,3 +68,4 @@ export { createPrng, type Prng } from './prng.js';
 export { RingQueue } from './ring-queue.js';
 export { atOnce, runYielding, pauseOn, type Steps } from './steps.js';
 export { stopSignal } from './stop-signal.js';
+export { VERSION } from './version.js';

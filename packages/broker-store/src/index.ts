@@ -16,6 +16,7 @@
 
 export { BackupTopic } from './backup/backup-topic.js';
 export { checkBackup } from './backup/check-backup.js';
+export { ElectionFile } from './election-file.js';
 export { readManifest, type BackupManifest } from './backup/manifest.js';
 export { restoreBackup } from './backup/restore-backup.js';
 export { readRestoredBackupId } from './backup/restored.js';

@@ -4,7 +4,9 @@ import { type RaftGroupStatus } from '@raftmq/client';
 import { describeLeaderless, explainLostQuorum } from './lost-quorum.js';
 import { MemoryOutput } from './testing.js';
 
-const group = (...roles: readonly string[]): RaftGroupStatus => ({
+const group = (
+  ...roles: readonly RaftGroupStatus['replicas'][number]['role'][]
+): RaftGroupStatus => ({
   group: 'broker-a',
   term: 3,
   leader: -1,

@@ -212,7 +212,7 @@ test('a change that finds no majority names the replicas that are missing', asyn
     { ...replica, id: 0, role: 'follower', up: true },
     { ...replica, id: 1, role: 'unknown', up: false },
     { ...replica, id: 2, role: 'unknown', up: false },
-  ];
+  ] as const;
   fake.raft = [{ group: 'broker-a', term: 2, leader: -1, replicas }];
   fake.failure = new MqError('HA_NOT_AVAILABLE', 'no leader responded');
   const { code, notes } = await run('topic delete t');
@@ -343,7 +343,7 @@ describe('administration', () => {
       commitIndex: 10,
       appliedIndex: 10,
       digest: 'd',
-    };
+    } as const;
     const group = { group: 'broker-a', term: 3, leader: 1, replicas: [replica] };
     fake.raft = [group];
     expect((await run('raft status --json')).data).toBe(
@@ -359,7 +359,7 @@ describe('administration', () => {
   });
 
   test('a replica that is down has no numbers', async () => {
-    const down = { id: 0, role: 'unknown', up: false, digest: '' };
+    const down = { id: 0, role: 'unknown', up: false, digest: '' } as const;
     const replicas = [{ ...down, lastIndex: -1, commitIndex: -1, appliedIndex: -1 }];
     fake.raft = [{ group: 'broker-a', term: 3, leader: 1, replicas }];
     expect((await run('raft status')).data).toMatch(/down +- +- +-$/);

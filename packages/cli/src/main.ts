@@ -13,6 +13,7 @@ import {
   nearest,
   stopSignal,
   unknownVariables,
+  VERSION,
 } from '@raftmq/base';
 import { type CommandSpec, COMPLETE } from '@raftmq/base/arguments';
 import { type AdminClient } from '@raftmq/client';
@@ -20,7 +21,6 @@ import { type Command, parseCommandLine, type ParsedOptions, UsageError } from '
 import { COMMANDS, FAMILIES } from './commands/catalog.js';
 import { type Output, processOutput } from './output.js';
 import { explainLostQuorum } from './lost-quorum.js';
-import { version } from './version.js';
 
 /** The process environment of `main`. Tests pass their own. */
 export interface MainEnvironment {
@@ -54,7 +54,7 @@ export async function main(
   const { output } = environment;
   try {
     if (argv[0] === '--version' || argv[0] === 'version') {
-      output.data(`raftmq ${version()}`);
+      output.data(`raftmq ${VERSION}`);
       return 0;
     }
     const { spec, command, words } = await select(argv);

@@ -40,7 +40,15 @@ export {
   type TimerName,
   type TopicQueues,
 } from './admin/copies-model.js';
-export { type Diagnosis, type Finding, type LeaderChange } from './admin/diagnosis.js';
+export {
+  type Diagnosis,
+  ELECTION_CAUSES,
+  type ElectionCause,
+  type Finding,
+  type LeaderChange,
+} from './admin/diagnosis.js';
+export { FINDING_PARAMETERS, type FindingCode, type HealthFinding } from '@raftmq/protocol';
+export { type NodeFacts, type NodeInfo, type ReplicaRole } from './admin/nodes.js';
 export {
   type ConsumeStatus,
   type FindByIdOptions,
@@ -72,6 +80,7 @@ export {
   type TopicStatus,
   type TransactionInfo,
   type TransactionMessage,
+  type TransactionState,
 } from './admin/model.js';
 export {
   type ReadLogOptions,

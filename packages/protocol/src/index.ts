@@ -296,6 +296,12 @@ export {
   type TopicReader,
 } from './model/decommission.js';
 export {
+  finding,
+  FINDING_PARAMETERS,
+  type FindingCode,
+  type HealthFinding,
+} from './model/findings.js';
+export {
   compressionOf,
   recordWithBody,
   withCompression,

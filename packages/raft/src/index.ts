@@ -58,6 +58,7 @@ export {
   type TransportReceiver,
 } from './ports.js';
 export { GroupClock } from './driver/group-clock.js';
+export { type LeaderChange, type LeaderChangeStore } from './driver/leader-history.js';
 export { RaftDriver } from './driver/raft-driver.js';
 export { type RaftStatus } from './driver/raft-driver-options.js';
 export { raftDriverSettings, type RaftDriverConfig } from './driver/settings.js';

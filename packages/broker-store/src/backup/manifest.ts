@@ -1,4 +1,5 @@
 import { crc32, isMqError, MqError, type Disk } from '@raftmq/base';
+import { readText, writeText } from '../text-files.js';
 
 const FORMAT_VERSION = 1;
 const FILE_NAME = 'manifest.json';
@@ -82,33 +83,4 @@ export function damaged(path: string, what: string): MqError {
     `${path}: ${what}. Nothing was restored. Use another copy of this backup, or an older one; if the cluster still runs, take a ` +
       'new one into an empty folder.',
   );
-}
-
-export async function readText(disk: Disk, path: string): Promise<string> {
-  const file = await disk.open(path, { create: false });
-  try {
-    return (await file.read(0, file.sizeBytes())).toString('utf8');
-  } finally {
-    await file.close();
-  }
-}
-
-/** Replaces a file atomically and durably. */
-export async function writeText(
-  disk: Disk,
-  directory: string,
-  name: string,
-  text: string,
-): Promise<void> {
-  const temporary = `${directory}/${name}.tmp`;
-  const file = await disk.open(temporary, { create: true });
-  try {
-    await file.truncate(0);
-    await file.write([Buffer.from(text, 'utf8')], 0);
-    await file.sync();
-  } finally {
-    await file.close();
-  }
-  await disk.rename(temporary, `${directory}/${name}`);
-  await disk.syncDirectory(directory);
 }

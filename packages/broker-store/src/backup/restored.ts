@@ -1,6 +1,7 @@
 import { crc32, MqError, type Disk } from '@raftmq/base';
 import { type ExpectedIdentity } from '../identity.js';
-import { readText, writeText, type BackupManifest } from './manifest.js';
+import { type BackupManifest } from './manifest.js';
+import { readText, writeText } from '../text-files.js';
 
 /** A marker that exists while a restore is in progress, and the directory is incomplete. */
 export const RESTORING = 'restoring';

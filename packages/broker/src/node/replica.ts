@@ -16,6 +16,7 @@ import {
   type CommitLog,
   sharedBackupIndex,
   createIdentity,
+  ElectionFile,
   FileConsumeQueueStore,
   InstallInbox,
   KvStateStore,
@@ -202,7 +203,10 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
   );
   state.setRouteWatch(options.changed);
   const stateSource = new SavedStateSource(stateStore, log, () => checkpoints.save());
+  const elections = await ElectionFile.open({ disk: nodeDisk, directory: dataDir, logger });
+  lifecycle.opened('election history', () => elections.close());
   const driver = new RaftDriver({
+    leaderChangeStore: elections,
     id: nodeId,
     voters: peerRegistry.founders === null ? [] : [nodeId, ...peerRegistry.founders],
     onMembers: (members) => {

@@ -35,6 +35,7 @@ import { brokerMetrics } from './metrics/metrics.js';
 import { type MetricsSource } from './metrics/metrics-source.js';
 import { operatorMethods, type OperatorSource } from '../api/admin/operator-methods.js';
 import { findings, type Vitals } from './operations/findings.js';
+import { nodeFacts } from './operations/node-facts.js';
 import { Readiness } from './operations/readiness.js';
 import { ConsumerProgress, queueStats } from './metrics/replica-stats.js';
 import { MessageQueries } from '../leader/query/message-queries.js';
@@ -334,6 +335,7 @@ export class Servers {
       cluster: messaging.cluster,
       retention: messaging.retention,
       findings: async () => findings(await this.#vitals(metrics)),
+      facts: () => nodeFacts(metrics, live.current.groups),
       leaderChanges: () => replica.driver.leaderChanges,
       deliveries: () => (messaging.role.writable ? replica.state.tables.deliveries() : []),
       nowMs: () => groupClock.wallMs(),

@@ -1,5 +1,13 @@
 import { setTimeout as pause } from 'node:timers/promises';
-import { errorText, isMqError, MqError, nodeDisk, silentLogger, systemClock } from '@raftmq/base';
+import {
+  errorText,
+  isMqError,
+  MqError,
+  nodeDisk,
+  silentLogger,
+  systemClock,
+  VERSION,
+} from '@raftmq/base';
 import { checkBackup, takeBackup, type BackupManifest } from '@raftmq/broker-store';
 import { type AdminClient, type BrokerGroupInfo } from '@raftmq/client';
 import { BROKER_NAME_PATTERN } from '@raftmq/protocol';
@@ -7,7 +15,6 @@ import { ByteProgress, findBackups, incomplete, megabytes } from '../backup-fold
 import { type Command, JSON_OPTION, printJson, type OptionTable } from '../command.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
 import { table, type Output } from '../output.js';
-import { version } from '../version.js';
 
 const RATE_MAX_MB = 100_000;
 const BYTES_PER_MB = 1e6;
@@ -93,7 +100,7 @@ async function backUp(
         clock: systemClock,
         logger: silentLogger,
         from: throttledSource(admin, address, bytesPerSecond),
-        about: { cluster, group, nodeId: id, raftmqVersion: version() },
+        about: { cluster, group, nodeId: id, raftmqVersion: VERSION },
         committedIndex,
         progress: (bytes, share) => progress.add(bytes, share),
       });

@@ -267,6 +267,12 @@ const SECTIONS: Readonly<Record<string, readonly Entry[]>> = {
       load: async () => (await import('./cluster.js')).clusterListCommand,
     },
     {
+      name: 'cluster nodes',
+      summary: 'Show the version, uptime, disk and memory of every broker',
+      example: 'raftmq cluster nodes',
+      load: async () => (await import('./cluster.js')).clusterNodesCommand,
+    },
+    {
       name: 'cluster join',
       summary: 'Rebalance ordered topics onto a new broker group',
       example: 'raftmq cluster join broker-b',
@@ -289,6 +295,12 @@ const SECTIONS: Readonly<Record<string, readonly Entry[]>> = {
       summary: 'Show the term, role and log position of every replica',
       example: 'raftmq raft status --json',
       load: async () => (await import('./raft.js')).raftStatusCommand,
+    },
+    {
+      name: 'raft elections',
+      summary: 'List leader elections with their cause and downtime',
+      example: 'raftmq raft elections --broker-group broker-a',
+      load: async () => (await import('./raft.js')).raftElectionsCommand,
     },
     {
       name: 'raft transfer',

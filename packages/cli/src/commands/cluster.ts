@@ -1,4 +1,6 @@
-import { type Command, JSON_OPTION, printChange } from '../command.js';
+import { formatDuration } from '@raftmq/base';
+import { type NodeFacts } from '@raftmq/client';
+import { type Command, JSON_OPTION, printChange, printJson } from '../command.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
 import { table } from '../output.js';
 
@@ -49,6 +51,36 @@ export const clusterListCommand: Command = {
     return 0;
   },
 };
+
+/** `raftmq cluster nodes`. */
+export const clusterNodesCommand: Command = {
+  positionals: [],
+  options: { ...ADMIN_OPTIONS, ...JSON_OPTION },
+  notes: ['LAG is in log entries. A replica that is down or runs an older version shows "-".'],
+  run: async ({ options, output }) => {
+    const { nodes } = await withAdmin(options, (admin) => admin.cluster.diagnose());
+    if (options.flag('json')) return printJson(output, { nodes });
+    const rows = nodes.map(({ brokerGroup, nodeId, up, role, lagEntries, facts }) => [
+      brokerGroup,
+      nodeId,
+      up ? role : 'down',
+      lagEntries ?? '-',
+      ...(facts === null ? ['-', '-', '-', '-'] : factCells(facts)),
+    ]);
+    const heads = ['BROKER GROUP', 'ID', 'ROLE', 'LAG', 'VERSION', 'UPTIME', 'DISK', 'MEMORY'];
+    for (const line of table(heads, rows)) output.data(line);
+    return 0;
+  },
+};
+
+function factCells(facts: NodeFacts): readonly string[] {
+  return [
+    facts.version,
+    formatDuration(Math.floor(facts.uptimeMs / 1000) * 1000),
+    `${(facts.diskUsedBytes / 2 ** 30).toFixed(1)} of ${(facts.diskTotalBytes / 2 ** 30).toFixed(1)} GiB`,
+    `${Math.round(facts.memoryUsedBytes / 2 ** 20)} of ${Math.round(facts.memoryLimitBytes / 2 ** 20)} MiB`,
+  ];
+}
 
 /** `raftmq cluster forget`. */
 export const clusterForgetCommand: Command = {

@@ -1,5 +1,10 @@
 import { formatDuration, isMqError } from '@raftmq/base';
-import { type Diagnosis, type Finding, type LeaderChange } from '@raftmq/client';
+import {
+  type Diagnosis,
+  type ElectionCause,
+  type Finding,
+  type LeaderChange,
+} from '@raftmq/client';
 import { type Command, JSON_OPTION, printJson } from '../command.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
 import { printable, timeText } from '../message-text.js';
@@ -9,7 +14,7 @@ const EXIT_CODES = { well: 0, failing: 1, attention: 3 } as const;
 const RECENT_MS = 3_600_000;
 const RECENT_MAX = 5;
 /** What happened to the previous leader, by cause. */
-const CAUSES: Readonly<Record<string, string>> = {
+const CAUSES: Readonly<Record<Exclude<ElectionCause, 'start'>, string>> = {
   'handed-over': 'transferred leadership (a graceful shutdown, or a command)',
   'connection-lost': 'lost its connections (its process exited, or the network failed)',
   silent: 'stopped responding (its machine or its network failed, or its process hung)',
@@ -44,8 +49,9 @@ export const doctorCommand: Command = {
 /** Turns an unreachable cluster into a failing diagnosis. */
 function unreachable(error: unknown): Diagnosis {
   if (!isMqError(error)) throw error;
-  const finding = {
+  const finding: Finding = {
     code: 'unreachable',
+    parameters: { error: error.message },
     failing: true,
     brokerGroup: '',
     nodeIds: [],
@@ -58,6 +64,7 @@ function unreachable(error: unknown): Diagnosis {
     replicas: 0,
     findings: [finding],
     leaderChanges: [],
+    nodes: [],
   };
 }
 
@@ -84,6 +91,6 @@ function findingText({ brokerGroup, nodeIds, what, remedy }: Finding): string {
 function changeText(change: LeaderChange): string {
   const { brokerGroup, term, leaderId, previousId, cause, electedAtMs, leaderlessMs } = change;
   const head = `  ${timeText(electedAtMs)} ${brokerGroup}: replica ${leaderId} leads term ${term}`;
-  if (cause === 'start') return `${head}, the earliest term that a running replica has recorded`;
+  if (cause === 'start') return `${head}, after the broker group was started`;
   return `${head} after ${formatDuration(leaderlessMs)} without a leader: replica ${previousId} ${CAUSES[cause] ?? cause}`;
 }

@@ -1,6 +1,8 @@
+import { formatDuration } from '@raftmq/base';
 import { type RaftReplicaStatus } from '@raftmq/client';
-import { type Command, JSON_OPTION, printChange, printJson } from '../command.js';
+import { type Command, JSON_OPTION, printChange, printJson, UsageError } from '../command.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
+import { timeText } from '../message-text.js';
 import { table } from '../output.js';
 
 const DIGEST_LENGTH_SHOWN = 12;
@@ -40,6 +42,44 @@ function roleOf({ role, up, learner, recovery, installedBytes }: RaftReplicaStat
   if (installedBytes !== undefined) notes.push(`installing: ${installedBytes} bytes`);
   return notes.length === 0 ? role : `${role} (${notes.join(', ')})`;
 }
+
+/** `raftmq raft elections`. */
+export const raftElectionsCommand: Command = {
+  positionals: [],
+  options: {
+    'broker-group': { value: 'NAME', doc: 'only this broker group' },
+    ...ADMIN_OPTIONS,
+    ...JSON_OPTION,
+  },
+  notes: [
+    'DOWNTIME is the time without a leader, as the replicas measured it. Each replica keeps its last 256 elections on disk.',
+  ],
+  run: async ({ options, output }) => {
+    const name = options.text('broker-group');
+    const { leaderChanges, nodes } = await withAdmin(options, (admin) => admin.cluster.diagnose());
+    const names = new Set(nodes.map(({ brokerGroup }) => brokerGroup));
+    if (name !== '' && !names.has(name))
+      throw new UsageError(
+        `--broker-group is "${name}"; it must be one of ${[...names].join(', ')}`,
+      );
+    const elections = leaderChanges.filter(
+      ({ brokerGroup }) => name === '' || brokerGroup === name,
+    );
+    if (options.flag('json')) return printJson(output, { elections });
+    const rows = elections.map((election) => [
+      timeText(election.electedAtMs),
+      election.brokerGroup,
+      election.term,
+      election.leaderId,
+      election.previousId < 0 ? '-' : election.previousId,
+      election.downtimeMs === null ? '-' : formatDuration(election.downtimeMs),
+      election.cause,
+    ]);
+    const heads = ['TIME', 'BROKER GROUP', 'TERM', 'LEADER', 'PREVIOUS', 'DOWNTIME', 'CAUSE'];
+    for (const line of table(heads, rows)) output.data(line);
+    return 0;
+  },
+};
 
 /** `raftmq raft transfer`. */
 export const raftTransferCommand: Command = {

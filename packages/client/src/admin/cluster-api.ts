@@ -15,7 +15,10 @@ export class ClusterApi {
     this.#calls = calls;
   }
 
-  /** Runs the health checks of every replica, and returns the problems with their remedies. */
+  /**
+   * Runs the health checks of every replica. Returns the problems with their remedies, the replicas
+   * and the election history. The call is cheap enough to poll.
+   */
   async diagnose(): Promise<Diagnosis> {
     return diagnose(await callEveryReplica(this.#calls, 'GetHealth', {}));
   }

@@ -12,7 +12,7 @@ const replica = (
   address: '',
   failure: '',
   status: { leaderId: 0 } as adminProto.RaftStatusResponse,
-  response: { findings: [], leaderChanges: [], nowMs: 1_000, ...health },
+  response: { findings: [], leaderChanges: [], nowMs: 1_000, facts: null, ...health },
 });
 const change = {
   term: 5,
@@ -47,7 +47,7 @@ test.each([
 
 test('the gravest comes first, and once; a replica that does not say how it is is not well', () => {
   const full = (failing: boolean): Partial<adminProto.GetHealthResponse> => ({
-    findings: [{ code: 'disk-full', what: 'full', remedy: '', failing }],
+    findings: [{ code: 'disk-full', what: 'full', remedy: '', parameters: {}, failing }],
   });
   expect(
     diagnose([
@@ -57,4 +57,23 @@ test('the gravest comes first, and once; a replica that does not say how it is i
     verdict: 'failing',
     findings: [{ code: 'disk-full', nodeIds: [0, 1] }, { code: 'not-examined' }],
   });
+});
+
+test('the downtime is unknown if no replica saw the previous leader', () => {
+  const started = { ...change, term: 4, cause: 'start', previousTerm: -1, electedAtMs: 1 };
+  const { leaderChanges } = diagnose([[replica(0, { leaderChanges: [started, change] })]]);
+  expect(leaderChanges.map(({ downtimeMs }) => downtimeMs)).toEqual([null, 1]);
+});
+
+test('a replica lags behind the highest commit index, and a silent one has unknown values', () => {
+  const at = (nodeId: number, index: number): ReturnType<typeof replica> => ({
+    ...replica(nodeId, {}),
+    status: { commitIndex: index, appliedIndex: index } as adminProto.RaftStatusResponse,
+  });
+  const silent = { ...replica(2, {}), status: null, response: null };
+  expect(diagnose([[at(0, 9), at(1, 4), silent]]).nodes).toMatchObject([
+    { up: true, lagEntries: 0 },
+    { up: true, lagEntries: 5 },
+    { up: false, role: 'unknown', term: null, lagEntries: null, facts: null },
+  ]);
 });

@@ -1,21 +1,32 @@
+import { finding, type FindingCode, type HealthFinding } from '@raftmq/protocol';
 import { type adminProto } from '@raftmq/rpc';
 import { type ReplicaResponse } from './every-replica.js';
+import { nodesOf, type NodeInfo } from './nodes.js';
 
 /** A problem found by a health check. */
-export interface Finding {
-  /** A stable identifier, such as `replica-down`. The troubleshooting guide lists all codes. */
-  readonly code: string;
-  /** Whether client requests fail because of the problem. */
-  readonly failing: boolean;
+export interface Finding extends HealthFinding {
   /** The affected broker group. */
   readonly brokerGroup: string;
   /** The affected replicas; empty if the problem concerns the whole broker group. */
   readonly nodeIds: readonly number[];
-  /** A description of the problem. */
-  readonly what: string;
-  /** What to do about the problem. */
-  readonly remedy: string;
 }
+
+/**
+ * The causes of a leader change, from least to most specific. For example, followers report a
+ * `silent` leader, while that leader knows that it `stalled`.
+ */
+export const ELECTION_CAUSES = [
+  'start',
+  'outvoted',
+  'silent',
+  'connection-lost',
+  'no-majority',
+  'handed-over',
+  'stalled',
+] as const;
+
+/** What ended the previous leader's term; `start` if the broker group was started or restarted. */
+export type ElectionCause = (typeof ELECTION_CAUSES)[number];
 
 /** A leader election in a broker group. */
 export interface LeaderChange {
@@ -29,12 +40,14 @@ export interface LeaderChange {
   readonly previousTerm: number;
   /** The node ID of the previous leader, or -1 if no running replica remembers one. */
   readonly previousId: number;
-  /** `stalled`, `handed-over`, `no-majority`, `connection-lost`, `silent`, `outvoted` or `start`. */
-  readonly cause: string;
+  /** What ended the previous leader's term. */
+  readonly cause: ElectionCause;
   /** The time of the election, in Unix milliseconds. */
   readonly electedAtMs: number;
-  /** Milliseconds without a leader before the election. */
+  /** For how many milliseconds the reporting replica was running without a leader. */
   readonly leaderlessMs: number;
+  /** Milliseconds without a leader before the election; null if no replica measured them. */
+  readonly downtimeMs: number | null;
 }
 
 /** The result of `AdminClient.cluster.diagnose`. */
@@ -47,25 +60,14 @@ export interface Diagnosis {
   readonly replicas: number;
   /** The problems, with the failing ones first. */
   readonly findings: readonly Finding[];
-  /** Recent elections, oldest first. Each replica remembers the last 32 since its start. */
+  /** Recent elections, oldest first. Each replica keeps the last 256 on disk. */
   readonly leaderChanges: readonly LeaderChange[];
+  /** Every replica with its role, version and resource usage, by broker group and node ID. */
+  readonly nodes: readonly NodeInfo[];
 }
 
 type Replicas = readonly ReplicaResponse<adminProto.GetHealthResponse>[];
 
-/**
- * The causes of a leader change, from least to most specific. For example, followers report a
- * `silent` leader, while that leader knows that it `stalled`.
- */
-const CAUSES = [
-  'start',
-  'outvoted',
-  'silent',
-  'connection-lost',
-  'no-majority',
-  'handed-over',
-  'stalled',
-];
 const UNSTEADY_CHANGES = 3;
 const UNSTEADY_WINDOW_MS = 600_000;
 
@@ -81,6 +83,7 @@ export function diagnose(groups: readonly Replicas[]): Diagnosis {
     replicas: groups.flat().length,
     findings,
     leaderChanges: groups.flatMap(leaderChanges).sort((a, b) => a.electedAtMs - b.electedAtMs),
+    nodes: groups.flatMap(nodesOf),
   };
 }
 
@@ -91,6 +94,7 @@ function* ofGroup(replicas: Replicas): Iterable<Finding> {
   // A leader that is unreachable only from this client still has followers that name it.
   if (!replicas.some(({ status }) => status !== null && status.leaderId >= 0)) {
     const down = replicas.filter(({ status }) => status === null);
+    const responding = replicas.length - down.length;
     const start = `start replica ${down.map(({ nodeId }) => nodeId).join(', ')} again`;
     const forget =
       down.length === replicas.length
@@ -98,30 +102,38 @@ function* ofGroup(replicas: Replicas): Iterable<Finding> {
         : '';
     yield {
       ...whole,
-      code: 'group-down',
-      failing: true,
-      what: `the broker group has no leader and accepts no messages; ${replicas.length - down.length} of ${replicas.length} replicas respond`,
-      remedy:
+      ...finding(
+        'group-down',
+        { responding, replicas: replicas.length },
+        `the broker group has no leader and accepts no messages; ${responding} of ${replicas.length} replicas respond`,
         down.length === 0
           ? 'check that the replicas can reach each other on their Raft ports'
           : start + forget,
+        true,
+      ),
     };
   }
   for (const { nodeId, address, status, response, failure } of replicas) {
     if (response !== null) continue;
-    const one = { brokerGroup, nodeIds: [nodeId], failing: false };
+    const one = { brokerGroup, nodeIds: [nodeId] };
     yield status === null
       ? {
           ...one,
-          code: 'replica-down',
-          what: `the replica does not respond at ${address}`,
-          remedy: 'restart or replace the replica, and do not stop another one until then',
+          ...finding(
+            'replica-down',
+            { address },
+            `the replica does not respond at ${address}`,
+            'restart or replace the replica, and do not stop another one until then',
+          ),
         }
       : {
           ...one,
-          code: 'not-examined',
-          what: `the health check of the replica failed (${failure})`,
-          remedy: 'read its log; upgrade it if it runs an older version',
+          ...finding(
+            'not-examined',
+            { error: failure },
+            `the health check of the replica failed (${failure})`,
+            'read its log; upgrade it if it runs an older version',
+          ),
         };
   }
   const sinceMs =
@@ -133,11 +145,12 @@ function* ofGroup(replicas: Replicas): Iterable<Finding> {
   if (unasked.length >= UNSTEADY_CHANGES)
     yield {
       ...whole,
-      code: 'leader-unsteady',
-      failing: false,
-      what: `the broker group lost its leader ${unasked.length} times in 10 minutes`,
-      remedy:
-        'check CPU, memory and network of its machines; "raftmq doctor --history" shows the causes',
+      ...finding(
+        'leader-unsteady',
+        { count: unasked.length, minutes: UNSTEADY_WINDOW_MS / 60_000 },
+        `the broker group lost its leader ${unasked.length} times in 10 minutes`,
+        'check CPU, memory and network of its machines; "raftmq raft elections" shows the causes',
+      ),
     };
 }
 
@@ -145,13 +158,14 @@ function* ofGroup(replicas: Replicas): Iterable<Finding> {
 function ofReplicas(replicas: Replicas): Iterable<Finding> {
   const found = new Map<string, Finding>();
   for (const { brokerGroup, nodeId, response } of replicas) {
-    for (const finding of response?.findings ?? []) {
-      const { nodeIds = [], failing = false } = found.get(finding.what) ?? {};
-      found.set(finding.what, {
-        ...finding,
+    for (const reported of response?.findings ?? []) {
+      const { nodeIds = [], failing = false } = found.get(reported.what) ?? {};
+      found.set(reported.what, {
+        ...reported,
+        code: reported.code as FindingCode,
         brokerGroup,
         nodeIds: [...nodeIds, nodeId],
-        failing: failing || finding.failing,
+        failing: failing || reported.failing,
       });
     }
   }
@@ -161,7 +175,11 @@ function ofReplicas(replicas: Replicas): Iterable<Finding> {
 /** One change per term, with the earliest reported time and the most specific cause. */
 function leaderChanges(replicas: Replicas): readonly LeaderChange[] {
   const seen = replicas.flatMap(({ brokerGroup, response }) =>
-    (response?.leaderChanges ?? []).map((change) => ({ brokerGroup, ...change })),
+    (response?.leaderChanges ?? []).map((change) => ({
+      brokerGroup,
+      ...change,
+      cause: change.cause as ElectionCause,
+    })),
   );
   return [...new Set(seen.map(({ term }) => term))].map((term) => {
     const ofTerm = seen.filter((change) => change.term === term);
@@ -169,9 +187,9 @@ function leaderChanges(replicas: Replicas): readonly LeaderChange[] {
     const previousTerm = Math.max(...ofTerm.map((change) => change.previousTerm));
     const witnesses = ofTerm.filter((change) => change.previousTerm === previousTerm);
     const { cause } = witnesses.sort(
-      (a, b) => CAUSES.indexOf(b.cause) - CAUSES.indexOf(a.cause),
+      (a, b) => ELECTION_CAUSES.indexOf(b.cause) - ELECTION_CAUSES.indexOf(a.cause),
     )[0]!;
     const first = witnesses.sort((a, b) => a.electedAtMs - b.electedAtMs)[0]!;
-    return { ...first, cause };
+    return { ...first, cause, downtimeMs: cause === 'start' ? null : first.leaderlessMs };
   });
 }

@@ -1,5 +1,6 @@
 import { type MqError } from '@raftmq/base';
 import { type RetryPolicy, type TopicType } from '@raftmq/protocol';
+import { type ReplicaRole } from './nodes.js';
 
 /** One replica of a broker group. */
 export interface ReplicaInfo {
@@ -146,8 +147,8 @@ export interface SubscriptionConflict {
 export interface RaftReplicaStatus {
   /** The node ID. */
   readonly id: number;
-  /** `follower`, `pre-candidate`, `candidate`, `leader`, or `unknown` if it did not respond. */
-  readonly role: string;
+  /** The Raft role. */
+  readonly role: ReplicaRole;
   /** Whether the replica responded. */
   readonly up: boolean;
   /** The index of its last log entry. */
@@ -181,6 +182,12 @@ export interface RaftGroupStatus {
   readonly replicas: readonly RaftReplicaStatus[];
 }
 
+/**
+ * The state of a transaction. A `parked` transaction is no longer checked. A `discarded` one was
+ * dropped at the limit for parked transactions.
+ */
+export type TransactionState = 'pending' | 'parked' | 'committed' | 'rolled-back' | 'discarded';
+
 /** A transaction on one broker group. */
 export interface TransactionInfo {
   /** The broker group that stores the half message. */
@@ -189,11 +196,8 @@ export interface TransactionInfo {
   readonly transactionId: string;
   /** The topic of the message. */
   readonly topic: string;
-  /**
-   * `pending`, `parked` (no longer checked), `committed`, `rolled-back`, or `discarded` (dropped at
-   * the limit for parked transactions).
-   */
-  readonly state: string;
+  /** Whether and how the transaction is decided. */
+  readonly state: TransactionState;
   /** The producer that sent the message. */
   readonly clientId: string;
   /** The size of the message body in bytes. */

@@ -1,5 +1,6 @@
 import { type adminProto } from '@raftmq/rpc';
 import { type BrokerGroupInfo, type RaftGroupStatus, type RaftReplicaStatus } from './model.js';
+import { type ReplicaRole } from './nodes.js';
 
 /** A broker group as one of its replicas describes it. */
 export function brokerGroupOf(
@@ -105,7 +106,7 @@ function replicaStatus(
   const { role, lastIndex, commitIndex, appliedIndex, digest, recovery, installedBytes } = response;
   return {
     id,
-    role,
+    role: role as ReplicaRole,
     up: true,
     lastIndex,
     commitIndex,

@@ -1,6 +1,6 @@
 import { MqError } from '@raftmq/base';
 import { type AdminCalls, type AdminRequest } from './admin-calls.js';
-import { type TransactionInfo } from './model.js';
+import { type TransactionInfo, type TransactionState } from './model.js';
 
 /** Options of {@link TransactionsApi.list}. */
 export interface ListTransactionsOptions {
@@ -100,6 +100,7 @@ export class TransactionsApi {
       response.transactions.map((entry) => ({
         brokerGroup,
         ...entry,
+        state: entry.state as TransactionState,
         nextCheckAtMs: entry.nextCheckAtMs === 0 ? null : entry.nextCheckAtMs,
         parkedAtMs: entry.parkedAtMs === 0 ? null : entry.parkedAtMs,
         decidedAtMs: entry.decidedAtMs === 0 ? null : entry.decidedAtMs,

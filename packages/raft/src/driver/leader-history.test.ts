@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals';
 import { silentLogger } from '@raftmq/base';
 import { type Input } from '../core/types.js';
-import { LeaderHistory } from './leader-history.js';
+import { type LeaderChange, LeaderHistory } from './leader-history.js';
 
 const tick: Input = { kind: 'tick' };
 const message = (fields: object): Input =>
@@ -39,6 +39,26 @@ test('a leader that is found again is no change, and old changes are forgotten',
   history.stepped(tick, { term: 1, leaderId: null }, 200);
   history.stepped(tick, { term: 1, leaderId: 1 }, 300);
   expect(history.changes).toHaveLength(1);
-  for (let term = 2; term <= 40; term++) history.stepped(tick, { term, leaderId: 1 }, 400);
-  expect([history.changes.length, history.changes[0]!.term]).toEqual([32, 9]);
+  for (let term = 2; term <= 264; term++) history.stepped(tick, { term, leaderId: 1 }, 400);
+  expect([history.changes.length, history.changes[0]!.term]).toEqual([256, 9]);
+});
+
+test('a restarted replica keeps its history, and does not record a known leader again', () => {
+  const saves: (readonly LeaderChange[])[] = [];
+  const history = new LeaderHistory({
+    id: 0,
+    clock: { wallMs: () => 99 },
+    logger: silentLogger,
+    leaderChangeStore: { saved: following(1).changes, save: (changes) => saves.push(changes) },
+  });
+  history.stepped(tick, { term: 1, leaderId: 1 }, 0);
+  expect(saves).toEqual([]);
+  history.stepped({ kind: 'peer-lost', peer: 1 }, { term: 1, leaderId: null }, 10);
+  history.stepped(tick, { term: 2, leaderId: 2 }, 30);
+  expect(saves).toMatchObject([
+    [
+      { term: 1, electedAtMs: 7 },
+      { term: 2, previousId: 1, cause: 'connection-lost', leaderlessMs: 20 },
+    ],
+  ]);
 });

@@ -25,20 +25,27 @@ interface ReplicaState {
   readonly leaderId: NodeId | null;
 }
 
+/** Keeps the leader changes across restarts. */
+export interface LeaderChangeStore {
+  /** The changes that earlier runs saved, oldest first. */
+  readonly saved: readonly LeaderChange[];
+  /** Replaces the saved changes in the background. A failure must not affect the replica. */
+  save(changes: readonly LeaderChange[]): void;
+}
+
 interface LeaderHistoryOptions {
   readonly id: NodeId;
   readonly clock: Pick<Clock, 'wallMs'>;
   readonly logger: Logger;
+  readonly leaderChangeStore?: LeaderChangeStore;
 }
 
-const CHANGES_MAX = 32;
+const CHANGES_MAX = 256;
 
-/**
- * Records recent leader changes and their causes. It only observes the core and is not persisted.
- */
+/** Records recent leader changes and their causes. It only observes the core. */
 export class LeaderHistory {
   /** Oldest first. */
-  readonly changes: LeaderChange[] = [];
+  changes: readonly LeaderChange[];
   readonly #options: LeaderHistoryOptions;
   #term = -1;
   #leaderId = -1;
@@ -50,6 +57,7 @@ export class LeaderHistory {
 
   constructor(options: LeaderHistoryOptions) {
     this.#options = options;
+    this.changes = options.leaderChangeStore?.saved ?? [];
   }
 
   /** Records that the event loop was blocked until `nowMs`. */
@@ -86,12 +94,18 @@ export class LeaderHistory {
       leaderlessMs: Math.round(nowMs - this.#aliveAtMs),
     };
     logger.info(change, 'leader changed');
-    if (this.changes.length === CHANGES_MAX) this.changes.shift();
-    this.changes.push({ ...change, electedAtMs: Math.round(clock.wallMs()) });
+    this.#record({ ...change, electedAtMs: Math.round(clock.wallMs()) });
     this.#term = term;
     this.#leaderId = leaderId;
     this.#cause = null;
     this.#aliveAtMs = nowMs;
+  }
+
+  #record(change: LeaderChange): void {
+    // After a restart, the replica may find the leader whose election it has already recorded.
+    if (this.changes.at(-1)?.term === change.term) return;
+    this.changes = [...this.changes, change].slice(-CHANGES_MAX);
+    this.#options.leaderChangeStore?.save(this.changes);
   }
 
   #causeOf(input: Input, term: number, nowMs: number): Cause {

@@ -17,6 +17,7 @@ import { type GroupClock } from './group-clock.js';
 import { type InstallSnapshotParts } from './install-snapshot.js';
 import { type Scheduler } from './scheduler.js';
 import { type RaftDriverConfig } from './settings.js';
+import { type LeaderChangeStore } from './leader-history.js';
 
 /** The dependencies of a driver. The driver closes only the transport. */
 export interface RaftDriverOptions {
@@ -27,6 +28,8 @@ export interface RaftDriverOptions {
   readonly voters: readonly NodeId[];
   /** Called at startup, and whenever the members or this replica's state may have changed. */
   readonly onMembers?: (members: readonly Member[]) => void;
+  /** Without it, the history of leader changes begins at startup. */
+  readonly leaderChangeStore?: LeaderChangeStore;
   /** Overrides for the driver's settings and, under `core`, for the algorithm's settings. */
   readonly config: Partial<RaftDriverConfig> & { readonly core?: Partial<RaftCoreConfig> };
   /** Must be open and fully durable. */

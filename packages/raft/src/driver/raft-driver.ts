@@ -278,7 +278,7 @@ export class RaftDriver {
     return this.#early !== null;
   }
 
-  /** The most recent leader changes since startup, oldest first. */
+  /** The most recent leader changes, oldest first. */
   get leaderChanges(): readonly LeaderChange[] {
     return this.#history.changes;
   }

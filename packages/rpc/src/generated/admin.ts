@@ -167,6 +167,7 @@ export declare namespace adminProto {
     readonly failing: boolean;
     readonly what: string;
     readonly remedy: string;
+    readonly parameters: {[key: string]: string};
   }
   interface ForgetBrokerGroupRequest {
     readonly name: string;
@@ -200,6 +201,7 @@ export declare namespace adminProto {
     readonly findings: readonly Finding[];
     readonly leaderChanges: readonly LeaderChange[];
     readonly nowMs: number;
+    readonly facts: NodeFacts | null;
   }
   interface GetMessageRequest {
     readonly messageId: string;
@@ -379,6 +381,16 @@ export declare namespace adminProto {
     readonly topicsMoving: number;
     readonly awaited: readonly string[];
     readonly remains: readonly Remainder[];
+  }
+  interface NodeFacts {
+    readonly version: string;
+    readonly nodeVersion: string;
+    readonly uptimeMs: number;
+    readonly diskUsedBytes: number;
+    readonly diskTotalBytes: number;
+    readonly logBytes: number;
+    readonly memoryUsedBytes: number;
+    readonly memoryLimitBytes: number;
   }
   interface PendingTimer {
     readonly dueMs: number;

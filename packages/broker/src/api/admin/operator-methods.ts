@@ -1,7 +1,8 @@
 import { setImmediate } from 'node:timers/promises';
 import { runYielding } from '@raftmq/base';
-import { type RaftDriver } from '@raftmq/raft';
-import { type RawMethod } from '@raftmq/rpc';
+import { type HealthFinding } from '@raftmq/protocol';
+import { type LeaderChange } from '@raftmq/raft';
+import { type adminProto, type RawMethod } from '@raftmq/rpc';
 import { listClients } from '../../cluster/clients/client-list.js';
 import { type LiveSettings } from '../../config/live-settings.js';
 import { type MessagingService } from '../../leader/messaging-service.js';
@@ -9,24 +10,14 @@ import { type DeliveryRow } from '../../state/tables/tables.js';
 import { type ApiServices } from '../common/services.js';
 import { adminContext, asResult, atLeader, here, inResult } from './admin-method.js';
 
-/**
- * A problem that a replica reports to `raftmq doctor`; `docs/operate/troubleshooting.md` lists the codes.
- */
-export interface Finding {
-  readonly code: string;
-  /** Client requests fail because of this problem. */
-  readonly failing: boolean;
-  readonly what: string;
-  readonly remedy: string;
-}
-
 /** What the operator methods need from the broker. */
 export interface OperatorSource {
   readonly settings: Pick<LiveSettings, 'current' | 'list' | 'recordOf'>;
   readonly cluster: Pick<MessagingService['cluster'], 'put'>;
   readonly retention: Pick<MessagingService['retention'], 'storage' | 'limit' | 'purge'>;
-  readonly findings: () => Promise<Iterable<Finding>>;
-  readonly leaderChanges: () => RaftDriver['leaderChanges'];
+  readonly findings: () => Promise<Iterable<HealthFinding>>;
+  readonly leaderChanges: () => readonly LeaderChange[];
+  readonly facts: () => adminProto.NodeFacts;
   /** Delivery state per consumer group and queue; empty unless this replica is the leader. */
   readonly deliveries: () => Iterable<DeliveryRow>;
   /** The broker group's time, in Unix milliseconds. */
@@ -45,6 +36,7 @@ export function operatorMethods(
     here(context, 'GetHealth', async () => ({
       findings: await source.findings(),
       leaderChanges: source.leaderChanges(),
+      facts: source.facts(),
       nowMs: Math.round(source.nowMs()),
     })),
     here(context, 'ListClients', (query) => {

@@ -45,3 +45,11 @@ test.each<[string, Partial<Vitals>]>([
   const found = [...findings({ ...well, ...vitals })];
   expect(found.map(({ code, failing }) => code + (failing ? '!' : '')).join()).toBe(expected);
 });
+
+test('a finding has the values of its sentence as parameters', () => {
+  const vitals = { ...well, diskUsedPercent: 80.9, raft: leading({ matchIndex: 1 }) };
+  expect([...findings(vitals)].map(({ parameters }) => parameters)).toEqual([
+    { usedPercent: '80' },
+    { nodeId: '1', lagEntries: '499' },
+  ]);
+});

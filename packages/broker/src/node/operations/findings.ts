@@ -1,5 +1,5 @@
+import { finding, type HealthFinding } from '@raftmq/protocol';
 import { type RaftStatus } from '@raftmq/raft';
-import { type Finding } from '../../api/admin/operator-methods.js';
 import { type UnreadyReason } from './readiness.js';
 
 /** The health indicators of one replica. */
@@ -42,10 +42,10 @@ const REMEDIES: Partial<Record<UnreadyReason['reason'], string>> = {
 };
 
 /** What is wrong, and what to do about it. */
-export function* findings(vitals: Vitals): Iterable<Finding> {
+export function* findings(vitals: Vitals): Iterable<HealthFinding> {
   for (const { reason, detail } of vitals.unready) {
     const failing = reason === 'disk-full' && vitals.raft.writable;
-    yield finding(reason, detail, REMEDIES[reason] ?? WAIT, failing);
+    yield finding(reason, {}, detail, REMEDIES[reason] ?? WAIT, failing);
   }
   yield* ofMachine(vitals);
   if (!vitals.raft.writable) return;
@@ -53,67 +53,71 @@ export function* findings(vitals: Vitals): Iterable<Finding> {
   if (vitals.omittedTopics > 0)
     yield finding(
       'routes-omitted',
+      { topics: vitals.omittedTopics },
       `${vitals.omittedTopics} topics have no route because of maxTopics of a NameServer`,
       FEWER_TOPICS,
       true,
     );
-  if (vitals.topicLimit !== null) yield finding('topic-limit', vitals.topicLimit, FEWER_TOPICS);
+  if (vitals.topicLimit !== null) yield finding('topic-limit', {}, vitals.topicLimit, FEWER_TOPICS);
 }
 
-function finding(code: string, what: string, remedy: string, failing = false): Finding {
-  return { code, failing, what, remedy };
-}
-
-function* ofMachine(vitals: Vitals): Iterable<Finding> {
+function* ofMachine(vitals: Vitals): Iterable<HealthFinding> {
   const { diskUsedPercent, certificateLeftMs, clockDifferenceMs, unregistered } = vitals;
+  const usedPercent = Math.floor(diskUsedPercent);
   if (diskUsedPercent >= vitals.settings.diskWarnPercent)
-    yield finding('disk-filling', `the disk is ${Math.floor(diskUsedPercent)} % full`, FREE_SPACE);
+    yield finding('disk-filling', { usedPercent }, `the disk is ${usedPercent} % full`, FREE_SPACE);
   if (vitals.refusedForMemory)
     yield finding(
       'memory',
+      {},
       'sends were refused for lack of memory in the last minute',
       'give it more memory, or reduce the send rate',
       true,
     );
   if (certificateLeftMs < CERTIFICATE_LEFT_MIN_MS) {
     const isOver = certificateLeftMs <= 0;
-    const when = isOver
-      ? 'has expired'
-      : `expires within ${Math.ceil(certificateLeftMs / DAY_MS)} days`;
+    const daysLeft = Math.max(0, Math.ceil(certificateLeftMs / DAY_MS));
+    const when = isOver ? 'has expired' : `expires within ${daysLeft} days`;
     yield finding(
       'certificate',
+      { daysLeft },
       `its certificate ${when}`,
       'write a new one into tlsCertFile and tlsKeyFile',
       isOver,
     );
   }
+  const differenceSeconds = Math.round(Math.abs(clockDifferenceMs) / 1000);
   if (Math.abs(clockDifferenceMs) > CLOCK_DIFFERENCE_MAX_MS)
     yield finding(
       'clock',
-      `its clock and the time of its group are ${Math.round(Math.abs(clockDifferenceMs) / 1000)} s apart`,
+      { differenceSeconds },
+      `its clock and the time of its group are ${differenceSeconds} s apart`,
       'synchronize the clocks of the machines, for example with NTP',
     );
   if (unregistered.length > 0)
     yield finding(
       'nameserver',
+      { addresses: unregistered.join(', ') },
       `not registered at NameServer ${unregistered.join(', ')}`,
       "start that NameServer, or correct namesrvAddr; the broker's log has the reason",
     );
 }
 
-function* ofLeader(vitals: Vitals): Iterable<Finding> {
+function* ofLeader(vitals: Vitals): Iterable<HealthFinding> {
   const { raft, parkedTransactions, inconsistentGroup } = vitals;
   for (const { id, contactMs, matchIndex } of raft.peers) {
     const lag = raft.commitIndex - matchIndex;
     if (vitals.monotonicMs - contactMs > FOLLOWER_SILENCE_MAX_MS)
       yield finding(
         'follower-silent',
+        { nodeId: id },
         `no contact with replica ${id}`,
         'check that replica and the network path to its Raft port',
       );
     else if (lag > vitals.settings.maxReadyLagEntries)
       yield finding(
         'follower-behind',
+        { nodeId: id, lagEntries: lag },
         `replica ${id} lacks ${lag} entries`,
         'if the lag grows, check its disk and its network',
       );
@@ -121,18 +125,21 @@ function* ofLeader(vitals: Vitals): Iterable<Finding> {
   if (vitals.holdsOldFiles)
     yield finding(
       'log-held',
+      {},
       'old log files are kept for messages that wait for their next attempt',
       'start or delete the consumer group that its log names',
     );
   if (parkedTransactions > 0)
     yield finding(
       'transactions-parked',
+      { count: parkedTransactions },
       `transactions that no producer decides: ${parkedTransactions}`,
       'see "raftmq transaction list --state parked", then commit, rollback or resume them',
     );
   if (inconsistentGroup !== null)
     yield finding(
       'subscriptions-differ',
+      { group: inconsistentGroup },
       `members of consumer group ${inconsistentGroup} subscribe differently, and lose messages as a result`,
       `give them the same topics and filters: see "raftmq client list --group ${inconsistentGroup}"`,
     );

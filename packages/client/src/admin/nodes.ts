@@ -1,0 +1,65 @@
+import { type adminProto } from '@raftmq/rpc';
+import { type ReplicaResponse } from './every-replica.js';
+
+/** The Raft role of a replica; `unknown` if the replica did not respond. */
+export type ReplicaRole = 'leader' | 'follower' | 'candidate' | 'pre-candidate' | 'unknown';
+
+/** The version and resource usage of a replica. */
+export interface NodeFacts {
+  /** The version of RaftMQ. */
+  readonly version: string;
+  /** The version of Node.js. */
+  readonly nodeVersion: string;
+  /** Milliseconds since the process started. */
+  readonly uptimeMs: number;
+  /** The bytes in use on the file system that has the data directory. */
+  readonly diskUsedBytes: number;
+  /** The size of that file system in bytes. */
+  readonly diskTotalBytes: number;
+  /** The size of the retained commit log in bytes. */
+  readonly logBytes: number;
+  /** The resident memory in bytes. */
+  readonly memoryUsedBytes: number;
+  /** The memory limit in bytes: `memoryLimitBytes`, or that of the container or machine. */
+  readonly memoryLimitBytes: number;
+}
+
+/** One replica of a broker group. Values that the replica did not report are null. */
+export interface NodeInfo {
+  /** The broker group. */
+  readonly brokerGroup: string;
+  /** The ID of the replica within its broker group. */
+  readonly nodeId: number;
+  /** The gRPC address as `host:port`. */
+  readonly address: string;
+  /** Whether the replica responded. */
+  readonly up: boolean;
+  /** The Raft role. */
+  readonly role: ReplicaRole;
+  /** The Raft term. */
+  readonly term: number | null;
+  /** The highest log index that the replica has applied. */
+  readonly appliedIndex: number | null;
+  /** How many entries that are committed in the broker group the replica has not applied yet. */
+  readonly lagEntries: number | null;
+  /** The version and resource usage; also null if the replica runs an older version. */
+  readonly facts: NodeFacts | null;
+}
+
+/** Describes the replicas of one broker group. */
+export function nodesOf(
+  replicas: readonly ReplicaResponse<adminProto.GetHealthResponse>[],
+): readonly NodeInfo[] {
+  const commitIndex = Math.max(...replicas.map(({ status }) => status?.commitIndex ?? 0));
+  return replicas.map(({ brokerGroup, nodeId, address, status, response }) => ({
+    brokerGroup,
+    nodeId,
+    address,
+    up: status !== null,
+    role: (status?.role ?? 'unknown') as ReplicaRole,
+    term: status?.term ?? null,
+    appliedIndex: status?.appliedIndex ?? null,
+    lagEntries: status === null ? null : commitIndex - status.appliedIndex,
+    facts: response?.facts ?? null,
+  }));
+}

@@ -1,0 +1,66 @@
+/**
+ * The codes of health findings, each with the names of its parameters. A code and its parameters
+ * are enough to describe a finding in another language.
+ */
+export const FINDING_PARAMETERS = {
+  joining: [],
+  'no-leader': [],
+  learning: [],
+  recovering: [],
+  installing: [],
+  'catching-up': [],
+  behind: [],
+  'disk-full': [],
+  draining: [],
+  'disk-filling': ['usedPercent'],
+  memory: [],
+  certificate: ['daysLeft'],
+  clock: ['differenceSeconds'],
+  nameserver: ['addresses'],
+  'routes-omitted': ['topics'],
+  'topic-limit': [],
+  'follower-silent': ['nodeId'],
+  'follower-behind': ['nodeId', 'lagEntries'],
+  'log-held': [],
+  'transactions-parked': ['count'],
+  'subscriptions-differ': ['group'],
+  'group-down': ['responding', 'replicas'],
+  'replica-down': ['address'],
+  'not-examined': ['error'],
+  'leader-unsteady': ['count', 'minutes'],
+  unreachable: ['error'],
+} as const;
+
+/** Identifies the kind of a finding. A newer broker may report a code that is not listed. */
+export type FindingCode = keyof typeof FINDING_PARAMETERS;
+
+/** The values of the parameters that a code requires. */
+type FindingParameters<Code extends FindingCode> = Readonly<
+  Record<(typeof FINDING_PARAMETERS)[Code][number], string | number>
+>;
+
+/** A problem that a health check found. */
+export interface HealthFinding {
+  /** A stable identifier, such as `replica-down`. The troubleshooting guide lists all codes. */
+  readonly code: FindingCode;
+  /** The values that `what` and `remedy` mention, by name; empty from older brokers. */
+  readonly parameters: Readonly<Record<string, string>>;
+  /** Whether client requests fail because of the problem. */
+  readonly failing: boolean;
+  /** A description of the problem, in English. */
+  readonly what: string;
+  /** What to do about the problem, in English. */
+  readonly remedy: string;
+}
+
+/** Creates a finding. The compiler checks that it has the parameters of its code. */
+export function finding<Code extends FindingCode>(
+  code: Code,
+  values: FindingParameters<Code>,
+  what: string,
+  remedy: string,
+  failing = false,
+): HealthFinding {
+  const entries = Object.entries(values).map(([name, value]) => [name, String(value)] as const);
+  return { code, parameters: Object.fromEntries(entries), failing, what, remedy };
+}
