@@ -1,19 +1,116 @@
-import { type CallContext, type Frame } from '@raftmq/rpc';
+/*
+ * Adapts gRPC calls and remoting requests to `AuthRequest`. An adapter is created for every call
+ * and is also its `Caller`, so credentials and permissions are computed only when they are needed.
+ */
+
+import { type MqError } from '@raftmq/base';
+import { type CallContext, type ClientConnection, type Frame } from '@raftmq/rpc';
 import { requestCode } from '@raftmq/protocol';
-import { REMOTING_PERMISSIONS, UNKNOWN_REQUEST_PERMISSIONS } from './remoting-permissions.js';
+import { type Caller } from './caller.js';
 import {
   signedTextOf,
   FORWARDED_HEADER,
   FORWARDED_PEER_HEADER,
+  FORWARDED_USER_HEADER,
   SIGNATURE_HEADER,
 } from './cluster-secret.js';
-import { type AuthRequest, type ApiName, type Authorizer } from './authorizer.js';
 import { type RequiredPermissions, type Permission } from './permission.js';
+import { type AuthenticationFailure } from './refusal.js';
+import { REMOTING_PERMISSIONS, UNKNOWN_REQUEST_PERMISSIONS } from './remoting-permissions.js';
+import { isGrpcSignature, isRemotingSignature, parseAuthorization } from './signatures.js';
+import { type User } from './user.js';
 
-/*
- * Adapts gRPC calls and remoting requests to `AuthRequest`. An adapter is created for every call,
- * so credentials and permissions are computed only when a policy asks for them.
- */
+/** The APIs that a broker or a NameServer serves. */
+export type ApiName = 'grpc' | 'remoting' | 'admin' | 'peer' | 'raft' | 'namesrv' | 'health';
+
+/** One call to authorize. */
+export interface AuthRequest extends Caller {
+  readonly api: ApiName;
+  /**
+   * For example `SendMessage` or `PULL_MESSAGE`; the request code for an unknown remoting request.
+   */
+  readonly method: string;
+  /** The caller is a broker of this cluster, which has already authorized what it forwards. */
+  readonly isBroker: boolean;
+  /**
+   * Only a broker may make this call: the method is internal, or the call is marked as forwarded.
+   */
+  readonly needsBroker: boolean;
+  /** The user name in the credentials, unverified and of any length; '' if there is none. */
+  readonly claimedUser: string;
+  /** The client id of a gRPC call, unverified; '' if there is none. */
+  readonly clientId: string;
+  /** The connection on which the request arrived; null for the Raft port. */
+  readonly connection: ClientConnection | null;
+  /** The unverified credentials, under the protocol's own field names; empty if there are none. */
+  credentials(): Readonly<Record<string, string>>;
+  /**
+   * Decodes the request and returns all permissions that it requires.
+   *
+   * @throws MqError for a malformed request
+   */
+  permissions(): readonly Permission[];
+}
+
+/** What a request needs from the `Authorizer`. */
+export interface RequestChecker {
+  verifySignature(signature: string, signedText: string, body: Buffer | null): boolean;
+  may(request: CheckedRequest, permission: Permission): boolean;
+  require(request: CheckedRequest, permission: Permission): MqError | null;
+}
+
+/** A request together with the result of its authentication. */
+export abstract class CheckedRequest implements AuthRequest {
+  abstract readonly api: ApiName;
+  abstract readonly method: string;
+  abstract readonly address: string;
+  abstract readonly isBroker: boolean;
+  abstract readonly needsBroker: boolean;
+  abstract readonly claimedUser: string;
+  abstract readonly clientId: string;
+  abstract readonly connection: ClientConnection | null;
+  /** The user as last checked; set by `AccessControl`. */
+  user: User | null = null;
+  /** Why `user` is null; null before authentication. */
+  failure: AuthenticationFailure | null = null;
+  readonly #checker: RequestChecker;
+
+  constructor(checker: RequestChecker) {
+    this.#checker = checker;
+  }
+
+  get userName(): string | null {
+    if (this.isBroker) return this.claimedUser === '' ? null : this.claimedUser;
+    return this.user?.name ?? null;
+  }
+
+  get isSuper(): boolean {
+    return this.failure === null && this.user?.type === 'Super';
+  }
+
+  /** The method may be called without credentials. */
+  get isPublic(): boolean {
+    return false;
+  }
+
+  /** Everything that the signature depends on, if equal values recur; otherwise null. */
+  get signatureKey(): readonly [header: string, date: string] | null {
+    return null;
+  }
+
+  may(permission: Permission): boolean {
+    return this.#checker.may(this, permission);
+  }
+
+  require(permission: Permission): void {
+    const error = this.#checker.require(this, permission);
+    if (error !== null) throw error;
+  }
+
+  abstract isSignedWith(password: string): boolean;
+  abstract credentials(): Readonly<Record<string, string>>;
+  abstract permissions(): readonly Permission[];
+}
 
 /** A request of a gRPC call, or one message of its stream. */
 export interface GrpcRequest {
@@ -28,56 +125,91 @@ export interface GrpcApiMethod {
   readonly need: RequiredPermissions<GrpcRequest>;
 }
 
+const NO_PERMISSIONS: readonly Permission[] = [];
+const DATE_HEADER = 'x-mq-date-time';
+
 /** A gRPC call, or one message of its stream. */
-export class GrpcAuthRequest implements AuthRequest {
+export class GrpcAuthRequest extends CheckedRequest implements GrpcRequest {
   readonly api: ApiName;
   readonly method: string;
   readonly needsBroker: boolean;
   readonly isBroker: boolean;
+  readonly context: CallContext;
   readonly #need: RequiredPermissions<GrpcRequest>;
-  readonly #context: CallContext;
   #bytes: Buffer | null;
+  #permissions: readonly Permission[] | null = null;
 
   /** @param request null when a request stream opens, before its first message */
   constructor(
-    authorizer: Authorizer,
+    checker: RequestChecker,
     apiMethod: GrpcApiMethod,
     context: CallContext,
     request: Buffer | null,
   ) {
+    super(checker);
     const signature = context.header(SIGNATURE_HEADER);
     this.api = apiMethod.api;
     this.method = apiMethod.method;
     this.needsBroker = apiMethod.need === 'broker' || context.header(FORWARDED_HEADER) !== null;
     this.isBroker =
       (this.needsBroker || signature !== null) &&
-      authorizer.verifySignature(signature ?? '', signedTextOfCall(context), request);
+      checker.verifySignature(signature ?? '', signedTextOfCall(context), request);
     this.#need = apiMethod.need;
-    this.#context = context;
+    this.context = context;
     this.#bytes = request;
   }
 
+  get bytes(): Buffer {
+    return this.#bytes!;
+  }
+
   get address(): string {
-    const context = this.#context;
+    const { context } = this;
     return (this.isBroker ? context.header(FORWARDED_PEER_HEADER) : null) ?? context.peer;
+  }
+
+  get claimedUser(): string {
+    if (this.isBroker) return this.context.header(FORWARDED_USER_HEADER)?.trim() ?? '';
+    return parseAuthorization(this.context.header('authorization') ?? '').userName;
+  }
+
+  get clientId(): string {
+    return this.context.header('x-mq-client-id')?.trim() ?? '';
+  }
+
+  get connection(): ClientConnection | null {
+    return this.context.connection ?? null;
+  }
+
+  override get isPublic(): boolean {
+    return this.#need === 'anyone';
+  }
+
+  override get signatureKey(): readonly [string, string] | null {
+    const header = this.context.header('authorization');
+    return header === null ? null : [header, this.context.header(DATE_HEADER) ?? ''];
   }
 
   /** Reuses this object for the next message of the same stream. */
   next(message: Buffer): this {
     this.#bytes = message;
+    this.#permissions = null;
     return this;
   }
 
+  isSignedWith(password: string): boolean {
+    const [header, date] = this.signatureKey ?? ['', ''];
+    return isGrpcSignature(password, date, parseAuthorization(header).signature);
+  }
+
   credentials(): Readonly<Record<string, string>> {
-    const names = ['authorization', 'x-mq-date-time', 'x-mq-session-token'];
-    return this.#context.header('authorization') === null
-      ? {}
-      : pick(this.#context.headers(), names);
+    const names = ['authorization', DATE_HEADER, 'x-mq-session-token'];
+    return this.context.header('authorization') === null ? {} : pick(this.context.headers(), names);
   }
 
   permissions(): readonly Permission[] {
-    if (this.#need === 'broker' || this.#bytes === null) return [];
-    return this.#need({ bytes: this.#bytes, context: this.#context });
+    if (typeof this.#need === 'string' || this.#bytes === null) return NO_PERMISSIONS;
+    return (this.#permissions ??= this.#need(this));
   }
 }
 
@@ -92,20 +224,35 @@ for (const [name, code] of Object.entries(requestCode) as [keyof typeof requestC
 }
 
 /** A remoting request. It never comes from a broker: brokers forward requests over gRPC. */
-export class RemotingAuthRequest implements AuthRequest {
+export class RemotingAuthRequest extends CheckedRequest {
   readonly api = 'remoting';
   readonly needsBroker = false;
   readonly isBroker = false;
-  readonly address: string;
+  readonly clientId = '';
+  readonly connection: ClientConnection;
   readonly #request: Frame;
+  #permissions: readonly Permission[] | null = null;
 
-  constructor(request: Frame, address: string) {
+  constructor(checker: RequestChecker, request: Frame, connection: ClientConnection) {
+    super(checker);
     this.#request = request;
-    this.address = address;
+    this.connection = connection;
+  }
+
+  get address(): string {
+    return this.connection.peer;
   }
 
   get method(): string {
     return remotingNames.get(this.#request.code) ?? String(this.#request.code);
+  }
+
+  get claimedUser(): string {
+    return this.#request.fields['AccessKey'] ?? '';
+  }
+
+  isSignedWith(password: string): boolean {
+    return isRemotingSignature(password, this.#request);
   }
 
   credentials(): Readonly<Record<string, string>> {
@@ -114,9 +261,38 @@ export class RemotingAuthRequest implements AuthRequest {
 
   permissions(): readonly Permission[] {
     const name = remotingNames.get(this.#request.code);
-    return (name === undefined ? UNKNOWN_REQUEST_PERMISSIONS : REMOTING_PERMISSIONS[name])(
-      this.#request,
-    );
+    const need = name === undefined ? UNKNOWN_REQUEST_PERMISSIONS : REMOTING_PERMISSIONS[name];
+    return (this.#permissions ??= need(this.#request));
+  }
+}
+
+/** The handshake of a connection to the Raft port. */
+export class HelloAuthRequest extends CheckedRequest {
+  readonly api = 'raft';
+  readonly method = 'Hello';
+  readonly needsBroker = true;
+  readonly claimedUser = '';
+  readonly clientId = '';
+  readonly connection = null;
+  readonly address: string;
+  readonly isBroker: boolean;
+
+  constructor(checker: RequestChecker, address: string, isBroker: boolean) {
+    super(checker);
+    this.address = address;
+    this.isBroker = isBroker;
+  }
+
+  isSignedWith(): boolean {
+    return false;
+  }
+
+  credentials(): Readonly<Record<string, string>> {
+    return {};
+  }
+
+  permissions(): readonly Permission[] {
+    return NO_PERMISSIONS;
   }
 }
 

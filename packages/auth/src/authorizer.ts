@@ -1,4 +1,5 @@
 import {
+  choice,
   errorText,
   flag,
   isMqError,
@@ -11,9 +12,19 @@ import {
   type ProbedMetric,
   type SettingsOf,
 } from '@raftmq/base';
-import { TrustedProxies } from '@raftmq/rpc';
+import { AddressRanges } from '@raftmq/rpc';
 import { ClusterSecret } from './cluster-secret.js';
-import { NO_PERMISSIONS, type Permission } from './permission.js';
+import { AccessControl } from './access-control.js';
+import {
+  HelloAuthRequest,
+  type ApiName,
+  type AuthRequest,
+  type CheckedRequest,
+  type RequestChecker,
+} from './auth-requests.js';
+import { type Permission } from './permission.js';
+import { type Refusal } from './refusal.js';
+import { type UserDirectory } from './user.js';
 
 /** The access control settings that brokers and NameServers share. */
 export const accessSettings = {
@@ -27,37 +38,33 @@ export const accessSettings = {
   }),
   trustedProxies: list({
     default: [],
-    check: (ranges) => void new TrustedProxies(ranges),
+    check: (ranges) => void new AddressRanges(ranges),
     doc: 'IP addresses or CIDR ranges of the load balancers that send a PROXY protocol header. The header of any other peer is ignored and logged.',
   }),
 } as const;
 
-/** The APIs that a broker or a NameServer serves. */
-export type ApiName = 'grpc' | 'remoting' | 'admin' | 'peer' | 'raft' | 'namesrv' | 'health';
+/** The settings of brokers that concern users. None of them can change at run time. */
+export const accessControlSettings = {
+  accessControl: choice({
+    default: 'off',
+    of: ['off', 'audit', 'enforce'],
+    doc: 'Authentication and authorization of clients. off: ignore credentials. audit: serve every request, and record those that enforce would refuse. enforce: refuse requests without valid credentials and permissions. audit and enforce need clusterSecretFile.',
+  }),
+} as const;
 
-/** One call to authorize. Valid only until the authorizer returns. */
-export interface AuthRequest {
-  readonly api: ApiName;
+export type AccessMode = SettingsOf<typeof accessControlSettings>['accessControl'];
+
+/** Sees the decisions of an `Authorizer`. Both methods run synchronously, and must not throw. */
+export interface AccessObserver {
+  /** A request was refused, or would have been in audit mode. Also called by `Caller.require`. */
+  refused?(request: AuthRequest, refusal: Refusal): void;
   /**
-   * For example `SendMessage` or `PULL_MESSAGE`; the request code for an unknown remoting request.
-   */
-  readonly method: string;
-  /** `host:port` of the caller, or of the original client when a broker forwards the call. */
-  readonly address: string;
-  /** The caller is a broker of this cluster, which has already authorized what it forwards. */
-  readonly isBroker: boolean;
-  /**
-   * Only a broker may make this call: the method is internal, or the call is marked as forwarded.
-   */
-  readonly needsBroker: boolean;
-  /** The unverified credentials, under the protocol's own field names; empty if there are none. */
-  credentials(): Readonly<Record<string, string>>;
-  /**
-   * Decodes the request and returns all permissions that it requires.
+   * A request, or a message of its stream, is about to be served. For a forwarded request, this is
+   * called at both replicas, and `isBroker` is true at the second.
    *
-   * @throws MqError for a malformed request
+   * @returns an error to reject the request with, which does not count as a refusal; or null
    */
-  permissions(): readonly Permission[];
+  admit?(request: AuthRequest): MqError | null;
 }
 
 /**
@@ -69,21 +76,35 @@ export type Policy = (authRequest: AuthRequest) => MqError | null;
 
 export interface AuthorizerOptions {
   readonly settings: Omit<SettingsOf<typeof accessSettings>, 'trustedProxies'>;
-  /** Without a policy, every caller may use all methods that are not reserved for brokers. */
+  /** Default: `off`, where clients may call all methods that are not reserved for brokers. */
+  readonly mode?: AccessMode;
+  /** The cluster name, for `Cluster:` entries. */
+  readonly cluster?: string;
+  /** A further check, after users and ACLs. */
   readonly policy?: Policy | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
 const LOG_INTERVAL_MS = 10_000;
+const ONLY_BROKERS =
+  'only brokers of this cluster may make or forward this call, and the call has no valid signature: give all brokers and NameServers the same clusterSecretFile';
+const UNKNOWN_USERS: UserDirectory = {
+  isReady: false,
+  find: () => null,
+  watch: () => () => undefined,
+};
 
 /** Allows or rejects every call to a broker or a NameServer (docs/internals/adr/0023-one-authorizer.md). */
-export class Authorizer {
+export class Authorizer implements RequestChecker {
   /** Signs this node's own calls; null if the cluster has no secret. */
   readonly secret: ClusterSecret | null;
   readonly #options: AuthorizerOptions;
   readonly #logRateLimiter = new LogRateLimiter(LOG_INTERVAL_MS);
   readonly #refused = new Map<ApiName, number>();
+  readonly #observers: AccessObserver[] = [];
+  /** null if access control is off. */
+  #control: AccessControl | null = null;
   #unsigned = 0;
 
   /** @throws MqError CONFIG_INVALID if the secret file is unreadable or invalid */
@@ -91,6 +112,7 @@ export class Authorizer {
     const { clusterSecretFile } = options.settings;
     this.#options = options;
     this.secret = clusterSecretFile === '' ? null : new ClusterSecret(clusterSecretFile);
+    this.useDirectory(UNKNOWN_USERS);
   }
 
   /**
@@ -106,34 +128,48 @@ export class Authorizer {
   }
 
   /**
-   * Authorizes a call. Rejections are counted and logged. A policy that throws rejects the call.
+   * Gives access to the users. Until then, `enforce` refuses all clients with a retryable status.
+   */
+  useDirectory(directory: UserDirectory): void {
+    const { mode, cluster = '' } = this.#options;
+    if (mode === undefined || mode === 'off') return;
+    this.#control = new AccessControl(directory, cluster, mode === 'enforce');
+  }
+
+  /** Adds an observer. Observers are called in the order in which they were added. */
+  observe(observer: AccessObserver): void {
+    this.#observers.push(observer);
+  }
+
+  /**
+   * Authorizes a call. Refusals are counted and logged. A policy that throws rejects the call.
    *
    * @returns null if the call is allowed, otherwise the error for the caller
    */
-  authorize(authRequest: AuthRequest): MqError | null {
-    const refusal = this.#decide(authRequest);
-    if (refusal === null) return null;
-    const { api, method, address } = authRequest;
-    this.#refused.set(api, (this.#refused.get(api) ?? 0) + 1);
-    const suppressed = this.#logRateLimiter.pass(this.#options.clock.monotonicMs());
-    if (suppressed !== null) {
-      const reason = errorText(refusal.cause ?? refusal);
-      this.#options.logger.warn({ api, method, address, reason, suppressed }, 'call refused');
+  authorize(request: CheckedRequest): MqError | null {
+    const error = this.#decide(request);
+    if (error !== null) return error;
+    for (const observer of this.#observers) {
+      const rejection = observer.admit?.(request) ?? null;
+      if (rejection !== null) return rejection;
     }
-    return refusal;
+    return null;
   }
 
   /** Authorizes the handshake of a connection to the Raft port. */
   authorizeHello(address: string, signature: string, signedText: string): MqError | null {
-    return this.authorize({
-      api: 'raft',
-      method: 'Hello',
-      address,
-      isBroker: this.verifySignature(signature, signedText, null),
-      needsBroker: true,
-      credentials: () => ({}),
-      permissions: NO_PERMISSIONS,
-    });
+    const isBroker = this.verifySignature(signature, signedText, null);
+    return this.#decide(new HelloAuthRequest(this, address, isBroker));
+  }
+
+  /** See `Caller.may`. */
+  may(request: CheckedRequest, permission: Permission): boolean {
+    return this.#control?.isEnforced !== true || this.#control.may(request, permission);
+  }
+
+  /** See `Caller.require`. */
+  require(request: CheckedRequest, permission: Permission): MqError | null {
+    return this.#report(request, this.#control?.checkPermissions(request, [permission]) ?? null);
   }
 
   metrics(): ProbedMetric[] {
@@ -154,19 +190,40 @@ export class Authorizer {
     ];
   }
 
-  #decide(authRequest: AuthRequest): MqError | null {
-    if (authRequest.needsBroker && !authRequest.isBroker)
-      return new MqError(
-        'UNAUTHORIZED',
-        'only brokers of this cluster may make or forward this call, and the call has no valid signature: give all brokers and NameServers the same clusterSecretFile',
-      );
+  #decide(request: CheckedRequest): MqError | null {
+    if (request.needsBroker && !request.isBroker)
+      return this.#refuse(request, 'not_broker', new MqError('UNAUTHORIZED', ONLY_BROKERS));
     try {
-      return this.#options.policy?.(authRequest) ?? null;
+      const refusal = request.api === 'health' ? null : (this.#control?.check(request) ?? null);
+      const error = this.#report(request, refusal);
+      if (error !== null) return error;
+      const rejection = this.#options.policy?.(request) ?? null;
+      return rejection === null ? null : this.#refuse(request, 'policy', rejection);
     } catch (cause) {
-      if (isMqError(cause)) return cause;
-      return new MqError('INTERNAL_ERROR', 'authorization failed; see the server log', {
-        cause,
-      });
+      if (isMqError(cause)) return this.#refuse(request, 'malformed', cause);
+      const text = 'authorization failed; see the server log';
+      return this.#refuse(request, 'policy', new MqError('INTERNAL_ERROR', text, { cause }));
     }
+  }
+
+  #refuse(request: AuthRequest, reason: Refusal['reason'], error: MqError): MqError | null {
+    return this.#report(request, { reason, error, permission: null, isEnforced: true });
+  }
+
+  /** @returns the error for the caller; null if the request is served */
+  #report(request: AuthRequest, refusal: Refusal | null): MqError | null {
+    if (refusal === null) return null;
+    const { api } = request;
+    if (refusal.isEnforced) this.#refused.set(api, (this.#refused.get(api) ?? 0) + 1);
+    this.#log(request, refusal);
+    for (const observer of this.#observers) observer.refused?.(request, refusal);
+    return refusal.isEnforced ? refusal.error : null;
+  }
+
+  #log({ api, method, address }: AuthRequest, { error }: Refusal): void {
+    const suppressed = this.#logRateLimiter.pass(this.#options.clock.monotonicMs());
+    if (suppressed === null) return;
+    const reason = errorText(error.cause ?? error);
+    this.#options.logger.warn({ api, method, address, reason, suppressed }, 'call refused');
   }
 }

@@ -18,6 +18,8 @@ export const FORWARDED_PEER_HEADER = 'x-raftmq-peer';
 export const FORWARDED_AGE_HEADER = 'x-raftmq-age-ms';
 /** Header with the broker group to which a request was forwarded. */
 export const FORWARDED_GROUP_HEADER = 'x-raftmq-group';
+/** Header with the authenticated user of a forwarded request. */
+export const FORWARDED_USER_HEADER = 'x-raftmq-user';
 /** Header with the signature that authenticates a broker. */
 export const SIGNATURE_HEADER = 'x-raftmq-signature';
 
@@ -39,7 +41,9 @@ const TAG_BYTES = 16;
 
 /** The text that is signed before the request bytes. A header cannot contain a line feed. */
 export function signedTextOf(path: string, header: (name: string) => string | null): string {
-  let signedText = `${path}\n`;
+  // Versions without users sign the same text, as long as no user is forwarded.
+  const user = header(FORWARDED_USER_HEADER);
+  let signedText = user === null ? `${path}\n` : `${path} ${user}\n`;
   for (const name of SIGNED_HEADERS) signedText += `${header(name)?.trim() ?? ''}\n`;
   return signedText;
 }

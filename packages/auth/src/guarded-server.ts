@@ -6,7 +6,9 @@ import {
   type CallContext,
   type Health,
   type RawMethod,
-  type RemotingHandler,
+  type Frame,
+  type FrameContent,
+  type RemotingConnection,
   type RpcServerOptions,
   type RpcStream,
 } from '@raftmq/rpc';
@@ -14,10 +16,12 @@ import { failureResponse } from '@raftmq/protocol';
 import {
   RemotingAuthRequest,
   GrpcAuthRequest,
+  type ApiName,
   type GrpcApiMethod,
   type GrpcRequest,
 } from './auth-requests.js';
-import { type ApiName, type Authorizer } from './authorizer.js';
+import { type Authorizer } from './authorizer.js';
+import { type Caller } from './caller.js';
 import { NO_PERMISSIONS, type RequiredPermissions } from './permission.js';
 
 /** Describes a gRPC service to the authorizer. */
@@ -29,6 +33,13 @@ export interface GrpcApi {
   readonly refusal?: (error: MqError, context: CallContext) => Buffer;
 }
 
+/** Handles an authorized remoting request. A rejected promise closes the connection. */
+export type GuardedRemotingHandler = (
+  request: Frame,
+  connection: RemotingConnection,
+  caller: Caller,
+) => Promise<FrameContent>;
+
 /** An RPC server that authorizes every gRPC call and remoting request before its handler runs. */
 export class GuardedServer {
   /** Ports, connections and counters. Methods can be registered only through {@link open}. */
@@ -38,16 +49,17 @@ export class GuardedServer {
 
   constructor(
     authorizer: Authorizer,
-    options: RpcServerOptions & { readonly remoting: RemotingHandler },
+    options: Omit<RpcServerOptions, 'remoting'> & { readonly remoting: GuardedRemotingHandler },
   ) {
     const { remoting } = options;
     this.#authorizer = authorizer;
     this.rpc = this.#server = new RpcServer({
       ...options,
       remoting: (request, connection) => {
-        const refusal = authorizer.authorize(new RemotingAuthRequest(request, connection.peer));
+        const caller = new RemotingAuthRequest(authorizer, request, connection);
+        const refusal = authorizer.authorize(caller);
         return refusal === null
-          ? remoting(request, connection)
+          ? remoting(request, connection, caller)
           : Promise.resolve(failureResponse(refusal));
       },
     });
@@ -75,15 +87,15 @@ export class GuardedServer {
       if (api.refusal === undefined) throw error;
       return api.refusal(error, context);
     };
+    const attach = (context: CallContext, request: Buffer | null): GrpcAuthRequest =>
+      (context.caller = new GrpcAuthRequest(authorizer, apiMethod, context, request));
     switch (raw.kind) {
       case 'unary':
         return {
           kind: 'unary',
           path: raw.path,
           handler: (request: Buffer, context: CallContext) => {
-            const refusal = authorizer.authorize(
-              new GrpcAuthRequest(authorizer, apiMethod, context, request),
-            );
+            const refusal = authorizer.authorize(attach(context, request));
             return refusal === null ? raw.handler(request, context) : responseTo(refusal, context);
           },
         };
@@ -92,9 +104,7 @@ export class GuardedServer {
           kind: 'server-stream',
           path: raw.path,
           handler: (request, writer, context) => {
-            const refusal = authorizer.authorize(
-              new GrpcAuthRequest(authorizer, apiMethod, context, request),
-            );
+            const refusal = authorizer.authorize(attach(context, request));
             if (refusal === null) return raw.handler(request, writer, context);
             writer.write(responseTo(refusal, context));
             return Promise.resolve();
@@ -106,7 +116,7 @@ export class GuardedServer {
           path: raw.path,
           memory: raw.memory,
           handler: (stream: RpcStream<Buffer, Buffer>, context: CallContext) => {
-            const authRequest = new GrpcAuthRequest(authorizer, apiMethod, context, null);
+            const authRequest = attach(context, null);
             let isRefused = false;
             const passes = (one: GrpcAuthRequest): boolean => {
               const refusal = isRefused ? null : authorizer.authorize(one);

@@ -1,26 +1,58 @@
 /*
  * Authentication and authorization (access control) for brokers and NameServers.
  * | Every gRPC call and remoting request passes through a `GuardedServer`, which asks the
- * `Authorizer` before any handler runs. Brokers authenticate to each other by signing their calls
- * with the cluster secret. Without a `Policy`, clients may call every method that is not reserved
- * for brokers. The broker and the NameServer are the only callers; see ADR 0023.
+ * `Authorizer` before any handler runs. Clients authenticate as users, whose ACLs are those of
+ * RocketMQ's ACL 2.0. Brokers authenticate to each other by signing their calls with the cluster
+ * secret. The broker and the NameServer are the only callers; see ADRs 0023 and 0037.
  */
 
-export { type GrpcRequest } from './auth-requests.js';
+export { type AuthRequest, type GrpcRequest } from './auth-requests.js';
 export {
   FORWARDED_AGE_HEADER,
   FORWARDED_GROUP_HEADER,
   FORWARDED_HEADER,
   FORWARDED_PEER_HEADER,
+  FORWARDED_USER_HEADER,
   ClusterSecret,
 } from './cluster-secret.js';
-export { accessSettings, Authorizer, type AuthRequest, type Policy } from './authorizer.js';
-export { GuardedServer, type GrpcApi } from './guarded-server.js';
 export {
+  accessControlSettings,
+  accessSettings,
+  Authorizer,
+  type AccessMode,
+  type AccessObserver,
+  type Policy,
+} from './authorizer.js';
+export { callerOf, INTERNAL_CALLER, type Caller } from './caller.js';
+export { evaluate, resourceOf, sourceIpOf, type Verdict } from './evaluate.js';
+export { GuardedServer, type GrpcApi, type GuardedRemotingHandler } from './guarded-server.js';
+export {
+  NO_PERMISSIONS,
   onCluster,
   onGroup,
+  onSome,
   onTopic,
-  type Action,
+  SUPER_USER,
   type RequiredPermissions,
   type Permission,
 } from './permission.js';
+export { type Refusal } from './refusal.js';
+export {
+  checkPassword,
+  checkUserName,
+  parseAclEntry,
+  parseAction,
+  parsePolicyType,
+  parseResource,
+  parseUserStatus,
+  parseUserType,
+  POLICY_TYPES,
+  type Acl,
+  type AclEntry,
+  type Action,
+  type PolicyType,
+  type User,
+  type UserDirectory,
+  type UserStatus,
+  type UserType,
+} from './user.js';

@@ -1,31 +1,35 @@
 import { groupOfGroupTopic, retryTopic } from '@raftmq/protocol';
-
-/** An action on a resource, named as in RocketMQ's ACL. */
-export type Action = 'Pub' | 'Sub' | 'Create' | 'Update' | 'Delete' | 'Get' | 'List';
+import { type Action, type ResourceKind } from './user.js';
 
 /** One permission that a caller must have. */
 export interface Permission {
-  readonly kind: 'Topic' | 'Group' | 'Cluster';
+  readonly kind: ResourceKind;
   /** The full name with its namespace; `*` means all resources of this kind, or the cluster. */
   readonly name: string;
-  /** Any one of these actions is sufficient. */
+  /** Any one of these actions is sufficient. Without actions, only Super users are allowed. */
   readonly actions: readonly Action[];
+  /** With the name `*`: one resource of this kind is sufficient. See {@link onSome}. */
+  readonly isAnyOne?: true;
 }
 
 /**
- * What a method requires: that the caller is a broker, or has all permissions that a function
- * derives from the request. The function runs only when a policy asks, and throws MqError for a
- * malformed request.
+ * What a method requires: that the caller is a broker; nothing (`anyone`), although wrong
+ * credentials are still refused; or a user with all permissions that a function derives from the
+ * request. The function runs only when needed, and throws MqError for a malformed request.
  */
-export type RequiredPermissions<Request> = 'broker' | ((request: Request) => readonly Permission[]);
+export type RequiredPermissions<Request> =
+  'broker' | 'anyone' | ((request: Request) => readonly Permission[]);
 
-/** For methods that access no resource. */
+/** For methods that any enabled user may call. */
 export const NO_PERMISSIONS = (): readonly Permission[] => [];
+
+/** The permission that no ACL can grant. */
+export const SUPER_USER: Permission = { kind: 'Cluster', name: '*', actions: [] };
 
 /**
  * A permission on a topic. A retry topic maps to its consumer group, whose members write to it.
  *
- * @param name '' means all topics
+ * @param name '' means all topics, which a Deny on any one of them refuses
  */
 export function onTopic(name: string, ...actions: Action[]): Permission {
   const group = groupOfGroupTopic(name);
@@ -42,4 +46,12 @@ export function onGroup(name: string, ...actions: Action[]): Permission {
 /** A permission for operations that concern no topic and no consumer group. */
 export function onCluster(action: Action): Permission {
   return { kind: 'Cluster', name: '*', actions: [action] };
+}
+
+/**
+ * A permission on at least one topic or group. Use it only where the handler checks each object
+ * that it returns or changes, with `Caller.may` or `Caller.require`.
+ */
+export function onSome(kind: 'Topic' | 'Group', ...actions: Action[]): Permission {
+  return { kind, name: '*', actions, isAnyOne: true };
 }

@@ -1,13 +1,7 @@
 import { type Frame } from '@raftmq/rpc';
 import { type requestCode, decodeSendHeader, Values } from '@raftmq/protocol';
-import {
-  NO_PERMISSIONS,
-  onCluster,
-  onGroup,
-  onTopic,
-  type Action,
-  type Permission,
-} from './permission.js';
+import { NO_PERMISSIONS, onCluster, onGroup, onTopic, type Permission } from './permission.js';
+import { type Action } from './user.js';
 
 type RemotingPermissions = (request: Frame) => readonly Permission[];
 

@@ -48,3 +48,4 @@ export { type RemotingServices } from './api/remoting/call.js';
 export { OrderlyLockTable } from './cluster/peers/orderly-lock-table.js';
 export { PEER_SERVICE } from './cluster/peers/peer-calls.js';
 export { MessageQueries } from './leader/query/message-queries.js';
+export { INTERNAL_CALLER } from '@raftmq/auth';

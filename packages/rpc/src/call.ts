@@ -11,8 +11,20 @@ export type ResponseLoss = 'cut off' | 'broken' | 'hung up';
 /** Called at most once when a response may have been lost. Must not throw. */
 export type ResponseWatch = (loss: ResponseLoss) => void;
 
+/** The connection of a client, in either protocol. One object for as long as it is open. */
+export interface ClientConnection {
+  /** `host:port` of the client. */
+  readonly peer: string;
+  /** Aborted when the connection has ended. */
+  readonly signal: CancelSignal;
+}
+
 /** What a handler knows about its call. */
 export interface CallContext {
+  /** Absent if the call did not arrive over the network. */
+  readonly connection?: ClientConnection;
+  /** Who made the call. Set and read by `@raftmq/auth`. */
+  caller?: unknown;
   /** `/package.Service/Method`. */
   readonly path: string;
   /** First value of a text header, by lower-case name; null when absent. */

@@ -9,6 +9,7 @@
 export {
   type ResponseWatch,
   type CallContext,
+  type ClientConnection,
   type ProtoHandlers,
   type RawMethod,
   type RpcStream,
@@ -28,7 +29,7 @@ export {
 } from './load.js';
 export { protoMethods } from './proto-method.js';
 export { RpcServer, type RpcServerOptions } from './server/server.js';
-export { TrustedProxies } from './server/trusted-proxies.js';
+export { AddressRanges } from './server/address-ranges.js';
 export { newWrongPortResponder } from './server/wrong-port-responder.js';
 export { type RpcServerProbe } from './server/call-runner.js';
 export { type ConnectionProbe } from './http2/frames/limits.js';

@@ -9,7 +9,7 @@
 import { commitLogSettings } from '@raftmq/broker-store';
 import { checkRaftCoreConfig, raftCoreSettings, raftDriverSettings } from '@raftmq/raft';
 import { MqError, type SettingsOf } from '@raftmq/base';
-import { accessSettings } from '@raftmq/auth';
+import { accessControlSettings, accessSettings } from '@raftmq/auth';
 import { parseDelayLevels } from '@raftmq/protocol';
 import { checkNodeSettings, nodeSettings } from './node-settings.js';
 import { messagingServiceSettings } from '../leader/settings.js';
@@ -24,6 +24,7 @@ import { stateSettings } from '../state/settings.js';
 export const brokerSettings = {
   ...nodeSettings,
   ...accessSettings,
+  ...accessControlSettings,
   ...commitLogSettings,
   ...messagingServiceSettings,
   ...timerSettings,

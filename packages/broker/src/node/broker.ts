@@ -58,7 +58,7 @@ export interface BrokerOptions {
    * then.
    */
   readonly onDismissed?: () => void;
-  /** Authorizes every request. Default: allow everything that is not reserved for brokers. */
+  /** A further check of every request, after users and ACLs. */
   readonly policy?: Policy;
   readonly clock?: Clock;
   /** Reads the disk usage. Default: from the operating system. */
@@ -104,6 +104,8 @@ export class Broker {
     this.#groupClock = new GroupClock(this.#clock, logger);
     this.#authorizer = new Authorizer({
       settings,
+      mode: settings.accessControl,
+      cluster: settings.cluster,
       policy: options.policy,
       clock: this.#clock,
       logger,

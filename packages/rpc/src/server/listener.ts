@@ -1,6 +1,6 @@
 import { createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 import { errorText, LogRateLimiter, MqError, type Logger } from '@raftmq/base';
-import { TrustedProxies } from './trusted-proxies.js';
+import { AddressRanges } from './address-ranges.js';
 import { wrongPortResponse } from './wrong-port-hint.js';
 import { type TakePlain, type TakeTls, ProtocolSniffer } from './protocol-sniffer.js';
 
@@ -59,14 +59,14 @@ export class Listener {
   readonly #perAddress = new Map<string, number>();
   readonly #logRateLimiter = new LogRateLimiter(LOG_INTERVAL_MS);
   readonly #proxyLogRateLimiter = new LogRateLimiter(LOG_INTERVAL_MS);
-  readonly #trustedProxies: TrustedProxies;
+  readonly #trustedProxies: AddressRanges;
   #port: number;
   #whenEmpty: (() => void) | null = null;
 
   constructor(options: ListenerOptions) {
     this.#options = options;
     this.#port = options.port;
-    this.#trustedProxies = new TrustedProxies(options.trustedProxies ?? []);
+    this.#trustedProxies = new AddressRanges(options.trustedProxies ?? []);
   }
 
   /** Connections open now. */

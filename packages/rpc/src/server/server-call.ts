@@ -3,6 +3,7 @@ import {
   type MessageMemory,
   type ResponseWatch,
   type CallContext,
+  type ClientConnection,
   type RawMethod,
   type RawMethodOf,
 } from '../call.js';
@@ -42,7 +43,7 @@ export interface ServerHandlers {
 }
 
 /** The connection, as its calls see it. */
-export interface ServerCallOwner extends StreamOwner {
+export interface ServerCallOwner extends StreamOwner, ClientConnection {
   readonly handlers: ServerHandlers;
   /** Tracks watched responses after their calls have ended. */
   readonly unconfirmed: UnconfirmedResponses;
@@ -69,6 +70,7 @@ let lastLoss: RpcError | null = null;
 /** The server side of a call: its context and both halves of its stream, in one object. */
 export class ServerCall extends GrpcStream implements CallContext {
   declare readonly connection: ServerCallOwner;
+  caller: unknown = undefined;
   readonly #method: RawMethod;
   readonly #fields: readonly HeaderField[];
   readonly #deadlineMs: number | null;

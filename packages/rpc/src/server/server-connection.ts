@@ -1,4 +1,5 @@
 import { type Socket } from 'node:net';
+import { Cancellation } from '@raftmq/base';
 import { type RawMethod } from '../call.js';
 import { rpcStatus } from '../status.js';
 import { SLOW_READER_DETAILS, failedResponse, refusals } from './response-blocks.js';
@@ -52,6 +53,7 @@ export function addressOf(socket: Socket): string {
 export class ServerConnection extends Connection implements ServerCallOwner {
   declare protected readonly host: ServerHost;
   readonly unconfirmed = new UnconfirmedResponses();
+  readonly signal = new Cancellation();
   #prefaceBytes = 0;
   /** The last stream that the client began, served or not. */
   #seenStreamId = 0;
@@ -77,7 +79,10 @@ export class ServerConnection extends Connection implements ServerCallOwner {
     super(socket, client ?? addressOf(socket), host, limits, nowMs);
     this.#busyMs = nowMs;
     socket.on('end', () => this.#left('hung up'));
-    socket.on('close', () => this.#left('broken'));
+    socket.on('close', () => {
+      this.#left('broken');
+      this.signal.abort();
+    });
     this.open(NO_PREFACE, [[setting.MAX_CONCURRENT_STREAMS, limits.streamsMax]]);
   }
 

@@ -1,5 +1,5 @@
 import { isMqError, MqError } from '@raftmq/base';
-import { type GrpcApi } from '@raftmq/auth';
+import { callerOf, type Caller, type GrpcApi } from '@raftmq/auth';
 import { statusCode, statusOf } from '@raftmq/protocol';
 import {
   type adminProto,
@@ -65,7 +65,7 @@ export function atLeader<M extends AdminMethod>(
   { services, methods }: AdminContext,
   name: M,
   shape: (result: Result, lists: object | void) => object,
-  handle: (request: Request<M>) => Promise<Reply<M>>,
+  handle: (request: Request<M>, caller: Caller) => Promise<Reply<M>>,
 ): RawMethod {
   const { path, request: requests, response: responses } = methods.get(name)!;
   const probe = services.probe.method(`Admin.${name}`);
@@ -81,7 +81,11 @@ export function atLeader<M extends AdminMethod>(
       try {
         requireOwnGroup(call, services.ownGroup);
         response = await services.forwarder.unary(call, bytes, services.ownGroup, async () =>
-          writeLongResponse(responses, shape(DONE, await handle(request)), services.clock),
+          writeLongResponse(
+            responses,
+            shape(DONE, await handle(request, call.caller)),
+            services.clock,
+          ),
         );
       } catch (error) {
         const result = failure(services, name, call, error);
@@ -98,16 +102,20 @@ export function atLeader<M extends AdminMethod>(
 export function here<M extends AdminMethod>(
   { services, methods }: AdminContext,
   name: M,
-  handle: (request: Request<M>) => Fields<Response<M>> | Promise<Fields<Response<M>>>,
+  handle: (
+    request: Request<M>,
+    caller: Caller,
+  ) => Fields<Response<M>> | Promise<Fields<Response<M>>>,
 ): RawMethod {
   const { path, request: requests, response } = methods.get(name)!;
   const probe = services.probe.method(`Admin.${name}`);
   return {
     kind: 'unary',
     path,
-    handler: async (bytes) => {
+    handler: async (bytes, context) => {
       const request = decodeRequest<Request<M>>(requests, name, bytes);
-      const reply = await writeLongResponse(response, await handle(request), services.clock);
+      const fields = await handle(request, callerOf(context));
+      const reply = await writeLongResponse(response, fields, services.clock);
       countCall(probe, statusCode.OK, 0);
       return reply;
     },

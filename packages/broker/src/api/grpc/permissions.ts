@@ -66,7 +66,7 @@ function telemetry(request: GrpcRequest): Permission[] {
 }
 
 const PERMISSIONS = {
-  QueryRoute: on(decodeQueryRouteRequest, 'Pub', 'Sub', 'Get'),
+  QueryRoute: on((bytes) => ({ topic: decodeQueryRouteRequest(bytes).topic }), 'Pub', 'Sub', 'Get'),
   QueryAssignment: on(decodeQueryAssignmentRequest, 'Sub'),
   Heartbeat: on(decodeHeartbeatRequest, 'Sub'),
   Telemetry: telemetry,

@@ -1,3 +1,4 @@
+import { type Caller } from '@raftmq/auth';
 import { MqError } from '@raftmq/base';
 import {
   checkGroupName,
@@ -58,6 +59,8 @@ export interface Call {
   readonly fields: Values;
   /** `host:port` of the client. */
   readonly peer: string;
+  /** The client, also when another replica forwarded the request. */
+  readonly caller: Caller;
   /** Identifies the client's connection, at whichever replica it is. */
   readonly connectionId: string;
   /** Aborted when the client disconnects. */

@@ -8,7 +8,7 @@
  */
 
 import { errorTable, isMqError, MqError } from '@raftmq/base';
-import { FORWARDED_GROUP_HEADER } from '@raftmq/auth';
+import { FORWARDED_GROUP_HEADER, type GuardedRemotingHandler } from '@raftmq/auth';
 import {
   responseCode,
   failureResponse,
@@ -29,7 +29,6 @@ import {
   type peerProto,
   type UnaryHandlers,
   type RemotingConnection,
-  type RemotingHandler,
 } from '@raftmq/rpc';
 import { type ClientSearch } from '../../cluster/clients/remoting-clients.js';
 import { apiCall } from '../../cluster/forwarding/api-call.js';
@@ -87,11 +86,19 @@ export class RemotingApi {
     }
   }
 
-  readonly handler: RemotingHandler = (request, connection) => {
+  readonly handler: GuardedRemotingHandler = (request, connection, caller) => {
     const deadlineMs = this.#services.clock.wallMs() + TIMEOUT_MS;
     const { peer, id: connectionId, signal } = connection;
     return this.#respond(
-      { request, fields: new Values(request.fields), peer, connectionId, signal, deadlineMs },
+      {
+        request,
+        fields: new Values(request.fields),
+        peer,
+        caller,
+        connectionId,
+        signal,
+        deadlineMs,
+      },
       connection,
     );
   };
@@ -179,7 +186,7 @@ export class RemotingApi {
   }
 
   async #forward(
-    { request, peer, connectionId, signal, deadlineMs }: Call,
+    { request, peer, caller, connectionId, signal, deadlineMs }: Call,
     local: () => Promise<FrameContent>,
   ): Promise<FrameContent> {
     const { forwarder, ownGroup, clock } = this.#services;
@@ -187,6 +194,7 @@ export class RemotingApi {
     Object.assign(request.fields, { [CONNECTION_FIELD]: connectionId });
     const context: CallContext = {
       path: RESPONSE_FRAME_PATH,
+      caller,
       peer,
       deadlineMs,
       signal,
@@ -208,7 +216,7 @@ export class RemotingApi {
 
   async #forwarded(frame: Buffer, context: CallContext): Promise<{ frame: Buffer }> {
     const { clock, messaging, ownGroup } = this.#services;
-    const { peer, deadlineMs } = apiCall(context, clock, TIMEOUT_MS);
+    const { peer, caller, deadlineMs } = apiCall(context, clock, TIMEOUT_MS);
     const request = wholeFrame(frame);
     if (messaging.role.writable && context.header(FORWARDED_GROUP_HEADER) === ownGroup) {
       // Older versions identify a connection by its address.
@@ -218,6 +226,7 @@ export class RemotingApi {
           request,
           fields: new Values(request.fields),
           peer,
+          caller,
           connectionId,
           signal: context.signal,
           deadlineMs,

@@ -1,5 +1,7 @@
 import { MqError, type Clock } from '@raftmq/base';
 import {
+  callerOf,
+  type Caller,
   FORWARDED_AGE_HEADER,
   FORWARDED_GROUP_HEADER,
   FORWARDED_HEADER,
@@ -27,6 +29,8 @@ export interface ApiCall {
   readonly hops: number;
   /** `host:port` of the client itself. */
   readonly peer: string;
+  /** The client, also when another replica forwarded the call. */
+  readonly caller: Caller;
   readonly context: CallContext;
 }
 
@@ -48,6 +52,7 @@ export function apiCall(context: CallContext, clock: Clock, timeoutMaxMs: number
     receivedAtMs: clock.monotonicMs() - (ageMs > 0 ? ageMs : 0),
     hops: Number.isInteger(hops) && hops > 0 ? hops : 0,
     peer: (hops > 0 ? context.header(FORWARDED_PEER_HEADER) : null) ?? context.peer,
+    caller: callerOf(context),
     context,
   };
 }
@@ -63,6 +68,7 @@ export function callOnBehalf(call: ApiCall, path: string, deadlineMs: number): A
     context: {
       path,
       peer: context.peer,
+      caller: context.caller,
       deadlineMs,
       signal: NEVER,
       header: (name) => context.header(name),

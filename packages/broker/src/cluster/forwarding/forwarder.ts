@@ -20,6 +20,7 @@ import {
   FORWARDED_HEADER,
   FORWARDED_GROUP_HEADER,
   FORWARDED_PEER_HEADER,
+  FORWARDED_USER_HEADER,
 } from '@raftmq/auth';
 import { peekStatusCode } from '@raftmq/protocol';
 import { type RoleStatus } from '@raftmq/raft';
@@ -397,6 +398,7 @@ function forwardedHeaders(call: ApiCall, group: string, nowMs: number): Record<s
   headers[FORWARDED_HEADER] = String(call.hops + 1);
   headers[FORWARDED_GROUP_HEADER] = group;
   headers[FORWARDED_PEER_HEADER] = call.peer;
+  if (call.caller.userName !== null) headers[FORWARDED_USER_HEADER] = call.caller.userName;
   headers[FORWARDED_AGE_HEADER] = String(Math.round(nowMs - call.receivedAtMs));
   return headers;
 }

@@ -2,6 +2,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { defaultsOf, Lifecycle, type CancelSignal, type Clock, type Logger } from '@raftmq/base';
 import {
   brokerSettings,
+  INTERNAL_CALLER,
   MessageQueries,
   openApis,
   openRemotingApi,
@@ -115,7 +116,7 @@ export function openRemotingServer(site: RemotingSite, parts: RemotingParts): Re
   const methods = protoMethods(PEER_SERVICE, { ...peerHandlers(apis), ...api.peerHandlers() });
   return {
     async handler(request, connection) {
-      const response = await api.handler(request, connection);
+      const response = await api.handler(request, connection, INTERNAL_CALLER);
       if (apis.probe.unexpectedErrors > 0)
         world.report(
           'no-crash',

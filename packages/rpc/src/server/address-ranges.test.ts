@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { TrustedProxies } from './trusted-proxies.js';
+import { AddressRanges } from './address-ranges.js';
 
 test.each([
   ['10.1.255.1', true],
@@ -11,5 +11,5 @@ test.each([
   ['::1', false],
   ['', false],
 ])('address "%s" is trusted: %s', (address, expected) => {
-  expect(new TrustedProxies(['10.1.0.0/16', '192.0.2.7', 'fd00::/8']).has(address)).toBe(expected);
+  expect(new AddressRanges(['10.1.0.0/16', '192.0.2.7', 'fd00::/8']).has(address)).toBe(expected);
 });

@@ -1,7 +1,7 @@
 import { BlockList, isIP } from 'node:net';
 
-/** The addresses of the load balancers whose PROXY protocol headers are accepted. */
-export class TrustedProxies {
+/** A set of IP addresses, such as the trusted load balancers or the `sourceIps` of an ACL. */
+export class AddressRanges {
   readonly #list = new BlockList();
 
   /**

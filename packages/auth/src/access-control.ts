@@ -1,0 +1,145 @@
+/*
+ * Checks the requests of clients against the users and their ACLs: first who the caller is, then
+ * each permission. The first failure decides. Only the `Authorizer` calls this class.
+ */
+
+import { isMqError, MqError } from '@raftmq/base';
+import { type CheckedRequest } from './auth-requests.js';
+import { evaluate, isAllowed, sourceIpOf, type RequestOrigin } from './evaluate.js';
+import { type Permission } from './permission.js';
+import { authenticationError, type AuthenticationFailure, type Refusal } from './refusal.js';
+import { type User, type UserDirectory } from './user.js';
+
+/** A client sends the same gRPC header for a second, so this covers as many active users. */
+const VERIFIED_HEADERS_MAX = 4_096;
+/** A longer header is verified every time. */
+const CACHED_HEADER_LENGTH_MAX = 512;
+
+export class AccessControl {
+  readonly directory: UserDirectory;
+  readonly isEnforced: boolean;
+  readonly #cluster: string;
+  readonly #verified = new Map<string, { readonly date: string; readonly user: User }>();
+
+  constructor(directory: UserDirectory, cluster: string, isEnforced: boolean) {
+    this.directory = directory;
+    this.#cluster = cluster;
+    this.isEnforced = isEnforced;
+  }
+
+  /** Checks a request, or the latest message of its stream. */
+  check(request: CheckedRequest): Refusal | null {
+    const failure = this.authenticate(request);
+    // The broker that forwarded the call has checked it.
+    if (request.isBroker) return null;
+    if (failure !== null) {
+      if (request.isPublic && failure === 'no_credentials') return null;
+      return this.#unauthenticated(request, failure, firstPermission(request));
+    }
+    if (request.isSuper) return null;
+    try {
+      return this.#missing(request, request.permissions());
+    } catch (error) {
+      if (!isMqError(error)) throw error;
+      return { reason: 'malformed', error, permission: null, isEnforced: this.isEnforced };
+    }
+  }
+
+  /** Checks permissions against the current state of the caller's user. */
+  checkPermissions(request: CheckedRequest, permissions: readonly Permission[]): Refusal | null {
+    // Either the broker's own call, or one that a broker without enforcement has let through.
+    if (request.isBroker && request.claimedUser === '') return null;
+    const failure = this.authenticate(request);
+    if (failure === null) return this.#missing(request, permissions);
+    return this.#unauthenticated(request, failure, permissions[0] ?? null);
+  }
+
+  /** Whether {@link checkPermissions} would allow a permission. Creates no error. */
+  may(request: CheckedRequest, permission: Permission): boolean {
+    if (request.isBroker && request.claimedUser === '') return true;
+    if (this.authenticate(request) !== null) return false;
+    return isAllowed(request.user!, permission, this.#originOf(request));
+  }
+
+  /**
+   * Sets the user of a request. Repeat it to learn whether the user is still valid.
+   *
+   * @returns null if the caller is an enabled user
+   */
+  authenticate(request: CheckedRequest): AuthenticationFailure | null {
+    if (!this.directory.isReady) return request.claimedUser === '' ? 'no_credentials' : 'not_ready';
+    // A failure is final: handlers may have added fields to a remoting request since.
+    if (request.failure !== null) return request.failure;
+    const found = request.user === null ? this.#identify(request) : this.#current(request.user);
+    if (typeof found === 'string') request.failure = found;
+    else if (found.status !== 'enable') request.failure = 'disabled';
+    else request.user = found;
+    return request.failure;
+  }
+
+  #current({ name, password }: User): User | AuthenticationFailure {
+    const user = this.directory.find(name);
+    if (user === null) return 'unknown_user';
+    return user.password === password ? user : 'wrong_signature';
+  }
+
+  #identify(request: CheckedRequest): User | AuthenticationFailure {
+    const key = request.isBroker ? null : request.signatureKey;
+    const known = key === null ? undefined : this.#verified.get(key[0]);
+    if (known !== undefined && known.date === key![1]) {
+      if (known.user === this.directory.find(known.user.name)) return known.user;
+    }
+    const name = request.claimedUser;
+    if (name === '') return 'no_credentials';
+    const user = this.directory.find(name);
+    // An unknown name takes as long as a wrong password.
+    const isSigned = request.isBroker || request.isSignedWith(user?.password ?? name);
+    if (user === null) return 'unknown_user';
+    if (!isSigned) return 'wrong_signature';
+    if (key !== null && key[0].length + key[1].length <= CACHED_HEADER_LENGTH_MAX) {
+      if (this.#verified.size >= VERIFIED_HEADERS_MAX) this.#verified.clear();
+      this.#verified.set(key[0], { date: key[1], user });
+    }
+    return user;
+  }
+
+  #originOf(request: CheckedRequest): RequestOrigin {
+    return { sourceIp: sourceIpOf(request.address), cluster: this.#cluster };
+  }
+
+  #missing(request: CheckedRequest, permissions: readonly Permission[]): Refusal | null {
+    const [user, origin] = [request.user!, this.#originOf(request)];
+    for (const permission of permissions) {
+      if (isAllowed(user, permission, origin)) continue;
+      const { reason, text } = evaluate(user, permission, origin);
+      return {
+        reason: reason as Refusal['reason'],
+        error: new MqError('UNAUTHORIZED', text),
+        permission,
+        isEnforced: this.isEnforced,
+      };
+    }
+    return null;
+  }
+
+  #unauthenticated(
+    request: CheckedRequest,
+    reason: AuthenticationFailure,
+    permission: Permission | null,
+  ): Refusal | null {
+    // Audit mode would report clients whose credentials are right.
+    if (reason === 'not_ready' && !this.isEnforced) return null;
+    const hasToken = 'SecurityToken' in request.credentials();
+    const error = authenticationError(reason, request.claimedUser, hasToken);
+    return { reason, error, permission, isEnforced: this.isEnforced };
+  }
+}
+
+/** For the record of a refusal. A malformed request is refused for its credentials first. */
+function firstPermission(request: CheckedRequest): Permission | null {
+  try {
+    return request.permissions()[0] ?? null;
+  } catch {
+    return null;
+  }
+}
