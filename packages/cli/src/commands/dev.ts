@@ -4,7 +4,8 @@ import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { errorText, makeDirectories } from '@raftmq/base';
-import { type Command, type CommandContext } from '../command.js';
+import { type Command, type CommandContext, type Variables } from '../command.js';
+import { type FirstAdmin, firstAdmin } from '../dev/first-admin.js';
 import { type ClusterPlan, type DevOptions, planCluster, secretFileIn } from '../dev/plan.js';
 import { loopbackPortIsFree, PortAllocator } from '../dev/ports.js';
 import { clusterServes, entriesToApply } from '../dev/readiness.js';
@@ -49,6 +50,9 @@ export const devCommand: Command = {
       doc: 'write addresses and process IDs to this file once the cluster is ready, and update it after a restart',
       env: ['RAFTMQ_READY_FILE'],
     },
+    secure: {
+      doc: 'require authentication; the first admin comes from RAFTMQ_ADMIN_USER and RAFTMQ_ADMIN_PASSWORD, or is generated',
+    },
     quickstart: { doc: 'send and receive 1000 messages after startup' },
     once: { doc: 'stop the cluster after --quickstart' },
     'no-restart': { doc: 'do not restart a node that exits' },
@@ -70,7 +74,10 @@ async function runDev(context: CommandContext): Promise<number> {
     replicas: Number(options.choice('replicas', ['1', '3', '5'])),
     grpcPort: options.integer('grpc-port', 0, 65_535),
     namesrvPort: options.integer('namesrv-port', 0, 65_535),
-    settings: options.list('set'),
+    settings: [
+      ...(options.flag('secure') ? ['accessControl=enforce'] : []),
+      ...options.list('set'),
+    ],
   };
   const readyFile = options.has('ready-file') ? resolve(options.text('ready-file')) : '';
   if (readyFile !== '') clearReadyFile(readyFile);
@@ -116,11 +123,13 @@ function prepareDirectory(dataDir: string): void {
  * @throws ClusterStartError if the cluster does not become ready
  */
 async function runCluster(
-  { options, output, signal, variables }: CommandContext,
+  { options, output, signal, variables: inherited }: CommandContext,
   wanted: DevOptions,
   readyFile: string,
 ): Promise<number> {
   const startedAt = performance.now();
+  const admin = options.flag('secure') ? firstAdmin(wanted.dataDir, inherited) : null;
+  const variables = admin?.variables ?? inherited;
   const plan = await planCluster(wanted, new PortAllocator(loopbackPortIsFree, Math.random));
   const supervisor = new Supervisor({
     launcher: LAUNCHER,
@@ -137,8 +146,8 @@ async function runCluster(
     await supervisor.start(signal);
     if (!signal.aborted) {
       const tookMs = performance.now() - startedAt;
-      for (const line of summary(plan, wanted.dataDir, tookMs)) output.data(line);
-      if (options.flag('quickstart')) exitCode = await runQuickstart(plan, signal);
+      for (const line of summary(plan, wanted.dataDir, tookMs, admin)) output.data(line);
+      if (options.flag('quickstart')) exitCode = await runQuickstart(plan, variables, signal);
       if (!options.flag('once') && !signal.aborted) {
         output.data('Ctrl-C stops all nodes.');
         await aborted(signal);
@@ -152,10 +161,15 @@ async function runCluster(
 }
 
 /** Runs the quickstart in a child process, to keep the supervisor small and responsive. */
-function runQuickstart(plan: ClusterPlan, signal: AbortSignal): Promise<number> {
+function runQuickstart(
+  plan: ClusterPlan,
+  variables: Variables,
+  signal: AbortSignal,
+): Promise<number> {
   const endpoints = plan.brokers.map((broker) => broker.grpc).join(';');
   const child = spawn(process.execPath, [LAUNCHER, 'quickstart', '--endpoints', endpoints], {
     stdio: ['ignore', 'inherit', 'inherit'],
+    env: variables,
   });
   const stop = (): void => void child.kill('SIGTERM');
   signal.addEventListener('abort', stop, { once: true });
@@ -173,7 +187,12 @@ function aborted(signal: AbortSignal): Promise<void> {
   return new Promise((done) => signal.addEventListener('abort', () => done(), { once: true }));
 }
 
-function summary(plan: ClusterPlan, dataDir: string, tookMs: number): readonly string[] {
+function summary(
+  plan: ClusterPlan,
+  dataDir: string,
+  tookMs: number,
+  admin: FirstAdmin | null,
+): readonly string[] {
   const endpoints = plan.brokers.map((broker) => broker.grpc).join(';');
   const first = plan.brokers[0]!.grpc;
   return [
@@ -184,12 +203,19 @@ function summary(plan: ClusterPlan, dataDir: string, tookMs: number): readonly s
     `  metrics    ${plan.brokers.map((broker) => `http://${broker.metrics}/metrics`).join(' ')}`,
     `  data       ${dataDir}`,
     '',
+    ...(admin === null ? [] : [...admin.introduce(), '']),
     'Send and receive a first message:',
     `  npx raftmq quickstart producer --endpoints '${endpoints}' --count 1`,
     `  npx raftmq quickstart consumer --endpoints '${endpoints}' --count 1`,
     'Or use the official SDK (npm install rocketmq-client-nodejs), in a .mjs file:',
     `  import { Producer } from 'rocketmq-client-nodejs';`,
-    `  const producer = new Producer({ endpoints: '${first}' });`,
+    ...(admin === null
+      ? [`  const producer = new Producer({ endpoints: '${first}' });`]
+      : [
+          `  const { RAFTMQ_USER: accessKey, RAFTMQ_PASSWORD: accessSecret } = process.env;`,
+          `  const sessionCredentials = { accessKey, accessSecret };`,
+          `  const producer = new Producer({ endpoints: '${first}', sessionCredentials });`,
+        ]),
     `  await producer.startup();`,
     `  await producer.send({ topic: 'TopicTest', body: Buffer.from('hello') });`,
     '',
