@@ -4,6 +4,7 @@ import { build } from 'esbuild';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { bundleWeb } from './bundle-web.mjs';
 import { root } from './run.mjs';
 import { thirdPartyNotices } from './third-party-notices.mjs';
 
@@ -67,7 +68,8 @@ function inOneByte(text) {
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
-  const notices = thirdPartyNotices(await bundle(PROGRAMS));
+  const inputs = await Promise.all([bundle(PROGRAMS), bundleWeb()]);
+  const notices = thirdPartyNotices(inputs.flat());
   await writeFile(join(root, 'packages', 'cli', 'bundle', 'THIRD-PARTY-NOTICES.txt'), notices);
   if (process.argv[2] === '--test-workers') await bundle(TEST_WORKERS);
 }

@@ -50,11 +50,12 @@ export function build() {
 }
 
 /**
- * Runs ESLint and Prettier in the background, so they use the CPU time that tests leave idle.
- * @returns whether both found no problem
+ * Runs ESLint, Prettier and the type check of the console's web app in the background, so they use
+ * the CPU time that tests leave idle.
+ * @returns whether they found no problem
  */
 export async function checkStyle() {
-  console.error('Checking lint and format (eslint, prettier) ...');
+  console.error('Checking lint, format and the types of the web app (eslint, prettier, tsc) ...');
   const cache = (name) => ['--cache', '--cache-location', `.build/${name}-cache`];
   const bin = (name, file) => join(root, 'node_modules', name, 'bin', file);
   const eslint = [bin('eslint', 'eslint.js'), '.', '--max-warnings', '0'];
@@ -62,10 +63,11 @@ export async function checkStyle() {
   const passed = await Promise.all([
     runInBackground([...eslint, ...cache('eslint')]),
     runInBackground([...prettier, ...cache('prettier')]),
+    runInBackground([bin('typescript-native', 'tsc'), '-p', 'packages/console/web']),
   ]);
   if (!passed.includes(false)) return true;
   console.error(
-    'Lint or format failed. Run `npm run fix`, then `npm run verify` to see what is left.',
+    'Lint, format or types failed. Run `npm run fix`, then `npm run verify` to see what is left.',
   );
   return false;
 }
