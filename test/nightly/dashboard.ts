@@ -1,12 +1,12 @@
 /* Drives the official Dashboard 2.1.0 in Chromium, against three replicas. Needs port 8082. */
 import { join } from 'node:path';
-import { chromium, type Page } from 'playwright-core';
+import { type Page } from 'playwright-core';
 import { waitFor } from '@raftmq/base/testing';
 import { DevCluster } from '@raftmq/simulator';
 import { CHECKOUT } from '../checkout.js';
 import { launch, remotingJava, type Running } from '../conformance/remoting/java.js';
+import { launchChromium } from '../console/browser.js';
 import { say } from '../say.js';
-import { runTool } from '../tools.js';
 
 /** The Dashboard's pages send their requests to this fixed address. */
 const BASE_URL = 'http://localhost:8082/#/';
@@ -73,8 +73,7 @@ async function visit(page: Page, application: Running): Promise<void> {
 /** @param classPath the Dashboard's classes and jars, built from source, with its pages in `public/` */
 export async function checkDashboard(classPath: string): Promise<void> {
   const java = remotingJava('5.5.0');
-  const executablePath = runTool('sh', ['-c', 'command -v chromium']).trim();
-  const browser = await chromium.launch({ executablePath });
+  const browser = await launchChromium();
   const page = await browser.newPage();
   page.setDefaultTimeout(TIMEOUT_MS);
   const cluster = await DevCluster.start();
