@@ -45,6 +45,7 @@ const CLIENT_REMEDIES = {
     'Create the topic with `raftmq topic create`, and check the namespace of the client.',
   CONSUMER_GROUP_NOT_FOUND:
     'Create the group with `raftmq group create`, or turn on `autoCreateGroup`.',
+  NOT_FOUND: 'Check the name with `raftmq user list` or `raftmq acl list`.',
   OFFSET_NOT_FOUND:
     'Continue from the first offset that `raftmq topic describe` shows. To keep messages longer, raise the retention.',
   PAYLOAD_TOO_LARGE: 'Split the batch. See [limits](limitations.md#limits).',

@@ -2,6 +2,7 @@ import {
   createCipheriv,
   createSecretKey,
   hash,
+  hkdfSync,
   randomBytes,
   timingSafeEqual,
   type KeyObject,
@@ -38,6 +39,7 @@ const SECRETS_MAX = 2;
 const NONCE_BYTES = 12;
 const COUNTER_BYTES = 6;
 const TAG_BYTES = 16;
+const DERIVED_KEY_BYTES = 32;
 
 /** The text that is signed before the request bytes. A header cannot contain a line feed. */
 export function signedTextOf(path: string, header: (name: string) => string | null): string {
@@ -55,6 +57,7 @@ export function signedTextOf(path: string, header: (name: string) => string | nu
 export class ClusterSecret {
   readonly #keys: readonly KeyObject[];
   readonly #nonce = randomBytes(NONCE_BYTES);
+  readonly #derived = new Map<string, readonly Buffer[]>();
 
   /**
    * @param file contains one or two secrets, one per line
@@ -99,6 +102,18 @@ export class ClusterSecret {
     return Buffer.concat([nonce, gmac(this.#keys[0]!, nonce, signedText, body)]).toString(
       'base64url',
     );
+  }
+
+  /** Returns one independent key per secret (HKDF-SHA256), in the order of the file. */
+  deriveKeys(purpose: string): readonly Buffer[] {
+    let keys = this.#derived.get(purpose);
+    if (keys === undefined) {
+      keys = this.#keys.map((key) =>
+        Buffer.from(hkdfSync('sha256', key, 'raftmq', purpose, DERIVED_KEY_BYTES)),
+      );
+      this.#derived.set(purpose, keys);
+    }
+    return keys;
   }
 
   /** Whether any of the secrets made this signature. */

@@ -36,6 +36,7 @@ export {
   type RequiredPermissions,
   type Permission,
 } from './permission.js';
+export { keyIdOf, PasswordCipher } from './password-cipher.js';
 export { type Refusal } from './refusal.js';
 export {
   checkPassword,

@@ -122,6 +122,18 @@ export const REMOTING_PERMISSIONS: Readonly<Record<keyof typeof requestCode, Rem
       onGroup(Values.ofJson(body).text('consumerGroup'), 'Update'),
     ],
 
+    // Users and ACLs. Only a Super user may change a Super user; the handlers check that.
+    AUTH_CREATE_USER: cluster('Update'),
+    AUTH_UPDATE_USER: cluster('Update'),
+    AUTH_DELETE_USER: cluster('Update'),
+    AUTH_GET_USER: cluster('Get'),
+    AUTH_LIST_USER: cluster('Get'),
+    AUTH_CREATE_ACL: cluster('Update'),
+    AUTH_UPDATE_ACL: cluster('Update'),
+    AUTH_DELETE_ACL: cluster('Update'),
+    AUTH_GET_ACL: cluster('Get'),
+    AUTH_LIST_ACL: cluster('Get'),
+
     // The cluster.
     GET_BROKER_CLUSTER_INFO: cluster('Get'),
     GET_BROKER_CONFIG: cluster('Get'),

@@ -108,6 +108,7 @@ export const errorTable = {
     retryable: false,
     summary: 'the topic has no queue for this operation',
   },
+  NOT_FOUND: { status: 40400, retryable: false, summary: 'the user or ACL entry does not exist' },
   MESSAGE_NOT_FOUND: { status: 40401, retryable: true, summary: 'no message is available' },
   TOPIC_NOT_FOUND: { status: 40402, retryable: false, summary: 'no route for this topic' },
   CONSUMER_GROUP_NOT_FOUND: {

@@ -3,6 +3,7 @@ import {
   createLogger,
   errorText,
   isMqError,
+  MqError,
   stopSignal,
   logUnknownVariables,
   type Logger,
@@ -37,6 +38,11 @@ export async function main(argv: readonly string[]): Promise<number> {
   let command: CommandLine<typeof brokerSettings>;
   let groups: readonly BrokerSettings[];
   try {
+    if (argv.some((word) => /^--admin-?password(=|$)/i.test(word)))
+      throw new MqError(
+        'CONFIG_INVALID',
+        'a password cannot be a flag, because process lists show flags: set RAFTMQ_ADMIN_PASSWORD, or use --admin-password-file',
+      );
     command = readCommandLine('broker', brokerSettings, argv, process.env);
     if (command.kind === 'print') {
       process.stdout.write(command.text);
@@ -92,6 +98,8 @@ async function run(
         logger,
         onFatal,
         anyMetricsPort,
+        adminPassword: process.env['RAFTMQ_ADMIN_PASSWORD'],
+        onAdminPassword: showAdminPassword,
         onInstalled,
         onDismissed,
       });
@@ -120,6 +128,14 @@ async function run(
     logger.info({}, 'stopped');
     return 0;
   }
+}
+
+/** Writes plain text and not a log event, so that the log level and format do not matter. */
+function showAdminPassword(name: string, password: string): void {
+  process.stderr.write(
+    `\nGenerated the password of the first admin, ${name}: ${password}\n` +
+      `It is not shown again. Change it with "raftmq user password ${name}".\n\n`,
+  );
 }
 
 /**

@@ -4,6 +4,28 @@
  * is at least once, and operations fail with an `MqError`. Everything exported here is public API
  * and must have TSDoc. Tools in this repository may also import `internal.ts`.
  */
+export { type AccessApi } from './admin/access-api.js';
+export {
+  type AccessChange,
+  type AccessCheck,
+  type AccessReport,
+  type AclAction,
+  type AclEntry,
+  type AclEntryInput,
+  type AclRevocation,
+  generatePassword,
+  type Identity,
+  type NewUser,
+  type PasswordKeys,
+  type ReplicaKeys,
+  type Role,
+  roleEntries,
+  ROLES,
+  type RoleScope,
+  type UserInfo,
+  type UserType,
+  type UserUpdate,
+} from './admin/access-model.js';
 export { type AdminClientOptions } from './admin/admin-calls.js';
 export { AdminClient } from './admin/admin-client.js';
 export {

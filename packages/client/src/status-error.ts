@@ -9,12 +9,13 @@ for (const [code, { status }] of Object.entries(errorTable)) {
 
 /** The error code for a status number. Without an exact match, the code of its range is used. */
 function errorCodeOf(status: number): ErrorCode {
+  // Outside the API for users, servers use this status only for topics.
+  if (status === statusCode.NOT_FOUND) return 'TOPIC_NOT_FOUND';
   const exact = codeByStatus.get(status);
   if (exact !== undefined) return exact;
   if (status >= 42900 && status < 43000) return 'TOO_MANY_REQUESTS';
   if (status >= 43100 && status < 43200) return 'MESSAGE_PROPERTIES_TOO_LARGE';
   if (status >= 40100 && status < 40400) return 'FORBIDDEN';
-  if (status === 40400) return 'TOPIC_NOT_FOUND';
   if (status >= 41300 && status < 41400) return 'PAYLOAD_TOO_LARGE';
   if (status === 40800 || (status >= 50400 && status < 50500)) return 'REQUEST_TIMEOUT';
   if (status >= 40000 && status < 50000) return 'BAD_REQUEST';

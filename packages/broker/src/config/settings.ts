@@ -14,6 +14,7 @@ import { parseDelayLevels } from '@raftmq/protocol';
 import { checkNodeSettings, nodeSettings } from './node-settings.js';
 import { messagingServiceSettings } from '../leader/settings.js';
 import { timerSettings } from '../leader/timers/settings.js';
+import { userSettings } from '../leader/users/first-admin.js';
 import { querySettings } from '../leader/query/settings.js';
 import { stateSettings } from '../state/settings.js';
 
@@ -25,6 +26,7 @@ export const brokerSettings = {
   ...nodeSettings,
   ...accessSettings,
   ...accessControlSettings,
+  ...userSettings,
   ...commitLogSettings,
   ...messagingServiceSettings,
   ...timerSettings,

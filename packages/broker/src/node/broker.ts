@@ -33,6 +33,8 @@ import { findWaiting } from './operations/waiting-messages.js';
 import { RegistrationClient } from '../cluster/nameservers/registration-client.js';
 import { type MetadataSync } from '../cluster/metadata/metadata-sync.js';
 import { openMetadataSync } from './open-metadata-sync.js';
+import { openUsers } from './open-users.js';
+import { firstAdminOf, type FirstAdmin } from '../leader/users/first-admin.js';
 import { openReplica, type Replica } from './replica.js';
 import { Servers } from './servers.js';
 import { checkBrokerSettings, type BrokerSettings } from '../config/settings.js';
@@ -60,6 +62,10 @@ export interface BrokerOptions {
   readonly onDismissed?: () => void;
   /** A further check of every request, after users and ACLs. */
   readonly policy?: Policy;
+  /** The password of the first admin, instead of the setting `adminPasswordFile`. */
+  readonly adminPassword?: string | undefined;
+  /** Called at most once, when this broker has generated the password of the first admin. */
+  readonly onAdminPassword?: (name: string, password: string) => void;
   readonly clock?: Clock;
   /** Reads the disk usage. Default: from the operating system. */
   readonly diskUsage?: (path: string) => Promise<DiskUsage>;
@@ -78,6 +84,7 @@ export class Broker {
   readonly #groupClock: GroupClock;
   readonly #options: BrokerOptions;
   readonly #authorizer: Authorizer;
+  readonly #firstAdmin: FirstAdmin | null;
   readonly #lifecycle: Lifecycle;
   readonly #peers: readonly Peer[];
   readonly #addresses: GroupAddresses;
@@ -110,6 +117,7 @@ export class Broker {
       clock: this.#clock,
       logger,
     });
+    this.#firstAdmin = firstAdminOf(settings, options.adminPassword ?? '', this.#authorizer.secret);
     this.#lifecycle = new Lifecycle(logger);
     this.#peers = configuredPeers(settings);
     this.#addresses = new GroupAddresses(
@@ -262,7 +270,22 @@ export class Broker {
       pushGroupSettings(services.registry.grpc, groups);
       metadataSync.changed();
     });
+    const users = openUsers({
+      settings,
+      admin: this.#firstAdmin,
+      showPassword: this.#options.onAdminPassword ?? ((): void => undefined),
+      authorizer: this.#authorizer,
+      replica: this.#replica,
+      messaging: this.#messaging,
+      api: services,
+      metadataSync,
+      clock: this.#clock,
+      groupClock: this.#groupClock,
+      logger: this.#logger,
+      lifecycle: this.#lifecycle,
+    });
     this.#servers = new Servers({
+      users,
       settings,
       live: this.#live,
       authorizer: this.#authorizer,

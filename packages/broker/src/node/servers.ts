@@ -41,6 +41,7 @@ import { ConsumerProgress, queueStats } from './metrics/replica-stats.js';
 import { MessageQueries } from '../leader/query/message-queries.js';
 import { MessageTraces } from '../leader/query/message-trace.js';
 import { type MetadataSync } from '../cluster/metadata/metadata-sync.js';
+import { userFindings, userMetrics, type Users } from './open-users.js';
 import { type Replica } from './replica.js';
 import { type BrokerSettings } from '../config/settings.js';
 import { OrderlyLockTable } from '../cluster/peers/orderly-lock-table.js';
@@ -67,6 +68,7 @@ interface ServedParts {
   readonly messaging: MessagingService;
   readonly services: Apis;
   readonly metadataSync: MetadataSync;
+  readonly users: Users;
   readonly disk: DiskWatermark;
   readonly memory: MemoryWatermark;
   readonly anyMetricsPort: boolean;
@@ -131,7 +133,11 @@ export class Servers {
     apis.open(adminApi, adminMethods(services, admin));
     apis.open(
       { name: 'peer', needOf: () => 'broker' },
-      protoMethods(PEER_SERVICE, { ...peerHandlers(services), ...remoting.peerHandlers() }),
+      protoMethods(PEER_SERVICE, {
+        ...peerHandlers(services),
+        ...remoting.peerHandlers(),
+        ...this.#parts.users.sync.peerHandlers(),
+      }),
     );
     const { readiness } = this;
     const ready = (): boolean => readiness.reasons().length === 0;
@@ -143,6 +149,7 @@ export class Servers {
       ...brokerMetrics(metrics),
       ...server.metrics(),
       ...authorizer.metrics(),
+      ...userMetrics(this.#parts.users.store),
     ]);
     apis.open(adminApi, operatorMethods(services, this.#operatorSource(metrics)));
     this.#observability = new ObservabilityServer({
@@ -324,6 +331,7 @@ export class Servers {
         needCursors: () => this.#parts.metadataSync.needCursors(),
       },
       metadataExchange: this.#parts.metadataSync.exchange,
+      users: this.#parts.users,
       copies: { state: this.#parts.replica.stateSource, log: this.#parts.replica.log },
     };
   }
@@ -334,7 +342,10 @@ export class Servers {
       settings: live,
       cluster: messaging.cluster,
       retention: messaging.retention,
-      findings: async () => findings(await this.#vitals(metrics)),
+      findings: async () => [
+        ...findings(await this.#vitals(metrics)),
+        ...userFindings(this.#parts.users, live.current),
+      ],
       facts: () => nodeFacts(metrics, live.current.groups),
       leaderChanges: () => replica.driver.leaderChanges,
       deliveries: () => (messaging.role.writable ? replica.state.tables.deliveries() : []),

@@ -106,6 +106,15 @@ export class AdminCalls {
     return [...groups].sort(byName);
   }
 
+  /**
+   * The addresses for a call that any broker group can serve, as alternatives in a stable order.
+   * Unlike {@link brokerGroups}, this needs no permission at a broker.
+   */
+  async entryPoints(): Promise<readonly (readonly string[])[]> {
+    if (this.#namesrv !== null) return (await this.brokerGroups()).map(leaderFirst);
+    return this.#failed.preferred(this.#brokers).map((address) => [address]);
+  }
+
   /** As {@link brokerGroups}, plus the broker groups that are only in the cluster's metadata. */
   async allBrokerGroups(): Promise<readonly BrokerGroupInfo[]> {
     let groups = await this.brokerGroups();

@@ -4,6 +4,7 @@
  * between their replicas. No topology is cached: every operation discovers the cluster again.
  * Callers: the CLI, the chaos runner, the testkit and applications.
  */
+import { AccessApi } from './access-api.js';
 import { AdminCalls, type AdminClientOptions } from './admin-calls.js';
 import { BrokerGroupsApi } from './broker-groups-api.js';
 import { ClientsApi } from './clients-api.js';
@@ -56,6 +57,8 @@ export class AdminClient {
   readonly brokerGroups: BrokerGroupsApi;
   /** The replicas of broker groups. */
   readonly replicas: ReplicasApi;
+  /** Users and their ACLs. */
+  readonly access: AccessApi;
   /** Broker settings. */
   readonly settings: SettingsApi;
   /** Health and Raft status of the whole cluster. */
@@ -78,6 +81,7 @@ export class AdminClient {
     this.clients = new ClientsApi(calls);
     this.brokerGroups = new BrokerGroupsApi(calls);
     this.replicas = new ReplicasApi(calls);
+    this.access = new AccessApi(calls);
     this.settings = new SettingsApi(calls);
     this.cluster = new ClusterApi(calls);
   }

@@ -91,6 +91,13 @@ export class Values {
     throw wrong(name, 'a list');
   }
 
+  /** Missing = none. */
+  texts(name: string): string[] {
+    const list = this.#values[name] ?? [];
+    if (Array.isArray(list) && list.every((item) => typeof item === 'string')) return list;
+    throw wrong(name, 'a list of texts');
+  }
+
   /**
    * A topic name. Allows the two reserved topics that RocketMQ's own programs send to.
    *

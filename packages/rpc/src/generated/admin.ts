@@ -3,20 +3,26 @@ export declare namespace adminProto {
   interface Admin {
     AdvanceOffsets: { kind: 'unary'; request: AdvanceOffsetsRequest; response: AdminResult };
     AppendRecords: { kind: 'unary'; request: AppendRecordsRequest; response: AppendRecordsResponse };
+    ChangeAcl: { kind: 'unary'; request: ChangeAclRequest; response: AccessChange };
     ChangeReplicas: { kind: 'unary'; request: ChangeReplicasRequest; response: ChangeReplicasResponse };
+    CheckAccess: { kind: 'unary'; request: CheckAccessRequest; response: CheckAccessResponse };
     CopyLog: { kind: 'unary'; request: CopyLogRequest; response: CopyLogResponse };
     CopyState: { kind: 'serverStream'; request: CopyStateRequest; response: CopyStateResponse };
+    CreateUser: { kind: 'unary'; request: PutUserRequest; response: AccessChange };
     DecideTransaction: { kind: 'unary'; request: DecideTransactionRequest; response: AdminResult };
     DeleteGroup: { kind: 'unary'; request: DeleteGroupRequest; response: AdminResult };
     DeleteTopic: { kind: 'unary'; request: DeleteTopicRequest; response: AdminResult };
+    DeleteUser: { kind: 'unary'; request: DeleteUserRequest; response: AccessChange };
     DescribeQueues: { kind: 'unary'; request: DescribeQueuesRequest; response: DescribeQueuesResponse };
     ForgetBrokerGroup: { kind: 'unary'; request: ForgetBrokerGroupRequest; response: AdminResult };
     GetHealth: { kind: 'unary'; request: GetHealthRequest; response: GetHealthResponse };
     GetMessage: { kind: 'unary'; request: GetMessageRequest; response: MessagesResponse };
+    GetPasswordKeys: { kind: 'unary'; request: GetPasswordKeysRequest; response: GetPasswordKeysResponse };
     GetRaftStatus: { kind: 'unary'; request: RaftStatusRequest; response: RaftStatusResponse };
     GetTopicStorage: { kind: 'unary'; request: TopicName; response: TopicStorage };
     GetTransaction: { kind: 'unary'; request: GetTransactionRequest; response: TransactionsResponse };
     JoinCluster: { kind: 'unary'; request: JoinClusterRequest; response: MoveProgress };
+    ListAcls: { kind: 'unary'; request: ListAclsRequest; response: ListAclsResponse };
     ListBrokerGroups: { kind: 'unary'; request: ListBrokerGroupsRequest; response: ListBrokerGroupsResponse };
     ListClients: { kind: 'unary'; request: ListClientsRequest; response: ListClientsResponse };
     ListDeadLetters: { kind: 'unary'; request: ListDeadLettersRequest; response: ListDeadLettersResponse };
@@ -26,6 +32,7 @@ export declare namespace adminProto {
     ListTimers: { kind: 'unary'; request: ListTimersRequest; response: ListTimersResponse };
     ListTopics: { kind: 'unary'; request: ListTopicsRequest; response: ListTopicsResponse };
     ListTransactions: { kind: 'unary'; request: ListTransactionsRequest; response: TransactionsResponse };
+    ListUsers: { kind: 'unary'; request: ListUsersRequest; response: ListUsersResponse };
     MeasureProcess: { kind: 'unary'; request: MeasureProcessRequest; response: MeasureProcessResponse };
     PrepareMove: { kind: 'unary'; request: PrepareMoveRequest; response: PrepareMoveResponse };
     PrintStack: { kind: 'unary'; request: PrintStackRequest; response: PrintStackResponse };
@@ -45,7 +52,27 @@ export declare namespace adminProto {
     SyncMetadata: { kind: 'unary'; request: SyncMetadataRequest; response: SyncMetadataResponse };
     TraceMessage: { kind: 'unary'; request: TraceMessageRequest; response: TraceMessageResponse };
     TransferLeadership: { kind: 'unary'; request: TransferLeadershipRequest; response: AdminResult };
+    UpdateUser: { kind: 'unary'; request: PutUserRequest; response: AccessChange };
     VerifyMessage: { kind: 'unary'; request: VerifyMessageRequest; response: VerifyMessageResponse };
+    WhoAmI: { kind: 'unary'; request: WhoAmIRequest; response: WhoAmIResponse };
+  }
+  interface AccessChange {
+    readonly result: AdminResult | null;
+    readonly warnings: readonly string[];
+  }
+  interface AccessCheck {
+    readonly resource: string;
+    readonly action: string;
+    readonly allowed: boolean;
+    readonly reason: string;
+    readonly entry: AclEntry | null;
+  }
+  interface AclEntry {
+    readonly resource: string;
+    readonly actions: readonly string[];
+    readonly decision: string;
+    readonly sourceIps: readonly string[];
+    readonly policy: string;
   }
   interface AdminResult {
     readonly code: number;
@@ -77,6 +104,12 @@ export declare namespace adminProto {
     readonly name: string;
     readonly state: string;
   }
+  interface ChangeAclRequest {
+    readonly user: string;
+    readonly grant: readonly AclEntry[];
+    readonly replace: boolean;
+    readonly revoke: readonly AclEntry[];
+  }
   interface ChangeReplicasRequest {
     readonly kind: string;
     readonly replica: string;
@@ -86,6 +119,15 @@ export declare namespace adminProto {
     readonly stage: string;
     readonly entriesBehind: number;
     readonly voters: readonly number[];
+  }
+  interface CheckAccessRequest {
+    readonly user: string;
+    readonly requests: readonly AclEntry[];
+    readonly sourceIp: string;
+  }
+  interface CheckAccessResponse {
+    readonly result: AdminResult | null;
+    readonly checks: readonly AccessCheck[];
   }
   interface ClientTopic {
     readonly topic: string;
@@ -152,6 +194,10 @@ export declare namespace adminProto {
   interface DeleteTopicRequest {
     readonly name: string;
   }
+  interface DeleteUserRequest {
+    readonly name: string;
+    readonly force: boolean;
+  }
   interface DescribeQueuesRequest {
     readonly topic: string;
     readonly withOffsets: boolean;
@@ -207,6 +253,14 @@ export declare namespace adminProto {
     readonly messageId: string;
     readonly topic: string;
     readonly bodySizeMax: number;
+  }
+  interface GetPasswordKeysRequest {
+  }
+  interface GetPasswordKeysResponse {
+    readonly keyIds: readonly string[];
+    readonly users: number;
+    readonly unreadable: number;
+    readonly needSecondSecret: number;
   }
   interface GetTransactionRequest {
     readonly transactionId: string;
@@ -272,6 +326,16 @@ export declare namespace adminProto {
     readonly cause: string;
     readonly electedAtMs: number;
     readonly leaderlessMs: number;
+  }
+  interface ListAclsRequest {
+    readonly user: string;
+    readonly resourceFilter: string;
+    readonly cursor: string;
+  }
+  interface ListAclsResponse {
+    readonly result: AdminResult | null;
+    readonly acls: readonly UserAcl[];
+    readonly nextCursor: string;
   }
   interface ListBrokerGroupsRequest {
   }
@@ -342,6 +406,16 @@ export declare namespace adminProto {
     readonly topic: string;
     readonly state: string;
     readonly countMax: number;
+  }
+  interface ListUsersRequest {
+    readonly name: string;
+    readonly filter: string;
+    readonly cursor: string;
+  }
+  interface ListUsersResponse {
+    readonly result: AdminResult | null;
+    readonly users: readonly User[];
+    readonly nextCursor: string;
   }
   interface MeasureProcessRequest {
     readonly durationMs: number;
@@ -444,6 +518,15 @@ export declare namespace adminProto {
     readonly topic: string;
     readonly retentionMs: number;
     readonly retentionBytes: number;
+  }
+  interface PutUserRequest {
+    readonly name: string;
+    readonly password: string;
+    readonly type: string;
+    readonly status: string;
+    readonly acl: readonly AclEntry[];
+    readonly force: boolean;
+    readonly encryptedPassword: Buffer;
   }
   interface QueryMessagesRequest {
     readonly topic: string;
@@ -600,6 +683,7 @@ export declare namespace adminProto {
     readonly fromBucket: number;
     readonly records: readonly MetadataRecord[];
     readonly forgotten: number;
+    readonly awaitFollowers: boolean;
   }
   interface SyncMetadataResponse {
     readonly result: AdminResult | null;
@@ -711,6 +795,19 @@ export declare namespace adminProto {
   interface TransferLeadershipRequest {
     readonly target: number;
   }
+  interface User {
+    readonly name: string;
+    readonly type: string;
+    readonly enabled: boolean;
+    readonly createdAtMs: number;
+    readonly passwordChangedAtMs: number;
+    readonly passwordReadable: boolean;
+    readonly aclEntries: number;
+  }
+  interface UserAcl {
+    readonly user: string;
+    readonly entries: readonly AclEntry[];
+  }
   interface VerifyMessageRequest {
     readonly messageId: string;
     readonly topic: string;
@@ -724,6 +821,14 @@ export declare namespace adminProto {
     readonly consumed: boolean;
     readonly reason: string;
     readonly clientIds: readonly string[];
+  }
+  interface WhoAmIRequest {
+  }
+  interface WhoAmIResponse {
+    readonly mode: string;
+    readonly hasUsers: boolean;
+    readonly name: string;
+    readonly type: string;
   }
   type ResetOffsetRequest_Target = 0 | 1 | 2 | 3;
 }

@@ -4,6 +4,7 @@ export declare namespace peerProto {
     AnswerFrame: { kind: 'unary'; request: RemotingFrame; response: RemotingFrame };
     AskClassicClient: { kind: 'unary'; request: AskRemotingClientRequest; response: RemotingFrame };
     AskClient: { kind: 'unary'; request: AskClientRequest; response: AskClientResponse };
+    AwaitApplied: { kind: 'unary'; request: AwaitAppliedRequest; response: AwaitAppliedResponse };
     ClientsLost: { kind: 'unary'; request: ClientsLostRequest; response: ClientsLostResponse };
     FindClassicClients: { kind: 'unary'; request: FindRemotingClientsRequest; response: FindRemotingClientsResponse };
     FindMembers: { kind: 'unary'; request: FindMembersRequest; response: FindMembersResponse };
@@ -27,6 +28,13 @@ export declare namespace peerProto {
     readonly connectionId: string;
     readonly frame: Buffer;
     readonly timeoutMs: number;
+  }
+  interface AwaitAppliedRequest {
+    readonly index: number;
+  }
+  interface AwaitAppliedResponse {
+    readonly appliedIndex: number;
+    readonly hasUsers: boolean;
   }
   interface ClientsLostRequest {
     readonly clientIds: readonly string[];

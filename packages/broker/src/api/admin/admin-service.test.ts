@@ -48,6 +48,7 @@ beforeEach(() => {
     cluster: 'DefaultCluster',
     group: 'broker-a',
     nodeId: 0,
+    users: {} as AdminSource['users'],
     voters: () => [0, 1, 2],
     changes: { advance: () => Promise.reject(new Error('replicas do not change here')) },
     replicas: () => [{ nodeId: 0, grpcAddress: '10.0.0.1:8081', raftAddress: '' }],

@@ -33,6 +33,7 @@ import { messageMethods } from './message-methods.js';
 import { moveMethods } from './move-methods.js';
 import { recordMethods } from './record-methods.js';
 import { transactionMethods } from './transaction-methods.js';
+import { userMethods } from './user-methods.js';
 import { groupFromWire, groupToWire, sameGroup } from './wire-group.js';
 import { listDeadLetters, resendDeadLetters, resetOffset } from './offset-methods.js';
 
@@ -55,9 +56,11 @@ export function adminMethods(services: ApiServices, source: AdminSource): readon
         await messaging.metadata.putTopic(config, { here: isHere, onDemand });
       },
     ),
-    atLeader(context, 'SyncMetadata', inResult, (request) =>
-      source.metadataExchange.respond(request),
-    ),
+    atLeader(context, 'SyncMetadata', inResult, async (request) => {
+      const response = await source.metadataExchange.respond(request);
+      if (request.awaitFollowers) await source.users.awaitFollowers();
+      return response;
+    }),
     atLeader(context, 'DeleteTopic', asResult, async ({ name }) => {
       checkTopicName(name);
       const { metadata } = messaging;
@@ -110,6 +113,7 @@ export function adminMethods(services: ApiServices, source: AdminSource): readon
       const use = await measureProcess(Math.min(Math.max(1, durationMs), MEASURE_MS_MAX));
       return { group, nodeId, leads: source.raft.status().role === 'leader', ...use };
     }),
+    ...userMethods(context, source.users, source.cluster),
     ...moveMethods(context, source),
     ...copyMethods(context, source),
     ...recordMethods(context, source.records),

@@ -1,6 +1,7 @@
 import { type MetadataExchange } from '../../cluster/metadata/metadata-exchange.js';
 import { type ResetNotifier } from '../common/reset-notifier.js';
 import { type ReplicaChanges } from './replica-changes.js';
+import { type UserSource } from './user-methods.js';
 import { type CommitLog } from '@raftmq/broker-store';
 import { type RaftStatus, type StateSource } from '@raftmq/raft';
 import { type MessagingService } from '../../leader/messaging-service.js';
@@ -90,6 +91,7 @@ export interface AdminSource {
    */
   readonly needMoves: () => Promise<void>;
   readonly metadataExchange: Pick<MetadataExchange, 'respond'>;
+  readonly users: UserSource;
   readonly copies: CopySource;
   readonly records: RecordSource;
 }

@@ -59,6 +59,17 @@ export const ADMIN_PERMISSIONS = {
   RecallCopiedTimers: anyTopic('Update'),
   AdvanceOffsets: group('Update'),
 
+  WhoAmI: 'anyone',
+  ListUsers: cluster('Get'),
+  ListAcls: cluster('Get'),
+  CheckAccess: cluster('Get'),
+  GetPasswordKeys: cluster('Get'),
+  // Only a Super user may change a Super user; the handlers check that.
+  CreateUser: cluster('Update'),
+  UpdateUser: cluster('Update'),
+  DeleteUser: cluster('Update'),
+  ChangeAcl: cluster('Update'),
+
   GetHealth: cluster('Get'),
   GetRaftStatus: cluster('Get'),
   MeasureProcess: cluster('Get'),

@@ -46,6 +46,7 @@ import { sendMethods } from './send.js';
 import { configMethods } from './tool-config.js';
 import { insightMethods } from './tool-queries.js';
 import { statusMethods } from './tool-status.js';
+import { userMethods } from './tool-users.js';
 
 const METHODS: Methods = {
   ...sendMethods,
@@ -56,6 +57,7 @@ const METHODS: Methods = {
   ...configMethods,
   ...insightMethods,
   ...statusMethods,
+  ...userMethods,
 };
 /** Remoting requests carry no deadline. Clients wait at most 30 s. */
 const TIMEOUT_MS = 28_000;

@@ -58,6 +58,7 @@ export class MetadataExchange {
         fromBucket,
         records,
         forgotten,
+        awaitFollowers: false,
       });
       if (!response.open) return 'closed';
       const theirs = response.records.map(fromWire);
@@ -72,6 +73,20 @@ export class MetadataExchange {
       if (last === undefined) return response.joined ? 'joined' : 'new';
       fromBucket = Math.max(last, fromBucket) + 1;
     }
+  }
+
+  /** The request that delivers these records at once, without a comparison of buckets. */
+  pushOf(records: readonly MetadataRecord[]): SyncMetadataRequest {
+    const { cluster, brokerGroup } = this.#options;
+    return {
+      cluster,
+      brokerGroup,
+      checksums: Buffer.alloc(0),
+      fromBucket: METADATA_BUCKETS,
+      records: records.map(toWire),
+      forgotten: 0,
+      awaitFollowers: true,
+    };
   }
 
   /**

@@ -22,6 +22,7 @@ import { isRpcError, type RpcChannel } from '@raftmq/rpc';
 import { newRecord, brokerGroupStateIn } from '../../leader/placement/placement-records.js';
 import { type ClusterMetadata } from '../../leader/metadata/cluster-metadata.js';
 import { decodeBrokerGroup, encodeBrokerGroup } from '../../state/tables/config-codec.js';
+import { type MetadataRecord } from '../../state/tables/metadata-table.js';
 import { type ReplicaAddress } from '../../messaging.js';
 import { adminStub, type PeerCalls } from '../peers/peer-calls.js';
 import {
@@ -79,6 +80,7 @@ const JOIN_INTERVAL_MS = 200;
 /** Batches changes that arrive close together. */
 const CHANGE_PAUSE_MS = 10;
 const CALL_TIMEOUT_MS = 3_000;
+const SPREAD_TIMEOUT_MS = 2_000;
 const LOG_INTERVAL_MS = 30_000;
 
 /** Counters and gauges for metrics. */
@@ -99,6 +101,9 @@ export class MetadataSync {
   readonly #options: MetadataSyncOptions;
   readonly #logLimiter = new LogRateLimiter(LOG_INTERVAL_MS);
   #cancelTimer: CancelTimer = () => undefined;
+  #afterSync = (): Promise<void> => Promise.resolve();
+  /** The last response of the NameServers. */
+  #routes: readonly GroupRoute[] = [];
   #running = false;
   #again = false;
   #stopped = false;
@@ -125,6 +130,30 @@ export class MetadataSync {
   changed(): void {
     if (this.#running) this.#again = true;
     else this.#arm(CHANGE_PAUSE_MS);
+  }
+
+  /** @param work runs on the leader after each round, once this broker group has joined */
+  afterSync(work: () => Promise<void>): void {
+    this.#afterSync = work;
+  }
+
+  /**
+   * Sends committed records to all other broker groups now. A round is too slow for this, because
+   * it waits for every unreachable replica in turn.
+   * @returns the broker groups that did not confirm them; later rounds deliver the records there
+   */
+  async spread(records: readonly MetadataRecord[]): Promise<readonly string[]> {
+    const request = this.exchange.pushOf(records);
+    const missing = await Promise.all(
+      this.#knownOthers().map(({ brokerGroup, addresses }) =>
+        // Followers forward the call, so the first response is enough.
+        Promise.any(addresses.map((one) => this.#ask(one, request, SPREAD_TIMEOUT_MS))).then(
+          () => [],
+          () => [brokerGroup],
+        ),
+      ),
+    );
+    return missing.flat();
   }
 
   /** Why this broker group does not serve yet, on any replica; null = it does. */
@@ -214,6 +243,7 @@ export class MetadataSync {
     this.probe.silent = states.filter((state) => state === null).length;
     await metadata.follow();
     if (!metadata.table.joined) await this.#join(others, states, isComplete);
+    if (metadata.table.joined) await this.#afterSync();
     await this.#options.sweep();
   }
 
@@ -256,9 +286,21 @@ export class MetadataSync {
     await metadata.merge([newRecord(table, key, value)], 0);
   }
 
-  /** The other broker groups: those that a NameServer lists, and those known from the metadata. */
   async #others(): Promise<{ readonly others: readonly Other[]; readonly isComplete: boolean }> {
-    const { metadata, brokerGroup, cluster, nameservers } = this.#options;
+    let isComplete = true;
+    try {
+      this.#routes = (await this.#options.nameservers?.cluster()) ?? [];
+    } catch (error) {
+      this.#routes = [];
+      isComplete = false;
+      this.#waitsFor = `no NameServer responds (${errorText(error)})`;
+    }
+    return { others: this.#knownOthers(), isComplete };
+  }
+
+  /** The other broker groups: those that a NameServer lists, and those known from the metadata. */
+  #knownOthers(): readonly Other[] {
+    const { metadata, brokerGroup, cluster } = this.#options;
     const others = new Map<string, Other>();
     for (const { key, value } of metadata.table.records('broker')) {
       const name = key.slice('broker/'.length);
@@ -268,38 +310,35 @@ export class MetadataSync {
       );
       others.set(name, { brokerGroup: name, addresses, hasLed: true });
     }
-    let routes: readonly GroupRoute[] = [];
-    let isComplete = true;
-    try {
-      routes = (await nameservers?.cluster()) ?? [];
-    } catch (error) {
-      isComplete = false;
-      this.#waitsFor = `no NameServer responds (${errorText(error)})`;
-    }
-    for (const { cluster: of, group, replicas, term } of routes) {
+    for (const { cluster: of, group, replicas, term } of this.#routes) {
       if (of !== cluster || group === brokerGroup) continue;
       const addresses = replicas.map(({ grpcAddress }) => grpcAddress).filter((one) => one !== '');
       others.set(group, { brokerGroup: group, addresses, hasLed: term > 0 });
     }
-    return { others: [...others.values()], isComplete };
+    return [...others.values()];
+  }
+
+  async #ask(
+    address: string,
+    request: SyncMetadataRequest,
+    timeoutMs: number,
+  ): Promise<SyncMetadataResponse> {
+    const admin = adminStub(this.#options.channel(address));
+    const response = await admin.unary('SyncMetadata', request, {
+      deadlineMs: Date.now() + timeoutMs,
+    });
+    const { code = 0, message = '' } = response.result ?? {};
+    if (code !== statusCode.OK) throw new Error(message);
+    return response;
   }
 
   /** @returns null if the broker group is unreachable */
   async #exchangeWith(other: Other): Promise<OtherState | null> {
-    const { logger, channel } = this.#options;
+    const { logger } = this.#options;
     let failure: unknown = new Error('it has no address');
     for (const address of other.addresses) {
-      const admin = adminStub(channel(address));
-      const ask = async (request: SyncMetadataRequest): Promise<SyncMetadataResponse> => {
-        const response = await admin.unary('SyncMetadata', request, {
-          deadlineMs: Date.now() + CALL_TIMEOUT_MS,
-        });
-        const { code = 0, message = '' } = response.result ?? {};
-        if (code !== statusCode.OK) throw new Error(message);
-        return response;
-      };
       try {
-        const state = await this.exchange.run(ask);
+        const state = await this.exchange.run((one) => this.#ask(address, one, CALL_TIMEOUT_MS));
         this.probe.exchanges++;
         return state;
       } catch (error) {

@@ -1,0 +1,214 @@
+import { isMqError, MqError } from '@raftmq/base';
+import {
+  parseAclEntry,
+  parsePolicyType,
+  parseResource,
+  parseUserStatus,
+  parseUserType,
+  POLICY_TYPES,
+} from '@raftmq/auth';
+import { jsonResponse, responseCode, SUCCESS, Values } from '@raftmq/protocol';
+import { type FrameContent } from '@raftmq/rpc';
+import { replacing, revoking } from '../../leader/users/acl-edits.js';
+import { PASSWORD_MASK, type UserUpdate } from '../../leader/users/user-changes.js';
+import { type StoredUser } from '../../leader/users/user-store.js';
+import { type Call, type Method, type Methods, type RemotingServices } from './call.js';
+
+/** Replaces the password of a request before it is forwarded: the ciphertext, as base64. */
+const PASSWORD_FIELD = 'raftmqPassword';
+const SUBJECT_PREFIX = 'User:';
+
+type Handler = (services: RemotingServices, call: Call) => FrameContent | Promise<FrameContent>;
+
+/**
+ * The requests of RocketMQ's tools for users and ACLs. Tools repeat each change at every replica,
+ * so creating what exists and deleting what does not exist both succeed.
+ */
+export const userMethods: Methods = {
+  AUTH_CREATE_USER: withPassword(async ({ admin }, call) => {
+    const { type, status, ciphertext } = updateOf(call);
+    if (ciphertext === null)
+      throw new MqError('BAD_REQUEST', `password can not be blank or the mask ${PASSWORD_MASK}`);
+    const name = userName(call);
+    const user = { name, ciphertext, type: type ?? 'Normal', status: status ?? 'enable' };
+    return changed(await admin.users.changes.create(user, call));
+  }),
+  AUTH_UPDATE_USER: withPassword(async ({ admin }, call) =>
+    changed(await admin.users.changes.update(userName(call), updateOf(call), call)),
+  ),
+  AUTH_DELETE_USER: atLeader(({ admin }, call) =>
+    admin.users.changes.delete(userName(call), call).then(changed, successIfMissing),
+  ),
+  AUTH_GET_USER: atLeader((services, call) => {
+    const user = services.admin.users.store.get(userName(call));
+    return user === null ? SUCCESS : jsonResponse(userInfo(services, call, user));
+  }),
+  AUTH_LIST_USER: atLeader((services, call) => {
+    const users = services.admin.users.store.list(call.fields.text('filter', ''));
+    return listResponse(users.map((user) => userInfo(services, call, user)));
+  }),
+  AUTH_CREATE_ACL: atLeader(putAcl),
+  AUTH_UPDATE_ACL: atLeader(putAcl),
+  AUTH_DELETE_ACL: atLeader(deleteAcl),
+  AUTH_GET_ACL: atLeader(({ admin }, { fields }) => {
+    const user = admin.users.store.get(subjectName(fields.text('subject', '')));
+    if (user === null) throw new MqError('NOT_FOUND', 'The subject is not exist.');
+    const [acl] = aclInfo(user, '');
+    return acl === undefined ? SUCCESS : jsonResponse(acl);
+  }),
+  AUTH_LIST_ACL: atLeader(({ admin }, { fields }) => {
+    const subjectFilter = fields.text('subjectFilter', '');
+    const acls = admin.users.store
+      .list()
+      .filter(({ name }) => (SUBJECT_PREFIX + name).includes(subjectFilter))
+      .flatMap((user) => aclInfo(user, fields.text('resourceFilter', '')));
+    return listResponse(acls);
+  }),
+};
+
+function atLeader(handle: Handler): { readonly atLeader: Handler } {
+  return {
+    async atLeader(services, call) {
+      try {
+        return await handle(services, call);
+      } catch (error) {
+        throw asRocketmqError(error);
+      }
+    },
+  };
+}
+
+/** The replica that receives a password encrypts it, so that it is never forwarded in plain text. */
+function withPassword(handle: Handler): Method {
+  return {
+    ...atLeader(handle),
+    before({ admin }, call) {
+      try {
+        const name = userName(call);
+        const user = Values.ofJson(call.request.body);
+        const [password, userType, userStatus] = ['password', 'userType', 'userStatus'].map(
+          (field) => user.text(field, ''),
+        );
+        Object.assign(call.request, {
+          body: Buffer.from(JSON.stringify({ userType, userStatus })),
+        });
+        if (password === '' || password === PASSWORD_MASK) return { [PASSWORD_FIELD]: '' };
+        return {
+          [PASSWORD_FIELD]: admin.users.changes.encrypt(name, password!).toString('base64'),
+        };
+      } catch (error) {
+        throw asRocketmqError(error);
+      }
+    },
+  };
+}
+
+const BLANK_NAME = 'The username is blank';
+
+/** RocketMQ responds with NO_PERMISSION to every invalid request, except for a blank name. */
+function asRocketmqError(error: unknown): unknown {
+  const isInvalid =
+    isMqError(error) &&
+    ['BAD_REQUEST', 'NOT_FOUND', 'PRECONDITION_FAILED'].includes(error.code) &&
+    error.message !== BLANK_NAME;
+  return isInvalid ? new MqError('FORBIDDEN', error.message) : error;
+}
+
+function changed(warnings: readonly string[]): FrameContent {
+  return warnings.length === 0
+    ? SUCCESS
+    : { code: responseCode.SUCCESS, remark: warnings.join('; ') };
+}
+
+function successIfMissing(error: unknown): FrameContent {
+  if (isMqError(error) && error.code === 'NOT_FOUND') return SUCCESS;
+  throw error;
+}
+
+function listResponse(list: readonly object[]): FrameContent {
+  return list.length === 0 ? SUCCESS : jsonResponse(list);
+}
+
+function userName({ fields }: Call): string {
+  const name = fields.text('username', '');
+  if (name.trim() === '') throw new MqError('BAD_REQUEST', BLANK_NAME);
+  return name;
+}
+
+function subjectName(subject: string): string {
+  if (subject.toLowerCase().startsWith(SUBJECT_PREFIX.toLowerCase()))
+    return subject.slice(SUBJECT_PREFIX.length);
+  throw new MqError('BAD_REQUEST', `The subject is invalid. Write ${SUBJECT_PREFIX}NAME`);
+}
+
+function updateOf({ request, fields }: Call): UserUpdate {
+  const user = Values.ofJson(request.body);
+  const [type, status] = [user.text('userType', ''), user.text('userStatus', '')];
+  const ciphertext = fields.text(PASSWORD_FIELD, '');
+  return {
+    type: type === '' ? null : parseUserType(type),
+    status: status === '' ? null : parseUserStatus(status),
+    ciphertext: ciphertext === '' ? null : Buffer.from(ciphertext, 'base64'),
+  };
+}
+
+function userInfo({ settings }: RemotingServices, { caller }: Call, user: StoredUser): object {
+  const reveals = settings.revealPasswords && caller.isSuper;
+  return {
+    username: user.name,
+    password: (reveals ? user.login?.password : null) ?? PASSWORD_MASK,
+    userType: user.type,
+    userStatus: user.status,
+  };
+}
+
+/** @returns nothing if no entry matches */
+function aclInfo({ name, acl }: StoredUser, resourceFilter: string): readonly object[] {
+  const policies = POLICY_TYPES.map((policyType) => ({
+    policyType,
+    entries: acl[policyType]
+      .filter(({ resource }) => resource.includes(resourceFilter))
+      .map(({ resource, actions, sourceIps, decision }) => ({
+        resource,
+        actions,
+        sourceIps: sourceIps.length === 0 ? undefined : sourceIps,
+        decision,
+      })),
+  })).filter(({ entries }) => entries.length > 0);
+  return policies.length === 0 ? [] : [{ subject: SUBJECT_PREFIX + name, policies }];
+}
+
+async function putAcl({ admin }: RemotingServices, call: Call): Promise<FrameContent> {
+  const acl = Values.ofJson(call.request.body);
+  const subject = call.fields.text('subject', '') || acl.text('subject', '');
+  const name = subjectName(subject);
+  if (subjectName(acl.text('subject', '') || subject) !== name)
+    throw new MqError('BAD_REQUEST', 'The subject of the request differs from that of its body.');
+  const edits = acl.objects('policies').flatMap((one) => {
+    const policy = parsePolicyType(one.text('policyType', '') || 'Custom');
+    return one.objects('entries').map((entry) => {
+      const parsed = parseAclEntry({
+        resource: entry.text('resource', ''),
+        actions: entry.texts('actions'),
+        sourceIps: entry.texts('sourceIps').filter((range) => range.trim() !== ''),
+        decision: entry.text('decision', ''),
+      });
+      return replacing({ policy, ...parsed });
+    });
+  });
+  if (edits.length === 0) throw new MqError('BAD_REQUEST', 'The policies is empty.');
+  if (admin.users.store.get(name) === null)
+    throw new MqError('NOT_FOUND', `The subject of ${subject} is not exist.`);
+  return changed(await admin.users.changes.changeAcl(name, () => edits, call));
+}
+
+function deleteAcl({ admin }: RemotingServices, call: Call): Promise<FrameContent> {
+  const { fields } = call;
+  const name = subjectName(fields.text('subject', ''));
+  const resource = fields.text('resource', '');
+  const policy = parsePolicyType(fields.text('policyType', '') || 'Custom');
+  const only = resource === '' ? null : [{ policy, resource: parseResource(resource) }];
+  const editsOf = ({ entries }: StoredUser): ReturnType<typeof revoking>[] =>
+    (only ?? entries).map((id) => revoking(id, ['All'], null));
+  return admin.users.changes.changeAcl(name, editsOf, call).then(changed, successIfMissing);
+}

@@ -1,0 +1,230 @@
+/*
+ * The users of the cluster and their ACLs (ADR 0038). This file reads them from the shared metadata
+ * on every replica. On the leader, user-changes.ts writes them, first-admin.ts creates the first
+ * one, and user-sweep.ts re-encrypts passwords and removes obsolete records.
+ *
+ * Invariants: a password enters the log only encrypted. Of the generations of a name, only the
+ * newest one after the last deletion exists, in whatever order records are merged. A user with an
+ * unreadable record cannot log in.
+ *
+ * Callers: the authorizer, the admin and remoting APIs, and cluster/metadata/user-sync.ts.
+ */
+
+import { keyIdOf, type PasswordCipher, type User, type UserDirectory } from '@raftmq/auth';
+import { type MetadataRecord, type MetadataTable } from '../../state/tables/metadata-table.js';
+import {
+  accountKey,
+  decodeAccount,
+  decodeEntry,
+  decodePassword,
+  DELETION_MARKER,
+  deletionKey,
+  parseKey,
+  passwordKey,
+  USER_KINDS,
+  type Account,
+  type PolicyEntry,
+  type StoredPassword,
+  type UserId,
+} from './user-records.js';
+
+/** A user with everything that is stored about it. */
+export interface StoredUser extends UserId, Account, Pick<User, 'acl'> {
+  readonly password: StoredPassword;
+  /** Ordered by policy and resource, so that all replicas list them alike. */
+  readonly entries: readonly PolicyEntry[];
+  /** null if the password cannot be decrypted, or a record has a newer format. */
+  readonly login: User | null;
+}
+
+/** Totals for limits, metrics and health findings. */
+export interface UserTotals {
+  readonly users: number;
+  readonly enabledSuperUsers: number;
+  /** The names of the users that cannot log in; see {@link StoredUser.login}. */
+  readonly unreadable: readonly string[];
+  /** Passwords that only the second cluster secret decrypts. */
+  readonly needSecondSecret: number;
+}
+
+const UNREADABLE_ACCOUNT: Account = { type: 'Super', status: 'disable', createdAtMs: 0 };
+const NO_PASSWORD: StoredPassword = { changedAtMs: 0, ciphertexts: [] };
+
+/** An index of the user records in the metadata table. Users are decoded on first use. */
+export class UserStore implements UserDirectory {
+  /** The keys of all deletion markers. */
+  readonly markers = new Set<string>();
+  /** The names whose records changed since the last sweep. */
+  readonly unswept = new Set<string>();
+  /** null if the cluster has no secret. */
+  readonly cipher: PasswordCipher | null;
+  readonly #table: MetadataTable;
+  #isReady = false;
+  /** By user name: the keys of all records other than tombstones. */
+  readonly #keys = new Map<string, Set<string>>();
+  readonly #entryKeys = new Set<string>();
+  readonly #decoded = new Map<string, StoredUser | null>();
+  readonly #entries = new WeakMap<MetadataRecord, PolicyEntry | null>();
+  readonly #listeners = new Set<() => void>();
+  #isNotifying = false;
+
+  constructor(table: MetadataTable, cipher: PasswordCipher | null) {
+    this.#table = table;
+    this.cipher = cipher;
+    for (const kind of USER_KINDS) {
+      table.watchKind(kind, (rest) => this.#changed(`${kind}/${rest}`));
+      for (const { key } of table.records(kind)) this.#changed(key);
+    }
+  }
+
+  get isReady(): boolean {
+    return this.#isReady;
+  }
+
+  /** Called once this replica has the current users. */
+  setReady(): void {
+    this.#isReady = true;
+    this.#notify();
+  }
+
+  find(name: string): User | null {
+    return this.get(name)?.login ?? null;
+  }
+
+  watch(listener: () => void): () => void {
+    this.#listeners.add(listener);
+    return () => void this.#listeners.delete(listener);
+  }
+
+  get(name: string): StoredUser | null {
+    const known = this.#decoded.get(name);
+    if (known !== undefined) return known;
+    // Clients choose the names that they try, so unknown ones are not cached.
+    if (!this.#keys.has(name)) return null;
+    const user = this.#decode(name);
+    this.#decoded.set(name, user);
+    return user;
+  }
+
+  /** All users, in no particular order. */
+  all(): StoredUser[] {
+    return [...this.#keys.keys()].flatMap((name) => this.get(name) ?? []);
+  }
+
+  /** The users whose name contains `filter`, ordered by name. */
+  list(filter = ''): StoredUser[] {
+    const found = this.all().filter(({ name }) => name.includes(filter));
+    return found.sort((a, b) => (a.name < b.name ? -1 : 1));
+  }
+
+  /** The keys of a name in all its generations; empty if the name was never used. */
+  keysOf(name: string): readonly string[] {
+    return [...(this.#keys.get(name) ?? [])];
+  }
+
+  /** The number of ACL entries of all users. */
+  get entryCount(): number {
+    return this.#entryKeys.size;
+  }
+
+  /** The generations of a name up to this one are deleted; -1 if none is. */
+  deletedThrough(name: string): number {
+    const record = this.#table.row(deletionKey(name))?.record;
+    return record === undefined || record.value === null ? -1 : record.version.counter;
+  }
+
+  totals(): UserTotals {
+    const users = this.all();
+    const usable = users.filter(({ login }) => login !== null);
+    const first = this.cipher?.keyIds[0];
+    return {
+      users: users.length,
+      enabledSuperUsers: usable.filter(isEnabledSuperUser).length,
+      unreadable: users.flatMap(({ name, login }) => (login === null ? name : [])),
+      needSecondSecret: usable.filter(({ password }) =>
+        password.ciphertexts.every((ciphertext) => keyIdOf(ciphertext) !== first),
+      ).length,
+    };
+  }
+
+  #changed(key: string): void {
+    const { kind, name } = parseKey(key);
+    const value = this.#table.value(key);
+    const isMarker = value?.equals(DELETION_MARKER) === true;
+    const keys = this.#keys.get(name) ?? new Set();
+    include(keys, key, value !== null);
+    include(this.markers, key, isMarker);
+    include(this.#entryKeys, key, kind === 'acl' && value !== null && !isMarker);
+    if (keys.size > 0) this.#keys.set(name, keys);
+    else this.#keys.delete(name);
+    include(this.unswept, name, keys.size > 0);
+    this.#decoded.delete(name);
+    this.#notify();
+  }
+
+  /** Listeners run after the entry is applied, so they never see half of a change. */
+  #notify(): void {
+    if (this.#isNotifying) return;
+    this.#isNotifying = true;
+    queueMicrotask(() => {
+      this.#isNotifying = false;
+      for (const listener of this.#listeners) listener();
+    });
+  }
+
+  #decode(name: string): StoredUser | null {
+    const table = this.#table;
+    const keys = this.keysOf(name).map((key) => ({ key, ...parseKey(key) }));
+    const generations = keys.flatMap((one) => (one.kind === 'user' ? one.generation : []));
+    const generation = Math.max(-1, ...generations);
+    if (!(generation > this.deletedThrough(name))) return null;
+    const id = { name, generation };
+    const account = tryDecode(decodeAccount, table.value(accountKey(id)));
+    const password = tryDecode(decodePassword, table.value(passwordKey(id))) ?? NO_PASSWORD;
+    const decoded = keys
+      .filter((one) => one.generation === generation && this.#entryKeys.has(one.key))
+      .map(({ key }) => this.#entryOf(table.row(key)!.record));
+    const entries = decoded.filter((entry) => entry !== null).sort(byPolicyAndResource);
+    const acl = {
+      Custom: entries.filter(({ policy }) => policy === 'Custom'),
+      Default: entries.filter(({ policy }) => policy === 'Default'),
+    };
+    const text = password.ciphertexts.reduce<string | null>(
+      (found, ciphertext) => found ?? this.cipher?.decrypt(name, ciphertext) ?? null,
+      null,
+    );
+    // An unreadable entry could be a Deny.
+    const login =
+      account === null || text === null || entries.length < decoded.length
+        ? null
+        : { name, password: text, type: account.type, status: account.status, acl };
+    return { ...id, ...(account ?? UNREADABLE_ACCOUNT), password, entries, acl, login };
+  }
+
+  #entryOf(record: MetadataRecord): PolicyEntry | null {
+    if (!this.#entries.has(record)) this.#entries.set(record, tryDecode(decodeEntry, record.value));
+    return this.#entries.get(record) ?? null;
+  }
+}
+
+export function isEnabledSuperUser({ type, status }: Pick<Account, 'type' | 'status'>): boolean {
+  return type === 'Super' && status === 'enable';
+}
+
+function include(set: Set<string>, key: string, isMember: boolean): void {
+  if (isMember) set.add(key);
+  else set.delete(key);
+}
+
+function tryDecode<T>(decode: (value: Buffer) => T, value: Buffer | null): T | null {
+  try {
+    return value === null ? null : decode(value);
+  } catch {
+    return null;
+  }
+}
+
+function byPolicyAndResource(a: PolicyEntry, b: PolicyEntry): number {
+  if (a.policy !== b.policy) return a.policy < b.policy ? -1 : 1;
+  return a.resource < b.resource ? -1 : 1;
+}

@@ -1,0 +1,127 @@
+import { type Clock, type Lifecycle, type Logger, type ProbedMetric } from '@raftmq/base';
+import { PasswordCipher, type Authorizer } from '@raftmq/auth';
+import { finding, type HealthFinding } from '@raftmq/protocol';
+import { type UserSource } from '../api/admin/user-methods.js';
+import { type MetadataSync } from '../cluster/metadata/metadata-sync.js';
+import { UserSync } from '../cluster/metadata/user-sync.js';
+import { type BrokerSettings } from '../config/settings.js';
+import { type MessagingService } from '../leader/messaging-service.js';
+import { AdminBootstrap, type FirstAdmin } from '../leader/users/first-admin.js';
+import { UserChanges } from '../leader/users/user-changes.js';
+import { UserStore } from '../leader/users/user-store.js';
+import { sweepUsers } from '../leader/users/user-sweep.js';
+import { type Apis } from './apis.js';
+import { gauge } from './metrics/metric-kinds.js';
+import { type Replica } from './replica.js';
+
+export interface UsersParts {
+  readonly settings: BrokerSettings;
+  readonly admin: FirstAdmin | null;
+  readonly showPassword: (name: string, password: string) => void;
+  readonly authorizer: Authorizer;
+  readonly replica: Replica;
+  readonly messaging: MessagingService;
+  readonly api: Apis;
+  readonly metadataSync: MetadataSync;
+  readonly clock: Clock;
+  /** The broker group's clock, for the versions of records. */
+  readonly groupClock: Clock;
+  readonly logger: Logger;
+  readonly lifecycle: Lifecycle;
+}
+
+/** The users of a running replica. */
+export interface Users extends UserSource {
+  readonly sync: UserSync;
+}
+
+const NAMES_SHOWN_MAX = 5;
+
+/** Connects the user store to the authorizer, and its upkeep to the metadata sync. */
+export function openUsers(parts: UsersParts): Users {
+  const { settings, admin, authorizer, replica, messaging, metadataSync, logger } = parts;
+  const { cluster: metadata } = messaging;
+  const { secret } = authorizer;
+  const store = new UserStore(metadata.table, secret === null ? null : new PasswordCipher(secret));
+  authorizer.useDirectory(store);
+  const sync = new UserSync({
+    store,
+    metadata,
+    sync: metadataSync,
+    peers: parts.api.peers,
+    role: () => messaging.role,
+    appliedIndex: () => replica.state.appliedIndex,
+    clock: parts.clock,
+  });
+  parts.lifecycle.opened('users', () => sync.stop());
+  const common = { store, metadata, clock: parts.groupClock };
+  const changes = new UserChanges({ ...common, propagate: (records) => sync.propagate(records) });
+  const bootstrap =
+    admin && new AdminBootstrap({ ...common, admin, changes, logger, show: parts.showPassword });
+  metadataSync.afterSync(async () => {
+    await bootstrap?.run();
+    if (!store.isReady) store.setReady();
+    await sweepUsers(store, metadata);
+  });
+  const mode = settings.accessControl;
+  if (mode !== 'off') void sync.start();
+  return { mode, store, changes, sync, awaitFollowers: () => sync.awaitFollowers() };
+}
+
+/** The problems with users that `raftmq doctor` reports. */
+export function* userFindings(
+  { store, mode }: Users,
+  { resetAdmin }: BrokerSettings,
+): Iterable<HealthFinding> {
+  const { unreadable, enabledSuperUsers } = store.totals();
+  if (unreadable.length > 0) {
+    const users = unreadable.toSorted().slice(0, NAMES_SHOWN_MAX).join(', ');
+    yield finding(
+      'passwords-unreadable',
+      { count: unreadable.length, users },
+      `the passwords of ${unreadable.length} users cannot be decrypted, such as ${users}`,
+      'add the previous cluster secret as the second line of clusterSecretFile, or set new passwords',
+      mode === 'enforce',
+    );
+  }
+  if (mode !== 'off' && store.isReady && enabledSuperUsers === 0)
+    yield finding(
+      'no-super-user',
+      {},
+      'the cluster has no enabled Super user',
+      'restart the brokers with resetAdmin and an admin password',
+    );
+  if (resetAdmin)
+    yield finding(
+      'admin-reset',
+      {},
+      'resetAdmin is on, so a restart or a leader change can reset the admin password again',
+      'restart the broker without resetAdmin',
+    );
+}
+
+/** The metrics of the user store. */
+export function userMetrics(store: UserStore): ProbedMetric[] {
+  return [
+    gauge('raftmq_users', 'Users of the cluster.', () => store.all().length),
+    gauge('raftmq_users_ready', '1 = this replica has the current users.', () =>
+      Number(store.isReady),
+    ),
+    gauge('raftmq_users_acl_entries', 'ACL entries of all users.', () => store.entryCount),
+    gauge(
+      'raftmq_users_deletion_markers',
+      'Deleted users and revoked ACL entries that the cluster remembers.',
+      () => store.markers.size,
+    ),
+    gauge(
+      'raftmq_users_passwords_unreadable',
+      'Users whose password this replica cannot decrypt.',
+      () => store.totals().unreadable.length,
+    ),
+    gauge(
+      'raftmq_users_passwords_needing_second_secret',
+      'Passwords that only the second line of clusterSecretFile decrypts.',
+      () => store.totals().needSecondSecret,
+    ),
+  ];
+}
