@@ -8,7 +8,7 @@ import { isTest, packageNames, sources } from './sources.js';
  */
 const LAYERS: Readonly<Record<string, readonly string[]>> = {
   base: ['.', 'config', 'disk', 'observability'],
-  rpc: ['generated', '.', 'http2', 'remoting', 'client', 'server'],
+  rpc: ['generated', '.', 'tls', 'http2', 'remoting', 'client', 'server'],
   protocol: ['model', 'stored', 'filter', 'grpc', 'remoting', 'handles', 'nameserver'],
   auth: ['.'],
   raft: ['core', '.', 'log', 'driver', 'tcp'],

@@ -28,7 +28,7 @@ const SUBJECT_FROM: Partial<Record<Name, string>> = {
   cluster: 'Identity and membership',
   bootIdFile: 'Recovery',
   host: 'Network',
-  tlsCertFile: 'Security',
+  tlsMode: 'TLS',
   autoCreateTopicQueues: 'Topics and consumer groups',
   diskWarnPercent: 'Disk and memory',
   maxReadyLagEntries: 'Connections and requests',

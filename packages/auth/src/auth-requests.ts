@@ -152,6 +152,7 @@ export class GrpcAuthRequest extends CheckedRequest implements GrpcRequest {
     this.method = apiMethod.method;
     this.needsBroker = apiMethod.need === 'broker' || context.header(FORWARDED_HEADER) !== null;
     this.isBroker =
+      context.lacksNodeCertificate !== true &&
       (this.needsBroker || signature !== null) &&
       checker.verifySignature(signature ?? '', signedTextOfCall(context), request);
     this.#need = apiMethod.need;

@@ -88,7 +88,7 @@ export interface AuthorizerOptions {
 
 const LOG_INTERVAL_MS = 10_000;
 const ONLY_BROKERS =
-  'only brokers of this cluster may make or forward this call, and the call has no valid signature: give all brokers and NameServers the same clusterSecretFile';
+  'only brokers of this cluster may make or forward this call, and the call has no valid signature: give all brokers and NameServers the same clusterSecretFile. With tlsMode=enforcing, the caller also needs a node certificate';
 const UNKNOWN_USERS: UserDirectory = {
   isReady: false,
   find: () => null,

@@ -64,6 +64,7 @@ export { Meter, type MeterWindow } from './observability/meter.js';
 export { DurationHistogram } from './observability/duration-histogram.js';
 export { ObservabilityServer } from './observability/observability-server.js';
 export { measureProcess, type ProcessUse } from './observability/process-use.js';
+export { TLS_HANDSHAKE, type PortTls } from './port-tls.js';
 export { createPrng, type Prng } from './prng.js';
 export { RingQueue } from './ring-queue.js';
 export { atOnce, runYielding, pauseOn, type Steps } from './steps.js';

@@ -7,7 +7,7 @@ export interface ClientOptions {
   readonly endpoints: string;
   /** Timeout of one request in milliseconds, excluding long polling. Default: 3000. */
   readonly requestTimeoutMs?: number;
-  /** TLS settings. Default: null, which means plaintext. */
+  /** TLS options; `{}` verifies servers with the CAs of Node.js. Default: null, for plaintext. */
   readonly tls?: ClientTls | null;
   /** A namespace that the server prefixes to topic and group names. Default: none. */
   readonly namespace?: string;

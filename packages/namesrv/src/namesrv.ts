@@ -9,7 +9,9 @@ import {
   type Logger,
 } from '@raftmq/base';
 import {
+  checkTlsSettings,
   Health,
+  NodeTls,
   MethodMemory,
   newWrongPortResponder,
   protoMethods,
@@ -85,12 +87,14 @@ export class Namesrv {
       clock,
       logger,
     });
+    checkTlsSettings(config, true);
+    const fallback = { selfSignedDirectory: null };
+    const tls = new NodeTls({ settings: config, fallback, logger, clock });
+    this.#lifecycle.opened('TLS files', () => tls.close());
     const apis = new GuardedServer(authorizer, {
       host: config.host,
       port: config.port,
-      // Brokers do not use TLS here. An SDK that was given this address by mistake starts with TLS,
-      // and needs the handshake to receive the wrong-port hint.
-      tls: { selfSignedDirectory: null },
+      tls,
       hint: () => this.#hint(),
       remoting: remotingApi({
         table: this.#table,
@@ -128,6 +132,7 @@ export class Namesrv {
     const registry = createMetricsRegistry();
     exposeMetrics(registry, [
       ...namesrvMetrics(probe, this.#table, kv, this.#server, memory),
+      ...tls.metrics(),
       ...authorizer.metrics(),
     ]);
     this.#observability = new ObservabilityServer({
@@ -136,6 +141,7 @@ export class Namesrv {
       orNext: anyMetricsPort,
       registry,
       notReady: () => (this.#stopping ? ['the NameServer is stopping'] : []),
+      tls: tls.port('metrics'),
       unknownPeer: newWrongPortResponder(() => this.#hint(), logger),
       logger,
     });

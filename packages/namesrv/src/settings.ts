@@ -10,6 +10,7 @@ import {
 } from '@raftmq/base';
 import { accessSettings } from '@raftmq/auth';
 import { DEFAULT_MAX_TOPICS } from '@raftmq/protocol';
+import { tlsSettings } from '@raftmq/rpc';
 
 /** All settings of a NameServer. */
 export const namesrvSettings = {
@@ -71,6 +72,7 @@ export const namesrvSettings = {
     default: false,
     doc: 'Accept the mqadmin commands that change a NameServer even though clusterSecretFile is set: updateNamesrvConfig, updateKvConfig, deleteKvConfig, updateOrderConf, wipeWritePerm and addWritePerm. Any host that can reach the port can then run them.',
   }),
+  ...tlsSettings,
   ...logSettings,
 } as const;
 

@@ -72,7 +72,8 @@ function isIntact({ certificate, key }: Certificate): boolean {
   }
 }
 
-async function readPem(path: string): Promise<Buffer> {
+/** @throws MqError CONFIG_INVALID if the file cannot be read */
+export async function readPem(path: string): Promise<Buffer> {
   try {
     return await readFile(path);
   } catch (error) {

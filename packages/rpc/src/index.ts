@@ -17,7 +17,9 @@ export {
   type StreamWriter,
 } from './call.js';
 export { RpcChannel, RpcService, type CallSettings, type CallSigner } from './client/channel.js';
-export { type ClientTls, RootCertificates } from './client/root-certificates.js';
+export { ClientDialer, type ClientTls, type TlsDialer } from './tls/client-tls.js';
+export { NodeTls } from './tls/node-tls.js';
+export { checkTlsSettings, tlsSettings } from './tls/settings.js';
 export { type ListenerProbe } from './server/listener.js';
 export { Health, HEALTH_SERVICE } from './server/health.js';
 export {

@@ -10,6 +10,7 @@ import { type AddressInfo, type Socket } from 'node:net';
 import { errorText, MqError } from '../errors.js';
 import { type Logger } from '../logger.js';
 import { showFirstBytes } from '../first-bytes.js';
+import { TLS_HANDSHAKE, type PortTls } from '../port-tls.js';
 import { type MetricsRegistry, type ProbedMetric } from './metrics.js';
 
 export interface ObservabilityOptions {
@@ -29,6 +30,8 @@ export interface ObservabilityOptions {
    * rejected as bad HTTP.
    */
   readonly unknownPeer?: (socket: Socket) => void;
+  /** Adds HTTPS, and restricts `/metrics`. Health checks are never restricted. */
+  readonly tls?: PortTls;
   readonly logger: Logger;
 }
 
@@ -79,8 +82,13 @@ export class ObservabilityServer {
     this.#sockets.set(socket, 0);
     socket.once('close', () => this.#sockets.delete(socket));
     showFirstBytes(socket, REQUEST_TIMEOUT_MS, (bytes) => {
-      const { unknownPeer } = this.#options;
-      if (unknownPeer === undefined || HTTP1_START.test(bytes.toString('latin1', 0, 3))) {
+      const { unknownPeer, tls } = this.#options;
+      if (tls !== undefined && bytes[0] === TLS_HANDSHAKE && !('encrypted' in socket)) {
+        tls.secure(socket, (secured) => {
+          this.#sockets.delete(socket);
+          this.#arrived(secured, serve);
+        });
+      } else if (unknownPeer === undefined || HTTP1_START.test(bytes.toString('latin1', 0, 3))) {
         serve.call(this.#server, socket);
         socket.resume();
       } else unknownPeer(socket);
@@ -174,8 +182,10 @@ export class ObservabilityServer {
     const [path, query] = (request.url ?? '').split('?', 2);
     switch (path) {
       case '/metrics': {
-        const { registry } = this.#options;
-        send(response, 200, registry.contentType, await registry.metrics());
+        const { registry, tls } = this.#options;
+        const error = tls?.refusalOf(request.socket) ?? null;
+        if (error === null) send(response, 200, registry.contentType, await registry.metrics());
+        else send(response, 403, 'application/json', JSON.stringify({ error }));
         break;
       }
       case '/livez':

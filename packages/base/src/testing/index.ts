@@ -1,3 +1,4 @@
 /* Test helpers for all packages, imported as `@raftmq/base/testing`. Not published. */
 
 export { waitFor } from './wait-for.js';
+export { TestCa } from './test-ca.js';

@@ -15,6 +15,7 @@ import {
   type SettingsOf,
 } from '@raftmq/base';
 import { BROKER_NAME_PATTERN } from '@raftmq/protocol';
+import { checkTlsSettings, tlsSettings } from '@raftmq/rpc';
 
 /**
  * Settings that only this package knows; `brokerSettings` in `settings.ts` adds those of the parts
@@ -157,11 +158,7 @@ export const nodeSettings = {
     scope: 'cluster',
     doc: 'NameServers to register with, host:port. Empty = none: clients must be given broker addresses.',
   }),
-  tlsCertFile: text({
-    default: '',
-    doc: 'PEM certificate for the gRPC port, reloaded within 10 s when it or its key changes. Empty = a self-signed certificate, created at first start.',
-  }),
-  tlsKeyFile: text({ default: '', doc: 'PEM private key that belongs to tlsCertFile.' }),
+  ...tlsSettings,
   autoCreateTopic: flag({
     default: false,
     scope: 'cluster',
@@ -417,13 +414,9 @@ export function routeAddressOf(pattern: string, group: string): { host: string; 
  * @throws MqError CONFIG_INVALID naming the conflicting settings
  */
 export function checkNodeSettings(settings: NodeSettings): void {
-  configuredPeers(settings);
-  if ((settings.tlsCertFile === '') !== (settings.tlsKeyFile === '')) {
-    throw new MqError(
-      'CONFIG_INVALID',
-      'settings "tlsCertFile" and "tlsKeyFile" must be given together',
-    );
-  }
+  const { join, groups, namesrvAddr } = settings;
+  const hasPeers = configuredPeers(settings).length > 1;
+  checkTlsSettings(settings, hasPeers || join || groups > 1 || namesrvAddr.length > 0);
   if (settings.diskWarnPercent > settings.diskRefusePercent) {
     throw new MqError(
       'CONFIG_INVALID',

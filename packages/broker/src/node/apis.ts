@@ -1,4 +1,5 @@
 import { type Clock, type Lifecycle, type Logger } from '@raftmq/base';
+import { type TlsDialer } from '@raftmq/rpc';
 import { type ClusterSecret } from '@raftmq/auth';
 import { NameserverClient } from '@raftmq/protocol';
 import { type RoleStatus } from '@raftmq/raft';
@@ -27,6 +28,8 @@ import { BodyConverter } from '../leader/common/body-converter.js';
 export interface ApisOptions {
   readonly settings: BrokerSettings;
   readonly secret: ClusterSecret | null;
+  /** Opens the connections to brokers and NameServers. Default: plaintext. */
+  readonly tls?: TlsDialer | null;
   readonly addresses: Pick<GroupAddresses, 'forRoutes' | 'forPeers'>;
   readonly messaging: ApiServices['messaging'] & {
     readonly keptOffsets: ResetNotifierOptions['offsets'];
@@ -61,9 +64,9 @@ export function openApis(options: ApisOptions): Apis {
   const { settings, addresses, messaging, disk, memory, clock, logger, lifecycle, draining } =
     options;
   const role = (): RoleStatus => messaging.role;
-  const channels = options.channels ?? new PeerChannels(options.secret);
+  const channels = options.channels ?? new PeerChannels(options.secret, options.tls ?? null);
   lifecycle.opened('connections to peers', () => channels.close());
-  const nameservers = openNameservers(settings.namesrvAddr, options.secret, lifecycle);
+  const nameservers = openNameservers(settings.namesrvAddr, options);
   const directory = new GroupDirectory({
     ownGroup: settings.brokerGroup,
     role,
@@ -176,14 +179,14 @@ export function openRemotingApi(services: RemotingServices): RemotingApi {
 /** null without NameServers. */
 function openNameservers(
   namesrvAddr: readonly string[],
-  secret: ClusterSecret | null,
-  lifecycle: Lifecycle,
+  { secret, tls, lifecycle }: ApisOptions,
 ): NameserverClient | null {
   if (namesrvAddr.length === 0) return null;
   const client = new NameserverClient({
     addresses: namesrvAddr,
     timeoutMs: ROUTE_QUERY_TIMEOUT_MS,
     sign: secret?.signCall,
+    tls,
   });
   lifecycle.opened('route queries', () => client.close());
   return client;

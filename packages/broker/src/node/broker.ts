@@ -18,6 +18,7 @@ import {
 } from '@raftmq/base';
 import { Authorizer, type Policy } from '@raftmq/auth';
 import { GroupClock, type RoleStatus } from '@raftmq/raft';
+import { NodeTls } from '@raftmq/rpc';
 import { GroupAddresses } from '../cluster/nameservers/addresses.js';
 import { brokerRegistration, TopicLists } from '../cluster/nameservers/broker-registration.js';
 import { configuredPeers, type Peer } from '../config/node-settings.js';
@@ -85,6 +86,7 @@ export class Broker {
   readonly #options: BrokerOptions;
   readonly #authorizer: Authorizer;
   readonly #firstAdmin: FirstAdmin | null;
+  readonly #tls: NodeTls;
   readonly #lifecycle: Lifecycle;
   readonly #peers: readonly Peer[];
   readonly #addresses: GroupAddresses;
@@ -118,6 +120,8 @@ export class Broker {
       logger,
     });
     this.#firstAdmin = firstAdminOf(settings, options.adminPassword ?? '', this.#authorizer.secret);
+    const fallback = { selfSignedDirectory: `${settings.dataDir}/tls` };
+    this.#tls = new NodeTls({ settings, fallback, logger, clock: this.#clock });
     this.#lifecycle = new Lifecycle(logger);
     this.#peers = configuredPeers(settings);
     this.#addresses = new GroupAddresses(
@@ -195,6 +199,9 @@ export class Broker {
 
   async #start(): Promise<void> {
     const settings = this.#settings;
+    this.#lifecycle.opened('TLS files', () => this.#tls.close());
+    // A self-signed certificate is created later, when the data directory is locked.
+    if (settings.tlsCertFile !== '') await this.#tls.open();
     const disk = new DiskWatermark({
       path: settings.dataDir,
       usage: this.#options.diskUsage ?? ((path) => nodeDisk.usage(path)),
@@ -206,6 +213,7 @@ export class Broker {
     this.#replica = await openReplica({
       settings,
       authorizer: this.#authorizer,
+      tls: this.#tls,
       peers: this.#peers,
       addresses: this.#addresses,
       clock: this.#groupClock,
@@ -244,6 +252,7 @@ export class Broker {
     const services = openApis({
       settings,
       secret: this.#authorizer.secret,
+      tls: this.#tls.outgoing,
       addresses: this.#addresses,
       messaging: this.#messaging,
       disk,
@@ -288,6 +297,7 @@ export class Broker {
       users,
       settings,
       live: this.#live,
+      tls: this.#tls,
       authorizer: this.#authorizer,
       logger: this.#logger,
       clock: this.#clock,
@@ -366,6 +376,7 @@ export class Broker {
     const registration = new RegistrationClient({
       addresses: this.#settings.namesrvAddr,
       sign: this.#authorizer.secret?.signCall,
+      tls: this.#tls.outgoing,
       registration: (knownVersion) =>
         brokerRegistration({
           knownVersion,

@@ -1,5 +1,6 @@
 import { errorText, MqError, type Logger } from '@raftmq/base';
 import { NameserverClient } from '@raftmq/protocol';
+import { type TlsDialer } from '@raftmq/rpc';
 import {
   forceMembership,
   forceSingleMember,
@@ -33,10 +34,13 @@ export async function leaveBackedUpGroup(log: LogStorage, beginning: string): Pr
  * Whether a replica with an empty data directory must join an existing group. Otherwise a replica
  * that started alone and lost its disk after the group grew would form a second group.
  */
-export async function joinsGroup({ settings, logger }: Start): Promise<boolean> {
+export async function joinsGroup(
+  { settings, logger }: Start,
+  tls: TlsDialer | null,
+): Promise<boolean> {
   const { join, peers, namesrvAddr: addresses, cluster, brokerGroup: group, nodeId } = settings;
   if (join || peers.length > 1 || addresses.length === 0) return join;
-  const nameservers = new NameserverClient({ addresses, timeoutMs: NAMESERVER_TIMEOUT_MS });
+  const nameservers = new NameserverClient({ addresses, tls, timeoutMs: NAMESERVER_TIMEOUT_MS });
   const groups = await nameservers.cluster().catch((error: unknown) => {
     logger.info(
       { error: errorText(error) },

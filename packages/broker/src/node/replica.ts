@@ -30,6 +30,7 @@ import {
   type ConsumeQueueStore,
 } from '@raftmq/broker-store';
 import { type Authorizer } from '@raftmq/auth';
+import { type NodeTls } from '@raftmq/rpc';
 import {
   BootManifest,
   type GroupClock,
@@ -53,6 +54,7 @@ import { continueAlone, joinsGroup, leaveBackedUpGroup, namedPeers } from './fir
 export interface ReplicaOptions {
   readonly settings: BrokerSettings;
   readonly authorizer: Authorizer;
+  readonly tls: NodeTls;
   /** Ascending by id; empty for a group of one. */
   readonly peers: readonly Peer[];
   readonly addresses: GroupAddresses;
@@ -137,7 +139,7 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
   const peerRegistry = await openPeerRegistry(options, {
     mustExist,
     named: namedPeers(start),
-    joins: !mustExist && backup === '' && (await joinsGroup(start)),
+    joins: !mustExist && backup === '' && (await joinsGroup(start, options.tls.outgoing)),
     incarnation: () => identity.incarnation,
   });
   await continueAlone(start, peerRegistry, (await hardState.load()).term);
@@ -294,7 +296,7 @@ function openTransport(
   peerRegistry: PeerRegistry,
   hasLog: (incarnation: string) => boolean,
 ): TcpTransport {
-  const { settings, authorizer, peers, addresses, logger, clock } = options;
+  const { settings, authorizer, tls, peers, addresses, logger, clock } = options;
   return new TcpTransport({
     cluster: settings.cluster,
     group: settings.brokerGroup,
@@ -312,6 +314,8 @@ function openTransport(
       refusalOf: (address, signature, words) =>
         authorizer.authorizeHello(address, signature, words),
     },
+    tls: tls.port('raft'),
+    connect: tls.outgoing?.dial,
     listensLater: peerRegistry.isAlone,
     onDismissed: options.dismissed,
     clientAddressOf: (peer, address) => addresses.learn(peer, address),

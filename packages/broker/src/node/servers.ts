@@ -14,7 +14,7 @@ import {
 import { GuardedServer, type Authorizer } from '@raftmq/auth';
 import { parseDelayLevels } from '@raftmq/protocol';
 import { type GroupClock } from '@raftmq/raft';
-import { Health, newWrongPortResponder, protoMethods } from '@raftmq/rpc';
+import { Health, newWrongPortResponder, protoMethods, type NodeTls } from '@raftmq/rpc';
 import { adminApi } from '../api/admin/admin-method.js';
 import { adminMethods } from '../api/admin/admin-service.js';
 import { type AdminSource } from '../api/admin/admin-source.js';
@@ -57,6 +57,7 @@ const MINUTE_MS = 60_000;
 interface ServedParts {
   readonly settings: BrokerSettings;
   readonly live: LiveSettings;
+  readonly tls: NodeTls;
   readonly authorizer: Authorizer;
   readonly logger: Logger;
   readonly clock: Clock;
@@ -102,7 +103,7 @@ export class Servers {
   /** Begins to listen; the lifecycle closes what was opened. */
   async open(): Promise<void> {
     const { settings, authorizer, services, disk, memory } = this.#parts;
-    const { tlsCertFile, tlsKeyFile, dataDir } = settings;
+    const { tls } = this.#parts;
     const progress = new ConsumerProgress(
       { ...this.#parts.replica, consumeQueues: this.#parts.messaging.queues },
       services.subscriptions,
@@ -112,10 +113,7 @@ export class Servers {
     const apis = new GuardedServer(authorizer, {
       host: settings.host,
       port: settings.grpcPort,
-      tls:
-        tlsCertFile === ''
-          ? { selfSignedDirectory: `${dataDir}/tls` }
-          : { certificateFile: tlsCertFile, keyFile: tlsKeyFile },
+      tls,
       hint: () => this.#hint(),
       remoting: remoting.handler,
       trustedProxies: settings.trustedProxies,
@@ -148,6 +146,7 @@ export class Servers {
     exposeMetrics(registry, [
       ...brokerMetrics(metrics),
       ...server.metrics(),
+      ...tls.metrics(),
       ...authorizer.metrics(),
       ...userMetrics(this.#parts.users.store),
     ]);
@@ -158,6 +157,7 @@ export class Servers {
       orNext: this.#parts.anyMetricsPort,
       registry,
       notReady: () => readiness.reasons().map(({ reason, detail }) => `${reason}: ${detail}`),
+      tls: tls.port('metrics'),
       unknownPeer: newWrongPortResponder(() => this.#hint(), this.#parts.logger),
       logger: this.#parts.logger,
     });
@@ -245,7 +245,6 @@ export class Servers {
       hasTopic: (topic) => state.tables.topics.has(topic),
       rpc: this.#server.probe,
       listener: () => this.#server.listenerProbe,
-      certificateExpiresAtMs: () => this.#server.certificateExpiresAtMs,
       clientConnections: this.#server.connectionProbe,
       connections: () => this.#server.connections,
       registry: services.registry,
@@ -365,7 +364,9 @@ export class Servers {
       settings: live.current,
       diskUsedPercent: metrics.disk.usedPercent,
       refusedForMemory: metrics.memory.hasRefused(MINUTE_MS),
-      certificateLeftMs: metrics.certificateExpiresAtMs() - clock.wallMs(),
+      certificateLeftMs: this.#parts.tls.expiresAtMs - clock.wallMs(),
+      caLeftMs: this.#parts.tls.caExpiresAtMs - clock.wallMs(),
+      tlsReloadFailure: this.#parts.tls.reloadFailure,
       clockDifferenceMs: metrics.clock.differenceMs,
       unregistered: this.#parts.unregistered(),
       omittedTopics: this.#parts.omittedTopics(),

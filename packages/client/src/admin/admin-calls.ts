@@ -78,7 +78,11 @@ export class AdminCalls {
     this.#namesrv =
       namesrv.length === 0
         ? null
-        : new NameserverClient({ addresses: namesrv, timeoutMs: this.#options.requestTimeoutMs });
+        : new NameserverClient({
+            addresses: namesrv,
+            tls: this.#options.tls,
+            timeoutMs: this.#options.requestTimeoutMs,
+          });
     const headers = new CallHeaders(this.#options, createClientId());
     this.#transport = new GrpcTransport(this.#options.tls, headers);
   }

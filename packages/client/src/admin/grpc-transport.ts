@@ -4,15 +4,14 @@
  * It is loaded by the first call, so programs that only produce or consume never load it.
  * Every failed call is reported as an `RpcError`. Caller: `AdminCalls`.
  */
-import { isIP, type Socket } from 'node:net';
-import { connect as connectTls } from 'node:tls';
+import { type Socket } from 'node:net';
 import type * as Grpc from '@grpc/grpc-js';
 import { MqError, parseHostPort } from '@raftmq/base';
 import {
+  ClientDialer,
   type ClientTls,
   loadService,
   type ProtoMethod,
-  RootCertificates,
   RpcError,
   rpcStatusName,
 } from '@raftmq/rpc';
@@ -52,14 +51,14 @@ function grpc(): typeof Grpc {
 
 /** Keeps one grpc-js client per broker address. The owner must close it. */
 export class GrpcTransport {
-  readonly #tls: { readonly verify: boolean; readonly roots: RootCertificates } | null;
+  readonly #tls: ClientDialer | null;
   readonly #headers: CallHeaders;
   readonly #clients = new Map<string, Grpc.Client>();
   readonly #sockets = new Set<Socket>();
   #closed = false;
 
   constructor(tls: ClientTls | null, headers: CallHeaders) {
-    this.#tls = tls === null ? null : { verify: tls.verify, roots: new RootCertificates(tls) };
+    this.#tls = tls === null ? null : new ClientDialer(tls);
     this.#headers = headers;
   }
 
@@ -163,14 +162,7 @@ export class GrpcTransport {
     socket.once('close', () => this.#sockets.delete(socket));
     if (this.#tls === null) return socket;
     const { host } = parseHostPort(address);
-    const secured = connectTls({
-      socket,
-      host,
-      ALPNProtocols: ['h2'],
-      rejectUnauthorized: this.#tls.verify,
-      ca: this.#tls.roots.read(),
-      ...(isIP(host) === 0 ? { servername: host } : {}),
-    });
+    const secured = this.#tls.dial({ socket, host, ALPNProtocols: ['h2'] });
     return new Promise((resolve, reject) => {
       secured.once('secureConnect', () => resolve(secured)).on('error', reject);
     });

@@ -5,7 +5,13 @@
  */
 
 import { errorText, MqError } from '@raftmq/base';
-import { RpcChannel, type CallSigner, type RpcService } from '@raftmq/rpc';
+import {
+  RpcChannel,
+  type CallSigner,
+  type ClientTls,
+  type TlsDialer,
+  type RpcService,
+} from '@raftmq/rpc';
 import { NAMESRV_SERVICE, type GroupRoute } from './registration-messages.js';
 
 interface NameserverClientOptions {
@@ -15,6 +21,8 @@ interface NameserverClientOptions {
   readonly timeoutMs?: number;
   /** Signs the calls of a broker. */
   readonly sign?: CallSigner | undefined;
+  /** Default: plaintext. */
+  readonly tls?: ClientTls | TlsDialer | null | undefined;
 }
 
 interface NameserverStub {
@@ -44,7 +52,7 @@ export class NameserverClient {
     }
     this.#timeoutMs = options.timeoutMs ?? TIMEOUT_MS;
     this.#nameservers = options.addresses.map((address) => {
-      const channel = new RpcChannel({ address, tls: null, sign: options.sign });
+      const channel = new RpcChannel({ address, tls: options.tls ?? null, sign: options.sign });
       return { address, channel, service: channel.service(NAMESRV_SERVICE) };
     });
   }

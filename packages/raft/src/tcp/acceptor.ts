@@ -63,8 +63,11 @@ export class Acceptor {
     this.#options = options;
   }
 
-  /** Takes ownership of a new connection. */
-  accept(connection: Connection, peerAddress: string): void {
+  /**
+   * Takes ownership of a new connection.
+   * @param refusal if not null, the response to the hello
+   */
+  accept(connection: Connection, peerAddress: string, refusal: string | null): void {
     let hello: Hello | null = null;
     this.#open.add(connection);
     const cancelTimer = this.#options.clock.setTimer(this.#options.helloTimeoutMs, () => {
@@ -73,7 +76,7 @@ export class Acceptor {
     connection.listen({
       frame: (kind, control, body) => {
         if (hello === null) {
-          hello = this.#handleHello(connection, peerAddress, decodeHello(kind, control));
+          hello = this.#handleHello(connection, peerAddress, decodeHello(kind, control), refusal);
           cancelTimer();
         } else {
           this.#message(connection, hello, kind, control, body);
@@ -98,12 +101,19 @@ export class Acceptor {
     this.#live.delete(peer);
   }
 
-  #handleHello(connection: Connection, peerAddress: string, hello: Hello): Hello {
+  #handleHello(
+    connection: Connection,
+    peerAddress: string,
+    hello: Hello,
+    refusal: string | null,
+  ): Hello {
     const { roster, guard, probeOf } = this.#options;
     const self = this.#options.self();
     const signedText = helloSignedText(hello, hello.from, hello.to);
     let refused =
-      guard?.refusalOf(peerAddress, hello.signature, signedText)?.message ?? refusalOf(hello, self);
+      refusal ??
+      guard?.refusalOf(peerAddress, hello.signature, signedText)?.message ??
+      refusalOf(hello, self);
     const rosterRefusal = refused === null ? roster.refusalOf(hello) : null;
     refused ??= rosterRefusal?.reason ?? null;
     const live = this.#live.get(hello.from);

@@ -1,4 +1,5 @@
 import { connect, type Socket } from 'node:net';
+import { TLSSocket } from 'node:tls';
 import {
   adoptSocket,
   errorText,
@@ -71,7 +72,7 @@ export class Connection {
   constructor(given: Socket, options: ConnectionOptions) {
     this.#options = options;
     this.#decoder = new FrameDecoder((kind, control, body) => this.#frame(kind, control, body));
-    const adopted = given.isPaused() ? this.#adopt(given) : null;
+    const adopted = given.isPaused() && !(given instanceof TLSSocket) ? this.#adopt(given) : null;
     const socket = (this.#socket = adopted ?? given);
     if (adopted === null) socket.on('data', (chunk) => this.#read(chunk, chunk.length)).resume();
     socket.on('error', (error) => this.#end(this.#reason ?? error));
@@ -83,6 +84,11 @@ export class Connection {
   listen(listener: ConnectionListener): void {
     this.#listener = listener;
     this.#arm();
+  }
+
+  /** Processes bytes that were read from the socket before this connection took it over. */
+  received(bytes: Buffer): void {
+    this.#read(bytes, bytes.length);
   }
 
   /** Bytes queued that the socket has not yet written. */
@@ -209,10 +215,13 @@ export class Connection {
   }
 }
 
-/** Dials a peer. */
-export function dial(address: string, options: ConnectionOptions): Connection {
+/** Opens the socket of an outbound connection. */
+export type Connect = (target: { readonly host: string; readonly port: number }) => Socket;
+
+/** Dials a peer; by default in plaintext. */
+export function dial(address: string, options: ConnectionOptions, open?: Connect): Connection {
   const { host, port } = parseHostPort(address, { allowPortZero: true });
-  return new Connection(connect({ host, port, noDelay: true }), options);
+  return new Connection(open?.({ host, port }) ?? connect({ host, port, noDelay: true }), options);
 }
 
 function writeJoined(socket: Socket, buffers: readonly Buffer[]): void {

@@ -2,6 +2,7 @@
  * The TCP transport between the replicas of a group (`docs/internals/formats/raft-wire.md`).
  *
  *   peer-link.ts   outbound connections, with reconnect backoff and backpressure
+ *   port.ts        TLS detection and policy of inbound connections
  *   acceptor.ts    inbound connections, peer authentication and message validation
  *   hello.ts       the handshake, with protocol version negotiation
  *   roster.ts      which peers to connect to, and their addresses
@@ -15,16 +16,25 @@
  */
 
 import { createServer, type AddressInfo, type Server } from 'node:net';
-import { assert, errorText, MqError, systemClock, type Clock, type Logger } from '@raftmq/base';
+import {
+  assert,
+  errorText,
+  MqError,
+  systemClock,
+  type Clock,
+  type Logger,
+  type PortTls,
+} from '@raftmq/base';
 import { ENTRY_SIZE_BYTES_MAX } from '../core/entry.js';
 import { type NodeId, type PeerMessage } from '../core/types.js';
 import { type PeerRegistry } from '../log/peer-registry.js';
 import { type PeerEpoch } from '../log/peer-record.js';
 import { type GroupView, type Transport, type TransportReceiver } from '../ports.js';
 import { Acceptor } from './acceptor.js';
-import { Connection, dial } from './connection.js';
+import { dial, type Connect } from './connection.js';
 import { type Hello, type HelloResponse, type HelloGuard, type Identity } from './hello.js';
 import { PeerLink } from './peer-link.js';
+import { RaftPort } from './port.js';
 import { newPeerProbe, type PeerProbe } from './probe.js';
 import { Roster } from './roster.js';
 
@@ -52,6 +62,10 @@ export interface TcpTransportOptions {
   readonly clientAddressOf?: (peer: NodeId, address: string) => void;
   /** If omitted, peers are not authenticated. */
   readonly guard?: HelloGuard;
+  /** If omitted, the port accepts plaintext only. */
+  readonly tls?: PortTls;
+  /** Opens TLS connections to peers. If omitted, they are plaintext. */
+  readonly connect?: Connect | undefined;
   /** If true, the port stays closed until `listen` is called. For a single-member group. */
   readonly listensLater?: boolean;
   /** Called once, after this replica has persisted its removal or replacement and disconnected. */
@@ -100,6 +114,7 @@ export class TcpTransport implements Transport {
   readonly #links = new Map<NodeId, PeerLink>();
   readonly #probes = new Map<NodeId, PeerProbe>();
   readonly #acceptor: Acceptor;
+  readonly #port: RaftPort;
   readonly #server: Server;
   #receiver: TransportReceiver | null = null;
   readonly #roster: Roster;
@@ -133,11 +148,16 @@ export class TcpTransport implements Transport {
       },
       received: (message) => this.#received(message),
     });
-    this.#server = createServer({ noDelay: true, pauseOnConnect: true }, (socket) => {
-      const { remoteAddress, remotePort } = socket;
-      const connection = new Connection(socket, { clock, keepaliveMs });
-      this.#acceptor.accept(connection, `${remoteAddress ?? '?'}:${remotePort ?? 0}`);
+    this.#port = new RaftPort({
+      tls: options.tls,
+      timeoutMs: helloTimeoutMs,
+      clock,
+      keepaliveMs,
+      accept: (connection, address, refusal) => this.#acceptor.accept(connection, address, refusal),
     });
+    this.#server = createServer({ noDelay: true, pauseOnConnect: true }, (socket) =>
+      this.#port.take(socket),
+    );
     this.#server.maxConnections = CONNECTIONS_MAX;
     peerRegistry.onAdmitted = () => {
       for (const link of this.#links.values()) link.announce();
@@ -210,6 +230,7 @@ export class TcpTransport implements Transport {
   async stop(): Promise<void> {
     this.#stopped = true;
     for (const link of this.#links.values()) link.stop();
+    this.#port.close();
     this.#acceptor.close();
     if (!this.#server.listening) return;
     await new Promise<void>((resolve) => this.#server.close(() => resolve()));
@@ -281,7 +302,7 @@ export class TcpTransport implements Transport {
       claim: () => this.#roster.claim,
       address: () => this.#roster.addressOf(peer),
       dismissed: (reason) => this.#dismissed(reason),
-      dial: (address) => dial(address, { clock: this.#clock, keepaliveMs }),
+      dial: (address) => dial(address, { clock: this.#clock, keepaliveMs }, this.#options.connect),
       clock: this.#clock,
       logger: this.#options.logger,
       probe: this.#probeOf(peer),

@@ -5,8 +5,7 @@
  * Producers, consumers, brokers (forwarding, registration) and NameServer clients use it.
  */
 
-import { connect as connectPlain, isIP, type OnReadOpts, type Socket } from 'node:net';
-import { connect as connectTls } from 'node:tls';
+import { connect as connectPlain, type OnReadOpts, type Socket } from 'node:net';
 import { errorText, MqError, parseHostPort, type CancelSignal } from '@raftmq/base';
 import { ResponseStream } from './response-stream.js';
 import { type RpcStream, type StreamListener } from '../call.js';
@@ -16,7 +15,7 @@ import { ClientConnection } from './client-connection.js';
 import { type ConnectionLimits } from '../http2/frames/limits.js';
 import { WINDOW_BYTES_MAX } from '../http2/frames/protocol.js';
 import { checkHeaders, type RequestHeaders } from './request-encoder.js';
-import { type ClientTls, RootCertificates } from './root-certificates.js';
+import { dialerOf, type ClientTls, type TlsDialer } from '../tls/client-tls.js';
 import { loadService, type ProtoMethod } from '../load.js';
 import { CodecStream } from '../proto-method.js';
 import { RpcError } from '../status.js';
@@ -25,7 +24,7 @@ export interface RpcChannelOptions {
   /** `host:port`; IPv6 in brackets. */
   readonly address: string;
   /** null = plaintext. */
-  readonly tls: ClientTls | null;
+  readonly tls: ClientTls | TlsDialer | null;
   /**
    * Sends a keepalive PING after this much silence (default 60 s), and closes the connection if the
    * PING is not acknowledged within `keepaliveTimeoutMs` (default 20 s).
@@ -75,7 +74,7 @@ const RECONNECT_JITTER = 0.2;
  */
 export class RpcChannel {
   readonly address: string;
-  readonly #tls: { readonly verify: boolean; readonly roots: RootCertificates } | null;
+  readonly #tls: TlsDialer | null;
   readonly #limits: ConnectionLimits;
   readonly #reconnectMinMs: number;
   readonly #reconnectMaxMs: number;
@@ -91,8 +90,7 @@ export class RpcChannel {
   constructor(options: RpcChannelOptions) {
     this.address = options.address;
     this.#sign = options.sign;
-    const { tls } = options;
-    this.#tls = tls === null ? null : { verify: tls.verify, roots: new RootCertificates(tls) };
+    this.#tls = dialerOf(options.tls);
     this.#reconnectMinMs = options.reconnectMinMs ?? 100;
     this.#reconnectMaxMs = options.reconnectMaxMs ?? 5_000;
     this.#pauseMs = this.#reconnectMinMs;
@@ -197,7 +195,7 @@ export class RpcChannel {
     try {
       this.#connection = this.#connect(nowMs);
     } catch (error) {
-      // The address or the root certificates are invalid.
+      // The address or a TLS file is invalid.
       const details = `cannot connect to ${this.address}: ${errorText(error)}`;
       throw new RpcError('UNAVAILABLE', details, { ...NEVER_BEGUN, cause: error });
     }
@@ -233,15 +231,7 @@ export class RpcChannel {
     });
     const target = { host, port, noDelay: true, onread };
     if (this.#tls === null) return connectPlain(target);
-    const ca = this.#tls.roots.read();
-    return connectTls({
-      ...target,
-      ALPNProtocols: ['h2'],
-      rejectUnauthorized: this.#tls.verify,
-      ...(ca === undefined ? {} : { ca }),
-      // The name for SNI, which does not allow IP addresses.
-      ...(isIP(host) === 0 ? { servername: host } : {}),
-    });
+    return this.#tls.dial({ ...target, ALPNProtocols: ['h2'] });
   }
 
   /** Handles a lost connection. Only a failed connection attempt starts the backoff. */

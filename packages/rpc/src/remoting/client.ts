@@ -1,11 +1,12 @@
 /*
- * The client transport of the remoting protocol: plain TCP connections that match responses to
+ * The client transport of the remoting protocol: TCP or TLS connections that match responses to
  * requests. It knows no request codes; `TypedRemotingClient` in `@raftmq/protocol` adds them.
  */
 
 import { connect, type Socket } from 'node:net';
 import { MqError, parseHostPort } from '@raftmq/base';
 import { ByteBudget } from '../http2/message-memory.js';
+import { dialerOf, type ClientTls, type TlsDialer } from '../tls/client-tls.js';
 import { RemotingConnection, type RemotingHandler } from './connection.js';
 import { FRAME_BYTES_MAX, type Frame, type FrameContent } from './frame.js';
 import { type Credentials, signedRequest } from './signature.js';
@@ -25,6 +26,8 @@ interface LinkOptions {
   /** The connection closes when no frame arrives for this long. */
   readonly idleMs?: number;
   readonly onClose?: () => void;
+  /** Default: plaintext. */
+  readonly tls?: ClientTls | TlsDialer | null;
 }
 
 /** One connection to a remoting server. It does not reconnect. */
@@ -35,7 +38,8 @@ export class RemotingLink {
   /** @throws MqError CONFIG_INVALID when `address` is not `host:port` */
   constructor(address: string, options: LinkOptions = {}) {
     const { host, port } = parseHostPort(address, { allowUnbracketedIpv6: true });
-    this.socket = connect({ host, port, noDelay: true });
+    const dialer = dialerOf(options.tls ?? null);
+    this.socket = dialer?.dial({ host, port }) ?? connect({ host, port, noDelay: true });
     this.#connection = new RemotingConnection(this.socket, address, {
       handler: options.handler ?? (() => Promise.resolve(NOT_SUPPORTED)),
       limits: { ...LIMITS, idleMs: options.idleMs ?? DEFAULT_IDLE_MS },
@@ -69,16 +73,20 @@ export class RemotingLink {
 interface RemotingClientOptions {
   /** Signs every request. Default: requests are not signed. */
   readonly credentials?: Credentials | null;
+  /** Default: plaintext. */
+  readonly tls?: ClientTls | null;
 }
 
 /** Keeps one connection to each server, and connects or reconnects when a request needs it. */
 export class RemotingClient {
   readonly #links = new Map<string, RemotingLink>();
   readonly #options: RemotingClientOptions;
+  readonly #tls: TlsDialer | null;
   #isClosed = false;
 
   constructor(options: RemotingClientOptions = {}) {
     this.#options = options;
+    this.#tls = dialerOf(options.tls ?? null);
   }
 
   /** Sends a request to the server at `host:port`; see {@link RemotingLink.invoke}. */
@@ -86,7 +94,10 @@ export class RemotingClient {
     if (this.#isClosed) throw new MqError('HA_NOT_AVAILABLE', 'the client is closed');
     let link = this.#links.get(address);
     if (link === undefined) {
-      link = new RemotingLink(address, { onClose: () => this.#links.delete(address) });
+      link = new RemotingLink(address, {
+        tls: this.#tls,
+        onClose: () => this.#links.delete(address),
+      });
       this.#links.set(address, link);
     }
     const { credentials } = this.#options;

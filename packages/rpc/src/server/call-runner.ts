@@ -57,12 +57,13 @@ export class CallRunner implements ServerHandlers {
     this.methods.set(method.path, method);
   }
 
-  explainUnknown(path: string): string {
+  unknownStatus(path: string): StatusResponse {
     const details = `this server has no method ${path}`;
     const service = path.slice(0, path.lastIndexOf('/') + 1);
     // A caller of a known service is on the right port, but has a newer or older version.
     const isKnown = [...this.methods.keys()].some((known) => known.startsWith(service));
-    return isKnown || this.#hint === undefined ? details : `${details}. ${this.#hint()}`;
+    const hint = isKnown || this.#hint === undefined ? '' : `. ${this.#hint()}`;
+    return { code: rpcStatus.UNIMPLEMENTED, details: details + hint };
   }
 
   runUnary({ handler }: RawMethodOf<'unary'>, request: Buffer, call: ServerCall): void {

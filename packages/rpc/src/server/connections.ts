@@ -63,11 +63,12 @@ export class Connections implements ServerHost {
    * @param client `host:port` from a PROXY protocol header; null = use the socket's address
    * @returns the function that receives the connection's bytes
    */
-  add(socket: Socket, client: string | null): ByteReceiver {
+  add(socket: Socket, client: string | null, lacksNodeCertificate = false): ByteReceiver {
     // A destroyed socket would never emit `close`.
     if (socket.destroyed) return () => undefined;
     const nowMs = performance.now();
     const connection = new ServerConnection(socket, client, this, this.#limits, nowMs);
+    connection.lacksNodeCertificate = lacksNodeCertificate;
     this.#open.add(connection);
     if (this.#draining) connection.drain();
     this.#clock.add(connection, nowMs);

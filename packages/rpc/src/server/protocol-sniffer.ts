@@ -1,5 +1,5 @@
 import { type Socket } from 'node:net';
-import { adoptSocket } from '@raftmq/base';
+import { adoptSocket, TLS_HANDSHAKE } from '@raftmq/base';
 import { readProxyHeader } from './proxy-header.js';
 
 /** Gets the bytes of a connection; they are valid during the call only. */
@@ -34,7 +34,6 @@ export interface ProtocolSnifferOptions {
 }
 
 const NOTHING = Buffer.alloc(0);
-const TLS_HANDSHAKE = 0x16;
 const HTTP2_PREFACE_START = 'PRI';
 
 /** How long a client may take to disconnect after the wrong-port hint. */

@@ -36,14 +36,15 @@ export interface ServerHandlers {
   runUnary(method: RawMethodOf<'unary'>, request: Buffer, call: ServerCall): void;
   runServerStream(method: RawMethodOf<'server-stream'>, request: Buffer, call: ServerCall): void;
   runBidi(method: RawMethodOf<'bidi'>, call: ServerCall): void;
-  /** The status text for a call to an unknown method. */
-  explainUnknown(path: string): string;
+  /** The status of a call to an unknown method. */
+  unknownStatus(path: string): StatusResponse;
   /** Also counts the failure, and logs it if it is unexpected. */
   statusOf(path: string, error: unknown): StatusResponse;
 }
 
 /** The connection, as its calls see it. */
 export interface ServerCallOwner extends StreamOwner, ClientConnection {
+  readonly lacksNodeCertificate: boolean;
   readonly handlers: ServerHandlers;
   /** Tracks watched responses after their calls have ended. */
   readonly unconfirmed: UnconfirmedResponses;
@@ -119,6 +120,10 @@ export class ServerCall extends GrpcStream implements CallContext {
 
   get peer(): string {
     return this.connection.peer;
+  }
+
+  get lacksNodeCertificate(): boolean {
+    return this.connection.lacksNodeCertificate;
   }
 
   get deadlineMs(): number | null {

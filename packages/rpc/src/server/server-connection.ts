@@ -45,7 +45,7 @@ export interface ServerHost extends ConnectionHost {
 }
 
 /** `host:port` of the other end. */
-export function addressOf(socket: Socket): string {
+function addressOf(socket: Socket): string {
   return `${socket.remoteAddress ?? ''}:${socket.remotePort ?? 0}`;
 }
 
@@ -54,6 +54,8 @@ export class ServerConnection extends Connection implements ServerCallOwner {
   declare protected readonly host: ServerHost;
   readonly unconfirmed = new UnconfirmedResponses();
   readonly signal = new Cancellation();
+  /** See `CallContext`. */
+  lacksNodeCertificate = false;
   #prefaceBytes = 0;
   /** The last stream that the client began, served or not. */
   #seenStreamId = 0;
@@ -231,8 +233,8 @@ export class ServerConnection extends Connection implements ServerCallOwner {
     } else if (verdict !== 'grpc') {
       this.#respond(streamId, ends, refusals[verdict]);
     } else if (method === undefined) {
-      const details = this.handlers.explainUnknown(path);
-      this.#respond(streamId, ends, failedResponse(rpcStatus.UNIMPLEMENTED, details));
+      const { code, details } = this.handlers.unknownStatus(path);
+      this.#respond(streamId, ends, failedResponse(code, details));
     } else if (this.isSlowReader) {
       this.probe.refusedSlowReader++;
       this.#respond(

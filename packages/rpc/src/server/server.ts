@@ -7,6 +7,7 @@
  */
 
 import { type Socket } from 'node:net';
+import { type TLSSocket } from 'node:tls';
 import {
   systemClock,
   type Clock,
@@ -23,7 +24,9 @@ import { affordableConnections } from './open-files.js';
 import { type ConnectionProbe, LIGHT_FRAMES_MAX } from '../http2/frames/limits.js';
 import { protoMethods } from '../proto-method.js';
 import { type RpcStatus } from '../status.js';
-import { TlsAcceptor } from './tls-acceptor.js';
+import { NodeTls } from '../tls/node-tls.js';
+import { type ByteReceiver } from './protocol-sniffer.js';
+import { RefusedConnections } from './refused-connections.js';
 import { type RemotingHandler } from '../remoting/connection.js';
 import { RemotingConnections } from '../remoting/connections.js';
 
@@ -32,8 +35,8 @@ export interface RpcServerOptions {
   readonly host: string;
   /** 0 = any free port; see `RpcServer.port`. */
   readonly port: number;
-  /** null = plaintext only. */
-  readonly tls: TlsSource | null;
+  /** null = plaintext only. A `TlsSource` means the default settings. The server closes it. */
+  readonly tls: NodeTls | TlsSource | null;
   readonly logger: Logger;
   /** Status of a call whose handler threw an MqError. Default: {@link defaultErrorStatus}. */
   readonly errorStatus?: (error: MqError) => RpcStatus;
@@ -120,7 +123,8 @@ export class RpcServer {
   readonly #runner: CallRunner;
   readonly #connections: Connections;
   readonly #remoting: RemotingConnections | null;
-  readonly #tls: TlsAcceptor | null;
+  readonly #tls: NodeTls | null;
+  readonly #refused: RefusedConnections;
   readonly #listener: Listener;
   #closing: Promise<void> | null = null;
 
@@ -129,20 +133,17 @@ export class RpcServer {
     const limits = { ...rpcServerLimits, ...options.limits };
     this.#runner = new CallRunner({ logger, errorStatus, hint });
     this.probe = this.#runner.probe;
-    this.#connections = new Connections(
-      this.#runner,
-      {
-        ...limits,
-        messageBytesMax: limits.receiveBytesMax,
-        streamsMax: limits.callsPerConnectionMax,
-        openingMs: limits.peekTimeoutMs,
-        partialBytesMax: limits.partialBytesPerConnectionMax,
-        pendingBytesMax: limits.pendingBytesPerConnectionMax,
-        lightFramesMax: LIGHT_FRAMES_MAX,
-      },
-      limits,
-      logger,
-    );
+    const connectionLimits = {
+      ...limits,
+      messageBytesMax: limits.receiveBytesMax,
+      streamsMax: limits.callsPerConnectionMax,
+      openingMs: limits.peekTimeoutMs,
+      partialBytesMax: limits.partialBytesPerConnectionMax,
+      pendingBytesMax: limits.pendingBytesPerConnectionMax,
+      lightFramesMax: LIGHT_FRAMES_MAX,
+    };
+    this.#connections = new Connections(this.#runner, connectionLimits, limits, logger);
+    this.#refused = new RefusedConnections(connectionLimits, logger);
     this.connectionProbe = this.#connections.probe;
     const remoting =
       options.remoting === undefined
@@ -154,25 +155,9 @@ export class RpcServer {
             logger,
           );
     this.#remoting = remoting;
-    const tls =
-      options.tls === null
-        ? null
-        : new TlsAcceptor({
-            source: options.tls,
-            handshakeTimeoutMs: limits.peekTimeoutMs,
-            logger,
-            clock,
-            taken: (socket, client) => socket.on('data', this.#connections.add(socket, client)),
-            unnamed:
-              remoting === null
-                ? undefined
-                : (socket, client) => socket.on('data', remoting.add(socket, client)),
-            refused: (socket) => {
-              this.#listener.probe.refusedProtocol++;
-              socket.destroy();
-            },
-          });
-    this.#tls = tls;
+    const { tls } = options;
+    this.#tls =
+      tls === null || tls instanceof NodeTls ? tls : new NodeTls({ fallback: tls, logger, clock });
     this.#listener = new Listener({
       host: options.host,
       port: options.port,
@@ -180,17 +165,34 @@ export class RpcServer {
       connectionsPerAddressMax: limits.connectionsPerAddressMax,
       peekTimeoutMs: limits.peekTimeoutMs,
       trustedProxies: options.trustedProxies,
-      plain: (socket, client) => this.#connections.add(socket, client),
-      remoting: remoting === null ? null : (socket, client) => remoting.add(socket, client),
-      tls: tls === null ? null : (socket, client) => tls.take(socket, client),
+      plain: (socket, client) => this.#serve(socket, client, true),
+      remoting: remoting === null ? null : (socket, client) => this.#serve(socket, client, false),
+      tls: tls === null ? null : (socket, client) => this.#secure(socket, client),
       hint,
       logger,
     });
   }
 
-  /** When the certificate in use expires, by the wall clock; 0 = there is none. */
-  get certificateExpiresAtMs(): number {
-    return this.#tls?.expiresAtMs ?? 0;
+  /** Passes a plaintext or secured connection to its protocol, unless the TLS policy refuses it. */
+  #serve(socket: Socket, client: string | null, isHttp2: boolean): ByteReceiver {
+    const policy = this.#tls?.port('client');
+    const refusal = policy?.refusalOf(socket) ?? null;
+    if (refusal !== null) return this.#refused.add(socket, isHttp2, refusal);
+    return isHttp2
+      ? this.#connections.add(socket, client, policy?.lacksNodeCertificate(socket))
+      : this.#remoting!.add(socket, client);
+  }
+
+  /** Performs the handshake. A client that does not negotiate HTTP/2 is a remoting client. */
+  #secure(socket: Socket, client: string | null): void {
+    const failed = (): void => void this.#listener.probe.refusedProtocol++;
+    socket.once('close', failed);
+    this.#tls!.port('client').secure(socket, (secured) => {
+      const isHttp2 = (secured as TLSSocket).alpnProtocol === 'h2';
+      if (!isHttp2 && this.#remoting === null) return void secured.destroy();
+      socket.off('close', failed);
+      secured.on('data', this.#serve(secured, client, isHttp2));
+    });
   }
 
   /** The port that it listens on; as configured before `start`. */
@@ -270,6 +272,7 @@ export class RpcServer {
   async #close(graceMs: number): Promise<void> {
     this.#listener.stopAccepting();
     this.#tls?.close();
+    this.#refused.close();
     this.#connections.drain();
     this.#remoting?.drain();
     await this.#listener.closeConnections(graceMs);

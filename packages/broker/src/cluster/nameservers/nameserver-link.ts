@@ -9,7 +9,13 @@ import {
   type Steps,
 } from '@raftmq/base';
 import { NAMESRV_SERVICE, type RegistrationAck, type RouteTopic } from '@raftmq/protocol';
-import { loadService, RpcChannel, type CallSigner, type RpcStream } from '@raftmq/rpc';
+import {
+  loadService,
+  RpcChannel,
+  type CallSigner,
+  type TlsDialer,
+  type RpcStream,
+} from '@raftmq/rpc';
 import { type Registration } from './broker-registration.js';
 
 export interface NameserverLinkOptions {
@@ -18,6 +24,8 @@ export interface NameserverLinkOptions {
   readonly registration: (knownVersion: number | null) => Registration;
   /** Signs calls with the cluster secret. */
   readonly sign?: CallSigner | undefined;
+  /** Default: plaintext. */
+  readonly tls?: TlsDialer | null | undefined;
   readonly logger: Logger;
   readonly clock: Clock;
   readonly intervalMs: number;
@@ -54,7 +62,7 @@ export class NameserverLink {
     this.#options = options;
     this.#channel = new RpcChannel({
       address: options.address,
-      tls: null,
+      tls: options.tls ?? null,
       sign: options.sign,
       keepaliveMs: KEEPALIVE_MS,
       keepaliveTimeoutMs: KEEPALIVE_MS,

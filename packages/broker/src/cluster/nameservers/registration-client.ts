@@ -8,7 +8,7 @@
  */
 
 import { type Clock, type Logger, systemClock } from '@raftmq/base';
-import { type CallSigner } from '@raftmq/rpc';
+import { type CallSigner, type TlsDialer } from '@raftmq/rpc';
 import { type Registration } from './broker-registration.js';
 import { NameserverLink } from './nameserver-link.js';
 
@@ -22,6 +22,8 @@ export interface RegistrationClientOptions {
   readonly registration: (knownVersion: number | null) => Registration;
   /** Signs calls with the cluster secret. */
   readonly sign?: CallSigner | undefined;
+  /** Default: plaintext. */
+  readonly tls?: TlsDialer | null | undefined;
   readonly logger: Logger;
   readonly clock?: Clock;
   /** Pause between two registrations without a change. Default 30 s. */
@@ -47,6 +49,7 @@ export class RegistrationClient {
           address,
           registration: options.registration,
           sign: options.sign,
+          tls: options.tls,
           logger: options.logger,
           clock: this.#clock,
           intervalMs: options.intervalMs ?? INTERVAL_MS,

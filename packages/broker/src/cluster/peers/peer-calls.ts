@@ -13,6 +13,7 @@ import {
   type MethodOf,
   type peerProto,
   type ProtoComplete,
+  type TlsDialer,
   type UnaryStub,
   RpcChannel,
 } from '@raftmq/rpc';
@@ -96,9 +97,14 @@ export class PeerCalls {
 export class PeerChannels {
   readonly #channels = new Map<string, RpcChannel>();
   readonly #secret: ClusterSecret | null;
+  readonly #tls: TlsDialer | null;
 
-  /** @param secret signs every call */
-  constructor(secret: ClusterSecret | null) {
+  /**
+   * @param secret signs every call
+   * @param tls null = plaintext
+   */
+  constructor(secret: ClusterSecret | null, tls: TlsDialer | null) {
+    this.#tls = tls;
     this.#secret = secret;
   }
 
@@ -109,7 +115,7 @@ export class PeerChannels {
       // A restarted broker is back within a second, so keep the reconnect backoff below that.
       channel = new RpcChannel({
         address,
-        tls: null,
+        tls: this.#tls,
         reconnectMinMs: 50,
         reconnectMaxMs: 500,
         sign: this.#secret?.signCall,

@@ -11,7 +11,6 @@ export function apiMetrics({
   api,
   rpc,
   listener,
-  certificateExpiresAtMs,
   clientConnections,
   connections,
   registry,
@@ -54,11 +53,6 @@ export function apiMetrics({
       () => api.traffic.unlisted,
     ),
     gauge('raftmq_rpc_connections', 'Open client connections.', connections),
-    gauge(
-      'raftmq_tls_certificate_expiry_seconds',
-      'Expiry time of the TLS certificate, in Unix seconds.',
-      () => certificateExpiresAtMs() / 1000,
-    ),
     counter(
       'raftmq_rpc_connections_ended_total',
       'Connections rejected or closed by the broker, by reason.',

@@ -32,8 +32,6 @@ export interface MetricsSource {
   readonly hasTopic: (topic: string) => boolean;
   readonly rpc: RpcServerProbe;
   readonly listener: () => ListenerProbe;
-  /** When the certificate of the gRPC port ends, by the wall clock. */
-  readonly certificateExpiresAtMs: () => number;
   readonly clientConnections: ConnectionProbe;
   readonly connections: () => number;
   readonly registry: ClientRegistry;

@@ -10,7 +10,11 @@ export interface Vitals {
   readonly settings: { readonly diskWarnPercent: number; readonly maxReadyLagEntries: number };
   readonly diskUsedPercent: number;
   readonly refusedForMemory: boolean;
+  /** The time until the node's certificate expires, and until one of its CAs does. */
   readonly certificateLeftMs: number;
+  readonly caLeftMs: number;
+  /** Why the TLS files on disk are not in use. */
+  readonly tlsReloadFailure: string | null;
   readonly clockDifferenceMs: number;
   /** NameServers at which the replica is not registered. */
   readonly unregistered: readonly string[];
@@ -26,6 +30,7 @@ export interface Vitals {
 
 const DAY_MS = 86_400_000;
 const CERTIFICATE_LEFT_MIN_MS = 7 * DAY_MS;
+const CA_LEFT_MIN_MS = 30 * DAY_MS;
 const CLOCK_DIFFERENCE_MAX_MS = 60_000;
 const FOLLOWER_SILENCE_MAX_MS = 3_000;
 const FREE_SPACE =
@@ -61,8 +66,37 @@ export function* findings(vitals: Vitals): Iterable<HealthFinding> {
   if (vitals.topicLimit !== null) yield finding('topic-limit', {}, vitals.topicLimit, FEWER_TOPICS);
 }
 
+function* ofTls({ certificateLeftMs, caLeftMs, tlsReloadFailure }: Vitals): Iterable<HealthFinding> {
+  const days = (leftMs: number): number => Math.max(0, Math.ceil(leftMs / DAY_MS));
+  const when = (leftMs: number): string =>
+    leftMs <= 0 ? 'has expired' : `expires within ${days(leftMs)} days`;
+  if (certificateLeftMs < CERTIFICATE_LEFT_MIN_MS)
+    yield finding(
+      'certificate',
+      { daysLeft: days(certificateLeftMs) },
+      `its certificate ${when(certificateLeftMs)}`,
+      'write a new one into tlsCertFile and tlsKeyFile',
+      certificateLeftMs <= 0,
+    );
+  if (caLeftMs < CA_LEFT_MIN_MS)
+    yield finding(
+      'certificate-authority',
+      { daysLeft: days(caLeftMs) },
+      `the certificate of one of its CAs ${when(caLeftMs)}`,
+      'add a new CA to tlsClusterCaFile, tlsClientCaFile and all clients, then reissue the certificates',
+      caLeftMs <= 0,
+    );
+  if (tlsReloadFailure !== null)
+    yield finding(
+      'tls-files',
+      { reason: tlsReloadFailure },
+      `it keeps its previous TLS files, because ${tlsReloadFailure}`,
+      'correct the files before it restarts',
+    );
+}
+
 function* ofMachine(vitals: Vitals): Iterable<HealthFinding> {
-  const { diskUsedPercent, certificateLeftMs, clockDifferenceMs, unregistered } = vitals;
+  const { diskUsedPercent, clockDifferenceMs, unregistered } = vitals;
   const usedPercent = Math.floor(diskUsedPercent);
   if (diskUsedPercent >= vitals.settings.diskWarnPercent)
     yield finding('disk-filling', { usedPercent }, `the disk is ${usedPercent} % full`, FREE_SPACE);
@@ -74,18 +108,7 @@ function* ofMachine(vitals: Vitals): Iterable<HealthFinding> {
       'give it more memory, or reduce the send rate',
       true,
     );
-  if (certificateLeftMs < CERTIFICATE_LEFT_MIN_MS) {
-    const isOver = certificateLeftMs <= 0;
-    const daysLeft = Math.max(0, Math.ceil(certificateLeftMs / DAY_MS));
-    const when = isOver ? 'has expired' : `expires within ${daysLeft} days`;
-    yield finding(
-      'certificate',
-      { daysLeft },
-      `its certificate ${when}`,
-      'write a new one into tlsCertFile and tlsKeyFile',
-      isOver,
-    );
-  }
+  yield* ofTls(vitals);
   const differenceSeconds = Math.round(Math.abs(clockDifferenceMs) / 1000);
   if (Math.abs(clockDifferenceMs) > CLOCK_DIFFERENCE_MAX_MS)
     yield finding(

@@ -5,11 +5,13 @@ import { connect } from 'node:tls';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { type Clock, silentLogger, systemClock } from '@raftmq/base';
 import { generate } from 'selfsigned';
+import { NodeTls } from '../tls/node-tls.js';
 import { RpcServer } from './server.js';
 
 const DAY_MS = 86_400_000;
 let directory: string;
 let server: RpcServer;
+let tls: NodeTls;
 let lines: string[];
 /** The server's next look at its files; it comes when the test says so. */
 let look: (() => void) | null;
@@ -29,12 +31,14 @@ beforeEach(async () => {
     lines.push(`${text} ${JSON.stringify(fields)}`);
   };
   await renew('old', 90);
+  const logger = { ...silentLogger, info: note, warn: note, error: note };
+  const fallback = { certificateFile: at('cert'), keyFile: at('key') };
+  tls = new NodeTls({ fallback, logger, clock });
   server = new RpcServer({
     host: '127.0.0.1',
     port: 0,
-    tls: { certificateFile: at('cert'), keyFile: at('key') },
-    logger: { ...silentLogger, info: note, warn: note, error: note },
-    clock,
+    tls,
+    logger,
   });
   await server.start();
 });
@@ -74,10 +78,10 @@ async function shown(): Promise<string> {
 
 test('new connections get a renewed certificate', async () => {
   expect(await shown()).toBe('old');
-  const before = server.certificateExpiresAtMs;
+  const before = tls.expiresAtMs;
   await renew('new', 180);
   expect(await shown()).toBe('new');
-  expect(server.certificateExpiresAtMs - before).toBeCloseTo(90 * DAY_MS, -5);
+  expect(tls.expiresAtMs - before).toBeCloseTo(90 * DAY_MS, -5);
   expect(lines).toEqual([expect.stringContaining('TLS certificate reloaded')]);
 });
 
@@ -88,7 +92,7 @@ test('the old one stays while the new one lacks its key, and the log says so onc
   expect(lines).toEqual([]);
   for (let times = 0; times < 3; times++) expect(await shown()).toBe('old');
   expect(lines).toEqual([
-    expect.stringMatching(/keeping the old certificate; check both files.*key\.pem/),
+    expect.stringMatching(/keeping the old certificate; check the TLS files.*key\.pem/),
   ]);
 });
 

@@ -1,0 +1,53 @@
+import { type Socket } from 'node:net';
+import { showFirstBytes, TLS_HANDSHAKE, type PortTls } from '@raftmq/base';
+import { Connection, type ConnectionOptions } from './connection.js';
+
+interface RaftPortOptions extends ConnectionOptions {
+  readonly tls: PortTls | undefined;
+  /** A connection must send its first bytes and finish its TLS handshake within this time. */
+  readonly timeoutMs: number;
+  /** @param refusal why the TLS policy refuses the connection; null if it does not */
+  readonly accept: (connection: Connection, peerAddress: string, refusal: string | null) => void;
+}
+
+/** Applies the TLS policy to the connections that arrive at the Raft port. */
+export class RaftPort {
+  readonly #options: RaftPortOptions;
+  /** Connections that have not been passed to `accept` yet. */
+  readonly #opening = new Set<Socket>();
+
+  constructor(options: RaftPortOptions) {
+    this.#options = options;
+  }
+
+  /** Takes ownership of a paused, unread socket. */
+  take(socket: Socket): void {
+    const { tls, timeoutMs, clock, accept } = this.#options;
+    const address = `${socket.remoteAddress ?? '?'}:${socket.remotePort ?? 0}`;
+    if (tls === undefined) return accept(new Connection(socket, this.#options), address, null);
+    const cancelTimer = clock.setTimer(timeoutMs, () => socket.destroy());
+    const opened = (): void => {
+      cancelTimer();
+      this.#opening.delete(socket);
+    };
+    const serve = (ready: Socket, first: Buffer | null): void => {
+      opened();
+      const refusal = tls.refusalOf(ready);
+      const connection = new Connection(ready, this.#options);
+      accept(connection, address, refusal);
+      if (first !== null) connection.received(first);
+    };
+    this.#opening.add(socket);
+    socket.once('close', opened);
+    showFirstBytes(socket, timeoutMs, (bytes) => {
+      if (bytes[0] === TLS_HANDSHAKE) tls.secure(socket, (secured) => serve(secured, null));
+      // Only a socket without buffered bytes can be adopted for zero-copy reads.
+      else serve(socket, socket.read() as Buffer);
+    });
+    socket.resume();
+  }
+
+  close(): void {
+    for (const socket of this.#opening) socket.destroy();
+  }
+}
