@@ -1,7 +1,6 @@
-import { X509Certificate } from 'node:crypto';
-import { readFileSync } from 'node:fs';
 import { errorText } from '@raftmq/base';
 import { AdminClient, type ClientCredentials, type ClientOptions } from '@raftmq/client';
+import { ClientDialer, type ClientTls } from '@raftmq/rpc';
 import { type OptionTable, type ParsedOptions, UsageError, type Variables } from './command.js';
 import { type Context, contextNamed, readContexts } from './contexts.js';
 import { readPasswordFile } from './password-input.js';
@@ -15,6 +14,25 @@ const TLS_OPTIONS: OptionTable = {
   'tls-ca': {
     value: 'FILE',
     doc: 'verify with the CA certificates in this PEM file; implies --tls',
+    env: ['RAFTMQ_TLS_CA'],
+    heading,
+  },
+  'tls-cert': {
+    value: 'FILE',
+    doc: 'present the client certificate in this PEM file; implies --tls',
+    env: ['RAFTMQ_TLS_CERT'],
+    heading,
+  },
+  'tls-key': {
+    value: 'FILE',
+    doc: 'the PEM private key of --tls-cert',
+    env: ['RAFTMQ_TLS_KEY'],
+    heading,
+  },
+  'tls-server-name': {
+    value: 'NAME',
+    doc: "expect this name in every server's certificate instead of its host; implies --tls",
+    env: ['RAFTMQ_TLS_SERVER_NAME'],
     heading,
   },
   insecure: { doc: 'accept any certificate; implies --tls', heading },
@@ -117,6 +135,12 @@ function sideOptions(side: Side): OptionTable {
       env: [file],
       heading,
     },
+    ...Object.fromEntries(
+      Object.entries(TLS_OPTIONS).map(([name, { env: _env, ...spec }]) => [
+        `${side}-${name}`,
+        { ...spec, doc: `--${name} for --${side} only` },
+      ]),
+    ),
   };
 }
 
@@ -232,6 +256,10 @@ export function sideOf<Kind extends 'endpoints' | 'namesrv'>(
       `--${side}-user has no password: set ${variable}, or use --${side}-password-file`,
     );
   if (options.has(`${side}-user`)) own = own.with({ user: options.text(`${side}-user`) });
+  const tlsFlags = Object.keys(TLS_OPTIONS).filter((flag) => options.isFlag(`${side}-${flag}`));
+  own = own.with(
+    Object.fromEntries(tlsFlags.map((flag) => [flag, options.text(`${side}-${flag}`)])),
+  );
   const addresses = name === '' || options.has(side) ? options.required(side) : own.text(kind);
   return { ...({ [kind]: addresses } as Record<Kind, string>), ...securityOf(own) };
 }
@@ -240,22 +268,33 @@ export function sideOf<Kind extends 'endpoints' | 'namesrv'>(
  * Returns the client's TLS options, or null for plaintext. Certificates are verified unless
  * `--insecure` is given.
  *
- * @throws UsageError if the flags contradict each other, or the CA file has no certificate
+ * @throws UsageError if the flags contradict each other, or a file is unusable
  */
-export function tlsOf(
-  options: ParsedOptions,
-): { readonly verify: boolean; readonly rootCertificatesFile?: string } | null {
+export function tlsOf(options: ParsedOptions): ClientTls | null {
   const insecure = options.flag('insecure');
-  if (!options.isFlag('tls-ca'))
-    return insecure || options.flag('tls') ? { verify: !insecure } : null;
-  if (insecure) throw new UsageError('--tls-ca and --insecure cannot be used together');
-  const file = options.text('tls-ca');
-  try {
-    new X509Certificate(readFileSync(file));
-  } catch (error) {
-    throw new UsageError(`cannot read a certificate from --tls-ca "${file}": ${errorText(error)}`);
+  // An empty flag is a mistake, such as an unset shell variable, and must not mean plaintext.
+  const isSet = (name: string): boolean => options.isFlag(name) || options.has(name);
+  const option = (name: string, key: keyof ClientTls): ClientTls =>
+    isSet(name) ? { [key]: options.text(name) } : {};
+  if (insecure && options.isFlag('tls-ca'))
+    throw new UsageError('--tls-ca and --insecure cannot be used together');
+  if (isSet('tls-cert') !== isSet('tls-key'))
+    throw new UsageError('--tls-cert and --tls-key must be given together');
+  const roots = insecure ? {} : option('tls-ca', 'rootCertificatesFile');
+  const identity = { ...option('tls-cert', 'certificateFile'), ...option('tls-key', 'keyFile') };
+  const tls = { ...roots, ...identity, ...option('tls-server-name', 'serverName') };
+  for (const [flag, files] of [
+    ['--tls-ca', roots],
+    ['--tls-cert', identity],
+  ] as const) {
+    try {
+      new ClientDialer(files).readFiles();
+    } catch (error) {
+      throw new UsageError(`cannot read a certificate from ${flag}: ${errorText(error)}`);
+    }
   }
-  return { verify: true, rootCertificatesFile: file };
+  const isSecure = insecure || options.flag('tls') || Object.keys(tls).length > 0;
+  return isSecure ? { verify: !insecure, ...tls } : null;
 }
 
 /**

@@ -193,9 +193,8 @@ function hintAt({ code, message }: MqError): string | null {
   if (message.includes('username cannot be null')) {
     return 'Set RAFTMQ_USER and RAFTMQ_PASSWORD, or save a user with "raftmq context set".';
   }
-  if (/certificate/i.test(message)) {
-    return 'Use --tls-ca FILE to trust a private CA, or --insecure to skip verification.';
-  }
+  if (message.includes('--tls-ca')) return 'For a test, --insecure skips the verification.';
+  if (/--tls|tlsMode|certificate/.test(message)) return null;
   if (code === 'HA_NOT_AVAILABLE' && message.includes('cannot connect to')) {
     return '`raftmq dev` starts a local cluster. To reach another cluster, use --namesrv or --endpoints.';
   }

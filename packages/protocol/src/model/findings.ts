@@ -15,6 +15,8 @@ export const FINDING_PARAMETERS = {
   'disk-filling': ['usedPercent'],
   memory: [],
   certificate: ['daysLeft'],
+  'certificate-authority': ['daysLeft'],
+  'tls-files': ['reason'],
   clock: ['differenceSeconds'],
   nameserver: ['addresses'],
   'passwords-unreadable': ['count', 'users'],

@@ -71,7 +71,7 @@ async function shown(): Promise<string> {
     const options = { port: server.port, host: '127.0.0.1', ALPNProtocols: ['h2'] };
     const socket = connect({ ...options, rejectUnauthorized: false }, () => {
       resolve(String(socket.getPeerCertificate().subject.CN));
-      socket.destroy();
+      socket.resume().end();
     }).once('error', reject);
   });
 }

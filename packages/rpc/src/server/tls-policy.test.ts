@@ -92,7 +92,7 @@ describe.each(['grpc', 'remoting'] as const)('a %s client', (protocol) => {
   test('can use only plaintext if TLS is disabled', async () => {
     const server = await start({ tlsMode: 'disabled' });
     expect(await server[protocol](null)).toBe('served');
-    expect(await server[protocol]({ verify: false })).toMatch('tlsMode is not disabled there');
+    expect(await server[protocol]({ verify: false })).toMatch('check the port, and');
     expect(server.refused()).toEqual({ tls_disabled: 1 });
   });
 
@@ -166,6 +166,8 @@ test('TLS 1.2 is the oldest accepted version', async () => {
     });
   expect(await outcome('TLSv1.2')).toBe('TLSv1.2');
   expect(await outcome('TLSv1.1')).toBe('ERR_SSL_TLSV1_ALERT_PROTOCOL_VERSION');
+  await waitFor(() => server.lines.length > 0, 'the failure is logged');
+  expect(server.lines).toEqual([expect.stringMatching(/127\.0\.0\.1.*unsupported protocol/)]);
 });
 
 describe('a node certificate', () => {

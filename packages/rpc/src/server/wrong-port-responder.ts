@@ -7,8 +7,8 @@ const LOST_MAX = 16;
 const IDLE_MS = 5_000;
 
 /**
- * For ports that do not serve messaging: responds to every request of a misdirected client with the
- * hint. The port has performed the TLS handshake, if there is one.
+ * For ports that do not serve messaging: responds to every request of a misdirected client, with or
+ * without TLS, with the hint.
  *
  * @param hint sentences that name the right port
  * @returns a function that takes over a paused, unread socket
@@ -20,7 +20,7 @@ export function newWrongPortResponder(
   const server = new RpcServer({
     host: '',
     port: 0,
-    tls: null,
+    tls: { selfSignedDirectory: null },
     hint,
     logger,
     limits: { maxConnections: LOST_MAX, connectionsPerAddressMax: LOST_MAX, idleMs: IDLE_MS },

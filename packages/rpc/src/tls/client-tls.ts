@@ -74,7 +74,8 @@ export function dialTls(
   const explain = (error: NodeJS.ErrnoException & { readonly reason?: string }): void => {
     const failure = FAILURES.find(([code]) => code.test(error.code ?? ''))?.[1];
     if (failure === undefined) return;
-    const reason = error.reason ?? error.message;
+    // The message of an OpenSSL error has file names and codes around its reason.
+    const reason = failure === 'name' ? error.message : (error.reason ?? error.message);
     error.message = `${reason}; ${remedyOf(failure, reason)}`;
   };
   return socket.once('error', explain).once('secureConnect', () => socket.off('error', explain));

@@ -124,7 +124,9 @@ export class TlsPort implements PortTls {
       rejectUnauthorized: false,
     });
     server.on('tlsClientError', (error: Error & { readonly reason?: string }, socket) => {
-      this.#refuse(socket, 'handshake', error.reason ?? errorText(error));
+      // The TLS socket has lost its address by now, but the TCP socket below it has cached it.
+      const { _parent: tcp } = socket as { readonly _parent?: Socket | null };
+      this.#refuse(tcp ?? socket, 'handshake', error.reason ?? errorText(error));
       socket.destroy();
     });
     server.on('secureConnection', (socket) => {
