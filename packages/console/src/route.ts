@@ -5,7 +5,12 @@
  * app takes its types from it, and the reference page is generated from it. A handler reaches the
  * cluster only through clients that sign as the caller, so the brokers authorize and audit it.
  */
-import { type AdminClient, type Producer } from '@raftmq/client';
+import {
+  type AdminClient,
+  type Producer,
+  type SimpleConsumer,
+  type SimpleConsumerOptions,
+} from '@raftmq/client';
 import {
   type SchemaOptions,
   type Static,
@@ -15,6 +20,7 @@ import {
   Type,
 } from '@sinclair/typebox';
 import { type Json } from './json.js';
+import { type Session } from './session.js';
 
 /** The input of a handler. */
 export interface Context<Params = unknown, Query = unknown, Body = unknown> {
@@ -24,8 +30,13 @@ export interface Context<Params = unknown, Query = unknown, Body = unknown> {
   readonly body: Body;
   /** Acts as the caller. It is shared between requests: do not close it. */
   readonly admin: AdminClient;
-  /** Returns a started producer that acts as the caller. Do not close it. */
+  /** Starts a producer that acts as the caller. It is closed after the request. */
   readonly producer: () => Promise<Producer>;
+  /** Starts a consumer that acts as the caller. It is closed after the request. */
+  readonly consumer: (
+    options: Pick<SimpleConsumerOptions, 'group' | 'subscriptions' | 'liteTopics'>,
+  ) => Promise<SimpleConsumer>;
+  readonly session: Session;
   /** The name of the caller, or null without a login. */
   readonly user: string | null;
   /** Aborted when the caller disconnects. */
@@ -55,6 +66,8 @@ export interface Route<
   readonly cacheMs?: number;
   /** For a POST that changes nothing, so that read-only mode allows it. */
   readonly readOnly?: true;
+  /** For the routes of the login itself. */
+  readonly withoutLogin?: true;
   /** Runs instead of `handle` with `?dryRun=true`. It must change nothing. */
   readonly preview?: (context: Context<Values<P>, Values<Q>, Values<B>>) => Promise<Preview>;
   readonly handle: (context: Context<Values<P>, Values<Q>, Values<B>>) => Promise<Response>;

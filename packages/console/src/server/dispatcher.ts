@@ -1,0 +1,127 @@
+import { isMqError, MqError } from '@raftmq/base';
+import { Producer, SimpleConsumer } from '@raftmq/client';
+import { Type } from '@sinclair/typebox';
+import { type FastifyReply, type FastifyRequest } from 'fastify';
+import { HttpError } from '../errors.js';
+import { toJson } from '../json.js';
+import { type AnyRoute, type Context } from '../route.js';
+import { type Authenticator, loginRequired, type Visit } from './authenticator.js';
+import { checkOrigin } from './browser-guard.js';
+import { checkInput } from './input.js';
+import { type ConsoleOptions } from './options.js';
+import { ResponseCache } from './response-cache.js';
+
+const MAX_REQUESTS = 128;
+const DRY_RUN = { dryRun: Type.Optional(Type.Boolean()) };
+const NEVER_ABORTED = new AbortController().signal;
+
+/** Takes an API request through its checks and to its handler. */
+export class Dispatcher {
+  readonly cache = new ResponseCache();
+  inFlight = 0;
+  readonly #options: Required<ConsoleOptions>;
+  readonly #authenticator: Authenticator;
+
+  constructor(options: Required<ConsoleOptions>, authenticator: Authenticator) {
+    this.#options = options;
+    this.#authenticator = authenticator;
+  }
+
+  /** Runs before the body is read, so that only a caller who may use the route can send one. */
+  async admit(route: AnyRoute, request: FastifyRequest): Promise<void> {
+    checkOrigin(request);
+    (await this.#visit(route, request)).release();
+  }
+
+  async #visit(route: AnyRoute, request: FastifyRequest): Promise<Visit> {
+    const visit = await this.#authenticator.admit(request);
+    const { mode, user } = visit.identity;
+    if (mode !== 'enforce' || user !== null || route.withoutLogin) return visit;
+    visit.release();
+    throw loginRequired();
+  }
+
+  /** @returns the JSON text of the response */
+  async dispatch(route: AnyRoute, request: FastifyRequest, reply: FastifyReply): Promise<string> {
+    const visit = await this.#visit(route, request);
+    try {
+      if (this.inFlight++ >= MAX_REQUESTS) {
+        const reason = `the console is handling ${MAX_REQUESTS} requests; retry later`;
+        throw new MqError('TOO_MANY_REQUESTS', reason);
+      }
+      return await this.#respond(route, request, reply, visit);
+    } catch (error) {
+      if (!isMqError(error) || error.code !== 'UNAUTHORIZED') throw error;
+      // The cluster has one code for a caller who is unknown and one who lacks a permission.
+      const { user } = await visit.caller.identify(0);
+      throw user === null ? loginRequired() : new MqError('FORBIDDEN', error.message);
+    } finally {
+      this.inFlight--;
+      visit.release();
+    }
+  }
+
+  async #respond(
+    route: AnyRoute,
+    request: FastifyRequest,
+    reply: FastifyReply,
+    visit: Visit,
+  ): Promise<string> {
+    const { caller } = visit;
+    const declared = { ...route.query, ...(route.preview && DRY_RUN) };
+    const given: { dryRun?: boolean } = checkInput('query parameter', declared, request.query);
+    const { dryRun = false, ...query } = given;
+    const isRead = request.method === 'GET' || request.method === 'HEAD';
+    const changes = !isRead && !dryRun && route.readOnly !== true;
+    if (changes && this.#options.readOnly)
+      throw new HttpError(403, 'READ_ONLY', 'this console was started with --read-only');
+    const isShared = isRead && route.cacheMs !== undefined;
+    const clients: { close(): Promise<void> }[] = [];
+    const started = async <T extends Producer | SimpleConsumer>(client: T): Promise<T> => {
+      clients.push(client);
+      await client.start();
+      return client;
+    };
+    const context: Context = {
+      params: checkInput('path parameter', route.params ?? {}, request.params),
+      query,
+      body: checkInput('field', route.body ?? {}, request.body ?? {}),
+      admin: caller.admin,
+      user: visit.identity.user?.name ?? null,
+      session: this.#authenticator.sessionOf(request, reply, visit),
+      signal: isShared ? NEVER_ABORTED : disconnectSignal(reply),
+      // These clients last for one request. Otherwise they would be sent transaction checks, and
+      // count as members of a consumer group.
+      producer: async () => {
+        const checker = { check: () => 'unknown' as const };
+        return started(new Producer({ ...(await caller.clientOptions()), checker }));
+      },
+      consumer: async (options) =>
+        started(new SimpleConsumer({ ...(await caller.clientOptions()), ...options })),
+    };
+    const handler = (dryRun ? route.preview : route.handle) as (
+      context: Context,
+    ) => Promise<unknown>;
+    const load = async (): Promise<string> => toJson((await handler(context)) ?? {});
+    try {
+      if (!isShared) return await load();
+      return await this.cache.get(`${caller.key} ${request.url}`, route.cacheMs, load);
+    } finally {
+      for (const client of clients) client.close().catch(() => undefined);
+      if (changes) this.cache.clear();
+      if (changes) this.#logChange(request, context.user);
+    }
+  }
+
+  /** The cluster's audit log has the address of the console. This line has the caller's. */
+  #logChange({ method, url, ip }: FastifyRequest, user: string | null): void {
+    this.#options.logger.info({ user, address: ip, method, url }, 'change requested');
+  }
+}
+
+function disconnectSignal({ raw }: FastifyReply): AbortSignal {
+  const controller = new AbortController();
+  if (raw.destroyed) controller.abort();
+  raw.once('close', () => raw.writableEnded || controller.abort());
+  return controller.signal;
+}

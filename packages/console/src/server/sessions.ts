@@ -1,0 +1,48 @@
+import { randomBytes } from 'node:crypto';
+import { type ClientCredentials } from '@raftmq/client';
+
+export const SESSION_MS = 12 * 3_600_000;
+const MAX_SESSIONS = 2_000;
+const MAX_SESSIONS_PER_USER = 20;
+
+/**
+ * The logins of browsers. Every request to the cluster is signed with the user's password, so a
+ * session holds it, in memory only. At a limit, the oldest session ends.
+ */
+export class Sessions {
+  readonly #now: () => number;
+  readonly #byToken = new Map<string, { credentials: ClientCredentials; endsAtMs: number }>();
+
+  constructor(now: () => number = Date.now) {
+    this.#now = now;
+  }
+
+  get size(): number {
+    return this.#byToken.size;
+  }
+
+  /** @returns the token for the cookie */
+  create(credentials: ClientCredentials): string {
+    const all = [...this.#byToken];
+    const own = all.filter(([, one]) => one.credentials.accessKey === credentials.accessKey);
+    if (own.length >= MAX_SESSIONS_PER_USER) this.end(own[0]![0]);
+    else if (all.length >= MAX_SESSIONS) this.end(all[0]![0]);
+    const token = randomBytes(32).toString('base64url');
+    this.#byToken.set(token, { credentials, endsAtMs: this.#now() + SESSION_MS });
+    return token;
+  }
+
+  find(token: string): ClientCredentials | null {
+    const session = this.#byToken.get(token);
+    return session !== undefined && session.endsAtMs > this.#now() ? session.credentials : null;
+  }
+
+  end(token: string): void {
+    this.#byToken.delete(token);
+  }
+
+  /** Ends the sessions that have expired. */
+  sweep(): void {
+    for (const token of this.#byToken.keys()) if (this.find(token) === null) this.end(token);
+  }
+}

@@ -1,0 +1,25 @@
+import { type Identity } from './caller.js';
+
+/** Who the caller is, and what this console allows. */
+export interface SessionInfo {
+  /** Whether the cluster enforces authentication, so that every other route needs a login. */
+  readonly loginRequired: boolean;
+  /** The user who is logged in, or null. */
+  readonly user: Identity['user'];
+  /** The cluster's `accessControl` setting. */
+  readonly accessControl: Identity['mode'];
+  /** Whether the cluster has users. */
+  readonly hasUsers: boolean;
+  /** Whether this console refuses all changes. */
+  readonly readOnly: boolean;
+  /** The version of the console. */
+  readonly version: string;
+}
+
+/** The cookie session of one request. */
+export interface Session {
+  describe(): SessionInfo;
+  /** @throws HttpError `LOGIN_FAILED` or `TOO_MANY_LOGINS` */
+  logIn(user: string, password: string): Promise<void>;
+  logOut(): void;
+}
