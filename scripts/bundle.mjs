@@ -13,6 +13,8 @@ const PROGRAMS = {
   'packages/cli/bundle/broker': 'packages/broker/src/main.ts',
   'packages/cli/bundle/namesrv': 'packages/namesrv/src/main.ts',
   'packages/cli/bundle/main': 'packages/cli/src/main.ts',
+  // What `raftmq console` loads.
+  'packages/cli/bundle/console': 'packages/console/src/index.ts',
   'packages/cli/bundle/sim': 'packages/simulator/src/sim/run/main.ts',
   'packages/cli/bundle/chaos': 'chaos/src/main.ts',
   // What `raftmq chaos` finds beside itself.

@@ -25,6 +25,7 @@ const LAYERS: Readonly<Record<string, readonly string[]>> = {
   namesrv: ['.'],
   broker: ['.', 'state', 'leader', 'config', 'cluster', 'api', 'node'],
   client: ['.', 'consumer', 'producer', 'admin'],
+  console: ['.', 'api', 'server'],
   cli: ['.', 'dev', 'bench', 'copy', 'mirror', 'verify', 'migrate', 'restore', 'commands'],
   testkit: ['embedded'],
   simulator: ['model', 'sim', 'suites', 'fixtures'],

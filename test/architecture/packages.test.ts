@@ -14,8 +14,9 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   namesrv: ['base', 'rpc', 'protocol', 'auth', 'raft'],
   broker: ['base', 'rpc', 'protocol', 'auth', 'raft', 'broker-store'],
   client: ['base', 'rpc', 'protocol'],
+  console: ['base', 'client'],
   // Backups are commit logs and saved states, also where no broker runs.
-  cli: ['base', 'rpc', 'protocol', 'client', 'broker-store'],
+  cli: ['base', 'rpc', 'protocol', 'client', 'console', 'broker-store'],
   testkit: ['base', 'broker', 'client'],
   simulator: ['base', 'rpc', 'protocol', 'raft', 'broker-store', 'namesrv', 'broker', 'client'],
 };

@@ -26,7 +26,11 @@ const SCREENSHOTS = join(CHECKOUT, '.build', 'console-tests');
 export function useConsole(options: Parameters<typeof DevCluster.start>[0] = {}): ConsoleFixture {
   const fixture = {} as ConsoleFixture;
   beforeAll(async () => {
-    const cluster = (fixture.cluster = await DevCluster.start({ replicas: 1, ...options }));
+    const cluster = (fixture.cluster = await DevCluster.start({
+      replicas: 1,
+      console: true,
+      ...options,
+    }));
     const { endpoints, credentials } = cluster;
     fixture.url = cluster.ready().console.replace(/\/$/, '');
     fixture.admin = new AdminClient({ endpoints, ...(credentials && { credentials }) });

@@ -27,6 +27,7 @@ const SECTIONS: readonly (readonly [title: string, names: RegExp, intro?: string
   ['Transactional messages', /^raftmq_transactions?_/],
   ['NameServer', /^raftmq_namesrv_/],
   ['Mirror', /^raftmq_mirror_/, '`raftmq mirror` exports these with `--metrics-port`.'],
+  ['Console', /^raftmq_console_/, '`raftmq console` exports these at `/metrics` on its own port.'],
   ['Other broker metrics', /./],
 ];
 

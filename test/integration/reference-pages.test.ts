@@ -36,7 +36,7 @@ test('the metrics page has exactly the metrics that a broker and a NameServer ex
       .filter(([, name]) => METRIC_NAME.test(name!))
       .map(([, name, kind]) => `${name} ${kind}`);
     const documented = definedMetrics()
-      .filter(({ name }) => !name.startsWith('raftmq_mirror_'))
+      .filter(({ name }) => !/^raftmq_(mirror|console)_/.test(name))
       .map(({ name, kind }) => `${name} ${kind}`);
     expect(new Set(documented)).toEqual(new Set(exported));
   } finally {

@@ -147,6 +147,12 @@ export class ParsedOptions {
   }
 }
 
+/** Resolves when a command that runs until Ctrl-C should stop. */
+export function aborted(signal: AbortSignal): Promise<void> {
+  if (signal.aborted) return Promise.resolve();
+  return new Promise((done) => signal.addEventListener('abort', () => done(), { once: true }));
+}
+
 /** For commands that print data. */
 export const JSON_OPTION: OptionTable = { json: { doc: 'print JSON instead of text' } };
 

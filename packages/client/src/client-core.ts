@@ -228,7 +228,7 @@ export class ClientCore {
   }
 
   /** The current and the earlier addresses of a broker, whose replicas may have changed. */
-  addressesOf({ name, addresses }: BrokerTarget): readonly string[] {
+  addressesOf({ name, addresses }: Pick<BrokerTarget, 'name' | 'addresses'>): readonly string[] {
     return [...new Set([...addresses, ...(this.#brokers.get(name)?.target.addresses ?? [])])];
   }
 

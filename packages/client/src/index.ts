@@ -127,7 +127,7 @@ export {
   type TransactionsApi,
 } from './admin/transactions-api.js';
 export { type LiteSubscriptions } from './consumer/lite-subscriptions.js';
-export { MessageView } from './consumer/message-view.js';
+export { type Delivery, MessageView } from './consumer/message-view.js';
 export { type OffsetPlace, type PullQueue } from './consumer/offset-calls.js';
 export { PullConsumer, type PullConsumerOptions } from './consumer/pull-consumer.js';
 export {

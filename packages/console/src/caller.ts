@@ -4,13 +4,11 @@ import {
   type AdminClientOptions,
   type ClientCredentials,
   type ClientOptions,
+  type Identity,
 } from '@raftmq/client';
 
 /** Where the cluster is. The console has no credentials of its own. */
 export type ClusterAddress = Pick<AdminClientOptions, 'namesrv' | 'endpoints' | 'tls'>;
-
-/** The cluster's access control mode, and the user that the cluster takes a caller for. */
-export type Identity = Awaited<ReturnType<AdminClient['access']['whoAmI']>>;
 
 /** A disabled user or a changed password is noticed within this time. */
 const IDENTITY_MS = 1_000;
@@ -56,8 +54,9 @@ export class Caller {
     } catch (error) {
       if ((error as MqError).code !== 'UNAUTHORIZED') throw error;
       this.#known = { mode: 'enforce', hasUsers: true, user: null };
+    } finally {
+      this.#checkedAtMs = performance.now();
     }
-    this.#checkedAtMs = performance.now();
     return this.#known;
   }
 

@@ -1,4 +1,4 @@
-import { type Identity } from './caller.js';
+import { type Identity } from '@raftmq/client';
 
 /** Who the caller is, and what this console allows. */
 export interface SessionInfo {

@@ -165,7 +165,7 @@ export async function rocketMq(
 }
 
 const raftMq = (): Promise<void> =>
-  launch('raftmq', [process.execPath, RAFTMQ, 'dev'], /Ctrl-C stops/);
+  launch('raftmq', [process.execPath, RAFTMQ, 'dev', '--no-console'], /Ctrl-C stops/);
 
 export const SYSTEMS: Readonly<Record<string, System>> = {
   raftmq: {

@@ -67,13 +67,28 @@ const SECTIONS: Readonly<Record<string, readonly Entry[]>> = {
       load: async () => (await import('./context.js')).contextDeleteCommand,
     },
     {
+      name: 'demo',
+      summary: "Run a small shop's producers and consumers, to try the console",
+      example: 'raftmq demo',
+      load: async () => (await import('./demo.js')).demoCommand,
+    },
+    {
       name: 'completion',
       summary: 'Print a shell completion script for bash, zsh or fish',
       example: 'raftmq completion bash',
       load: async () => (await import('./completion.js')).completionCommand,
     },
   ],
-  Servers: [PROGRAMS.namesrv, PROGRAMS.broker],
+  Servers: [
+    PROGRAMS.namesrv,
+    PROGRAMS.broker,
+    {
+      name: 'console',
+      summary: 'Run the web console and the HTTP API for a cluster',
+      example: 'raftmq console --namesrv 10.0.0.1:9876',
+      load: async () => (await import('./console.js')).consoleCommand,
+    },
+  ],
   'Topics and messages': [
     {
       name: 'topic create',

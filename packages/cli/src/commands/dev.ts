@@ -4,17 +4,18 @@ import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { errorText, makeDirectories } from '@raftmq/base';
-import { type Command, type CommandContext, type Variables } from '../command.js';
+import { aborted, type Command, type CommandContext, type Variables } from '../command.js';
 import { type FirstAdmin, firstAdmin } from '../dev/first-admin.js';
 import { type ClusterPlan, type DevOptions, planCluster, secretFileIn } from '../dev/plan.js';
 import { loopbackPortIsFree, PortAllocator } from '../dev/ports.js';
-import { clusterServes, entriesToApply } from '../dev/readiness.js';
+import { clusterServes, consoleServes, entriesToApply } from '../dev/readiness.js';
 import { clearReadyFile } from '../dev/ready-file.js';
 import { ClusterStartError, Supervisor } from '../dev/supervisor.js';
 import { LAUNCHER } from '../launcher.js';
 
 const EXIT_FAILED = 1;
 const EXIT_USAGE = 2;
+const CONSOLE_PORT = 8080;
 
 /** `raftmq dev`. */
 export const devCommand: Command = {
@@ -45,6 +46,12 @@ export const devCommand: Command = {
       default: '9876',
       env: ['RAFTMQ_NAMESRV_PORT'],
     },
+    'console-port': {
+      value: 'PORT',
+      doc: 'port of the web console; 0 = any free port. Default: 8080, or any with --grpc-port 0',
+    },
+    'no-console': { doc: 'do not start the web console' },
+    demo: { doc: "run a small shop's traffic, to have something to look at in the console" },
     'ready-file': {
       value: 'FILE',
       doc: 'write addresses and process IDs to this file once the cluster is ready, and update it after a restart',
@@ -69,7 +76,13 @@ export const devCommand: Command = {
 
 async function runDev(context: CommandContext): Promise<number> {
   const { options, output } = context;
+  const anyPorts = options.text('grpc-port') === '0';
+  const usualPort = anyPorts ? 0 : CONSOLE_PORT;
+  const consolePort = options.has('console-port')
+    ? options.integer('console-port', 0, 65_535)
+    : usualPort;
   const wanted = {
+    ...(options.flag('no-console') ? {} : { consolePort }),
     groups: options.integer('groups', 1, 64),
     replicas: Number(options.choice('replicas', ['1', '3', '5'])),
     grpcPort: options.integer('grpc-port', 0, 65_535),
@@ -139,6 +152,7 @@ async function runCluster(
     restart: !options.flag('no-restart'),
     output,
     serves: clusterServes,
+    consoleServes,
     entriesToApply,
   });
   let exitCode = 0;
@@ -146,10 +160,16 @@ async function runCluster(
     await supervisor.start(signal);
     if (!signal.aborted) {
       const tookMs = performance.now() - startedAt;
-      for (const line of summary(plan, wanted.dataDir, tookMs, admin)) output.data(line);
-      if (options.flag('quickstart')) exitCode = await runQuickstart(plan, variables, signal);
+      const { consoleUrl } = supervisor;
+      for (const line of summary(plan, wanted.dataDir, tookMs, admin, consoleUrl))
+        output.data(line);
+      const run = (command: string): Promise<number> =>
+        runAgainst(plan, command, variables, signal);
+      if (options.flag('quickstart')) exitCode = await run('quickstart');
       if (!options.flag('once') && !signal.aborted) {
+        if (consoleUrl !== null) output.data(`Open the web console: ${consoleUrl}`);
         output.data('Ctrl-C stops all nodes.');
+        if (options.flag('demo')) await run('demo');
         await aborted(signal);
       }
     }
@@ -160,16 +180,17 @@ async function runCluster(
   return exitCode;
 }
 
-/** Runs the quickstart in a child process, to keep the supervisor small and responsive. */
-function runQuickstart(
+/** Runs a command in a child process, to keep the supervisor small and responsive. */
+function runAgainst(
   plan: ClusterPlan,
+  command: string,
   variables: Variables,
   signal: AbortSignal,
 ): Promise<number> {
   const endpoints = plan.brokers.map((broker) => broker.grpc).join(';');
-  const child = spawn(process.execPath, [LAUNCHER, 'quickstart', '--endpoints', endpoints], {
-    stdio: ['ignore', 'inherit', 'inherit'],
-    env: variables,
+  const child = spawn(process.execPath, [LAUNCHER, command, '--endpoints', endpoints], {
+    stdio: ['pipe', 'inherit', 'inherit'],
+    env: { ...variables, RAFTMQ_STOP_WITH_PARENT: '1' },
   });
   const stop = (): void => void child.kill('SIGTERM');
   signal.addEventListener('abort', stop, { once: true });
@@ -182,22 +203,19 @@ function runQuickstart(
   });
 }
 
-function aborted(signal: AbortSignal): Promise<void> {
-  if (signal.aborted) return Promise.resolve();
-  return new Promise((done) => signal.addEventListener('abort', () => done(), { once: true }));
-}
-
 function summary(
   plan: ClusterPlan,
   dataDir: string,
   tookMs: number,
   admin: FirstAdmin | null,
+  consoleUrl: string | null,
 ): readonly string[] {
   const endpoints = plan.brokers.map((broker) => broker.grpc).join(';');
   const first = plan.brokers[0]!.grpc;
   return [
     `RaftMQ is ready after ${(tookMs / 1000).toFixed(1)} s: ${plan.brokers.length} brokers, 1 NameServer.`,
     '',
+    ...(consoleUrl === null ? [] : [`  console    ${consoleUrl}`]),
     `  endpoints  ${endpoints}`,
     `  namesrv    ${plan.namesrv.grpc}`,
     `  metrics    ${plan.brokers.map((broker) => `http://${broker.metrics}/metrics`).join(' ')}`,

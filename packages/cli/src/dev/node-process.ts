@@ -3,7 +3,7 @@ import { closeSync, fstatSync, mkdirSync, openSync, readSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { dirname } from 'node:path';
 import { assert } from '@raftmq/base';
-import { type NodePlan } from './plan.js';
+import { type NodePlan, type ProcessPlan } from './plan.js';
 
 /** Why a node process ended. */
 export interface NodeExit {
@@ -27,11 +27,11 @@ const MALLOC_SETTINGS = {
 export const V8_THREADS = `--v8-pool-size=${Math.min(4, Math.max(1, availableParallelism() - 1))}`;
 
 /** One child process of the development cluster. The supervisor starts, stops and restarts it. */
-export class NodeProcess {
-  readonly plan: NodePlan;
+export class NodeProcess<Plan extends ProcessPlan = NodePlan> {
+  readonly plan: Plan;
   readonly #launcher: string;
   readonly #variables: Readonly<Record<string, string | undefined>>;
-  readonly #onExit: (node: NodeProcess, exit: NodeExit) => void;
+  readonly #onExit: (node: NodeProcess<ProcessPlan>, exit: NodeExit) => void;
   #child: ChildProcess | null = null;
   /** Size of the log file at the latest start. */
   #logFromBytes = 0;
@@ -43,10 +43,10 @@ export class NodeProcess {
    * @param onExit called once for every start, also when the process could not be started at all
    */
   constructor(
-    plan: NodePlan,
+    plan: Plan,
     launcher: string,
     variables: Readonly<Record<string, string | undefined>>,
-    onExit: (node: NodeProcess, exit: NodeExit) => void,
+    onExit: (node: NodeProcess<ProcessPlan>, exit: NodeExit) => void,
   ) {
     this.plan = plan;
     this.#launcher = launcher;

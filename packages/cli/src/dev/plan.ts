@@ -11,31 +11,42 @@ export interface DevOptions {
   readonly grpcPort: number;
   /** Port of the NameServer; 0 = any. */
   readonly namesrvPort: number;
+  /** Port of the console, or else the next free one; 0 = any. Absent = no console. */
+  readonly consolePort?: number;
   /** Further broker settings, `name=value`. */
   readonly settings: readonly string[];
 }
 
-/** One process of the cluster: what it is, where it listens, and how it is started. */
-export interface NodePlan {
-  readonly kind: 'namesrv' | 'broker';
-  /** '' for a NameServer. */
-  readonly group: string;
-  readonly id: number;
+/** How a process is started. */
+export interface ProcessPlan {
   /** The name in messages and of the log file. */
   readonly name: string;
-  readonly grpc: string;
-  /** '' when the node does not listen there. */
-  readonly remoting: string;
-  readonly metrics: string;
-  readonly dataDir: string;
   readonly logFile: string;
   /** The arguments after `raftmq`. */
   readonly args: readonly string[];
 }
 
+export interface ConsolePlan extends ProcessPlan {
+  readonly url: string;
+}
+
+/** One process of the cluster: what it is, and where it listens. */
+export interface NodePlan extends ProcessPlan {
+  readonly kind: 'namesrv' | 'broker';
+  /** '' for a NameServer. */
+  readonly group: string;
+  readonly id: number;
+  readonly grpc: string;
+  /** '' when the node does not listen there. */
+  readonly remoting: string;
+  readonly metrics: string;
+  readonly dataDir: string;
+}
+
 export interface ClusterPlan {
   readonly namesrv: NodePlan;
   readonly brokers: readonly NodePlan[];
+  readonly console?: ConsolePlan;
 }
 
 const HOST = '127.0.0.1';
@@ -60,7 +71,19 @@ export async function planCluster(options: DevOptions, ports: PortAllocator): Pr
   const brokers = groups.flatMap(({ group, ports: blocks }) =>
     blocks.map((_, id) => brokerPlan(options, { group, id, blocks, namesrv: namesrv.grpc, extra })),
   );
-  return { namesrv, brokers };
+  if (options.consolePort === undefined) return { namesrv, brokers };
+  // Last, so that a busy port does not move the console to the port of a broker.
+  const port = await ports.next(options.consolePort);
+  return { namesrv, brokers, console: consolePlan(options, port, namesrv) };
+}
+
+function consolePlan({ dataDir }: DevOptions, port: number, namesrv: NodePlan): ConsolePlan {
+  return {
+    name: 'console',
+    url: `http://${HOST}:${port}`,
+    logFile: join(dataDir, 'logs', 'console.log'),
+    args: ['console', '--host', HOST, '--port', `${port}`, '--namesrv', namesrv.grpc],
+  };
 }
 
 /** Where the nodes find the secret of their cluster. */

@@ -1,7 +1,7 @@
 import { get } from 'node:http';
 import { connect, constants } from 'node:http2';
 import { text } from 'node:stream/consumers';
-import { type ClusterPlan, type NodePlan } from './plan.js';
+import { type ClusterPlan, type ConsolePlan, type NodePlan } from './plan.js';
 
 /** What a NameServer knows of one broker group. */
 interface GroupView {
@@ -25,6 +25,11 @@ export async function clusterServes(plan: ClusterPlan): Promise<boolean> {
   return ready.every((reasons) => reasons === null);
 }
 
+/** Whether the console accepts requests. */
+export async function consoleServes({ url }: ConsolePlan): Promise<boolean> {
+  return (await failureAt(`${url}/healthz`)) === null;
+}
+
 /** Returns the number of log entries that the brokers report as not yet applied. */
 export async function entriesToApply(plan: ClusterPlan): Promise<number> {
   const all = await Promise.all(plan.brokers.map(whyUnready));
@@ -41,17 +46,17 @@ function isRegistered(broker: NodePlan, views: readonly GroupView[]): boolean {
 
 /** @returns the body of `/readyz`: null if the broker is ready, '' if it does not respond */
 function whyUnready(broker: NodePlan): Promise<string | null> {
+  return failureAt(`http://${broker.metrics}/readyz`);
+}
+
+function failureAt(url: string): Promise<string | null> {
   return new Promise((resolve) => {
-    const request = get(
-      `http://${broker.metrics}/readyz`,
-      { agent: false, timeout: PROBE_TIMEOUT_MS },
-      (response) => {
-        text(response).then(
-          (body) => resolve(response.statusCode === 200 ? null : body),
-          () => resolve(''),
-        );
-      },
-    );
+    const request = get(url, { agent: false, timeout: PROBE_TIMEOUT_MS }, (response) => {
+      text(response).then(
+        (body) => resolve(response.statusCode === 200 ? null : body),
+        () => resolve(''),
+      );
+    });
     request.once('timeout', () => request.destroy(new Error('timeout')));
     request.once('error', () => resolve(''));
   });

@@ -1,9 +1,14 @@
 import { mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { type NodeProcess } from './node-process.js';
+import { type ConsolePlan } from './plan.js';
 
 /** The text of the ready file: where everything listens, and the process ids. */
-export function readyFileText(namesrv: NodeProcess, brokers: readonly NodeProcess[]): string {
+export function readyFileText(
+  namesrv: NodeProcess,
+  brokers: readonly NodeProcess[],
+  console: NodeProcess<ConsolePlan> | null,
+): string {
   const nodes = [namesrv, ...brokers].map(({ plan, pid }) => ({
     kind: plan.kind,
     group: plan.group,
@@ -18,6 +23,7 @@ export function readyFileText(namesrv: NodeProcess, brokers: readonly NodeProces
     JSON.stringify({
       namesrv: [namesrv.plan.grpc],
       endpoints: brokers.map(({ plan }) => plan.grpc).join(';'),
+      ...(console === null ? {} : { console: console.plan.url, consolePid: console.pid }),
       nodes,
     }) + '\n'
   );

@@ -7,7 +7,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { assert, errorText } from '@raftmq/base';
 import { type Output } from '../output.js';
 import { type NodeExit, NodeProcess } from './node-process.js';
-import { type ClusterPlan } from './plan.js';
+import { type ClusterPlan, type ConsolePlan, type ProcessPlan } from './plan.js';
 import { readyFileText, writeAtomically } from './ready-file.js';
 
 export interface SupervisorOptions {
@@ -23,10 +23,14 @@ export interface SupervisorOptions {
   readonly output: Output;
   /** The readiness probe; polled until it returns true. */
   readonly serves: (plan: ClusterPlan) => Promise<boolean>;
+  /** The readiness probe of `plan.console`. */
+  readonly consoleServes?: (plan: ConsolePlan) => Promise<boolean>;
   /** Log entries left to apply. The startup deadline is extended while this number falls. */
   readonly entriesToApply: (plan: ClusterPlan) => Promise<number>;
   readonly timing?: Partial<SupervisorTiming>;
 }
+
+type Process = NodeProcess<ProcessPlan>;
 
 /** Milliseconds. */
 interface SupervisorTiming {
@@ -78,23 +82,33 @@ export class Supervisor {
   readonly #timing: SupervisorTiming;
   readonly #namesrv: NodeProcess;
   readonly #brokers: readonly NodeProcess[];
-  readonly #restarts = new Map<NodeProcess, NodeJS.Timeout>();
-  readonly #failures = new Map<NodeProcess, number>();
+  /** Null if there is none, or it failed to start. The cluster runs without it. */
+  #console: NodeProcess<ConsolePlan> | null = null;
+  readonly #restarts = new Map<Process, NodeJS.Timeout>();
+  readonly #failures = new Map<Process, number>();
   #state: 'idle' | 'starting' | 'serving' | 'stopping' = 'idle';
   #startFailure: ClusterStartError | null = null;
 
   constructor(options: SupervisorOptions) {
     this.#options = options;
     this.#timing = { ...DEFAULT_TIMING, ...options.timing };
-    const onExit = (node: NodeProcess, exit: NodeExit): void => this.#onExit(node, exit);
+    const onExit = (node: Process, exit: NodeExit): void => this.#onExit(node, exit);
     const { launcher, variables } = options;
     this.#namesrv = new NodeProcess(options.plan.namesrv, launcher, variables, onExit);
     this.#brokers = options.plan.brokers.map(
       (plan) => new NodeProcess(plan, launcher, variables, onExit),
     );
+    if (options.plan.console === undefined) return;
+    // The console needs no password, and no context may point it at another cluster.
+    const own = { ...variables, RAFTMQ_ADMIN_PASSWORD: undefined, RAFTMQ_CONTEXT: undefined };
+    this.#console = new NodeProcess(options.plan.console, launcher, own, onExit);
   }
 
-  /** All processes, the NameServer first. */
+  get consoleUrl(): string | null {
+    return this.#console?.plan.url ?? null;
+  }
+
+  /** The processes of the cluster, the NameServer first. */
   get nodes(): readonly NodeProcess[] {
     return [this.#namesrv, ...this.#brokers];
   }
@@ -110,9 +124,11 @@ export class Supervisor {
     let askedAtMs = movedAtMs;
     let entriesBefore = Infinity;
     for (const node of this.nodes) node.start();
+    this.#console?.start();
     while (!signal.aborted) {
       if (this.#startFailure !== null) throw this.#startFailure;
       if (await this.#options.serves(this.#options.plan)) {
+        await this.#awaitConsole(signal);
         if (this.#startFailure !== null) throw this.#startFailure as ClusterStartError;
         this.#state = 'serving';
         this.#writeReadyFile();
@@ -140,16 +156,26 @@ export class Supervisor {
     }
   }
 
+  /** A console that is slow to start delays readiness, but never fails it. */
+  async #awaitConsole(signal: AbortSignal): Promise<void> {
+    const deadlineMs = performance.now() + this.#timing.startDeadlineMs;
+    while (this.#console !== null && !signal.aborted && performance.now() < deadlineMs) {
+      if ((await this.#options.consoleServes?.(this.#console.plan)) !== false) return;
+      await pause(this.#timing.probeMs);
+    }
+  }
+
   /** Stops all nodes, brokers first. A node that does not exit in time is killed. */
   async stop(): Promise<void> {
     this.#state = 'stopping';
     for (const timer of this.#restarts.values()) clearTimeout(timer);
     this.#restarts.clear();
-    await Promise.all(this.#brokers.map((node) => this.#stopNode(node)));
+    const first = [...this.#brokers, ...(this.#console === null ? [] : [this.#console])];
+    await Promise.all(first.map((node) => this.#stopNode(node)));
     await this.#stopNode(this.#namesrv);
   }
 
-  async #stopNode(node: NodeProcess): Promise<void> {
+  async #stopNode(node: Process): Promise<void> {
     if ((await node.stop(this.#timing.stopDeadlineMs)) === 'killed') {
       this.#options.output.note(
         `${node.plan.name} did not stop within ${this.#timing.stopDeadlineMs} ms and was killed`,
@@ -157,9 +183,14 @@ export class Supervisor {
     }
   }
 
-  #onExit(node: NodeProcess, exit: NodeExit): void {
+  #onExit(node: Process, exit: NodeExit): void {
     if (this.#state === 'stopping') return;
     const how = exit.signal === null ? `exit code ${exit.code}` : exit.signal;
+    if (this.#state !== 'serving' && node === this.#console) {
+      this.#console = null;
+      this.#options.output.note(`the cluster runs without a console (${how})\n${this.#tail(node)}`);
+      return;
+    }
     if (this.#state !== 'serving') {
       this.#startFailure ??= new ClusterStartError(
         `${node.plan.name} failed to start (${how})\n${this.#tail(node)}`,
@@ -200,10 +231,13 @@ export class Supervisor {
 
   #writeReadyFile(): void {
     if (this.#options.readyFile === '') return;
-    writeAtomically(this.#options.readyFile, readyFileText(this.#namesrv, this.#brokers));
+    writeAtomically(
+      this.#options.readyFile,
+      readyFileText(this.#namesrv, this.#brokers, this.#console),
+    );
   }
 
-  #tail(node: NodeProcess): string {
+  #tail(node: Process): string {
     const lines = node.lastLines(LINES_SHOWN);
     return [
       `last lines of ${node.plan.logFile}:`,

@@ -4,6 +4,15 @@ import { type BrokerTarget } from '../route-cache.js';
 
 const DECOMPRESSED_BYTES_MAX = 64 * 1024 * 1024;
 
+/** What identifies the delivery of a message. A {@link MessageView} is one. */
+export interface Delivery extends Pick<
+  MessageView,
+  'topic' | 'messageId' | 'receiptHandle' | 'liteTopic'
+> {
+  /** The broker group that delivered the message. Its addresses may be empty. */
+  readonly broker: Pick<BrokerTarget, 'name' | 'addresses'>;
+}
+
 /** A received message. */
 export class MessageView {
   /** The topic that the message was received from. */

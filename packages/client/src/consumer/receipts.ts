@@ -11,7 +11,7 @@ import {
 import { type ClientCore } from '../client-core.js';
 import { messagingPath } from '../messaging-rpc.js';
 import { callFailure, isOk, statusToError } from '../status-error.js';
-import { type MessageView } from './message-view.js';
+import { type Delivery, type MessageView } from './message-view.js';
 
 /** Maximum number of acknowledgments per call. */
 const ACK_ENTRIES_MAX = 256;
@@ -30,7 +30,7 @@ export class Receipts {
    * Acknowledges messages, batched by broker and topic.
    * @returns one outcome per message, in order; null means success
    */
-  async ack(messages: readonly MessageView[]): Promise<readonly (MqError | null)[]> {
+  async ack(messages: readonly Delivery[]): Promise<readonly (MqError | null)[]> {
     const outcomes = new Array<MqError | null>(messages.length).fill(null);
     const calls = new Map<string, number[]>();
     for (let i = 0; i < messages.length; i++) {
@@ -51,7 +51,7 @@ export class Receipts {
   }
 
   async #ackCall(
-    messages: readonly MessageView[],
+    messages: readonly Delivery[],
     indexes: readonly number[],
     outcomes: (MqError | null)[],
   ): Promise<void> {

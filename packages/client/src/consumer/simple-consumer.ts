@@ -7,7 +7,7 @@ import { type BrokerTarget } from '../route-cache.js';
 import { defaultConsumerSettings, type Subscription } from '../settings.js';
 import { isOk, statusToError } from '../status-error.js';
 import { liteParent, LiteSubscriptions } from './lite-subscriptions.js';
-import { MessageView } from './message-view.js';
+import { type Delivery, MessageView } from './message-view.js';
 import { Receipts } from './receipts.js';
 import { compileSubscription, type FilterInput, type SubscriptionsInput } from './subscription.js';
 
@@ -198,10 +198,10 @@ export class SimpleConsumer {
   }
 
   /**
-   * Acknowledges messages in batches.
+   * Acknowledges messages in batches. Another member of the group may have received them.
    * @returns one outcome per message, in order; null means success
    */
-  ackAll(messages: readonly MessageView[]): Promise<readonly (MqError | null)[]> {
+  ackAll(messages: readonly Delivery[]): Promise<readonly (MqError | null)[]> {
     this.#core.checkRunning();
     return this.#receipts.ack(messages);
   }

@@ -4,13 +4,21 @@
  * The web app imports the types in this file, and nothing else of the server.
  */
 import { type Wire } from '../route.js';
+import { accessRoutes } from './access.js';
+import { clusterRoutes } from './cluster.js';
+import { messagingRoutes } from './messaging.js';
+import { sessionRoutes } from './session.js';
 import { settingsRoutes } from './settings.js';
 
 export { type ApiError } from '../errors.js';
 
 /** All routes by `METHOD /path`, in the order of the reference page. */
 export const routes = {
+  ...sessionRoutes,
+  ...messagingRoutes,
+  ...clusterRoutes,
   ...settingsRoutes,
+  ...accessRoutes,
 };
 
 /** The request and response types of every route, such as `Api['GET /settings']['response']`. */

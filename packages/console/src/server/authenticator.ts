@@ -1,7 +1,7 @@
-import { type Logger } from '@raftmq/base';
-import { type ClientCredentials } from '@raftmq/client';
+import { type Logger, MqError } from '@raftmq/base';
+import { type ClientCredentials, type Identity } from '@raftmq/client';
 import { type FastifyReply, type FastifyRequest } from 'fastify';
-import { type Caller, type Identity } from '../caller.js';
+import { type Caller } from '../caller.js';
 import { HttpError } from '../errors.js';
 import { type Session } from '../session.js';
 import { isLoopback } from './browser-guard.js';
@@ -53,13 +53,20 @@ export class Authenticator {
 
   async #user(request: FastifyRequest): Promise<Visit | null> {
     const basic = basicCredentials(request);
-    if (basic !== null) return this.#verify(request, basic);
+    if (basic !== null) return (await this.#isOff()) ? null : this.#verify(request, basic);
     const token = this.#token(request);
     const credentials = this.sessions.find(token);
     if (credentials === null) return null;
     const visit = await this.#accepted(credentials);
     if (visit === null) this.sessions.end(token);
     return visit;
+  }
+
+  /** Such a cluster ignores credentials, as it does those of any other client. */
+  async #isOff(): Promise<boolean> {
+    const { identity, release } = await this.#visit(this.callers.anonymous);
+    release();
+    return identity.mode === 'off';
   }
 
   async #verify(request: FastifyRequest, credentials: ClientCredentials): Promise<Visit> {
@@ -127,6 +134,8 @@ export class Authenticator {
         version,
       }),
       logIn: async (user, password) => {
+        if (identity.mode === 'off')
+          throw new MqError('PRECONDITION_FAILED', 'accessControl is off, so no login is needed');
         const credentials = { accessKey: user, secretKey: password };
         const verified = await this.#verify(request, credentials);
         verified.release();
