@@ -3,6 +3,7 @@
  * itself starts in `main.ts`.
  */
 export { loopbackPortIsFree, PortAllocator, type BrokerPorts } from './dev/ports.js';
+export { main } from './main.js';
 export { V8_THREADS } from './dev/node-process.js';
 export { RemotingBroker } from './migrate/remoting-broker.js';
 export { Migration } from './migrate/migration.js';

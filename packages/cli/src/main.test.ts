@@ -1,6 +1,6 @@
 import { describe, expect, jest, test } from '@jest/globals';
 import { AssertionFailure, MqError } from '@raftmq/base';
-import { type RaftGroupStatus, type TopicStatus } from '@raftmq/client';
+import { type ConsumerGroupStatus, type RaftGroupStatus, type TopicStatus } from '@raftmq/client';
 import { main } from './main.js';
 import { MemoryOutput } from './testing.js';
 
@@ -13,6 +13,35 @@ const fake = {
   topics: [] as TopicStatus[],
   raft: [] as RaftGroupStatus[],
 };
+
+/** The summaries of `fake.topics` and of a consumer group, by method. */
+function summariesOf({
+  brokerGroup,
+  group,
+  progress,
+  conflicts,
+}: ConsumerGroupStatus): Record<string, unknown> {
+  const config = fake.topics[0]?.topic;
+  const brokerGroups = fake.topics.map((one) => one.brokerGroup);
+  const figures = { sizeBytes: 1536, inRate: 2.54, outRate: 120.4, consumerGroups: 1, maxLag: 6 };
+  const topic = { ...config, ...figures, queues: 4, messages: 28, brokerGroups };
+  const diagnosis = { code: 'paused', message: 'It is paused.', remedy: 'Resume it.' };
+  const summary = { ...group, brokerGroups: [brokerGroup], lag: 6, lagMs: 90_000, diagnosis };
+  const inBrokerGroup = (rows: readonly object[]) => rows.map((row) => ({ brokerGroup, ...row }));
+  const queues = inBrokerGroup(fake.topics[0]?.queues ?? []);
+  return {
+    'topics.summarize': { items: config ? [topic] : [], total: config ? 1 : 0, missing: [] },
+    'topics.inspect': { config, queues, missing: [] },
+    'consumerGroups.summarize': { items: [summary], total: 1, missing: [] },
+    'consumerGroups.inspect': {
+      summary,
+      config: group,
+      queues: inBrokerGroup(progress),
+      conflicts: inBrokerGroup(conflicts),
+      missing: [],
+    },
+  };
+}
 
 jest.mock('./connection.js', () => {
   const real = jest.requireActual<object>('./connection.js');
@@ -80,7 +109,10 @@ jest.mock('./connection.js', () => {
                 },
               ],
             };
-            return Promise.resolve(responses[api]);
+            const [status] = responses['consumerGroups'] as ConsumerGroupStatus[];
+            if (name === 'topics.inspect' && fake.topics.length === 0)
+              return Promise.reject(new Error('there is no such topic'));
+            return Promise.resolve(summariesOf(status!)[name] ?? responses[api]);
           },
       },
     );
@@ -270,9 +302,9 @@ describe('administration', () => {
     expect(fake.calls).toEqual([['consumerGroups.create', group]]);
   });
 
-  test('topic list adds up the broker groups', async () => {
+  test('topic list shows the totals of all broker groups', async () => {
     fake.topics = [topicStatus('broker-a'), topicStatus('broker-b')];
-    expect(JSON.parse((await run('topic list --json')).data)).toEqual({
+    expect(JSON.parse((await run('topic list --json')).data)).toMatchObject({
       topics: [
         {
           name: 't',
@@ -285,9 +317,12 @@ describe('administration', () => {
       ],
     });
     expect((await run('topic list')).data).toBe(
-      'TOPIC  TYPE  PERM  QUEUES  MESSAGES  BROKER GROUPS\n' +
-        't      FIFO  r-         4        28  broker-a broker-b',
+      'TOPIC  TYPE  PERM  QUEUES  MESSAGES  SIZE    IN/S  OUT/S  GROUPS  MAX LAG  BROKER GROUPS\n' +
+        't      FIFO  r-         4        28  1.5KiB   2.5    120       1        6  broker-a broker-b',
     );
+    await run('topic list --filter ord --sort size --reverse --offset 5 --limit 10');
+    const query = { filter: 'ord', sort: 'size', descending: false, offset: 5, limit: 10 };
+    expect(fake.calls).toEqual([['topics.summarize', query]]);
   });
 
   test('topic describe shows each queue', async () => {
@@ -301,7 +336,7 @@ describe('administration', () => {
   });
 
   test('group list and group describe', async () => {
-    expect(JSON.parse((await run('group list --json')).data)).toEqual({
+    expect(JSON.parse((await run('group list --json')).data)).toMatchObject({
       groups: [{ name: 'g', fifo: true, maxAttempts: 5, groups: ['broker-a'] }],
     });
     expect(JSON.parse((await run('group describe g --json')).data)).toMatchObject({

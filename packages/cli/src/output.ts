@@ -1,3 +1,4 @@
+import { type MissingBrokerGroup } from '@raftmq/client';
 import stringWidth from 'string-width';
 
 /** The output of a command: data goes to stdout, progress and errors to stderr. */
@@ -34,6 +35,22 @@ export function processOutput(): Output {
 /** Formats a count, with a leading `~` if it is an estimate. */
 export function amount(value: number, isEstimate: boolean): string | number {
   return isEstimate ? `~${value}` : value;
+}
+
+export const SIZE_UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB'];
+
+/** A size such as `1.5MiB`. */
+export function sizeText(bytes: number): string {
+  const power = Math.min(Math.floor(Math.log2(Math.max(1, bytes)) / 10), SIZE_UNITS.length - 1);
+  return `${Number((bytes / 1024 ** power).toFixed(1))}${SIZE_UNITS[power]}`;
+}
+
+/** Warns that a result lacks the share of some broker groups. */
+export function warnMissing(output: Output, missing: readonly MissingBrokerGroup[]): void {
+  for (const { brokerGroup, reason } of missing)
+    output.note(
+      `warning: this result is incomplete, because broker group ${brokerGroup} did not respond: ${reason}`,
+    );
 }
 
 /** A count with its noun: "1 queue", "8 queues". */

@@ -42,7 +42,30 @@ export {
   type VerifiedMessage,
   type VerifyMessageOptions,
 } from './admin/clients-api.js';
-export { type ClusterApi } from './admin/cluster-api.js';
+export { type ClusterApi, type RaftStatusOptions } from './admin/cluster-api.js';
+export {
+  type GroupDiagnosis,
+  type GroupDiagnosisCode,
+  type OpenMessage,
+} from './admin/group-diagnosis.js';
+export {
+  type ClusterStats,
+  type ConsumerGroupDetail,
+  type ConsumerGroupSummary,
+  type FreshnessOptions,
+  GROUP_SORTS,
+  type InspectGroupOptions,
+  type PartialResult,
+  type QueueProgress,
+  type SummarizeGroupsOptions,
+  type SummarizeTopicsOptions,
+  type SummaryOptions,
+  type SummaryPage,
+  TOPIC_SORTS,
+  type TopicDetail,
+  type TopicSummary,
+  type TrafficStats,
+} from './admin/summary-model.js';
 export { type ConnectedClient, type ConnectedClients } from './admin/connected-clients.js';
 export { type ConsumerGroupsApi, type ResetOffsetsOptions } from './admin/consumer-groups-api.js';
 export {
@@ -90,6 +113,7 @@ export {
   type ConsumerGroupInfo,
   type ConsumerGroupStatus,
   type DeadLetterInfo,
+  type MissingBrokerGroup,
   type RaftGroupStatus,
   type RaftReplicaStatus,
   type ReplicaInfo,

@@ -167,6 +167,7 @@ export {
   storedChosenQueue,
   storedExpiryMs,
   storedSysFlag,
+  storedTag,
   storedTopic,
   type StoredMessage,
 } from './stored/stored-fields.js';

@@ -143,7 +143,7 @@ export const REQUESTS: Readonly<
     ['QueryMessages', { ...named, key: 'k' }],
     ['ListMessages', { ...named, start: 'offset' }],
     ['CopyLog', { throughIndex: 2 }],
-    ...'ListTopics ListGroups ListDeadLetters GetMessage TraceMessage GetTransaction ListTransactions ResumeTransactions ForgetBrokerGroup SyncMetadata DeleteTopic DeleteGroup'
+    ...'ListTopics ListGroups SummarizeTopics SummarizeGroups InspectGroup GetStats ListDeadLetters GetMessage TraceMessage GetTransaction ListTransactions ResumeTransactions ForgetBrokerGroup SyncMetadata DeleteTopic DeleteGroup'
       .split(' ')
       .map((method) => [method, named] as const),
   ],

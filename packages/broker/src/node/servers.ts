@@ -34,6 +34,8 @@ import { type MemoryWatermark } from './operations/memory-watermark.js';
 import { brokerMetrics } from './metrics/metrics.js';
 import { type MetricsSource } from './metrics/metrics-source.js';
 import { operatorMethods, type OperatorSource } from '../api/admin/operator-methods.js';
+import { summaryMethods } from '../api/admin/summary-methods.js';
+import { Summaries } from './summaries/summaries.js';
 import { findings, type Vitals } from './operations/findings.js';
 import { nodeFacts } from './operations/node-facts.js';
 import { Readiness } from './operations/readiness.js';
@@ -151,6 +153,7 @@ export class Servers {
       ...userMetrics(this.#parts.users.store),
     ]);
     apis.open(adminApi, operatorMethods(services, this.#operatorSource(metrics)));
+    apis.open(adminApi, summaryMethods(services, new Summaries({ ...this.#parts, progress })));
     this.#observability = new ObservabilityServer({
       host: settings.metricsHost === '' ? settings.host : settings.metricsHost,
       port: settings.metricsPort,

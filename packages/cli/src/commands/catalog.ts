@@ -104,7 +104,7 @@ const SECTIONS: Readonly<Record<string, readonly Entry[]>> = {
     },
     {
       name: 'topic list',
-      summary: 'List topics',
+      summary: 'List topics with their sizes, rates and lag',
       example: 'raftmq topic list --namesrv 10.0.0.1:9876',
       load: async () => (await import('./topic.js')).topicListCommand,
     },
@@ -221,13 +221,13 @@ const SECTIONS: Readonly<Record<string, readonly Entry[]>> = {
     },
     {
       name: 'group list',
-      summary: 'List consumer groups',
-      example: 'raftmq group list --json',
+      summary: 'List consumer groups with their state and lag',
+      example: 'raftmq group list --sort lag --limit 10',
       load: async () => (await import('./group.js')).groupListCommand,
     },
     {
       name: 'group describe',
-      summary: "Show a consumer group's settings, offsets and lag",
+      summary: "Show a consumer group's settings, and why it lags",
       example: 'raftmq group describe billing',
       load: async () => (await import('./group.js')).groupDescribeCommand,
     },
@@ -236,6 +236,12 @@ const SECTIONS: Readonly<Record<string, readonly Entry[]>> = {
       summary: "Show a consumer group's lag per queue",
       example: 'raftmq consumer progress billing --topic orders',
       load: async () => (await import('./consumer.js')).consumerProgressCommand,
+    },
+    {
+      name: 'consumer in-flight',
+      summary: "List a consumer group's in-flight and retrying messages",
+      example: 'raftmq consumer in-flight billing',
+      load: async () => (await import('./group.js')).consumerInFlightCommand,
     },
     {
       name: 'consumer reset',

@@ -16,7 +16,7 @@ jest.mock('../connection.js', () => {
   const real = new client.AdminClient({ endpoints: '127.0.0.1:1' });
   real.close();
   const consumerGroups = {
-    describe: (name: string) => {
+    describe: (name: string): Promise<{ brokerGroup: string; progress: object[] }[]> => {
       fake.calls.push(['describe', name]);
       const group = { name: 'g', fifo: true, maxAttempts: 5, consumeFrom: { kind: 'last' } };
       const entry = { topic: 't', queueId: 1, committedOffset: 3, maxOffset: 9, inFlight: 2 };
@@ -26,6 +26,12 @@ jest.mock('../connection.js', () => {
         { ...entry, topic: 'v', lag: 0, lagEstimated: false, refused: 50 },
       ];
       return Promise.resolve(name === 'g' ? [{ brokerGroup: 'broker-a', group, progress }] : []);
+    },
+    inspect: async (name: string) => {
+      const [status] = await consumerGroups.describe(name);
+      if (status === undefined) throw new MqError('CONSUMER_GROUP_NOT_FOUND', 'no such group');
+      const queues = status.progress.map((one) => ({ brokerGroup: status.brokerGroup, ...one }));
+      return { queues, missing: [] };
     },
     // The real method, which merges the changes through the fake `describe` and `createOrUpdate`.
     // eslint-disable-next-line @typescript-eslint/unbound-method

@@ -1,5 +1,4 @@
 import { type ResetTarget } from '@raftmq/client';
-import { noGroup } from '@raftmq/protocol';
 import {
   type Command,
   JSON_OPTION,
@@ -10,7 +9,7 @@ import {
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
 import { MEMBER_OPTIONS, memberOf, noteOthers } from '../member-options.js';
 import { printable } from '../message-text.js';
-import { amount, table } from '../output.js';
+import { amount, table, warnMissing } from '../output.js';
 import { timeOf } from '../times.js';
 
 /** `raftmq consumer progress`. */
@@ -21,23 +20,21 @@ export const consumerProgressCommand: Command = {
     ...ADMIN_OPTIONS,
     ...JSON_OPTION,
   },
+  notes: ['Exits with code 1 if a broker group did not respond, because the lag is then too low.'],
   run: async ({ positionals, options, output }) => {
     const group = positionals[0]!;
     const topic = options.text('topic');
-    const statuses = await withAdmin(options, (admin) => admin.consumerGroups.describe(group));
-    if (statuses.length === 0) {
-      throw noGroup(group);
-    }
-    const queues = statuses.flatMap(({ brokerGroup, progress }) =>
-      progress
-        .filter((entry) => topic === '' || entry.topic === topic)
-        .map((entry) => ({ brokerGroup, ...entry })),
+    const { queues: all, missing } = await withAdmin(options, (admin) =>
+      admin.consumerGroups.inspect(group, { limit: 0 }),
     );
+    warnMissing(output, missing);
+    const code = missing.length === 0 ? 0 : 1;
+    const queues = all.filter((entry) => topic === '' || entry.topic === topic);
     const lag = queues.reduce((sum, queue) => sum + queue.lag, 0);
     const lagEstimated = queues.some((queue) => queue.lagEstimated);
     const inFlight = queues.reduce((sum, queue) => sum + queue.inFlight, 0);
     if (options.flag('json'))
-      return printJson(output, { group, lag, lagEstimated, inFlight, queues });
+      return printJson(output, { group, lag, lagEstimated, inFlight, queues, missing }) || code;
     const rows = queues.map((queue) => [
       queue.brokerGroup,
       queue.topic,
@@ -51,7 +48,7 @@ export const consumerProgressCommand: Command = {
     for (const line of table(heads, rows)) output.data(line);
     for (const line of refusals(queues)) output.data(line);
     output.data(`${group}: lag ${amount(lag, lagEstimated)}, in flight ${inFlight}`);
-    return 0;
+    return code;
   },
 };
 

@@ -1,10 +1,18 @@
-import { isMqError } from '@raftmq/base';
-import { type AdminClient, type ConsumerGroupStatus } from '@raftmq/client';
-import { consumeLimits, deadLetterTopic, noGroup, retryTopic } from '@raftmq/protocol';
+import { formatDuration, isMqError } from '@raftmq/base';
+import { type AdminClient, GROUP_SORTS, type OpenMessage } from '@raftmq/client';
+import { consumeLimits, deadLetterTopic, retryTopic } from '@raftmq/protocol';
 import { type Command, JSON_OPTION, printChange, UsageError, printJson } from '../command.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
-import { amount, counted, table } from '../output.js';
+import { printable } from '../message-text.js';
+import { amount, counted, table, warnMissing } from '../output.js';
 import { GROUP_OPTIONS, groupChanges, consumeFromText, retryPolicyText } from './group-flags.js';
+import {
+  delayCell,
+  notePage,
+  rateCell,
+  summaryFlags,
+  summaryOptionsOf,
+} from './summary-options.js';
 
 /** `raftmq group create`. */
 export const groupCreateCommand: Command = {
@@ -123,77 +131,110 @@ async function countFailed(
   return { deadLetters, retries };
 }
 
-interface GroupRow {
-  readonly name: string;
-  readonly fifo: boolean;
-  readonly maxAttempts: number;
-  readonly groups: string[];
-}
-
 /** `raftmq group list`. */
 export const groupListCommand: Command = {
   positionals: [],
-  options: { ...ADMIN_OPTIONS, ...JSON_OPTION },
+  options: {
+    topic: { value: 'NAME', doc: 'only groups that read this topic, with their figures in it' },
+    unhealthy: { doc: 'only groups that need attention' },
+    ...summaryFlags(GROUP_SORTS),
+    ...ADMIN_OPTIONS,
+    ...JSON_OPTION,
+  },
+  notes: [
+    'DELAY is the age of the oldest unacknowledged message. OUT/S is the messages delivered per second. "raftmq group describe" explains the STATE.',
+  ],
   run: async ({ options, output }) => {
-    const groups = mergeGroups(await withAdmin(options, (admin) => admin.consumerGroups.list()));
-    if (options.flag('json')) return printJson(output, { groups });
-    const rows = groups.map((group) => [
+    const query = {
+      ...summaryOptionsOf(options, GROUP_SORTS),
+      topic: options.text('topic'),
+      unhealthy: options.flag('unhealthy'),
+    };
+    const page = await withAdmin(options, (admin) => admin.consumerGroups.summarize(query));
+    const { items, total, missing } = page;
+    if (options.flag('json')) {
+      warnMissing(output, missing);
+      const groups = items.map(({ brokerGroups, ...group }) => ({
+        ...group,
+        groups: brokerGroups,
+      }));
+      return printJson(output, { groups, total, missing });
+    }
+    const rows = items.map((group) => [
       group.name,
       group.fifo ? 'in order' : 'concurrent',
       group.maxAttempts,
-      group.groups.join(' '),
+      group.diagnosis.code,
+      group.members,
+      amount(group.lag, group.lagEstimated),
+      delayCell(group.lag, group.lagMs),
+      rateCell(group.outRate),
+      group.deadLetters,
+      group.brokerGroups.join(' '),
     ]);
-    const heads = ['GROUP', 'MODE', 'ATTEMPTS', 'BROKER GROUPS'];
+    const figures = ['MEMBERS', 'LAG', 'DELAY', 'OUT/S', 'DEAD LETTERS'];
+    const heads = ['GROUP', 'MODE', 'ATTEMPTS', 'STATE', ...figures, 'BROKER GROUPS'];
     for (const line of table(heads, rows)) output.data(line);
+    notePage(output, page);
     return 0;
   },
 };
-
-/** One row per consumer group, over all broker groups. */
-function mergeGroups(statuses: readonly ConsumerGroupStatus[]): readonly GroupRow[] {
-  const rows = new Map<string, GroupRow>();
-  for (const { brokerGroup, group } of statuses) {
-    const groups = [...(rows.get(group.name)?.groups ?? []), brokerGroup];
-    const { name, fifo, maxAttempts } = group;
-    rows.set(name, { name, fifo, maxAttempts, groups });
-  }
-  return [...rows.values()].sort((a, b) => a.name.localeCompare(b.name));
-}
 
 const FILTER_SHOWN_MAX = 200;
 
 /** `raftmq group describe`. */
 export const groupDescribeCommand: Command = {
   positionals: ['NAME'],
-  options: { ...ADMIN_OPTIONS, ...JSON_OPTION },
+  options: {
+    'stalled-after': {
+      value: 'DURATION',
+      doc: 'how long a message may stay unacknowledged before that is a problem',
+      default: '15s',
+    },
+    ...ADMIN_OPTIONS,
+    ...JSON_OPTION,
+  },
+  notes: [
+    'The diagnosis names the cause of the lag and its remedy. DELAY is the age of the oldest unacknowledged message.',
+  ],
   run: async ({ positionals, options, output }) => {
     const name = positionals[0]!;
-    const statuses = await withAdmin(options, (admin) => admin.consumerGroups.describe(name));
-    const first = statuses[0];
-    if (first === undefined) {
-      throw noGroup(name);
-    }
-    const { fifo, maxAttempts, retryPolicy, consumeFrom, consumeEnabled = true } = first.group;
-    const progress = statuses.flatMap(({ brokerGroup, progress: own }) =>
-      own.map(({ topic, queueId, committedOffset, maxOffset, inFlight, lag, lagEstimated }) => ({
-        group: brokerGroup,
-        topic,
-        queueId,
-        committedOffset,
-        maxOffset,
-        lag,
-        lagEstimated,
-        inFlight,
-      })),
+    const stalledAfterMs = Math.ceil(options.durationMs('stalled-after', 1, 86_400_000));
+    const detail = await withAdmin(options, (admin) =>
+      admin.consumerGroups.inspect(name, { limit: 0, stalledAfterMs }),
     );
-    const conflicts = statuses.flatMap(({ brokerGroup, conflicts: own }) =>
-      own.map((conflict) => ({ group: brokerGroup, ...conflict })),
-    );
+    const { summary, config, missing } = detail;
+    warnMissing(output, missing);
+    const { fifo, maxAttempts, retryPolicy, consumeFrom, consumeEnabled = true } = config;
+    const progress = detail.queues.map(({ brokerGroup, ...queue }) => ({
+      group: brokerGroup,
+      ...queue,
+    }));
+    const conflicts = detail.conflicts.map(({ brokerGroup, ...rest }) => ({
+      group: brokerGroup,
+      ...rest,
+    }));
     if (options.flag('json'))
-      return printJson(output, { ...first.group, consumeEnabled, progress, conflicts });
+      return printJson(output, {
+        ...summary,
+        ...config,
+        consumeEnabled,
+        progress,
+        conflicts,
+        missing,
+      });
+    const { lag, lagEstimated, lagMs, members, inFlight, retrying, diagnosis } = summary;
     output.data(`${name}: ${fifo ? 'in order' : 'concurrent'}, ${maxAttempts} attempts`);
     output.data(retryPolicyText(retryPolicy));
     output.data(`begins ${consumeFromText(consumeFrom)}${consumeEnabled ? '' : '; paused'}`);
+    output.data(
+      `${counted(members, 'member')}, lag ${amount(lag, lagEstimated)}${lag === 0 ? '' : ` (${delayCell(lag, lagMs)})`}, ` +
+        `${inFlight} in flight, ${retrying} retrying, ${counted(summary.deadLetters, 'dead letter')}`,
+    );
+    output.data('');
+    output.data(`${diagnosis.code}: ${printable(diagnosis.message)}`);
+    if (diagnosis.remedy !== '') output.data(diagnosis.remedy);
+    output.data('');
     const rows = progress.map((entry) => [
       entry.group,
       entry.topic,
@@ -202,8 +243,18 @@ export const groupDescribeCommand: Command = {
       entry.maxOffset,
       amount(entry.lag, entry.lagEstimated),
       entry.inFlight,
+      delayCell(entry.lag, entry.lagMs),
     ]);
-    const heads = ['BROKER GROUP', 'TOPIC', 'QUEUE', 'COMMITTED', 'END', 'LAG', 'IN FLIGHT'];
+    const heads = [
+      'BROKER GROUP',
+      'TOPIC',
+      'QUEUE',
+      'COMMITTED',
+      'END',
+      'LAG',
+      'IN FLIGHT',
+      'DELAY',
+    ];
     for (const line of table(heads, rows)) output.data(line);
     for (const { group, topic, choices } of conflicts) {
       output.data('');
@@ -219,6 +270,52 @@ export const groupDescribeCommand: Command = {
     return 0;
   },
 };
+
+/** `raftmq consumer in-flight`. */
+export const consumerInFlightCommand: Command = {
+  positionals: ['GROUP'],
+  options: {
+    limit: { value: 'N', doc: 'maximum number of messages', default: '100' },
+    ...ADMIN_OPTIONS,
+    ...JSON_OPTION,
+  },
+  notes: [
+    'FOR is the time since the last delivery. Of a remoting pull consumer, only the first message of each queue is known, and its retries are delayed messages of the topic %RETRY%GROUP.',
+  ],
+  run: async ({ positionals, options, output }) => {
+    const group = positionals[0]!;
+    const limit = options.integer('limit', 1, 1_000);
+    const { summary, openMessages, missing } = await withAdmin(options, (admin) =>
+      admin.consumerGroups.inspect(group, { limit }),
+    );
+    const total = summary.inFlight + summary.retrying;
+    if (options.flag('json')) {
+      warnMissing(output, missing);
+      return printJson(output, { group, messages: openMessages, total, missing });
+    }
+    const place = ['BROKER GROUP', 'TOPIC', 'QUEUE', 'OFFSET'];
+    const heads = ['MESSAGE', ...place, 'STATE', 'ATTEMPT', 'CLIENT', 'FOR', 'NEXT DELIVERY'];
+    for (const line of table(heads, openMessages.map(openMessageRow))) output.data(line);
+    notePage(output, { items: openMessages, total, missing });
+    return 0;
+  },
+};
+
+function openMessageRow(message: OpenMessage): (string | number)[] {
+  const { nextDeliveryAtMs } = message;
+  return [
+    printable(message.messageId ?? '?'),
+    message.brokerGroup,
+    message.topic,
+    message.queueId,
+    message.queueOffset,
+    message.state,
+    message.attempt ?? '-',
+    printable(message.clientId),
+    formatDuration(message.heldMs),
+    nextDeliveryAtMs === null ? '-' : new Date(nextDeliveryAtMs).toISOString(),
+  ];
+}
 
 /** Truncates a filter and removes its control characters, because it comes from a client. */
 function readable(filter: string): string {

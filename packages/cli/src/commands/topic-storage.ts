@@ -9,9 +9,8 @@ import {
 } from '../command.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
 import { parseTime } from '../message-text.js';
+import { SIZE_UNITS, sizeText } from '../output.js';
 import { durationMsOf } from '../times.js';
-
-const SIZE_UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB'];
 
 /** `raftmq topic retention`. */
 export const topicRetentionCommand: Command = {
@@ -97,11 +96,6 @@ function bytesOf(text: string): number | null {
   const [, number, unit = ''] = /^(\d+(?:\.\d+)?)(\w+)$/.exec(text) ?? [];
   const power = SIZE_UNITS.indexOf(unit);
   return power < 0 ? null : Math.round(Number(number) * 1024 ** power);
-}
-
-function sizeText(bytes: number): string {
-  const power = Math.min(Math.floor(Math.log2(Math.max(1, bytes)) / 10), SIZE_UNITS.length - 1);
-  return `${Number((bytes / 1024 ** power).toFixed(1))}${SIZE_UNITS[power]}`;
 }
 
 function storageText({

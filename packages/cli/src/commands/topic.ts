@@ -1,8 +1,9 @@
-import { type TopicStatus } from '@raftmq/client';
-import { topicTypes, noTopic } from '@raftmq/protocol';
+import { TOPIC_SORTS } from '@raftmq/client';
+import { topicTypes } from '@raftmq/protocol';
 import { type Command, JSON_OPTION, printChange, printJson } from '../command.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
-import { counted, table } from '../output.js';
+import { counted, sizeText, table, warnMissing } from '../output.js';
+import { notePage, rateCell, summaryFlags, summaryOptionsOf } from './summary-options.js';
 
 const READ_AND_WRITE = 6;
 
@@ -71,53 +72,45 @@ export const topicDeleteCommand: Command = {
   },
 };
 
-interface TopicRow {
-  readonly name: string;
-  readonly type: string;
-  readonly permission: number;
-  readonly queues: number;
-  readonly messages: number;
-  readonly groups: string[];
-}
-
 /** `raftmq topic list`. */
 export const topicListCommand: Command = {
   positionals: [],
-  options: { ...ADMIN_OPTIONS, ...JSON_OPTION },
+  options: { ...summaryFlags(TOPIC_SORTS), ...ADMIN_OPTIONS, ...JSON_OPTION },
+  notes: [
+    'IN/S and OUT/S are the messages sent and delivered per second. GROUPS counts the consumer groups of the topic, and MAX LAG is their largest lag.',
+  ],
   run: async ({ options, output }) => {
-    const topics = mergeTopics(await withAdmin(options, (admin) => admin.topics.list()));
-    if (options.flag('json')) return printJson(output, { topics });
-    const rows = topics.map((topic) => [
+    const query = summaryOptionsOf(options, TOPIC_SORTS);
+    const page = await withAdmin(options, (admin) => admin.topics.summarize(query));
+    const { items, total, missing } = page;
+    if (options.flag('json')) {
+      warnMissing(output, missing);
+      const topics = items.map(({ brokerGroups, ...topic }) => ({
+        ...topic,
+        groups: brokerGroups,
+      }));
+      return printJson(output, { topics, total, missing });
+    }
+    const rows = items.map((topic) => [
       topic.name,
       topic.type,
       permissionText(topic.permission),
       topic.queues,
       topic.messages,
-      topic.groups.join(' '),
+      topic.sizeBytes === null ? '?' : (topic.sizeEstimated ? '~' : '') + sizeText(topic.sizeBytes),
+      rateCell(topic.inRate),
+      rateCell(topic.outRate),
+      topic.consumerGroups,
+      topic.maxLag,
+      topic.brokerGroups.join(' '),
     ]);
-    const heads = ['TOPIC', 'TYPE', 'PERM', 'QUEUES', 'MESSAGES', 'BROKER GROUPS'];
+    const figures = ['QUEUES', 'MESSAGES', 'SIZE', 'IN/S', 'OUT/S', 'GROUPS', 'MAX LAG'];
+    const heads = ['TOPIC', 'TYPE', 'PERM', ...figures, 'BROKER GROUPS'];
     for (const line of table(heads, rows)) output.data(line);
+    notePage(output, page);
     return 0;
   },
 };
-
-/** One row per topic, over all broker groups. */
-function mergeTopics(statuses: readonly TopicStatus[]): readonly TopicRow[] {
-  const rows = new Map<string, TopicRow>();
-  for (const { brokerGroup, topic, queues } of statuses) {
-    const before = rows.get(topic.name);
-    const messages = queues.reduce((sum, queue) => sum + queue.maxOffset - queue.minOffset, 0);
-    rows.set(topic.name, {
-      name: topic.name,
-      type: topic.type,
-      permission: topic.permission,
-      queues: (before?.queues ?? 0) + topic.queues,
-      messages: (before?.messages ?? 0) + messages,
-      groups: [...(before?.groups ?? []), brokerGroup],
-    });
-  }
-  return [...rows.values()].sort((a, b) => a.name.localeCompare(b.name));
-}
 
 /** `raftmq topic describe`. */
 export const topicDescribeCommand: Command = {
@@ -125,22 +118,16 @@ export const topicDescribeCommand: Command = {
   options: { ...ADMIN_OPTIONS, ...JSON_OPTION },
   run: async ({ positionals, options, output }) => {
     const name = positionals[0]!;
-    const statuses = await withAdmin(options, (admin) => admin.topics.describe(name));
-    const first = statuses[0];
-    if (first === undefined) throw noTopic(name);
-    const queues = statuses.flatMap(({ brokerGroup, topic, queues: own }) =>
-      own.map(({ queueId, minOffset, maxOffset }) => ({
-        group: brokerGroup,
-        queueId,
-        minOffset,
-        maxOffset,
-        // The queue count was reduced: this queue accepts no sends and is removed once consumed.
-        leaving: queueId >= topic.queues,
-      })),
-    );
+    const detail = await withAdmin(options, (admin) => admin.topics.inspect(name));
+    const { missing } = detail;
+    warnMissing(output, missing);
+    const queues = detail.queues.map(({ brokerGroup, ...queue }) => ({
+      group: brokerGroup,
+      ...queue,
+    }));
     const leaving = queues.filter((queue) => queue.leaving).length;
-    const { type, permission } = first.topic;
-    if (options.flag('json')) return printJson(output, { name, type, permission, queues });
+    const { type, permission } = detail.config;
+    if (options.flag('json')) return printJson(output, { name, type, permission, queues, missing });
     const rest = leaving === 0 ? '' : `, and ${leaving} to be removed once consumed`;
     const count = `${queues.length - leaving} queues${rest}`;
     output.data(`${name}: ${type}, ${permissionText(permission)}, ${count}`);

@@ -12,7 +12,7 @@ import {
 } from '../options.js';
 import { callFailure, isTransportFailure, statusToError } from '../status-error.js';
 import { GrpcTransport } from './grpc-transport.js';
-import { type BrokerGroupInfo } from './model.js';
+import { type BrokerGroupInfo, type MissingBrokerGroup } from './model.js';
 import { brokerGroupOf, downBrokerGroup, leaderFirst } from './replica-view.js';
 
 /**
@@ -56,6 +56,16 @@ export interface BrokerGroupResponse<M extends AdminMethod> {
 
 /** A change needs a leader, so it may have to wait for an election. */
 export const CHANGE_TIMEOUT_MS = 10_000;
+/** A busy leader computes a summary slowly, because it serves its clients first. */
+export const SUMMARY_TIMEOUT_MS = 10_000;
+
+/** A broker group is down, has no leader, or runs a version that lacks the method. */
+const UNAVAILABLE_CODES: ReadonlySet<string> = new Set<MqError['code']>([
+  'HA_NOT_AVAILABLE',
+  'REQUEST_TIMEOUT',
+  'NOT_IMPLEMENTED',
+  'UNSUPPORTED',
+]);
 
 /** Discovers the broker groups and calls the admin service, with failover between replicas. */
 export class AdminCalls {
@@ -206,6 +216,48 @@ export class AdminCalls {
     return responses.flat();
   }
 
+  /**
+   * Like {@link broadcast}, but a broker group that is unavailable is reported instead of failing
+   * the call. Use it only to read.
+   * @throws MqError if no broker group responds, or one refuses the request
+   */
+  async gather<M extends ResultMethod>(
+    method: M,
+    request: AdminRequest<M>,
+    { notFound, timeoutMs }: Omit<BroadcastOptions, 'brokerGroup'> = {},
+  ): Promise<{
+    readonly responses: readonly BrokerGroupResponse<M>[];
+    readonly missing: readonly MissingBrokerGroup[];
+  }> {
+    const groups = await this.allBrokerGroups();
+    const outcomes = await Promise.all(
+      groups.map(async (group) => {
+        const brokerGroup = group.name;
+        try {
+          if (group.isDown) throw new MqError('HA_NOT_AVAILABLE', 'all of its replicas are down');
+          const response = await this.unary(leaderFirst(group), method, request, timeoutMs);
+          checkResult(response.result);
+          return { brokerGroup, response };
+        } catch (error) {
+          const failure = callFailure(error);
+          if (failure.code === notFound) return null;
+          if (!UNAVAILABLE_CODES.has(failure.code)) throw failure;
+          return { brokerGroup, failure };
+        }
+      }),
+    );
+    const failed = outcomes.flatMap((one) => (one?.failure === undefined ? [] : [one]));
+    if (failed.length === groups.length) throw failed[0]!.failure;
+    return {
+      responses: outcomes.flatMap((one) =>
+        one?.response === undefined
+          ? []
+          : [{ brokerGroup: one.brokerGroup, response: one.response }],
+      ),
+      missing: failed.map(({ brokerGroup, failure }) => ({ brokerGroup, reason: failure.message })),
+    };
+  }
+
   /** The broker group with this name, or all broker groups. */
   async select(name: string | undefined): Promise<readonly BrokerGroupInfo[]> {
     return name === undefined ? this.brokerGroups() : [await this.brokerGroup(name)];
@@ -266,6 +318,16 @@ export class AdminCalls {
       AdminResponse<M>
     >;
   }
+}
+
+/** The error for a resource that no broker group reported: it may be on one that is missing. */
+export function notFoundOr(notFound: MqError, missing: readonly MissingBrokerGroup[]): MqError {
+  if (missing.length === 0) return notFound;
+  const { brokerGroup, reason } = missing[0]!;
+  return new MqError(
+    'HA_NOT_AVAILABLE',
+    `broker group ${brokerGroup} did not respond (${reason}), and on the others ${notFound.message}`,
+  );
 }
 
 function byName(a: BrokerGroupInfo, b: BrokerGroupInfo): number {

@@ -4,7 +4,18 @@ import { type AdminCalls } from './admin-calls.js';
 import { diagnose, type Diagnosis } from './diagnosis.js';
 import { callEveryReplica } from './every-replica.js';
 import { type BrokerGroupInfo, type RaftGroupStatus } from './model.js';
+import { totalOf } from './group-diagnosis.js';
 import { mostUpToDate, summarize } from './replica-view.js';
+import { type ClusterStats, type FreshnessOptions, type TrafficStats } from './summary-model.js';
+
+/** Options of {@link ClusterApi.raftStatus}. */
+export interface RaftStatusOptions {
+  /**
+   * Whether each replica computes the digest of its whole state. Set it to false when you poll;
+   * `digest` is then empty. Default: true.
+   */
+  readonly digest?: boolean | undefined;
+}
 
 /** Reports on the whole cluster. Available as `AdminClient.cluster`. */
 export class ClusterApi {
@@ -23,20 +34,44 @@ export class ClusterApi {
     return diagnose(await callEveryReplica(this.#calls, 'GetHealth', {}));
   }
 
-  /** Returns the Raft status of every broker group. An unreachable replica has `up: false`. */
-  async raftStatus(): Promise<readonly RaftGroupStatus[]> {
-    const groups = await this.#calls.allBrokerGroups();
-    return Promise.all(groups.map((group) => this.#raftStatusOf(group)));
+  /** Returns the rates and totals of the cluster, with one call per broker group. */
+  async stats({ maxAgeMs }: FreshnessOptions = {}): Promise<ClusterStats> {
+    const { responses, missing } = await this.#calls.gather('GetStats', { maxAgeMs });
+    const rows = responses.map(({ response }) => response);
+    const add = (shares: readonly TrafficStats[]): TrafficStats => ({
+      inRate: totalOf(shares, 'inRate'),
+      inBytesRate: totalOf(shares, 'inBytesRate'),
+      outRate: totalOf(shares, 'outRate'),
+      outBytesRate: totalOf(shares, 'outBytesRate'),
+      lag: totalOf(shares, 'lag'),
+      deadLetters: totalOf(shares, 'deadLetters'),
+    });
+    return {
+      ...add(rows),
+      topics: Math.max(...rows.map(({ topics }) => topics)),
+      consumerGroups: Math.max(...rows.map(({ groups }) => groups)),
+      brokerGroups: responses.map(({ brokerGroup, response }) => ({
+        brokerGroup,
+        ...add([response]),
+      })),
+      missing,
+    };
   }
 
-  async #raftStatusOf(group: BrokerGroupInfo): Promise<RaftGroupStatus> {
+  /** Returns the Raft status of every broker group. An unreachable replica has `up: false`. */
+  async raftStatus({ digest = true }: RaftStatusOptions = {}): Promise<readonly RaftGroupStatus[]> {
+    const groups = await this.#calls.allBrokerGroups();
+    return Promise.all(groups.map((group) => this.#raftStatusOf(group, !digest)));
+  }
+
+  async #raftStatusOf(group: BrokerGroupInfo, withoutDigest: boolean): Promise<RaftGroupStatus> {
     const addresses = new Map(
       group.replicas.map((replica) => [replica.nodeId, replica.grpcAddress]),
     );
     const responses = new Map<number, adminProto.RaftStatusResponse>();
     const fetchStatus = async (id: number, address: string): Promise<void> => {
       try {
-        const response = await this.#calls.unaryAt(address, 'GetRaftStatus', {});
+        const response = await this.#calls.unaryAt(address, 'GetRaftStatus', { withoutDigest });
         if (response.nodeId === id) responses.set(id, response);
       } catch (error) {
         if (!isTransportFailure(error)) throw callFailure(error);

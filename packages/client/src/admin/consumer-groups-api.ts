@@ -1,11 +1,13 @@
-import { type MqError } from '@raftmq/base';
+import { MqError } from '@raftmq/base';
 import { noGroup } from '@raftmq/protocol';
 import { type adminProto, type ProtoInput } from '@raftmq/rpc';
 import {
   type AdminCalls,
   type AdminRequest,
   CHANGE_TIMEOUT_MS,
+  notFoundOr,
   resultError,
+  SUMMARY_TIMEOUT_MS,
 } from './admin-calls.js';
 import {
   type ConsumerGroupInfo,
@@ -13,7 +15,23 @@ import {
   type ResetQueue,
   type ResetTarget,
 } from './model.js';
+import { STALLED_AFTER_MS } from './group-diagnosis.js';
 import { leaderFirst } from './replica-view.js';
+import {
+  groupSortKeys,
+  known,
+  mergeGroup,
+  openMessageOf,
+  pageOf,
+  sharesByName,
+} from './summaries.js';
+import {
+  type ConsumerGroupDetail,
+  type ConsumerGroupSummary,
+  type InspectGroupOptions,
+  type SummarizeGroupsOptions,
+  type SummaryPage,
+} from './summary-model.js';
 
 /** Options of {@link ConsumerGroupsApi.resetOffsets}. */
 export interface ResetOffsetsOptions {
@@ -46,6 +64,81 @@ export class ConsumerGroupsApi {
   /** Lists all consumer groups, with one entry per consumer group and broker group. */
   list(): Promise<readonly ConsumerGroupStatus[]> {
     return this.#list({});
+  }
+
+  /**
+   * Lists consumer groups with their lag, rates, members and diagnosis over all broker groups. It
+   * makes one call per broker group, and reports a broker group that is down in `missing`.
+   */
+  async summarize(
+    options: SummarizeGroupsOptions = {},
+  ): Promise<SummaryPage<ConsumerGroupSummary>> {
+    const { topic, filter, maxAgeMs, unhealthy = false } = options;
+    const { responses, missing } = await this.#calls.gather(
+      'SummarizeGroups',
+      { topic, filter, maxAgeMs },
+      { timeoutMs: SUMMARY_TIMEOUT_MS },
+    );
+    const context = {
+      missing: missing.map(({ brokerGroup }) => brokerGroup),
+      stalledAfterMs: STALLED_AFTER_MS,
+      tags: [],
+    };
+    const rows = sharesByName(
+      responses,
+      ({ groups }) => groups,
+      ({ group }) => group!.name,
+    )
+      .map((shares) => mergeGroup(shares, context))
+      .filter(({ diagnosis }) => !unhealthy || diagnosis.severity !== 'ok');
+    return { ...pageOf(rows, groupSortKeys, options), missing };
+  }
+
+  /**
+   * Explains why a consumer group lags. Returns its diagnosis, its queues, and its in-flight and
+   * retrying messages. A broker group that is down is reported in `missing`.
+   * @throws MqError `CONSUMER_GROUP_NOT_FOUND`
+   */
+  async inspect(name: string, options: InspectGroupOptions = {}): Promise<ConsumerGroupDetail> {
+    const { limit = 100, stalledAfterMs = STALLED_AFTER_MS } = options;
+    const { responses, missing } = await this.#calls.gather(
+      'InspectGroup',
+      { group: name, countMax: limit, stalledAfterMs },
+      { ...NOT_FOUND, timeoutMs: SUMMARY_TIMEOUT_MS },
+    );
+    if (responses.length === 0) throw notFoundOr(noGroup(name), missing);
+    const shares = responses.map(({ brokerGroup, response }) => ({
+      brokerGroup,
+      row: response.summary!,
+    }));
+    return {
+      summary: mergeGroup(shares, {
+        missing: missing.map(({ brokerGroup }) => brokerGroup),
+        stalledAfterMs,
+        tags: responses.flatMap(({ response }) => response.unmatchedTags),
+      }),
+      config: fromProto(shares[0]!.row.group!),
+      queues: responses.flatMap(({ brokerGroup, response }) =>
+        response.queues
+          .map(({ progress, lagMs, clientId }) => ({
+            brokerGroup,
+            ...progress!,
+            lagMs: known(lagMs),
+            clientId: clientId || null,
+          }))
+          .sort(byQueue),
+      ),
+      conflicts: responses.flatMap(({ brokerGroup, response }) =>
+        response.conflicts.map((conflict) => ({ brokerGroup, ...conflict })),
+      ),
+      openMessages: responses
+        .flatMap(({ brokerGroup, response }) =>
+          response.openMessages.map((message) => openMessageOf(brokerGroup, message)),
+        )
+        .sort((a, b) => b.openMs - a.openMs || byQueue(a, b) || a.queueOffset - b.queueOffset)
+        .slice(0, limit),
+      missing,
+    };
   }
 
   /**
@@ -95,7 +188,7 @@ export class ConsumerGroupsApi {
    * new position, and the receipt handles of their in-flight messages become invalid.
    * @returns one entry per broker group and queue
    * @throws MqError `CONSUMER_GROUP_NOT_FOUND` or `TOPIC_NOT_FOUND` if no broker group has both, or
-   * `ILLEGAL_OFFSET`
+   * `ILLEGAL_OFFSET`; `HA_NOT_AVAILABLE` if a broker group is down and none is named
    */
   async resetOffsets(options: ResetOffsetsOptions): Promise<readonly ResetQueue[]> {
     const { consumerGroup, topic, target, queueId = -1, brokerGroup, dryRun } = options;
@@ -107,7 +200,17 @@ export class ConsumerGroupsApi {
           : 0;
     const done: ResetQueue[] = [];
     let notFound: MqError | null = null;
-    for (const broker of await this.#calls.select(brokerGroup)) {
+    const brokers = await (brokerGroup === undefined
+      ? this.#calls.allBrokerGroups()
+      : this.#calls.select(brokerGroup));
+    const down = brokers.find(({ isDown }) => isDown);
+    if (down !== undefined) {
+      throw new MqError(
+        'HA_NOT_AVAILABLE',
+        `broker group ${down.name} is down, so no offset was reset; try again when it is back, or reset the other broker groups by name`,
+      );
+    }
+    for (const broker of brokers) {
       const response = await this.#calls.unary(
         leaderFirst(broker),
         'ResetOffset',
@@ -135,13 +238,15 @@ export class ConsumerGroupsApi {
       response.groups.map((entry) => ({
         brokerGroup,
         group: fromProto(entry.group!),
-        progress: [...entry.progress].sort(
-          (a, b) => a.topic.localeCompare(b.topic) || a.queueId - b.queueId,
-        ),
+        progress: [...entry.progress].sort(byQueue),
         conflicts: entry.conflicts,
       })),
     );
   }
+}
+
+function byQueue(...[a, b]: Pick<adminProto.GroupProgress, 'topic' | 'queueId'>[]): number {
+  return a!.topic.localeCompare(b!.topic) || a!.queueId - b!.queueId;
 }
 
 function toProto(group: ConsumerGroupInfo): ProtoInput<adminProto.Group> {

@@ -304,3 +304,11 @@ export interface ResendOutcome {
   /** Whether this call resent the dead letter. */
   readonly sent: boolean;
 }
+
+/** A broker group whose share is missing from a result. */
+export interface MissingBrokerGroup {
+  /** The name of the broker group. */
+  readonly brokerGroup: string;
+  /** Why it did not respond. */
+  readonly reason: string;
+}

@@ -1,13 +1,22 @@
-import { noTopic, parseTopicType } from '@raftmq/protocol';
+import { isGroupTopic, isSystemTopic, noTopic, parseTopicType } from '@raftmq/protocol';
 import {
   type AdminCalls,
   type AdminRequest,
   type AdminResponse,
   CHANGE_TIMEOUT_MS,
+  SUMMARY_TIMEOUT_MS,
+  notFoundOr,
   resultError,
 } from './admin-calls.js';
 import { type TopicInfo, type TopicStatus } from './model.js';
 import { leaderFirst } from './replica-view.js';
+import { mergeTopic, pageOf, sharesByName, topicSortKeys } from './summaries.js';
+import {
+  type SummarizeTopicsOptions,
+  type SummaryPage,
+  type TopicDetail,
+  type TopicSummary,
+} from './summary-model.js';
 
 /** Options for creating or updating a topic. */
 export interface TopicOptions {
@@ -61,6 +70,58 @@ export class TopicsApi {
   /** Lists all topics, with one entry per topic and broker group. */
   list(): Promise<readonly TopicStatus[]> {
     return this.#list({});
+  }
+
+  /**
+   * Lists topics with their sizes, rates and lag over all broker groups. It makes one call per broker
+   * group, and reports a broker group that is down in `missing`.
+   */
+  async summarize(options: SummarizeTopicsOptions = {}): Promise<SummaryPage<TopicSummary>> {
+    const { filter, maxAgeMs, system = true } = options;
+    const { responses, missing } = await this.#calls.gather(
+      'SummarizeTopics',
+      { filter, maxAgeMs },
+      { timeoutMs: SUMMARY_TIMEOUT_MS },
+    );
+    const rows = sharesByName(
+      responses,
+      ({ topics }) => topics,
+      ({ topic }) => topic!.name,
+    )
+      .map(mergeTopic)
+      .filter(({ name }) => system || !(isGroupTopic(name) || isSystemTopic(name)));
+    return { ...pageOf(rows, topicSortKeys, options), missing };
+  }
+
+  /**
+   * Returns the summary, the retention limits and the queues of a topic. A broker group that is down
+   * is reported in `missing`.
+   * @throws MqError `TOPIC_NOT_FOUND`
+   */
+  async inspect(name: string): Promise<TopicDetail> {
+    const options = { ...NOT_FOUND, timeoutMs: SUMMARY_TIMEOUT_MS };
+    const { responses, missing } = await this.#calls.gather('SummarizeTopics', { name }, options);
+    const shares = responses.flatMap(({ brokerGroup, response }) =>
+      response.topics
+        .filter(({ topic }) => topic!.name === name)
+        .map((row) => ({ brokerGroup, row })),
+    );
+    if (shares.length === 0) throw notFoundOr(noTopic(name), missing);
+    const summary = mergeTopic(shares);
+    const { topic, retentionMs, retentionBytes } = shares[0]!.row;
+    return {
+      summary,
+      config: { ...topic!, type: summary.type },
+      retention: { retentionMs, retentionBytes },
+      queues: shares.flatMap(({ brokerGroup, row }) =>
+        row.queues.map((queue) => ({
+          brokerGroup,
+          ...queue,
+          leaving: queue.queueId >= row.topic!.queues,
+        })),
+      ),
+      missing,
+    };
   }
 
   /** Returns one entry per broker group that has the topic, and none if it does not exist. */

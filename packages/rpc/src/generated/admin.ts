@@ -19,8 +19,10 @@ export declare namespace adminProto {
     GetMessage: { kind: 'unary'; request: GetMessageRequest; response: MessagesResponse };
     GetPasswordKeys: { kind: 'unary'; request: GetPasswordKeysRequest; response: GetPasswordKeysResponse };
     GetRaftStatus: { kind: 'unary'; request: RaftStatusRequest; response: RaftStatusResponse };
+    GetStats: { kind: 'unary'; request: GetStatsRequest; response: GetStatsResponse };
     GetTopicStorage: { kind: 'unary'; request: TopicName; response: TopicStorage };
     GetTransaction: { kind: 'unary'; request: GetTransactionRequest; response: TransactionsResponse };
+    InspectGroup: { kind: 'unary'; request: InspectGroupRequest; response: InspectGroupResponse };
     JoinCluster: { kind: 'unary'; request: JoinClusterRequest; response: MoveProgress };
     ListAcls: { kind: 'unary'; request: ListAclsRequest; response: ListAclsResponse };
     ListBrokerGroups: { kind: 'unary'; request: ListBrokerGroupsRequest; response: ListBrokerGroupsResponse };
@@ -49,6 +51,8 @@ export declare namespace adminProto {
     ResetOffset: { kind: 'unary'; request: ResetOffsetRequest; response: ResetOffsetResponse };
     ResumeTransactions: { kind: 'unary'; request: ResumeTransactionsRequest; response: ResumeTransactionsResponse };
     RetireFromCluster: { kind: 'unary'; request: DecommissionRequest; response: MoveProgress };
+    SummarizeGroups: { kind: 'unary'; request: SummarizeGroupsRequest; response: SummarizeGroupsResponse };
+    SummarizeTopics: { kind: 'unary'; request: SummarizeTopicsRequest; response: SummarizeTopicsResponse };
     SyncMetadata: { kind: 'unary'; request: SyncMetadataRequest; response: SyncMetadataResponse };
     TraceMessage: { kind: 'unary'; request: TraceMessageRequest; response: TraceMessageResponse };
     TransferLeadership: { kind: 'unary'; request: TransferLeadershipRequest; response: AdminResult };
@@ -262,6 +266,20 @@ export declare namespace adminProto {
     readonly unreadable: number;
     readonly needSecondSecret: number;
   }
+  interface GetStatsRequest {
+    readonly maxAgeMs: number;
+  }
+  interface GetStatsResponse {
+    readonly result: AdminResult | null;
+    readonly inRate: number;
+    readonly inBytesRate: number;
+    readonly outRate: number;
+    readonly outBytesRate: number;
+    readonly lag: number;
+    readonly deadLetters: number;
+    readonly topics: number;
+    readonly groups: number;
+  }
   interface GetTransactionRequest {
     readonly transactionId: string;
   }
@@ -281,6 +299,10 @@ export declare namespace adminProto {
   interface GroupCreation {
     readonly name: string;
     readonly createdIndex: number;
+  }
+  interface GroupLag {
+    readonly group: string;
+    readonly lag: number;
   }
   interface GroupProgress {
     readonly topic: string;
@@ -302,6 +324,26 @@ export declare namespace adminProto {
     readonly group: Group | null;
     readonly progress: readonly GroupProgress[];
     readonly conflicts: readonly SubscriptionConflict[];
+  }
+  interface GroupSummary {
+    readonly group: Group | null;
+    readonly clientIds: readonly string[];
+    readonly deadLetters: number;
+    readonly conflictTopic: string;
+    readonly topics: readonly SubscriptionSummary[];
+  }
+  interface InspectGroupRequest {
+    readonly group: string;
+    readonly countMax: number;
+    readonly stalledAfterMs: number;
+  }
+  interface InspectGroupResponse {
+    readonly result: AdminResult | null;
+    readonly summary: GroupSummary | null;
+    readonly queues: readonly QueueDetail[];
+    readonly conflicts: readonly SubscriptionConflict[];
+    readonly openMessages: readonly OpenMessage[];
+    readonly unmatchedTags: readonly TopicTags[];
   }
   interface JoinClusterRequest {
   }
@@ -466,6 +508,20 @@ export declare namespace adminProto {
     readonly memoryUsedBytes: number;
     readonly memoryLimitBytes: number;
   }
+  interface OpenMessage {
+    readonly topic: string;
+    readonly queueId: number;
+    readonly queueOffset: number;
+    readonly clientId: string;
+    readonly attempt: number;
+    readonly retrying: boolean;
+    readonly openMs: number;
+    readonly heldMs: number;
+    readonly visibleAtMs: number;
+    readonly behind: number;
+    readonly messageId: string;
+    readonly keys: readonly string[];
+  }
   interface PendingTimer {
     readonly dueMs: number;
     readonly id: number;
@@ -540,6 +596,11 @@ export declare namespace adminProto {
   interface QueueCountChange {
     readonly kept: number;
     readonly ends: readonly number[];
+  }
+  interface QueueDetail {
+    readonly progress: GroupProgress | null;
+    readonly lagMs: number;
+    readonly clientId: string;
   }
   interface QueueOffset {
     readonly queueId: number;
@@ -676,6 +737,39 @@ export declare namespace adminProto {
     readonly topic: string;
     readonly choices: readonly SubscriptionChoice[];
   }
+  interface SubscriptionSummary {
+    readonly topic: string;
+    readonly lag: number;
+    readonly lagEstimated: boolean;
+    readonly lagMs: number;
+    readonly inFlight: number;
+    readonly retrying: number;
+    readonly inRate: number;
+    readonly outRate: number;
+    readonly unreadable: boolean;
+    readonly filter: string;
+    readonly unmatched: number;
+    readonly blocker: OpenMessage | null;
+    readonly blockerKind: BlockerKind;
+  }
+  interface SummarizeGroupsRequest {
+    readonly topic: string;
+    readonly filter: string;
+    readonly maxAgeMs: number;
+  }
+  interface SummarizeGroupsResponse {
+    readonly result: AdminResult | null;
+    readonly groups: readonly GroupSummary[];
+  }
+  interface SummarizeTopicsRequest {
+    readonly name: string;
+    readonly filter: string;
+    readonly maxAgeMs: number;
+  }
+  interface SummarizeTopicsResponse {
+    readonly result: AdminResult | null;
+    readonly topics: readonly TopicSummary[];
+  }
   interface SyncMetadataRequest {
     readonly cluster: string;
     readonly brokerGroup: string;
@@ -742,6 +836,23 @@ export declare namespace adminProto {
     readonly sizeEstimated: boolean;
     readonly retentionMs: number;
     readonly retentionBytes: number;
+  }
+  interface TopicSummary {
+    readonly topic: Topic | null;
+    readonly messages: number;
+    readonly sizeBytes: number;
+    readonly sizeEstimated: boolean;
+    readonly inRate: number;
+    readonly inBytesRate: number;
+    readonly outRate: number;
+    readonly readers: readonly GroupLag[];
+    readonly queues: readonly QueueStats[];
+    readonly retentionMs: number;
+    readonly retentionBytes: number;
+  }
+  interface TopicTags {
+    readonly topic: string;
+    readonly tags: readonly string[];
   }
   interface TraceEvent {
     readonly timestamp: number;
@@ -830,5 +941,6 @@ export declare namespace adminProto {
     readonly name: string;
     readonly type: string;
   }
+  type BlockerKind = 0 | 1 | 2 | 3;
   type ResetOffsetRequest_Target = 0 | 1 | 2 | 3;
 }

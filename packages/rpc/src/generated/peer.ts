@@ -11,6 +11,7 @@ export declare namespace peerProto {
     FindProducers: { kind: 'unary'; request: FindProducersRequest; response: FindProducersResponse };
     GetFeatures: { kind: 'unary'; request: GetFeaturesRequest; response: GetFeaturesResponse };
     HandCommand: { kind: 'unary'; request: HandCommandRequest; response: HandCommandResponse };
+    ListMembers: { kind: 'unary'; request: ListMembersRequest; response: ListMembersResponse };
     NoteQueueOwner: { kind: 'unary'; request: NoteQueueOwnerRequest; response: NoteQueueOwnerResponse };
   }
   interface AskClientRequest {
@@ -67,12 +68,22 @@ export declare namespace peerProto {
   interface GetFeaturesResponse {
     readonly features: readonly string[];
   }
+  interface GroupMember {
+    readonly group: string;
+    readonly clientId: string;
+    readonly connectionId: string;
+  }
   interface HandCommandRequest {
     readonly clientId: string;
     readonly command: Buffer;
   }
   interface HandCommandResponse {
     readonly written: boolean;
+  }
+  interface ListMembersRequest {
+  }
+  interface ListMembersResponse {
+    readonly members: readonly GroupMember[];
   }
   interface Member {
     readonly clientId: string;

@@ -20,10 +20,7 @@ import {
 import { type adminProto, type ProtoComplete, type RawMethod } from '@raftmq/rpc';
 import { type ApiServices } from '../common/services.js';
 import { READ_WRITE, type GroupConfig, type TopicConfig } from '../../messaging.js';
-import {
-  type SubscriptionConflict,
-  type SubscriptionWatch,
-} from '../../cluster/clients/subscription-watch.js';
+import { type SubscriptionWatch } from '../../cluster/clients/subscription-watch.js';
 import { type ConnectedClient } from '../../cluster/clients/connected-client.js';
 import { adminContext, asResult, atLeader, here, inResult } from './admin-method.js';
 import { type AdminSource } from './admin-source.js';
@@ -34,7 +31,7 @@ import { moveMethods } from './move-methods.js';
 import { recordMethods } from './record-methods.js';
 import { transactionMethods } from './transaction-methods.js';
 import { userMethods } from './user-methods.js';
-import { groupFromWire, groupToWire, sameGroup } from './wire-group.js';
+import { groupFromWire, groupToWire, sameGroup, wireConflicts } from './wire-group.js';
 import { listDeadLetters, resendDeadLetters, resetOffset } from './offset-methods.js';
 
 const QUEUES_MAX = 1_024;
@@ -238,20 +235,6 @@ async function listGroups(
   if (group === null) throw noGroup(name);
   const conflicts = wireConflicts(watch.conflicts(name));
   return [{ group: groupToWire(group), progress: await source.groupProgress(name), conflicts }];
-}
-
-function wireConflicts(
-  conflicts: readonly SubscriptionConflict[],
-): adminProto.SubscriptionConflict[] {
-  return conflicts.map(({ topic, choices }) => ({
-    topic,
-    choices: choices.map(({ filter, clientCount, clientIds }) => ({
-      subscribed: filter !== null,
-      filter: filter ?? '',
-      clientCount,
-      clientIds,
-    })),
-  }));
 }
 
 async function transfer(source: AdminSource, target: number): Promise<void> {

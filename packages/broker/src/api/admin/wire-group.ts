@@ -2,6 +2,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { MqError } from '@raftmq/base';
 import { checkRetryPolicy, type RetryPolicy } from '@raftmq/protocol';
 import { type adminProto, type ProtoComplete } from '@raftmq/rpc';
+import { type SubscriptionConflict } from '../../cluster/clients/subscription-watch.js';
 import { type ConsumeFrom, type GroupConfig } from '../../messaging.js';
 
 /** @throws MqError BAD_REQUEST for a policy or a start that cannot be used */
@@ -35,6 +36,20 @@ export function groupToWire(group: GroupConfig): ProtoComplete<adminProto.Group>
     consumeFromTimestampMs: consumeFrom?.kind === 'timestamp' ? consumeFrom.timestampMs : 0,
     paused: group.consumeEnabled === false,
   };
+}
+
+export function wireConflicts(
+  conflicts: readonly SubscriptionConflict[],
+): adminProto.SubscriptionConflict[] {
+  return conflicts.map(({ topic, choices }) => ({
+    topic,
+    choices: choices.map(({ filter, clientCount, clientIds }) => ({
+      subscribed: filter !== null,
+      filter: filter ?? '',
+      clientCount,
+      clientIds,
+    })),
+  }));
 }
 
 /** Whether two configurations behave the same, left-out fields counting as their defaults. */

@@ -1,4 +1,4 @@
-import { Meter, type Clock } from '@raftmq/base';
+import { Meter, type Clock, type MeterWindow } from '@raftmq/base';
 import { TRACE_TOPIC } from '@raftmq/protocol';
 import { type GroupQueue } from '../../messaging.js';
 
@@ -14,6 +14,23 @@ export const BROKER_WINDOWS = [
 ];
 /** Long enough to reach the start of yesterday in any time zone. */
 const TWO_DAYS = { spanMs: 50 * 3_600_000, stepMs: 900_000 };
+
+/** The windows of the admin API's current rates: of a topic or reader, and of the broker. */
+export const RECENT = { spanMs: 20_000, stepMs: 10_000 };
+export const BROKER_RECENT = BROKER_WINDOWS[0]!;
+
+export type Figure = 'calls' | 'messages' | 'sizeBytes';
+
+/** The rate per second within a window. */
+export function rateOf(
+  meter: Meter | undefined,
+  window: MeterWindow,
+  nowMs: number,
+  figure: Figure = 'messages',
+): number {
+  const sums = meter?.within(window, nowMs);
+  return sums === undefined ? 0 : sums[figure] / sums.seconds;
+}
 
 /** The limit on topic rows and reader rows together. A row that is busy all day takes 2 KiB. */
 const ROWS_MAX = 20_000;

@@ -31,6 +31,7 @@ export function peerHandlers({
         members: registry.grpc.membersOf(group, Math.min(countMax, MEMBERS_MAX)),
       }),
     },
+    ListMembers: { unary: () => ({ members: registry.members() }) },
     AskClient: {
       unary: async (question) => {
         try {

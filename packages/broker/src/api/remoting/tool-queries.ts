@@ -11,7 +11,7 @@ import {
 import { addressOfConnection, encodeFrame, type FrameContent } from '@raftmq/rpc';
 import { type RemotingClientInfo } from '../../cluster/clients/remoting-clients.js';
 import { type ResetTarget } from '../../messaging.js';
-import { MINUTE } from '../common/traffic.js';
+import { MINUTE, rateOf } from '../common/traffic.js';
 import {
   noteReader,
   remotingReader,
@@ -22,7 +22,6 @@ import {
 import { remotingFilter } from './pull.js';
 import { namedTopic } from './tool-config.js';
 import { namedRecord, recordsById, recordsByKey } from './tool-records.js';
-import { rateOf } from './tool-status.js';
 import { ZLIB_READER } from '../../leader/common/body-converter.js';
 
 const RELAY_TIMEOUT_MS = 10_000;

@@ -2,7 +2,15 @@ import { MqError, type Meter, type MeterWindow } from '@raftmq/base';
 import { fieldsResponse, jsonResponse } from '@raftmq/protocol';
 import { REMOTING_VERSION, type FrameContent } from '@raftmq/rpc';
 import { TIMER_RATE_WINDOW } from '../../leader/timers/probe.js';
-import { BROKER_WINDOWS, DAY, HOUR, MINUTE, type Traffic } from '../common/traffic.js';
+import {
+  BROKER_WINDOWS,
+  DAY,
+  HOUR,
+  MINUTE,
+  rateOf,
+  type Figure,
+  type Traffic,
+} from '../common/traffic.js';
 import { type Call, type Methods, type RemotingServices } from './call.js';
 
 /**
@@ -25,7 +33,6 @@ const NOT_MEASURED = {
 };
 const SEND_METHOD = /^(Remoting\.SEND_(BATCH_)?MESSAGE|SendMessage)/;
 
-type Figure = 'calls' | 'messages' | 'sizeBytes';
 type MeterOf = (traffic: Traffic, topic: string, group: string) => Meter | undefined;
 
 const ofTopic: MeterOf = (traffic, topic) => traffic.topic(topic)?.sent;
@@ -51,17 +58,6 @@ export const statusMethods: Methods = {
   VIEW_BROKER_STATS_DATA: { here: statistics },
   GET_BROKER_HA_STATUS: { here: haStatus },
 };
-
-/** The rate per second within a window. */
-export function rateOf(
-  meter: Meter | undefined,
-  window: MeterWindow,
-  nowMs: number,
-  figure: Figure = 'messages',
-): number {
-  const sums = meter?.within(window, nowMs);
-  return sums === undefined ? 0 : sums[figure] / sums.seconds;
-}
 
 function statistics({ probe, clock }: RemotingServices, { fields }: Call): FrameContent {
   const [name, key] = [fields.label('statsName'), fields.text('statsKey')];

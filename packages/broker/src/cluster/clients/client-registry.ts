@@ -9,7 +9,7 @@
  */
 
 import { MqError } from '@raftmq/base';
-import { type ConnectedClient } from './connected-client.js';
+import { type ConnectedClient, type GroupMember } from './connected-client.js';
 import { GrpcClients, type GrpcClientsOptions } from './grpc-clients.js';
 import { RemotingClients } from './remoting-clients.js';
 
@@ -43,6 +43,11 @@ export class ClientRegistry {
   *clients(): Iterable<ConnectedClient> {
     yield* this.grpc.clients();
     yield* this.remoting.clients();
+  }
+
+  /** The connected members of all consumer groups. */
+  members(): GroupMember[] {
+    return [...this.grpc.members(), ...this.remoting.members()];
   }
 
   /** The client that holds leases as `holder`: a gRPC client id, or a remoting connection id. */

@@ -21,3 +21,11 @@ export interface ConnectedClient {
   /** The filter (`*`, `TAG a || b`, `SQL a > 5`) by declared topic; '' = none, or unknown. */
   readonly subscriptions: ReadonlyMap<string, string>;
 }
+
+/** A connected member of a consumer group; `raftmq.peer.v1.GroupMember`. */
+export interface GroupMember {
+  readonly group: string;
+  readonly clientId: string;
+  /** The connection of a remoting member, which holds leases under this name; otherwise ''. */
+  readonly connectionId: string;
+}

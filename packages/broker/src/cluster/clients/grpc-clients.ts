@@ -1,6 +1,6 @@
 import { type CancelTimer, type Clock } from '@raftmq/base';
 import { type ClientLanguage } from '@raftmq/protocol';
-import { type ConnectedClient } from './connected-client.js';
+import { type ConnectedClient, type GroupMember } from './connected-client.js';
 
 /** What a client has reported about itself. */
 export interface ClientDescription {
@@ -184,6 +184,13 @@ export class GrpcClients {
       found.push({ clientId, clientType, language: stream.language });
     }
     return found;
+  }
+
+  /** Like {@link membersOf}, for all consumer groups. */
+  *members(): Iterable<GroupMember> {
+    for (const [clientId, { description, streams, expired }] of this.#clients)
+      if (description.group !== null && streams.length > 0 && !expired)
+        yield { group: description.group, clientId, connectionId: '' };
   }
 
   /** The newest stream of each client of these groups that has one open here. */

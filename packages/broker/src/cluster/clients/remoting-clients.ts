@@ -1,7 +1,7 @@
 import { MqError } from '@raftmq/base';
 import { clientType, requestCode, retryTopic } from '@raftmq/protocol';
 import { type RemotingConnection } from '@raftmq/rpc';
-import { type ConnectedClient } from './connected-client.js';
+import { type ConnectedClient, type GroupMember } from './connected-client.js';
 
 /** A remoting consumer's subscription to one topic. */
 export interface Subscription {
@@ -98,6 +98,13 @@ export class RemotingClients {
       for (const membership of consumers.values()) yield consumerTypeOf(membership);
       for (const group of producers) if (group !== INNER_PRODUCER_GROUP) yield clientType.PRODUCER;
     }
+  }
+
+  /** The members of all consumer groups. */
+  *members(): Iterable<GroupMember> {
+    for (const [group, clients] of this.#members)
+      for (const { identity, connection } of clients)
+        yield { group, clientId: identity.clientId, connectionId: connection.id };
   }
 
   /** The member of `group` on this connection. */

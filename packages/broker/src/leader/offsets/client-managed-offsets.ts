@@ -137,6 +137,8 @@ export class ClientManagedOffsets {
     if (request.signal.aborted) return result;
     if (isStale(cursor)) return entry.settled().then(() => this.#redirect(entry, request, cursor));
     cursor.nextOffset = result.nextOffset;
+    if (result.nextOffset > offset && offset <= (groupOffsets.committed(request) ?? offset))
+      cursor.firstPulledAtMs = clock.monotonicMs();
     return result;
   }
 
@@ -234,6 +236,25 @@ export class ClientManagedOffsets {
       places.push({ queueId, offset });
     }
     return places;
+  }
+
+  /**
+   * The clustering consumer that last used the queue, if it has pulled messages from `offset` on.
+   * `heldMs` counts from the pull at the committed offset, and is Infinity without such a pull.
+   */
+  holderOf(
+    { group, topic, queueId }: GroupQueue,
+    offset: number,
+  ): { readonly name: string; readonly count: number; readonly heldMs: number } | null {
+    const { cursors, clock } = this.#options;
+    let last: readonly [string, Cursor] | undefined;
+    for (const entry of cursors.find(group, topic)?.queues.get(queueId) ?? []) {
+      if (entry[1].isBroadcasting || isStale(entry[1])) continue;
+      if (entry[1].seenAtMs > (last?.[1].seenAtMs ?? -Infinity)) last = entry;
+    }
+    if (last === undefined || last[1].nextOffset <= offset) return null;
+    const [name, { nextOffset, firstPulledAtMs }] = last;
+    return { name, count: nextOffset - offset, heldMs: clock.monotonicMs() - firstPulledAtMs };
   }
 
   /** Whether the queue has stale cursors, and no consumer has pulled from the new position. */

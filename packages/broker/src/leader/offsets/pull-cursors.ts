@@ -64,6 +64,8 @@ export class Cursor {
   fromOffset = -1;
   seenAtMs: number;
   pulledAtMs = -Infinity;
+  /** When a pull last returned the message at the committed offset. */
+  firstPulledAtMs = -Infinity;
   /** While stale: when the new position was last sent to the consumer. */
   notifiedAtMs = -Infinity;
 

@@ -129,7 +129,10 @@ function refusedByTag(
   const hashes = filters.length === 0 ? null : tagHashesOf(filters);
   if (hashes === null) return 0;
   const fromOffset = Math.max(minOffset, endOffset - REFUSED_MAX);
-  const fits = consumeQueues.countTags(topic, queueId, fromOffset, endOffset, hashes) > 0;
+  const matchesFrom = (offset: number): boolean =>
+    consumeQueues.countTags(topic, queueId, offset, endOffset, hashes) > 0;
+  // Usually one of the last few matches, and their entries are still in memory.
+  const fits = matchesFrom(Math.max(fromOffset, endOffset - 16)) || matchesFrom(fromOffset);
   return fits ? 0 : endOffset - fromOffset;
 }
 
@@ -163,7 +166,7 @@ export function* consumerLag(source: ProgressSource): Steps<ConsumerLag[]> {
 
 /** Computes consumer progress, yielding to the event loop between steps. */
 export class ConsumerProgress {
-  readonly #source: ProgressSource;
+  readonly source: ProgressSource;
 
   constructor(
     replica: {
@@ -175,16 +178,16 @@ export class ConsumerProgress {
   ) {
     const { consumeQueues } = replica;
     const backlog = new FilteredBacklog(replica);
-    this.#source = { tables: replica.state.tables, consumeQueues, subscriptions, backlog };
+    this.source = { tables: replica.state.tables, consumeQueues, subscriptions, backlog };
   }
 
   /** See {@link groupProgress}. */
   of(group: string): Promise<readonly GroupProgress[]> {
-    return runYielding(groupProgress(this.#source, group), () => setImmediate());
+    return runYielding(groupProgress(this.source, group), () => setImmediate());
   }
 
   /** See {@link consumerLag}. */
   lag(): Promise<readonly ConsumerLag[]> {
-    return runYielding(consumerLag(this.#source), () => setImmediate());
+    return runYielding(consumerLag(this.source), () => setImmediate());
   }
 }

@@ -14,6 +14,7 @@ import {
   type DeliveryPlan,
   type DeliveryState,
   type LeaseSequence,
+  type OpenDelivery,
   type PlanRequest,
   type Holding,
   type RenewableLease,
@@ -268,6 +269,21 @@ export class ConcurrentDelivery implements DeliveryState {
       yield { clientId, grantedAtMs, count: dueMs > nowMs ? openCount : 0 };
   }
 
+  *openDeliveries(nowMs: number): Iterable<OpenDelivery> {
+    for (const [offset, { lease, attempt: attempts, firstAtMs }] of this.#open) {
+      const { clientId, grantedAtMs: lastAtMs, dueMs: visibleAtMs } = lease;
+      const times = { firstAtMs, lastAtMs, visibleAtMs };
+      yield { offset, clientId, attempts, ...times, isRetrying: isRetrying(lease, nowMs) };
+    }
+  }
+
+  retryingCount(nowMs: number): number {
+    let count = 0;
+    for (const lease of this.#leases.values())
+      if (isRetrying(lease, nowMs)) count += lease.openCount;
+    return count;
+  }
+
   *renewable(): Iterable<RenewableLease> {
     for (const lease of this.#leases.values()) {
       if (!lease.expiry.autoRenew) continue;
@@ -366,6 +382,10 @@ export class ConcurrentDelivery implements DeliveryState {
     this.#leases.delete(lease.id);
     this.#due.remove(lease);
   }
+}
+
+function isRetrying({ id, firstId, dueMs, expiry }: Lease, nowMs: number): boolean {
+  return dueMs <= nowMs || id !== firstId || (expiry.renewals > 0 && !expiry.autoRenew);
 }
 
 function nextAttempt(slot: Slot): number {

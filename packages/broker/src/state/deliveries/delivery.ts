@@ -91,6 +91,16 @@ export interface Holding {
   readonly count: number;
 }
 
+/** A delivered message that is not acknowledged. */
+export interface OpenDelivery extends DeliveryHistory {
+  readonly offset: number;
+  /** The client of the last delivery. */
+  readonly clientId: string;
+  readonly visibleAtMs: number;
+  /** Its lease expired or its invisible duration was changed, which is how a client rejects it. */
+  readonly isRetrying: boolean;
+}
+
 /** Generates lease ids, which increase, are never reused, and are equal on all replicas. */
 export interface LeaseSequence {
   take(): number;
@@ -171,6 +181,10 @@ export interface DeliveryState {
   openOffsets(leaseId: number): readonly number[];
   /** The messages that each lease holds at this time. */
   holdings(nowMs: number): Iterable<Holding>;
+  /** The messages that {@link openCount} counts, by ascending offset. */
+  openDeliveries(nowMs: number): Iterable<OpenDelivery>;
+  /** How many of {@link openDeliveries} are retrying. */
+  retryingCount(nowMs: number): number;
   /** The leases that are renewed automatically. */
   renewable(): Iterable<RenewableLease>;
   /**

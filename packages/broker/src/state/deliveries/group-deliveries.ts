@@ -12,6 +12,9 @@ export class DeliveryRow {
   /** Whether the row changed in a way that should wake long polls; see `Tables.touched`. */
   touched = false;
   state: Delivery;
+  /** When the committed offset last moved; 0 = not since the start. Not saved, and only reported. */
+  movedAtMs = 0;
+  #notedOffset: number;
 
   constructor(group: string, topic: string, queueId: number, state: Delivery) {
     this.group = group;
@@ -19,6 +22,15 @@ export class DeliveryRow {
     this.queueId = queueId;
     this.isLite = isLiteQueueId(queueId);
     this.state = state;
+    this.#notedOffset = state.committedOffset;
+  }
+
+  /** Updates {@link movedAtMs} after a change. */
+  noteOffset(nowMs: number): void {
+    const { committedOffset } = this.state;
+    if (committedOffset === this.#notedOffset) return;
+    this.#notedOffset = committedOffset;
+    this.movedAtMs = nowMs;
   }
 
   get key(): string {

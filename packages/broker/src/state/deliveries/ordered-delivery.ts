@@ -7,6 +7,7 @@ import {
   type DeliveryPlan,
   type DeliveryState,
   type LeaseSequence,
+  type OpenDelivery,
   type PlanRequest,
   type Holding,
   type RenewableLease,
@@ -287,6 +288,20 @@ export class OrderedDelivery implements DeliveryState {
     const { clientId, grantedAtMs, items } = this.#batch;
     const count = items.filter((item) => !item.acked && item.visibleAtMs > nowMs).length;
     yield { clientId, grantedAtMs, count };
+  }
+
+  *openDeliveries(nowMs: number): Iterable<OpenDelivery> {
+    if (this.#batch === null) return;
+    const { clientId, grantedAtMs: lastAtMs, items, renewals, autoRenew } = this.#batch;
+    for (const { offset, attempt: attempts, firstAtMs, acked, visibleAtMs, changed } of items) {
+      const isRetrying = changed || visibleAtMs <= nowMs || (renewals > 0 && !autoRenew);
+      if (!acked)
+        yield { offset, clientId, attempts, firstAtMs, lastAtMs, visibleAtMs, isRetrying };
+    }
+  }
+
+  retryingCount(nowMs: number): number {
+    return [...this.openDeliveries(nowMs)].filter(({ isRetrying }) => isRetrying).length;
   }
 
   *renewable(): Iterable<RenewableLease> {

@@ -40,3 +40,9 @@ describe('a set of offsets', () => {
     expect(ranges.full(40_000)).toBe(false);
   });
 });
+
+test('counts the offsets from a given one on', () => {
+  const ranges = new OffsetRanges();
+  for (const offset of [2, 3, 4, 8]) ranges.add(offset);
+  expect([0, 3, 5, 8, 9].map((from) => ranges.countFrom(from))).toEqual([4, 3, 1, 1, 0]);
+});

@@ -42,6 +42,14 @@ export class OffsetRanges {
     }
   }
 
+  /** The number of offsets in the set that are at least `fromOffset`. */
+  countFrom(fromOffset: number): number {
+    let count = 0;
+    for (let at = Math.max(0, this.#find(fromOffset)); at < this.#froms.length; at++)
+      count += Math.max(0, this.#ends[at]! - Math.max(fromOffset, this.#froms[at]!));
+    return count;
+  }
+
   /** Writes (gap to the end of the range before, count)*. */
   write(writer: BinaryWriter): void {
     writer.varint(this.#froms.length);

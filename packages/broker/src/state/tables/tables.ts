@@ -120,6 +120,7 @@ export class Tables {
 
   /** Like {@link changed}, for a delivery row. Look a lite topic's row up again afterwards. */
   deliveryChanged(row: DeliveryRow): void {
+    row.noteOffset(this.appliedAtMs);
     // Idle rows are normally removed lazily by `deliveries`, but lite topics are too numerous.
     if (row.isLite && row.state.quiet) this.#busy.delete(row);
     else this.#busy.add(row);

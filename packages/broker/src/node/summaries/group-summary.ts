@@ -1,0 +1,397 @@
+import { type Clock } from '@raftmq/base';
+import {
+  ALL_MESSAGES,
+  deadLetterTopic,
+  filterOfKey,
+  propertyName,
+  storedMessageId,
+  storedProperty,
+  storedTag,
+  type MessageFilter,
+} from '@raftmq/protocol';
+import { addressOfConnection, type adminProto, type ProtoComplete } from '@raftmq/rpc';
+import { type Reply } from '../../api/admin/admin-method.js';
+import { type GroupProgress } from '../../api/admin/admin-source.js';
+import { groupToWire, wireConflicts } from '../../api/admin/wire-group.js';
+import { rateOf, RECENT, type Traffic } from '../../api/common/traffic.js';
+import { type GroupMember } from '../../cluster/clients/connected-client.js';
+import { type SubscriptionWatch } from '../../cluster/clients/subscription-watch.js';
+import { type MessagingService } from '../../leader/messaging-service.js';
+import { READABLE } from '../../messaging.js';
+import { type OpenDelivery } from '../../state/deliveries/delivery.js';
+import { type DeliveryRow, type GroupRow } from '../../state/tables/tables.js';
+import { type FilteredBacklog, ReadBudget, tagHashesOf } from '../metrics/filtered-backlog.js';
+import { groupProgress, type ProgressSource } from '../metrics/replica-stats.js';
+import { blockerKind, classifyHeads, type QueueHead } from './blockers.js';
+import { type Pacer } from './pacing.js';
+import { type QueueMessages } from './queue-messages.js';
+
+/** A remoting consumer that works may take 10 s to commit an offset. */
+export const STALLED_AFTER_MS = 15_000;
+/** The newest messages of a queue that are compared with an SQL filter. */
+const SQL_SAMPLE = 64;
+/** Messages that are read for examples of their tags. */
+const TAG_SAMPLE = 16;
+const FILTER_LENGTH_MAX = 200;
+
+export type GroupSummary = ProtoComplete<adminProto.GroupSummary> & {
+  readonly group: { readonly name: string };
+  readonly deadLetters: number;
+  readonly topics: readonly adminProto.SubscriptionSummary[];
+};
+
+export interface GroupSummarySource {
+  readonly progress: ProgressSource;
+  /** Separate from the backlog of `progress`, which remembers one range per queue. */
+  readonly samples: FilteredBacklog;
+  readonly messages: QueueMessages;
+  readonly messaging: Pick<MessagingService, 'keptOffsets' | 'shares'>;
+  readonly subscriptions: Pick<SubscriptionWatch, 'conflicts'>;
+  readonly traffic: Traffic;
+  /** The clock of `traffic`. */
+  readonly clock: Pick<Clock, 'wallMs'>;
+  /** The clock of the log's timestamps. */
+  readonly groupClock: Pick<Clock, 'wallMs'>;
+}
+
+/** What the summaries of one response share. */
+export interface Pass {
+  readonly pacer: Pacer;
+  readonly budget: ReadBudget;
+  readonly members: ReadonlyMap<string, readonly GroupMember[]>;
+  readonly stalledAfterMs: number;
+}
+
+interface Queue {
+  readonly progress: GroupProgress;
+  readonly row: DeliveryRow | undefined;
+  readonly head: QueueHead | null;
+  readonly retrying: number;
+}
+
+/** Summarizes consumer groups: their lag, their rates, and the messages that block them. */
+export class GroupSummaries {
+  readonly #source: GroupSummarySource;
+  readonly #startedAtMs: number;
+  /** By group and topic: the store time of the oldest message, while the offsets stay the same. */
+  readonly #oldest = new WeakMap<GroupRow, Map<string, { key: string; atMs: number | null }>>();
+
+  constructor(source: GroupSummarySource) {
+    this.#source = source;
+    this.#startedAtMs = source.groupClock.wallMs();
+  }
+
+  async summarize(group: GroupRow, pass: Pass): Promise<GroupSummary> {
+    return this.#summarize(group, await this.#queues(group, pass), pass);
+  }
+
+  /** @param countMax the limit on open messages */
+  async inspect(group: GroupRow, countMax: number, pass: Pass): Promise<Reply<'InspectGroup'>> {
+    const { messages, subscriptions } = this.#source;
+    const { name } = group.config;
+    const queues = await this.#queues(group, pass);
+    const summary = await this.#summarize(group, queues, pass);
+    const details: adminProto.QueueDetail[] = [];
+    for (const { progress, head } of queues) {
+      const filters = this.#filters(name, progress.topic);
+      const lagMs =
+        progress.lag === 0
+          ? 0
+          : this.#ageMs(await messages.oldestStoredAtMs([progress], filters, pass.pacer));
+      details.push({ progress, lagMs, clientId: head?.message.clientId ?? '' });
+    }
+    const openMessages: adminProto.OpenMessage[] = [];
+    for (const message of this.#openMessages(queues, countMax, pass)) {
+      openMessages.push(await this.#identify(message));
+      await pass.pacer.pause();
+    }
+    const topics: adminProto.SubscriptionSummary[] = [];
+    const unmatchedTags: adminProto.TopicTags[] = [];
+    for (const one of summary.topics as readonly adminProto.SubscriptionSummary[]) {
+      const { topic, blocker, unmatched } = one;
+      topics.push({ ...one, blocker: blocker && (await this.#identify(blocker)) });
+      if (unmatched > 0) unmatchedTags.push({ topic, tags: await this.#newestTags(topic, queues) });
+    }
+    const conflicts = wireConflicts(subscriptions.conflicts(name));
+    return {
+      summary: { ...summary, topics },
+      queues: details,
+      conflicts,
+      openMessages,
+      unmatchedTags,
+    };
+  }
+
+  async #queues(group: GroupRow, pass: Pass): Promise<readonly Queue[]> {
+    const { progress: source, groupClock } = this.#source;
+    const { name } = group.config;
+    const queues: Queue[] = [];
+    for (const progress of await pass.pacer.run(groupProgress(source, name, pass.budget))) {
+      if (progress.lag + progress.inFlight === 0) {
+        queues.push({ progress, row: undefined, head: null, retrying: 0 });
+        continue;
+      }
+      const row = source.tables.delivery(name, progress.topic, progress.queueId) ?? undefined;
+      const retrying = row?.state.retryingCount(groupClock.wallMs()) ?? 0;
+      queues.push({ progress, row, head: this.#head(group, progress, row, pass), retrying });
+      await pass.pacer.pause();
+    }
+    return queues;
+  }
+
+  #head(
+    { config }: GroupRow,
+    progress: GroupProgress,
+    row: DeliveryRow | undefined,
+    pass: Pass,
+  ): QueueHead | null {
+    const { messaging, groupClock } = this.#source;
+    const { name: group } = config;
+    const { topic, queueId, committedOffset } = progress;
+    const nowMs = groupClock.wallMs();
+    const stalledMs = nowMs - Math.max(row?.movedAtMs ?? 0, this.#startedAtMs);
+    if (row !== undefined) {
+      const { kind, openCount, nextOffset } = row.state;
+      for (const first of row.state.openDeliveries(nowMs)) {
+        // Messages that a filter skips also count as consumed.
+        const isOvertaken =
+          nextOffset - first.offset > openCount &&
+          this.#filters(group, topic).every((filter) => filter === ALL_MESSAGES);
+        const message = this.#openMessage(row, progress, first, pass);
+        return { message, openCount, stalledMs, isOrdered: kind === 'ordered', isOvertaken };
+      }
+    }
+    const holder = messaging.keptOffsets.holderOf({ group, topic, queueId }, committedOffset);
+    const member = pass.members
+      .get(group)
+      ?.find((one) => one.clientId === holder?.name || one.connectionId === holder?.name);
+    if (holder === null || member === undefined) return null;
+    const heldMs = Math.round(Math.min(holder.heldMs, stalledMs));
+    return {
+      message: {
+        ...unidentified(progress, committedOffset),
+        ...{ clientId: member.clientId, attempt: 0, retrying: false },
+        ...{ openMs: heldMs, heldMs, visibleAtMs: 0 },
+      },
+      openCount: Math.min(holder.count, progress.lag),
+      stalledMs,
+      isOrdered: messaging.shares.isOrderly(group, topic),
+      isOvertaken: false,
+    };
+  }
+
+  #openMessage(
+    { group }: DeliveryRow,
+    progress: GroupProgress,
+    open: OpenDelivery,
+    { members }: Pass,
+  ): adminProto.OpenMessage {
+    const member = members.get(group)?.find((one) => one.connectionId === open.clientId);
+    return {
+      ...unidentified(progress, open.offset),
+      clientId: member?.clientId ?? addressOfConnection(open.clientId),
+      attempt: open.attempts,
+      retrying: open.isRetrying,
+      openMs: this.#ageMs(open.firstAtMs),
+      heldMs: this.#ageMs(open.lastAtMs),
+      visibleAtMs: open.visibleAtMs,
+    };
+  }
+
+  /** The first open message of each queue, then the second, and so on. */
+  *#openMessages(
+    queues: readonly Queue[],
+    countMax: number,
+    pass: Pass,
+  ): Iterable<adminProto.OpenMessage> {
+    const nowMs = this.#source.groupClock.wallMs();
+    const turns = queues
+      .filter(({ head }) => head !== null)
+      .map((queue) => ({ queue, rest: queue.row?.state.openDeliveries(nowMs)[Symbol.iterator]() }));
+    for (let count = 0; count < countMax && turns.length > 0;) {
+      const turn = turns.shift()!;
+      const { head, row, progress } = turn.queue;
+      const step = turn.rest?.next();
+      if (head!.message.attempt === 0) yield head!.message;
+      else if (step?.done !== false) continue;
+      else {
+        turns.push(turn);
+        yield this.#openMessage(row!, progress, step.value, pass);
+      }
+      count++;
+    }
+  }
+
+  async #summarize(group: GroupRow, queues: readonly Queue[], pass: Pass): Promise<GroupSummary> {
+    const { subscriptions, progress } = this.#source;
+    const { name } = group.config;
+    const heads = queues.flatMap(({ head }) => head ?? []);
+    const kinds = classifyHeads(heads, pass.stalledAfterMs);
+    const blockers = heads
+      .map(({ message }, i) => ({ blocker: message, blockerKind: kinds[i]! }))
+      .filter((one) => one.blockerKind !== blockerKind.NONE)
+      .sort((a, b) => b.blockerKind - a.blockerKind || b.blocker.openMs - a.blocker.openMs);
+    const topics: adminProto.SubscriptionSummary[] = [];
+    for (const [topic, own] of groupBy(queues, (queue) => queue.progress.topic)) {
+      topics.push({
+        ...(await this.#subscription(group, topic, own, pass)),
+        ...(blockers.find(({ blocker }) => blocker.topic === topic) ?? NO_BLOCKER),
+      });
+    }
+    const letters = progress.tables.topics.get(deadLetterTopic(name));
+    const from = letters && progress.consumeQueues.minOffset(letters.config.name, 0);
+    const end = letters?.queues[0]?.endOffset ?? from;
+    return {
+      group: { ...groupToWire(group.config), name },
+      clientIds: [...new Set(pass.members.get(name)?.map(({ clientId }) => clientId))],
+      deadLetters: letters === undefined ? 0 : end! - from! - letters.resent.countFrom(from!),
+      conflictTopic: subscriptions.conflicts(name)[0]?.topic ?? '',
+      topics,
+    };
+  }
+
+  async #subscription(
+    group: GroupRow,
+    topic: string,
+    queues: readonly Queue[],
+    pass: Pass,
+  ): Promise<Omit<adminProto.SubscriptionSummary, keyof typeof NO_BLOCKER>> {
+    const { progress: source, traffic, clock } = this.#source;
+    const { name } = group.config;
+    const filters = this.#filters(name, topic);
+    const lagging = queues.map(({ progress }) => progress).filter(({ lag }) => lag > 0);
+    const retrying = total(queues, (queue) => queue.retrying);
+    const nowMs = clock.wallMs();
+    return {
+      topic,
+      lag: total(lagging, ({ lag }) => lag),
+      lagEstimated: queues.some(({ progress }) => progress.lagEstimated),
+      lagMs: lagging.length === 0 ? 0 : await this.#lagMs(group, lagging, filters, pass),
+      inFlight: total(queues, ({ head }) => head?.openCount ?? 0) - retrying,
+      retrying,
+      inRate: rateOf(traffic.topic(topic)?.sent, RECENT, nowMs),
+      outRate: rateOf(traffic.reader(topic, name)?.received, RECENT, nowMs),
+      unreadable:
+        ((source.tables.topics.get(topic)?.config.permission ?? READABLE) & READABLE) === 0,
+      filter: filters[0]?.key.slice(0, FILTER_LENGTH_MAX) ?? '',
+      unmatched: await this.#unmatched(topic, queues, filters, pass),
+    };
+  }
+
+  async #lagMs(
+    group: GroupRow,
+    lagging: readonly GroupProgress[],
+    filters: readonly MessageFilter[],
+    { pacer }: Pass,
+  ): Promise<number> {
+    const { messages, progress } = this.#source;
+    const { topic } = lagging[0]!;
+    const key = [
+      progress.tables.topics.get(topic)?.epoch,
+      ...filters.map((filter) => filter.key),
+      ...lagging.map(
+        ({ queueId, committedOffset }) =>
+          `${queueId}:${Math.max(committedOffset, progress.consumeQueues.minOffset(topic, queueId))}`,
+      ),
+    ].join(' ');
+    let known = this.#oldest.get(group);
+    if (known === undefined) this.#oldest.set(group, (known = new Map<string, never>()));
+    let oldest = known.get(topic);
+    if (oldest?.key !== key) {
+      oldest = { key, atMs: await messages.oldestStoredAtMs(lagging, filters, pacer) };
+      for (const name of known.keys()) if (!group.deliveries.has(name)) known.delete(name);
+      known.set(topic, oldest);
+    }
+    return this.#ageMs(oldest.atMs);
+  }
+
+  /** See `SubscriptionSummary.unmatched`. */
+  async #unmatched(
+    topic: string,
+    queues: readonly Queue[],
+    filters: readonly MessageFilter[],
+    { pacer }: Pass,
+  ): Promise<number> {
+    const { progress: source, samples } = this.#source;
+    if (filters.length === 0 || filters.includes(ALL_MESSAGES)) return 0;
+    const topicEpoch = source.tables.topics.get(topic)?.epoch ?? 0;
+    const isTags = tagHashesOf(filters) !== null;
+    let unmatched = 0;
+    for (const { progress } of queues) {
+      const { queueId, maxOffset: endOffset, refused } = progress;
+      const minOffset = source.consumeQueues.minOffset(topic, queueId);
+      if (endOffset <= minOffset) continue;
+      if (isTags) {
+        if (refused === 0) return 0;
+        unmatched += refused;
+        continue;
+      }
+      const fromOffset = Math.max(minOffset, endOffset - SQL_SAMPLE);
+      const run = { topic, topicEpoch, queueId, fromOffset, endOffset };
+      const found = await pacer.run(samples.count(run, filters, new ReadBudget()));
+      if (found.messages > 0 || found.isEstimate) return 0;
+      unmatched += endOffset - fromOffset;
+    }
+    return unmatched === 0 ? -1 : unmatched;
+  }
+
+  async #newestTags(topic: string, queues: readonly Queue[]): Promise<string[]> {
+    const own = queues.filter(({ progress }) => progress.topic === topic && progress.maxOffset > 0);
+    const tags = new Set<string>();
+    for (let i = 0; i < TAG_SAMPLE && own.length > 0; i++) {
+      const { queueId, maxOffset } = own[i % own.length]!.progress;
+      const offset = maxOffset - 1 - Math.floor(i / own.length);
+      const record = offset < 0 ? null : await this.#source.messages.record(topic, queueId, offset);
+      const tag = record && storedTag(record);
+      if (tag !== null) tags.add(tag);
+    }
+    return [...tags].sort();
+  }
+
+  /** Adds the ID and the keys, which takes a read of the message. */
+  async #identify(message: adminProto.OpenMessage): Promise<adminProto.OpenMessage> {
+    const { topic, queueId, queueOffset } = message;
+    const record = await this.#source.messages.record(topic, queueId, queueOffset);
+    if (record === null) return message;
+    const keys = storedProperty(record, propertyName.KEYS)?.split(' ').filter(Boolean) ?? [];
+    return { ...message, messageId: storedMessageId(record) ?? '', keys };
+  }
+
+  #filters(group: string, topic: string): readonly MessageFilter[] {
+    return this.#source.progress.subscriptions.filtersOf(group, topic).map(filterOfKey);
+  }
+
+  /** -1 if the time is unknown. */
+  #ageMs(atMs: number | null): number {
+    return atMs === null ? -1 : Math.max(0, Math.round(this.#source.groupClock.wallMs() - atMs));
+  }
+}
+
+const NO_BLOCKER = { blocker: null, blockerKind: blockerKind.NONE };
+
+function unidentified(
+  { topic, queueId, maxOffset }: GroupProgress,
+  queueOffset: number,
+): Pick<
+  adminProto.OpenMessage,
+  'topic' | 'queueId' | 'queueOffset' | 'behind' | 'messageId' | 'keys'
+> {
+  const behind = Math.max(0, maxOffset - queueOffset - 1);
+  return { topic, queueId, queueOffset, behind, messageId: '', keys: [] };
+}
+
+export function total<T>(items: Iterable<T>, valueOf: (item: T) => number): number {
+  let sum = 0;
+  for (const item of items) sum += valueOf(item);
+  return sum;
+}
+
+export function groupBy<T>(items: Iterable<T>, keyOf: (item: T) => string): Map<string, T[]> {
+  const groups = new Map<string, T[]>();
+  for (const item of items) {
+    const list = groups.get(keyOf(item));
+    if (list === undefined) groups.set(keyOf(item), [item]);
+    else list.push(item);
+  }
+  return groups;
+}

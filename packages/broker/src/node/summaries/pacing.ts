@@ -1,0 +1,60 @@
+import { setImmediate } from 'node:timers/promises';
+import { type Clock, type Steps } from '@raftmq/base';
+
+/** A send passes through the event loop several times, and may wait for one slice each time. */
+const SLICE_MS = 0.2;
+const AGE_MAX_MS = 10_000;
+
+/** Splits one computation into short slices, and yields to the event loop between them. */
+export class Pacer {
+  #endsAtMs = performance.now() + SLICE_MS;
+
+  /** Yields if the current slice is used up. */
+  async pause(): Promise<void> {
+    if (performance.now() < this.#endsAtMs) return;
+    await setImmediate();
+    this.#endsAtMs = performance.now() + SLICE_MS;
+  }
+
+  async run<T>(steps: Steps<T>): Promise<T> {
+    for (;;) {
+      const step = steps.next();
+      await this.pause();
+      if (step.done === true) return step.value;
+    }
+  }
+}
+
+/**
+ * The result of an expensive computation, shared by all callers that accept its age. At most one
+ * computation runs at a time, and at most one waits.
+ */
+export class SharedResult<T> {
+  readonly #clock: Pick<Clock, 'monotonicMs'>;
+  readonly #compute: () => Promise<T>;
+  /** `startedAtMs` is Infinity while the computation waits for the previous one. */
+  #last: { startedAtMs: number; readonly result: Promise<T> } | null = null;
+
+  constructor(clock: Pick<Clock, 'monotonicMs'>, compute: () => Promise<T>) {
+    this.#clock = clock;
+    this.#compute = compute;
+  }
+
+  /** @param maxAgeMs 0 returns a result that includes everything that happened before this call */
+  get(maxAgeMs: number): Promise<T> {
+    const before = this.#last;
+    const oldestMs = this.#clock.monotonicMs() - Math.min(maxAgeMs, AGE_MAX_MS);
+    if (before !== null && before.startedAtMs > oldestMs) return before.result;
+    const start = (): Promise<T> => {
+      next.startedAtMs = this.#clock.monotonicMs();
+      return this.#compute();
+    };
+    const next = {
+      startedAtMs: Infinity,
+      result: (before?.result ?? Promise.resolve()).then(start, start),
+    };
+    next.result.catch(() => (next.startedAtMs = -Infinity));
+    this.#last = next;
+    return next.result;
+  }
+}

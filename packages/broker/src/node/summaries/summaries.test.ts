@@ -1,0 +1,85 @@
+import { describe, expect, test } from '@jest/globals';
+import { blockerKind, classifyHeads, type QueueHead } from './blockers.js';
+import { SharedResult } from './pacing.js';
+
+const { NONE, FAILING, HELD, ORDERED } = blockerKind;
+const STALLED_AFTER_MS = 15_000;
+const LONG_MS = 60_000;
+
+/** By default, client `a` has held the message for long, and the queue has not moved. */
+function head(changes: Partial<Omit<QueueHead, 'message'> & QueueHead['message']>): QueueHead {
+  const place = { topic: 't', queueId: 0, queueOffset: 0, behind: 0, messageId: '', keys: [] };
+  const times = { openMs: LONG_MS, heldMs: LONG_MS, visibleAtMs: 0 };
+  return {
+    message: { ...place, ...times, clientId: 'a', attempt: 1, retrying: false, ...changes },
+    ...{ openCount: 1, stalledMs: LONG_MS, isOrdered: false, isOvertaken: false, ...changes },
+  };
+}
+
+const fresh = { openMs: 5, heldMs: 5 };
+const moving = { stalledMs: 5 };
+
+test.each<[string, QueueHead[], number[]]>([
+  ['a message that is held for long', [head({})], [HELD]],
+  ['a new message in a queue that was idle', [head(fresh)], [NONE]],
+  ['a slow consumer that prefetched', [head({}), head(moving)], [NONE, NONE]],
+  ['another member that works', [head({}), head({ ...moving, clientId: 'b' })], [HELD, NONE]],
+  ['one blocked thread', [head({}), head({ ...moving, ...fresh })], [HELD, NONE]],
+  [
+    'one blocked thread of a slow consumer',
+    [head({ isOvertaken: true }), head(moving)],
+    [HELD, NONE],
+  ],
+  [
+    'a slow pull consumer',
+    [head({ attempt: 0 }), head({ attempt: 0, openCount: 500, ...moving, ...fresh })],
+    [NONE, NONE],
+  ],
+  ['a first retry', [head({ ...fresh, retrying: true })], [NONE]],
+  ['a message that keeps failing', [head({ heldMs: 5, attempt: 3 })], [FAILING]],
+  ['an ordered message that is held', [head({ isOrdered: true })], [ORDERED]],
+  [
+    'an ordered message that failed',
+    [head({ isOrdered: true, ...fresh, retrying: true })],
+    [ORDERED],
+  ],
+  ['an ordered batch that recovers', [head({ isOrdered: true, attempt: 2, ...moving })], [NONE]],
+])('classifyHeads: %s', (_, heads, kinds) => {
+  expect(classifyHeads(heads, STALLED_AFTER_MS)).toEqual(kinds);
+});
+
+describe('SharedResult', () => {
+  function shared(compute = (run: number): Promise<number> => Promise.resolve(run)) {
+    const clock = { nowMs: 0, monotonicMs: (): number => clock.nowMs };
+    let runs = 0;
+    return { clock, result: new SharedResult(clock, () => compute(++runs)) };
+  }
+
+  test('is computed again when it is older than the caller accepts', async () => {
+    const { clock, result } = shared();
+    expect(await result.get(1_000)).toBe(1);
+    clock.nowMs = 999;
+    expect(await result.get(1_000)).toBe(1);
+    expect(await result.get(0)).toBe(2);
+    clock.nowMs += 10_000;
+    expect(await result.get(3_600_000)).toBe(3);
+  });
+
+  test('callers that arrive during a computation share the next one', async () => {
+    let others: Promise<number>[] = [];
+    const { result } = shared((run) => {
+      if (run === 1) others = [result.get(0), result.get(0), result.get(0)];
+      return Promise.resolve(run);
+    });
+    expect(await result.get(0)).toBe(1);
+    expect(await Promise.all(others)).toEqual([2, 2, 2]);
+  });
+
+  test('a failure is not kept', async () => {
+    const { result } = shared((run) =>
+      run === 1 ? Promise.reject(new Error('read failed')) : Promise.resolve(run),
+    );
+    await expect(result.get(1_000)).rejects.toThrow('read failed');
+    expect(await result.get(1_000)).toBe(2);
+  });
+});

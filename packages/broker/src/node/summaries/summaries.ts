@@ -1,0 +1,229 @@
+/*
+ * Summaries of topics and consumer groups for the admin API: sizes, rates, lag in messages and in
+ * time, and the messages that block a consumer group.
+ *
+ * Invariants: a summary only reads. It runs in short slices, so that polling it does not delay
+ * sends. Its callers share one result if they accept its age, and a row whose offsets did not
+ * change reads nothing from disk.
+ *
+ * Callers: api/admin/summary-methods.ts, on the leader. `AdminClient` adds up the broker groups.
+ */
+
+import { type Clock, type Steps } from '@raftmq/base';
+import { isGroupTopic, isSystemTopic, noGroup, noTopic } from '@raftmq/protocol';
+import { type adminProto, type ProtoComplete } from '@raftmq/rpc';
+import { type Reply } from '../../api/admin/admin-method.js';
+import { type SummarySource } from '../../api/admin/summary-methods.js';
+import { BROKER_RECENT, rateOf, RECENT } from '../../api/common/traffic.js';
+import { type MessagingService } from '../../leader/messaging-service.js';
+import { limitsOf } from '../../leader/retention/topic-limits.js';
+import { type GroupRow, type Tables, type TopicRow } from '../../state/tables/tables.js';
+import { type Apis } from '../apis.js';
+import { FilteredBacklog, ReadBudget } from '../metrics/filtered-backlog.js';
+import { queueStats, type ConsumerProgress } from '../metrics/replica-stats.js';
+import { type Replica } from '../replica.js';
+import {
+  groupBy,
+  GroupSummaries,
+  STALLED_AFTER_MS,
+  total,
+  type GroupSummary,
+  type Pass,
+} from './group-summary.js';
+import { Pacer, SharedResult } from './pacing.js';
+import { QueueMessages } from './queue-messages.js';
+import { SizeBudget, TopicSizeCache } from './topic-size-cache.js';
+
+const NAMES_PER_STEP = 256;
+const OPEN_MESSAGES_MAX = 1_000;
+const LIST_MEMBERS_TIMEOUT_MS = 1_000;
+
+type TopicSummary = ProtoComplete<adminProto.TopicSummary> & {
+  readonly topic: { readonly name: string };
+};
+
+interface SummariesOptions {
+  readonly replica: Pick<Replica, 'state' | 'log'>;
+  readonly messaging: MessagingService;
+  readonly services: Pick<Apis, 'registry' | 'peers' | 'subscriptions' | 'probe'>;
+  readonly progress: ConsumerProgress;
+  readonly clock: Clock;
+  readonly groupClock: Pick<Clock, 'wallMs'>;
+}
+
+/** Computes and caches the summaries of one broker group. */
+export class Summaries implements SummarySource {
+  readonly #options: SummariesOptions;
+  readonly #tables: Tables;
+  readonly #groups: GroupSummaries;
+  readonly #sizes: TopicSizeCache;
+  readonly #allGroups: SharedResult<readonly GroupSummary[]>;
+  readonly #allTopics: SharedResult<readonly TopicSummary[]>;
+  readonly #topicCount: SharedResult<number>;
+
+  constructor(options: SummariesOptions) {
+    const { replica, messaging, services, clock, groupClock } = options;
+    const { log } = replica;
+    this.#options = options;
+    this.#tables = replica.state.tables;
+    this.#sizes = new TopicSizeCache(messaging.queues);
+    this.#groups = new GroupSummaries({
+      progress: options.progress.source,
+      samples: new FilteredBacklog({ consumeQueues: messaging.queues, log }),
+      messages: new QueueMessages(this.#tables, messaging.queues, log),
+      messaging,
+      subscriptions: services.subscriptions,
+      traffic: services.probe.traffic,
+      clock,
+      groupClock,
+    });
+    this.#allGroups = new SharedResult(clock, () =>
+      this.#summarizeGroups(this.#tables.groups.values()),
+    );
+    this.#topicCount = new SharedResult(clock, () => new Pacer().run(countTopics(this.#tables)));
+    this.#allTopics = new SharedResult(clock, () =>
+      this.#summarizeTopics(this.#tables.topics.values()),
+    );
+  }
+
+  async topics(request: adminProto.SummarizeTopicsRequest): Promise<Reply<'SummarizeTopics'>> {
+    const { name, filter, maxAgeMs } = request;
+    const one = this.#tables.topics.get(name);
+    if (name !== '' && one === undefined) throw noTopic(name);
+    const [topics, groups] = await Promise.all([
+      one === undefined ? this.#allTopics.get(maxAgeMs) : this.#summarizeTopics([one]),
+      this.#readers(name, maxAgeMs),
+    ]);
+    const readers = new Map<string, adminProto.GroupLag[]>();
+    const pacer = new Pacer();
+    for (const { group, topics: read } of groups) {
+      for (const { topic, lag } of read as readonly adminProto.SubscriptionSummary[]) {
+        if (!readers.has(topic)) readers.set(topic, []);
+        readers.get(topic)!.push({ group: group.name, lag });
+      }
+      await pacer.pause();
+    }
+    const matches = nameFilter(filter);
+    const details = one && {
+      queues: queueStats(this.#tables, this.#options.messaging.queues, name, one.readQueues),
+      ...limitsOf(this.#tables.metadata, name),
+    };
+    function* rows(): Iterable<TopicSummary> {
+      for (const row of topics)
+        if (matches(row.topic.name))
+          yield { ...row, ...details, readers: readers.get(row.topic.name) ?? [] };
+    }
+    return { topics: rows() };
+  }
+
+  async groups(request: adminProto.SummarizeGroupsRequest): Promise<Reply<'SummarizeGroups'>> {
+    const { topic, filter, maxAgeMs } = request;
+    const groups = await this.#readers(topic, maxAgeMs);
+    const matches = nameFilter(filter);
+    function* rows(): Iterable<ProtoComplete<adminProto.GroupSummary>> {
+      for (const row of groups) {
+        if (!matches(row.group.name)) continue;
+        const topics = row.topics.filter((one) => topic === '' || one.topic === topic);
+        if (topic === '' || topics.length > 0) yield { ...row, topics };
+      }
+    }
+    return { groups: rows() };
+  }
+
+  async inspect(request: adminProto.InspectGroupRequest): Promise<Reply<'InspectGroup'>> {
+    const { group: name, countMax, stalledAfterMs } = request;
+    const pass = await this.#pass(stalledAfterMs > 0 ? stalledAfterMs : STALLED_AFTER_MS);
+    const group = this.#tables.groups.get(name);
+    if (group === undefined) throw noGroup(name);
+    return this.#groups.inspect(group, Math.min(countMax, OPEN_MESSAGES_MAX), pass);
+  }
+
+  async stats({ maxAgeMs }: adminProto.GetStatsRequest): Promise<Reply<'GetStats'>> {
+    const { services, clock } = this.#options;
+    const groups = await this.#allGroups.get(maxAgeMs);
+    const topics = await this.#topicCount.get(maxAgeMs);
+    const { sent, received } = services.probe.traffic;
+    const nowMs = clock.wallMs();
+    return {
+      inRate: rateOf(sent, BROKER_RECENT, nowMs),
+      inBytesRate: rateOf(sent, BROKER_RECENT, nowMs, 'sizeBytes'),
+      outRate: rateOf(received, BROKER_RECENT, nowMs),
+      outBytesRate: rateOf(received, BROKER_RECENT, nowMs, 'sizeBytes'),
+      lag: total(groups, (group) => total(group.topics, ({ lag }) => lag)),
+      deadLetters: total(groups, ({ deadLetters }) => deadLetters),
+      topics,
+      groups: groups.length,
+    };
+  }
+
+  /** At least the consumer groups that read the topic; all consumer groups if it is ''. */
+  #readers(topic: string, maxAgeMs: number): Promise<readonly GroupSummary[]> {
+    if (topic === '' || maxAgeMs > 0) return this.#allGroups.get(maxAgeMs);
+    const groups = [...this.#tables.groups.values()];
+    return this.#summarizeGroups(groups.filter(({ deliveries }) => deliveries.has(topic)));
+  }
+
+  async #summarizeGroups(groups: Iterable<GroupRow>): Promise<readonly GroupSummary[]> {
+    const pass = await this.#pass(STALLED_AFTER_MS);
+    const rows: GroupSummary[] = [];
+    for (const group of groups) rows.push(await this.#groups.summarize(group, pass));
+    return rows;
+  }
+
+  async #summarizeTopics(topics: Iterable<TopicRow>): Promise<readonly TopicSummary[]> {
+    const { services, clock } = this.#options;
+    const [pacer, budget] = [new Pacer(), new SizeBudget()];
+    const rows: TopicSummary[] = [];
+    for (const topic of topics) {
+      const { messages, sizeBytes, sizeEstimated } = await this.#sizes.of(topic, budget, pacer);
+      const traffic = services.probe.traffic.topic(topic.config.name);
+      const nowMs = clock.wallMs();
+      const readers = traffic?.readers.values() ?? [];
+      rows.push({
+        topic: topic.config,
+        messages,
+        sizeBytes,
+        sizeEstimated,
+        inRate: rateOf(traffic?.sent, RECENT, nowMs),
+        inBytesRate: rateOf(traffic?.sent, RECENT, nowMs, 'sizeBytes'),
+        outRate: total(readers, ({ received }) => rateOf(received, RECENT, nowMs)),
+        readers: [],
+        queues: [],
+        retentionMs: undefined,
+        retentionBytes: undefined,
+      });
+      await pacer.pause();
+    }
+    return rows;
+  }
+
+  /** A replica that does not respond is skipped: its clients reconnect to the others. */
+  async #pass(stalledAfterMs: number): Promise<Pass> {
+    const { registry, peers } = this.#options.services;
+    const others = await peers.askOthers('ListMembers', {}, LIST_MEMBERS_TIMEOUT_MS);
+    const all = [...registry.members(), ...others.flatMap(({ response }) => response.members)];
+    const members = groupBy(all, ({ group }) => group);
+    return { pacer: new Pacer(), budget: new ReadBudget(), members, stalledAfterMs };
+  }
+}
+
+/** The applications' topics in the cluster, including those of other broker groups. */
+function* countTopics({ topics, metadata }: Tables): Steps<number> {
+  let [count, seen] = [0, 0];
+  const isOwn = (name: string): boolean => !isGroupTopic(name) && !isSystemTopic(name);
+  for (const name of topics.keys()) {
+    if (isOwn(name)) count++;
+    if (++seen % NAMES_PER_STEP === 0) yield;
+  }
+  for (const { key, value } of metadata.records('topic')) {
+    const name = key.slice('topic/'.length);
+    if (value !== null && !topics.has(name) && isOwn(name)) count++;
+    if (++seen % NAMES_PER_STEP === 0) yield;
+  }
+  return count;
+}
+
+function nameFilter(text: string): (name: string) => boolean {
+  const wanted = text.toLowerCase();
+  return (name) => wanted === '' || name.toLowerCase().includes(wanted);
+}

@@ -1,0 +1,71 @@
+import { TopicSizes } from '../../leader/retention/topic-sizes.js';
+import { type TopicRow } from '../../state/tables/tables.js';
+import { type ReadableQueues } from '../../state/trimmed-queues.js';
+import { type Pacer } from './pacing.js';
+
+/** The time that one list may spend on topics without a size, and on topics that changed. */
+const FIRST_BUDGET_MS = 500;
+const REFRESH_BUDGET_MS = 10;
+/** A topic with more messages is measured at most once per `REFRESH_INTERVAL_MS`. */
+const SMALL_MESSAGES = 4_096;
+const REFRESH_INTERVAL_MS = 60_000;
+
+interface TopicSize {
+  readonly messages: number;
+  /** -1 = not measured yet. */
+  readonly sizeBytes: number;
+  readonly sizeEstimated: boolean;
+}
+
+interface Measurement extends TopicSize {
+  /** The total of the end offsets, which tells whether messages arrived since. */
+  readonly written: number;
+  readonly atMs: number;
+}
+
+/** What one list has left for measuring. */
+export class SizeBudget {
+  firstMs = FIRST_BUDGET_MS;
+  refreshMs = REFRESH_BUDGET_MS;
+}
+
+/**
+ * The sizes of topics for lists. Measuring reads the ConsumeQueue files, so a topic that did not
+ * change is not measured again, and beyond the budget its last average message size is used.
+ */
+export class TopicSizeCache {
+  readonly #sizes: TopicSizes;
+  readonly #measured = new WeakMap<TopicRow, Measurement>();
+
+  constructor(queues: ReadableQueues) {
+    this.#sizes = new TopicSizes(queues);
+  }
+
+  async of(topic: TopicRow, budget: SizeBudget, pacer: Pacer): Promise<TopicSize> {
+    let [messages, written] = [0, 0];
+    if (topic.queues.length > 0) {
+      for (const [queueId, start] of this.#sizes.starts(topic).entries()) {
+        const end = topic.queues[queueId]?.endOffset ?? start;
+        messages += end - start;
+        written += end;
+      }
+    }
+    if (messages === 0) return { messages, sizeBytes: 0, sizeEstimated: false };
+    const last = this.#measured.get(topic);
+    if (last?.written === written && last.messages === messages) return last;
+    const atMs = performance.now();
+    if (last === undefined) {
+      if (budget.firstMs <= 0) return { messages, sizeBytes: -1, sizeEstimated: true };
+    } else if (
+      budget.refreshMs <= 0 ||
+      (last.messages > SMALL_MESSAGES && atMs < last.atMs + REFRESH_INTERVAL_MS)
+    ) {
+      const sizeBytes = Math.round((last.sizeBytes / last.messages) * messages);
+      return { messages, sizeBytes, sizeEstimated: true };
+    }
+    const size = { ...(await pacer.run(this.#sizes.estimate(topic))), messages, written, atMs };
+    this.#measured.set(topic, size);
+    budget[last === undefined ? 'firstMs' : 'refreshMs'] -= performance.now() - atMs;
+    return size;
+  }
+}
