@@ -19,12 +19,25 @@ export class AccessControl {
   readonly directory: UserDirectory;
   readonly isEnforced: boolean;
   readonly #cluster: string;
+  readonly #isFresh: () => boolean;
   readonly #verified = new Map<string, { readonly date: string; readonly user: User }>();
 
-  constructor(directory: UserDirectory, cluster: string, isEnforced: boolean) {
+  /** @param isFresh whether this replica would have heard of recent changes to the directory */
+  constructor(
+    directory: UserDirectory,
+    cluster: string,
+    isEnforced: boolean,
+    isFresh: () => boolean,
+  ) {
+    this.#isFresh = isFresh;
     this.directory = directory;
     this.#cluster = cluster;
     this.isEnforced = isEnforced;
+  }
+
+  /** Whether the users are known and current. */
+  get isReady(): boolean {
+    return this.directory.isReady && this.#isFresh();
   }
 
   /** Checks a request, or the latest message of its stream. */
@@ -34,7 +47,7 @@ export class AccessControl {
     if (request.isBroker) return null;
     if (failure !== null) {
       if (request.isPublic && failure === 'no_credentials') return null;
-      return this.#unauthenticated(request, failure, firstPermission(request));
+      return this.#unauthenticated(request, failure, request.neededPermissions()[0] ?? null);
     }
     if (request.isSuper) return null;
     try {
@@ -57,7 +70,7 @@ export class AccessControl {
   /** Whether {@link checkPermissions} would allow a permission. Creates no error. */
   may(request: CheckedRequest, permission: Permission): boolean {
     if (request.isBroker && request.claimedUser === '') return true;
-    if (this.authenticate(request) !== null) return false;
+    if (this.#authenticateKnown(request) !== null) return false;
     return isAllowed(request.user!, permission, this.#originOf(request));
   }
 
@@ -67,7 +80,12 @@ export class AccessControl {
    * @returns null if the caller is an enabled user
    */
   authenticate(request: CheckedRequest): AuthenticationFailure | null {
-    if (!this.directory.isReady) return request.claimedUser === '' ? 'no_credentials' : 'not_ready';
+    if (!this.isReady) return request.claimedUser === '' ? 'no_credentials' : 'not_ready';
+    return this.#authenticateKnown(request);
+  }
+
+  /** Uses the directory as it is, so that a list is not cut short if the replica falls behind. */
+  #authenticateKnown(request: CheckedRequest): AuthenticationFailure | null {
     // A failure is final: handlers may have added fields to a remoting request since.
     if (request.failure !== null) return request.failure;
     const found = request.user === null ? this.#identify(request) : this.#current(request.user);
@@ -132,14 +150,5 @@ export class AccessControl {
     const hasToken = 'SecurityToken' in request.credentials();
     const error = authenticationError(reason, request.claimedUser, hasToken);
     return { reason, error, permission, isEnforced: this.isEnforced };
-  }
-}
-
-/** For the record of a refusal. A malformed request is refused for its credentials first. */
-function firstPermission(request: CheckedRequest): Permission | null {
-  try {
-    return request.permissions()[0] ?? null;
-  } catch {
-    return null;
   }
 }

@@ -54,9 +54,16 @@ export interface AuthRequest extends Caller {
 
 /** What a request needs from the `Authorizer`. */
 export interface RequestChecker {
+  readonly isEnforced: boolean;
   verifySignature(signature: string, signedText: string, body: Buffer | null): boolean;
   may(request: CheckedRequest, permission: Permission): boolean;
   require(request: CheckedRequest, permission: Permission): MqError | null;
+  refuse(request: CheckedRequest, error: MqError): MqError | null;
+  watch(
+    request: CheckedRequest,
+    permissions: readonly Permission[],
+    revoked: (error: MqError) => void,
+  ): () => void;
 }
 
 /** A request together with the result of its authentication. */
@@ -88,6 +95,10 @@ export abstract class CheckedRequest implements AuthRequest {
     return this.failure === null && this.user?.type === 'Super';
   }
 
+  get isChecked(): boolean {
+    return this.#checker.isEnforced && !(this.isBroker && this.claimedUser === '');
+  }
+
   /** The method may be called without credentials. */
   get isPublic(): boolean {
     return false;
@@ -105,6 +116,28 @@ export abstract class CheckedRequest implements AuthRequest {
   require(permission: Permission): void {
     const error = this.#checker.require(this, permission);
     if (error !== null) throw error;
+  }
+
+  refuse(error: MqError): void {
+    if (this.#checker.refuse(this, error) !== null) throw error;
+  }
+
+  watch(permissions: readonly Permission[], revoked: (error: MqError) => void): () => void {
+    return this.#checker.watch(this, permissions, revoked);
+  }
+
+  detached(): Caller {
+    const { user, failure } = this;
+    return Object.assign(new BareAuthRequest(this.#checker, this), { user, failure });
+  }
+
+  /** Like `permissions`, but none for a malformed request, which a Super user may have sent. */
+  neededPermissions(): readonly Permission[] {
+    try {
+      return this.permissions();
+    } catch {
+      return NO_PERMISSIONS;
+    }
   }
 
   abstract isSignedWith(password: string): boolean;
@@ -192,10 +225,9 @@ export class GrpcAuthRequest extends CheckedRequest implements GrpcRequest {
   }
 
   /** Reuses this object for the next message of the same stream. */
-  next(message: Buffer): this {
+  next(message: Buffer): void {
     this.#bytes = message;
     this.#permissions = null;
-    return this;
   }
 
   isSignedWith(password: string): boolean {
@@ -267,21 +299,24 @@ export class RemotingAuthRequest extends CheckedRequest {
   }
 }
 
-/** The handshake of a connection to the Raft port. */
-export class HelloAuthRequest extends CheckedRequest {
-  readonly api = 'raft';
-  readonly method = 'Hello';
-  readonly needsBroker = true;
-  readonly claimedUser = '';
-  readonly clientId = '';
-  readonly connection = null;
-  readonly address: string;
-  readonly isBroker: boolean;
+type Described =
+  'api' | 'method' | 'address' | 'isBroker' | 'needsBroker' | 'claimedUser' | 'clientId';
 
-  constructor(checker: RequestChecker, address: string, isBroker: boolean) {
+/** A caller without a request: a detached caller, or the handshake at the Raft port. */
+export class BareAuthRequest extends CheckedRequest {
+  declare readonly api: ApiName;
+  declare readonly method: string;
+  declare readonly address: string;
+  declare readonly isBroker: boolean;
+  declare readonly needsBroker: boolean;
+  declare readonly claimedUser: string;
+  declare readonly clientId: string;
+  readonly connection = null;
+
+  constructor(checker: RequestChecker, described: Pick<AuthRequest, Described>) {
     super(checker);
-    this.address = address;
-    this.isBroker = isBroker;
+    const { api, method, address, isBroker, needsBroker, claimedUser, clientId } = described;
+    Object.assign(this, { api, method, address, isBroker, needsBroker, claimedUser, clientId });
   }
 
   isSignedWith(): boolean {

@@ -6,6 +6,7 @@ import {
   list,
   LogRateLimiter,
   MqError,
+  ms,
   text,
   type Clock,
   type Logger,
@@ -16,14 +17,15 @@ import { AddressRanges } from '@raftmq/rpc';
 import { ClusterSecret } from './cluster-secret.js';
 import { AccessControl } from './access-control.js';
 import {
-  HelloAuthRequest,
+  BareAuthRequest,
   type ApiName,
   type AuthRequest,
   type CheckedRequest,
   type RequestChecker,
 } from './auth-requests.js';
 import { type Permission } from './permission.js';
-import { type Refusal } from './refusal.js';
+import { type AuthenticationFailure, type Refusal } from './refusal.js';
+import { Revocations } from './revocation.js';
 import { type UserDirectory } from './user.js';
 
 /** The access control settings that brokers and NameServers share. */
@@ -49,6 +51,16 @@ export const accessControlSettings = {
     default: 'off',
     of: ['off', 'audit', 'enforce'],
     doc: 'Authentication and authorization of clients. off: ignore credentials. audit: serve every request, and record those that enforce would refuse. enforce: refuse requests without valid credentials and permissions. audit and enforce need clusterSecretFile.',
+  }),
+  allowAnonymous: flag({
+    default: false,
+    doc: 'Start with accessControl off or audit even though host is not a loopback address. Any host that can reach the ports can then read and change everything. It has no effect with enforce.',
+  }),
+  unauthenticatedTimeoutMs: ms({
+    default: 15_000,
+    min: 500,
+    max: 3_600_000,
+    doc: 'With accessControl=enforce, a connection on which no user has authenticated is closed after this time.',
   }),
 } as const;
 
@@ -80,6 +92,10 @@ export interface AuthorizerOptions {
   readonly mode?: AccessMode;
   /** The cluster name, for `Cluster:` entries. */
   readonly cluster?: string;
+  /** Whether this replica would have heard of recent changes to the users. Default: always. */
+  readonly isFresh?: () => boolean;
+  /** How long a request may wait until the users are known. Default: not at all. */
+  readonly holdMs?: number;
   /** A further check, after users and ACLs. */
   readonly policy?: Policy | undefined;
   readonly clock: Clock;
@@ -99,12 +115,16 @@ const UNKNOWN_USERS: UserDirectory = {
 export class Authorizer implements RequestChecker {
   /** Signs this node's own calls; null if the cluster has no secret. */
   readonly secret: ClusterSecret | null;
+  readonly isEnforced: boolean;
   readonly #options: AuthorizerOptions;
   readonly #logRateLimiter = new LogRateLimiter(LOG_INTERVAL_MS);
   readonly #refused = new Map<ApiName, number>();
   readonly #observers: AccessObserver[] = [];
   /** null if access control is off. */
   #control: AccessControl | null = null;
+  /** null unless access control is enforced. */
+  #revocations: Revocations | null = null;
+  #revoked = 0;
   #unsigned = 0;
 
   /** @throws MqError CONFIG_INVALID if the secret file is unreadable or invalid */
@@ -112,7 +132,13 @@ export class Authorizer implements RequestChecker {
     const { clusterSecretFile } = options.settings;
     this.#options = options;
     this.secret = clusterSecretFile === '' ? null : new ClusterSecret(clusterSecretFile);
+    this.isEnforced = options.mode === 'enforce';
     this.useDirectory(UNKNOWN_USERS);
+  }
+
+  /** False while enforcement refuses all clients, because the users are unknown or outdated. */
+  get isReady(): boolean {
+    return !this.isEnforced || this.#control!.isReady;
   }
 
   /**
@@ -131,9 +157,32 @@ export class Authorizer implements RequestChecker {
    * Gives access to the users. Until then, `enforce` refuses all clients with a retryable status.
    */
   useDirectory(directory: UserDirectory): void {
-    const { mode, cluster = '' } = this.#options;
+    const { mode, cluster = '', isFresh = () => true, clock } = this.#options;
     if (mode === undefined || mode === 'off') return;
-    this.#control = new AccessControl(directory, cluster, mode === 'enforce');
+    this.#control = new AccessControl(directory, cluster, this.isEnforced, isFresh);
+    if (this.isEnforced) this.#revocations = new Revocations(this.#control, clock);
+  }
+
+  /** Stops holding requests and watching for revocations. */
+  close(): void {
+    this.#revocations?.close();
+  }
+
+  /**
+   * Lets a client's request wait while the users are unknown, so that restarts fail no requests.
+   *
+   * @returns null if the request can be decided now
+   */
+  hold(request: CheckedRequest, sizeBytes: number): Promise<void> | null {
+    if (this.isReady || request.api === 'health' || request.claimedUser === '') return null;
+    return this.#revocations!.hold(sizeBytes, this.#options.holdMs ?? 0);
+  }
+
+  /** Checks only who the caller is. Needs enforcement. */
+  authenticate(request: CheckedRequest): AuthenticationFailure | null {
+    const failure = request.isBroker ? null : this.#control!.authenticate(request);
+    if (failure === null) request.connection?.authenticated();
+    return failure;
   }
 
   /** Adds an observer. Observers are called in the order in which they were added. */
@@ -148,6 +197,8 @@ export class Authorizer implements RequestChecker {
    */
   authorize(request: CheckedRequest): MqError | null {
     const error = this.#decide(request);
+    if (request.isBroker || (request.user !== null && request.failure === null))
+      request.connection?.authenticated();
     if (error !== null) return error;
     for (const observer of this.#observers) {
       const rejection = observer.admit?.(request) ?? null;
@@ -159,7 +210,8 @@ export class Authorizer implements RequestChecker {
   /** Authorizes the handshake of a connection to the Raft port. */
   authorizeHello(address: string, signature: string, signedText: string): MqError | null {
     const isBroker = this.verifySignature(signature, signedText, null);
-    return this.#decide(new HelloAuthRequest(this, address, isBroker));
+    const hello = { api: 'raft', method: 'Hello', needsBroker: true, address, isBroker } as const;
+    return this.#decide(new BareAuthRequest(this, { ...hello, claimedUser: '', clientId: '' }));
   }
 
   /** See `Caller.may`. */
@@ -172,8 +224,51 @@ export class Authorizer implements RequestChecker {
     return this.#report(request, this.#control?.checkPermissions(request, [permission]) ?? null);
   }
 
+  /** See `Caller.refuse`. */
+  refuse(request: CheckedRequest, error: MqError): MqError | null {
+    if (this.#control === null) return null;
+    const isEnforced = request.isChecked;
+    return this.#report(request, { reason: 'not_owner', error, permission: null, isEnforced });
+  }
+
+  /** See `Caller.watch`. */
+  watch(
+    request: CheckedRequest,
+    permissions: readonly Permission[],
+    revoked: (error: MqError) => void,
+    needsCurrentUsers = false,
+  ): () => void {
+    if (this.#revocations === null || request.userName === null) return () => undefined;
+    return this.#revocations.watch({
+      request,
+      permissions,
+      needsCurrentUsers,
+      revoked: (refusal) => {
+        this.#revoked++;
+        revoked(this.#report(request, refusal)!);
+      },
+    });
+  }
+
+  /** Watches a long poll or a download, which also ends when the users become outdated. */
+  watchCall(request: CheckedRequest, revoked: (error: MqError) => void): () => void {
+    return this.watch(request, request.neededPermissions(), revoked, true);
+  }
+
   metrics(): ProbedMetric[] {
     return [
+      {
+        name: 'raftmq_access_revoked_total',
+        help: 'Streams, long polls, registrations and lease renewals that ended because their user lost access.',
+        kind: 'counter',
+        read: () => this.#revoked,
+      },
+      {
+        name: 'raftmq_access_held_requests',
+        help: 'Requests that wait until this replica knows the current users.',
+        kind: 'gauge',
+        read: () => this.#revocations?.held ?? 0,
+      },
       {
         name: 'raftmq_access_refused_total',
         help: 'Requests that were denied, by API.',

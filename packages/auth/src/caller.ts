@@ -1,3 +1,4 @@
+import { type MqError } from '@raftmq/base';
 import { type CallContext } from '@raftmq/rpc';
 import { type Permission } from './permission.js';
 
@@ -11,6 +12,8 @@ export interface Caller {
   readonly userName: string | null;
   /** The caller was authenticated as a Super user. Always false if access control is off. */
   readonly isSuper: boolean;
+  /** Access control is enforced for this caller. */
+  readonly isChecked: boolean;
   /** `host:port` of the client. */
   readonly address: string;
   /**
@@ -24,15 +27,34 @@ export interface Caller {
    * @throws MqError UNAUTHORIZED
    */
   require(permission: Permission): void;
+  /**
+   * Records that the caller used something that belongs to another user.
+   *
+   * @throws the error, if access control is enforced
+   */
+  refuse(error: MqError): void;
+  /**
+   * Calls `revoked` once, when the user is deleted or disabled, gets another password, or loses one
+   * of the permissions. Does nothing unless access control is enforced.
+   *
+   * @returns the function that ends the watch
+   */
+  watch(permissions: readonly Permission[], revoked: (error: MqError) => void): () => void;
+  /** The same caller without the request and its body, for state that outlives the request. */
+  detached(): Caller;
 }
 
 /** The caller of a request that the broker makes itself. */
 export const INTERNAL_CALLER: Caller = {
   userName: null,
   isSuper: false,
+  isChecked: false,
   address: '',
   may: () => true,
   require: () => undefined,
+  refuse: () => undefined,
+  watch: () => () => undefined,
+  detached: () => INTERNAL_CALLER,
 };
 
 /** The caller of a gRPC call, which `GuardedServer` attaches before the handler runs. */

@@ -24,6 +24,14 @@ export const FORWARDED_USER_HEADER = 'x-raftmq-user';
 /** Header with the signature that authenticates a broker. */
 export const SIGNATURE_HEADER = 'x-raftmq-signature';
 
+/**
+ * Header with a signature over no call. It only lifts the limits of an unauthenticated connection,
+ * which must happen before the body of the first call is read.
+ */
+export const BROKER_TOKEN_HEADER = 'x-raftmq-token';
+
+/** Differs from every other signed text, which has a line feed or names a replica. */
+const TOKEN_TEXT = 'token';
 /** The headers that identify the original caller. All broker versions must sign the same list. */
 const SIGNED_HEADERS = [
   FORWARDED_HEADER,
@@ -57,6 +65,7 @@ export function signedTextOf(path: string, header: (name: string) => string | nu
 export class ClusterSecret {
   readonly #keys: readonly KeyObject[];
   readonly #nonce = randomBytes(NONCE_BYTES);
+  #token: string | null = null;
   readonly #derived = new Map<string, readonly Buffer[]>();
 
   /**
@@ -86,8 +95,16 @@ export class ClusterSecret {
   /** Adds the signature header to calls on channels to brokers and NameServers. */
   readonly signCall: CallSigner = (path, headers, request) => {
     const signedText = signedTextOf(path, (name) => headers[name] ?? null);
-    return Object.assign({}, headers, { [SIGNATURE_HEADER]: this.sign(signedText, request) });
+    return Object.assign({}, headers, {
+      [BROKER_TOKEN_HEADER]: (this.#token ??= this.sign(TOKEN_TEXT, null)),
+      [SIGNATURE_HEADER]: this.sign(signedText, request),
+    });
   };
+
+  /** Whether a broker made this value of {@link BROKER_TOKEN_HEADER}. */
+  isToken(token: string | null): boolean {
+    return token !== null && this.hasSigned(token, TOKEN_TEXT, null);
+  }
 
   /** Returns a nonce and the GMAC of the text and body under the first secret, as base64url. */
   sign(signedText: string, body: Buffer | null): string {

@@ -1,28 +1,39 @@
-import { assert, type MqError } from '@raftmq/base';
+/*
+ * The only RPC server of brokers and NameServers. No handler runs before the `Authorizer` has
+ * allowed its request. With enforcement, the server also ends streams and long polls whose user has
+ * lost access, and keeps the requests of unauthenticated connections small.
+ */
+
+import { assert, Cancellation, type CancelSignal, type MqError } from '@raftmq/base';
 import {
   HEALTH_SERVICE,
+  MethodMemory,
   protoMethods,
   RpcServer,
   type CallContext,
-  type Health,
-  type RawMethod,
+  type CallScreen,
   type Frame,
   type FrameContent,
+  type Health,
+  type RawMethod,
   type RemotingConnection,
   type RpcServerOptions,
   type RpcStream,
+  type StreamWriter,
 } from '@raftmq/rpc';
-import { failureResponse } from '@raftmq/protocol';
+import { failureResponse, requestCode } from '@raftmq/protocol';
 import {
   RemotingAuthRequest,
   GrpcAuthRequest,
   type ApiName,
+  type CheckedRequest,
   type GrpcApiMethod,
   type GrpcRequest,
 } from './auth-requests.js';
 import { type Authorizer } from './authorizer.js';
 import { type Caller } from './caller.js';
-import { NO_PERMISSIONS, type RequiredPermissions } from './permission.js';
+import { BROKER_TOKEN_HEADER } from './cluster-secret.js';
+import { type RequiredPermissions } from './permission.js';
 
 /** Describes a gRPC service to the authorizer. */
 export interface GrpcApi {
@@ -33,12 +44,28 @@ export interface GrpcApi {
   readonly refusal?: (error: MqError, context: CallContext) => Buffer;
 }
 
-/** Handles an authorized remoting request. A rejected promise closes the connection. */
+/**
+ * Handles an authorized remoting request. A rejected promise closes the connection.
+ *
+ * @param signal aborted when the connection ends, or when a long poll loses its permission
+ */
 export type GuardedRemotingHandler = (
   request: Frame,
   connection: RemotingConnection,
   caller: Caller,
+  signal: CancelSignal,
 ) => Promise<FrameContent>;
+
+const MIB = 1024 * 1024;
+/** The remoting requests that wait for messages, also as the 16 bits of a compact header. */
+const POLL_CODES: ReadonlySet<number> = new Set(
+  [requestCode.PULL_MESSAGE, requestCode.LITE_PULL_MESSAGE, requestCode.POP_MESSAGE].flatMap(
+    (code) => [code, code & 0xffff],
+  ),
+);
+
+type Responder = (error: MqError, context: CallContext) => Buffer;
+type StreamHandler = Extract<RawMethod, { kind: 'server-stream' }>['handler'];
 
 /** An RPC server that authorizes every gRPC call and remoting request before its handler runs. */
 export class GuardedServer {
@@ -46,21 +73,26 @@ export class GuardedServer {
   readonly rpc: Omit<RpcServer, 'register' | 'registerProto'>;
   readonly #server: RpcServer;
   readonly #authorizer: Authorizer;
+  readonly #remoting: GuardedRemotingHandler;
+  /** For calls without valid credentials, whose bodies only name the resource of the refusal. */
+  readonly #refusedMemory = new MethodMemory(16 * MIB, 64 * 1024);
+  /** For calls whose credentials cannot be checked yet. A message of the largest size fits. */
+  readonly #uncheckedMemory = new MethodMemory(32 * MIB, 8 * MIB);
 
   constructor(
     authorizer: Authorizer,
     options: Omit<RpcServerOptions, 'remoting'> & { readonly remoting: GuardedRemotingHandler },
   ) {
-    const { remoting } = options;
     this.#authorizer = authorizer;
+    this.#remoting = options.remoting;
     this.rpc = this.#server = new RpcServer({
       ...options,
       remoting: (request, connection) => {
         const caller = new RemotingAuthRequest(authorizer, request, connection);
-        const refusal = authorizer.authorize(caller);
-        return refusal === null
-          ? remoting(request, connection, caller)
-          : Promise.resolve(failureResponse(refusal));
+        const held = authorizer.hold(caller, request.sizeBytes);
+        return held === null
+          ? this.#serveRemoting(request, connection, caller)
+          : held.then(() => this.#serveRemoting(request, connection, caller));
       },
     });
   }
@@ -77,63 +109,159 @@ export class GuardedServer {
 
   /** Serves gRPC's health checks. */
   openHealth({ handlers }: Health): void {
-    const methods = protoMethods(HEALTH_SERVICE, handlers);
-    this.open({ name: 'health', needOf: () => NO_PERMISSIONS }, methods);
+    this.open({ name: 'health', needOf: () => 'anyone' }, protoMethods(HEALTH_SERVICE, handlers));
+  }
+
+  #serveRemoting(
+    request: Frame,
+    connection: RemotingConnection,
+    caller: RemotingAuthRequest,
+  ): Promise<FrameContent> {
+    const authorizer = this.#authorizer;
+    const refusal = authorizer.authorize(caller);
+    if (refusal !== null) return Promise.resolve(failureResponse(refusal));
+    // The connection may have ended while the request was held.
+    if (connection.signal.aborted) return Promise.resolve({ code: 1 });
+    if (!authorizer.isEnforced || !POLL_CODES.has(request.code))
+      return this.#remoting(request, connection, caller, connection.signal);
+    const signal = new Cancellation();
+    const abort = (): void => signal.abort();
+    connection.signal.addEventListener('abort', abort);
+    return new Promise((resolve, reject) => {
+      const stop = authorizer.watchCall(caller, (error) => {
+        resolve(failureResponse(error));
+        abort();
+      });
+      void this.#remoting(request, connection, caller, signal)
+        .then(resolve, reject)
+        .then(() => (stop(), connection.signal.removeEventListener('abort', abort)));
+    });
   }
 
   #guarded(raw: RawMethod, api: GrpcApi, apiMethod: GrpcApiMethod): RawMethod {
     const authorizer = this.#authorizer;
-    const responseTo = (error: MqError, context: CallContext): Buffer => {
+    const responseTo: Responder = (error, context) => {
       if (api.refusal === undefined) throw error;
       return api.refusal(error, context);
     };
     const attach = (context: CallContext, request: Buffer | null): GrpcAuthRequest =>
       (context.caller = new GrpcAuthRequest(authorizer, apiMethod, context, request));
+    const screen = authorizer.isEnforced ? this.#screen(apiMethod, responseTo) : undefined;
+    const { path } = raw;
     switch (raw.kind) {
-      case 'unary':
-        return {
-          kind: 'unary',
-          path: raw.path,
-          handler: (request: Buffer, context: CallContext) => {
-            const refusal = authorizer.authorize(attach(context, request));
-            return refusal === null ? raw.handler(request, context) : responseTo(refusal, context);
-          },
+      case 'unary': {
+        const serve = (caller: GrpcAuthRequest): Buffer | Promise<Buffer> => {
+          const refusal = authorizer.authorize(caller);
+          const { bytes, context } = caller;
+          return refusal === null ? raw.handler(bytes, context) : responseTo(refusal, context);
         };
-      case 'server-stream':
-        return {
-          kind: 'server-stream',
-          path: raw.path,
-          handler: (request, writer, context) => {
-            const refusal = authorizer.authorize(attach(context, request));
-            if (refusal === null) return raw.handler(request, writer, context);
-            writer.write(responseTo(refusal, context));
-            return Promise.resolve();
-          },
+        const handler = (request: Buffer, context: CallContext): Buffer | Promise<Buffer> => {
+          const caller = attach(context, request);
+          const held = authorizer.hold(caller, request.length);
+          return held === null ? serve(caller) : held.then(() => serve(caller));
         };
-      case 'bidi':
-        return {
-          kind: 'bidi',
-          path: raw.path,
-          memory: raw.memory,
-          handler: (stream: RpcStream<Buffer, Buffer>, context: CallContext) => {
-            const authRequest = attach(context, null);
-            let isRefused = false;
-            const passes = (one: GrpcAuthRequest): boolean => {
-              const refusal = isRefused ? null : authorizer.authorize(one);
-              if (refusal === null) return !isRefused;
-              isRefused = true;
-              if (api.refusal === undefined) stream.fail(refusal);
-              else {
-                stream.write(api.refusal(refusal, context));
-                stream.end();
-              }
-              return false;
-            };
-            const filtered = filterStream(stream, (message) => passes(authRequest.next(message)));
-            if (passes(authRequest)) raw.handler(filtered, context);
-          },
+        return { kind: 'unary', path, screen, handler };
+      }
+      case 'server-stream': {
+        const handler: StreamHandler = (request, writer, context) => {
+          const caller = attach(context, request);
+          const serve = (): Promise<void> => this.#serveStream(raw.handler, api, caller, writer);
+          return authorizer.hold(caller, request.length)?.then(serve) ?? serve();
         };
+        return { kind: 'server-stream', path, screen, handler };
+      }
+      case 'bidi': {
+        const handler = (stream: RpcStream<Buffer, Buffer>, context: CallContext): void => {
+          const caller = attach(context, null);
+          const serve = (): void => {
+            const guarded = this.#guardedStream(stream, api, caller);
+            if (guarded !== null) raw.handler(guarded, context);
+          };
+          const held = authorizer.hold(caller, 0);
+          if (held === null) serve();
+          else held.then(serve).catch((error: unknown) => stream.fail(error as Error));
+        };
+        return { kind: 'bidi', path, screen, memory: raw.memory, handler };
+      }
     }
+  }
+
+  /** Checks the credentials in the headers, before the body of a call is read. */
+  #screen(apiMethod: GrpcApiMethod, responseTo: Responder): CallScreen {
+    const authorizer = this.#authorizer;
+    const callerOf = (context: CallContext): CheckedRequest =>
+      new GrpcAuthRequest(authorizer, apiMethod, context, null);
+    return {
+      memory: (context) => {
+        // The signature of a broker covers the body, so a token stands in for it here.
+        const isBroker = authorizer.secret?.isToken(context.header(BROKER_TOKEN_HEADER)) === true;
+        if (isBroker) context.connection?.authenticated();
+        const failure = isBroker ? null : authorizer.authenticate(callerOf(context));
+        if (failure === null) return null;
+        return failure === 'not_ready' ? this.#uncheckedMemory : this.#refusedMemory;
+      },
+      refusal(context) {
+        const error = authorizer.authorize(callerOf(context));
+        return error === null ? null : responseTo(error, context);
+      },
+    };
+  }
+
+  #serveStream(
+    handler: StreamHandler,
+    api: GrpcApi,
+    caller: GrpcAuthRequest,
+    writer: StreamWriter<Buffer>,
+  ): Promise<void> {
+    const authorizer = this.#authorizer;
+    const { bytes, context } = caller;
+    const refusal = authorizer.authorize(caller);
+    if (refusal !== null) {
+      if (api.refusal === undefined) throw refusal;
+      writer.write(api.refusal(refusal, context));
+      return Promise.resolve();
+    }
+    if (!authorizer.isEnforced) return handler(bytes, writer, context);
+    const done = handler(bytes, writer, context);
+    const stop = authorizer.watchCall(caller, (error) =>
+      context.terminate?.(api.refusal?.(error, context) ?? error),
+    );
+    done.then(stop, stop);
+    return done;
+  }
+
+  /** @returns a stream that delivers only authorized messages; null if the call is refused */
+  #guardedStream(
+    stream: RpcStream<Buffer, Buffer>,
+    api: GrpcApi,
+    caller: GrpcAuthRequest,
+  ): RpcStream<Buffer, Buffer> | null {
+    const authorizer = this.#authorizer;
+    let isRefused = false;
+    let stop = (): void => undefined;
+    const refuse = (error: MqError): void => {
+      isRefused = true;
+      if (api.refusal === undefined) return stream.fail(error);
+      stream.write(api.refusal(error, caller.context));
+      stream.end();
+    };
+    const passes = (isOpening: boolean): boolean => {
+      if (isRefused) return false;
+      const refusal = authorizer.authorize(caller);
+      if (refusal !== null) refuse(refusal);
+      // The stream keeps needing the permissions of the last message that had any.
+      else if (authorizer.isEnforced && (isOpening || caller.neededPermissions().length > 0)) {
+        stop();
+        stop = caller.watch(caller.neededPermissions(), refuse);
+      }
+      return !isRefused;
+    };
+    if (stream.closed || !passes(true)) return null;
+    return filterStream(
+      stream,
+      (message) => (caller.next(message), passes(false)),
+      () => stop(),
+    );
   }
 }
 
@@ -141,6 +269,7 @@ export class GuardedServer {
 function filterStream(
   stream: RpcStream<Buffer, Buffer>,
   passes: (message: Buffer) => boolean,
+  closed: () => void,
 ): RpcStream<Buffer, Buffer> {
   return {
     listen: (listener) =>
@@ -149,7 +278,10 @@ function filterStream(
           if (passes(message)) listener.message(message);
         },
         ended: () => listener.ended?.(),
-        closed: (failure) => listener.closed(failure),
+        closed(failure) {
+          closed();
+          listener.closed(failure);
+        },
       }),
     write: (message) => stream.write(message),
     drained: () => stream.drained(),

@@ -38,6 +38,7 @@ export {
 } from './permission.js';
 export { keyIdOf, PasswordCipher } from './password-cipher.js';
 export { type Refusal } from './refusal.js';
+export { checkBrokerAccess, checkNamesrvAccess } from './start-rules.js';
 export {
   checkPassword,
   checkUserName,

@@ -18,7 +18,7 @@ import {
   SMALL_REQUEST_BYTES,
   type RpcStream,
 } from '@raftmq/rpc';
-import { Authorizer, GuardedServer, type Policy } from '@raftmq/auth';
+import { Authorizer, checkNamesrvAccess, GuardedServer, type Policy } from '@raftmq/auth';
 import { NAMESRV_SERVICE, type BrokerRegistration, type RegistrationAck } from '@raftmq/protocol';
 import { refusingUnsignedChanges } from './change-policy.js';
 import { KvConfig } from './kv-config.js';
@@ -74,6 +74,7 @@ export class Namesrv {
     clock: Clock = systemClock,
     policy?: Policy,
   ) {
+    checkNamesrvAccess(config);
     // A copy, because `mqadmin updateNamesrvConfig` modifies it.
     this.#config = { ...config };
     this.#clock = clock;

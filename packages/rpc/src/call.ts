@@ -17,6 +17,8 @@ export interface ClientConnection {
   readonly peer: string;
   /** Aborted when the connection has ended. */
   readonly signal: CancelSignal;
+  /** Lifts the limits of an unauthenticated connection: a user or a broker has proven itself. */
+  authenticated(): void;
 }
 
 /** What a handler knows about its call. */
@@ -25,6 +27,8 @@ export interface CallContext {
   readonly connection?: ClientConnection;
   /** Who made the call. Set and read by `@raftmq/auth`. */
   caller?: unknown;
+  /** Ends the call with a last message or an error while its handler runs, and aborts `signal`. */
+  terminate?(last: Buffer | Error): void;
   /** `/package.Service/Method`. */
   readonly path: string;
   /** First value of a text header, by lower-case name; null when absent. */
@@ -101,8 +105,22 @@ export interface MessageMemory {
   release(sizeBytes: number): void;
 }
 
+/** Decides about a call on an unauthenticated connection from its headers alone. */
+export interface CallScreen {
+  /** The memory for the call's messages; null = the usual limits. */
+  memory(context: CallContext): MessageMemory | null;
+  /**
+   * Responds to a call whose message does not fit into that memory. May throw the status.
+   *
+   * @returns the only response; null = fail with RESOURCE_EXHAUSTED
+   */
+  refusal(context: CallContext): Buffer | null;
+}
+
 /** A method that works on encoded messages. The server takes ownership of returned Buffers. */
-export type RawMethod =
+export type RawMethod = { readonly screen?: CallScreen | undefined } & MethodHandler;
+
+type MethodHandler =
   | {
       readonly kind: 'unary';
       readonly path: string;

@@ -9,7 +9,7 @@
 import { commitLogSettings } from '@raftmq/broker-store';
 import { checkRaftCoreConfig, raftCoreSettings, raftDriverSettings } from '@raftmq/raft';
 import { MqError, type SettingsOf } from '@raftmq/base';
-import { accessControlSettings, accessSettings } from '@raftmq/auth';
+import { accessControlSettings, accessSettings, checkBrokerAccess } from '@raftmq/auth';
 import { parseDelayLevels } from '@raftmq/protocol';
 import { checkNodeSettings, nodeSettings } from './node-settings.js';
 import { messagingServiceSettings } from '../leader/settings.js';
@@ -52,4 +52,5 @@ export function checkBrokerSettings(settings: BrokerSettings): void {
   }
   parseDelayLevels(settings.messageDelayLevel);
   checkRaftCoreConfig(settings);
+  checkBrokerAccess(settings);
 }

@@ -26,6 +26,7 @@ import { openApis, type Apis } from './apis.js';
 import { LiveSettings } from '../config/live-settings.js';
 import { MessagingService } from '../leader/messaging-service.js';
 import { DiskWatermark } from './operations/disk-watermark.js';
+import { LogFreshness } from './operations/log-freshness.js';
 import { v8Heap } from './operations/gc-tuner.js';
 import { memoryLimit, MemoryWatermark } from './operations/memory-watermark.js';
 import { type UnreadyReason } from './operations/readiness.js';
@@ -87,6 +88,7 @@ export class Broker {
   readonly #authorizer: Authorizer;
   readonly #firstAdmin: FirstAdmin | null;
   readonly #tls: NodeTls;
+  readonly #freshness: LogFreshness;
   readonly #lifecycle: Lifecycle;
   readonly #peers: readonly Peer[];
   readonly #addresses: GroupAddresses;
@@ -111,10 +113,17 @@ export class Broker {
     this.#logger = logger;
     this.#clock = options.clock ?? systemClock;
     this.#groupClock = new GroupClock(this.#clock, logger);
+    this.#freshness = new LogFreshness(
+      () => this.#replica.driver.status(),
+      this.#clock,
+      settings.maxElectionTimeoutMs,
+    );
     this.#authorizer = new Authorizer({
       settings,
       mode: settings.accessControl,
       cluster: settings.cluster,
+      isFresh: () => this.#freshness.isFresh,
+      holdMs: settings.forwardHoldMs,
       policy: options.policy,
       clock: this.#clock,
       logger,
@@ -346,6 +355,11 @@ export class Broker {
   #startLoops(): void {
     const { checkpoints, log, driver, stateSource, state, consumeQueues } = this.#replica;
     checkpoints.start();
+    if (this.#settings.accessControl !== 'off') this.#freshness.start();
+    this.#lifecycle.opened('access control', () => {
+      this.#freshness.close();
+      this.#authorizer.close();
+    });
     const retention = new RetentionLoop({
       log,
       status: () => driver.status(),

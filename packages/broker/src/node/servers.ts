@@ -122,6 +122,7 @@ export class Servers {
       logger: this.#parts.logger,
       limits: {
         receiveBytesMax: settings.maxReceiveFrameBytes,
+        unauthenticatedMs: authorizer.isEnforced ? settings.unauthenticatedTimeoutMs : undefined,
         maxConnections: settings.maxConnections,
         connectionsPerAddressMax: Math.ceil(settings.maxConnections * ONE_ADDRESS_SHARE),
         partialBytesMax: memory.shareBytes,
@@ -226,6 +227,7 @@ export class Servers {
       commitIndex: () => driver.status().commitIndex,
       appliedIndex: () => driver.status().appliedIndex,
       joinsAfter: () => this.#parts.metadataSync.waitsFor,
+      knowsUsers: () => this.#parts.authorizer.isReady,
       diskRefusing: () => disk.refusing,
       draining: this.#parts.draining,
       lagEntriesMax: this.#parts.settings.maxReadyLagEntries,

@@ -8,6 +8,7 @@ export const FINDING_PARAMETERS = {
   learning: [],
   recovering: [],
   installing: [],
+  'users-unknown': [],
   'catching-up': [],
   behind: [],
   'disk-full': [],

@@ -42,6 +42,7 @@ export function onTimeoutNow(replica: Replica, message: TimeoutNow): void {
 export function onAppendRequest(replica: Replica, request: AppendRequest): void {
   replica.heardLeader(request.from);
   replica.effects.needsInstall = request.needsInstall;
+  replica.heardCommitIndex = Math.max(replica.heardCommitIndex, request.commitIndex);
   const { entries, prevIndex } = request;
   if (!matchesPreviousEntry(replica, request)) return reject(replica, request);
 

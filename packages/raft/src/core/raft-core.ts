@@ -200,6 +200,12 @@ export class RaftCore {
     return this.#replica.commitIndex;
   }
 
+  /** See `RaftStatus`. */
+  get leaderCommitIndex(): number {
+    const { role, commitIndex, heardCommitIndex } = this.#replica;
+    return role === 'leader' ? commitIndex : heardCommitIndex;
+  }
+
   get lastTerm(): number {
     return this.#replica.log.lastTerm;
   }

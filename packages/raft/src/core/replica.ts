@@ -78,6 +78,8 @@ export class Replica {
   /** Whether this replica has led or heard from a leader, and so has group time (R29). */
   knowsTime = false;
   commitIndex: number;
+  /** The highest commit index that a leader has sent. It may be beyond this replica's log. */
+  heardCommitIndex = 0;
   /** The last index known to be durable on this replica (R02). */
   durableIndex: number;
   /** Present exactly while the role is leader. */

@@ -75,6 +75,8 @@ export interface RaftStatus extends RoleStatus {
   readonly durableIndex: number;
   /** May be ahead of `durableIndex`: the others can be a majority. */
   readonly commitIndex: number;
+  /** The last known commit index of the leader; 0 until one has sent it. Shows a follower's lag. */
+  readonly leaderCommitIndex: number;
   readonly appliedIndex: number;
   /** Snapshot bytes received so far; null if no snapshot is being installed (R14). */
   readonly installedBytes: number | null;

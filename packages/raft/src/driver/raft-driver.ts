@@ -319,6 +319,7 @@ export class RaftDriver {
       lastIndex: this.#log.lastIndex,
       durableIndex: core?.durableIndex ?? this.#log.lastIndex,
       commitIndex: core?.commitIndex ?? 0,
+      leaderCommitIndex: core?.leaderCommitIndex ?? 0,
       appliedIndex: this.#applier.appliedIndex,
       installedBytes: this.#installSnapshot?.receivedBytes ?? null,
       installObstacle: this.#installSnapshot?.obstacle ?? null,

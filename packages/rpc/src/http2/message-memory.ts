@@ -9,7 +9,7 @@ export const SMALL_REQUEST_BYTES = 2 * 1024;
 /** A memory limit in bytes. A budget can be part of a larger budget, which also applies. */
 export class ByteBudget {
   readonly #bytesMax: number;
-  readonly #whole: ByteBudget | null;
+  #whole: ByteBudget | null;
   #usedBytes = 0;
 
   /** @param whole the parent budget */
@@ -30,6 +30,12 @@ export class ByteBudget {
     return true;
   }
 
+  /** Returns all memory to the parent budget now, because its holder is about to be closed. */
+  abandon(): void {
+    this.#whole?.give(this.#usedBytes);
+    this.#whole = null;
+  }
+
   give(sizeBytes: number): void {
     this.#usedBytes -= sizeBytes;
     this.#whole?.give(sizeBytes);
@@ -41,10 +47,10 @@ export class MethodMemory extends ByteBudget implements MessageMemory {
   readonly messageBytesMax: number;
   readonly wholeBytesMax = 1024 * 1024;
 
-  /** @param bytesMax the limit for one message, and for all partially received messages together */
-  constructor(bytesMax: number) {
+  /** @param bytesMax the limit for all partially received messages together */
+  constructor(bytesMax: number, messageBytesMax = bytesMax) {
     super(bytesMax);
-    this.messageBytesMax = bytesMax;
+    this.messageBytesMax = messageBytesMax;
   }
 
   reserve(sizeBytes: number): boolean {

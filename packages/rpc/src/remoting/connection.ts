@@ -9,6 +9,10 @@ import { randomBytes } from 'node:crypto';
 import { type Socket } from 'node:net';
 import { Cancellation, type CancelSignal } from '@raftmq/base';
 import { type ByteBudget } from '../http2/message-memory.js';
+import {
+  type UnauthenticatedConnection,
+  type UnauthenticatedConnections,
+} from '../server/unauthenticated.js';
 import { FrameReader, type ReadFault } from './frame-reader.js';
 import {
   bodySizeBytes,
@@ -27,7 +31,8 @@ export type RemotingHandler = (
 ) => Promise<FrameContent>;
 
 /** Why a connection closed. `hung_up`: the peer closed it. `unread`: the peer stopped reading. */
-export type CloseReason = ReadFault | 'hung_up' | 'idle' | 'unread' | 'stopping' | 'failed';
+export type CloseReason =
+  ReadFault | 'hung_up' | 'idle' | 'unread' | 'stopping' | 'revoked' | 'failed';
 
 export interface RemotingLimits {
   /** Requests in flight on one connection. Further requests get SYSTEM_BUSY. */
@@ -49,6 +54,7 @@ export interface RemotingHost {
   readonly limits: RemotingLimits;
   readonly partialMemory: ByteBudget;
   readonly pages: WritePages;
+  readonly unauthenticated?: UnauthenticatedConnections | null;
   pendingBytes: number;
   /** Requests that were refused at a limit. */
   refused: number;
@@ -59,6 +65,8 @@ const SYSTEM_ERROR = 1;
 const SYSTEM_BUSY = 2;
 /** Responses without a body may exceed the limits by up to this many bytes. */
 const SPARE_BYTES = 1024 * 1024;
+/** An unauthenticated connection with more unread bytes than this is closed. */
+const UNAUTHENTICATED_PENDING_BYTES_MAX = 256 * 1024;
 /** The limit on outgoing requests that wait for a response. */
 const PENDING_REQUESTS_MAX = 4_096;
 
@@ -83,6 +91,7 @@ export class RemotingConnection {
   readonly #ended = new Cancellation();
   readonly #pendingRequests = new Map<number, (response: Frame | null) => void>();
   readonly #idle: NodeJS.Timeout;
+  #unauthenticated: UnauthenticatedConnection | null;
   #outbox: Buffer[] = [];
   #outboxBytes = 0;
   #pendingBytes = 0;
@@ -103,6 +112,11 @@ export class RemotingConnection {
       (frame) => this.#take(frame),
       host.limits.frameBytesMax,
     );
+    const restricted = (this.#unauthenticated = host.unauthenticated?.of(socket) ?? null);
+    if (restricted !== null) {
+      restricted.drain = () => this.drain();
+      this.#reader.nextMemory = host.unauthenticated!.frameMemoryOf(restricted);
+    }
     this.#idle = setTimeout(() => this.#close('idle'), host.limits.idleMs).unref();
     socket.on('error', () => this.#close('hung_up'));
     socket.on('close', () => this.#close(this.#draining ? 'stopping' : 'hung_up'));
@@ -111,6 +125,19 @@ export class RemotingConnection {
   /** Aborted when the connection has ended. */
   get signal(): CancelSignal {
     return this.#ended;
+  }
+
+  /** See `ClientConnection`. */
+  authenticated(): void {
+    if (this.#unauthenticated === null) return;
+    this.#unauthenticated.release();
+    this.#unauthenticated = null;
+    this.#reader.nextMemory = this.#host.partialMemory;
+  }
+
+  /** Closes the connection because its user has lost access. Responses that are ready are sent. */
+  revoke(): void {
+    setImmediate(() => this.#close('revoked'));
   }
 
   /** @param bytes valid during the call only */
@@ -205,7 +232,9 @@ export class RemotingConnection {
       head = frameHead(response, envelope);
     }
     this.#spareBytes = isFull ? this.#spareBytes - head.length : SPARE_BYTES;
-    if (this.#spareBytes < 0) this.#close('unread');
+    const isUnread =
+      this.#unauthenticated !== null && this.#pendingBytes > UNAUTHENTICATED_PENDING_BYTES_MAX;
+    if (this.#spareBytes < 0 || isUnread) this.#close('unread');
     else this.#write(head, response);
   }
 

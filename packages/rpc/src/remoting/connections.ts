@@ -8,6 +8,7 @@ import {
   type RemotingHost,
   type RemotingLimits,
 } from './connection.js';
+import { type UnauthenticatedConnections } from '../server/unauthenticated.js';
 import { WritePages } from './write-pages.js';
 
 const LOG_INTERVAL_MS = 10_000;
@@ -21,6 +22,7 @@ export class RemotingConnections implements RemotingHost {
   readonly pages = new WritePages();
   pendingBytes = 0;
   refused = 0;
+  unauthenticated: UnauthenticatedConnections | null = null;
   readonly #logger: Logger;
   readonly #open = new Set<RemotingConnection>();
   readonly #closed = new Map<CloseReason, number>();

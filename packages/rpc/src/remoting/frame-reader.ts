@@ -4,13 +4,18 @@ import { decodeFrame, FRAME_PREFIX_BYTES, frameSizeBytes, type Frame } from './f
 /** Why nothing more can be read from a connection. */
 export type ReadFault = 'malformed' | 'too_large' | 'no_memory';
 
+/** The budget for partially received frames. */
+export type FrameMemory = Pick<ByteBudget, 'take' | 'give'>;
+
 const NOTHING = Buffer.alloc(0);
 /** Up to this size a frame gets all its memory at once; larger ones as their bytes come. */
 const WHOLE_BYTES_MAX = 64 * 1024;
 
 /** Splits the byte stream of a connection into frames, and copies each to its own Buffer. */
 export class FrameReader {
-  readonly #memory: ByteBudget;
+  /** The budget for frames that begin from now on. */
+  nextMemory: FrameMemory;
+  #memory: FrameMemory;
   readonly #take: (frame: Frame) => void;
   readonly #frameBytesMax: number;
   readonly #prefix = Buffer.alloc(FRAME_PREFIX_BYTES);
@@ -21,10 +26,9 @@ export class FrameReader {
   #filledBytes = 0;
   #sizeBytes = 0;
 
-  /** @param memory the budget for partially received frames */
-  constructor(memory: ByteBudget, take: (frame: Frame) => void, frameBytesMax = Infinity) {
+  constructor(memory: FrameMemory, take: (frame: Frame) => void, frameBytesMax = Infinity) {
     this.#frameBytesMax = frameBytesMax;
-    this.#memory = memory;
+    this.nextMemory = this.#memory = memory;
     this.#take = take;
   }
 
@@ -42,6 +46,7 @@ export class FrameReader {
         if (typeof size !== 'number') return size;
         if (size > this.#frameBytesMax) return 'too_large';
         this.#sizeBytes = size;
+        this.#memory = this.nextMemory;
       }
       const filledBytes = Math.min(this.#sizeBytes, this.#filledBytes + bytes.length - at);
       if (filledBytes > this.#frame.length && !this.#grow(filledBytes)) return 'no_memory';

@@ -1,6 +1,7 @@
 import { createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 import { errorText, LogRateLimiter, MqError, type Logger } from '@raftmq/base';
 import { AddressRanges } from './address-ranges.js';
+import { type UnauthenticatedConnections } from './unauthenticated.js';
 import { wrongPortResponse } from './wrong-port-hint.js';
 import { type TakePlain, type TakeTls, ProtocolSniffer } from './protocol-sniffer.js';
 
@@ -15,6 +16,8 @@ interface ListenerOptions {
   readonly peekTimeoutMs: number;
   /** See `RpcServerOptions`. */
   readonly trustedProxies?: readonly string[] | undefined;
+  /** At a connection limit, the oldest of these is closed instead of the new connection. */
+  readonly unauthenticated?: UnauthenticatedConnections | null;
   readonly plain: TakePlain;
   /** Absent if the remoting protocol is not offered. */
   readonly remoting?: TakePlain | null;
@@ -150,10 +153,10 @@ export class Listener {
   #arrived(accepted: Socket): void {
     const address = accepted.remoteAddress ?? '';
     const here = this.#perAddress.get(address) ?? 0;
-    if (
-      this.#sockets.size >= this.#options.maxConnections ||
-      here >= this.#options.connectionsPerAddressMax
-    ) {
+    const { maxConnections, connectionsPerAddressMax, unauthenticated } = this.#options;
+    const isAddressFull = here >= connectionsPerAddressMax;
+    const isFull = isAddressFull || this.#sockets.size >= maxConnections;
+    if (isFull && unauthenticated?.evict(isAddressFull ? address : null) !== true) {
       this.probe.refusedOverLimit++;
       this.#log('too many connections', { address, open: this.#sockets.size, fromAddress: here });
       accepted.destroy();
@@ -175,6 +178,7 @@ export class Listener {
     });
     const { socket } = sniffer;
     this.#sockets.add(socket);
+    unauthenticated?.add(socket);
     socket.on('close', () => this.#left(socket, address));
     // Never removed: a reset while the socket changes owners must not become an uncaught error.
     socket.on('error', () => undefined);

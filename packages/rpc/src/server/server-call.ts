@@ -20,6 +20,8 @@ import { GrpcStream, type StreamOwner } from '../http2/grpc-stream.js';
 import { fieldKind, type HeaderField } from '../http2/hpack/header-field.js';
 import { type MessageEncoding } from '../http2/message-encoding.js';
 import { type ErrorCodeName, frameFlag } from '../http2/frames/protocol.js';
+import { SMALL_REQUEST_BYTES } from '../http2/message-memory.js';
+import { type MessageRefusal } from '../http2/partial-message.js';
 import { type UnconfirmedResponses } from './unconfirmed-responses.js';
 
 const NO_HEADERS: Readonly<Record<string, string>> = Object.freeze({});
@@ -48,6 +50,8 @@ export interface ServerCallOwner extends StreamOwner, ClientConnection {
   readonly handlers: ServerHandlers;
   /** Tracks watched responses after their calls have ended. */
   readonly unconfirmed: UnconfirmedResponses;
+  /** The limits of an unauthenticated connection apply. */
+  readonly isUnauthenticated: boolean;
   /** The client has too many unread responses. */
   readonly isSlowReader: boolean;
   /** A larger request counts against the memory budget until its stream ends. */
@@ -78,6 +82,8 @@ export class ServerCall extends GrpcStream implements CallContext {
   #abort: Cancellation | null = null;
   #watch: ResponseWatch | null = null;
   #request: Buffer | null = null;
+  /** The memory of a call that has not proven a user; see `CallScreen`. */
+  #restricted: MessageMemory | null = null;
   /** `#request` counts against the connection's memory budget. */
   #isRequestCounted = false;
   /** The caller, its deadline or its connection ended the call. */
@@ -107,6 +113,8 @@ export class ServerCall extends GrpcStream implements CallContext {
 
   /** The method's handler may run. */
   begin(): void {
+    if (this.connection.isUnauthenticated)
+      this.#restricted = this.#method.screen?.memory(this) ?? null;
     if (this.#method.kind !== 'bidi') return;
     this.holdForListener();
     this.connection.handlers.runBidi(this.#method, this);
@@ -162,6 +170,14 @@ export class ServerCall extends GrpcStream implements CallContext {
     else this.#watch = watch;
   }
 
+  terminate(last: Buffer | Error): void {
+    if (this.closed) return;
+    if (Buffer.isBuffer(last)) this.respond(last);
+    else this.fail(last);
+    this.#cancel(new RpcError('CANCELLED', 'the server ended the call'));
+    this.#watch = null;
+  }
+
   sendInitialMetadata(): void {
     if (!this.started && !this.closed) this.connection.ready(this);
   }
@@ -170,14 +186,26 @@ export class ServerCall extends GrpcStream implements CallContext {
 
   protected override get memory(): MessageMemory {
     const method = this.#method;
-    return (method.kind === 'bidi' ? method.memory : undefined) ?? this.connection;
+    const own = method.kind === 'bidi' ? method.memory : undefined;
+    return this.#restricted ?? own ?? this.connection;
+  }
+
+  protected override refuseMessage(reason: MessageRefusal): void {
+    try {
+      const response = this.#restricted === null ? null : this.#method.screen!.refusal(this);
+      if (response === null) super.refuseMessage(reason);
+      else this.respond(response);
+    } catch (error) {
+      this.#listenerFailed(error);
+    }
   }
 
   /** Keeps the only message of a request until the stream ends, which a caller can delay. */
   #keepRequest(message: Buffer): void {
-    const { connection } = this;
-    const counts = message.length > connection.uncountedBytesMax && !this.remoteEnded;
-    if (counts && !connection.reserve(message.length)) return this.refuseMessage('memory');
+    const freeBytes =
+      this.#restricted === null ? this.connection.uncountedBytesMax : SMALL_REQUEST_BYTES;
+    const counts = message.length > freeBytes && !this.remoteEnded;
+    if (counts && !this.memory.reserve(message.length)) return this.refuseMessage('memory');
     this.#isRequestCounted = counts;
     this.#request = message;
   }
@@ -185,7 +213,7 @@ export class ServerCall extends GrpcStream implements CallContext {
   #takeRequest(): Buffer | null {
     const request = this.#request;
     this.#request = null;
-    if (request !== null && this.#isRequestCounted) this.connection.release(request.length);
+    if (request !== null && this.#isRequestCounted) this.memory.release(request.length);
     return request;
   }
 

@@ -29,8 +29,14 @@ import {
   STREAM_ID_MAX,
 } from '../http2/frames/protocol.js';
 import { ServerCall, type ServerCallOwner, type ServerHandlers } from './server-call.js';
+import {
+  type UnauthenticatedConnection,
+  type UnauthenticatedConnections,
+} from './unauthenticated.js';
 import { UnconfirmedResponses } from './unconfirmed-responses.js';
 
+/** Enough for health checks, and for clients that wait for a starting replica. */
+const UNAUTHENTICATED_CALLS_MAX = 256;
 const NO_PREFACE = Buffer.alloc(0);
 const DRAIN_PING = Buffer.from('raftmq-d', 'latin1');
 const RESPONSE_PING = Buffer.from('raftmq-a', 'latin1');
@@ -38,6 +44,7 @@ const RESPONSE_PING = Buffer.from('raftmq-a', 'latin1');
 /** What the connections of a server share. */
 export interface ServerHost extends ConnectionHost {
   readonly handlers: ServerHandlers;
+  readonly unauthenticated: UnauthenticatedConnections | null;
   /** The limit on unread response bytes over all clients. Beyond it, each gets a small share. */
   readonly pendingBytesMax: number;
   /** See `RpcServerLimits`. */
@@ -56,6 +63,7 @@ export class ServerConnection extends Connection implements ServerCallOwner {
   readonly signal = new Cancellation();
   /** See `CallContext`. */
   lacksNodeCertificate = false;
+  #unauthenticated: UnauthenticatedConnection | null;
   #prefaceBytes = 0;
   /** The last stream that the client began, served or not. */
   #seenStreamId = 0;
@@ -80,6 +88,8 @@ export class ServerConnection extends Connection implements ServerCallOwner {
   ) {
     super(socket, client ?? addressOf(socket), host, limits, nowMs);
     this.#busyMs = nowMs;
+    this.#unauthenticated = host.unauthenticated?.of(socket) ?? null;
+    if (this.#unauthenticated !== null) this.#unauthenticated.drain = () => this.drain();
     socket.on('end', () => this.#left('hung up'));
     socket.on('close', () => {
       this.#left('broken');
@@ -90,6 +100,15 @@ export class ServerConnection extends Connection implements ServerCallOwner {
 
   get handlers(): ServerHandlers {
     return this.host.handlers;
+  }
+
+  get isUnauthenticated(): boolean {
+    return this.#unauthenticated !== null;
+  }
+
+  authenticated(): void {
+    this.#unauthenticated?.release();
+    this.#unauthenticated = null;
   }
 
   get uncountedBytesMax(): number {
@@ -210,7 +229,8 @@ export class ServerConnection extends Connection implements ServerCallOwner {
       return;
     }
     this.lastStreamId = streamId;
-    if (this.streams.size >= this.limits.streamsMax) {
+    const streamsMax = this.isUnauthenticated ? UNAUTHENTICATED_CALLS_MAX : this.limits.streamsMax;
+    if (this.streams.size >= streamsMax) {
       this.probe.refusedCalls++;
       this.resets.spend();
       this.resetStream(streamId, 'REFUSED_STREAM');

@@ -27,6 +27,7 @@ import { type RpcStatus } from '../status.js';
 import { NodeTls } from '../tls/node-tls.js';
 import { type ByteReceiver } from './protocol-sniffer.js';
 import { RefusedConnections } from './refused-connections.js';
+import { UnauthenticatedConnections } from './unauthenticated.js';
 import { type RemotingHandler } from '../remoting/connection.js';
 import { RemotingConnections } from '../remoting/connections.js';
 
@@ -66,6 +67,8 @@ export interface RpcServerLimits {
   readonly callMsMax: number;
   /** A connection without a call for this long is closed with GOAWAY. */
   readonly idleMs: number;
+  /** Restricts connections until they are authenticated, and closes them after this time. */
+  readonly unauthenticatedMs?: number | undefined;
   /** A new connection has to send its first bytes within this time. */
   readonly peekTimeoutMs: number;
   /**
@@ -126,6 +129,7 @@ export class RpcServer {
   readonly #tls: NodeTls | null;
   readonly #refused: RefusedConnections;
   readonly #listener: Listener;
+  readonly #unauthenticated: UnauthenticatedConnections | null;
   #closing: Promise<void> | null = null;
 
   constructor(options: RpcServerOptions) {
@@ -158,7 +162,13 @@ export class RpcServer {
     const { tls } = options;
     this.#tls =
       tls === null || tls instanceof NodeTls ? tls : new NodeTls({ fallback: tls, logger, clock });
+    const { unauthenticatedMs } = limits;
+    const unauthenticated =
+      unauthenticatedMs === undefined ? null : new UnauthenticatedConnections(unauthenticatedMs);
+    this.#unauthenticated = this.#connections.unauthenticated = unauthenticated;
+    if (remoting !== null) remoting.unauthenticated = unauthenticated;
     this.#listener = new Listener({
+      unauthenticated,
       host: options.host,
       port: options.port,
       maxConnections: affordableConnections(limits.maxConnections, logger),
@@ -214,6 +224,7 @@ export class RpcServer {
   metrics(): ProbedMetric[] {
     return [
       ...(this.#remoting?.metrics() ?? []),
+      ...(this.#unauthenticated?.metrics() ?? []),
       {
         name: 'raftmq_rpc_proxy_headers_ignored_total',
         help: 'PROXY protocol headers that were ignored because the peer is not in trustedProxies.',

@@ -88,9 +88,9 @@ export class RemotingApi {
     }
   }
 
-  readonly handler: GuardedRemotingHandler = (request, connection, caller) => {
+  readonly handler: GuardedRemotingHandler = (request, connection, caller, signal) => {
     const deadlineMs = this.#services.clock.wallMs() + TIMEOUT_MS;
-    const { peer, id: connectionId, signal } = connection;
+    const { peer, id: connectionId } = connection;
     return this.#respond(
       {
         request,

@@ -23,6 +23,8 @@ export interface ReadinessSource {
   readonly appliedIndex: () => number;
   /** Why a new broker group does not serve yet; null = it does. */
   readonly joinsAfter: () => string | null;
+  /** False while access control refuses all clients. Default: true. */
+  readonly knowsUsers?: () => boolean;
   readonly diskRefusing: () => boolean;
   readonly draining: () => boolean;
   readonly lagEntriesMax: number;
@@ -38,6 +40,7 @@ export interface UnreadyReason {
     | 'installing'
     | 'catching-up'
     | 'behind'
+    | 'users-unknown'
     | 'disk-full'
     | 'draining';
   readonly detail: string;
@@ -113,6 +116,10 @@ export class Readiness {
     if (joinsAfter !== null) {
       const detail = `this broker group is new, and has not yet synced topics and consumer groups: ${joinsAfter}`;
       reasons.push({ reason: 'joining', detail });
+    }
+    if (this.#source.knowsUsers?.() === false) {
+      const detail = 'this replica does not know the current users, so it cannot check credentials';
+      reasons.push({ reason: 'users-unknown', detail });
     }
     if (diskRefusing())
       reasons.push({

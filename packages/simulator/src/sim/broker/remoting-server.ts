@@ -116,7 +116,7 @@ export function openRemotingServer(site: RemotingSite, parts: RemotingParts): Re
   const methods = protoMethods(PEER_SERVICE, { ...peerHandlers(apis), ...api.peerHandlers() });
   return {
     async handler(request, connection) {
-      const response = await api.handler(request, connection, INTERNAL_CALLER);
+      const response = await api.handler(request, connection, INTERNAL_CALLER, connection.signal);
       if (apis.probe.unexpectedErrors > 0)
         world.report(
           'no-crash',

@@ -1,0 +1,55 @@
+import { type CancelTimer, type Clock } from '@raftmq/base';
+import { type RaftStatus } from '@raftmq/raft';
+
+type Status = Pick<
+  RaftStatus,
+  'role' | 'writable' | 'leaderId' | 'leaderCommitIndex' | 'appliedIndex'
+>;
+
+const SAMPLE_MS = 50;
+const STALE_MS_MIN = 5_000;
+/** An election, and a second one after a split vote, end within this many election timeouts. */
+const ELECTION_TIMEOUTS = 2.5;
+
+/**
+ * Tracks how old this replica's state may be: the last time at which it had a leader, and for which
+ * it has applied everything that the leader had committed. Access control trusts the users only
+ * while that time is recent.
+ */
+export class LogFreshness {
+  readonly #status: () => Status;
+  readonly #clock: Clock;
+  readonly #staleMs: number;
+  #currentAtMs = -Infinity;
+  /** A commit index of the leader that is not applied yet, and when it was seen. */
+  #target: { readonly index: number; readonly atMs: number } | null = null;
+  #cancel: CancelTimer = () => undefined;
+
+  constructor(status: () => Status, clock: Clock, maxElectionTimeoutMs: number) {
+    this.#status = status;
+    this.#clock = clock;
+    this.#staleMs = Math.max(STALE_MS_MIN, ELECTION_TIMEOUTS * maxElectionTimeoutMs);
+  }
+
+  get isFresh(): boolean {
+    return this.#clock.monotonicMs() - this.#currentAtMs < this.#staleMs;
+  }
+
+  start(): void {
+    this.#cancel = this.#clock.setTimer(SAMPLE_MS, () => this.start());
+    const { role, writable, leaderId, leaderCommitIndex: index, appliedIndex } = this.#status();
+    const isLed = role === 'leader' ? writable : leaderId !== null && index > 0;
+    if (this.#target !== null && appliedIndex >= this.#target.index) {
+      this.#currentAtMs = this.#target.atMs;
+      this.#target = null;
+    }
+    if (!isLed) return;
+    const atMs = this.#clock.monotonicMs();
+    if (appliedIndex >= index) this.#currentAtMs = atMs;
+    else this.#target ??= { index, atMs };
+  }
+
+  close(): void {
+    this.#cancel();
+  }
+}
