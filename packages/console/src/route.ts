@@ -19,6 +19,7 @@ import {
   type TUnsafe,
   Type,
 } from '@sinclair/typebox';
+import { type HistoryPoint, type Subject } from './history.js';
 import { type Json } from './json.js';
 import { type Session } from './session.js';
 
@@ -36,6 +37,8 @@ export interface Context<Params = unknown, Query = unknown, Body = unknown> {
   readonly consumer: (
     options: Pick<SimpleConsumerOptions, 'group' | 'subscriptions' | 'liteTopics'>,
   ) => Promise<SimpleConsumer>;
+  /** Returns the sampled rates and lag of a subject that the caller may see. */
+  readonly history: (subject: Subject) => Promise<HistoryPoint[]>;
   readonly session: Session;
   /** The name of the caller, or null without a login. */
   readonly user: string | null;

@@ -1,7 +1,7 @@
 import { createRequire } from 'node:module';
 import { resolve } from 'node:path';
 import { setFlagsFromString } from 'node:v8';
-import { createLogger, VERSION } from '@raftmq/base';
+import { createLogger } from '@raftmq/base';
 import type * as Console from '@raftmq/console';
 import { aborted, type Command, type CommandContext, UsageError } from '../command.js';
 import { addressesOf, ADMIN_OPTIONS, tlsOf } from '../connection.js';
@@ -90,7 +90,6 @@ async function runConsole({ options, output, signal }: CommandContext): Promise<
       ? { certificateFile: options.text('https-cert'), keyFile: options.text('https-key') }
       : null,
     pagesDirectory: `${BUNDLES}/console-web`,
-    version: VERSION,
     logger: createLogger({
       level: 'info',
       format: options.choice('log-format', ['text', 'json']),

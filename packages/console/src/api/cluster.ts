@@ -21,6 +21,11 @@ export const clusterRoutes = area('Cluster', {
     cacheMs: 1_000,
     handle: ({ admin }) => admin.cluster.diagnose(),
   }),
+  'GET /cluster/stats': route({
+    summary: 'Show rates, lag and dead letters, in total and for each broker group.',
+    cacheMs: 1_000,
+    handle: ({ admin }) => admin.cluster.stats({ maxAgeMs: 2_000 }),
+  }),
   'GET /cluster/elections': route({
     summary: 'List the leader elections with their cause and downtime, newest first.',
     query: { brokerGroup: Type.Optional(brokerGroup) },

@@ -7,6 +7,7 @@ import { type Wire } from '../route.js';
 import { accessRoutes } from './access.js';
 import { clusterRoutes } from './cluster.js';
 import { messagingRoutes } from './messaging.js';
+import { overviewRoutes } from './overview.js';
 import { sessionRoutes } from './session.js';
 import { settingsRoutes } from './settings.js';
 
@@ -15,6 +16,7 @@ export { type ApiError } from '../errors.js';
 /** All routes by `METHOD /path`, in the order of the reference page. */
 export const routes = {
   ...sessionRoutes,
+  ...overviewRoutes,
   ...messagingRoutes,
   ...clusterRoutes,
   ...settingsRoutes,

@@ -1,8 +1,9 @@
-import { type Logger, MqError } from '@raftmq/base';
+import { type Logger, MqError, VERSION } from '@raftmq/base';
 import { type ClientCredentials, type Identity } from '@raftmq/client';
 import { type FastifyReply, type FastifyRequest } from 'fastify';
 import { type Caller } from '../caller.js';
 import { HttpError } from '../errors.js';
+import { Sampler } from '../sampler.js';
 import { type Session } from '../session.js';
 import { isLoopback } from './browser-guard.js';
 import { Callers } from './callers.js';
@@ -26,6 +27,7 @@ export const loginRequired = (): HttpError =>
  */
 export class Authenticator {
   readonly callers: Callers;
+  readonly sampler: Sampler;
   readonly sessions = new Sessions();
   failedLogins = 0;
   readonly #limiter = new LoginLimiter();
@@ -36,6 +38,7 @@ export class Authenticator {
     this.#options = options;
     this.#logger = options.logger;
     this.callers = new Callers(options.cluster);
+    this.sampler = new Sampler(this.callers.anonymous);
   }
 
   /**
@@ -114,7 +117,7 @@ export class Authenticator {
 
   /** The session of one request, for the routes below `/session`. */
   sessionOf(request: FastifyRequest, reply: FastifyReply, visit: Visit): Session {
-    const { readOnly, version, pathPrefix } = this.#options;
+    const { readOnly, pathPrefix } = this.#options;
     let { identity } = visit;
     const replaceCookie = (token: string, lifetimeMs: number): void => {
       this.sessions.end(this.#token(request));
@@ -131,7 +134,7 @@ export class Authenticator {
         accessControl: identity.mode,
         hasUsers: identity.hasUsers,
         readOnly,
-        version,
+        version: VERSION,
       }),
       logIn: async (user, password) => {
         if (identity.mode === 'off')
@@ -143,7 +146,12 @@ export class Authenticator {
         replaceCookie(this.sessions.create(credentials), SESSION_MS);
         this.#logger.info({ user, address: request.ip }, 'user logged in');
       },
-      logOut: () => replaceCookie('', 0),
+      logOut: () => {
+        replaceCookie('', 0);
+        if (visit.caller.credentials === null) return;
+        this.sampler.forget(visit.caller);
+        this.callers.drop(visit.caller);
+      },
     };
   }
 

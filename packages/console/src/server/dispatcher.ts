@@ -88,6 +88,7 @@ export class Dispatcher {
       body: checkInput('field', route.body ?? {}, request.body ?? {}),
       admin: caller.admin,
       user: visit.identity.user?.name ?? null,
+      history: (subject) => this.#authenticator.sampler.read(caller, visit.identity, subject),
       session: this.#authenticator.sessionOf(request, reply, visit),
       signal: isShared ? NEVER_ABORTED : disconnectSignal(reply),
       // These clients last for one request. Otherwise they would be sent transaction checks, and

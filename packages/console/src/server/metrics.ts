@@ -51,6 +51,12 @@ export class ConsoleMetrics {
         help: 'Responses that the console shares between equal requests of a user, at most 256.',
         read: () => dispatcher.cache.size,
       },
+      {
+        kind: 'gauge',
+        name: 'raftmq_console_history_series',
+        help: 'Series of rates and lag that the console keeps for charts, at most 1200.',
+        read: () => authenticator.sampler.seriesCount,
+      },
     ]);
   }
 

@@ -21,6 +21,7 @@ export interface ConsoleOptions {
   readonly https?: { readonly certificateFile: string; readonly keyFile: string } | null;
   /** The directory of the built web app. Default: only the API is served. */
   readonly pagesDirectory?: string;
-  readonly version?: string;
+  /** For tests. */
+  readonly sampleIntervalMs?: number;
   readonly logger?: Logger;
 }

@@ -13,6 +13,7 @@ import { fastify, type FastifyInstance, type FastifyReply, type FastifyRequest }
 import { routes } from '../api/index.js';
 import { HttpError, responseFor } from '../errors.js';
 import { type AnyRoute } from '../route.js';
+import { SAMPLE_INTERVAL_MS } from '../sampler.js';
 import { Authenticator, loopbackOnly } from './authenticator.js';
 import { checkHost, isLoopback, SECURITY_HEADERS } from './browser-guard.js';
 import { Dispatcher } from './dispatcher.js';
@@ -56,6 +57,7 @@ export async function startConsole(given: ConsoleOptions): Promise<RunningConsol
   }, UPKEEP_INTERVAL_MS);
   const stop = async (): Promise<void> => {
     clearInterval(upkeep);
+    authenticator.sampler.stop();
     await app.close();
     authenticator.callers.close();
   };
@@ -71,6 +73,7 @@ export async function startConsole(given: ConsoleOptions): Promise<RunningConsol
     const address = formatHostPort(host, options.port);
     throw new MqError('CONFIG_INVALID', `cannot serve on ${address}: ${errorText(error)}`);
   }
+  authenticator.sampler.start(options.sampleIntervalMs);
   const { port } = app.server.address() as AddressInfo;
   const address = formatHostPort(['0.0.0.0', '::'].includes(host) ? '127.0.0.1' : host, port);
   return { url: `${https === null ? 'http' : 'https'}://${address}${options.pathPrefix}`, stop };
@@ -87,7 +90,7 @@ function withDefaults(options: ConsoleOptions): Required<ConsoleOptions> {
     readOnly: false,
     https: null,
     pagesDirectory: '',
-    version: 'unknown',
+    sampleIntervalMs: SAMPLE_INTERVAL_MS,
     logger: silentLogger,
     ...options,
     pathPrefix,

@@ -1,0 +1,189 @@
+import { isMqError } from '@raftmq/base';
+import {
+  type AdminClient,
+  type ConsumerGroupSummary,
+  type TopicSummary,
+  type TrafficStats,
+} from '@raftmq/client';
+
+/** A topic, a consumer group, or the whole cluster. */
+export type Subject = `topic ${string}` | `group ${string}` | 'cluster';
+
+/** One sample. A value is null if it is unknown, for example while a broker group is down. */
+export interface HistoryPoint {
+  /** The time of the sample, in Unix milliseconds. */
+  readonly timeMs: number;
+  /** Messages sent per second; for a consumer group, to the topics that it reads. */
+  readonly sentPerSecond: number | null;
+  /** Messages delivered per second. */
+  readonly consumedPerSecond: number | null;
+  /** Unacknowledged messages; for a topic, those of the group that lags most. */
+  readonly lag: number | null;
+  /** The age of the oldest unacknowledged message. Only consumer groups have it. */
+  readonly lagMs: number | null;
+}
+
+/** The values of a {@link HistoryPoint}, in its order; NaN if unknown. */
+type Values = readonly [number, number, number, number];
+type Reading = readonly [Subject, Values];
+
+const FIELDS = 4;
+export const MAX_POINTS = 720;
+/** How many of the busiest topics, and of the most lagging groups, are always sampled. */
+const TOP = 50;
+/** Each of these costs a call per sample. */
+const MAX_WATCHED = 10;
+const WATCH_MS = 60_000;
+export const MAX_SERIES = 150;
+/** A call that the user may not make is repeated rarely, because each refusal is audited. */
+const REFUSED_MS = 300_000;
+const FRESHNESS = { maxAgeMs: 2_000 };
+
+const ofCluster = (stats: TrafficStats): Values => [stats.inRate, stats.outRate, stats.lag, NaN];
+const ofTopic = (topic: TopicSummary): Values => [topic.inRate, topic.outRate, topic.maxLag, NaN];
+const ofGroup = ({ inRate, outRate, lag, lagMs }: ConsumerGroupSummary): Values => [
+  inRate,
+  outRate,
+  lag,
+  lagMs ?? NaN,
+];
+
+const isRefusal = (error: unknown): boolean =>
+  isMqError(error) && (error.code === 'UNAUTHORIZED' || error.code === 'FORBIDDEN');
+
+/** A total that lacks a broker group would be a false drop in a chart, so it is left out. */
+async function readOne(admin: AdminClient, subject: Subject): Promise<Reading[]> {
+  const name = subject.slice('topic '.length);
+  if (subject === 'cluster') {
+    const stats = await admin.cluster.stats(FRESHNESS);
+    return stats.missing.length > 0 ? [] : [[subject, ofCluster(stats)]];
+  }
+  if (subject.startsWith('topic ')) {
+    const { summary, missing } = await admin.topics.inspect(name);
+    return missing.length > 0 ? [] : [[subject, ofTopic(summary)]];
+  }
+  const { summary, missing } = await admin.consumerGroups.inspect(name, { limit: 1 });
+  return missing.length > 0 ? [] : [[subject, ofGroup(summary)]];
+}
+
+async function readTopics(admin: AdminClient): Promise<Reading[]> {
+  const { items, missing } = await admin.topics.summarize({
+    ...FRESHNESS,
+    sort: 'rate',
+    limit: TOP,
+  });
+  return missing.length > 0 ? [] : items.map((one) => [`topic ${one.name}`, ofTopic(one)]);
+}
+
+async function readGroups(admin: AdminClient): Promise<Reading[]> {
+  const options = { ...FRESHNESS, sort: 'lag', limit: TOP } as const;
+  const { items, missing } = await admin.consumerGroups.summarize(options);
+  return missing.length > 0 ? [] : items.map((one) => [`group ${one.name}`, ofGroup(one)]);
+}
+
+/**
+ * The latest samples of what one user may see. Its size does not depend on the number of topics
+ * and groups: at the limit, the series that was updated least recently is dropped.
+ */
+export class History {
+  readonly #timesMs = new Float64Array(MAX_POINTS);
+  /** Ring buffers, indexed like `#timesMs`. */
+  readonly #series = new Map<Subject, Float64Array>();
+  readonly #watchedUntilMs = new Map<Subject, number>();
+  readonly #refusedUntilMs = new Map<string, number>();
+  /** The subjects that the cluster returned for the latest sample. */
+  #current = new Set<Subject>();
+  #count = 0;
+  #sampling: Promise<void> | null = null;
+
+  get seriesCount(): number {
+    return this.#series.size;
+  }
+
+  /** Adds a point to every series. It never fails: what cannot be read is unknown. */
+  sample(admin: AdminClient): Promise<void> {
+    return (this.#sampling ??= this.#sample(admin).finally(() => (this.#sampling = null)));
+  }
+
+  async #sample(admin: AdminClient): Promise<void> {
+    const nowMs = Date.now();
+    const attempt = async (call: string, read: () => Promise<Reading[]>): Promise<Reading[]> => {
+      if (nowMs < (this.#refusedUntilMs.get(call) ?? 0)) return [];
+      return read().catch((error: unknown) => {
+        if (isRefusal(error)) this.#refusedUntilMs.set(call, nowMs + REFUSED_MS);
+        return [];
+      });
+    };
+    const lists = await Promise.all([
+      attempt('cluster', () => readOne(admin, 'cluster')),
+      attempt('topics', () => readTopics(admin)),
+      attempt('groups', () => readGroups(admin)),
+    ]);
+    const readings = new Map(lists.flat());
+    const others = [...this.#watchedUntilMs]
+      .filter(([subject, untilMs]) => untilMs > nowMs && !readings.has(subject))
+      .map(([subject]) => readOne(admin, subject).catch(() => []));
+    const more = (await Promise.all(others)).flat();
+    const slot = this.#count++ % MAX_POINTS;
+    this.#timesMs[slot] = nowMs;
+    for (const series of this.#series.values())
+      series.fill(NaN, slot * FIELDS, (slot + 1) * FIELDS);
+    this.#current = new Set();
+    for (const reading of [...readings, ...more]) this.#record(reading);
+  }
+
+  #record([subject, values]: Reading): void {
+    const series = this.#series.get(subject) ?? new Float64Array(MAX_POINTS * FIELDS).fill(NaN);
+    series.set(values, ((this.#count - 1) % MAX_POINTS) * FIELDS);
+    this.#series.delete(subject);
+    this.#series.set(subject, series);
+    this.#current.add(subject);
+    if (this.#series.size <= MAX_SERIES) return;
+    this.#series.delete([...this.#series.keys()].find((one) => one !== 'cluster')!);
+  }
+
+  /**
+   * Returns the points of a subject, oldest first, and includes it in the next samples.
+   * @throws MqError if the subject does not exist, or the user may not see it
+   */
+  async read(admin: AdminClient, subject: Subject): Promise<HistoryPoint[]> {
+    if (this.#count === 0) await this.sample(admin);
+    if (!this.#current.has(subject)) {
+      const readings = await readOne(admin, subject).catch((error: unknown) => {
+        // The past remains readable during an outage.
+        if (isMqError(error) && error.retryable) return [];
+        throw error;
+      });
+      for (const reading of readings) this.#record(reading);
+    }
+    this.#watch(subject);
+    const series = this.#series.get(subject);
+    if (series === undefined) return [];
+    const points: HistoryPoint[] = [];
+    for (let index = Math.max(0, this.#count - MAX_POINTS); index < this.#count; index++) {
+      const slot = index % MAX_POINTS;
+      const at = (field: number): number | null => {
+        const value = series[slot * FIELDS + field]!;
+        return Number.isNaN(value) ? null : Math.round(value * 100) / 100;
+      };
+      if (points.length === 0 && at(0) === null) continue;
+      const timeMs = this.#timesMs[slot]!;
+      points.push({
+        timeMs,
+        sentPerSecond: at(0),
+        consumedPerSecond: at(1),
+        lag: at(2),
+        lagMs: at(3),
+      });
+    }
+    return points;
+  }
+
+  #watch(subject: Subject): void {
+    if (subject === 'cluster') return;
+    this.#watchedUntilMs.delete(subject);
+    this.#watchedUntilMs.set(subject, Date.now() + WATCH_MS);
+    if (this.#watchedUntilMs.size > MAX_WATCHED)
+      this.#watchedUntilMs.delete(this.#watchedUntilMs.keys().next().value!);
+  }
+}
