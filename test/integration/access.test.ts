@@ -208,7 +208,13 @@ describe('a policy', () => {
       const channel = channelTo(broker.grpcAddress, sign);
       for (const name of loadService(PEER).keys())
         expect(await outcomeOf(channel, [PEER, name])).toMatch(NO_BROKER);
-      expect(await outcomeOf(channel, [ADMIN, 'SyncMetadata'])).toMatch(NO_BROKER);
+      expect(await outcomeOf(channel, ['raftmq.peer.v1.Cluster', 'SyncMetadata'])).toMatch(
+        NO_BROKER,
+      );
+      const settings = { deadlineMs: null, headers: CLIENT };
+      await expect(
+        channel.unary(`/${ADMIN}/SyncMetadata`, Buffer.alloc(0), settings),
+      ).rejects.toThrow('only brokers');
       expect(await outcomeOf(channel, [ADMIN, 'ListTopics'], {}, FORWARDED)).toMatch(NO_BROKER);
       expect(await outcomeOf(channel, [MESSAGING, 'QueryRoute'], route, FORWARDED)).toMatch(
         /^40100: only brokers/,

@@ -1,5 +1,5 @@
 import { type FoundMessage } from '@raftmq/client';
-import { UsageError } from './command.js';
+import { type OptionTable, type ParsedOptions, UsageError } from './command.js';
 import { timeOf } from './times.js';
 
 /** Escapes control characters, so that untrusted text is safe to print on a terminal. */
@@ -101,3 +101,14 @@ export function missingNote(missingBytes: number): string | null {
   if (missingBytes === 0) return null;
   return `${missingBytes} bytes of the log could not be searched: the message index is being rebuilt; try again later`;
 }
+
+/** Parses a time flag that may be absent. @throws UsageError if the value is invalid */
+export function optionalTime(options: ParsedOptions, flag: string): number | undefined {
+  return options.has(flag) ? parseTime(flag, options.text(flag), Date.now()) : undefined;
+}
+
+/** The flags that filter the messages of a topic. */
+export const FILTER_OPTIONS: OptionTable = {
+  tag: { value: 'EXPRESSION', doc: 'only messages with one of these tags, such as "a || b"' },
+  sql: { value: 'EXPRESSION', doc: 'only messages whose properties match this SQL92 expression' },
+};

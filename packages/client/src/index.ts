@@ -71,8 +71,30 @@ export { type ConsumerGroupsApi, type ResetOffsetsOptions } from './admin/consum
 export {
   type DeadLettersApi,
   type ListDeadLettersOptions,
+  type PageDeadLettersOptions,
   type ResendDeadLettersOptions,
 } from './admin/dead-letters-api.js';
+export {
+  type DeadLetterCount,
+  type DeadLetterCounts,
+  type DeadLetterPage,
+  type DeadLetterReason,
+  type DeadLetterReasons,
+  type DeadLetterSelection,
+} from './admin/dead-letter-model.js';
+export {
+  type DelayedMessage,
+  type DelayedMessagePage,
+  type DelayedMessageRef,
+  type DelayedMessagesApi,
+  type ListDelayedMessagesOptions,
+} from './admin/delayed-messages-api.js';
+export {
+  type ListLiteTopicsOptions,
+  type LiteTopicInfo,
+  type LiteTopicPage,
+  type LiteTopicsApi,
+} from './admin/lite-topics-api.js';
 export { type CopiesApi } from './admin/copies-api.js';
 export {
   type AppendRecordsOptions,
@@ -103,7 +125,12 @@ export {
   type FoundState,
   type ListMessagesOptions,
   type MessageTrace,
+  type ScanMessagesOptions,
+  type ScanResult,
+  type SearchMessagesOptions,
+  type SearchResult,
   type TraceEvent,
+  type TraceEventKind,
   type TraceMessageOptions,
 } from './admin/message-model.js';
 export { type TailOptions } from './admin/message-tail.js';

@@ -142,11 +142,13 @@ export const REQUESTS: Readonly<
     ['ResendDeadLetters', { ...named, offsets: [0] }],
     ['QueryMessages', { ...named, key: 'k' }],
     ['ListMessages', { ...named, start: 'offset' }],
+    ['SearchMessages', { ...named, text: 'k' }],
     ['CopyLog', { throughIndex: 2 }],
-    ...'ListTopics ListGroups SummarizeTopics SummarizeGroups InspectGroup GetStats ListDeadLetters GetMessage TraceMessage GetTransaction ListTransactions ResumeTransactions ForgetBrokerGroup SyncMetadata DeleteTopic DeleteGroup'
+    ...'ListTopics ListGroups SummarizeTopics SummarizeGroups InspectGroup GetStats ListDeadLetters GetMessage TraceMessage GetTransaction ListTransactions ResumeTransactions ForgetBrokerGroup ListDelayedMessages RecallDelayedMessage ListLiteTopics CountDeadLetterReasons DeleteTopic DeleteGroup'
       .split(' ')
       .map((method) => [method, named] as const),
   ],
+  'raftmq.peer.v1.Cluster': [['SyncMetadata', named]],
   'raftmq.namesrv.v1.NameServer': [
     [
       'Register',

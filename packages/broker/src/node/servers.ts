@@ -18,6 +18,8 @@ import { Health, newWrongPortResponder, protoMethods, type NodeTls } from '@raft
 import { adminApi } from '../api/admin/admin-method.js';
 import { adminMethods } from '../api/admin/admin-service.js';
 import { type AdminSource } from '../api/admin/admin-source.js';
+import { browseMethods } from '../api/admin/browse-methods.js';
+import { syncMetadataMethods } from '../api/admin/sync-metadata.js';
 import { type GroupAddresses } from '../cluster/nameservers/addresses.js';
 import { openRemotingApi, type Apis } from './apis.js';
 import { type LiveSettings } from '../config/live-settings.js';
@@ -110,7 +112,8 @@ export class Servers {
       { ...this.#parts.replica, consumeQueues: this.#parts.messaging.queues },
       services.subscriptions,
     );
-    const admin = this.#adminSource(progress);
+    const queries = this.#querySource();
+    const admin = this.#adminSource(progress, queries);
     const remoting = this.#remotingApi(services, admin);
     const apis = new GuardedServer(authorizer, {
       host: settings.host,
@@ -132,14 +135,23 @@ export class Servers {
     const server = (this.#server = apis.rpc);
     apis.open(messagingApi, messagingServiceMethods(services));
     apis.open(adminApi, adminMethods(services, admin));
+    const { messaging, replica, metadataSync, users } = this.#parts;
     apis.open(
-      { name: 'peer', needOf: () => 'broker' },
-      protoMethods(PEER_SERVICE, {
-        ...peerHandlers(services),
-        ...remoting.peerHandlers(),
-        ...this.#parts.users.sync.peerHandlers(),
+      adminApi,
+      browseMethods(services, {
+        tables: replica.state.tables,
+        messaging,
+        queries: queries.messages,
       }),
     );
+    apis.open({ name: 'peer', needOf: () => 'broker' }, [
+      ...protoMethods(PEER_SERVICE, {
+        ...peerHandlers(services),
+        ...remoting.peerHandlers(),
+        ...users.sync.peerHandlers(),
+      }),
+      ...syncMetadataMethods(services, metadataSync.exchange, users),
+    ]);
     const { readiness } = this;
     const ready = (): boolean => readiness.reasons().length === 0;
     const health = new Health({ ready, serviceName: MESSAGING_SERVICE, clock: this.#parts.clock });
@@ -282,7 +294,7 @@ export class Servers {
     };
   }
 
-  #adminSource(progress: ConsumerProgress): AdminSource {
+  #adminSource(progress: ConsumerProgress, queries: AdminSource['queries']): AdminSource {
     const { driver, state } = this.#parts.replica;
     const consumeQueues = this.#parts.messaging.queues;
     const { cluster, brokerGroup: group, nodeId } = this.#parts.settings;
@@ -327,14 +339,13 @@ export class Servers {
         ),
       deadLetterResend: this.#parts.messaging.deadLetterResend,
       groupProgress: (name) => progress.of(name),
-      queries: this.#querySource(),
+      queries,
       moves: this.#parts.messaging.moves,
       needMoves: () => this.#parts.metadataSync.needMoves(),
       records: {
         ...this.#parts.messaging.records,
         needCursors: () => this.#parts.metadataSync.needCursors(),
       },
-      metadataExchange: this.#parts.metadataSync.exchange,
       users: this.#parts.users,
       copies: { state: this.#parts.replica.stateSource, log: this.#parts.replica.log },
     };

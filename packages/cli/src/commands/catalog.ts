@@ -127,6 +127,12 @@ const SECTIONS: Readonly<Record<string, readonly Entry[]>> = {
       load: async () => (await import('./topic-storage.js')).topicPurgeCommand,
     },
     {
+      name: 'topic lite',
+      summary: 'List the lite topics of a topic of type LITE',
+      example: 'raftmq topic lite sessions --prefix user-',
+      load: async () => (await import('./topic-lite.js')).topicLiteCommand,
+    },
+    {
       name: 'message send',
       summary: 'Send one message',
       example:
@@ -138,6 +144,12 @@ const SECTIONS: Readonly<Record<string, readonly Entry[]>> = {
       summary: 'Show a message by its message ID or offset message ID',
       example: 'raftmq message get MESSAGE_ID',
       load: async () => (await import('./message.js')).messageGetCommand,
+    },
+    {
+      name: 'message search',
+      summary: 'Find messages by ID or key in all topics',
+      example: 'raftmq message search order-42',
+      load: async () => (await import('./message.js')).messageSearchCommand,
     },
     {
       name: 'message query',
@@ -168,6 +180,18 @@ const SECTIONS: Readonly<Record<string, readonly Entry[]>> = {
       summary: 'Ask a consumer to process a stored message as a test',
       example: 'raftmq message verify MESSAGE_ID --group billing',
       load: async () => (await import('./message.js')).messageVerifyCommand,
+    },
+    {
+      name: 'delayed list',
+      summary: 'List delayed messages that are not due yet',
+      example: 'raftmq delayed list --topic reminders --through 1h',
+      load: async () => (await import('./delayed.js')).delayedListCommand,
+    },
+    {
+      name: 'delayed recall',
+      summary: 'Cancel a delayed message before it is due',
+      example: 'raftmq delayed recall MESSAGE_ID',
+      load: async () => (await import('./delayed.js')).delayedRecallCommand,
     },
     {
       name: 'transaction get',
@@ -260,6 +284,12 @@ const SECTIONS: Readonly<Record<string, readonly Entry[]>> = {
       summary: 'List connected producers and consumers',
       example: 'raftmq client list --group billing',
       load: async () => (await import('./client.js')).clientListCommand,
+    },
+    {
+      name: 'dlq counts',
+      summary: 'Count dead letters by consumer group or by reason',
+      example: 'raftmq dlq counts --group billing',
+      load: async () => (await import('./dlq.js')).dlqCountsCommand,
     },
     {
       name: 'dlq list',
@@ -456,6 +486,7 @@ export const FAMILIES: Readonly<Record<string, string>> = {
   context: 'Save connection options under a name',
   topic: 'Manage topics',
   message: 'Send, find and trace messages',
+  delayed: 'List and recall delayed messages',
   transaction: 'Inspect and resolve transactions',
   group: 'Manage consumer groups',
   consumer: 'Inspect consumers and reset their offsets',

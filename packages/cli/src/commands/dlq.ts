@@ -1,14 +1,16 @@
 import { setTimeout as pause } from 'node:timers/promises';
-import { type DeadLetterInfo, type AdminClient } from '@raftmq/client';
+import { type DeadLetterInfo, type DeadLetterSelection, type AdminClient } from '@raftmq/client';
 import {
   type Command,
   JSON_OPTION,
   type ParsedOptions,
+  printJson,
   UsageError,
   type OptionTable,
 } from '../command.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
-import { table, type Output } from '../output.js';
+import { optionalTime, printable, timeText } from '../message-text.js';
+import { table, type Output, warnMissing } from '../output.js';
 
 /** Selects dead letters. */
 const FILTER_OPTION: OptionTable = {
@@ -17,6 +19,69 @@ const FILTER_OPTION: OptionTable = {
     doc: 'match a message property, or topic, tag, key or reason; all filters must match',
     multiple: true,
   },
+  reason: { value: 'TEXT', doc: 'only this reason, as "raftmq dlq counts --group GROUP" shows it' },
+  from: {
+    value: 'TIME',
+    doc: 'dead-lettered at or after: a time such as 2026-01-31T12:00:00Z, or an age such as 2h',
+  },
+  through: { value: 'TIME', doc: 'dead-lettered at or before' },
+};
+
+/** The conditions that the brokers evaluate. */
+function brokerSelection(options: ParsedOptions): DeadLetterSelection {
+  return {
+    reason: options.text('reason'),
+    fromMs: optionalTime(options, 'from'),
+    throughMs: optionalTime(options, 'through'),
+  };
+}
+
+/** `raftmq dlq counts`. */
+export const dlqCountsCommand: Command = {
+  positionals: [],
+  options: {
+    group: { value: 'NAME', doc: "count this consumer group's waiting dead letters by reason" },
+    ...ADMIN_OPTIONS,
+    ...JSON_OPTION,
+  },
+  notes: [
+    'A dead letter is waiting until it is resent. Consumer groups without dead letters are left out.',
+  ],
+  run: ({ options, output }) =>
+    withAdmin(options, async (admin) => {
+      const group = options.text('group');
+      const counts = await (group === ''
+        ? admin.deadLetters.counts()
+        : admin.deadLetters.reasons(group));
+      warnMissing(output, counts.missing);
+      if (options.flag('json')) return printJson(output, counts);
+      const lines =
+        'groups' in counts
+          ? table(
+              ['GROUP', 'WAITING', 'TOTAL', 'OLDEST WAITING', 'NEWEST'],
+              counts.groups.map((one) => [
+                one.consumerGroup,
+                one.waiting,
+                one.total,
+                timeText(one.oldestWaitingMs ?? 0),
+                timeText(one.newestMs ?? 0),
+              ]),
+            )
+          : table(
+              ['REASON', 'TOPIC', 'WAITING', 'OLDEST', 'NEWEST'],
+              counts.reasons.map((one) => [
+                printable(one.reason),
+                printable(one.originTopic),
+                one.count,
+                timeText(one.oldestMs),
+                timeText(one.newestMs),
+              ]),
+            );
+      for (const line of lines) output.data(line);
+      if ('uncounted' in counts && counts.uncounted > 0)
+        output.note(`${counts.uncounted} more dead letters were not counted`);
+      return 0;
+    }),
 };
 
 /** @throws UsageError for a filter without "=" */
@@ -59,7 +124,10 @@ export const dlqListCommand: Command = {
     const letters: DeadLetterInfo[] = [];
     let more = false;
     await withAdmin(options, async (admin) => {
-      for await (const letter of admin.deadLetters.list({ consumerGroup: group })) {
+      for await (const letter of admin.deadLetters.list({
+        consumerGroup: group,
+        ...brokerSelection(options),
+      })) {
         if (signal.aborted) return;
         if (!matches(letter) || (options.flag('waiting') && letter.resent)) continue;
         if (letters.length === limit) {
@@ -121,7 +189,7 @@ export const dlqResendCommand: Command = {
     const counts = await withAdmin(options, (admin) => {
       const target = { consumerGroup: group, toTopic: options.flag('to-topic') };
       const resend = new Resend(admin, target, rate, options.flag('dry-run'), output, signal);
-      return resend.run(wanted);
+      return resend.run(brokerSelection(options), wanted);
     });
     const done = options.flag('dry-run') ? 'would be sent again' : 'sent again';
     if (options.flag('json')) output.data(JSON.stringify({ group, ...counts }));
@@ -139,8 +207,11 @@ function selection(options: ParsedOptions): (letter: DeadLetterInfo) => boolean 
   const ids = new Set(options.list('id'));
   const filters = options.list('filter').length;
   const ways = Number(ids.size > 0) + Number(filters > 0) + Number(options.flag('all'));
-  if (ways !== 1)
-    throw new UsageError('select the messages with one of --id ID, --filter KEY=VALUE, or --all');
+  const hasCondition = ['reason', 'from', 'through'].some((flag) => options.has(flag));
+  if (ways > 1 || (ways === 0 && !hasCondition))
+    throw new UsageError(
+      'select the messages with one of --id ID, --filter KEY=VALUE, or --all, or with --reason, --from and --through',
+    );
   if (ids.size > 0) return (letter) => ids.has(letter.messageId);
   return letterFilter(options);
 }
@@ -186,10 +257,13 @@ class Resend {
     this.#signal = signal;
   }
 
-  async run(wanted: (letter: DeadLetterInfo) => boolean): Promise<ResendCounts> {
+  async run(
+    conditions: DeadLetterSelection,
+    wanted: (letter: DeadLetterInfo) => boolean,
+  ): Promise<ResendCounts> {
     const batchMax = Math.max(1, Math.min(BATCH_MAX, Math.floor(this.#rate / 10)));
     let batch: DeadLetterInfo[] = [];
-    for await (const letter of this.#admin.deadLetters.list(this.#target)) {
+    for await (const letter of this.#admin.deadLetters.list({ ...this.#target, ...conditions })) {
       if (this.#signal.aborted) break;
       if (!wanted(letter)) continue;
       this.#counts.matched++;

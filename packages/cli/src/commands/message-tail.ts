@@ -1,7 +1,7 @@
 import { type FoundMessage } from '@raftmq/client';
 import { type Command, JSON_OPTION } from '../command.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
-import { bodyPreview, messageJson, printable, timeText } from '../message-text.js';
+import { bodyPreview, FILTER_OPTIONS, messageJson, printable, timeText } from '../message-text.js';
 
 const BODY_SIZE_MAX = 64 * 1024;
 const PREVIEW_LENGTH = 200;
@@ -11,6 +11,7 @@ export const messageTailCommand: Command = {
   positionals: [],
   options: {
     topic: { value: 'NAME', doc: 'topic' },
+    ...FILTER_OPTIONS,
     last: { value: 'N', doc: 'start with this many existing messages', default: '10' },
     count: { value: 'N', doc: 'stop after this many messages; by default, run until Ctrl-C' },
     ...ADMIN_OPTIONS,
@@ -28,6 +29,8 @@ export const messageTailCommand: Command = {
       const messages = admin.messages.tail({
         topic,
         last,
+        tag: options.text('tag'),
+        sql: options.text('sql'),
         maxBodyBytes: BODY_SIZE_MAX,
         signal,
         onWaiting: (group, { message }) => output.note(`waiting for ${group}: ${message}`),

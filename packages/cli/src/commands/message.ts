@@ -1,12 +1,15 @@
 import { readFileSync } from 'node:fs';
 import { errorText } from '@raftmq/base';
 import {
+  type AdminClient,
+  type FoundMessage,
   Producer,
   type MessageInput,
   messageNotFound,
   type FoundMessages,
   type ListMessagesOptions,
   type MessageTrace,
+  type ScanResult,
   type TraceEvent,
 } from '@raftmq/client';
 import {
@@ -19,15 +22,17 @@ import {
 import { ADMIN_OPTIONS, endpointsOf, securityOf, withAdmin } from '../connection.js';
 import { MEMBER_OPTIONS, memberOf, noteOthers } from '../member-options.js';
 import {
+  FILTER_OPTIONS,
   messageJson,
   messageLines,
   bodyPreview,
   missingNote,
+  optionalTime,
   parseTime,
   printable,
   timeText,
 } from '../message-text.js';
-import { type Output, table } from '../output.js';
+import { type Output, table, warnMissing } from '../output.js';
 
 const DELAY_MS_MAX = 3_660 * 24 * 3_600_000;
 
@@ -138,6 +143,7 @@ export const messageGetCommand: Command = {
 const BODY_SIZE_MAX = 64 * 1024;
 const PREVIEW_LENGTH = 60;
 const COUNT_MAX = 10_000;
+const SCANNED_PER_PAGE_MAX = 50_000;
 
 /** `raftmq message query`. */
 export const messageQueryCommand: Command = {
@@ -159,15 +165,14 @@ export const messageQueryCommand: Command = {
     const key = options.text('key');
     if (topic === '' || key === '')
       throw new UsageError('raftmq message query needs --topic and --key');
-    const nowMs = Date.now();
-    const from = options.text('from');
-    const through = options.text('through');
+    const fromMs = optionalTime(options, 'from');
+    const throughMs = optionalTime(options, 'through');
     const found = await withAdmin(options, (admin) =>
       admin.messages.findByKey({
         topic,
         key,
-        ...(from === '' ? {} : { fromMs: parseTime('from', from, nowMs) }),
-        ...(through === '' ? {} : { throughMs: parseTime('through', through, nowMs) }),
+        fromMs,
+        throughMs,
         count: options.integer('count', 1, COUNT_MAX),
         maxBodyBytes: BODY_SIZE_MAX,
       }),
@@ -178,14 +183,50 @@ export const messageQueryCommand: Command = {
   },
 };
 
+/** `raftmq message search`. */
+export const messageSearchCommand: Command = {
+  positionals: ['ID_OR_KEY'],
+  options: {
+    topic: { value: 'NAME', doc: 'only in this topic' },
+    count: { value: 'N', doc: 'maximum number of messages', default: '64' },
+    ...ADMIN_OPTIONS,
+    ...JSON_OPTION,
+  },
+  notes: [
+    'A delayed message that is not due yet is found by its ID. To find it by key, use "raftmq delayed list --match KEY".',
+  ],
+  run: async ({ positionals, options, output }) => {
+    const text = positionals[0]!;
+    const count = options.integer('count', 1, COUNT_MAX);
+    const found = await withAdmin(options, (admin) =>
+      admin.messages.search({
+        text,
+        topic: options.text('topic'),
+        count,
+        maxBodyBytes: BODY_SIZE_MAX,
+      }),
+    );
+    showMessages(found, options.flag('json'), output, true);
+    warnMissing(output, found.missing);
+    if (found.messages.length === 0) output.note(`no message has the ID or key ${printable(text)}`);
+    return 0;
+  },
+};
+
 /** Prints found messages as a table or as JSON. */
-function showMessages(found: FoundMessages, json: boolean, output: Output): void {
+function showMessages(
+  found: FoundMessages,
+  json: boolean,
+  output: Output,
+  withTopic = false,
+): void {
   const { messages, more, missingBytes } = found;
   if (json) {
-    output.data(JSON.stringify({ messages: messages.map(messageJson), more, missingBytes }));
+    output.data(JSON.stringify({ ...found, messages: messages.map(messageJson) }));
   } else {
     const rows = messages.map((message) => [
       message.messageId === '' ? '-' : printable(message.messageId),
+      ...(withTopic ? [message.topic] : []),
       message.brokerGroup,
       message.queueId,
       message.queueOffset,
@@ -196,6 +237,7 @@ function showMessages(found: FoundMessages, json: boolean, output: Output): void
     ]);
     const heads = [
       'MESSAGE ID',
+      ...(withTopic ? ['TOPIC'] : []),
       'BROKER GROUP',
       'QUEUE',
       'OFFSET',
@@ -222,6 +264,13 @@ export const messageListCommand: Command = {
       doc: 'an offset, a time such as 2026-01-31T12:00:00Z, an age such as 10m, or "newest"',
       default: '0',
     },
+    through: { value: 'TIME', doc: 'stored at or before' },
+    ...FILTER_OPTIONS,
+    'max-scanned': {
+      value: 'N',
+      doc: 'with a filter: stop after examining about this many messages',
+      default: '1000000',
+    },
     count: { value: 'N', doc: 'maximum number of messages', default: '64' },
     ...ADMIN_OPTIONS,
     ...JSON_OPTION,
@@ -233,19 +282,73 @@ export const messageListCommand: Command = {
     const topic = options.text('topic');
     if (topic === '') throw new UsageError('raftmq message list needs --topic');
     const queue = options.has('queue') ? options.integer('queue', 0, 1023) : null;
+    const isScan = ['through', 'tag', 'sql'].some((flag) => options.has(flag));
     const found = await withAdmin(options, (admin) =>
-      admin.messages.list({
-        topic,
-        ...(queue === null ? {} : { queueId: queue }),
-        start: startOf(options.text('from')),
-        count: options.integer('count', 1, COUNT_MAX),
-        maxBodyBytes: BODY_SIZE_MAX,
-      }),
+      isScan
+        ? scan(admin, options, queue, output)
+        : admin.messages.list({
+            topic,
+            ...(queue === null ? {} : { queueId: queue }),
+            start: startOf(options.text('from')),
+            count: options.integer('count', 1, COUNT_MAX),
+            maxBodyBytes: BODY_SIZE_MAX,
+          }),
     );
     showMessages(found, options.flag('json'), output);
     return 0;
   },
 };
+
+/** Reads pages until `--count` messages match, the range ends, or `--max-scanned` is reached. */
+async function scan(
+  admin: AdminClient,
+  options: ParsedOptions,
+  queueId: number | null,
+  output: Output,
+): Promise<FoundMessages & { readonly scanned: number; readonly remaining: number }> {
+  const start = startOf(options.text('from'));
+  const count = options.integer('count', 1, COUNT_MAX);
+  const maxScanned = options.integer('max-scanned', 1, Number.MAX_SAFE_INTEGER);
+  const query = {
+    topic: options.text('topic'),
+    queueId: queueId ?? undefined,
+    tag: options.text('tag'),
+    sql: options.text('sql'),
+    order: start.kind === 'newest' ? ('newest' as const) : ('oldest' as const),
+    offset: start.kind === 'offset' ? start.value : undefined,
+    fromMs: start.kind === 'time' ? start.value : undefined,
+    throughMs: optionalTime(options, 'through'),
+    maxBodyBytes: BODY_SIZE_MAX,
+  };
+  const messages: FoundMessage[] = [];
+  let scanned = 0;
+  let page: ScanResult | undefined;
+  do {
+    page = await admin.messages.scan({
+      ...query,
+      count: count - messages.length,
+      maxScanned: Math.min(maxScanned - scanned, SCANNED_PER_PAGE_MAX),
+      cursor: page?.cursor,
+    });
+    messages.push(...page.messages);
+    scanned += page.scanned;
+  } while (page.remaining > 0 && messages.length < count && scanned < maxScanned);
+  const { remaining, missing } = page;
+  warnMissing(output, missing);
+  if (remaining > 0 && messages.length < count)
+    output.note(
+      `stopped after ${scanned} messages; raise --max-scanned to examine the other ${remaining}`,
+    );
+  if (start.kind === 'newest') messages.reverse();
+  messages.sort((a, b) => a.storeTimestamp - b.storeTimestamp);
+  return {
+    messages,
+    more: remaining > 0 && messages.length >= count,
+    missingBytes: 0,
+    scanned,
+    remaining,
+  };
+}
 
 function startOf(text: string): ListMessagesOptions['start'] {
   if (text === 'newest') return { kind: 'newest' };

@@ -219,23 +219,26 @@ export class AdminCalls {
   /**
    * Like {@link broadcast}, but a broker group that is unavailable is reported instead of failing
    * the call. Use it only to read.
+   * @param request a function gives each broker group its own request, or skips it with null
    * @throws MqError if no broker group responds, or one refuses the request
    */
   async gather<M extends ResultMethod>(
     method: M,
-    request: AdminRequest<M>,
-    { notFound, timeoutMs }: Omit<BroadcastOptions, 'brokerGroup'> = {},
+    request: AdminRequest<M> | ((brokerGroup: string) => AdminRequest<M> | null),
+    { brokerGroup: only, notFound, timeoutMs }: BroadcastOptions = {},
   ): Promise<{
     readonly responses: readonly BrokerGroupResponse<M>[];
     readonly missing: readonly MissingBrokerGroup[];
   }> {
-    const groups = await this.allBrokerGroups();
+    const groups = await (only === undefined ? this.allBrokerGroups() : this.select(only));
     const outcomes = await Promise.all(
       groups.map(async (group) => {
         const brokerGroup = group.name;
+        const own = typeof request === 'function' ? request(brokerGroup) : request;
+        if (own === null) return null;
         try {
           if (group.isDown) throw new MqError('HA_NOT_AVAILABLE', 'all of its replicas are down');
-          const response = await this.unary(leaderFirst(group), method, request, timeoutMs);
+          const response = await this.unary(leaderFirst(group), method, own, timeoutMs);
           checkResult(response.result);
           return { brokerGroup, response };
         } catch (error) {

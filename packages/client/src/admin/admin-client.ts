@@ -12,6 +12,8 @@ import { ClusterApi } from './cluster-api.js';
 import { ConsumerGroupsApi } from './consumer-groups-api.js';
 import { CopiesApi } from './copies-api.js';
 import { DeadLettersApi } from './dead-letters-api.js';
+import { DelayedMessagesApi } from './delayed-messages-api.js';
+import { LiteTopicsApi } from './lite-topics-api.js';
 import { MessagesApi } from './messages-api.js';
 import { ReplicasApi } from './replicas-api.js';
 import { SettingsApi } from './settings-api.js';
@@ -47,6 +49,10 @@ export class AdminClient {
   readonly messages: MessagesApi;
   /** The dead-letter queues of consumer groups. */
   readonly deadLetters: DeadLettersApi;
+  /** Delayed messages that are not due yet. */
+  readonly delayedMessages: DelayedMessagesApi;
+  /** The lite topics of topics of type `LITE`. */
+  readonly liteTopics: LiteTopicsApi;
   /** Exact copies of stored messages, for tools such as the mirror. */
   readonly copies: CopiesApi;
   /** Transactional messages. */
@@ -76,6 +82,8 @@ export class AdminClient {
     this.consumerGroups = new ConsumerGroupsApi(calls);
     this.messages = new MessagesApi(calls);
     this.deadLetters = new DeadLettersApi(calls);
+    this.delayedMessages = new DelayedMessagesApi(calls);
+    this.liteTopics = new LiteTopicsApi(calls);
     this.copies = new CopiesApi(calls);
     this.transactions = new TransactionsApi(calls);
     this.clients = new ClientsApi(calls);

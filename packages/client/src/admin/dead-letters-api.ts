@@ -1,14 +1,41 @@
 import { type MqError } from '@raftmq/base';
-import { type AdminCalls, CHANGE_TIMEOUT_MS, checkResult, resultError } from './admin-calls.js';
+import { noGroup } from '@raftmq/protocol';
+import {
+  type AdminCalls,
+  type AdminRequest,
+  type AdminResponse,
+  CHANGE_TIMEOUT_MS,
+  checkResult,
+  resultError,
+  notFoundOr,
+} from './admin-calls.js';
+import { decodeCursor, encodeCursor, tooOld } from './cursor.js';
+import {
+  type DeadLetterCount,
+  type DeadLetterCounts,
+  type DeadLetterPage,
+  type DeadLetterReason,
+  type DeadLetterReasons,
+  type DeadLetterSelection,
+} from './dead-letter-model.js';
+import { QUERY_TIMEOUT_MS } from './found-message.js';
 import { type DeadLetterInfo, type ResendOutcome } from './model.js';
 import { leaderFirst } from './replica-view.js';
 
 /** Options of {@link DeadLettersApi.list}. */
-export interface ListDeadLettersOptions {
+export interface ListDeadLettersOptions extends DeadLetterSelection {
   /** The consumer group whose dead-letter queue is read. */
   readonly consumerGroup: string;
   /** Reads this broker group only. Default: all broker groups. */
   readonly brokerGroup?: string | undefined;
+}
+
+/** Options of {@link DeadLettersApi.page}. To continue, repeat them with `cursor`. */
+export interface PageDeadLettersOptions extends ListDeadLettersOptions {
+  /** Maximum dead letters per page, up to 256. Default: 256. */
+  readonly count?: number | undefined;
+  /** The `cursor` of the previous page. */
+  readonly cursor?: string | undefined;
 }
 
 /** Options of {@link DeadLettersApi.resend}. */
@@ -38,6 +65,87 @@ export class DeadLettersApi {
     this.#calls = calls;
   }
 
+  /** Counts the dead letters of every consumer group that the caller may read. */
+  async counts(): Promise<DeadLetterCounts> {
+    const { responses, missing } = await this.#calls.gather('CountDeadLetters', {});
+    const groups = new Map<string, DeadLetterCount>();
+    for (const one of responses.flatMap(({ response }) => response.groups)) {
+      const known = groups.get(one.group);
+      const oldestMs = Math.min(
+        known?.oldestWaitingMs ?? Infinity,
+        one.oldestWaitingMs || Infinity,
+      );
+      groups.set(one.group, {
+        consumerGroup: one.group,
+        total: (known?.total ?? 0) + one.total,
+        waiting: (known?.waiting ?? 0) + one.waiting,
+        oldestWaitingMs: oldestMs === Infinity ? null : oldestMs,
+        newestMs: Math.max(known?.newestMs ?? 0, one.newestMs) || null,
+      });
+    }
+    const sorted = [...groups.values()].sort(
+      (a, b) => b.waiting - a.waiting || (a.consumerGroup < b.consumerGroup ? -1 : 1),
+    );
+    return { groups: sorted, missing };
+  }
+
+  /**
+   * Counts the dead letters of a consumer group that were not resent, by reason and topic.
+   * @throws MqError `CONSUMER_GROUP_NOT_FOUND`
+   */
+  async reasons(consumerGroup: string): Promise<DeadLetterReasons> {
+    const { responses, missing } = await this.#calls.gather(
+      'CountDeadLetterReasons',
+      { group: consumerGroup },
+      { notFound: 'CONSUMER_GROUP_NOT_FOUND', timeoutMs: QUERY_TIMEOUT_MS },
+    );
+    if (responses.length === 0) throw notFoundOr(noGroup(consumerGroup), missing);
+    const reasons = new Map<string, DeadLetterReason>();
+    for (const one of responses.flatMap(({ response }) => response.reasons)) {
+      const key = `${one.originTopic} ${one.reason}`;
+      const known = reasons.get(key) ?? { ...one, count: 0 };
+      reasons.set(key, {
+        ...one,
+        count: known.count + one.count,
+        oldestMs: Math.min(known.oldestMs, one.oldestMs),
+        newestMs: Math.max(known.newestMs, one.newestMs),
+      });
+    }
+    return {
+      reasons: [...reasons.values()].sort((a, b) => b.count - a.count),
+      uncounted: responses.reduce((total, { response }) => total + response.uncounted, 0),
+      missing,
+    };
+  }
+
+  /**
+   * Returns one page of a consumer group's dead letters from the broker groups that respond.
+   * @throws MqError `CONSUMER_GROUP_NOT_FOUND`
+   */
+  async page(options: PageDeadLettersOptions): Promise<DeadLetterPage> {
+    const { brokerGroup } = options;
+    const countMax = Math.min(options.count ?? LETTERS_PER_PAGE, LETTERS_PER_PAGE);
+    const positions = decodeCursor(options.cursor);
+    const { responses, missing } = await this.#calls.gather(
+      'ListDeadLetters',
+      (name) => ({ ...listRequest(options), fromOffset: positions.get(name)?.[0], countMax }),
+      { brokerGroup, notFound: 'CONSUMER_GROUP_NOT_FOUND', timeoutMs: QUERY_TIMEOUT_MS },
+    );
+    if (responses.length === 0) throw notFoundOr(noGroup(options.consumerGroup), missing);
+    const letters = responses
+      .flatMap(({ brokerGroup: name, response }) => lettersOf(options, name, response))
+      .sort((a, b) => a.storedMs - b.storedMs);
+    const surplus = letters.splice(countMax);
+    let isLast = true;
+    for (const { brokerGroup: name, response } of responses) {
+      const first = surplus.find((letter) => letter.brokerGroup === name);
+      const offset = first?.queueOffset ?? response.nextOffset;
+      positions.set(name, [offset]);
+      isLast &&= offset >= response.endOffset;
+    }
+    return { letters, cursor: isLast ? null : encodeCursor(positions), missing };
+  }
+
   /**
    * Iterates over the dead letters of a consumer group, by broker group and oldest first. Pages are
    * fetched as the iteration proceeds.
@@ -51,7 +159,7 @@ export class DeadLettersApi {
       let fromOffset = 0;
       for (;;) {
         const response = await this.#calls.unary(leaderFirst(broker), 'ListDeadLetters', {
-          group: options.consumerGroup,
+          ...listRequest(options),
           fromOffset,
           countMax: LETTERS_PER_PAGE,
         });
@@ -62,7 +170,7 @@ export class DeadLettersApi {
         }
         if (failure !== null) throw failure;
         found = true;
-        for (const letter of response.letters) yield { brokerGroup: broker.name, ...letter };
+        yield* lettersOf(options, broker.name, response);
         fromOffset = response.nextOffset;
         if (fromOffset >= response.endOffset) break;
       }
@@ -93,4 +201,21 @@ export class DeadLettersApi {
     }
     return outcomes;
   }
+}
+
+function listRequest(options: ListDeadLettersOptions): AdminRequest<'ListDeadLetters'> {
+  const { consumerGroup: group, reason, topic, fromMs, throughMs, waitingOnly } = options;
+  if (![reason, topic, fromMs, throughMs, waitingOnly].some(Boolean)) return { group };
+  return { group, selection: { reason, originTopic: topic, fromMs, throughMs, waitingOnly } };
+}
+
+/** @throws MqError UNSUPPORTED if the broker ignored the selection */
+function lettersOf(
+  options: ListDeadLettersOptions,
+  brokerGroup: string,
+  { letters, selected }: AdminResponse<'ListDeadLetters'>,
+): DeadLetterInfo[] {
+  if (!selected && 'selection' in listRequest(options))
+    throw tooOld(brokerGroup, 'select dead letters');
+  return letters.map((letter) => ({ brokerGroup, ...letter }));
 }

@@ -2,6 +2,9 @@ import { unzipSync } from 'node:zlib';
 import { type adminProto } from '@raftmq/rpc';
 import { type FoundMessage, type FoundState } from './message-model.js';
 
+export const DEFAULT_COUNT = 64;
+/** A query may scan a large part of the log. */
+export const QUERY_TIMEOUT_MS = 10_000;
 export const DEFAULT_MAX_BODY_BYTES = 4 * 1024 * 1024;
 
 export function foundMessage(wire: adminProto.FoundMessage, brokerGroup: string): FoundMessage {

@@ -1,3 +1,5 @@
+import { type MissingBrokerGroup } from './model.js';
+
 /**
  * The state of a stored message. `VISIBLE`: in its queue. `HIDDEN`: in the log, but not referenced
  * by its queue. `TIMER`: waiting for its delivery time. `HALF`: waiting for its transaction.
@@ -82,9 +84,9 @@ export interface FindByKeyOptions {
   /** One of the keys that the messages were sent with. */
   readonly key: string;
   /** The earliest store time, inclusive, in Unix milliseconds. Default: no limit. */
-  readonly fromMs?: number;
+  readonly fromMs?: number | undefined;
   /** The latest store time, inclusive, in Unix milliseconds. Default: no limit. */
-  readonly throughMs?: number;
+  readonly throughMs?: number | undefined;
   /** Maximum number of messages; the newest are returned. Default: 64. */
   readonly count?: number;
   /** Truncates each body to this many bytes. Default: 4 MiB. */
@@ -108,15 +110,83 @@ export interface ListMessagesOptions {
   readonly maxBodyBytes?: number;
 }
 
+/** Options of `AdminClient.messages.search`. */
+export interface SearchMessagesOptions extends FindByIdOptions {
+  /** A message ID, an offset message ID or a key. */
+  readonly text: string;
+  /** Maximum number of messages. Default: 64. */
+  readonly count?: number | undefined;
+}
+
+/** The result of `AdminClient.messages.search`. */
+export interface SearchResult extends FoundMessages {
+  /** The broker groups that did not respond, and so were not searched. */
+  readonly missing: readonly MissingBrokerGroup[];
+}
+
+/** Options of `AdminClient.messages.scan`. To continue, repeat them with `cursor`. */
+export interface ScanMessagesOptions {
+  /** The topic to read. */
+  readonly topic: string;
+  /** Reads this broker group only. Default: all broker groups. */
+  readonly brokerGroup?: string | undefined;
+  /** Reads this queue only. Default: all queues. */
+  readonly queueId?: number | undefined;
+  /** A tag expression, such as `paid || shipped`. */
+  readonly tag?: string | undefined;
+  /** A SQL92 expression over the message properties, such as `amount > 100`. */
+  readonly sql?: string | undefined;
+  /** The earliest store time, inclusive, in Unix milliseconds. Default: no limit. */
+  readonly fromMs?: number | undefined;
+  /** The latest store time, inclusive, in Unix milliseconds. Default: no limit. */
+  readonly throughMs?: number | undefined;
+  /**
+   * `newest` reads backward from the end. `oldest` reads forward from `offset`. `tail` reads forward
+   * from the end, so each page has the messages that arrived since the last. Default: `newest`.
+   */
+  readonly order?: 'newest' | 'oldest' | 'tail' | undefined;
+  /** With the order `oldest`: the first offset in each queue. Default: 0. */
+  readonly offset?: number | undefined;
+  /** Maximum messages per page. A broker group returns at most `maxQueryMessages`. Default: 64. */
+  readonly count?: number | undefined;
+  /** Maximum messages that each broker group examines, up to 100,000. Default: 10,000. */
+  readonly maxScanned?: number | undefined;
+  /** Truncates each body to this many bytes. Default: 4 MiB. */
+  readonly maxBodyBytes?: number | undefined;
+  /** The `cursor` of the previous page. */
+  readonly cursor?: string | undefined;
+}
+
+/** One page of `AdminClient.messages.scan`. It can be empty although messages remain. */
+export interface ScanResult {
+  /** The matching messages, in the requested order. */
+  readonly messages: readonly FoundMessage[];
+  /** Continues after this page, without a gap or a repeat. */
+  readonly cursor: string;
+  /** The number of messages that were examined for this page. */
+  readonly scanned: number;
+  /** The number of messages in the range that are not examined yet. */
+  readonly remaining: number;
+  /** The broker groups that did not respond. The next page tries them again. */
+  readonly missing: readonly MissingBrokerGroup[];
+}
+
+/** The kinds of trace events. The last three end the transaction of a half message. */
+export type TraceEventKind =
+  | 'DELIVERED'
+  | 'ACKED'
+  | 'INVISIBLE_CHANGED'
+  | 'DEAD_LETTERED'
+  | 'COMMITTED'
+  | 'ROLLED_BACK'
+  | 'DISCARDED';
+
 /** An event in the history of a stored message. */
 export interface TraceEvent {
   /** The time of the event, in Unix milliseconds. */
   readonly timestamp: number;
-  /**
-   * `DELIVERED`, `ACKED`, `INVISIBLE_CHANGED` or `DEAD_LETTERED`; for a half message `COMMITTED`,
-   * `ROLLED_BACK` or `DISCARDED`. Newer brokers may report other values.
-   */
-  readonly what: string;
+  /** What happened. Newer brokers may report other values. */
+  readonly what: TraceEventKind;
   /** The consumer group. */
   readonly group: string;
   /** The client that received the message; empty if the event does not record it. */
@@ -147,6 +217,11 @@ export interface MessageTrace {
     /** The state of the message for this consumer group. */
     readonly status: ConsumeStatus;
   }[];
+  /**
+   * The committed offset of each of `groups` in the message's queue, which is the only record that
+   * pull consumers leave. Older brokers do not report it.
+   */
+  readonly committedOffsets?: readonly number[];
   /** False if the scan limit was reached, so that the latest events may be missing. */
   readonly complete: boolean;
   /** Bytes of log that were not searched, because their index is being rebuilt. */

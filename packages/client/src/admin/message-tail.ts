@@ -2,6 +2,7 @@ import { setTimeout } from 'node:timers/promises';
 import { type ErrorCode, isMqError, type MqError } from '@raftmq/base';
 import { noTopic } from '@raftmq/protocol';
 import { type AdminCalls, checkResult } from './admin-calls.js';
+import { tooOld } from './cursor.js';
 import { byStoreTime, DEFAULT_MAX_BODY_BYTES, foundMessage } from './found-message.js';
 import { type FoundMessage } from './message-model.js';
 import { type BrokerGroupInfo } from './model.js';
@@ -16,6 +17,10 @@ export interface TailOptions {
    * `maxQueryMessages`. Default: 0.
    */
   readonly last?: number;
+  /** A tag expression. With a filter, `last` counts the messages that are examined. */
+  readonly tag?: string | undefined;
+  /** A SQL92 expression over the message properties. */
+  readonly sql?: string | undefined;
   /** Truncates each body to this many bytes. Default: 4 MiB. */
   readonly maxBodyBytes?: number;
   /** Ends the iteration. */
@@ -67,6 +72,7 @@ export class MessageTail {
 
   async #next(info: BrokerGroupInfo): Promise<readonly FoundMessage[]> {
     const { topic, last = 0, maxBodyBytes = DEFAULT_MAX_BODY_BYTES, onWaiting } = this.#options;
+    const { tag = '', sql = '' } = this.#options;
     const { name: group } = info;
     const offsets = this.#offsets.get(group);
     const start =
@@ -78,10 +84,13 @@ export class MessageTail {
       const page = await this.#calls.unary(leaderFirst(info), 'ListMessages', {
         topic,
         queueId: -1,
+        tag,
+        sql,
         bodySizeMax: maxBodyBytes,
         ...start,
       });
       checkResult(page.result);
+      if (tag + sql !== '' && page.progress === null) throw tooOld(group, 'filter messages');
       this.#offsets.set(group, page.nextOffsets);
       this.#hasMore ||= page.nextPosition > 0;
       if (offsets === undefined && last === 0) return [];

@@ -2,7 +2,13 @@ import { MqError } from '@raftmq/base';
 import { noTopic } from '@raftmq/protocol';
 import { type adminProto } from '@raftmq/rpc';
 import { type AdminCalls, type AdminRequest, type BrokerGroupResponse } from './admin-calls.js';
-import { byStoreTime, DEFAULT_MAX_BODY_BYTES, foundMessage } from './found-message.js';
+import {
+  byStoreTime,
+  DEFAULT_COUNT,
+  DEFAULT_MAX_BODY_BYTES,
+  foundMessage,
+  QUERY_TIMEOUT_MS,
+} from './found-message.js';
 import {
   type ConsumeStatus,
   type FindByIdOptions,
@@ -11,20 +17,23 @@ import {
   type FoundMessages,
   type ListMessagesOptions,
   type MessageTrace,
+  type ScanMessagesOptions,
+  type ScanResult,
+  type SearchMessagesOptions,
+  type SearchResult,
   type TraceEvent,
+  type TraceEventKind,
   type TraceMessageOptions,
 } from './message-model.js';
+import { scan, search } from './message-scan.js';
 import { MessageTail, type TailOptions } from './message-tail.js';
 
 type QueryMethod = 'GetMessage' | 'QueryMessages' | 'ListMessages' | 'ListTopics' | 'TraceMessage';
 
 type MessagePage = BrokerGroupResponse<'GetMessage' | 'QueryMessages' | 'ListMessages'>;
 
-const DEFAULT_COUNT = 64;
 /** Calls per trace or query by key. Each call scans 64 MiB of log or returns 64 messages. */
 const MAX_CALLS = 256;
-/** A query may scan a large part of the log. */
-const QUERY_TIMEOUT_MS = 10_000;
 
 /** Finds stored messages without consuming them. Available as `AdminClient.messages`. */
 export class MessagesApi {
@@ -69,6 +78,24 @@ export class MessagesApi {
       more: messages.length > count || results.some(({ more }) => more),
       missingBytes: results.reduce((sum, { missingBytes }) => sum + missingBytes, 0),
     };
+  }
+
+  /**
+   * Finds the messages that have `text` as their ID or as a key, newest first. Without `topic`, it
+   * searches all topics that the caller may read. Keys of messages that wait for their delivery time
+   * or their transaction are not indexed.
+   */
+  search(options: SearchMessagesOptions): Promise<SearchResult> {
+    return search(this.#calls, options);
+  }
+
+  /**
+   * Reads one page of a topic through a filter. The brokers examine a limited number of messages
+   * per page, so repeat the call with `cursor` while `remaining` is positive.
+   * @throws MqError `TOPIC_NOT_FOUND`, `ILLEGAL_FILTER_EXPRESSION`
+   */
+  scan(options: ScanMessagesOptions): Promise<ScanResult> {
+    return scan(this.#calls, options);
   }
 
   /**
@@ -170,6 +197,7 @@ export class MessagesApi {
     const events: TraceEvent[] = [];
     const attempts = new Map<string, { count: number; suspended: boolean }>();
     let groups: readonly adminProto.GroupConsumeStatus[] = [];
+    let committedOffsets: readonly number[] = [];
     let missingBytes = 0;
     let fromPosition = 0;
     for (let calls = 0; calls < MAX_CALLS; calls++) {
@@ -177,7 +205,7 @@ export class MessagesApi {
       // Retention deleted the message between two calls.
       if (page === undefined) break;
       for (const event of page.response.events) events.push(numbered(event, attempts));
-      groups = page.response.groups;
+      ({ groups, committedOffsets } = page.response);
       missingBytes = Math.max(missingBytes, page.response.missingBytes);
       fromPosition = page.response.nextPosition;
       if (fromPosition === 0) break;
@@ -186,6 +214,7 @@ export class MessagesApi {
       message,
       events,
       groups: groups.map((one) => ({ group: one.group, status: statusAfter(one, events) })),
+      committedOffsets,
       complete: fromPosition === 0,
       missingBytes,
     };
@@ -218,7 +247,7 @@ function numbered(
     attempt.suspended = false;
   }
   if (event.what === 'INVISIBLE_CHANGED') attempt.suspended = suspended;
-  return { ...rest, attempt: attempt.count };
+  return { ...rest, what: event.what as TraceEventKind, attempt: attempt.count };
 }
 
 function messagesOf(responses: readonly MessagePage[]): FoundMessage[] {

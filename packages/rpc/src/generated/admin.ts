@@ -8,6 +8,8 @@ export declare namespace adminProto {
     CheckAccess: { kind: 'unary'; request: CheckAccessRequest; response: CheckAccessResponse };
     CopyLog: { kind: 'unary'; request: CopyLogRequest; response: CopyLogResponse };
     CopyState: { kind: 'serverStream'; request: CopyStateRequest; response: CopyStateResponse };
+    CountDeadLetterReasons: { kind: 'unary'; request: CountDeadLetterReasonsRequest; response: CountDeadLetterReasonsResponse };
+    CountDeadLetters: { kind: 'unary'; request: CountDeadLettersRequest; response: CountDeadLettersResponse };
     CreateUser: { kind: 'unary'; request: PutUserRequest; response: AccessChange };
     DecideTransaction: { kind: 'unary'; request: DecideTransactionRequest; response: AdminResult };
     DeleteGroup: { kind: 'unary'; request: DeleteGroupRequest; response: AdminResult };
@@ -28,7 +30,9 @@ export declare namespace adminProto {
     ListBrokerGroups: { kind: 'unary'; request: ListBrokerGroupsRequest; response: ListBrokerGroupsResponse };
     ListClients: { kind: 'unary'; request: ListClientsRequest; response: ListClientsResponse };
     ListDeadLetters: { kind: 'unary'; request: ListDeadLettersRequest; response: ListDeadLettersResponse };
+    ListDelayedMessages: { kind: 'unary'; request: ListDelayedMessagesRequest; response: ListDelayedMessagesResponse };
     ListGroups: { kind: 'unary'; request: ListGroupsRequest; response: ListGroupsResponse };
+    ListLiteTopics: { kind: 'unary'; request: ListLiteTopicsRequest; response: ListLiteTopicsResponse };
     ListMessages: { kind: 'unary'; request: ListMessagesRequest; response: MessagesResponse };
     ListSettings: { kind: 'unary'; request: ListSettingsRequest; response: ListSettingsResponse };
     ListTimers: { kind: 'unary'; request: ListTimersRequest; response: ListTimersResponse };
@@ -47,13 +51,14 @@ export declare namespace adminProto {
     ReadRecords: { kind: 'unary'; request: ReadRecordsRequest; response: ReadRecordsResponse };
     ReadTimers: { kind: 'unary'; request: TimerNames; response: ReadTimersResponse };
     RecallCopiedTimers: { kind: 'unary'; request: TimerNames; response: AdminResult };
+    RecallDelayedMessage: { kind: 'unary'; request: RecallDelayedMessageRequest; response: AdminResult };
     ResendDeadLetters: { kind: 'unary'; request: ResendDeadLettersRequest; response: ResendDeadLettersResponse };
     ResetOffset: { kind: 'unary'; request: ResetOffsetRequest; response: ResetOffsetResponse };
     ResumeTransactions: { kind: 'unary'; request: ResumeTransactionsRequest; response: ResumeTransactionsResponse };
     RetireFromCluster: { kind: 'unary'; request: DecommissionRequest; response: MoveProgress };
+    SearchMessages: { kind: 'unary'; request: SearchMessagesRequest; response: SearchMessagesResponse };
     SummarizeGroups: { kind: 'unary'; request: SummarizeGroupsRequest; response: SummarizeGroupsResponse };
     SummarizeTopics: { kind: 'unary'; request: SummarizeTopicsRequest; response: SummarizeTopicsResponse };
-    SyncMetadata: { kind: 'unary'; request: SyncMetadataRequest; response: SyncMetadataResponse };
     TraceMessage: { kind: 'unary'; request: TraceMessageRequest; response: TraceMessageResponse };
     TransferLeadership: { kind: 'unary'; request: TransferLeadershipRequest; response: AdminResult };
     UpdateUser: { kind: 'unary'; request: PutUserRequest; response: AccessChange };
@@ -165,6 +170,20 @@ export declare namespace adminProto {
     readonly result: AdminResult | null;
     readonly block: Buffer;
   }
+  interface CountDeadLetterReasonsRequest {
+    readonly group: string;
+  }
+  interface CountDeadLetterReasonsResponse {
+    readonly result: AdminResult | null;
+    readonly reasons: readonly DeadLetterReasonCount[];
+    readonly uncounted: number;
+  }
+  interface CountDeadLettersRequest {
+  }
+  interface CountDeadLettersResponse {
+    readonly result: AdminResult | null;
+    readonly groups: readonly DeadLetterCount[];
+  }
   interface DeadLetter {
     readonly queueOffset: number;
     readonly messageId: string;
@@ -182,6 +201,27 @@ export declare namespace adminProto {
     readonly bodySizeBytes: number;
     readonly resent: boolean;
   }
+  interface DeadLetterCount {
+    readonly group: string;
+    readonly total: number;
+    readonly waiting: number;
+    readonly oldestWaitingMs: number;
+    readonly newestMs: number;
+  }
+  interface DeadLetterReasonCount {
+    readonly reason: string;
+    readonly originTopic: string;
+    readonly count: number;
+    readonly oldestMs: number;
+    readonly newestMs: number;
+  }
+  interface DeadLetterSelection {
+    readonly reason: string;
+    readonly originTopic: string;
+    readonly fromMs: number;
+    readonly throughMs: number;
+    readonly waitingOnly: boolean;
+  }
   interface DecideTransactionRequest {
     readonly topic: string;
     readonly transactionId: string;
@@ -190,6 +230,16 @@ export declare namespace adminProto {
   interface DecommissionRequest {
     readonly readers: readonly TopicReader[];
     readonly abandon: readonly string[];
+  }
+  interface DelayedMessage {
+    readonly dueMs: number;
+    readonly id: number;
+    readonly topic: string;
+    readonly messageId: string;
+    readonly tag: string;
+    readonly keys: readonly string[];
+    readonly bornMs: number;
+    readonly bodySizeBytes: number;
   }
   interface DeleteGroupRequest {
     readonly name: string;
@@ -399,12 +449,26 @@ export declare namespace adminProto {
     readonly group: string;
     readonly fromOffset: number;
     readonly countMax: number;
+    readonly selection: DeadLetterSelection | null;
   }
   interface ListDeadLettersResponse {
     readonly result: AdminResult | null;
     readonly letters: readonly DeadLetter[];
     readonly nextOffset: number;
     readonly endOffset: number;
+    readonly selected: boolean;
+  }
+  interface ListDelayedMessagesRequest {
+    readonly topic: string;
+    readonly text: string;
+    readonly from: TimerName | null;
+    readonly throughMs: number;
+    readonly countMax: number;
+  }
+  interface ListDelayedMessagesResponse {
+    readonly result: AdminResult | null;
+    readonly messages: readonly DelayedMessage[];
+    readonly next: TimerName | null;
   }
   interface ListGroupsRequest {
     readonly name: string;
@@ -412,6 +476,18 @@ export declare namespace adminProto {
   interface ListGroupsResponse {
     readonly result: AdminResult | null;
     readonly groups: readonly GroupStats[];
+  }
+  interface ListLiteTopicsRequest {
+    readonly topic: string;
+    readonly prefix: string;
+    readonly after: string;
+    readonly countMax: number;
+  }
+  interface ListLiteTopicsResponse {
+    readonly result: AdminResult | null;
+    readonly liteTopics: readonly LiteTopic[];
+    readonly total: number;
+    readonly more: boolean;
   }
   interface ListMessagesRequest {
     readonly topic: string;
@@ -421,6 +497,12 @@ export declare namespace adminProto {
     readonly countMax: number;
     readonly bodySizeMax: number;
     readonly offsets: readonly number[];
+    readonly tag: string;
+    readonly sql: string;
+    readonly fromTimestamp: number;
+    readonly throughTimestamp: number;
+    readonly newestFirst: boolean;
+    readonly scanMax: number;
   }
   interface ListSettingsRequest {
   }
@@ -459,6 +541,13 @@ export declare namespace adminProto {
     readonly users: readonly User[];
     readonly nextCursor: string;
   }
+  interface LiteTopic {
+    readonly name: string;
+    readonly queueId: number;
+    readonly messages: number;
+    readonly lastActiveMs: number;
+    readonly subscribers: number;
+  }
   interface MeasureProcessRequest {
     readonly durationMs: number;
   }
@@ -479,17 +568,7 @@ export declare namespace adminProto {
     readonly nextPosition: number;
     readonly missingBytes: number;
     readonly nextOffsets: readonly number[];
-  }
-  interface MetadataRecord {
-    readonly key: string;
-    readonly version: MetadataVersion | null;
-    readonly deletion: MetadataVersion | null;
-    readonly deleted: boolean;
-    readonly value: Buffer;
-  }
-  interface MetadataVersion {
-    readonly counter: number;
-    readonly brokerGroup: string;
+    readonly progress: ScanProgress | null;
   }
   interface MoveProgress {
     readonly result: AdminResult | null;
@@ -663,6 +742,11 @@ export declare namespace adminProto {
     readonly owners: readonly string[];
     readonly ends: readonly number[];
   }
+  interface RecallDelayedMessageRequest {
+    readonly topic: string;
+    readonly dueMs: number;
+    readonly id: number;
+  }
   interface RecordCopy {
     readonly record: Buffer;
     readonly queueId: number;
@@ -721,6 +805,24 @@ export declare namespace adminProto {
     readonly result: AdminResult | null;
     readonly count: number;
   }
+  interface ScanProgress {
+    readonly scanned: number;
+    readonly remaining: number;
+  }
+  interface SearchMessagesRequest {
+    readonly text: string;
+    readonly topic: string;
+    readonly fromTopic: string;
+    readonly countMax: number;
+    readonly bodySizeMax: number;
+  }
+  interface SearchMessagesResponse {
+    readonly result: AdminResult | null;
+    readonly messages: readonly FoundMessage[];
+    readonly nextTopic: string;
+    readonly more: boolean;
+    readonly missingBytes: number;
+  }
   interface Setting {
     readonly name: string;
     readonly value: string;
@@ -769,23 +871,6 @@ export declare namespace adminProto {
   interface SummarizeTopicsResponse {
     readonly result: AdminResult | null;
     readonly topics: readonly TopicSummary[];
-  }
-  interface SyncMetadataRequest {
-    readonly cluster: string;
-    readonly brokerGroup: string;
-    readonly checksums: Buffer;
-    readonly fromBucket: number;
-    readonly records: readonly MetadataRecord[];
-    readonly forgotten: number;
-    readonly awaitFollowers: boolean;
-  }
-  interface SyncMetadataResponse {
-    readonly result: AdminResult | null;
-    readonly open: boolean;
-    readonly joined: boolean;
-    readonly buckets: readonly number[];
-    readonly records: readonly MetadataRecord[];
-    readonly forgotten: number;
   }
   interface TimerName {
     readonly dueMs: number;
@@ -875,6 +960,7 @@ export declare namespace adminProto {
     readonly groups: readonly GroupConsumeStatus[];
     readonly nextPosition: number;
     readonly missingBytes: number;
+    readonly committedOffsets: readonly number[];
   }
   interface Transaction {
     readonly transactionId: string;

@@ -1,5 +1,8 @@
 // Generated from proto/raftmq/peer/v1/peer.proto by `npm run generate:proto`. Do not edit.
 export declare namespace peerProto {
+  interface Cluster {
+    SyncMetadata: { kind: 'unary'; request: SyncMetadataRequest; response: SyncMetadataResponse };
+  }
   interface Peer {
     AnswerFrame: { kind: 'unary'; request: RemotingFrame; response: RemotingFrame };
     AskClassicClient: { kind: 'unary'; request: AskRemotingClientRequest; response: RemotingFrame };
@@ -90,6 +93,17 @@ export declare namespace peerProto {
     readonly clientType: number;
     readonly language: string;
   }
+  interface MetadataRecord {
+    readonly key: string;
+    readonly version: MetadataVersion | null;
+    readonly deletion: MetadataVersion | null;
+    readonly deleted: boolean;
+    readonly value: Buffer;
+  }
+  interface MetadataVersion {
+    readonly counter: number;
+    readonly brokerGroup: string;
+  }
   interface NoteQueueOwnerRequest {
     readonly group: string;
     readonly clientId: string;
@@ -118,5 +132,26 @@ export declare namespace peerProto {
     readonly expressionType: string;
     readonly subString: string;
     readonly subVersion: number;
+  }
+  interface SyncMetadataRequest {
+    readonly cluster: string;
+    readonly brokerGroup: string;
+    readonly checksums: Buffer;
+    readonly fromBucket: number;
+    readonly records: readonly MetadataRecord[];
+    readonly forgotten: number;
+    readonly awaitFollowers: boolean;
+  }
+  interface SyncMetadataResponse {
+    readonly result: SyncResult | null;
+    readonly open: boolean;
+    readonly joined: boolean;
+    readonly buckets: readonly number[];
+    readonly records: readonly MetadataRecord[];
+    readonly forgotten: number;
+  }
+  interface SyncResult {
+    readonly code: number;
+    readonly message: string;
   }
 }

@@ -61,11 +61,19 @@ export const asResult = (result: Result): object => result;
 export const inResult = (result: Result, lists: object | void): object => ({ result, ...lists });
 
 /** A method that runs on the leader; other replicas forward the request. */
-export function atLeader<M extends AdminMethod>(
-  { services, methods }: AdminContext,
+export const atLeader: <M extends AdminMethod>(
+  context: AdminContext,
   name: M,
   shape: (result: Result, lists: object | void) => object,
   handle: (request: Request<M>, caller: Caller) => Promise<Reply<M>>,
+) => RawMethod = leaderMethod;
+
+/** As {@link atLeader}, for a method of any service. */
+export function leaderMethod<T extends object>(
+  { services, methods }: AdminContext,
+  name: string,
+  shape: (result: Result, lists: object | void) => object,
+  handle: (request: T, caller: Caller) => Promise<object | void>,
 ): RawMethod {
   const { path, request: requests, response: responses } = methods.get(name)!;
   const probe = services.probe.method(`Admin.${name}`);
@@ -75,7 +83,7 @@ export function atLeader<M extends AdminMethod>(
     handler: async (bytes, context) => {
       const startedMs = services.clock.monotonicMs();
       const call = apiCall(context, services.clock, services.settings.maxRequestTimeoutMs);
-      const request = decodeRequest<Request<M>>(requests, name, bytes);
+      const request = decodeRequest<T>(requests, name, bytes);
       let code: number = statusCode.OK;
       let response: Buffer;
       try {

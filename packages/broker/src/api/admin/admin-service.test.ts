@@ -72,14 +72,13 @@ beforeEach(() => {
     },
     queueStats: () => [{ queueId: 0, minOffset: 1, maxOffset: 5 }],
     queries: {
-      messages: { byId: noResponse, byKey: noResponse, list: noResponse },
+      messages: { byId: noResponse, byKey: noResponse, byText: null as never, list: null as never },
       traces: { trace: () => Promise.reject(new MqError('MESSAGE_NOT_FOUND', 'no message')) },
     },
     groupProgress: () => Promise.resolve([progress]),
     moves: {} as AdminSource['moves'],
     needMoves: () => Promise.resolve(),
     records: {} as AdminSource['records'],
-    metadataExchange: { respond: () => Promise.reject(new Error('not asked')) },
     copies: null as never,
     resets: {
       reset: async (...request) => ({

@@ -53,11 +53,6 @@ export function adminMethods(services: ApiServices, source: AdminSource): readon
         await messaging.metadata.putTopic(config, { here: isHere, onDemand });
       },
     ),
-    atLeader(context, 'SyncMetadata', inResult, async (request) => {
-      const response = await source.metadataExchange.respond(request);
-      if (request.awaitFollowers) await source.users.awaitFollowers();
-      return response;
-    }),
     atLeader(context, 'DeleteTopic', asResult, async ({ name }) => {
       checkTopicName(name);
       const { metadata } = messaging;

@@ -1,4 +1,3 @@
-import { type MetadataExchange } from '../../cluster/metadata/metadata-exchange.js';
 import { type ResetNotifier } from '../common/reset-notifier.js';
 import { type ReplicaChanges } from './replica-changes.js';
 import { type UserSource } from './user-methods.js';
@@ -54,7 +53,7 @@ interface RaftStatusSource {
 
 /** Finds messages, and what happened to them. */
 export interface QuerySource {
-  readonly messages: Pick<MessageQueries, 'byId' | 'byKey' | 'list'>;
+  readonly messages: Pick<MessageQueries, 'byId' | 'byKey' | 'byText' | 'list'>;
   readonly traces: Pick<MessageTraces, 'trace'>;
 }
 
@@ -90,7 +89,6 @@ export interface AdminSource {
    * @throws MqError PRECONDITION_FAILED while this broker group cannot take part in a reassignment
    */
   readonly needMoves: () => Promise<void>;
-  readonly metadataExchange: Pick<MetadataExchange, 'respond'>;
   readonly users: UserSource;
   readonly copies: CopySource;
   readonly records: RecordSource;

@@ -52,7 +52,7 @@ const pushTypes: ReadonlySet<number> = new Set([
  */
 export function memberMethods(
   context: AdminContext,
-  messages: QuerySource['messages'],
+  messages: Pick<QuerySource['messages'], 'byId'>,
 ): readonly RawMethod[] {
   const { members, ownGroup, bodies } = context.services;
   return [
@@ -93,7 +93,7 @@ export function memberMethods(
 
 /** The oldest consumable message with this id; dead-letter copies are newer. */
 async function messageInQueue(
-  messages: QuerySource['messages'],
+  messages: Pick<QuerySource['messages'], 'byId'>,
   messageId: string,
   topic: string,
 ): Promise<FoundMessage> {

@@ -1,8 +1,16 @@
 import { MqError } from '@raftmq/base';
-import { checkTopicName, compressionOf } from '@raftmq/protocol';
+import { onTopic } from '@raftmq/auth';
+import {
+  checkTopicName,
+  compressionOf,
+  filterType,
+  type MessageFilter,
+  parseMessageFilter,
+} from '@raftmq/protocol';
 import { type adminProto, type RawMethod } from '@raftmq/rpc';
 import { type FoundMessage } from '../../leader/query/found-message.js';
-import { type ListQuery, type QueryResponse } from '../../leader/query/message-queries.js';
+import { type QueryResponse } from '../../leader/query/message-queries.js';
+import { type ListQuery } from '../../leader/query/message-scan.js';
 import { type TraceResponse } from '../../leader/query/message-trace.js';
 import { atLeader, inResult, type AdminContext, type Reply } from './admin-method.js';
 import { type QuerySource } from './admin-source.js';
@@ -14,6 +22,7 @@ import {
 } from '../../leader/common/body-converter.js';
 
 const MESSAGE_ID_LENGTH_MAX = 256;
+const SEARCH_TEXT_LENGTH_MAX = 32_768;
 /** After this many decompressed bytes, a response omits the bodies that are compressed. */
 const DECOMPRESSION_BUDGET_BYTES = 2 * DECOMPRESSED_BYTES_MAX;
 
@@ -46,16 +55,40 @@ export function messageMethods(
     atLeader(context, 'ListMessages', inResult, async (request) => {
       const { topic, queueId, countMax, bodySizeMax } = request;
       checkTopicName(topic);
-      const response = await messages.list({
+      const { nextOffsets, scanned, remaining, ...response } = await messages.list({
         topic,
         queueId: queueId < 0 ? null : queueId,
         start: startOf(request),
         countMax: countOf(countMax),
+        newestFirst: request.newestFirst,
+        filters: filtersOf(request),
+        fromMs: request.fromTimestamp,
+        throughMs: request.throughTimestamp,
+        scanMax: Math.max(0, request.scanMax),
       });
       return {
-        ...(await wireResponse(bodies, response, bodySizeMax)),
-        nextOffsets: response.nextOffsets ?? [],
+        ...(await wireResponse(bodies, { ...response, missingBytes: 0 }, bodySizeMax)),
+        nextOffsets,
+        progress: { scanned, remaining },
       };
+    }),
+    atLeader(context, 'SearchMessages', inResult, async (request, caller) => {
+      const { text, topic, fromTopic, bodySizeMax } = request;
+      if (text === '' || text.length > SEARCH_TEXT_LENGTH_MAX)
+        throw new MqError(
+          'BAD_REQUEST',
+          `a search needs an ID or key of 1 to ${SEARCH_TEXT_LENGTH_MAX} characters, not ${text.length}`,
+        );
+      if (topic !== '') checkTopicName(topic);
+      const found = await messages.byText({
+        text,
+        topic,
+        fromTopic,
+        countMax: countOf(request.countMax),
+        mayRead: (name) => caller.may(onTopic(name, 'Get')),
+      });
+      const wired = await wireResponse(bodies, { ...found, nextPosition: null }, bodySizeMax);
+      return { ...found, messages: wired.messages };
     }),
     atLeader(context, 'TraceMessage', inResult, async ({ position, fromPosition }) =>
       wireTrace(await traces.trace(position, fromPosition === 0 ? null : fromPosition)),
@@ -76,6 +109,13 @@ function countOf(countMax: number): number {
   return countMax <= 0 ? Infinity : countMax;
 }
 
+function filtersOf({ tag, sql }: adminProto.ListMessagesRequest): readonly MessageFilter[] {
+  return [
+    ...(tag === '' ? [] : [parseMessageFilter(filterType.TAG, tag)]),
+    ...(sql === '' ? [] : [parseMessageFilter(filterType.SQL, sql)]),
+  ];
+}
+
 function startOf({
   start,
   startValue,
@@ -92,10 +132,12 @@ function startOf({
       return { kind: 'time', timestampMs: startValue };
     case 'NEWEST':
       return { kind: 'newest' };
+    case 'END':
+      return { kind: 'end' };
     default:
       throw new MqError(
         'BAD_REQUEST',
-        `a list starts at OFFSET, TIME or NEWEST, not at "${start}"`,
+        `a list starts at OFFSET, OFFSETS, TIME, END or NEWEST, not at "${start}"`,
       );
   }
 }
@@ -129,6 +171,7 @@ async function wireResponse(
     nextPosition: nextPosition ?? 0,
     missingBytes,
     nextOffsets: [],
+    progress: undefined,
   };
 }
 
@@ -136,6 +179,7 @@ function wireTrace({
   found,
   events,
   groups,
+  committedOffsets,
   nextPosition,
   missingBytes,
 }: TraceResponse): Reply<'TraceMessage'> {
@@ -143,6 +187,7 @@ function wireTrace({
     message: wireMessage(found, 0),
     events: events.map(({ timeMs, ...event }) => ({ ...event, timestamp: timeMs })),
     groups,
+    committedOffsets,
     nextPosition: nextPosition ?? 0,
     missingBytes,
   };

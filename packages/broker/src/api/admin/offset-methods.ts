@@ -38,11 +38,16 @@ function targetOf({ target, value }: adminProto.ResetOffsetRequest): ResetTarget
 /** ListDeadLetters. */
 export async function listDeadLetters(
   deadLetters: Pick<DeadLetterResend, 'page'>,
-  { group, fromOffset, countMax }: adminProto.ListDeadLettersRequest,
+  { group, fromOffset, countMax, selection }: adminProto.ListDeadLettersRequest,
 ): Promise<Reply<'ListDeadLetters'>> {
   checkGroupName(group);
   const count = countMax > 0 ? countMax : deadLetterLimits.pageMax;
-  const { letters, nextOffset, endOffset } = await deadLetters.page(group, fromOffset, count);
+  const { letters, nextOffset, endOffset } = await deadLetters.page(
+    group,
+    fromOffset,
+    count,
+    selection ?? undefined,
+  );
   return {
     letters: letters.map((letter) => ({
       ...letter,
@@ -51,6 +56,7 @@ export async function listDeadLetters(
     })),
     nextOffset,
     endOffset,
+    selected: true,
   };
 }
 

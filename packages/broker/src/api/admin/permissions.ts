@@ -1,4 +1,11 @@
-import { onCluster, onGroup, onTopic, type Action, type RequiredPermissions } from '@raftmq/auth';
+import {
+  onCluster,
+  onGroup,
+  onSome,
+  onTopic,
+  type Action,
+  type RequiredPermissions,
+} from '@raftmq/auth';
 
 /** Resource names in a request. Each method reads only those that its request has. */
 export interface Names {
@@ -21,6 +28,11 @@ const anyTopic =
   (action: Action): RequiredPermissions<Names> =>
   () => [onTopic('', action)];
 
+/** Without a name, the handler returns only the topics that the caller may read. */
+const topicOrReadable: RequiredPermissions<Names> = (request) => [
+  request.topic === '' ? onSome('Topic', 'Get') : onTopic(request.topic, 'Get'),
+];
+
 /** The name in a request that holds a whole topic or group. */
 const nameIn = (config: unknown): string => (config as Names | null)?.name ?? '';
 
@@ -41,12 +53,18 @@ export const ADMIN_PERMISSIONS = {
   InspectGroup: group('Get'),
   ResetOffset: group('Update'),
   ListDeadLetters: group('Get'),
+  CountDeadLetters: () => [onSome('Group', 'Get')],
+  CountDeadLetterReasons: group('Get'),
   ResendDeadLetters: group('Update'),
   PrintStack: group('Get'),
   VerifyMessage: (request) => [onGroup(request.group, 'Update'), onTopic('', 'Get')],
 
   QueryMessages: topic('Get'),
   ListMessages: topic('Get'),
+  SearchMessages: topicOrReadable,
+  ListDelayedMessages: topicOrReadable,
+  RecallDelayedMessage: topic('Update'),
+  ListLiteTopics: topic('Get'),
   GetMessage: anyTopic('Get'),
   TraceMessage: anyTopic('Get'),
   ListTransactions: topic('Get'),
@@ -90,7 +108,6 @@ export const ADMIN_PERMISSIONS = {
   // A backup contains everything, including the key that signs receipt handles.
   CopyState: cluster('Update'),
   CopyLog: cluster('Update'),
-  SyncMetadata: 'broker',
 } satisfies Record<string, RequiredPermissions<Names>>;
 
 /** The methods with declared permissions. No other method can be registered. */

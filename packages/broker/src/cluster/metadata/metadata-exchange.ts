@@ -1,5 +1,5 @@
 import { MqError, type Logger } from '@raftmq/base';
-import { type adminProto } from '@raftmq/rpc';
+import { type peerProto } from '@raftmq/rpc';
 import { checkPlacementRecord, placementKey } from '../../leader/placement/placement-records.js';
 import { type ClusterMetadata } from '../../leader/metadata/cluster-metadata.js';
 import { decodeClusterGroup, decodeClusterTopic } from '../../state/tables/config-codec.js';
@@ -11,8 +11,8 @@ import {
   VALUE_BYTES_MAX,
 } from '../../state/tables/metadata-table.js';
 
-export type SyncMetadataRequest = adminProto.SyncMetadataRequest;
-export type SyncMetadataResponse = Omit<adminProto.SyncMetadataResponse, 'result'>;
+export type SyncMetadataRequest = peerProto.SyncMetadataRequest;
+export type SyncMetadataResponse = Omit<peerProto.SyncMetadataResponse, 'result'>;
 
 /** The state of another broker group: `new` has no metadata yet; `closed` cannot share it yet. */
 export type OtherState = 'joined' | 'new' | 'closed';
@@ -47,7 +47,7 @@ export class MetadataExchange {
   ): Promise<OtherState> {
     const { cluster, brokerGroup, metadata } = this.#options;
     const { table } = metadata;
-    let records: readonly adminProto.MetadataRecord[] = [];
+    let records: readonly peerProto.MetadataRecord[] = [];
     for (let fromBucket = 0; ;) {
       const checksums = encodeChecksums(table.checksums);
       const { forgotten } = table;
@@ -107,7 +107,7 @@ export class MetadataExchange {
     await this.#take(request.records.map(fromWire), request.forgotten);
     const checksums = encodeChecksums(table.checksums);
     const buckets: number[] = [];
-    const records: adminProto.MetadataRecord[] = [];
+    const records: peerProto.MetadataRecord[] = [];
     for (let at = request.fromBucket; at < METADATA_BUCKETS; at++) {
       if (checksums.compare(request.checksums, at * 8, at * 8 + 8, at * 8, at * 8 + 8) === 0)
         continue;
@@ -164,7 +164,7 @@ function encodeChecksums(checksums: Readonly<Uint32Array>): Buffer {
 function withPlacement(
   table: MetadataTable,
   record: MetadataRecord,
-): readonly adminProto.MetadataRecord[] {
+): readonly peerProto.MetadataRecord[] {
   const { key } = record;
   const placement = key.startsWith('topic/')
     ? table.row(placementKey(key.slice('topic/'.length)))
@@ -172,7 +172,7 @@ function withPlacement(
   return (placement === undefined ? [record] : [record, placement.record]).map(toWire);
 }
 
-function toWire({ key, version, deletion, value }: MetadataRecord): adminProto.MetadataRecord {
+function toWire({ key, version, deletion, value }: MetadataRecord): peerProto.MetadataRecord {
   return { key, version, deletion, deleted: value === null, value: value ?? Buffer.alloc(0) };
 }
 
@@ -182,7 +182,7 @@ function fromWire({
   deletion,
   deleted,
   value,
-}: adminProto.MetadataRecord): MetadataRecord {
+}: peerProto.MetadataRecord): MetadataRecord {
   return {
     key,
     version: version ?? { counter: 0, brokerGroup: '' },

@@ -16,7 +16,7 @@ import {
   type Clock,
   type Logger,
 } from '@raftmq/base';
-import { statusCode, type GroupRoute, type NameserverClient } from '@raftmq/protocol';
+import { type GroupRoute, type NameserverClient } from '@raftmq/protocol';
 import { type RoleStatus } from '@raftmq/raft';
 import { isRpcError, type RpcChannel } from '@raftmq/rpc';
 import { newRecord, brokerGroupStateIn } from '../../leader/placement/placement-records.js';
@@ -24,13 +24,14 @@ import { type ClusterMetadata } from '../../leader/metadata/cluster-metadata.js'
 import { decodeBrokerGroup, encodeBrokerGroup } from '../../state/tables/config-codec.js';
 import { type MetadataRecord } from '../../state/tables/metadata-table.js';
 import { type ReplicaAddress } from '../../messaging.js';
-import { adminStub, type PeerCalls } from '../peers/peer-calls.js';
+import { type PeerCalls } from '../peers/peer-calls.js';
 import {
   MetadataExchange,
   type OtherState,
   type SyncMetadataResponse,
   type SyncMetadataRequest,
 } from './metadata-exchange.js';
+import { callSyncMetadata } from './sync-call.js';
 
 export const feature = {
   MEMBERS: 'members',
@@ -318,18 +319,12 @@ export class MetadataSync {
     return [...others.values()];
   }
 
-  async #ask(
+  #ask(
     address: string,
     request: SyncMetadataRequest,
     timeoutMs: number,
   ): Promise<SyncMetadataResponse> {
-    const admin = adminStub(this.#options.channel(address));
-    const response = await admin.unary('SyncMetadata', request, {
-      deadlineMs: Date.now() + timeoutMs,
-    });
-    const { code = 0, message = '' } = response.result ?? {};
-    if (code !== statusCode.OK) throw new Error(message);
-    return response;
+    return callSyncMetadata(this.#options.channel(address), request, timeoutMs);
   }
 
   /** @returns null if the broker group is unreachable */

@@ -19,6 +19,7 @@ import {
   type FailedCopies,
   type Origin,
 } from './failed-copies.js';
+import { offsetByTimestamp } from '../offsets/offset-by-time.js';
 import { groupGone } from '../metadata/group-behavior.js';
 import { type MessagingProbe } from '../common/probe.js';
 import { type ReadableQueues } from '../../state/trimmed-queues.js';
@@ -64,6 +65,16 @@ export interface DeadLetterPage {
   readonly endOffset: number;
 }
 
+/** Selects dead letters. All conditions must hold; '' and 0 are no condition. */
+export interface DeadLetterSelection {
+  readonly reason: string;
+  readonly originTopic: string;
+  /** Store time, both inclusive. */
+  readonly fromMs: number;
+  readonly throughMs: number;
+  readonly waitingOnly: boolean;
+}
+
 /** The result of resending one dead letter. */
 export interface ResendOutcome {
   readonly queueOffset: number;
@@ -92,6 +103,17 @@ export const deadLetterLimits = { pageMax: 256, resendMax: 64 } as const;
 /** The size limit for the records read for one page. */
 const BYTES_MAX = 8 * 1024 * 1024;
 
+/** The number of records read for one page, including those that are not selected. */
+const EXAMINED_MAX = 1_024;
+
+const EVERY_LETTER: DeadLetterSelection = {
+  reason: '',
+  originTopic: '',
+  fromMs: 0,
+  throughMs: 0,
+  waitingOnly: false,
+};
+
 const NO_SPACE = 'not recorded: the properties are full';
 
 const addedNames: ReadonlySet<string> = new Set(Object.values(deadLetterProperty));
@@ -111,28 +133,45 @@ export class DeadLetterResend {
   }
 
   /**
-   * Lists dead letters from an offset, oldest first.
+   * Lists dead letters from an offset, oldest first. With a selection, a page can be empty
+   * although more dead letters follow.
    * @throws MqError CONSUMER_GROUP_NOT_FOUND if neither the group nor its dead-letter topic exists
    */
-  async page(group: string, fromOffset: number, countMax: number): Promise<DeadLetterPage> {
+  async page(
+    group: string,
+    fromOffset: number,
+    countMax: number,
+    selection = EVERY_LETTER,
+  ): Promise<DeadLetterPage> {
     this.#requireLeader();
     const { consumeQueues, copies } = this.#options;
     const row = this.#topicOf(group);
     if (row === null) return { letters: [], nextOffset: 0, endOffset: 0 };
     const topic = row.config.name;
-    const endOffset = row.queues[0]?.endOffset ?? 0;
+    const { reason, originTopic, fromMs, throughMs, waitingOnly } = selection;
+    const offsetAt = (ms: number): Promise<number> =>
+      offsetByTimestamp(this.#options, topic, 0, ms);
+    const first = fromMs > 0 ? await offsetAt(fromMs) : consumeQueues.minOffset(topic, 0);
+    const endOffset =
+      throughMs > 0 ? await offsetAt(throughMs + 1) : (row.queues[0]?.endOffset ?? 0);
+    const from = (offset: number): number =>
+      Math.min(waitingOnly ? row.resent.nextMissing(offset) : offset, endOffset);
     const letters: DeadLetter[] = [];
-    let nextOffset = Math.min(Math.max(fromOffset, consumeQueues.minOffset(topic, 0)), endOffset);
+    let nextOffset = from(Math.max(fromOffset, first));
     let sizeBytes = 0;
     const max = Math.min(countMax, deadLetterLimits.pageMax);
-    while (letters.length < max && nextOffset < endOffset && sizeBytes < BYTES_MAX) {
+    for (let left = EXAMINED_MAX; left > 0; left--) {
+      if (letters.length >= max || nextOffset >= endOffset || sizeBytes >= BYTES_MAX) break;
       const record = await this.#read(topic, nextOffset);
       if (record !== null) {
         sizeBytes += record.length;
-        const origin = copies.originOf(record, group);
-        letters.push(letterOf(record, origin, row.resent.has(nextOffset)));
+        const letter = letterOf(record, copies.originOf(record, group), row.resent.has(nextOffset));
+        const isSelected =
+          (reason === '' || letter.reason === reason) &&
+          (originTopic === '' || letter.originTopic === originTopic);
+        if (isSelected) letters.push(letter);
       }
-      nextOffset++;
+      nextOffset = from(nextOffset + 1);
     }
     return { letters, nextOffset, endOffset };
   }

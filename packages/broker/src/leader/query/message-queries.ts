@@ -25,9 +25,10 @@ import {
   storedStoreTimestampMs,
   type StoredHost,
 } from '@raftmq/protocol';
-import { offsetByTimestamp, type OffsetByTimeSource } from '../offsets/offset-by-time.js';
+import { type OffsetByTimeSource } from '../offsets/offset-by-time.js';
 import { type Tables } from '../../state/tables/tables.js';
 import { readById, readFoundMessage, type FoundMessage, recordOf } from './found-message.js';
+import { type ListQuery, type ListResponse, scanMessages } from './message-scan.js';
 
 export interface QuerySource {
   readonly tables: Tables;
@@ -52,9 +53,21 @@ export interface QueryResponse {
   readonly missingBytes: number;
 }
 
-interface ListResponse extends QueryResponse {
-  /** Where the next page starts in each queue. */
-  readonly nextOffsets?: readonly number[];
+/** See `SearchMessagesRequest` in admin.proto. */
+interface TextQuery {
+  readonly text: string;
+  readonly topic: string;
+  readonly fromTopic: string;
+  readonly countMax: number;
+  readonly mayRead: (topic: string) => boolean;
+}
+
+interface TextResponse {
+  readonly messages: readonly FoundMessage[];
+  /** Where the search continues; '' after the last topic. */
+  readonly nextTopic: string;
+  readonly more: boolean;
+  readonly missingBytes: number;
 }
 
 export interface KeyQuery {
@@ -65,19 +78,6 @@ export interface KeyQuery {
   readonly throughMs: number;
   /** Only messages below this position, which is the previous `nextPosition`; null at first. */
   readonly beforePosition: number | null;
-  readonly countMax: number;
-}
-
-export interface ListQuery {
-  readonly topic: string;
-  /** null = all queues. */
-  readonly queueId: number | null;
-  /** Where to start in each queue: at an offset, at a time, or at the newest messages. */
-  readonly start:
-    | { readonly kind: 'offset'; readonly offset: number }
-    | { readonly kind: 'offsets'; readonly offsets: readonly number[] }
-    | { readonly kind: 'time'; readonly timestampMs: number }
-    | { readonly kind: 'newest' };
   readonly countMax: number;
 }
 
@@ -99,8 +99,9 @@ interface Search {
 const PAGE = 64;
 /** The maximum number of candidates that one query reads, including those that do not match. */
 const CANDIDATES_MAX = 4_096;
-/** The number of queues that a listing reads before yielding to the event loop. */
-const QUEUES_PER_TURN = 16;
+/** A search by key looks up this many topics per call, and yields after each few. */
+const TOPICS_PER_CALL = 2_048;
+const TOPICS_PER_TURN = 32;
 
 /** Finds stored messages without consuming them. */
 export class MessageQueries {
@@ -176,7 +177,46 @@ export class MessageQueries {
    * @throws MqError TOPIC_NOT_FOUND, BAD_REQUEST for a queue that the topic does not have
    */
   list(query: ListQuery): Promise<ListResponse> {
-    return this.guarded(() => this.#list(query));
+    return this.guarded(() => scanMessages(this.#source, query, this.#needTopic(query.topic)));
+  }
+
+  /**
+   * Finds the messages that have `text` as their id or as a key. The index has keys per topic, so
+   * the topics are looked up in the order of their names, a limited number per call.
+   */
+  async byText(query: TextQuery): Promise<TextResponse> {
+    const { text, topic, fromTopic, mayRead } = query;
+    const { tables, settings } = this.#source;
+    const countMax = Math.min(query.countMax, settings.maxQueryMessages);
+    const found = new Map<number, FoundMessage>();
+    let more = false;
+    let missingBytes = 0;
+    let sizeBytes = 0;
+    const take = (response: QueryResponse): void => {
+      for (const one of response.messages) {
+        if (!mayRead(one.message.topic)) continue;
+        found.set(one.position, one);
+        sizeBytes += one.sizeBytes;
+      }
+      more ||= response.nextPosition !== null;
+      missingBytes = Math.max(missingBytes, response.missingBytes);
+    };
+    if (fromTopic === '') take(await this.byId(text, topic));
+    const names = topic === '' ? [...tables.topics.keys()].sort() : [topic];
+    let looked = 0;
+    let nextTopic = '';
+    for (const name of names) {
+      if (name < fromTopic || !this.#hasMessages(name) || !mayRead(name)) continue;
+      const isFull = found.size >= countMax || sizeBytes >= settings.maxQueryResponseBytes;
+      if (isFull || looked === TOPICS_PER_CALL) {
+        nextTopic = name;
+        break;
+      }
+      const anyTime = { fromMs: 0, throughMs: Infinity, beforePosition: null };
+      take(await this.byKey({ topic: name, key: text, countMax, ...anyTime }));
+      if (++looked % TOPICS_PER_TURN === 0) await setImmediate();
+    }
+    return { messages: [...found.values()], nextTopic, more, missingBytes };
   }
 
   /**
@@ -289,6 +329,11 @@ export class MessageQueries {
     return messages[0] ?? null;
   }
 
+  #hasMessages(topic: string): boolean {
+    const queues = this.#source.tables.topics.get(topic)?.queues ?? [];
+    return queues.some((queue) => queue !== undefined && queue.endOffset > 0);
+  }
+
   #needTopic(topic: string): number {
     const row = this.#source.tables.topics.get(topic);
     if (row !== undefined) return row.readQueues;
@@ -332,57 +377,5 @@ export class MessageQueries {
       else end = last;
     }
     return { messages, nextPosition: ascending ? from : end, missingBytes };
-  }
-
-  async #list(query: ListQuery): Promise<ListResponse> {
-    const { consumeQueues, settings } = this.#source;
-    const { topic, queueId } = query;
-    const queues = this.#needTopic(topic);
-    if (queueId !== null && queueId >= queues) {
-      throw new MqError('BAD_REQUEST', `topic ${topic} has ${queues} queues, 0 to ${queues - 1}`);
-    }
-    const countMax = Math.min(query.countMax, settings.maxQueryMessages);
-    const ids = queueId === null ? Array.from({ length: queues }, (_, id) => id) : [queueId];
-    const isNewest = query.start.kind === 'newest';
-    const nextOffsets: number[] = [];
-    let wanted: { position: number; at: number; offset: number }[] = [];
-    for (const [at, id] of ids.entries()) {
-      if (at > 0 && at % QUEUES_PER_TURN === 0) await setImmediate();
-      const from = await this.#startOf(query, id, countMax);
-      const { fromOffset, count, positions } = consumeQueues.read(topic, id, from, countMax + 1);
-      nextOffsets.push(fromOffset + (isNewest ? count : 0));
-      for (let i = 0; i < count; i++)
-        wanted.push({ position: positions[i]!, at, offset: fromOffset + i });
-      // Log positions give the storage order across all queues of the broker group.
-      wanted.sort((a, b) => a.position - b.position);
-      wanted = isNewest ? wanted.slice(-countMax) : wanted.slice(0, countMax + 1);
-    }
-    for (const { at, offset } of wanted) nextOffsets[at] = Math.min(nextOffsets[at]!, offset);
-    const messages: FoundMessage[] = [];
-    let sizeBytes = 0;
-    for (const { position, at, offset } of wanted) {
-      const found = await readFoundMessage(this.#source, position);
-      sizeBytes += found?.sizeBytes ?? 0;
-      const full =
-        messages.length === countMax ||
-        (messages.length > 0 && sizeBytes > settings.maxQueryResponseBytes);
-      if (full) return { messages, nextPosition: position, nextOffsets, missingBytes: 0 };
-      nextOffsets[at] = offset + 1;
-      if (found !== null) messages.push(found);
-    }
-    return { messages, nextPosition: null, nextOffsets, missingBytes: 0 };
-  }
-
-  #startOf(query: ListQuery, queueId: number, countMax: number): Promise<number> | number {
-    const { topic, start } = query;
-    if (start.kind === 'offset') return start.offset;
-    if (start.kind === 'offsets') {
-      const offset = Math.max(0, start.offsets[queueId] ?? 0);
-      // An offset past the end means that the topic was recreated.
-      return offset > this.#source.consumeQueues.maxOffset(topic, queueId) ? 0 : offset;
-    }
-    if (start.kind === 'newest')
-      return Math.max(0, this.#source.consumeQueues.maxOffset(topic, queueId) - countMax);
-    return offsetByTimestamp(this.#source, topic, queueId, start.timestampMs);
   }
 }

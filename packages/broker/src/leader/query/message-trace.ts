@@ -29,12 +29,16 @@ export interface GroupConsumeStatus {
   readonly status: ConsumeStatus;
 }
 
+type Reader = GroupConsumeStatus & { readonly committedOffset: number };
+
 export interface TraceResponse {
   readonly found: FoundMessage;
   /** In the order of the log. */
   readonly events: readonly TraceEvent[];
   /** The current status in each consumer group that reads the topic, sorted by group name. */
   readonly groups: readonly GroupConsumeStatus[];
+  /** Of each of `groups`, in the message's queue. Pull consumers leave no other record. */
+  readonly committedOffsets: readonly number[];
   /** Where the next page starts; null if the trace is complete. */
   readonly nextPosition: number | null;
   readonly missingBytes: number;
@@ -75,7 +79,14 @@ export class MessageTraces {
       const scan = visible
         ? await this.#scan(target, Math.max(position, continueAt ?? 0))
         : { events: outcomeEvents(found), nextPosition: null, missingBytes: 0 };
-      return { found, ...scan, groups: visible ? this.#groups(target) : [] };
+      const readers = visible ? this.#groups(target) : [];
+      const groups = readers.map(({ group, status }) => ({ group, status }));
+      return {
+        found,
+        ...scan,
+        groups,
+        committedOffsets: readers.map((one) => one.committedOffset),
+      };
     });
   }
 
@@ -121,13 +132,17 @@ export class MessageTraces {
     }
   }
 
-  #groups(target: TraceTarget): GroupConsumeStatus[] {
-    const statuses: GroupConsumeStatus[] = [];
+  #groups(target: TraceTarget): Reader[] {
+    const statuses: Reader[] = [];
     for (const { config, deliveries } of this.#source.tables.groups.values()) {
       if (!deliveries.has(target.topic)) continue;
       const row = deliveries.get(target.topic, target.queueId, config.fifo);
       const status = statusOf(row, target.queueOffset);
-      statuses.push({ group: config.name, status });
+      statuses.push({
+        group: config.name,
+        status,
+        committedOffset: row?.state.committedOffset ?? 0,
+      });
     }
     return statuses.sort((a, b) => (a.group < b.group ? -1 : 1));
   }

@@ -87,6 +87,10 @@ export class LiteTable {
     for (const parent of this.#parents.values()) yield* parent.byId.values();
   }
 
+  topicsOf(topic: string): Iterable<LiteTopicRow> {
+    return this.#parents.get(topic)?.byId.values() ?? [];
+  }
+
   subscribed(topic: string, id: number): boolean {
     return (this.byId(topic, id)?.subscribers.length ?? 0) > 0;
   }

@@ -18,6 +18,11 @@ export class OffsetRanges {
     return at >= 0 && offset < this.#ends[at]!;
   }
 
+  /** The first offset at or after `offset` that is not in the set. */
+  nextMissing(offset: number): number {
+    return Math.max(offset, this.#ends[this.#find(offset)] ?? 0);
+  }
+
   /** Whether adding the offset would exceed the limit on ranges. */
   full(offset: number): boolean {
     if (this.#froms.length < RANGES_MAX || this.has(offset)) return false;

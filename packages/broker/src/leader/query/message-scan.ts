@@ -1,0 +1,256 @@
+import { setImmediate } from 'node:timers/promises';
+import { MqError } from '@raftmq/base';
+import { type QueueSlice } from '@raftmq/broker-store';
+import { type MessageFilter, passesFilter } from '@raftmq/protocol';
+import { offsetByTimestamp, type OffsetByTimeSource } from '../offsets/offset-by-time.js';
+import { readRecords } from '../receive/selected-records.js';
+import { type FoundMessage, type MessageSource, readFoundMessage } from './found-message.js';
+
+interface ScanSource extends MessageSource {
+  readonly consumeQueues: OffsetByTimeSource['consumeQueues'];
+  readonly log: MessageSource['log'] & OffsetByTimeSource['log'];
+  readonly settings: {
+    readonly maxQueryMessages: number;
+    readonly maxQueryResponseBytes: number;
+    readonly maxTraceScanBytes: number;
+  };
+}
+
+export interface ListQuery {
+  readonly topic: string;
+  /** null = all queues. */
+  readonly queueId: number | null;
+  /** Where to start in each queue. `newest` is before the last `countMax` messages. */
+  readonly start:
+    | { readonly kind: 'offset'; readonly offset: number }
+    | { readonly kind: 'offsets'; readonly offsets: readonly number[] }
+    | { readonly kind: 'time'; readonly timestampMs: number }
+    | { readonly kind: 'newest' | 'end' };
+  readonly countMax: number;
+  /** Reads the messages before the start, newest first. */
+  readonly newestFirst?: boolean;
+  /** A message must pass all of them. */
+  readonly filters?: readonly MessageFilter[];
+  /** Store time, both inclusive; 0 = no limit. */
+  readonly fromMs?: number;
+  readonly throughMs?: number;
+  /** The number of messages to examine; 0 = the default. */
+  readonly scanMax?: number;
+}
+
+export interface ListResponse {
+  readonly messages: readonly FoundMessage[];
+  /** The log position of the next message to examine; null if there is none. */
+  readonly nextPosition: number | null;
+  /** Where the next page starts in each queue that was read. */
+  readonly nextOffsets: readonly number[];
+  readonly scanned: number;
+  /** The messages in the range that were not examined. */
+  readonly remaining: number;
+}
+
+/** The ConsumeQueue entry of the next message to examine. */
+interface Entry {
+  readonly walk: QueueWalk;
+  readonly offset: number;
+  readonly position: number;
+  readonly sizeBytes: number;
+  readonly tagHash: number;
+}
+
+const SCAN_DEFAULT = 10_000;
+const SCAN_MAX = 100_000;
+/** The scan yields to the event loop after this many messages, bytes or queues. */
+const TURN = { messages: 128, sizeBytes: 1024 * 1024, queues: 16 } as const;
+const ENTRIES_PER_READ = 64;
+
+/** Walks the unexamined offsets `low` to `high` (exclusive) of one queue from either end. */
+class QueueWalk {
+  low: number;
+  high: number;
+  readonly #read: (offset: number, count: number) => QueueSlice;
+  #slice: QueueSlice | null = null;
+
+  constructor(read: (offset: number, count: number) => QueueSlice, low: number, high: number) {
+    this.#read = read;
+    this.low = low;
+    this.high = high;
+  }
+
+  peek(newestFirst: boolean): Entry | null {
+    while (this.low < this.high) {
+      const offset = newestFirst ? this.high - 1 : this.low;
+      const slice = this.#slice;
+      const at = offset - (slice?.fromOffset ?? 0);
+      if (slice !== null && at >= 0 && at < slice.count) {
+        const [position, sizeBytes] = [slice.positions[at]!, slice.sizesBytes[at]!];
+        return { walk: this, offset, position, sizeBytes, tagHash: slice.tagHashes[at]! };
+      }
+      const from = newestFirst ? Math.max(this.low, this.high - ENTRIES_PER_READ) : offset;
+      const { fromOffset, count } = (this.#slice = this.#read(from, ENTRIES_PER_READ));
+      // Retention, a purge or a deletion of the topic may have removed messages meanwhile.
+      if (fromOffset > from) this.low = Math.min(fromOffset, this.high);
+      if (count === 0 || fromOffset + count <= offset) this.low = this.high;
+    }
+    return null;
+  }
+
+  pass({ offset }: Entry, newestFirst: boolean): void {
+    if (newestFirst) this.high = offset;
+    else this.low = offset + 1;
+  }
+
+  /** Makes an entry that was passed unexamined again. */
+  restore({ offset }: Entry): void {
+    this.low = Math.min(this.low, offset);
+    this.high = Math.max(this.high, offset + 1);
+  }
+}
+
+/** Merges the queues by log position, which is the storage order within a broker group. */
+class Merge {
+  readonly #newestFirst: boolean;
+  /** The next entry of each queue that has one; the very next entry is last. */
+  readonly #heads: Entry[] = [];
+
+  constructor(walks: readonly QueueWalk[], newestFirst: boolean) {
+    this.#newestFirst = newestFirst;
+    for (const walk of walks) this.#insert(walk);
+  }
+
+  get next(): Entry | undefined {
+    return this.#heads.at(-1);
+  }
+
+  /** Takes up to `count` entries, or fewer if they reach `sizeBytesMax`. */
+  take(count: number, sizeBytesMax = Infinity): Entry[] {
+    const taken: Entry[] = [];
+    for (let sizeBytes = 0; taken.length < count && sizeBytes < sizeBytesMax;) {
+      const entry = this.#heads.pop();
+      if (entry === undefined) break;
+      entry.walk.pass(entry, this.#newestFirst);
+      this.#insert(entry.walk);
+      taken.push(entry);
+      sizeBytes += entry.sizeBytes;
+    }
+    return taken;
+  }
+
+  #insert(walk: QueueWalk): void {
+    const entry = walk.peek(this.#newestFirst);
+    if (entry === null) return;
+    const before = this.#heads.findLastIndex(
+      ({ position }) => position < entry.position === this.#newestFirst,
+    );
+    this.#heads.splice(before + 1, 0, entry);
+  }
+}
+
+/**
+ * Reads the messages of a topic that pass the filters, until the response is full or the scan
+ * budget is used up. Every call makes progress, and `nextOffsets` continues without gap or repeat.
+ * @throws MqError BAD_REQUEST for a queue that the topic does not have
+ */
+export async function scanMessages(
+  source: ScanSource,
+  query: ListQuery,
+  queues: number,
+): Promise<ListResponse> {
+  const { settings } = source;
+  const { newestFirst = false, filters = [] } = query;
+  const countMax = Math.min(query.countMax, settings.maxQueryMessages);
+  const scanMax = Math.min(query.scanMax || SCAN_DEFAULT, SCAN_MAX);
+  const walks = await openWalks(source, query, queues, countMax);
+  const merge = new Merge(walks, newestFirst);
+  const messages: FoundMessage[] = [];
+  const used = { scanned: 0, scanBytes: 0, responseBytes: 0 };
+  let unread: readonly Entry[] = [];
+  while (unread.length === 0 && messages.length < countMax) {
+    if (used.scanned >= scanMax || used.scanBytes >= settings.maxTraceScanBytes) break;
+    if (used.scanned > 0) await setImmediate();
+    const entries = merge.take(Math.min(TURN.messages, scanMax - used.scanned), TURN.sizeBytes);
+    if (entries.length === 0) break;
+    for (const entry of await passing(source, entries, filters, used)) {
+      used.responseBytes += entry.sizeBytes;
+      const isTooLarge = messages.length > 0 && used.responseBytes > settings.maxQueryResponseBytes;
+      if (messages.length === countMax || isTooLarge) {
+        unread = entries.slice(entries.indexOf(entry));
+        break;
+      }
+      const found = await readFoundMessage(source, entry.position);
+      if (found !== null) messages.push(found);
+    }
+    used.scanned += entries.length - unread.length;
+  }
+  for (const entry of unread) entry.walk.restore(entry);
+  return {
+    messages,
+    nextPosition: (unread[0] ?? merge.next)?.position ?? null,
+    nextOffsets: walks.map(({ low, high }) => (newestFirst ? high : low)),
+    scanned: used.scanned,
+    remaining: walks.reduce((total, { low, high }) => total + Math.max(0, high - low), 0),
+  };
+}
+
+/** The entries whose messages pass the filters. The tag hash saves most reads of a tag filter. */
+async function passing(
+  { log }: ScanSource,
+  entries: readonly Entry[],
+  filters: readonly MessageFilter[],
+  used: { scanBytes: number },
+): Promise<readonly Entry[]> {
+  if (filters.length === 0) return entries;
+  const possible = entries.filter(({ tagHash }) =>
+    filters.every(({ tagHashes }) => tagHashes?.has(tagHash) ?? true),
+  );
+  const records = await readRecords(log, possible);
+  return possible.filter(({ sizeBytes }, i) => {
+    used.scanBytes += sizeBytes;
+    const record = records[i] ?? null;
+    return record !== null && filters.every((filter) => passesFilter(filter, record));
+  });
+}
+
+async function openWalks(
+  source: ScanSource,
+  query: ListQuery,
+  queues: number,
+  countMax: number,
+): Promise<readonly QueueWalk[]> {
+  const { topic, queueId, start, newestFirst = false } = query;
+  if (queueId !== null && queueId >= queues)
+    throw new MqError('BAD_REQUEST', `topic ${topic} has ${queues} queues, 0 to ${queues - 1}`);
+  const ids = queueId === null ? Array.from({ length: queues }, (_, id) => id) : [queueId];
+  const walks: QueueWalk[] = [];
+  for (const id of ids) {
+    if (walks.length > 0 && walks.length % TURN.queues === 0) await setImmediate();
+    walks.push(await openWalk(source, query, id));
+  }
+  if (start.kind !== 'newest' || newestFirst) return walks;
+  const ends = walks.map(({ high }) => high);
+  new Merge(walks, true).take(countMax);
+  for (const [at, walk] of walks.entries()) [walk.low, walk.high] = [walk.high, ends[at]!];
+  return walks;
+}
+
+async function openWalk(source: ScanSource, query: ListQuery, queueId: number): Promise<QueueWalk> {
+  const { consumeQueues } = source;
+  const { topic, start, newestFirst = false, fromMs = 0, throughMs = 0 } = query;
+  const offsetAt = (ms: number): Promise<number> => offsetByTimestamp(source, topic, queueId, ms);
+  const end = consumeQueues.maxOffset(topic, queueId);
+  let low = fromMs > 0 ? await offsetAt(fromMs) : consumeQueues.minOffset(topic, queueId);
+  let high = throughMs > 0 ? await offsetAt(throughMs + 1) : end;
+  let at = end;
+  if (start.kind === 'offset') at = start.offset;
+  else if (start.kind === 'time') at = await offsetAt(start.timestampMs);
+  else if (start.kind === 'offsets') {
+    at = Math.max(0, start.offsets[queueId] ?? 0);
+    // An offset past the end means that the topic was recreated.
+    if (at > end) at = 0;
+  }
+  if (newestFirst) high = Math.min(high, at);
+  else if (start.kind !== 'newest') low = Math.max(low, at);
+  const read = (offset: number, count: number): QueueSlice =>
+    consumeQueues.read(topic, queueId, offset, count);
+  return new QueueWalk(read, low, high);
+}

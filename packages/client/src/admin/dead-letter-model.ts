@@ -1,0 +1,71 @@
+import { type DeadLetterInfo, type MissingBrokerGroup } from './model.js';
+
+/** Selects dead letters. All given conditions must hold. */
+export interface DeadLetterSelection {
+  /** The exact `reason`. */
+  readonly reason?: string | undefined;
+  /** The topic from which the message was consumed. */
+  readonly topic?: string | undefined;
+  /** The earliest time of dead-lettering, inclusive, in Unix milliseconds. */
+  readonly fromMs?: number | undefined;
+  /** The latest time of dead-lettering, inclusive, in Unix milliseconds. */
+  readonly throughMs?: number | undefined;
+  /** Leaves out the dead letters that were resent. Default: false. */
+  readonly waitingOnly?: boolean | undefined;
+}
+
+/** One page of dead letters. It can be empty although more dead letters follow. */
+export interface DeadLetterPage {
+  /** The dead letters, oldest first. */
+  readonly letters: readonly DeadLetterInfo[];
+  /** Continues after this page; null after the last page. */
+  readonly cursor: string | null;
+  /** The broker groups that did not respond. */
+  readonly missing: readonly MissingBrokerGroup[];
+}
+
+/** The dead letters of one consumer group, on all broker groups. */
+export interface DeadLetterCount {
+  /** The consumer group. */
+  readonly consumerGroup: string;
+  /** The number of retained dead letters. */
+  readonly total: number;
+  /** The number of dead letters that were not resent. */
+  readonly waiting: number;
+  /** When the oldest of these was stored, in Unix milliseconds; null if there is none. */
+  readonly oldestWaitingMs: number | null;
+  /** When the newest dead letter was stored, in Unix milliseconds; null if it is unknown. */
+  readonly newestMs: number | null;
+}
+
+/** The result of `AdminClient.deadLetters.counts`. */
+export interface DeadLetterCounts {
+  /** The consumer groups that have dead letters, with the most waiting first. */
+  readonly groups: readonly DeadLetterCount[];
+  /** The broker groups that did not respond. */
+  readonly missing: readonly MissingBrokerGroup[];
+}
+
+/** The dead letters of a consumer group that share a reason and a topic, and were not resent. */
+export interface DeadLetterReason {
+  /** Why the messages were dead-lettered. */
+  readonly reason: string;
+  /** The topic from which they were consumed. */
+  readonly originTopic: string;
+  /** The number of dead letters. */
+  readonly count: number;
+  /** When the oldest was stored, in Unix milliseconds. */
+  readonly oldestMs: number;
+  /** When the newest was stored, in Unix milliseconds. */
+  readonly newestMs: number;
+}
+
+/** The result of `AdminClient.deadLetters.reasons`. */
+export interface DeadLetterReasons {
+  /** The most frequent first. */
+  readonly reasons: readonly DeadLetterReason[];
+  /** Dead letters beyond the limits of a broker group: 10,000 letters, 32 MiB or 256 entries. */
+  readonly uncounted: number;
+  /** The broker groups that did not respond. */
+  readonly missing: readonly MissingBrokerGroup[];
+}
