@@ -19,6 +19,12 @@ export interface ClientConnection {
   readonly signal: CancelSignal;
   /** Lifts the limits of an unauthenticated connection: a user or a broker has proven itself. */
   authenticated(): void;
+  /** Identifies a remoting connection in the whole cluster. */
+  readonly id?: string;
+  /** Stops reading from the socket, or continues. TCP flow control soon stops the client too. */
+  pauseReads(isPaused: boolean): void;
+  /** Closes the connection once the requests in flight have their responses. */
+  drain(): void;
 }
 
 /** What a handler knows about its call. */

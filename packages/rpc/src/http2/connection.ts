@@ -169,6 +169,12 @@ export abstract class Connection
     this.openWindow();
   }
 
+  /** See `ClientConnection.pauseReads`. */
+  pauseReads(isPaused: boolean): void {
+    if (isPaused) this.#socket.pause();
+    else this.#socket.resume();
+  }
+
   /** Bytes came; they are valid during this call only. */
   received(chunk: Buffer): void {
     this.#keepalive.heard();

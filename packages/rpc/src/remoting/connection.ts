@@ -180,6 +180,12 @@ export class RemotingConnection {
     });
   }
 
+  /** See `ClientConnection.pauseReads`. */
+  pauseReads(isPaused: boolean): void {
+    if (isPaused) this.#socket.pause();
+    else this.#socket.resume();
+  }
+
   /** Closes the connection once all requests in flight have their responses. */
   drain(): void {
     this.#draining = true;
