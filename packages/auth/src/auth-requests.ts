@@ -6,7 +6,7 @@
 import { type MqError } from '@raftmq/base';
 import { type CallContext, type ClientConnection, type Frame } from '@raftmq/rpc';
 import { requestCode } from '@raftmq/protocol';
-import { type Caller } from './caller.js';
+import { type ApiName, type Caller } from './caller.js';
 import {
   signedTextOf,
   FORWARDED_HEADER,
@@ -20,28 +20,14 @@ import { REMOTING_PERMISSIONS, UNKNOWN_REQUEST_PERMISSIONS } from './remoting-pe
 import { isGrpcSignature, isRemotingSignature, parseAuthorization } from './signatures.js';
 import { type User } from './user.js';
 
-/** The APIs that a broker or a NameServer serves. */
-export type ApiName = 'grpc' | 'remoting' | 'admin' | 'peer' | 'raft' | 'namesrv' | 'health';
-
 /** One call to authorize. */
 export interface AuthRequest extends Caller {
-  readonly api: ApiName;
-  /**
-   * For example `SendMessage` or `PULL_MESSAGE`; the request code for an unknown remoting request.
-   */
-  readonly method: string;
-  /** The caller is a broker of this cluster, which has already authorized what it forwards. */
-  readonly isBroker: boolean;
   /**
    * Only a broker may make this call: the method is internal, or the call is marked as forwarded.
    */
   readonly needsBroker: boolean;
   /** The user name in the credentials, unverified and of any length; '' if there is none. */
   readonly claimedUser: string;
-  /** The client id of a gRPC call, unverified; '' if there is none. */
-  readonly clientId: string;
-  /** The connection on which the request arrived; null for the Raft port. */
-  readonly connection: ClientConnection | null;
   /** The unverified credentials, under the protocol's own field names; empty if there are none. */
   credentials(): Readonly<Record<string, string>>;
   /**

@@ -1,10 +1,8 @@
 import {
   choice,
-  errorText,
   flag,
   isMqError,
   list,
-  LogRateLimiter,
   MqError,
   ms,
   text,
@@ -18,11 +16,13 @@ import { ClusterSecret } from './cluster-secret.js';
 import { AccessControl } from './access-control.js';
 import {
   BareAuthRequest,
-  type ApiName,
   type AuthRequest,
   type CheckedRequest,
   type RequestChecker,
 } from './auth-requests.js';
+import { AuditLog, type AuditLogOptions } from './audit-log.js';
+import { type ApiName } from './caller.js';
+import { refusedRequest } from './refusal-record.js';
 import { type Permission } from './permission.js';
 import { type AuthenticationFailure, type Refusal } from './refusal.js';
 import { Revocations } from './revocation.js';
@@ -98,11 +98,13 @@ export interface AuthorizerOptions {
   readonly holdMs?: number;
   /** A further check, after users and ACLs. */
   readonly policy?: Policy | undefined;
+  /** Default: the audit log has no file. */
+  readonly audit?: Pick<AuditLogOptions, 'file' | 'node'>;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
-const LOG_INTERVAL_MS = 10_000;
+const OTHER_PERMISSIONS_MAX = 100;
 const ONLY_BROKERS =
   'only brokers of this cluster may make or forward this call, and the call has no valid signature: give all brokers and NameServers the same clusterSecretFile. With tlsMode=enforcing, the caller also needs a node certificate';
 const UNKNOWN_USERS: UserDirectory = {
@@ -116,8 +118,8 @@ export class Authorizer implements RequestChecker {
   /** Signs this node's own calls; null if the cluster has no secret. */
   readonly secret: ClusterSecret | null;
   readonly isEnforced: boolean;
+  readonly audit: AuditLog;
   readonly #options: AuthorizerOptions;
-  readonly #logRateLimiter = new LogRateLimiter(LOG_INTERVAL_MS);
   readonly #refused = new Map<ApiName, number>();
   readonly #observers: AccessObserver[] = [];
   /** null if access control is off. */
@@ -133,6 +135,8 @@ export class Authorizer implements RequestChecker {
     this.#options = options;
     this.secret = clusterSecretFile === '' ? null : new ClusterSecret(clusterSecretFile);
     this.isEnforced = options.mode === 'enforce';
+    const { audit = { file: '', node: {} }, clock, logger } = options;
+    this.audit = new AuditLog({ ...audit, clock, logger });
     this.useDirectory(UNKNOWN_USERS);
   }
 
@@ -282,6 +286,7 @@ export class Authorizer implements RequestChecker {
         kind: 'counter',
         read: () => this.#unsigned,
       },
+      ...this.audit.metrics(),
     ];
   }
 
@@ -292,6 +297,7 @@ export class Authorizer implements RequestChecker {
       const refusal = request.api === 'health' ? null : (this.#control?.check(request) ?? null);
       const error = this.#report(request, refusal);
       if (error !== null) return error;
+      if (refusal?.permission) this.#recordOthers(request, refusal.permission);
       const rejection = this.#options.policy?.(request) ?? null;
       return rejection === null ? null : this.#refuse(request, 'policy', rejection);
     } catch (cause) {
@@ -310,15 +316,25 @@ export class Authorizer implements RequestChecker {
     if (refusal === null) return null;
     const { api } = request;
     if (refusal.isEnforced) this.#refused.set(api, (this.#refused.get(api) ?? 0) + 1);
-    this.#log(request, refusal);
+    this.#record(request, refusal);
     for (const observer of this.#observers) observer.refused?.(request, refusal);
     return refusal.isEnforced ? refusal.error : null;
   }
 
-  #log({ api, method, address }: AuthRequest, { error }: Refusal): void {
-    const suppressed = this.#logRateLimiter.pass(this.#options.clock.monotonicMs());
-    if (suppressed === null) return;
-    const reason = errorText(error.cause ?? error);
-    this.#options.logger.warn({ api, method, address, reason, suppressed }, 'call refused');
+  /**
+   * A refusal names only the first missing permission. Audit mode records the others too, so that
+   * an operator can grant all of them at once.
+   */
+  #recordOthers(request: CheckedRequest, first: Permission): void {
+    const permissions = request.permissions();
+    const from = permissions.indexOf(first) + 1;
+    for (const permission of permissions.slice(from, from + OTHER_PERMISSIONS_MAX)) {
+      const refusal = this.#control?.checkPermissions(request, [permission]) ?? null;
+      if (refusal !== null) this.#record(request, refusal);
+    }
+  }
+
+  #record(request: AuthRequest, refusal: Refusal): void {
+    this.audit.refused(request, refusedRequest(request, refusal, this.#options.cluster ?? ''));
   }
 }

@@ -1,6 +1,9 @@
 import { type MqError } from '@raftmq/base';
-import { type CallContext } from '@raftmq/rpc';
+import { type CallContext, type ClientConnection } from '@raftmq/rpc';
 import { type Permission } from './permission.js';
+
+/** The APIs that a broker or a NameServer serves. */
+export type ApiName = 'grpc' | 'remoting' | 'admin' | 'peer' | 'raft' | 'namesrv' | 'health';
 
 /**
  * Who made a request. When a broker has forwarded the request, this is still the client. The
@@ -16,6 +19,17 @@ export interface Caller {
   readonly isChecked: boolean;
   /** `host:port` of the client. */
   readonly address: string;
+  readonly api: ApiName;
+  /**
+   * For example `SendMessage` or `PULL_MESSAGE`; the request code for an unknown remoting request.
+   */
+  readonly method: string;
+  /** The caller is a broker of this cluster, which has already authorized what it forwards. */
+  readonly isBroker: boolean;
+  /** The client id of a gRPC call, unverified; '' if there is none. */
+  readonly clientId: string;
+  /** The connection on which the request arrived; null for the Raft port. */
+  readonly connection: ClientConnection | null;
   /**
    * Whether the caller has a permission now. Records nothing, so it suits the filtering of lists.
    * Always true unless access control is enforced.
@@ -50,6 +64,11 @@ export const INTERNAL_CALLER: Caller = {
   isSuper: false,
   isChecked: false,
   address: '',
+  api: 'peer',
+  method: '',
+  isBroker: true,
+  clientId: '',
+  connection: null,
   may: () => true,
   require: () => undefined,
   refuse: () => undefined,

@@ -25,21 +25,23 @@ import { failureResponse, requestCode } from '@raftmq/protocol';
 import {
   RemotingAuthRequest,
   GrpcAuthRequest,
-  type ApiName,
   type CheckedRequest,
   type GrpcApiMethod,
   type GrpcRequest,
 } from './auth-requests.js';
 import { type Authorizer } from './authorizer.js';
-import { type Caller } from './caller.js';
 import { BROKER_TOKEN_HEADER } from './cluster-secret.js';
 import { type RequiredPermissions } from './permission.js';
+import { auditedHandler, auditedMethod, type GrpcAudit } from './audited-requests.js';
+import { type ApiName, type Caller } from './caller.js';
 
 /** Describes a gRPC service to the authorizer. */
 export interface GrpcApi {
   readonly name: ApiName;
   /** The permissions that a method requires. A method without an entry cannot be served. */
   readonly needOf: (method: string) => RequiredPermissions<GrpcRequest> | undefined;
+  /** How the audit log records a method that changes something; null for other methods. */
+  readonly auditOf?: (method: string) => GrpcAudit | null;
   /** Encodes the response to a rejected call. By default the call fails with a gRPC status. */
   readonly refusal?: (error: MqError, context: CallContext) => Buffer;
 }
@@ -84,7 +86,7 @@ export class GuardedServer {
     options: Omit<RpcServerOptions, 'remoting'> & { readonly remoting: GuardedRemotingHandler },
   ) {
     this.#authorizer = authorizer;
-    this.#remoting = options.remoting;
+    this.#remoting = auditedHandler(authorizer.audit, options.remoting);
     this.rpc = this.#server = new RpcServer({
       ...options,
       remoting: (request, connection) => {
@@ -103,7 +105,9 @@ export class GuardedServer {
       const method = raw.path.slice(raw.path.lastIndexOf('/') + 1);
       const need = api.needOf(method);
       assert(need !== undefined, `the ${api.name} API declares the permissions of ${method}`);
-      this.#server.register(this.#guarded(raw, api, { api: api.name, method, need }));
+      const audit = api.auditOf?.(method) ?? null;
+      const served = audit === null ? raw : auditedMethod(this.#authorizer.audit, raw, audit);
+      this.#server.register(this.#guarded(served, api, { api: api.name, method, need }));
     }
   }
 

@@ -58,3 +58,7 @@ export {
   type UserStatus,
   type UserType,
 } from './user.js';
+export { type AuditEvent } from './audit-event.js';
+export { auditSettings, type AuditLog, type Change } from './audit-log.js';
+export { type GrpcAudit } from './audited-requests.js';
+export { type RefusalRow } from './refusal-table.js';

@@ -85,9 +85,11 @@ export class Namesrv {
     const authorizer = new Authorizer({
       settings: config,
       policy: refusingUnsignedChanges(config, policy),
+      audit: { file: config.auditLogFile, node: { node: 'namesrv' } },
       clock,
       logger,
     });
+    this.#lifecycle.opened('audit log', () => authorizer.audit.close());
     checkTlsSettings(config, true);
     const fallback = { selfSignedDirectory: null };
     const tls = new NodeTls({ settings: config, fallback, logger, clock });

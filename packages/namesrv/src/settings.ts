@@ -8,7 +8,7 @@ import {
   text,
   type SettingsOf,
 } from '@raftmq/base';
-import { accessSettings } from '@raftmq/auth';
+import { accessSettings, auditSettings } from '@raftmq/auth';
 import { DEFAULT_MAX_TOPICS } from '@raftmq/protocol';
 import { tlsSettings } from '@raftmq/rpc';
 
@@ -68,6 +68,7 @@ export const namesrvSettings = {
     doc: 'Time for calls in progress to finish when the process is asked to stop.',
   }),
   ...accessSettings,
+  ...auditSettings,
   allowUnsignedChanges: flag({
     default: false,
     doc: 'Accept the mqadmin commands that change a NameServer even though clusterSecretFile is set: updateNamesrvConfig, updateKvConfig, deleteKvConfig, updateOrderConf, wipeWritePerm and addWritePerm. Any host that can reach the port can then run them.',

@@ -347,3 +347,11 @@ export {
   TRACE_TOPIC,
   Values,
 } from './remoting/values.js';
+export {
+  DEFAULT_QUOTA,
+  QUOTA_FLAGS,
+  QUOTA_KINDS,
+  QUOTA_LIMITS,
+  type QuotaKind,
+  type QuotaLimit,
+} from './model/quota.js';

@@ -9,7 +9,12 @@
 import { commitLogSettings } from '@raftmq/broker-store';
 import { checkRaftCoreConfig, raftCoreSettings, raftDriverSettings } from '@raftmq/raft';
 import { MqError, type SettingsOf } from '@raftmq/base';
-import { accessControlSettings, accessSettings, checkBrokerAccess } from '@raftmq/auth';
+import {
+  accessControlSettings,
+  accessSettings,
+  auditSettings,
+  checkBrokerAccess,
+} from '@raftmq/auth';
 import { parseDelayLevels } from '@raftmq/protocol';
 import { checkNodeSettings, nodeSettings } from './node-settings.js';
 import { messagingServiceSettings } from '../leader/settings.js';
@@ -26,6 +31,7 @@ export const brokerSettings = {
   ...nodeSettings,
   ...accessSettings,
   ...accessControlSettings,
+  ...auditSettings,
   ...userSettings,
   ...commitLogSettings,
   ...messagingServiceSettings,

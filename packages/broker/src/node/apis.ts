@@ -1,6 +1,6 @@
 import { type Clock, type Lifecycle, type Logger } from '@raftmq/base';
 import { type TlsDialer } from '@raftmq/rpc';
-import { type ClusterSecret } from '@raftmq/auth';
+import { type AuditLog, type ClusterSecret } from '@raftmq/auth';
 import { NameserverClient } from '@raftmq/protocol';
 import { type RoleStatus } from '@raftmq/raft';
 import { type RpcChannel } from '@raftmq/rpc';
@@ -15,6 +15,7 @@ import { ProducerFinder } from '../cluster/peers/producer-finder.js';
 import { TopicSpread } from '../cluster/nameservers/topic-spread.js';
 import { ResetNotifier, type ResetNotifierOptions } from '../api/common/reset-notifier.js';
 import { type ApiServices } from '../api/common/services.js';
+import { Quotas, type QuotasOptions } from '../api/quota/quotas.js';
 import { ApiProbe } from '../api/common/api-probe.js';
 import { type BrokerSettings } from '../config/settings.js';
 import { ClientCommands } from '../cluster/clients/client-commands.js';
@@ -30,9 +31,12 @@ export interface ApisOptions {
   readonly secret: ClusterSecret | null;
   /** Opens the connections to brokers and NameServers. Default: plaintext. */
   readonly tls?: TlsDialer | null;
+  /** Records the refusals of quotas. Default: they are only counted. */
+  readonly audit?: AuditLog;
   readonly addresses: Pick<GroupAddresses, 'forRoutes' | 'forPeers'>;
   readonly messaging: ApiServices['messaging'] & {
     readonly keptOffsets: ResetNotifierOptions['offsets'];
+    readonly cluster: QuotasOptions['cluster'];
   };
   readonly disk: RemotingServices['disk'];
   readonly memory: ApiServices['memory'];
@@ -160,6 +164,15 @@ export function openApis(options: ApisOptions): Apis {
     logger,
     probe,
     bodies: new BodyConverter(clock, logger, probe),
+    quotas: new Quotas({
+      ownGroup: settings.brokerGroup,
+      cluster: messaging.cluster,
+      leads: () => messaging.role.writable && !draining(),
+      settings,
+      audit: options.audit,
+      clock,
+      logger,
+    }),
     draining,
     disk,
     memory,

@@ -125,6 +125,10 @@ export class Broker {
       isFresh: () => this.#freshness.isFresh,
       holdMs: settings.forwardHoldMs,
       policy: options.policy,
+      audit: {
+        file: settings.auditLogFile,
+        node: { brokerGroup: settings.brokerGroup, nodeId: settings.nodeId },
+      },
       clock: this.#clock,
       logger,
     });
@@ -245,6 +249,9 @@ export class Broker {
       },
       installed: this.#options.onInstalled ?? ((): void => undefined),
     });
+    const { audit } = this.#authorizer;
+    audit.keepChangesIn(`${settings.dataDir}/audit`);
+    this.#lifecycle.opened('audit log', () => audit.close());
     this.#live.follow(this.#replica.state.tables.metadata);
     this.#messaging = this.#openMessaging();
     await disk.start();
@@ -262,6 +269,7 @@ export class Broker {
       settings,
       secret: this.#authorizer.secret,
       tls: this.#tls.outgoing,
+      audit,
       addresses: this.#addresses,
       messaging: this.#messaging,
       disk,
@@ -272,6 +280,7 @@ export class Broker {
       draining: () => this.#draining,
     });
     this.#services = services;
+    this.#authorizer.observe(services.quotas);
     this.#messaging.transactions.connect(services.producers);
     const metadataSync = openMetadataSync({
       settings,

@@ -38,6 +38,9 @@ import { type MetricsSource } from './metrics/metrics-source.js';
 import { operatorMethods, type OperatorSource } from '../api/admin/operator-methods.js';
 import { summaryMethods } from '../api/admin/summary-methods.js';
 import { Summaries } from './summaries/summaries.js';
+import { auditMethods } from '../api/admin/audit-methods.js';
+import { quotaMethods } from '../api/admin/quota-methods.js';
+import { refusalFindings } from './operations/refusal-findings.js';
 import { findings, type Vitals } from './operations/findings.js';
 import { nodeFacts } from './operations/node-facts.js';
 import { Readiness } from './operations/readiness.js';
@@ -163,10 +166,14 @@ export class Servers {
       ...server.metrics(),
       ...tls.metrics(),
       ...authorizer.metrics(),
+      ...services.quotas.metrics(),
       ...userMetrics(this.#parts.users.store),
     ]);
     apis.open(adminApi, operatorMethods(services, this.#operatorSource(metrics)));
     apis.open(adminApi, summaryMethods(services, new Summaries({ ...this.#parts, progress })));
+    const mode = settings.accessControl;
+    apis.open(adminApi, auditMethods(services, authorizer.audit, mode));
+    apis.open(adminApi, quotaMethods(services, this.#parts.messaging.cluster, mode !== 'off'));
     this.#observability = new ObservabilityServer({
       host: settings.metricsHost === '' ? settings.host : settings.metricsHost,
       port: settings.metricsPort,
@@ -359,6 +366,10 @@ export class Servers {
       retention: messaging.retention,
       findings: async () => [
         ...findings(await this.#vitals(metrics)),
+        ...refusalFindings(
+          this.#parts.authorizer.audit.refusals.rows(),
+          this.#parts.clock.wallMs(),
+        ),
         ...userFindings(this.#parts.users, live.current),
       ],
       facts: () => nodeFacts(metrics, live.current.groups),

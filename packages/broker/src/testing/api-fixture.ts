@@ -13,6 +13,7 @@ import { PeerCalls } from '../cluster/peers/peer-calls.js';
 import { LeaderWatch } from '../cluster/forwarding/leader-watch.js';
 import { type Messaging, type ReplicaAddress, type TopicConfig } from '../messaging.js';
 import { RemotingFinder } from '../cluster/peers/remoting-finder.js';
+import { Quotas } from '../api/quota/quotas.js';
 import { ApiProbe } from '../api/common/api-probe.js';
 import { ClientCommands } from '../cluster/clients/client-commands.js';
 import { ClientRegistry } from '../cluster/clients/client-registry.js';
@@ -243,6 +244,14 @@ export class ApiFixture {
       clock,
       logger: silentLogger,
       probe,
+      quotas: new Quotas({
+        ownGroup: 'broker-a',
+        cluster: messaging.cluster,
+        leads: () => messaging.role.writable,
+        settings: { autoCreateGroup: true },
+        clock,
+        logger: silentLogger,
+      }),
       draining: () => this.draining,
       disk: this,
       memory: {

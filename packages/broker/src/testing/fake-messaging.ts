@@ -1,3 +1,4 @@
+import { MetadataTable } from '../state/tables/metadata-table.js';
 import { topicNotFound } from '@raftmq/protocol';
 import { MqError } from '@raftmq/base';
 import { type RoleStatus } from '@raftmq/raft';
@@ -36,6 +37,10 @@ import { sendInParts, sendPathOf } from '../leader/send/sends.js';
 export class FakeMessaging
   implements Messaging, Metadata, SendMessaging, TimerMessaging, ConsumerMessaging, ReceiptMessaging
 {
+  readonly cluster = {
+    table: new MetadataTable({ changed: () => undefined, dropped: () => undefined }),
+    merge: (): Promise<void> => Promise.resolve(),
+  };
   readonly metadata = this;
   readonly sends = this;
   readonly timers = this;

@@ -115,6 +115,7 @@ export const responseCode = {
   CONSUME_MSG_TIMEOUT: 207,
   NO_MESSAGE: 208,
   POLLING_TIMEOUT: 210,
+  FLOW_CONTROL: 215,
 } as const;
 
 /** An empty successful response. */

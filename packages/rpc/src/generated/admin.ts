@@ -13,6 +13,7 @@ export declare namespace adminProto {
     CreateUser: { kind: 'unary'; request: PutUserRequest; response: AccessChange };
     DecideTransaction: { kind: 'unary'; request: DecideTransactionRequest; response: AdminResult };
     DeleteGroup: { kind: 'unary'; request: DeleteGroupRequest; response: AdminResult };
+    DeleteQuota: { kind: 'unary'; request: DeleteQuotaRequest; response: AdminResult };
     DeleteTopic: { kind: 'unary'; request: DeleteTopicRequest; response: AdminResult };
     DeleteUser: { kind: 'unary'; request: DeleteUserRequest; response: AccessChange };
     DescribeQueues: { kind: 'unary'; request: DescribeQueuesRequest; response: DescribeQueuesResponse };
@@ -27,6 +28,7 @@ export declare namespace adminProto {
     InspectGroup: { kind: 'unary'; request: InspectGroupRequest; response: InspectGroupResponse };
     JoinCluster: { kind: 'unary'; request: JoinClusterRequest; response: MoveProgress };
     ListAcls: { kind: 'unary'; request: ListAclsRequest; response: ListAclsResponse };
+    ListAuditEvents: { kind: 'unary'; request: ListAuditEventsRequest; response: ListAuditEventsResponse };
     ListBrokerGroups: { kind: 'unary'; request: ListBrokerGroupsRequest; response: ListBrokerGroupsResponse };
     ListClients: { kind: 'unary'; request: ListClientsRequest; response: ListClientsResponse };
     ListDeadLetters: { kind: 'unary'; request: ListDeadLettersRequest; response: ListDeadLettersResponse };
@@ -34,6 +36,8 @@ export declare namespace adminProto {
     ListGroups: { kind: 'unary'; request: ListGroupsRequest; response: ListGroupsResponse };
     ListLiteTopics: { kind: 'unary'; request: ListLiteTopicsRequest; response: ListLiteTopicsResponse };
     ListMessages: { kind: 'unary'; request: ListMessagesRequest; response: MessagesResponse };
+    ListQuotas: { kind: 'unary'; request: ListQuotasRequest; response: ListQuotasResponse };
+    ListRefusals: { kind: 'unary'; request: ListRefusalsRequest; response: ListRefusalsResponse };
     ListSettings: { kind: 'unary'; request: ListSettingsRequest; response: ListSettingsResponse };
     ListTimers: { kind: 'unary'; request: ListTimersRequest; response: ListTimersResponse };
     ListTopics: { kind: 'unary'; request: ListTopicsRequest; response: ListTopicsResponse };
@@ -44,6 +48,7 @@ export declare namespace adminProto {
     PrintStack: { kind: 'unary'; request: PrintStackRequest; response: PrintStackResponse };
     PurgeTopic: { kind: 'unary'; request: PurgeTopicRequest; response: PurgeTopicResponse };
     PutGroup: { kind: 'unary'; request: PutGroupRequest; response: AdminResult };
+    PutQuota: { kind: 'unary'; request: PutQuotaRequest; response: AdminResult };
     PutSetting: { kind: 'unary'; request: PutSettingRequest; response: AdminResult };
     PutTopic: { kind: 'unary'; request: PutTopicRequest; response: AdminResult };
     PutTopicRetention: { kind: 'unary'; request: PutTopicRetentionRequest; response: AdminResult };
@@ -108,6 +113,24 @@ export declare namespace adminProto {
   interface AppendRecordsResponse {
     readonly result: AdminResult | null;
     readonly cursor: CopyCursor | null;
+  }
+  interface AuditDetail {
+    readonly name: string;
+    readonly value: string;
+  }
+  interface AuditEvent {
+    readonly timeMs: number;
+    readonly sequence: number;
+    readonly kind: string;
+    readonly user: string;
+    readonly address: string;
+    readonly api: string;
+    readonly action: string;
+    readonly resource: string;
+    readonly details: readonly AuditDetail[];
+    readonly result: string;
+    readonly error: string;
+    readonly count: number;
   }
   interface BrokerGroupStateEntry {
     readonly name: string;
@@ -244,6 +267,10 @@ export declare namespace adminProto {
   interface DeleteGroupRequest {
     readonly name: string;
     readonly dryRun: boolean;
+  }
+  interface DeleteQuotaRequest {
+    readonly kind: string;
+    readonly name: string;
   }
   interface DeleteTopicRequest {
     readonly name: string;
@@ -429,6 +456,20 @@ export declare namespace adminProto {
     readonly acls: readonly UserAcl[];
     readonly nextCursor: string;
   }
+  interface ListAuditEventsRequest {
+    readonly kind: string;
+    readonly user: string;
+    readonly action: string;
+    readonly resource: string;
+    readonly result: string;
+    readonly fromMs: number;
+    readonly throughMs: number;
+    readonly throughSequence: number;
+    readonly countMax: number;
+  }
+  interface ListAuditEventsResponse {
+    readonly events: readonly AuditEvent[];
+  }
   interface ListBrokerGroupsRequest {
   }
   interface ListBrokerGroupsResponse {
@@ -503,6 +544,22 @@ export declare namespace adminProto {
     readonly throughTimestamp: number;
     readonly newestFirst: boolean;
     readonly scanMax: number;
+  }
+  interface ListQuotasRequest {
+  }
+  interface ListQuotasResponse {
+    readonly quotas: readonly Quota[];
+    readonly usage: readonly QuotaUsage[];
+    readonly identifiesUsers: boolean;
+  }
+  interface ListRefusalsRequest {
+    readonly sinceMs: number;
+  }
+  interface ListRefusalsResponse {
+    readonly refusals: readonly RefusedClient[];
+    readonly mode: string;
+    readonly startedAtMs: number;
+    readonly incomplete: boolean;
   }
   interface ListSettingsRequest {
   }
@@ -639,6 +696,12 @@ export declare namespace adminProto {
     readonly group: Group | null;
     readonly createOnly: boolean;
   }
+  interface PutQuotaRequest {
+    readonly kind: string;
+    readonly name: string;
+    readonly limits: readonly QuotaLimit[];
+    readonly remove: readonly string[];
+  }
   interface PutSettingRequest {
     readonly name: string;
     readonly value: string;
@@ -689,6 +752,24 @@ export declare namespace adminProto {
     readonly queueId: number;
     readonly minOffset: number;
     readonly maxOffset: number;
+  }
+  interface Quota {
+    readonly kind: string;
+    readonly name: string;
+    readonly limits: readonly QuotaLimit[];
+  }
+  interface QuotaLimit {
+    readonly name: string;
+    readonly max: number;
+  }
+  interface QuotaUsage {
+    readonly kind: string;
+    readonly name: string;
+    readonly limit: string;
+    readonly max: number;
+    readonly used: number;
+    readonly refused: number;
+    readonly isDefault: boolean;
   }
   interface RaftStatusRequest {
     readonly withoutDigest: boolean;
@@ -752,6 +833,20 @@ export declare namespace adminProto {
     readonly queueId: number;
     readonly sourceOffset: number;
     readonly dueMs: number;
+  }
+  interface RefusedClient {
+    readonly user: string;
+    readonly host: string;
+    readonly clientId: string;
+    readonly reason: string;
+    readonly resource: string;
+    readonly action: string;
+    readonly method: string;
+    readonly enforced: boolean;
+    readonly count: number;
+    readonly firstMs: number;
+    readonly lastMs: number;
+    readonly remedy: string;
   }
   interface Remainder {
     readonly kind: string;

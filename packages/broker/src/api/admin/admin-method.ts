@@ -12,6 +12,7 @@ import {
 import { apiCall, requireOwnGroup, type ApiCall } from '../../cluster/forwarding/api-call.js';
 import { reportUnexpected, type ApiServices } from '../common/services.js';
 import { countCall } from '../common/api-probe.js';
+import { auditOf } from './audited-methods.js';
 import { writeLongResponse } from './long-response.js';
 import { ADMIN_PERMISSIONS, type AdminMethod, type Names } from './permissions.js';
 
@@ -37,6 +38,7 @@ export const DONE: Result = { code: statusCode.OK, message: 'OK' };
 /** Authorization of the admin API. A denial is a gRPC status: not every response has a result. */
 export const adminApi: GrpcApi = {
   name: 'admin',
+  auditOf: (method) => auditOf(method, loadService(SERVICE).get(method)!),
   needOf(method) {
     const need = ADMIN_PERMISSIONS[method as AdminMethod];
     if (typeof need !== 'function') return need;

@@ -46,10 +46,13 @@ export function adminMethods(services: ApiServices, source: AdminSource): readon
       context,
       'PutTopic',
       asResult,
-      async ({ topic, createOnly, here: isHere, onDemand }) => {
+      async ({ topic, createOnly, here: isHere, onDemand }, caller) => {
         const old = messaging.metadata.topic(topic?.name ?? '');
         const config = checkTopic(topic, old?.queues ?? brokerDefaults.queuesPerTopic);
         checkTopicChange(old, config, createOnly);
+        // The broker group that spreads a new topic has admitted it.
+        if (!(onDemand && caller.isBroker && caller.userName === null))
+          await services.quotas.admitCreation(caller, 'topic', config.name);
         await messaging.metadata.putTopic(config, { here: isHere, onDemand });
       },
     ),
@@ -59,9 +62,10 @@ export function adminMethods(services: ApiServices, source: AdminSource): readon
       if ((metadata.topic(name) ?? metadata.clusterTopic(name)) === null) throw noTopic(name);
       await messaging.metadata.deleteTopic(name);
     }),
-    atLeader(context, 'PutGroup', asResult, async ({ group, createOnly }) => {
+    atLeader(context, 'PutGroup', asResult, async ({ group, createOnly }, caller) => {
       const config = checkGroup(group, services.settings.groupMaxAttempts);
       checkGroupChange(messaging.metadata.group(config.name), config, createOnly);
+      await services.quotas.admitCreation(caller, 'group', config.name);
       await messaging.metadata.putGroup(config);
     }),
     atLeader(context, 'DeleteGroup', asResult, async ({ name, dryRun }) => {

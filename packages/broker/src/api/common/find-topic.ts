@@ -1,3 +1,4 @@
+import { type Caller } from '@raftmq/auth';
 import { groupOfGroupTopic, topicNotFound, type TopicType } from '@raftmq/protocol';
 import { type TopicGroup } from '../../cluster/nameservers/group-directory.js';
 import { READ_WRITE, type TopicConfig } from '../../messaging.js';
@@ -11,10 +12,11 @@ const GROUP_TOPIC_QUEUES = 1;
  * dead-letter topics of an existing group are always created, so that clients can subscribe before
  * the first message. Leader only. Concurrent calls create the topic once.
  * @throws MqError TOPIC_NOT_FOUND if auto-creation is off, the topic's consumer group does not
- *   exist, or there are too many topics
+ *   exist, or there are too many topics; TOO_MANY_REQUESTS at a quota
  */
 export async function createOnDemand(
   services: ApiServices,
+  caller: Caller,
   name: string,
   type: TopicType,
   queues = services.settings.autoCreateTopicQueues,
@@ -33,6 +35,7 @@ export async function createOnDemand(
   };
   if (group === null) {
     services.messaging.metadata.checkAutoCreation(name);
+    await services.quotas.admitCreation(caller, 'topic', name);
     // Other broker groups first: a client that finds the topic here then finds it everywhere.
     services.directory.created(name, await services.topicSpread.create(topic));
     if (services.messaging.metadata.topic(name) !== null) return;

@@ -8,6 +8,7 @@
  * This is the hot path: sending to an existing topic allocates nothing here.
  */
 
+import { type Caller } from '@raftmq/auth';
 import { type TopicType } from '@raftmq/protocol';
 import { type SendOutcome, type SentMessage } from '../../messaging.js';
 import { createOnDemand } from './find-topic.js';
@@ -37,13 +38,14 @@ export function checkDiskSpace({ disk }: ApiServices): void {
  */
 export function admitSend(
   services: ApiServices,
+  caller: Caller,
   topic: string,
   type: TopicType,
   queues?: number,
 ): Promise<void> | null {
   checkDiskSpace(services);
   if (services.messaging.metadata.topic(topic) !== null) return null;
-  return createOnDemand(services, topic, type, queues);
+  return createOnDemand(services, caller, topic, type, queues);
 }
 
 /** Counts the new messages of a send: not duplicates, half messages or failures. */

@@ -24,6 +24,7 @@ import { type ClientRegistry } from '../../cluster/clients/client-registry.js';
 import { type SubscriptionWatch } from '../../cluster/clients/subscription-watch.js';
 import { type ApiCall } from '../../cluster/forwarding/api-call.js';
 import { type BodyConverter } from '../../leader/common/body-converter.js';
+import { type Quotas } from '../quota/quotas.js';
 
 /** The dependencies of the request handlers. */
 export interface ApiServices {
@@ -60,6 +61,7 @@ export interface ApiServices {
   readonly clientCommands: ClientCommands;
   /** Receives reports of clients whose connections went silent and then closed. */
   readonly lostClients: Pick<LostClients, 'take'>;
+  readonly quotas: Quotas;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly probe: ApiProbe;

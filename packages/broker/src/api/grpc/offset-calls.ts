@@ -29,6 +29,7 @@ export function updateOffset(services: ApiServices): RawMethod {
     const brokerGroup = await groupOfQueue(services, request.brokerName, topic);
     return services.forwarder.unary(call, bytes, brokerGroup, async () => {
       requireTopic(services, topic);
+      if (services.quotas.isActive) await services.quotas.admitGroupOnDemand(call.caller, group);
       const committed = await services.messaging.consumers.updateOffset(
         { group, topic, queueId },
         offset,

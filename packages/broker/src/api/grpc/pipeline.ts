@@ -1,5 +1,11 @@
 import { isMqError } from '@raftmq/base';
-import { encodeStatusResponse, statusOf, type Status, peekStatusCode } from '@raftmq/protocol';
+import {
+  encodeStatusResponse,
+  statusCode,
+  statusOf,
+  type Status,
+  peekStatusCode,
+} from '@raftmq/protocol';
 import { type RawMethod, type StreamWriter } from '@raftmq/rpc';
 import {
   apiCall,
@@ -44,8 +50,10 @@ export function unaryMethod(
       } catch (error) {
         response = encodeStatusResponse(failureStatus(services, method, call, error));
       }
-      countCall(probe, peekStatusCode(response) ?? 0, clock.monotonicMs() - startedMs);
-      return response;
+      const code = peekStatusCode(response) ?? 0;
+      countCall(probe, code, clock.monotonicMs() - startedMs);
+      if (code !== statusCode.TOO_MANY_REQUESTS) return response;
+      return services.quotas.slowDown(call.caller, request.length, response);
     },
   };
 }
@@ -79,6 +87,8 @@ export function streamMethod(
         code = status.code;
       }
       countCall(probe, code, clock.monotonicMs() - startedMs);
+      if (code === statusCode.TOO_MANY_REQUESTS)
+        await services.quotas.slowDown(call.caller, request.length, null);
     },
   };
 }

@@ -50,6 +50,7 @@ export function pullMessage(services: ApiServices): RawMethod {
     async (call, bytes, writer) => {
       const request = decodePullMessageRequest(bytes);
       const checked = checkPull(request, call);
+      services.quotas.admitConnection(call.caller, checked.topic);
       const group = await groupOfQueue(services, request.brokerName, checked.topic);
       let code: number = statusCode.OK;
       try {
@@ -89,11 +90,11 @@ async function pullHere(
   checked: CheckedPull,
   writer: StreamWriter<Buffer>,
 ): Promise<number> {
-  const { messaging, clock, probe } = services;
+  const { messaging, clock, probe, quotas } = services;
   requireTopic(services, checked.topic);
   services.subscriptions.used(call.clientId, checked.group, checked.topic, checked.filter.key);
   const leftMs = call.deadlineMs - clock.wallMs() - consumeLimits.deadlineMarginMs;
-  const found = await messaging.consumers.pull({
+  const asked = {
     group: checked.group,
     topic: checked.topic,
     queueId: request.queueId,
@@ -102,7 +103,10 @@ async function pullHere(
     pollingMs: Math.max(0, Math.min(checked.pollingMs, leftMs)),
     filter: checked.filter,
     signal: call.context.signal,
-  });
+  };
+  const found = await messaging.consumers.pull(
+    quotas.isActive ? await quotas.admitPoll(call.caller, asked, asked.signal) : asked,
+  );
   const result = await readablePull(services, found, grpcReader(call.language));
   const status = statusOfPull(request, result, call.language);
   writer.write(encodeStatusResponse(status));
@@ -110,9 +114,10 @@ async function pullHere(
   const digest = digestFor(call);
   const allocator = new ResponseAllocator(result.records.length);
   let sizeBytes = 0;
+  for (const record of result.records) sizeBytes += storedBodySizeBytes(record);
+  quotas.consumed(call.caller, checked.topic, result.records.length, sizeBytes);
   for (const record of result.records) {
     if (writer.closed) return status.code;
-    sizeBytes += storedBodySizeBytes(record);
     // One frame per message: clients of several languages refuse frames above 4 MiB, which a body
     // alone may reach.
     if (!writer.write(encodePullMessagePart(record, resource, digest, allocator)))

@@ -32,7 +32,7 @@ export function queryRoute(services: ApiServices): RawMethod {
       metadata.clusterTopic(name) === null;
     if (groups.length > 0 && !mayLag) return respond(services, call, topic, groups);
     return services.forwarder.unary(call, request, services.ownGroup, async () => {
-      if (groups.length === 0) await createOnDemand(services, name, 'NORMAL');
+      if (groups.length === 0) await createOnDemand(services, call.caller, name, 'NORMAL');
       const created = await services.directory.groupsOf(name);
       if (created.length === 0) throw topicNotFound(name);
       return respond(services, call, topic, created);

@@ -66,6 +66,7 @@ export function receiveMessage(services: ApiServices): RawMethod {
     async (call, bytes, writer) => {
       const request = decodeReceiveMessageRequest(bytes);
       const checked = checkReceive(request, call);
+      services.quotas.admitConnection(call.caller, checked.topic);
       const group = await targetGroup(services, request, checked.topic);
       const others = await otherGroups(services, call, checked, group);
       if (others.length === 0)
@@ -109,7 +110,7 @@ function receiveFrom(
   const passing = new ForwardingWriter(writer);
   let code: number = statusCode.OK;
   const here = (): Promise<void> =>
-    poll(services, call, checked).then(async (leased) => {
+    pollWithinQuotas(services, call, checked).then(async (leased) => {
       const readable = readableDeliveries(services, checked, leased, grpcReader(call.language));
       const messages = readable instanceof Promise ? await readable : readable;
       code = await deliver(services, call, request, checked, messages, writer, returns);
@@ -206,6 +207,18 @@ async function targetGroup(
   return groupWithTopic(services, topic, (group) => (group.topic.permission & READABLE) !== 0);
 }
 
+function pollWithinQuotas(
+  services: ApiServices,
+  call: ApiCall,
+  checked: CheckedReceive,
+): Promise<readonly DeliveredMessage[]> {
+  if (!services.quotas.isActive) return poll(services, call, checked);
+  const pollingMs = Math.min(checked.pollingMs, timeToWaitMs(services, call));
+  return services.quotas
+    .admitPoll(call.caller, { ...checked, pollingMs }, call.context.signal)
+    .then((admitted) => poll(services, call, admitted));
+}
+
 function poll(
   services: ApiServices,
   call: ApiCall,
@@ -232,7 +245,7 @@ function poll(
 }
 
 async function deliver(
-  { clock, probe }: ApiServices,
+  { clock, probe, quotas }: ApiServices,
   call: ApiCall,
   request: ReceiveMessageRequest,
   { topic, group }: { readonly topic: string; readonly group: string },
@@ -257,6 +270,7 @@ async function deliver(
   for (let i = 0; i < written; i++) sizeBytes += storedBodySizeBytes(messages[i]!.record);
   returns.settle(handles, written, writer);
   probe.received(topic, group, written, sizeBytes);
+  quotas.consumed(call.caller, topic, written, sizeBytes);
   return statusCode.OK;
 }
 

@@ -51,11 +51,20 @@ export function sendMessage(services: ApiServices): RawMethod {
       isHere && (call.hops > 0 || metadata.brokerGroupState(services.ownGroup) === 'active');
     const group =
       owners?.[0] ?? (stays ? services.ownGroup : await otherWritable(services, topic, turn++));
+    if (services.quotas.isActive) {
+      const sizeBytes = send.messages.reduce((total, { body }) => total + body.length, 0);
+      services.quotas.admitSend(call.caller, topic, group, send.messages.length, sizeBytes);
+    }
     const hasMoved = (): boolean =>
       moves < MOVES_MAX && isMisrouted(metadata, topic, send.messages, group);
     const store = async (): Promise<Buffer> => {
       const { messages } = send;
-      const creation = admitSend(services, topic, topicTypeFor(messages[0]!.messageType));
+      const creation = admitSend(
+        services,
+        call.caller,
+        topic,
+        topicTypeFor(messages[0]!.messageType),
+      );
       if (creation !== null) await creation;
       const result = await services.messaging.sends.send(topic, messages, call.clientId);
       const { firstQueueOffset, outcomes } = result;

@@ -32,6 +32,7 @@ export function syncLiteSubscription(services: ApiServices): RawMethod {
     const atLeader = async (): Promise<Buffer> => {
       const { action, liteTopics: names, start } = request;
       const { clientId } = call;
+      await services.quotas.admitGroupOnDemand(call.caller, group);
       await services.messaging.consumers.syncLiteSubscription({
         topic,
         group,

@@ -72,7 +72,13 @@ export interface Call {
 type Response = FrameContent | Promise<FrameContent>;
 
 /** The handler of one request code. A thrown error becomes the response. */
-export type Method =
+export type Method = {
+  /**
+   * Checks quotas. Runs first, at every replica that handles the request, if there are quotas.
+   * @throws QuotaExceeded
+   */
+  readonly admit?: (services: RemotingServices, call: Call) => void;
+} & (
   | {
       /** Runs on the replica that the client is connected to. */
       readonly here: (
@@ -95,7 +101,8 @@ export type Method =
       ) => Frame['fields'] | Promise<Frame['fields']> | void;
       /** The request stores messages, so it always reserves memory. */
       readonly stores?: true;
-    };
+    }
+);
 
 export type Methods = { readonly [Name in keyof typeof requestCode]?: Method };
 
@@ -146,7 +153,7 @@ export function consumedTopic(services: RemotingServices, call: Call): string | 
   const topic = call.fields.topic();
   const group = groupOfGroupTopic(topic);
   if (group === null || topic !== retryTopic(group)) return topic;
-  return openGroupTopic(services, group, topic).then(() => topic);
+  return openGroupTopic(services, call, group, topic).then(() => topic);
 }
 
 /** The queue of a consumer request; see {@link consumedTopic}. */
@@ -156,9 +163,18 @@ export function consumedQueue(
 ): GroupQueue | Promise<GroupQueue> {
   const group = call.fields.group();
   const queueId = call.fields.integer('queueId');
-  const topic = consumedTopic(services, call);
+  const admitted = services.quotas.admitGroupOnDemand(call.caller, group);
+  const topic =
+    admitted === null
+      ? consumedTopic(services, call)
+      : admitted.then(() => consumedTopic(services, call));
   if (typeof topic === 'string') return { group, queueId, topic };
   return topic.then((topic) => ({ group, queueId, topic }));
+}
+
+/** An `admit` step for requests that consume. Their rate is checked at the leader. */
+export function admitConsumer({ quotas }: RemotingServices, { caller, fields }: Call): void {
+  quotas.admitConnection(caller, fields.topic());
 }
 
 /**
@@ -167,13 +183,15 @@ export function consumedQueue(
  */
 export async function openGroupTopic(
   services: RemotingServices,
+  { caller }: Pick<Call, 'caller'>,
   group: string,
   topic: string,
 ): Promise<void> {
   const { metadata } = services.messaging;
   if (metadata.group(group) === null) {
     checkGroupName(group);
+    await services.quotas.admitGroupOnDemand(caller, group);
     await metadata.createGroup(group);
   }
-  await createOnDemand(services, topic, 'NORMAL');
+  await createOnDemand(services, caller, topic, 'NORMAL');
 }

@@ -65,7 +65,7 @@ export async function memberIds(
 
 async function heartbeat(
   services: RemotingServices,
-  { request }: Call,
+  { request, caller }: Call,
   connection: RemotingConnection,
 ): Promise<FrameContent> {
   const { language, version, sizeBytes } = request;
@@ -83,7 +83,7 @@ async function heartbeat(
   // discover a group through its retry topic.
   for (const { group, messageModel } of services.messaging.role.writable ? consumers : []) {
     if (messageModel === 'BROADCASTING' || group === TOOLS_GROUP) continue;
-    await openGroupTopic(services, group, retryTopic(group)).catch((error: unknown) => {
+    await openGroupTopic(services, { caller }, group, retryTopic(group)).catch((error: unknown) => {
       // Do not fail the client's other groups; this group's pulls report the error.
       if (!isMqError(error)) throw error;
     });

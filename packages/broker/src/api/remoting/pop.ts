@@ -16,6 +16,7 @@ import { chosenMode } from '../../leader/metadata/request-modes.js';
 import { READABLE, type AckTarget } from '../../messaging.js';
 import { groupBehavior } from '../common/services.js';
 import {
+  admitConsumer,
   consumedQueue,
   noteReader,
   remotingReader,
@@ -33,7 +34,7 @@ const HANDLE_AT = 8;
 /** Server-side rebalancing and POP consumption. POP uses the same leases as gRPC ReceiveMessage. */
 export const popMethods: Methods = {
   QUERY_ASSIGNMENT: { atLeader: assignment },
-  POP_MESSAGE: { before: noteReader, atLeader: pop },
+  POP_MESSAGE: { admit: admitConsumer, before: noteReader, atLeader: pop },
   ACK_MESSAGE: {
     async atLeader({ messaging }, { fields }) {
       const [error] = await messaging.receipts.ack(fields.group(), fields.topic(), [
@@ -107,7 +108,7 @@ async function pop(services: RemotingServices, call: Call): Promise<FrameContent
       'PRECONDITION_FAILED',
       `group ${group} is not a FIFO group; configure it with --fifo`,
     );
-  const leased = await services.messaging.consumers.receive({
+  const asked = {
     group,
     topic,
     signal,
@@ -119,8 +120,12 @@ async function pop(services: RemotingServices, call: Call): Promise<FrameContent
     pollingMs: pollingMs(services, call, fields.integer('pollTime')),
     filter: remotingFilter(fields.text('expType', ''), fields.text('exp', '')),
     attemptId: null,
-    isRemoting: true,
-  });
+    isRemoting: true as const,
+  };
+  const { quotas, messaging } = services;
+  const leased = await messaging.consumers.receive(
+    quotas.isActive ? await quotas.admitPoll(call.caller, asked, signal) : asked,
+  );
   const messages = await readableDeliveries(
     services,
     { group, topic },
@@ -156,7 +161,7 @@ async function pop(services: RemotingServices, call: Call): Promise<FrameContent
     restNum: 0,
     startOffsetInfo: '0 0 0',
   });
-  const body = deliver(services, { topic, group }, records);
+  const body = deliver(services, call, { topic, group }, records);
   return records.length === 0
     ? { ...response, code: responseCode.POLLING_TIMEOUT }
     : { body, ...response };

@@ -19,6 +19,7 @@ import { type PullClient } from '../../leader/offsets/client-managed-offsets.js'
 import { type GroupQueue, type OffsetQuery } from '../../messaging.js';
 import { groupBehavior } from '../common/services.js';
 import {
+  admitConsumer,
   consumedQueue,
   consumedTopic,
   noteReader,
@@ -40,8 +41,8 @@ const YOUNG_BYTES = 1024 * 1024 * 1024;
 
 /** Pull consumption with long polling, and consumer offsets. */
 export const pullMethods: Methods = {
-  PULL_MESSAGE: { before: beforePull, atLeader: pull },
-  LITE_PULL_MESSAGE: { before: beforePull, atLeader: pull },
+  PULL_MESSAGE: { admit: admitConsumer, before: beforePull, atLeader: pull },
+  LITE_PULL_MESSAGE: { admit: admitConsumer, before: beforePull, atLeader: pull },
   QUERY_CONSUMER_OFFSET: { before: identify, atLeader: committedOffset },
   UPDATE_CONSUMER_OFFSET: { before: identify, atLeader: commitOffset },
   GET_MIN_OFFSET: {
@@ -76,16 +77,14 @@ export function pollingMs({ clock }: RemotingServices, call: Call, askedMs: numb
 
 /** Counts the records as delivered, and returns them. */
 export function deliver(
-  { probe }: RemotingServices,
+  { probe, quotas }: RemotingServices,
+  { caller }: Call,
   { topic, group }: Omit<GroupQueue, 'queueId'>,
   records: readonly Buffer[],
 ): readonly Buffer[] {
-  probe.received(
-    topic,
-    group,
-    records.length,
-    records.reduce((sum, record) => sum + storedBodySizeBytes(record), 0),
-  );
+  const sizeBytes = records.reduce((total, record) => total + storedBodySizeBytes(record), 0);
+  probe.received(topic, group, records.length, sizeBytes);
+  quotas.consumed(caller, topic, records.length, sizeBytes);
   return records;
 }
 
@@ -185,7 +184,9 @@ async function pull(services: RemotingServices, call: Call): Promise<FrameConten
         : pollingMs(services, call, fields.integer('suspendTimeoutMillis')),
   };
   const committed = commits ? fields.integer('commitOffset') : null;
-  const found = await keptOffsets.pull(request, client, committed);
+  const { quotas } = services;
+  const admitted = quotas.isActive ? await quotas.admitPoll(call.caller, request, signal) : request;
+  const found = await keptOffsets.pull(admitted, client, committed);
   if (found.misplaced !== null && isPush) services.resets.rebalanceLater(group);
   const { records, nextOffset, misplaced } = await readablePull(
     services,
@@ -201,7 +202,7 @@ async function pull(services: RemotingServices, call: Call): Promise<FrameConten
   if (group === TOOLS_GROUP) shown = records.map((one) => recordForTool(services, one));
   else if (isGroupTopic(topic) && topic === retryTopic(group))
     shown = records.map((one) => failedCopies.shownRetry(one));
-  return pullResponse(services, queue, code, nextOffset, deliver(services, queue, shown));
+  return pullResponse(services, queue, code, nextOffset, deliver(services, call, queue, shown));
 }
 
 function pullResponse(

@@ -37,6 +37,7 @@ import { PEER_SERVICE } from '../../cluster/peers/peer-calls.js';
 import { countCall } from '../common/api-probe.js';
 import { releaseMemory, reserveMemory } from '../common/send-admission.js';
 import { reportUnexpected } from '../common/services.js';
+import { QuotaExceeded } from '../quota/tenants.js';
 import { type Call, type Method, type Methods, type RemotingServices } from './call.js';
 import { clientMethods } from './clients.js';
 import { popMethods } from './pop.js';
@@ -144,23 +145,29 @@ export class RemotingApi {
     const startedMs = clock.monotonicMs();
     let status: number = statusCode.OK;
     let hasCapacity = false;
+    let response: FrameContent;
     try {
+      if (services.quotas.isActive) method.admit?.(services, call);
       if ('stores' in method || sizeBytes > SMALL_BYTES_MAX) {
         reserveMemory(services, sizeBytes);
         hasCapacity = true;
       }
-      return await this.#run(method, call, connection);
+      response = await this.#run(method, call, connection);
     } catch (error) {
       if (!isMqError(error)) reportUnexpected(services, name, error);
       const failure = isMqError(error)
         ? error
         : new MqError('INTERNAL_ERROR', 'internal error; see the broker log');
       status = statusOf(failure, 'OTHER').code;
-      return failureResponse(failure);
+      response = failureResponse(failure);
+      if (failure instanceof QuotaExceeded && failure.limit.startsWith('consume'))
+        response = { ...response, code: responseCode.FLOW_CONTROL };
     } finally {
       if (hasCapacity) releaseMemory(services, sizeBytes);
       countCall(probe.method(name), status, clock.monotonicMs() - startedMs);
     }
+    if (response.code !== responseCode.SYSTEM_BUSY) return response;
+    return services.quotas.slowDown(call.caller, sizeBytes, response);
   }
 
   async #run(

@@ -79,7 +79,7 @@ async function sendBack(services: RemotingServices, call: Call): Promise<FrameCo
   const isDead =
     level < 0 || retries > retriesMax(services, group, fields.integer('maxReconsumeTimes', -1));
   const topic = isDead ? deadLetterTopic(group) : retryTopic(group);
-  await openGroupTopic(services, group, topic);
+  await openGroupTopic(services, call, group, topic);
   const copies = messaging.failedCopies;
   const origin = copies.originOf(failed, group);
   const reason = level < 0 ? deadLetterReason.REJECTED : deadLetterReason.ATTEMPTS_USED_UP;
@@ -116,6 +116,7 @@ async function recordAt({ stored }: RemotingServices, position: number): Promise
  */
 export async function retriedMessages(
   services: RemotingServices,
+  call: Call,
   header: SendHeader,
   sent: readonly SentMessage[],
 ): Promise<{ readonly topic: string; readonly messages: readonly SentMessage[] }> {
@@ -128,7 +129,7 @@ export async function retriedMessages(
     retries > retriesMax(services, group, header.retriesMax) ||
     services.orderlyLocks.hasLocks(group);
   const topic = isDead ? deadLetterTopic(group) : header.topic;
-  await openGroupTopic(services, group, topic);
+  await openGroupTopic(services, call, group, topic);
 
   const messages: SentMessage[] = [];
   for (const message of sent) {

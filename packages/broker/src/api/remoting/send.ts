@@ -41,18 +41,25 @@ const REGION = 'DefaultRegion';
 const REPLY_TIMEOUT_MS = 10_000;
 const REPLY_TO = 'REPLY_TO_CLIENT';
 
-const send: Method = { before: noteProducer, atLeader: store, stores: true };
+const send: Method = { admit, before: noteProducer, atLeader: store, stores: true };
 
 /** Producer requests: send, request-reply, end transaction and recall. */
 export const sendMethods: Methods = {
   SEND_MESSAGE: send,
   SEND_MESSAGE_V2: send,
   SEND_BATCH_MESSAGE: send,
-  SEND_REPLY_MESSAGE: { here: reply },
-  SEND_REPLY_MESSAGE_V2: { here: reply },
+  SEND_REPLY_MESSAGE: { admit, here: reply },
+  SEND_REPLY_MESSAGE_V2: { admit, here: reply },
   END_TRANSACTION: { atLeader: endTransaction },
   RECALL_MESSAGE: { atLeader: recall },
 };
+
+function admit({ quotas, ownGroup }: RemotingServices, { request, caller }: Call): void {
+  const header = decodeSendHeader(request);
+  const parts = header.isBatch ? decodeSendParts(header, request.body) : [request];
+  const sizeBytes = parts.reduce((total, { body }) => total + body.length, 0);
+  quotas.admitSend(caller, header.topic, ownGroup, parts.length, sizeBytes);
+}
 
 function noteProducer(
   { registry, clock }: RemotingServices,
@@ -92,12 +99,18 @@ async function store(services: RemotingServices, call: Call): Promise<FrameConte
     sentMessage(services, header, part, call.peer, `${sender}/${i}`),
   );
   if (isGroupTopic(topic))
-    ({ topic, messages } = await retriedMessages(services, header, messages));
+    ({ topic, messages } = await retriedMessages(services, call, header, messages));
   const type = messaging.metadata.topic(topic)?.type;
   const creation =
     type === undefined && isSystemTopic(services, topic)
       ? createSystemTopic(services, topic)
-      : admitSend(services, topic, 'MIXED', Math.max(1, Math.min(header.queues, TEMPLATE_QUEUES)));
+      : admitSend(
+          services,
+          call.caller,
+          topic,
+          'MIXED',
+          Math.max(1, Math.min(header.queues, TEMPLATE_QUEUES)),
+        );
   if (creation !== null) await creation;
   if (type === 'LITE')
     throw new MqError(

@@ -89,8 +89,8 @@ export function namedTopic({ messaging }: RemotingServices, { fields }: Call): T
 }
 
 async function putTopic(
-  { messaging: { metadata } }: RemotingServices,
-  { fields }: Call,
+  { messaging: { metadata }, quotas }: RemotingServices,
+  { fields, caller }: Call,
 ): Promise<FrameContent> {
   const name = fields.topic();
   const asked = /(?:^|,)\+?message\.type=(\w+)/.exec(fields.text('attributes', ''))?.[1];
@@ -101,14 +101,20 @@ async function putTopic(
     queues: fields.integer('writeQueueNums'),
     permission: fields.between('perm', 2, 7) & READ_WRITE,
   };
-  await metadata.putTopic(checkTopic(topic, 0), { here: true });
+  const config = checkTopic(topic, 0);
+  await quotas.admitCreation(caller, 'topic', name);
+  await metadata.putTopic(config, { here: true });
   return SUCCESS;
 }
 
-async function putGroup(services: RemotingServices, { request }: Call): Promise<FrameContent> {
+async function putGroup(
+  services: RemotingServices,
+  { request, caller }: Call,
+): Promise<FrameContent> {
   const body = Values.ofJson(request.body);
   const old = groupBehavior(services, body.group('groupName'));
   const retriesMax = consumeLimits.groupAttemptsMax - 1;
+  await services.quotas.admitCreation(caller, 'group', old.name);
   await services.messaging.metadata.putGroup({
     ...old,
     fifo: body.flag('consumeMessageOrderly'),
@@ -116,11 +122,14 @@ async function putGroup(services: RemotingServices, { request }: Call): Promise<
     maxAttempts: 1 + body.between('retryMaxTimes', 0, retriesMax, old.maxAttempts - 1),
   });
   // Admin tools discover a group through its retry topic.
-  await openGroupTopic(services, old.name, retryTopic(old.name));
+  await openGroupTopic(services, { caller }, old.name, retryTopic(old.name));
   return SUCCESS;
 }
 
-async function putMode({ messaging }: RemotingServices, { request }: Call): Promise<FrameContent> {
+async function putMode(
+  { messaging, quotas }: RemotingServices,
+  { request, caller }: Call,
+): Promise<FrameContent> {
   const body = Values.ofJson(request.body);
   const [group, topic, mode] = [body.group(), body.topic(), body.word('mode', ['PULL', 'POP'])];
   if (mode !== 'PULL' && mode !== 'POP')
@@ -132,6 +141,7 @@ async function putMode({ messaging }: RemotingServices, { request }: Call): Prom
     );
   const { metadata, cluster } = messaging;
   if (metadata.topic(topic) === null && metadata.clusterTopic(topic) === null) throw noTopic(topic);
+  await quotas.admitGroupOnDemand(caller, group);
   if (metadata.group(group) === null) await metadata.createGroup(group);
   await cluster.put(...modeRecord(group, topic, mode));
   return SUCCESS;

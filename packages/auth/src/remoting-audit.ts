@@ -1,0 +1,165 @@
+import { settingIn, type requestCode } from '@raftmq/protocol';
+import { type Frame } from '@raftmq/rpc';
+import { type Change } from './audit-log.js';
+
+type RemotingChange = (request: Frame, hasSucceeded: boolean) => Change;
+
+/** Reads only the named values, and only those that are not nested. */
+function changeIn(values: object, kind: string, name: string, details: readonly string[]): Change {
+  const read = (key: string): string => {
+    const value = (values as Record<string, unknown>)[key];
+    return ['string', 'number', 'boolean'].includes(typeof value) ? String(value) : '';
+  };
+  return {
+    resource: `${kind}:${read(name)}`,
+    details: Object.fromEntries(details.map((key) => [key, read(key)])),
+  };
+}
+
+const BODY_BYTES_MAX = 1024 * 1024;
+
+/** A handler refuses a body that is too large or malformed, and its error says so. */
+function jsonOf(body: Buffer): Readonly<Record<string, unknown>> {
+  try {
+    return { ...(JSON.parse(body.length > BODY_BYTES_MAX ? '' : body.toString()) as object) };
+  } catch {
+    return {};
+  }
+}
+
+const inFields =
+  (kind: string, name: string, ...details: string[]): RemotingChange =>
+  ({ fields }) =>
+    changeIn(fields, kind, name, details);
+const inBody =
+  (kind: string, name: string, ...details: string[]): RemotingChange =>
+  ({ body }) =>
+    changeIn(jsonOf(body), kind, name, details);
+
+/** No setting that can be changed is a secret, but a rejected value might be one. */
+const setting: RemotingChange = ({ body }, hasSucceeded) => {
+  const { name, value } = settingIn(body);
+  return { resource: `Setting:${name}`, details: hasSucceeded ? { value } : {} };
+};
+
+/** Records only whether the body has a password. Tools send asterisks for an unchanged one. */
+const user: RemotingChange = ({ fields, body }) => {
+  const { password, userType, userStatus } = jsonOf(body);
+  const setsPassword = typeof password === 'string' && !/^\**$/.test(password);
+  const values = { username: fields['username'], userType, userStatus, setsPassword };
+  return changeIn(values, 'User', 'username', ['userType', 'userStatus', 'setsPassword']);
+};
+
+const ACL_KEYS = ['policyType', 'entries', 'resource', 'actions', 'sourceIps', 'decision'];
+
+const acl: RemotingChange = ({ fields, body }) => {
+  const { subject = fields['subject'], policies } = jsonOf(body);
+  return {
+    resource: typeof subject === 'string' ? subject : '',
+    details: { policies: JSON.stringify(policies, ACL_KEYS) },
+  };
+};
+
+/**
+ * What the audit log records of each remoting request; null for reads, and for the requests of
+ * producers and consumers. A new request code does not compile without an entry here.
+ */
+export const REMOTING_AUDIT: Readonly<Record<keyof typeof requestCode, RemotingChange | null>> = {
+  UPDATE_AND_CREATE_TOPIC: inFields('Topic', 'topic', 'writeQueueNums', 'perm', 'attributes'),
+  DELETE_TOPIC_IN_BROKER: inFields('Topic', 'topic'),
+  DELETE_TOPIC_IN_NAMESRV: inFields('Topic', 'topic'),
+  UPDATE_AND_CREATE_SUBSCRIPTIONGROUP: inBody(
+    'Group',
+    'groupName',
+    'consumeEnable',
+    'consumeMessageOrderly',
+    'retryMaxTimes',
+  ),
+  DELETE_SUBSCRIPTIONGROUP: inFields('Group', 'groupName'),
+  INVOKE_BROKER_TO_RESET_OFFSET: inFields(
+    'Group',
+    'group',
+    'topic',
+    'timestamp',
+    'queueId',
+    'offset',
+  ),
+  SET_MESSAGE_REQUEST_MODE: inBody('Group', 'consumerGroup', 'topic', 'mode'),
+  CONSUME_MESSAGE_DIRECTLY: inFields('Group', 'consumerGroup', 'clientId', 'msgId'),
+  UPDATE_BROKER_CONFIG: setting,
+  UPDATE_NAMESRV_CONFIG: setting,
+  WIPE_WRITE_PERM_OF_BROKER: inFields('BrokerGroup', 'brokerName'),
+  ADD_WRITE_PERM_OF_BROKER: inFields('BrokerGroup', 'brokerName'),
+  PUT_KV_CONFIG: inFields('KvNamespace', 'namespace', 'key'),
+  DELETE_KV_CONFIG: inFields('KvNamespace', 'namespace', 'key'),
+  AUTH_CREATE_USER: user,
+  AUTH_UPDATE_USER: user,
+  AUTH_DELETE_USER: inFields('User', 'username'),
+  AUTH_CREATE_ACL: acl,
+  AUTH_UPDATE_ACL: acl,
+  AUTH_DELETE_ACL: ({ fields: { subject = '', resource, policyType } }) => ({
+    resource: subject,
+    details: { resource, policyType },
+  }),
+
+  SEND_MESSAGE: null,
+  PULL_MESSAGE: null,
+  QUERY_MESSAGE: null,
+  QUERY_CONSUMER_OFFSET: null,
+  UPDATE_CONSUMER_OFFSET: null,
+  GET_ALL_TOPIC_CONFIG: null,
+  GET_BROKER_CONFIG: null,
+  GET_BROKER_RUNTIME_INFO: null,
+  SEARCH_OFFSET_BY_TIMESTAMP: null,
+  GET_MAX_OFFSET: null,
+  GET_MIN_OFFSET: null,
+  GET_EARLIEST_MSG_STORETIME: null,
+  VIEW_MESSAGE_BY_ID: null,
+  HEART_BEAT: null,
+  UNREGISTER_CLIENT: null,
+  CONSUMER_SEND_MSG_BACK: null,
+  END_TRANSACTION: null,
+  GET_CONSUMER_LIST_BY_GROUP: null,
+  CHECK_TRANSACTION_STATE: null,
+  NOTIFY_CONSUMER_IDS_CHANGED: null,
+  LOCK_BATCH_MQ: null,
+  UNLOCK_BATCH_MQ: null,
+  CHECK_CLIENT_CONFIG: null,
+  GET_KV_CONFIG: null,
+  GET_ROUTEINFO_BY_TOPIC: null,
+  GET_BROKER_CLUSTER_INFO: null,
+  GET_ALL_SUBSCRIPTIONGROUP_CONFIG: null,
+  GET_TOPIC_STATS_INFO: null,
+  GET_CONSUMER_CONNECTION_LIST: null,
+  GET_PRODUCER_CONNECTION_LIST: null,
+  GET_ALL_TOPIC_LIST_FROM_NAMESERVER: null,
+  GET_CONSUME_STATS: null,
+  GET_KVLIST_BY_NAMESPACE: null,
+  RESET_CONSUMER_CLIENT_OFFSET: null,
+  GET_TOPICS_BY_CLUSTER: null,
+  QUERY_TOPIC_CONSUME_BY_WHO: null,
+  GET_SYSTEM_TOPIC_LIST_FROM_NS: null,
+  GET_CONSUMER_RUNNING_INFO: null,
+  SEND_MESSAGE_V2: null,
+  VIEW_BROKER_STATS_DATA: null,
+  GET_NAMESRV_CONFIG: null,
+  SEND_BATCH_MESSAGE: null,
+  SEND_REPLY_MESSAGE: null,
+  SEND_REPLY_MESSAGE_V2: null,
+  PUSH_REPLY_MESSAGE_TO_CLIENT: null,
+  GET_ALL_PRODUCER_INFO: null,
+  QUERY_TOPICS_BY_CONSUMER: null,
+  GET_TOPIC_CONFIG: null,
+  GET_SUBSCRIPTIONGROUP_CONFIG: null,
+  LITE_PULL_MESSAGE: null,
+  RECALL_MESSAGE: null,
+  QUERY_ASSIGNMENT: null,
+  GET_BROKER_HA_STATUS: null,
+  AUTH_GET_USER: null,
+  AUTH_LIST_USER: null,
+  AUTH_GET_ACL: null,
+  AUTH_LIST_ACL: null,
+  POP_MESSAGE: null,
+  ACK_MESSAGE: null,
+  CHANGE_MESSAGE_INVISIBLETIME: null,
+};

@@ -1,0 +1,44 @@
+import { type RefusalRow } from '@raftmq/auth';
+import { finding, type HealthFinding } from '@raftmq/protocol';
+
+/** A client keeps being refused if it was refused this often, and again recently. */
+const REFUSALS_MIN = 5;
+/** Idle clients send a heartbeat every 30 seconds. */
+const RECENT_MS = 60_000;
+/** For each code. */
+const NAMED_MAX = 5;
+
+/** Names the clients that keep being refused, or would be, those with most refusals first. */
+export function* refusalFindings(
+  rows: Iterable<RefusalRow>,
+  nowMs: number,
+): Iterable<HealthFinding> {
+  const clients = new Map<string, { count: number; row: RefusalRow }>();
+  for (const row of rows) {
+    if (nowMs - row.lastMs > RECENT_MS) continue;
+    const key = `${row.reason} ${row.host} ${row.user}`;
+    const client = clients.get(key) ?? { count: 0, row };
+    client.count += row.count;
+    if (row.count > client.row.count) client.row = row;
+    clients.set(key, client);
+  }
+  const named = { 'client-refused': 0, 'client-would-be-refused': 0, 'quota-exceeded': 0 };
+  for (const { count, row } of [...clients.values()].sort((a, b) => b.count - a.count)) {
+    const { user, host, reason, resource, action, enforced, remedy } = row;
+    const [code, verb] =
+      reason === 'quota'
+        ? (['quota-exceeded', 'keeps exceeding a quota'] as const)
+        : enforced
+          ? (['client-refused', 'keeps being refused'] as const)
+          : (['client-would-be-refused', 'would be refused by accessControl=enforce'] as const);
+    if (count < REFUSALS_MIN || ++named[code] > NAMED_MAX) continue;
+    const who = user === '' ? 'an anonymous client' : `user ${user}`;
+    const need = resource === '' ? '' : `, ${action} on ${resource}`;
+    yield finding(
+      code,
+      { user, host, reason, resource, action, remedy },
+      `${who} at ${host} ${verb} (${reason}${need})`,
+      `${remedy} ("raftmq audit refusals" lists all clients)`,
+    );
+  }
+}
