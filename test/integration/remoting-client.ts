@@ -8,7 +8,8 @@ import {
   type RequestName,
   type StoredMessage,
 } from '@raftmq/protocol';
-import { RemotingLink, type Frame, type FrameContent } from '@raftmq/rpc';
+import { type ClientCredentials } from '@raftmq/client';
+import { RemotingLink, signedRequest, type Frame, type FrameContent } from '@raftmq/rpc';
 
 export type Fields = RequestFields;
 /** A body that is not a Buffer is sent as JSON. */
@@ -75,7 +76,7 @@ export class TestRemotingClient {
   respond = (): FrameContent => SUCCESS;
   readonly #client: TypedRemotingClient;
 
-  constructor(address: string) {
+  constructor(address: string, credentials?: ClientCredentials) {
     const link = new RemotingLink(address, {
       idleMs: NO_TIMEOUT_MS,
       handler: (request) => {
@@ -89,7 +90,11 @@ export class TestRemotingClient {
       // Alternates between JSON and binary headers, so that every test covers both.
       transport: {
         invoke: (_address, request, timeoutMs) =>
-          link.invoke(request, timeoutMs, ++requests % 2 === 0),
+          link.invoke(
+            credentials === undefined ? request : signedRequest(request, credentials),
+            timeoutMs,
+            ++requests % 2 === 0,
+          ),
       },
       address,
       timeoutMs: NO_TIMEOUT_MS,

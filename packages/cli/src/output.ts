@@ -37,7 +37,7 @@ export function amount(value: number, isEstimate: boolean): string | number {
   return isEstimate ? `~${value}` : value;
 }
 
-export const SIZE_UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB'];
+const SIZE_UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB'];
 
 /** A size such as `1.5MiB`. */
 export function sizeText(bytes: number): string {
@@ -86,4 +86,11 @@ export function table(
       .join('  ')
       .trimEnd();
   return [line(heads), ...rows.map(line)];
+}
+
+/** Parses a size with its unit, such as `500MiB`. Returns null if invalid. */
+export function bytesOf(text: string): number | null {
+  const [, number, unit = ''] = /^(\d+(?:\.\d+)?)(\w+)$/.exec(text) ?? [];
+  const power = SIZE_UNITS.indexOf(unit);
+  return power < 0 ? null : Math.round(Number(number) * 1024 ** power);
 }

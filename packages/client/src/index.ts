@@ -162,6 +162,17 @@ export {
   type ReplicaProgress,
   type ReplicasApi,
 } from './admin/replicas-api.js';
+export {
+  type AuditApi,
+  type AuditEvent,
+  type AuditPage,
+  type AuditQuery,
+  type AuditResult,
+  type Refusal,
+  type RefusalReport,
+} from './admin/audit-api.js';
+export { type Quota, type QuotaList, type QuotasApi, type QuotaUsage } from './admin/quotas-api.js';
+export { QUOTA_KINDS, QUOTA_LIMITS, type QuotaKind, type QuotaLimit } from '@raftmq/protocol';
 export { type SettingValue, type SettingValues, type SettingsApi } from './admin/settings-api.js';
 export {
   type PurgeTopicOptions,

@@ -396,6 +396,38 @@ const SECTIONS: Readonly<Record<string, readonly Entry[]>> = {
       load: async () => (await import('./config.js')).configUnsetCommand,
     },
   ],
+  'Audit and quotas': [
+    {
+      name: 'audit',
+      summary: 'List recent administrative changes and refused requests',
+      example: 'raftmq audit --kind change --since 1d',
+      load: async () => (await import('./audit.js')).auditCommand,
+    },
+    {
+      name: 'audit refusals',
+      summary: 'List the clients that are refused, or would be',
+      example: 'raftmq audit refusals --since 10m',
+      load: async () => (await import('./audit.js')).auditRefusalsCommand,
+    },
+    {
+      name: 'quota set',
+      summary: 'Limit a user, a namespace or a topic',
+      example: 'raftmq quota set user billing --send-messages 1000 --send-bytes 5MiB',
+      load: async () => (await import('./quota.js')).quotaSetCommand,
+    },
+    {
+      name: 'quota list',
+      summary: 'List quotas with their current use',
+      example: 'raftmq quota list user',
+      load: async () => (await import('./quota.js')).quotaListCommand,
+    },
+    {
+      name: 'quota delete',
+      summary: 'Delete a quota',
+      example: 'raftmq quota delete user billing',
+      load: async () => (await import('./quota.js')).quotaDeleteCommand,
+    },
+  ],
   'Backup and migration': [
     {
       name: 'backup',
@@ -495,5 +527,6 @@ export const FAMILIES: Readonly<Record<string, string>> = {
   cluster: 'Manage broker groups',
   raft: 'Manage the replicas of a broker group',
   config: 'Show and change broker settings at runtime',
+  quota: 'Limit users, namespaces and topics',
   bench: 'Run benchmarks',
 };

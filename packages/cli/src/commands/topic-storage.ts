@@ -9,7 +9,7 @@ import {
 } from '../command.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
 import { parseTime } from '../message-text.js';
-import { SIZE_UNITS, sizeText } from '../output.js';
+import { bytesOf, sizeText } from '../output.js';
 import { durationMsOf } from '../times.js';
 
 /** `raftmq topic retention`. */
@@ -90,12 +90,6 @@ function limitOf(
   throw new UsageError(
     `--${flag} is "${text}"; it must be above 0 and have a unit: ${topicRetentionCommand.options[flag]!.doc}`,
   );
-}
-
-function bytesOf(text: string): number | null {
-  const [, number, unit = ''] = /^(\d+(?:\.\d+)?)(\w+)$/.exec(text) ?? [];
-  const power = SIZE_UNITS.indexOf(unit);
-  return power < 0 ? null : Math.round(Number(number) * 1024 ** power);
 }
 
 function storageText({

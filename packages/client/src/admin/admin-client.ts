@@ -6,6 +6,7 @@
  */
 import { AccessApi } from './access-api.js';
 import { AdminCalls, type AdminClientOptions } from './admin-calls.js';
+import { AuditApi } from './audit-api.js';
 import { BrokerGroupsApi } from './broker-groups-api.js';
 import { ClientsApi } from './clients-api.js';
 import { ClusterApi } from './cluster-api.js';
@@ -15,6 +16,7 @@ import { DeadLettersApi } from './dead-letters-api.js';
 import { DelayedMessagesApi } from './delayed-messages-api.js';
 import { LiteTopicsApi } from './lite-topics-api.js';
 import { MessagesApi } from './messages-api.js';
+import { QuotasApi } from './quotas-api.js';
 import { ReplicasApi } from './replicas-api.js';
 import { SettingsApi } from './settings-api.js';
 import { TopicsApi } from './topics-api.js';
@@ -65,6 +67,10 @@ export class AdminClient {
   readonly replicas: ReplicasApi;
   /** Users and their ACLs. */
   readonly access: AccessApi;
+  /** The audit log, and the clients that are refused. */
+  readonly audit: AuditApi;
+  /** Quotas of users, namespaces and topics. */
+  readonly quotas: QuotasApi;
   /** Broker settings. */
   readonly settings: SettingsApi;
   /** Health and Raft status of the whole cluster. */
@@ -90,6 +96,8 @@ export class AdminClient {
     this.brokerGroups = new BrokerGroupsApi(calls);
     this.replicas = new ReplicasApi(calls);
     this.access = new AccessApi(calls);
+    this.audit = new AuditApi(calls);
+    this.quotas = new QuotasApi(calls);
     this.settings = new SettingsApi(calls);
     this.cluster = new ClusterApi(calls);
   }

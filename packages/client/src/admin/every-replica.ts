@@ -1,3 +1,4 @@
+import { MqError } from '@raftmq/base';
 import { type adminProto } from '@raftmq/rpc';
 import { callFailure } from '../status-error.js';
 import {
@@ -18,6 +19,8 @@ export interface ReplicaResponse<T> {
   /** null if the call failed; `failure` then has the reason. */
   readonly response: T | null;
   readonly failure: string;
+  /** The error of the call, if it was made and failed. */
+  readonly error?: MqError;
 }
 
 const RESPONSE_TIMEOUT_MS = 10_000;
@@ -54,7 +57,8 @@ export async function callEveryReplica<M extends AdminMethod>(
         response: await calls.unaryAt(address, method, request, RESPONSE_TIMEOUT_MS),
       };
     } catch (error) {
-      return { ...replica, status, failure: callFailure(error).message };
+      const failure = callFailure(error);
+      return { ...replica, status, failure: failure.message, error: failure };
     }
   };
   const callGroup = async ({ name, replicas }: BrokerGroupInfo): Promise<ReplicaResponse<T>[]> => {
@@ -80,4 +84,28 @@ export function describeFailures(replicas: readonly ReplicaResponse<object>[]): 
   return replicas
     .filter(({ response }) => response === null)
     .map((one) => `replica ${one.nodeId} of ${one.brokerGroup} did not respond: ${one.failure}`);
+}
+
+/**
+ * Calls every replica, and returns the responses with a warning for each missing one.
+ * @throws MqError if no replica responds, such as UNAUTHORIZED
+ */
+export async function callRespondingReplicas<M extends AdminMethod>(
+  calls: AdminCalls,
+  method: M,
+  request: AdminRequest<M>,
+): Promise<{
+  readonly responses: readonly (ReplicaResponse<object> & { response: AdminResponse<M> })[];
+  readonly warnings: readonly string[];
+}> {
+  const replicas = (await callEveryReplica(calls, method, request)).flat();
+  const responses = replicas.flatMap(({ response, ...rest }) =>
+    response === null ? [] : [{ ...rest, response }],
+  );
+  if (responses.length > 0) return { responses, warnings: describeFailures(replicas) };
+  const errors = replicas.flatMap(({ error }) => error ?? []);
+  throw (
+    errors.find(({ retryable }) => !retryable) ??
+    new MqError('HA_NOT_AVAILABLE', describeFailures(replicas).join('; '))
+  );
 }
