@@ -26,4 +26,6 @@ VOLUME /var/lib/raftmq
 # Clients, NameServer, replicas, metrics.
 EXPOSE 8081 9876 10909 10911 10912 5557
 ENTRYPOINT ["raftmq"]
+# No server starts by default: one that other machines can reach needs a cluster secret, and access control or
+# --allow-anonymous. See docs/operate/compose.md.
 CMD ["--help"]

@@ -4,9 +4,13 @@
 #   docker compose -f deploy/compose.yaml up --wait
 #   docker compose -f deploy/compose.yaml exec broker-a-0 raftmq quickstart
 #
-# Clients connect to ports 8081 to 8086 of this machine, from the machine itself and from containers. Routes name brokers by
-# RAFTMQ_ADVERTISED_HOST, which both must be able to reach. The default works on Linux. With Docker Desktop, use host.docker.internal; for
-# clients on other machines, use the address of this machine. Remoting clients use the NameServers on ports 9876 to 9878.
+# Clients need credentials. The first admin is `admin`, and this prints its password:
+#
+#   docker compose -f deploy/compose.yaml exec broker-a-0 cat /run/raftmq/admin-password
+#
+# Clients connect to ports 8081 to 8086 of this machine, and remoting clients to the NameServers on ports 9876 to 9878. The ports are published
+# on RAFTMQ_BIND, which is loopback by default. Routes name each broker by the address of its container, which works on Linux. With Docker
+# Desktop, or for clients on other machines, set RAFTMQ_ADVERTISED_HOST: see docs/operate/compose.md.
 
 name: raftmq
 
@@ -57,75 +61,104 @@ x-broker: &broker
 x-environment: &environment # The tools in the container read these variables too.
   <<: *secret-file
   NAMESRV_ADDR: namesrv-0:9876;namesrv-1:9876;namesrv-2:9876
-  RAFTMQ_ADVERTISED_HOST: ${RAFTMQ_ADVERTISED_HOST:-172.31.81.1}
+  RAFTMQ_ACCESS_CONTROL: ${RAFTMQ_ACCESS_CONTROL:-enforce}
+  RAFTMQ_ALLOW_ANONYMOUS: ${RAFTMQ_ALLOW_ANONYMOUS:-false}
+  RAFTMQ_ADMIN_USER: ${RAFTMQ_ADMIN_USER:-admin}
+  RAFTMQ_ADMIN_PASSWORD_FILE: /run/raftmq/admin-password
   RAFTMQ_AUTO_CREATE_TOPIC: ${RAFTMQ_AUTO_CREATE_TOPIC:-true}
 
 x-broker-a: &broker-a
   <<: *broker
   environment:
     <<: *environment
-    RAFTMQ_PEERS: 0@broker-a-0:10912@broker-a-0:8081;1@broker-a-1:10912@broker-a-1:8081;2@broker-a-2:10912@broker-a-2:8081
+    RAFTMQ_PEERS: 0@broker-a-0:10912@broker-a-0:8081;1@broker-a-1:10912@broker-a-1:8082;2@broker-a-2:10912@broker-a-2:8083
 
 x-broker-b: &broker-b
   <<: *broker
   environment:
     <<: *environment
-    RAFTMQ_PEERS: 0@broker-b-0:10912@broker-b-0:8081;1@broker-b-1:10912@broker-b-1:8081;2@broker-b-2:10912@broker-b-2:8081
+    RAFTMQ_PEERS: 0@broker-b-0:10912@broker-b-0:8084;1@broker-b-1:10912@broker-b-1:8085;2@broker-b-2:10912@broker-b-2:8086
 
 services:
-  secret: # Creates the cluster secret if it does not exist, then exits.
+  secret: # Creates the cluster secret and the admin password if they do not exist, then exits.
     <<: *node
     restart: 'no'
     depends_on: []
     entrypoint:
       - bash
       - -ec
-      - test -s cluster-secret || (umask 077; od -An -vN32 -tx1 /dev/urandom | tr -d ' \n' >cluster-secret)
+      - |
+        umask 077
+        random() { od -An -vN"$$1" -tx1 /dev/urandom | tr -d ' \n'; }
+        test -s cluster-secret || random 32 >cluster-secret
+        test -s admin-password || echo "$${RAFTMQ_ADMIN_PASSWORD:-$$(random 16)}" >admin-password
+        echo 'To print the admin password: docker compose exec broker-a-0 cat /run/raftmq/admin-password'
+    environment:
+      RAFTMQ_ADMIN_PASSWORD: ${RAFTMQ_ADMIN_PASSWORD:-}
     volumes: ['secret:/var/lib/raftmq']
   namesrv-0:
     <<: *namesrv
-    ports: ['9876:9876']
+    ports: ['${RAFTMQ_BIND:-127.0.0.1}:9876:9876']
   namesrv-1:
     <<: *namesrv
-    ports: ['9877:9876']
+    ports: ['${RAFTMQ_BIND:-127.0.0.1}:9877:9876']
   namesrv-2:
     <<: *namesrv
-    ports: ['9878:9876']
+    ports: ['${RAFTMQ_BIND:-127.0.0.1}:9878:9876']
   broker-a-0:
     <<: *broker-a
-    command: broker --broker-group broker-a --node-id 0 --advertised-port 8081
-    ports: ['8081:8081']
+    command: >-
+      broker --broker-group broker-a --node-id 0 --grpc-port 8081 --advertised-port 8081
+      --advertised-host ${RAFTMQ_ADVERTISED_HOST:-172.31.81.11}
+    networks: { default: { ipv4_address: 172.31.81.11 } }
+    ports: ['${RAFTMQ_BIND:-127.0.0.1}:8081:8081']
     volumes: ['broker-a-0:/var/lib/raftmq', *secret]
   broker-a-1:
     <<: *broker-a
-    command: broker --broker-group broker-a --node-id 1 --advertised-port 8082
-    ports: ['8082:8081']
+    command: >-
+      broker --broker-group broker-a --node-id 1 --grpc-port 8082 --advertised-port 8082
+      --advertised-host ${RAFTMQ_ADVERTISED_HOST:-172.31.81.12}
+    networks: { default: { ipv4_address: 172.31.81.12 } }
+    ports: ['${RAFTMQ_BIND:-127.0.0.1}:8082:8082']
     volumes: ['broker-a-1:/var/lib/raftmq', *secret]
   broker-a-2:
     <<: *broker-a
-    command: broker --broker-group broker-a --node-id 2 --advertised-port 8083
-    ports: ['8083:8081']
+    command: >-
+      broker --broker-group broker-a --node-id 2 --grpc-port 8083 --advertised-port 8083
+      --advertised-host ${RAFTMQ_ADVERTISED_HOST:-172.31.81.13}
+    networks: { default: { ipv4_address: 172.31.81.13 } }
+    ports: ['${RAFTMQ_BIND:-127.0.0.1}:8083:8083']
     volumes: ['broker-a-2:/var/lib/raftmq', *secret]
   broker-b-0:
     <<: *broker-b
-    command: broker --broker-group broker-b --node-id 0 --advertised-port 8084
-    ports: ['8084:8081']
+    command: >-
+      broker --broker-group broker-b --node-id 0 --grpc-port 8084 --advertised-port 8084
+      --advertised-host ${RAFTMQ_ADVERTISED_HOST:-172.31.81.14}
+    networks: { default: { ipv4_address: 172.31.81.14 } }
+    ports: ['${RAFTMQ_BIND:-127.0.0.1}:8084:8084']
     volumes: ['broker-b-0:/var/lib/raftmq', *secret]
   broker-b-1:
     <<: *broker-b
-    command: broker --broker-group broker-b --node-id 1 --advertised-port 8085
-    ports: ['8085:8081']
+    command: >-
+      broker --broker-group broker-b --node-id 1 --grpc-port 8085 --advertised-port 8085
+      --advertised-host ${RAFTMQ_ADVERTISED_HOST:-172.31.81.15}
+    networks: { default: { ipv4_address: 172.31.81.15 } }
+    ports: ['${RAFTMQ_BIND:-127.0.0.1}:8085:8085']
     volumes: ['broker-b-1:/var/lib/raftmq', *secret]
   broker-b-2:
     <<: *broker-b
-    command: broker --broker-group broker-b --node-id 2 --advertised-port 8086
-    ports: ['8086:8081']
+    command: >-
+      broker --broker-group broker-b --node-id 2 --grpc-port 8086 --advertised-port 8086
+      --advertised-host ${RAFTMQ_ADVERTISED_HOST:-172.31.81.16}
+    networks: { default: { ipv4_address: 172.31.81.16 } }
+    ports: ['${RAFTMQ_BIND:-127.0.0.1}:8086:8086']
     volumes: ['broker-b-2:/var/lib/raftmq', *secret]
 
   prometheus:
     image: prom/prometheus:v3.5.0
     restart: unless-stopped
-    ports: ['9090:9090']
+    # Prometheus requires no password.
+    ports: ['127.0.0.1:9090:9090']
     volumes:
       - ./prometheus:/etc/prometheus:ro
       - prometheus:/prometheus
@@ -140,8 +173,9 @@ services:
 
 networks:
   default:
+    # The brokers have fixed addresses below ip_range.
     ipam:
-      config: [{ subnet: 172.31.81.0/24, gateway: 172.31.81.1 }]
+      config: [{ subnet: 172.31.81.0/24, gateway: 172.31.81.1, ip_range: 172.31.81.128/25 }]
 
 volumes:
   secret:

@@ -1,5 +1,144 @@
-# The chart with its defaults, for the namespace raftmq: docs/operate/kubernetes.md. Made by
+# The chart with its defaults, for the namespace raftmq. Create the Secret raftmq-auth first: docs/operate/kubernetes.md. Made by
 #   REWRITE=1 npm run test:compat -- chart
+---
+# Source: raftmq/templates/network-policy.yaml
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: raftmq-namesrv
+  namespace: raftmq
+  labels:
+    app.kubernetes.io/name: raftmq
+    app.kubernetes.io/instance: "raftmq"
+    app.kubernetes.io/component: namesrv
+    raftmq-part: "namesrv"
+spec:
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/name: raftmq
+      app.kubernetes.io/instance: "raftmq"
+      app.kubernetes.io/component: namesrv
+      raftmq-part: "namesrv"
+  policyTypes: [Ingress]
+  ingress:
+    - ports: [{ port: 9876 }]
+      from:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/instance: raftmq
+              app.kubernetes.io/name: raftmq
+        - podSelector: {}
+        - namespaceSelector:
+            matchLabels:
+              raftmq-client: "true"
+    - ports: [{ port: 5557 }]
+      from:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/instance: raftmq
+              app.kubernetes.io/name: raftmq
+        - podSelector: {}
+        - namespaceSelector:
+            matchLabels:
+              kubernetes.io/metadata.name: monitoring
+---
+# Source: raftmq/templates/network-policy.yaml
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: raftmq-broker-a
+  namespace: raftmq
+  labels:
+    app.kubernetes.io/name: raftmq
+    app.kubernetes.io/instance: "raftmq"
+    app.kubernetes.io/component: broker
+    raftmq-part: "broker-a"
+spec:
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/name: raftmq
+      app.kubernetes.io/instance: "raftmq"
+      app.kubernetes.io/component: broker
+      raftmq-part: "broker-a"
+  policyTypes: [Ingress]
+  ingress:
+    - ports: [{ port: 8081 }, { port: 10909 }, { port: 10911 }]
+      from:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/instance: raftmq
+              app.kubernetes.io/name: raftmq
+        - podSelector: {}
+        - namespaceSelector:
+            matchLabels:
+              raftmq-client: "true"
+    - ports: [{ port: 5557 }]
+      from:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/instance: raftmq
+              app.kubernetes.io/name: raftmq
+        - podSelector: {}
+        - namespaceSelector:
+            matchLabels:
+              kubernetes.io/metadata.name: monitoring
+    - ports: [{ port: 10912 }]
+      from:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/name: raftmq
+              app.kubernetes.io/instance: "raftmq"
+              app.kubernetes.io/component: broker
+              raftmq-part: "broker-a"
+---
+# Source: raftmq/templates/network-policy.yaml
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: raftmq-broker-b
+  namespace: raftmq
+  labels:
+    app.kubernetes.io/name: raftmq
+    app.kubernetes.io/instance: "raftmq"
+    app.kubernetes.io/component: broker
+    raftmq-part: "broker-b"
+spec:
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/name: raftmq
+      app.kubernetes.io/instance: "raftmq"
+      app.kubernetes.io/component: broker
+      raftmq-part: "broker-b"
+  policyTypes: [Ingress]
+  ingress:
+    - ports: [{ port: 8081 }, { port: 10909 }, { port: 10911 }]
+      from:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/instance: raftmq
+              app.kubernetes.io/name: raftmq
+        - podSelector: {}
+        - namespaceSelector:
+            matchLabels:
+              raftmq-client: "true"
+    - ports: [{ port: 5557 }]
+      from:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/instance: raftmq
+              app.kubernetes.io/name: raftmq
+        - podSelector: {}
+        - namespaceSelector:
+            matchLabels:
+              kubernetes.io/metadata.name: monitoring
+    - ports: [{ port: 10912 }]
+      from:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/name: raftmq
+              app.kubernetes.io/instance: "raftmq"
+              app.kubernetes.io/component: broker
+              raftmq-part: "broker-b"
 ---
 # Source: raftmq/templates/brokers.yaml
 apiVersion: policy/v1
@@ -268,6 +407,9 @@ spec:
           args:
             - broker
             - --metrics-port=5557
+            - --cluster-secret-file=/run/raftmq/cluster/secret
+            - --access-control=enforce
+            - --tls-mode=permissive
           resources:
             limits:
               memory: 1Gi
@@ -314,12 +456,28 @@ spec:
               value: "raftmq-{group}.raftmq.svc.cluster.local:8081"
             - name: RAFTMQ_DATA_DIR
               value: /var/lib/raftmq/data
+            # The broker creates this user once. `kubectl exec POD -- raftmq ...` logs in with it.
+            - name: RAFTMQ_ADMIN_USER
+              value: "admin"
+            - name: RAFTMQ_ADMIN_PASSWORD_FILE
+              value: /run/raftmq/admin/password
           ports:
             - { name: grpc, containerPort: 8081 }
             - { name: raft, containerPort: 10912 }
             - { name: metrics, containerPort: 5557 }
           volumeMounts:
             - { name: data, mountPath: /var/lib/raftmq }
+            - { name: cluster, mountPath: /run/raftmq/cluster, readOnly: true }
+            - { name: admin, mountPath: /run/raftmq/admin, readOnly: true }
+      volumes:
+        - name: cluster
+          secret:
+            secretName: "raftmq-auth"
+            items: [{ key: cluster-secret, path: secret }]
+        - name: admin
+          secret:
+            secretName: "raftmq-auth"
+            items: [{ key: admin-password, path: password }]
   volumeClaimTemplates:
     - metadata: { name: data }
       spec:
@@ -402,6 +560,9 @@ spec:
           args:
             - broker
             - --metrics-port=5557
+            - --cluster-secret-file=/run/raftmq/cluster/secret
+            - --access-control=enforce
+            - --tls-mode=permissive
           resources:
             limits:
               memory: 1Gi
@@ -448,12 +609,28 @@ spec:
               value: "raftmq-{group}.raftmq.svc.cluster.local:8081"
             - name: RAFTMQ_DATA_DIR
               value: /var/lib/raftmq/data
+            # The broker creates this user once. `kubectl exec POD -- raftmq ...` logs in with it.
+            - name: RAFTMQ_ADMIN_USER
+              value: "admin"
+            - name: RAFTMQ_ADMIN_PASSWORD_FILE
+              value: /run/raftmq/admin/password
           ports:
             - { name: grpc, containerPort: 8081 }
             - { name: raft, containerPort: 10912 }
             - { name: metrics, containerPort: 5557 }
           volumeMounts:
             - { name: data, mountPath: /var/lib/raftmq }
+            - { name: cluster, mountPath: /run/raftmq/cluster, readOnly: true }
+            - { name: admin, mountPath: /run/raftmq/admin, readOnly: true }
+      volumes:
+        - name: cluster
+          secret:
+            secretName: "raftmq-auth"
+            items: [{ key: cluster-secret, path: secret }]
+        - name: admin
+          secret:
+            secretName: "raftmq-auth"
+            items: [{ key: admin-password, path: password }]
   volumeClaimTemplates:
     - metadata: { name: data }
       spec:
@@ -536,6 +713,8 @@ spec:
           args:
             - namesrv
             - --metrics-port=5557
+            - --cluster-secret-file=/run/raftmq/cluster/secret
+            - --tls-mode=permissive
           resources:
             limits:
               memory: 256Mi
@@ -566,3 +745,10 @@ spec:
           ports:
             - { name: grpc, containerPort: 9876 }
             - { name: metrics, containerPort: 5557 }
+          volumeMounts:
+            - { name: cluster, mountPath: /run/raftmq/cluster, readOnly: true }
+      volumes:
+        - name: cluster
+          secret:
+            secretName: "raftmq-auth"
+            items: [{ key: cluster-secret, path: secret }]

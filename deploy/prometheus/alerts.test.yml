@@ -24,6 +24,8 @@ tests:
       - { series: 'raftmq_mirror_problems{instance="m"}', values: 1x800 }
       - { series: 'raftmq_mirror_lag_messages{topic="t"}', values: 20000x800 }
       - { series: 'raftmq_tls_certificate_expiry_seconds{instance="a-0"}', values: 60000x800 }
+      - { series: 'raftmq_tls_ca_expiry_seconds{instance="a-0"}', values: 2000000x800 }
+      - { series: 'raftmq_tls_reload_failing{instance="a-0"}', values: 1x800 }
       - { series: 'raftmq_transaction_parked{broker_group="a",instance="a-0"}', values: 2x800 }
       - { series: 'raftmq_rpc_unexpected_errors_total{instance="a-0"}', values: 0+1x800 }
       - { series: 'raftmq_clock_difference_ms{instance="a-0"}', values: -70000x800 }
@@ -34,7 +36,7 @@ tests:
     promql_expr_test:
       - expr: count(count by (alertname) (ALERTS{alertstate="firing"}))
         eval_time: 700m
-        exp_samples: [{ value: 16 }]
+        exp_samples: [{ value: 18 }]
   - name: all is well
     interval: 1m
     input_series:
@@ -54,6 +56,8 @@ tests:
           values: 7x800,
         }
       - { series: 'raftmq_tls_certificate_expiry_seconds{instance="a-0"}', values: 0x800 }
+      - { series: 'raftmq_tls_ca_expiry_seconds{instance="a-0"}', values: 0x800 }
+      - { series: 'raftmq_tls_reload_failing{instance="a-0"}', values: 0x800 }
       - { series: 'raftmq_clock_difference_ms{instance="a-0"}', values: 20x800 }
     promql_expr_test:
       - expr: ALERTS

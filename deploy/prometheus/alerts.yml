@@ -57,11 +57,24 @@ groups:
           summary: A change of topics or consumer groups cannot take effect at {{ $labels.instance }}
           description: Its log says why.
       - alert: RaftmqCertificateExpiring
-        expr: raftmq_tls_certificate_expiry_seconds > 0 and raftmq_tls_certificate_expiry_seconds - time() < 7 * 86400
+        expr: raftmq_tls_certificate_expiry_seconds - time() < 7 * 86400 and raftmq_tls_certificate_expiry_seconds > 0
         labels: { severity: warning }
         annotations:
           summary: The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}
           description: Write the new one into the same files; it is read within 10 s.
+      - alert: RaftmqCaExpiring
+        expr: raftmq_tls_ca_expiry_seconds > 0 and raftmq_tls_ca_expiry_seconds - time() < 30 * 86400
+        labels: { severity: warning }
+        annotations:
+          summary: A CA certificate of {{ $labels.instance }} expires within 30 days
+          description: Add a new CA to all nodes and clients, then reissue the certificates.
+      - alert: RaftmqTlsReloadFailing
+        expr: raftmq_tls_reload_failing > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} cannot use its new TLS files'
+          description: It keeps the previous ones until it restarts. Its log says what is wrong.
       - alert: RaftmqTransactionsParked
         expr: sum by (broker_group) (raftmq_transaction_parked) > 0
         for: 10m

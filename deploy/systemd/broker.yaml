@@ -11,3 +11,6 @@ namesrvAddr:
   - 10.0.0.3:9876
 dataDir: /var/lib/raftmq
 clusterSecretFile: /etc/raftmq/cluster-secret
+accessControl: enforce
+# The initial password of the user admin.
+adminPasswordFile: /etc/raftmq/admin-password

@@ -1,9 +1,15 @@
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { execFile } from 'node:child_process';
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import { type AddressInfo } from 'node:net';
+import { promisify } from 'node:util';
+import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from '@jest/globals';
+import { parse } from 'yaml';
 import { environmentOf, parseManifests, podOf } from '../soak/kubernetes/manifests.js';
-import { runTool } from '../tools.js';
+import { runTool, toolEnv } from '../tools.js';
 import { testWith } from '../with-tools.js';
 
 /* Lints, renders and validates the Helm chart of docs/operate/kubernetes.md. */
@@ -11,7 +17,7 @@ import { testWith } from '../with-tools.js';
 const ROOT = join(__dirname, '..', '..');
 const CHART = 'deploy/helm/raftmq';
 const PLAIN = join(ROOT, 'deploy', 'kubernetes', 'raftmq.yaml');
-const HEAD = `# The chart with its defaults, for the namespace raftmq: docs/operate/kubernetes.md. Made by
+const HEAD = `# The chart with its defaults, for the namespace raftmq. Create the Secret raftmq-auth first: docs/operate/kubernetes.md. Made by
 #   REWRITE=1 npm run test:compat -- chart
 `;
 
@@ -23,6 +29,13 @@ const OTHER_VALUES = {
   image: { tag: 'next', pullSecrets: [{ name: 'registry' }] },
   spread: 'preferred',
   clusterSecret: 'proof',
+  auth: { accessControl: 'audit', allowAnonymous: true, adminUser: 'root' },
+  tls: {
+    mode: 'enforcing',
+    clientAuth: 'required',
+    clientCaSecret: 'clients',
+    metricsMode: 'permissive',
+  },
   namesrv: { replicas: 1, settings: { logLevel: 'warn' } },
   broker: {
     groups: ['only'],
@@ -30,7 +43,11 @@ const OTHER_VALUES = {
     settings: { retentionMs: '7d', retentionBytes: 40_000_000_000, autoCreateTopic: true },
     storage: { className: 'fast' },
     tlsSecret: 'certificate',
-    service: { type: 'LoadBalancer', annotations: { hostname: '{group}.example.com' } },
+    service: {
+      type: 'LoadBalancer',
+      sourceRanges: ['10.0.0.0/8'],
+      annotations: { hostname: '{group}.example.com' },
+    },
     routeAddress: '{group}.example.com:8081',
     podAnnotations: { team: 'queues' },
     nodeSelector: { disk: 'ssd' },
@@ -71,14 +88,14 @@ function settingsIn(manifests: string): unknown[] {
 testWith('helm')('Helm finds no fault, and the plain manifests are what it renders', () => {
   runTool('helm', ['lint', '--strict', CHART]);
   // Versions of Helm differ in empty lines.
-  const rendered = HEAD + render({}).replace(/\n+/g, '\n');
+  const rendered = HEAD + render({ auth: { existingSecret: 'raftmq-auth' } }).replace(/\n+/g, '\n');
   if (process.env['REWRITE'] === '1') writeFileSync(PLAIN, rendered);
   expect(readFileSync(PLAIN, 'utf8')).toBe(rendered);
 });
 
 test('the nodes take what the plain manifests give them', () => {
   expect(settingsIn(readFileSync(PLAIN, 'utf8'))).toMatchObject([
-    { brokerGroup: 'broker-a', nodeId: 2 },
+    { brokerGroup: 'broker-a', nodeId: 2, accessControl: 'enforce', allowAnonymous: false },
     { brokerGroup: 'broker-b', nodeId: 2 },
     { port: 9876 },
   ]);
@@ -94,6 +111,120 @@ testWith('helm')('values reach the nodes, and wrong ones are refused', () => {
   expect(() => render({ broker: { settings: { nodeId: 1 } } })).toThrow('nodeId');
   expect(() => render({ broker: { groups: ['x'.repeat(50)] } })).toThrow('too long');
 });
+
+testWith('helm')('security values reach the nodes, and an open cluster needs consent', () => {
+  const tls = {
+    tlsMode: 'enforcing',
+    tlsClusterNames: ['raftmq.raftmq.svc.cluster.local'],
+    tlsClusterCaFile: '/run/raftmq/tls/ca.crt',
+    tlsClientCaFile: '/run/raftmq/client-ca/ca.crt',
+  };
+  expect(settingsIn(render(OTHER_VALUES))).toMatchObject([
+    { ...tls, accessControl: 'audit', allowAnonymous: true, adminUser: 'root' },
+    tls,
+  ]);
+  const anonymous = { auth: { allowAnonymous: true } };
+  expect(render(anonymous)).toContain('--access-control=off');
+  for (const [values, message] of [
+    [{ auth: { accessControl: false } }, 'auth.allowAnonymous=true'],
+    [{ ...anonymous, broker: { service: { type: 'LoadBalancer' } } }, 'sourceRanges'],
+    [{ tls: { mode: 'enforcing' } }, 'tls.existingSecret'],
+    [{ broker: { settings: { accessControl: 'off' } } }, 'accessControl'],
+    [{ namesrv: { settings: { tlsMode: 'disabled' } } }, 'tlsMode'],
+  ] as const)
+    expect(() => render(values)).toThrow(message);
+});
+
+testWith('helm')('only the replicas of a broker group can reach its Raft port', () => {
+  const { sets, policies, services } = parseManifests(render(OTHER_VALUES));
+  const labels = sets[0]!.spec.template.metadata.labels;
+  const { ingress } = policies.find(({ metadata }) => metadata.name === 'raftmq-only')!.spec;
+  const rulesOf = (port: number): unknown[] =>
+    ingress.filter(({ ports }) => ports.some((one) => one.port === port)).map(({ from }) => from);
+  expect(policies).toHaveLength(2);
+  expect(rulesOf(10_912)).toEqual([[{ podSelector: { matchLabels: labels } }]]);
+  expect(ingress.filter(({ from }) => from === undefined)).toEqual([{ ports: [{ port: 8081 }] }]);
+  expect(services.filter(({ spec }) => spec.type === 'LoadBalancer')).toMatchObject([
+    { spec: { ports: [{ port: 8081 }], loadBalancerSourceRanges: ['10.0.0.0/8'] } },
+  ]);
+});
+
+/** Renders the Secret with access to a Kubernetes API that has only these objects, by path. */
+async function secretWith(
+  objects: Readonly<Record<string, object>>,
+  ...flags: string[]
+): Promise<string> {
+  const list = (groupVersion: string, kind: string): object => ({
+    groupVersion,
+    resources: [{ name: `${kind.toLowerCase()}s`, kind, namespaced: true }],
+  });
+  const all: Readonly<Record<string, object>> = {
+    '/version': { major: '1', minor: '30', gitVersion: 'v1.30.0' },
+    '/api': { versions: ['v1'] },
+    '/apis': { groups: [{ name: 'apps', versions: [{ groupVersion: 'apps/v1', version: 'v1' }] }] },
+    '/api/v1': list('v1', 'Secret'),
+    '/apis/apps/v1': list('apps/v1', 'StatefulSet'),
+    ...objects,
+  };
+  const server = createServer(({ url }, response) => {
+    const found = all[url!.split('?')[0]!];
+    response.writeHead(found === undefined ? 404 : 200, { 'content-type': 'application/json' });
+    response.end(
+      JSON.stringify(
+        found ?? {
+          kind: 'Status',
+          apiVersion: 'v1',
+          status: 'Failure',
+          reason: 'NotFound',
+          code: 404,
+        },
+      ),
+    );
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const api = `--kube-apiserver=http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  // Only this template is rendered, because Helm looks up each kind of object in the API.
+  const chart = join(folder, 'chart');
+  const filter = (path: string): boolean => !/templates.(?!auth\.).*\.(yaml|txt)$/.test(path);
+  cpSync(join(ROOT, CHART), chart, { recursive: true, filter });
+  const online = ['--dry-run=server', '--disable-openapi-validation', api];
+  const args = ['template', 'raftmq', chart, '-n', 'raftmq', ...online, ...flags];
+  const env = toolEnv({ KUBECONFIG: join(folder, 'none'), KUBECACHEDIR: folder });
+  return promisify(execFile)('helm', args, { cwd: ROOT, env })
+    .then(({ stdout }) => stdout)
+    .finally(() => server.close());
+}
+
+testWith('helm')(
+  'the generated secrets are random, and an upgrade never replaces them',
+  async () => {
+    const first = await secretWith({});
+    expect(first).toMatch(/admin-password: \S{44}\n  cluster-secret: \S{64}\n/);
+    expect(await secretWith({})).not.toBe(first);
+    const running = {
+      '/apis/apps/v1/namespaces/raftmq/statefulsets/raftmq-namesrv': {
+        apiVersion: 'apps/v1',
+        kind: 'StatefulSet',
+      },
+    };
+    const metadata = {
+      name: 'raftmq-auth',
+      labels: { 'app.kubernetes.io/managed-by': 'Helm' },
+      annotations: {
+        'meta.helm.sh/release-name': 'raftmq',
+        'meta.helm.sh/release-namespace': 'raftmq',
+      },
+    };
+    const stored = {
+      '/api/v1/namespaces/raftmq/secrets/raftmq-auth': { ...(parse(first) as object), metadata },
+    };
+    expect(await secretWith({ ...running, ...stored })).toBe(first);
+    await expect(secretWith(running)).rejects.toThrow('the Secret raftmq-auth does not exist');
+    await expect(
+      secretWith(running, '--set=clusterSecret=mine,auth.allowAnonymous=true'),
+    ).resolves.toContain('admin-password');
+  },
+);
 
 testWith('helm', 'kubernetes-validate').each(['1.30', '1.33', '1.36'])(
   'the schemas of Kubernetes %s allow it',

@@ -119,7 +119,7 @@ async function main(): Promise<void> {
     BROKERS.map((one) => inspect(one, '{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}')),
   );
   const load = {
-    endpoints: addresses.map((one) => `${one}:8081`).join(';'),
+    endpoints: addresses.map((one, id) => `${one}:${8081 + id}`).join(';'),
     topic: TOPIC,
     size: values.size,
   };

@@ -35,6 +35,8 @@ const SHARES = new Map([
   [javaSdk, 0.006],
   [nodeSdk, 0.004],
 ]);
+/** The senders have no credentials. In audit mode, the brokers still check each request. */
+const ANONYMOUS = ['--access-control=audit', '--allow-anonymous=true'];
 const WARM_UP_MS = 10_000;
 const RATE_SHARE_MIN = 0.97;
 
@@ -98,7 +100,11 @@ class Sender {
 
 async function update(folder: string): Promise<void> {
   await output('hostname', 'clients');
-  const pods = new LocalPods(parseManifests(readFileSync(values.manifests, 'utf8')), folder);
+  const pods = new LocalPods(
+    parseManifests(readFileSync(values.manifests, 'utf8')),
+    folder,
+    ANONYMOUS,
+  );
   await pods.start();
   say(`all pods are ready after ${secondsSince(0).toFixed(1)} s`);
   await pods.raftmq('topic', 'create', 'steady');

@@ -10,8 +10,48 @@ image:
 
 clusterDomain: cluster.local
 
-# A Secret whose key `secret` holds the cluster secret. Empty = any pod that can reach the ports can impersonate a broker.
+auth:
+  # A Secret with the keys `cluster-secret` and `admin-password`. Empty = the chart generates RELEASE-auth, and keeps it on upgrades.
+  # Set this with `helm template`, Argo CD and other tools that render the chart without access to Kubernetes.
+  existingSecret: ''
+  # The first admin. Brokers create this user once, with `admin-password`.
+  adminUser: admin
+  # true = clients without credentials can read, send and delete everything.
+  allowAnonymous: false
+  # `enforce`, `audit` or 'off'. Empty = `enforce`, or 'off' with allowAnonymous.
+  accessControl: ''
+
+# A Secret whose key `secret` holds the cluster secret. It overrides `cluster-secret` above.
 clusterSecret: ''
+
+# docs/operate/tls.md explains the modes, and the order in which to change them.
+tls:
+  # `disabled`, `permissive` or `enforcing`. `enforcing` implies `mutual`.
+  mode: permissive
+  # A Secret with tls.crt and tls.key, and for `mutual` also ca.crt. Empty = self-signed certificates, which clients cannot verify.
+  existingSecret: ''
+  # Brokers connect to each other and to NameServers with mutual TLS.
+  mutual: false
+  # Names that only that certificate has. Empty = RELEASE.NAMESPACE.svc.CLUSTER_DOMAIN.
+  clusterNames: []
+  # Client certificates: `none`, `optional` or `required`.
+  clientAuth: none
+  # A Secret whose ca.crt verifies client certificates. Empty = existingSecret.
+  clientCaSecret: ''
+  # The mode of /metrics: `same`, or one of the modes. Probes work in every mode.
+  metricsMode: same
+
+# Restricts connections to the pods. It has an effect only if your network plugin enforces NetworkPolicies.
+networkPolicy:
+  enabled: true
+  # Who can reach the client ports, as NetworkPolicy peers. The pods of this release always can.
+  clients:
+    - podSelector: {}
+    - namespaceSelector: { matchLabels: { raftmq-client: 'true' } }
+  # Who can reach the metrics port.
+  monitoring:
+    - podSelector: {}
+    - namespaceSelector: { matchLabels: { kubernetes.io/metadata.name: monitoring } }
 
 # Pods of one StatefulSet on different nodes: `required`, or `preferred` to try it out with fewer nodes than replicas.
 spread: required
@@ -46,11 +86,14 @@ broker:
     size: 50Gi
     # Empty = the default of the cluster.
     className: ''
-  # A Secret of type kubernetes.io/tls. Empty = brokers use self-signed certificates, which clients cannot verify.
+  # The former name of tls.existingSecret.
   tlsSecret: ''
   # The Service of each broker group.
   service:
+    # LoadBalancer publishes port 8081 only, and needs either access control or sourceRanges.
     type: ClusterIP
+    # The CIDR ranges that can connect to a LoadBalancer. Empty = all.
+    sourceRanges: []
     annotations: {}
   # For clients outside of Kubernetes: where they reach those Services, such as '{group}.mq.example.com:8081'.
   routeAddress: ''

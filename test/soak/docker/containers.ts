@@ -29,6 +29,9 @@ export async function composeUp(
   ...overrides: string[]
 ): Promise<void> {
   process.env['RAFTMQ_IMAGE'] = image;
+  // The senders have no credentials. In audit mode, the brokers still check each request.
+  process.env['RAFTMQ_ACCESS_CONTROL'] = 'audit';
+  process.env['RAFTMQ_ALLOW_ANONYMOUS'] = 'true';
   const compose = [
     'compose',
     '--progress=quiet',

@@ -1,9 +1,10 @@
 import { spawn, type ChildProcess } from 'node:child_process';
+import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
-import { closeSync, mkdirSync, openSync } from 'node:fs';
+import { closeSync, mkdirSync, openSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { waitFor } from '@raftmq/base/testing';
+import { TestCa, waitFor } from '@raftmq/base/testing';
 import { output, RAFTMQ, secondsSince, verdict } from '../programs.js';
 import { environmentOf, podOf, type Manifests, type Pod, type Probe } from './manifests.js';
 import { PodNetwork } from './pod-network.js';
@@ -21,8 +22,8 @@ interface Running {
 }
 
 /**
- * Emulates the kubelet and the StatefulSet controller, with processes instead of containers. Users
- * and resource limits are not applied.
+ * Emulates the kubelet and the StatefulSet controller, with processes instead of containers. Users,
+ * resource limits and NetworkPolicies are not applied.
  */
 export class LocalPods {
   readonly #network: PodNetwork;
@@ -31,8 +32,30 @@ export class LocalPods {
   readonly #pods: readonly (readonly Pod[])[];
   readonly #running = new Map<Pod, Running>();
 
-  /** @param folder for volumes and logs */
-  constructor({ sets, services }: Manifests, folder: string) {
+  /** The keys of all Secrets. */
+  readonly #secrets: Readonly<Record<string, string>>;
+  readonly #brokerFlags: readonly string[];
+
+  /**
+   * @param folder for volumes and logs
+   * @param brokerFlags are appended to the arguments of each broker
+   */
+  constructor({ sets, services }: Manifests, folder: string, brokerFlags: readonly string[] = []) {
+    const ca = new TestCa(folder);
+    const names = services.map(
+      ({ metadata }) => `${metadata.name}.${metadata.namespace}.svc.cluster.local`,
+    );
+    const { certificateFile, keyFile } = ca.issue('node', { names });
+    const clusterSecret = randomUUID();
+    this.#secrets = {
+      secret: clusterSecret,
+      'cluster-secret': clusterSecret,
+      'admin-password': randomUUID(),
+      'ca.crt': readFileSync(ca.file, 'utf8'),
+      'tls.crt': readFileSync(certificateFile, 'utf8'),
+      'tls.key': readFileSync(keyFile, 'utf8'),
+    };
+    this.#brokerFlags = brokerFlags;
     this.#network = new PodNetwork(services, folder);
     this.#folder = folder;
     this.#pods = sets.map((set) =>
@@ -66,15 +89,18 @@ export class LocalPods {
   /** As `kubectl exec POD -- raftmq …` at the first pod. */
   raftmq(...args: string[]): Promise<string> {
     const pod = this.#pods[0]![0]!;
-    return output('ip', 'netns', 'exec', pod.name, ...commandIn(pod, args));
+    const target = String(this.#running.get(pod)!.child.pid);
+    return output('nsenter', '--target', target, '--net', '--mount', ...commandIn(pod, args));
   }
 
   async #start(pod: Pod): Promise<Running> {
-    const setUp = [`hostname ${pod.name}`, ...(await this.#mounts(pod)), 'exec "$@"'].join('\n');
+    const setUp = [`hostname ${pod.name}`, ...this.#mounts(pod), 'exec "$@"'].join('\n');
     const address = this.#network.attach(pod.name);
     const log = openSync(join(this.#folder, `${pod.name}.log`), 'a');
     const inPod = ['netns', 'exec', pod.name, 'unshare', '--uts', 'sh', '-ec', setUp, 'sh'];
-    const child = spawn('ip', [...inPod, ...commandIn(pod, pod.container.args)], {
+    const { args } = pod.container;
+    const more = args[0] === 'broker' ? this.#brokerFlags : [];
+    const child = spawn('ip', [...inPod, ...commandIn(pod, [...args, ...more])], {
       stdio: ['ignore', log, log],
     });
     closeSync(log);
@@ -99,20 +125,16 @@ export class LocalPods {
     return running;
   }
 
-  /**
-   * Commands that mount the pod's volumes in its own namespace. A Secret gets a new certificate.
-   */
-  async #mounts(pod: Pod): Promise<readonly string[]> {
+  /** Commands that mount the pod's volumes in its own namespace. */
+  #mounts(pod: Pod): readonly string[] {
     const commands = ['mount -t tmpfs none /var/lib'];
     for (const { name, mountPath } of pod.container.volumeMounts ?? []) {
       const volume = join(this.#folder, `${name}-${pod.name}`);
       mkdirSync(volume, { recursive: true });
-      if (
-        pod.set.spec.template.spec.volumes?.find((one) => one.name === name)?.secret !== undefined
-      ) {
-        const files = ['-keyout', join(volume, 'tls.key'), '-out', join(volume, 'tls.crt')];
-        await output('openssl', 'req', '-x509', '-nodes', '-subj', '/CN=raftmq', ...files);
-      }
+      const secret = pod.set.spec.template.spec.volumes?.find((one) => one.name === name)?.secret;
+      const all = Object.keys(this.#secrets).map((key) => ({ key, path: key }));
+      for (const { key, path } of secret === undefined ? [] : (secret.items ?? all))
+        writeFileSync(join(volume, path), this.#secrets[key]!);
       commands.push(`mkdir -p ${mountPath}`, `mount --bind '${volume}' ${mountPath}`);
     }
     return commands;

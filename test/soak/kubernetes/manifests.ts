@@ -30,6 +30,21 @@ interface Container {
   readonly readinessProbe: Probe;
 }
 
+interface SecretVolume {
+  readonly items?: readonly { readonly key: string; readonly path: string }[];
+}
+
+interface NetworkPolicy {
+  readonly kind: 'NetworkPolicy';
+  readonly metadata: Metadata;
+  readonly spec: {
+    readonly ingress: readonly {
+      readonly ports: readonly { readonly port: number }[];
+      readonly from?: readonly object[];
+    }[];
+  };
+}
+
 export interface StatefulSet {
   readonly kind: 'StatefulSet';
   readonly metadata: Metadata;
@@ -41,7 +56,7 @@ export interface StatefulSet {
       readonly spec: {
         readonly terminationGracePeriodSeconds: number;
         readonly containers: readonly [Container];
-        readonly volumes?: readonly { readonly name: string; readonly secret?: object }[];
+        readonly volumes?: readonly { readonly name: string; readonly secret?: SecretVolume }[];
       };
     };
   };
@@ -51,6 +66,7 @@ export interface Service {
   readonly kind: 'Service';
   readonly metadata: Metadata;
   readonly spec: {
+    readonly type?: string;
     readonly clusterIP?: 'None';
     readonly publishNotReadyAddresses?: boolean;
     readonly selector: Labels;
@@ -61,6 +77,7 @@ export interface Service {
 export interface Manifests {
   readonly sets: readonly StatefulSet[];
   readonly services: readonly Service[];
+  readonly policies: readonly NetworkPolicy[];
 }
 
 export interface Pod {
@@ -73,11 +90,12 @@ export interface Pod {
 export function parseManifests(text: string): Manifests {
   const all = parseAllDocuments(text).map((document) => {
     if (document.errors.length > 0) throw document.errors[0]!;
-    return document.toJS() as StatefulSet | Service | null;
+    return document.toJS() as StatefulSet | Service | NetworkPolicy | null;
   });
   return {
     sets: all.filter((one) => one?.kind === 'StatefulSet'),
     services: all.filter((one) => one?.kind === 'Service'),
+    policies: all.filter((one) => one?.kind === 'NetworkPolicy'),
   };
 }
 

@@ -75,6 +75,10 @@ spec:
     metadata:
       labels: {{- include "raftmq.labels" . | nindent 8 }}
       {{- $scrape := dict "prometheus.io/scrape" "true" "prometheus.io/port" "5557" }}
+      {{- $tls := .root.Values.tls }}
+      {{- if eq (ternary $tls.mode $tls.metricsMode (eq $tls.metricsMode "same")) "enforcing" }}
+      {{- $_ := set $scrape "prometheus.io/scheme" "https" }}
+      {{- end }}
       annotations: {{- mergeOverwrite $scrape $values.podAnnotations | toYaml | nindent 8 }}
     spec:
       # A Service named raftmq would set RAFTMQ_PORT.
@@ -130,9 +134,7 @@ imagePullPolicy: {{ $image.pullPolicy }}
 args:
   - {{ .component }}
   - --metrics-port=5557
-  {{- if .root.Values.clusterSecret }}
-  - --cluster-secret-file=/run/raftmq/cluster/secret
-  {{- end }}
+  {{- include "raftmq.securityFlags" . | trim | nindent 2 }}
   {{- range $name, $value := $values.settings }}
   {{- /* Helm would write a large number as 1e+09. */}}
   - {{ printf "--%s=%v" (kebabcase $name) (ternary (int64 $value) $value (kindIs "float64" $value)) | quote }}

@@ -4,9 +4,6 @@
 {{- $host := printf (include "raftmq.hostFormat" (dict "root" $ "part" "namesrv")) . }}
 {{- $namesrvs = append $namesrvs (printf "%s:9876" $host) }}
 {{- end }}
-{{- $secrets := dict }}
-{{- with $broker.tlsSecret }}{{ $_ := set $secrets "tls" . }}{{ end }}
-{{- with .Values.clusterSecret }}{{ $_ := set $secrets "cluster" . }}{{ end }}
 {{- $routeAddress := default (printf "%s-{group}.%s:8081" .Release.Name (include "raftmq.domain" .)) $broker.routeAddress }}
 
 {{- range $group := $broker.groups }}
@@ -31,6 +28,9 @@ metadata:
   {{- end }}
 spec:
   type: {{ $broker.service.type }}
+  {{- if and (eq $broker.service.type "LoadBalancer") $broker.service.sourceRanges }}
+  loadBalancerSourceRanges: {{ toJson $broker.service.sourceRanges }}
+  {{- end }}
   selector: {{- include "raftmq.labels" $part | nindent 4 }}
   ports:
     - { name: grpc, port: 8081 }
@@ -59,11 +59,20 @@ spec:
               value: {{ $routeAddress | quote }}
             - name: RAFTMQ_DATA_DIR
               value: /var/lib/raftmq/data
-            {{- if $broker.tlsSecret }}
-            - name: RAFTMQ_TLS_CERT_FILE
+            # The broker creates this user once. `kubectl exec POD -- raftmq ...` logs in with it.
+            - name: RAFTMQ_ADMIN_USER
+              value: {{ $.Values.auth.adminUser | quote }}
+            - name: RAFTMQ_ADMIN_PASSWORD_FILE
+              value: /run/raftmq/admin/password
+            {{- if include "raftmq.isMutual" $ }}
+            - name: RAFTMQ_TLS_CA
+              value: /run/raftmq/tls/ca.crt
+            - name: RAFTMQ_TLS_CERT
               value: /run/raftmq/tls/tls.crt
-            - name: RAFTMQ_TLS_KEY_FILE
+            - name: RAFTMQ_TLS_KEY
               value: /run/raftmq/tls/tls.key
+            - name: RAFTMQ_TLS_SERVER_NAME
+              value: {{ include "raftmq.endpointHost" $ }}
             {{- end }}
           ports:
             - { name: grpc, containerPort: 8081 }
@@ -71,16 +80,9 @@ spec:
             - { name: metrics, containerPort: 5557 }
           volumeMounts:
             - { name: data, mountPath: /var/lib/raftmq }
-            {{- range $name, $_ := $secrets }}
-            - { name: {{ $name }}, mountPath: /run/raftmq/{{ $name }}, readOnly: true }
-            {{- end }}
-      {{- with $secrets }}
+            {{- include "raftmq.secretMounts" $part | trim | nindent 12 }}
       volumes:
-        {{- range $name, $secret := . }}
-        - name: {{ $name }}
-          secret: { secretName: {{ quote $secret }} }
-        {{- end }}
-      {{- end }}
+        {{- include "raftmq.secretVolumes" $part | trim | nindent 8 }}
   volumeClaimTemplates:
     - metadata: { name: data }
       spec:

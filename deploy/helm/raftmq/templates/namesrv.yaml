@@ -9,10 +9,7 @@
           ports:
             - { name: grpc, containerPort: 9876 }
             - { name: metrics, containerPort: 5557 }
-      {{- with .Values.clusterSecret }}
           volumeMounts:
-            - { name: cluster, mountPath: /run/raftmq/cluster, readOnly: true }
+            {{- include "raftmq.secretMounts" $part | trim | nindent 12 }}
       volumes:
-        - name: cluster
-          secret: { secretName: {{ quote . }} }
-      {{- end }}
+        {{- include "raftmq.secretVolumes" $part | trim | nindent 8 }}

@@ -1,0 +1,107 @@
+{{/* These take the root context. */}}
+
+{{- define "raftmq.endpointHost" -}}
+{{ .Release.Name }}.{{ include "raftmq.domain" . }}
+{{- end }}
+
+{{- define "raftmq.authSecret" -}}
+{{ default (printf "%s-auth" .Release.Name) .Values.auth.existingSecret }}
+{{- end }}
+
+{{- define "raftmq.tlsSecret" -}}
+{{ default .Values.broker.tlsSecret .Values.tls.existingSecret }}
+{{- end }}
+
+{{- define "raftmq.accessControl" -}}
+{{- $mode := .Values.auth.accessControl }}
+{{- if kindIs "bool" $mode }}{{ $mode = "off" }}{{ end }}
+{{- default (ternary "off" "enforce" .Values.auth.allowAnonymous) $mode }}
+{{- end }}
+
+{{/* Not empty if the nodes connect to each other with mutual TLS. */}}
+{{- define "raftmq.isMutual" -}}
+{{- if or .Values.tls.mutual (eq .Values.tls.mode "enforcing") }}true{{ end }}
+{{- end }}
+
+{{/* Refuses values with which the nodes would not start, or would be open by accident. */}}
+{{- define "raftmq.checkSecurity" -}}
+{{- $mode := include "raftmq.accessControl" . }}
+{{- $tls := .Values.tls }}
+{{- $service := .Values.broker.service }}
+{{- $usesCa := or (include "raftmq.isMutual" .) (ne $tls.clientAuth "none") }}
+{{- if and (ne $mode "enforce") (not .Values.auth.allowAnonymous) }}
+{{- fail (printf "auth.accessControl=%s serves clients without credentials: confirm that with auth.allowAnonymous=true" $mode) }}
+{{- end }}
+{{- if and (ne $mode "enforce") (eq $service.type "LoadBalancer") (not $service.sourceRanges) }}
+{{- fail "a LoadBalancer would publish all messages and the admin API to anonymous clients: set auth.accessControl=enforce, or restrict broker.service.sourceRanges" }}
+{{- end }}
+{{- if and $usesCa (not (include "raftmq.tlsSecret" .)) }}
+{{- fail "tls.mode=enforcing, tls.mutual and tls.clientAuth need tls.existingSecret: a Secret with tls.crt, tls.key and ca.crt" }}
+{{- end }}
+{{- if and $usesCa (eq $tls.mode "disabled") }}
+{{- fail "tls.mutual and tls.clientAuth need tls.mode=permissive or tls.mode=enforcing" }}
+{{- end }}
+{{- end }}
+
+{{/* The rest take a dict, as in _helpers.tpl. */}}
+
+{{- define "raftmq.securityFlags" -}}
+{{- $tls := .root.Values.tls }}
+- --cluster-secret-file=/run/raftmq/cluster/secret
+{{- if eq .component "broker" }}
+- --access-control={{ include "raftmq.accessControl" .root }}
+{{- if .root.Values.auth.allowAnonymous }}
+- --allow-anonymous=true
+{{- end }}
+{{- end }}
+- --tls-mode={{ $tls.mode }}
+{{- if ne $tls.metricsMode "same" }}
+- --tls-metrics-mode={{ $tls.metricsMode }}
+{{- end }}
+{{- if include "raftmq.tlsSecret" .root }}
+- --tls-cert-file=/run/raftmq/tls/tls.crt
+- --tls-key-file=/run/raftmq/tls/tls.key
+{{- end }}
+{{- if include "raftmq.isMutual" .root }}
+- --tls-outgoing=true
+- --tls-cluster-ca-file=/run/raftmq/tls/ca.crt
+- {{ printf "--tls-cluster-names=%s" (default (include "raftmq.endpointHost" .root) (join ";" $tls.clusterNames)) | quote }}
+{{- end }}
+{{- if ne $tls.clientAuth "none" }}
+- --tls-client-auth={{ $tls.clientAuth }}
+- --tls-client-ca-file=/run/raftmq/{{ ternary "client-ca" "tls" (ne $tls.clientCaSecret "") }}/ca.crt
+{{- end }}
+{{- end }}
+
+{{/* Each volume is mounted as a directory, so that Kubernetes updates its files. */}}
+{{- define "raftmq.secretVolumes" -}}
+{{- $values := .root.Values }}
+{{- $auth := include "raftmq.authSecret" .root }}
+- name: cluster
+  secret:
+    secretName: {{ default $auth $values.clusterSecret | quote }}
+    items: [{ key: {{ ternary "secret" "cluster-secret" (ne $values.clusterSecret "") }}, path: secret }]
+{{- if eq .component "broker" }}
+- name: admin
+  secret:
+    secretName: {{ quote $auth }}
+    items: [{ key: admin-password, path: password }]
+{{- end }}
+{{- with include "raftmq.tlsSecret" .root }}
+- name: tls
+  secret:
+    secretName: {{ quote . }}
+{{- end }}
+{{- with $values.tls.clientCaSecret }}
+- name: client-ca
+  secret:
+    secretName: {{ quote . }}
+    items: [{ key: ca.crt, path: ca.crt }]
+{{- end }}
+{{- end }}
+
+{{- define "raftmq.secretMounts" -}}
+{{- range include "raftmq.secretVolumes" . | fromYamlArray }}
+- { name: {{ .name }}, mountPath: /run/raftmq/{{ .name }}, readOnly: true }
+{{- end }}
+{{- end }}

@@ -1,0 +1,34 @@
+{{- if .Values.networkPolicy.enabled }}
+{{- $policy := .Values.networkPolicy }}
+{{- $release := dict "podSelector" (dict "matchLabels" (dict "app.kubernetes.io/name" "raftmq" "app.kubernetes.io/instance" .Release.Name)) }}
+{{- range $name := prepend .Values.broker.groups "namesrv" }}
+{{- $isBroker := ne $name "namesrv" }}
+{{- $part := dict "root" $ "part" $name "component" (ternary "broker" "namesrv" $isBroker) }}
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: {{ include "raftmq.name" $part }}
+  namespace: {{ $.Release.Namespace }}
+  labels: {{- include "raftmq.labels" $part | nindent 4 }}
+spec:
+  podSelector:
+    matchLabels: {{- include "raftmq.labels" $part | nindent 6 }}
+  policyTypes: [Ingress]
+  ingress:
+    - ports: {{ ternary "[{ port: 8081 }, { port: 10909 }, { port: 10911 }]" "[{ port: 9876 }]" $isBroker }}
+      from: {{- prepend (default list $policy.clients) $release | toYaml | nindent 8 }}
+    - ports: [{ port: 5557 }]
+      from: {{- prepend (default list $policy.monitoring) $release | toYaml | nindent 8 }}
+    {{- if $isBroker }}
+    - ports: [{ port: 10912 }]
+      from:
+        - podSelector:
+            matchLabels: {{- include "raftmq.labels" $part | nindent 14 }}
+    {{- if eq $.Values.broker.service.type "LoadBalancer" }}
+    # Nodes rewrite the source address, so the Service's loadBalancerSourceRanges restrict these clients.
+    - ports: [{ port: 8081 }]
+    {{- end }}
+    {{- end }}
+{{- end }}
+{{- end }}
