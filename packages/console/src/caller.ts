@@ -53,7 +53,7 @@ export class Caller {
       this.#known = await this.admin.access.whoAmI();
     } catch (error) {
       if ((error as MqError).code !== 'UNAUTHORIZED') throw error;
-      this.#known = { mode: 'enforce', hasUsers: true, user: null };
+      this.#known = { mode: 'enforce', hasUsers: true, user: null, readOnly: false };
     } finally {
       this.#checkedAtMs = performance.now();
     }

@@ -10,7 +10,7 @@ export interface SessionInfo {
   readonly accessControl: Identity['mode'];
   /** Whether the cluster has users. */
   readonly hasUsers: boolean;
-  /** Whether this console refuses all changes. */
+  /** Whether you can change nothing, because of `--read-only` or because of your ACL. */
   readonly readOnly: boolean;
   /** The version of the console. */
   readonly version: string;

@@ -47,9 +47,10 @@ export class AccessApi {
    */
   async whoAmI(): Promise<Identity> {
     const addresses = (await this.#calls.entryPoints()).flat();
-    const { mode, hasUsers, name, type } = await this.#calls.unary(addresses, 'WhoAmI', {});
+    const response = await this.#calls.unary(addresses, 'WhoAmI', {});
+    const { mode, hasUsers, name, type, readOnly } = response;
     const user = name === '' ? null : { name, type: type as UserType };
-    return { mode: mode as Identity['mode'], hasUsers, user };
+    return { mode: mode as Identity['mode'], hasUsers, user, readOnly };
   }
 
   /**

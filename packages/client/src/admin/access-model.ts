@@ -79,6 +79,8 @@ export interface Identity {
   readonly hasUsers: boolean;
   /** null without valid credentials, and always in mode `off`. */
   readonly user: Pick<UserInfo, 'name' | 'type'> | null;
+  /** Whether the mode is `enforce` and the user's ACL allows no action but `Get` and `List`. */
+  readonly readOnly: boolean;
 }
 
 /** The decision for one action on one resource. */

@@ -133,7 +133,7 @@ export class Authenticator {
         user: identity.user,
         accessControl: identity.mode,
         hasUsers: identity.hasUsers,
-        readOnly,
+        readOnly: readOnly || identity.readOnly,
         version: VERSION,
       }),
       logIn: async (user, password) => {

@@ -1121,6 +1121,7 @@ export declare namespace adminProto {
     readonly hasUsers: boolean;
     readonly name: string;
     readonly type: string;
+    readonly readOnly: boolean;
   }
   type BlockerKind = 0 | 1 | 2 | 3;
   type ResetOffsetRequest_Target = 0 | 1 | 2 | 3;

@@ -12,6 +12,7 @@ import {
   type AccessMode,
   type Action,
   type Permission,
+  type User,
 } from '@raftmq/auth';
 import { type adminProto, type ProtoComplete, type RawMethod } from '@raftmq/rpc';
 import { apiCall } from '../../cluster/forwarding/api-call.js';
@@ -86,6 +87,7 @@ export function userMethods(
       hasUsers: store.all().length > 0,
       name: userName ?? '',
       type: userName === null ? '' : isSuper ? 'Super' : 'Normal',
+      readOnly: mode === 'enforce' && userName !== null && !mayChange(store.find(userName)),
     })),
     atLeader(context, 'ListUsers', inResult, async ({ name, filter, cursor }) => {
       const users = from(name, filter, cursor);
@@ -249,4 +251,13 @@ function permissionOf(resource: string, action: Action, cluster: string): Permis
     'BAD_REQUEST',
     `cannot check ${resource}: name one resource, such as Topic:orders or Cluster:${cluster}, or all of a kind, such as Topic:*`,
   );
+}
+
+/** Whether the user is allowed anything but reading, on any resource. */
+function mayChange(user: User | null): boolean {
+  if (user === null) return false;
+  const allowed = Object.values(user.acl)
+    .flat()
+    .flatMap(({ decision, actions }) => (decision === 'Allow' ? actions : []));
+  return user.type === 'Super' || allowed.some((action) => action !== 'Get' && action !== 'List');
 }
