@@ -3,6 +3,7 @@ export * from './action.js';
 export * from './api.js';
 export * from './chart.js';
 export * from './format.js';
+export * from './history.js';
 export * from './i18n.js';
 export * from './icon.js';
 export * from './layout.js';

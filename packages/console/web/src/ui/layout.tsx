@@ -105,6 +105,8 @@ export function Stat(props: {
   hint?: ReactNode;
   /** Recent values, oldest first. */
   trend?: readonly Measure[] | undefined;
+  /** Takes the place of the trend. */
+  trailing?: ReactNode;
   tone?: Tone | undefined;
   link?: PageLink;
 }): ReactNode {
@@ -116,7 +118,7 @@ export function Stat(props: {
       </div>
       <div className="stat-figure" data-tone={props.tone}>
         <div className="stat-value">{props.value}</div>
-        {props.trend && <Sparkline values={props.trend} />}
+        {props.trend ? <Sparkline values={props.trend} /> : props.trailing}
       </div>
       {props.hint && <div className="stat-hint">{props.hint}</div>}
     </>

@@ -120,3 +120,19 @@ export function PartialResult(props: {
     </Notice>
   );
 }
+
+/** Shows the server's messages about replicas that did not respond, if there are any. */
+export function Warnings({
+  warnings = [],
+}: {
+  warnings: readonly string[] | undefined;
+}): ReactNode {
+  if (warnings.length === 0) return null;
+  return (
+    <Notice tone="warn" title={common('partial')}>
+      {warnings.map((warning) => (
+        <div key={warning}>{warning}</div>
+      ))}
+    </Notice>
+  );
+}

@@ -1,0 +1,238 @@
+/* Health findings in the user's language, from their codes and parameters. */
+import type { Finding, FindingCode } from '@raftmq/client';
+import { defineTexts, links, type PageLink } from '../ui/index.js';
+
+type Texts = Record<FindingCode, readonly [string, string]>;
+
+const WAIT = [
+  'Wait, and stop no other replica meanwhile.',
+  '请等待，期间不要停止其他副本。',
+] as const;
+const FREE_SPACE = [
+  'Enlarge the disk, or lower retentionMs or retentionBytes in the settings.',
+  '请扩容磁盘，或在配置中调低 retentionMs 或 retentionBytes。',
+] as const;
+const FEWER_TOPICS = [
+  'Delete unused topics and consumer groups, or raise maxTopics on the NameServers and brokers.',
+  '请删除不再使用的主题和消费者分组，或调高 NameServer 和 Broker 的 maxTopics。',
+] as const;
+
+const PROBLEMS: Texts = {
+  joining: [
+    'The broker group is waiting for the cluster’s metadata.',
+    'Broker 组正在等待集群元数据。',
+  ],
+  'no-leader': ['The replica knows no leader.', '副本找不到 Leader。'],
+  learning: ['The replica is being added and does not vote yet.', '副本正在加入，尚未参与投票。'],
+  recovering: ['The replica is recovering its log.', '副本正在恢复日志。'],
+  installing: ['The replica is installing a snapshot.', '副本正在安装快照。'],
+  'catching-up': ['The replica is catching up with the leader.', '副本正在追赶 Leader。'],
+  behind: ['The replica applies entries too slowly.', '副本应用日志条目过慢。'],
+  'disk-full': [
+    'The disk is full, so the replica refuses new data.',
+    '磁盘已满，副本拒绝写入新数据。',
+  ],
+  draining: ['The replica is stopping.', '副本正在停止。'],
+  'disk-filling': ['The disk is {{usedPercent}}% full.', '磁盘已使用 {{usedPercent}}%。'],
+  memory: [
+    'Sends were refused for lack of memory in the last minute.',
+    '最近一分钟内有发送请求因内存不足被拒绝。',
+  ],
+  certificate: [
+    'The certificate has {{daysLeft}} days left.',
+    '证书剩余有效期为 {{daysLeft}} 天。',
+  ],
+  clock: [
+    'The clock differs from the group clock by {{differenceSeconds}} s.',
+    '本机时钟与组时钟相差 {{differenceSeconds}} 秒。',
+  ],
+  nameserver: [
+    'The replica is not registered at NameServer {{addresses}}.',
+    '副本未在 NameServer {{addresses}} 注册。',
+  ],
+  'routes-omitted': [
+    '{{topics}} topics have no route because of a NameServer’s limit.',
+    '受 NameServer 上限限制，{{topics}} 个主题没有路由。',
+  ],
+  'topic-limit': [
+    'The limit on topics has stopped automatic creation.',
+    '主题数量已达上限，自动创建已停止。',
+  ],
+  'follower-silent': [
+    'The leader has no contact with replica {{nodeId}}.',
+    'Leader 与副本 {{nodeId}} 失去联系。',
+  ],
+  'follower-behind': [
+    'Replica {{nodeId}} lacks {{lagEntries}} entries.',
+    '副本 {{nodeId}} 落后 {{lagEntries}} 个日志条目。',
+  ],
+  'log-held': [
+    'Old log files are kept for messages that wait for a retry.',
+    '有消息在等待重试，旧日志文件因此无法删除。',
+  ],
+  'transactions-parked': [
+    'Parked transactions that wait for a decision: {{count}}.',
+    '有 {{count}} 个挂起的事务等待处理。',
+  ],
+  'subscriptions-differ': [
+    'Members of consumer group {{group}} subscribe differently, and lose messages as a result.',
+    '消费者分组 {{group}} 的成员订阅关系不一致，会因此丢失消息。',
+  ],
+  'group-down': [
+    'The broker group has no leader and accepts no messages; {{responding}} of {{replicas}} replicas respond.',
+    'Broker 组没有 Leader，无法接收消息；{{replicas}} 个副本中有 {{responding}} 个响应。',
+  ],
+  'replica-down': ['The replica does not respond at {{address}}.', '副本在 {{address}} 没有响应。'],
+  'not-examined': [
+    'The health check of the replica failed: {{error}}',
+    '副本的健康检查失败：{{error}}',
+  ],
+  'leader-unsteady': [
+    'The broker group lost its leader {{count}} times in {{minutes}} minutes.',
+    'Broker 组在 {{minutes}} 分钟内 {{count}} 次失去 Leader。',
+  ],
+  'users-unknown': [
+    'The replica does not know the users yet, so it refuses requests.',
+    '副本尚未获得用户信息，因此会拒绝请求。',
+  ],
+  'certificate-authority': [
+    'The certificate of a CA has {{daysLeft}} days left.',
+    '某个 CA 证书的剩余有效期为 {{daysLeft}} 天。',
+  ],
+  'tls-files': [
+    'The replica keeps its previous TLS files, because {{reason}}.',
+    '副本仍在使用之前的 TLS 文件，原因：{{reason}}。',
+  ],
+  'passwords-unreadable': [
+    'The passwords of {{count}} users cannot be decrypted, such as {{users}}.',
+    '有 {{count}} 个用户的密码无法解密，例如 {{users}}。',
+  ],
+  'no-super-user': ['The cluster has no enabled super user.', '集群中没有已启用的超级用户。'],
+  'admin-reset': [
+    'resetAdmin is on, so a restart or a leader change can reset the admin password again.',
+    'resetAdmin 已开启，重启或 Leader 变更可能再次重置管理员密码。',
+  ],
+  unreachable: ['The cluster cannot be reached: {{error}}', '无法连接集群：{{error}}'],
+};
+
+const REMEDIES: Texts = {
+  joining: [
+    'Start the other broker groups. If they are permanently lost, start this one with --join-alone true.',
+    '请启动其他 Broker 组。如果它们已永久丢失，请用 --join-alone true 启动本组。',
+  ],
+  'no-leader': [
+    'Check that the replicas reach each other at their Raft ports.',
+    '请检查各副本的 Raft 端口是否互通。',
+  ],
+  learning: WAIT,
+  recovering: WAIT,
+  installing: WAIT,
+  'catching-up': WAIT,
+  behind: ['Give it more CPU or a faster disk.', '请为其增加 CPU 或换用更快的磁盘。'],
+  'disk-full': FREE_SPACE,
+  draining: WAIT,
+  'disk-filling': FREE_SPACE,
+  memory: [
+    'Give the broker more memory, or reduce the send rate.',
+    '请为 Broker 增加内存，或降低发送速率。',
+  ],
+  certificate: [
+    'Write a new certificate into tlsCertFile and tlsKeyFile.',
+    '请将新证书写入 tlsCertFile 和 tlsKeyFile。',
+  ],
+  clock: [
+    'Synchronize the clocks of the machines, for example with NTP.',
+    '请同步各机器的时钟，例如使用 NTP。',
+  ],
+  nameserver: [
+    'Start that NameServer, or correct namesrvAddr. The broker’s log has the reason.',
+    '请启动该 NameServer，或更正 namesrvAddr。原因见 Broker 日志。',
+  ],
+  'routes-omitted': FEWER_TOPICS,
+  'topic-limit': FEWER_TOPICS,
+  'follower-silent': [
+    'Check that replica and the network path to its Raft port.',
+    '请检查该副本及通往其 Raft 端口的网络。',
+  ],
+  'follower-behind': [
+    'If the lag grows, check its disk and its network.',
+    '如果差距持续增大，请检查其磁盘和网络。',
+  ],
+  'log-held': [
+    'Start or delete the consumer group that the broker’s log names.',
+    '请启动或删除 Broker 日志中指出的消费者分组。',
+  ],
+  'transactions-parked': [
+    'Commit them, roll them back, or resume their checks.',
+    '请提交、回滚这些事务，或恢复事务回查。',
+  ],
+  'subscriptions-differ': [
+    'Give all members the same topics and filters.',
+    '请让所有成员使用相同的主题和过滤表达式。',
+  ],
+  'group-down': [
+    'Start the replicas that are down, and check that they reach each other at their Raft ports.',
+    '请启动已停止的副本，并检查各副本的 Raft 端口是否互通。',
+  ],
+  'replica-down': [
+    'Restart or replace the replica, and do not stop another one until then.',
+    '请重启或替换该副本，在此之前不要停止其他副本。',
+  ],
+  'not-examined': [
+    'Read its log, and upgrade it if it runs an older version.',
+    '请查看其日志；如果版本较旧，请升级。',
+  ],
+  'leader-unsteady': [
+    'Check the CPU, memory and network of its machines. The elections show the causes.',
+    '请检查其机器的 CPU、内存和网络。原因见选举记录。',
+  ],
+  'users-unknown': [
+    'Check that the replica reaches its leader.',
+    '请检查该副本能否连接其 Leader。',
+  ],
+  'certificate-authority': [
+    'Add a new CA to tlsClusterCaFile, tlsClientCaFile and all clients, then reissue the certificates.',
+    '请将新 CA 加入 tlsClusterCaFile、tlsClientCaFile 和所有客户端，然后重新签发证书。',
+  ],
+  'tls-files': ['Correct the files before the replica restarts.', '请在副本重启之前更正这些文件。'],
+  'passwords-unreadable': [
+    'Add the previous cluster secret as the second line of clusterSecretFile, or set new passwords.',
+    '请将之前的集群密钥添加为 clusterSecretFile 的第二行，或重设密码。',
+  ],
+  'no-super-user': [
+    'Restart the brokers with resetAdmin and an admin password.',
+    '请设置 resetAdmin 和管理员密码后重启 Broker。',
+  ],
+  'admin-reset': ['Restart the broker without resetAdmin.', '请去掉 resetAdmin 后重启 Broker。'],
+  unreachable: [
+    'Check the console’s endpoints, and that the brokers are running.',
+    '请检查控制台的接入点配置，以及 Broker 是否在运行。',
+  ],
+};
+
+const problem = defineTexts('findings', PROBLEMS);
+const remedy = defineTexts('remedies', REMEDIES);
+
+/** A broker of another version may report an unknown code or omit parameters: then its text is used. */
+export function describeFinding(finding: Finding): { problem: string; remedy: string } {
+  const { code, parameters } = finding;
+  const isKnown =
+    problem.has(code) &&
+    [...PROBLEMS[code][0].matchAll(/{{(\w+)}}/g)].every(([, name]) => name! in parameters);
+  if (!isKnown) return { problem: finding.what, remedy: finding.remedy };
+  const values = {
+    ...parameters,
+    ...('count' in parameters && { count: Number(parameters['count']) }),
+  };
+  return { problem: problem(code, values), remedy: remedy(code, values) };
+}
+
+/** The page on which a finding can be examined or resolved. */
+export function findingLink({ code, parameters }: Finding): PageLink {
+  if (code === 'transactions-parked') return links.transactions({ state: 'parked' });
+  if (code === 'subscriptions-differ' && parameters['group'])
+    return links.group(parameters['group']);
+  if (code === 'routes-omitted' || code === 'topic-limit') return links.topics();
+  if (code === 'passwords-unreadable' || code === 'no-super-user') return links.access();
+  return links.cluster();
+}

@@ -1,0 +1,33 @@
+import type { Diagnosis } from '@raftmq/client';
+import type { ReactNode } from 'react';
+import { AppLink, Verdict } from '../ui/index.js';
+import { describeFinding, findingLink } from './findings.js';
+import { t } from './texts.js';
+
+const TONES = { well: 'good', attention: 'warn', failing: 'bad' } as const;
+
+/** The verdict of `raftmq doctor`, with each finding and its remedy. */
+export function Health({
+  health,
+}: {
+  health: Pick<Diagnosis, 'verdict' | 'findings' | 'replicas'>;
+}): ReactNode {
+  return (
+    <Verdict tone={TONES[health.verdict]} title={t(health.verdict)}>
+      {health.findings.length === 0 && t('wellDetail', { count: health.replicas })}
+      {health.findings.map((finding, i) => {
+        const { problem, remedy } = describeFinding(finding);
+        const replicas =
+          finding.nodeIds.length > 0 && t('replicas', { ids: finding.nodeIds.join(', ') });
+        return (
+          <div key={i}>
+            <b>{[finding.brokerGroup, replicas].filter(Boolean).join(' · ')}</b> {problem}
+            <div className="description">
+              {remedy} <AppLink link={findingLink(finding)}>{t('examine')}</AppLink>
+            </div>
+          </div>
+        );
+      })}
+    </Verdict>
+  );
+}

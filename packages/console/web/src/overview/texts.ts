@@ -1,0 +1,53 @@
+import { defineTexts } from '../ui/index.js';
+
+export const t = defineTexts('overview', {
+  title: ['Overview', '概览'],
+  well: ['The cluster is healthy', '集群运行正常'],
+  attention: ['The cluster works, but needs attention', '集群可用，但有问题需要关注'],
+  failing: ['Some requests to the cluster are failing', '集群的部分请求正在失败'],
+  wellDetail: [
+    'Its only replica is up.',
+    'All {{count}} replicas are up, and every broker group has a leader.',
+    '全部 {{count}} 个副本在线，每个 Broker 组都有 Leader。',
+  ],
+  replicas: ['replica {{ids}}', '副本 {{ids}}'],
+  examine: ['Details', '详情'],
+  bytesPerSecond: ['{{bytes}}/s', '{{bytes}}/秒'],
+  topicCount: ['{{count}} topic', '{{count}} topics', '{{count}} 个主题'],
+  groupCount: ['{{count}} consumer group', '{{count}} consumer groups', '{{count}} 个消费者分组'],
+  lagHint: ['Not consumed yet', '尚未消费的消息'],
+  deadLetters: ['Dead letters', '死信'],
+  deadLettersHint: ['Not resent yet', '尚未重新发送'],
+  disk: ['Fullest disk', '最高磁盘使用率'],
+  diskFree: ['{{bytes}} free', '剩余 {{bytes}}'],
+  lagging: ['Most lagging consumer groups', '堆积最多的消费者分组'],
+  why: ['Why', '原因'],
+  allGroups: ['All consumer groups', '全部消费者分组'],
+  noLag: ['No consumer group is behind', '没有消费者分组堆积消息'],
+  noLagHelp: ['When a group lags, this list says why.', '分组出现堆积时，这里会说明原因。'],
+  brokerGroups: ['Broker groups', 'Broker 组'],
+  replicaColumn: ['Replicas', '副本'],
+  elections: ['Latest elections', '最近的选举'],
+  seeCluster: ['See the cluster', '查看集群'],
+  welcome: ['Send your first message', '发送第一条消息'],
+  welcomeHelp: [
+    'This cluster has no topics yet. There are three ways to begin.',
+    '此集群还没有主题。你可以通过三种方式开始。',
+  ],
+  inConsole: ['In this console', '使用控制台'],
+  inConsoleHelp: [
+    'Create a topic, send a message to it, and watch it arrive.',
+    '创建主题，向其发送消息，并查看消息到达。',
+  ],
+  toTopics: ['Go to Topics', '前往“主题”'],
+  fromApplication: ['From your application', '使用你的应用'],
+  fromApplicationHelp: [
+    'Point a RocketMQ 5.x SDK at this endpoint, or try:',
+    '将 RocketMQ 5.x SDK 指向此接入点，或运行：',
+  ],
+  withDemo: ['With sample traffic', '使用示例流量'],
+  withDemoHelp: [
+    'Run a small shop on this cluster, with orders, a slow consumer and dead letters:',
+    '在此集群上运行一个小型商店示例，包含订单、慢消费者和死信：',
+  ],
+});
