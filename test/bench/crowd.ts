@@ -10,11 +10,9 @@
  * The long polls of the consumers expire evenly over time. With `--together`, they all expire
  * within two seconds, as after a leader election.
  */
-import { readdirSync } from 'node:fs';
-import { constants, setPriority } from 'node:os';
 import { parseArgs } from 'node:util';
 import { AdminClient, Producer } from '@raftmq/client';
-import { isOk, messagingPath, statusToError } from '@raftmq/client/internal';
+import { messagingPath } from '@raftmq/client/internal';
 import {
   decodeStatusResponse,
   encodeGroupOffsetRequest,
@@ -25,6 +23,7 @@ import {
 } from '@raftmq/protocol';
 import { RpcChannel } from '@raftmq/rpc';
 import { DevCluster, raftmq } from '@raftmq/simulator';
+import { call, giveWayToLeaders, inParallel, named, TIMEOUT_MS } from '../large-cluster.js';
 import { say } from '../say.js';
 
 const { values } = parseArgs({
@@ -49,29 +48,6 @@ const QUEUES = 8;
 const GROUPS = 100;
 const POLL_MS = 20_000;
 const CLIENTS_PER_CONNECTION = 500;
-const TIMEOUT_MS = 60_000;
-
-const named = (name: string) => ({ namespace: '', name });
-
-async function inParallel(
-  count: number,
-  width: number,
-  work: (i: number) => Promise<unknown>,
-): Promise<void> {
-  let next = 0;
-  const lane = async (): Promise<void> => {
-    while (next < count) await work(next++);
-  };
-  await Promise.all(Array.from({ length: Math.min(width, count) }, lane));
-}
-
-/** A raw call that must succeed. */
-async function call(channel: RpcChannel, path: string, request: Buffer, clientId: string) {
-  const deadlineMs = Date.now() + TIMEOUT_MS;
-  const headers = { 'x-mq-client-id': clientId };
-  const status = decodeStatusResponse(await channel.unary(path, request, { deadlineMs, headers }));
-  if (!isOk(status)) throw statusToError(status);
-}
 
 /** Committed offsets of many groups on many queues. */
 async function fillRows(address: string, endpoints: string): Promise<void> {
@@ -165,16 +141,6 @@ async function sends(cluster: DevCluster): Promise<{ perSecond: number; brokers:
   const result = JSON.parse(stdout.trim().split('\n').at(-1)!) as { messagesPerSecond: number };
   const brokers = stderr.split('\n').filter((line) => line.includes('(leader)'));
   return { perSecond: result.messagesPerSecond, brokers: brokers.join() };
-}
-
-/** In production a leader has its own cores, so waiting for the CPU must not count as its pause. */
-async function giveWayToLeaders(clusters: readonly DevCluster[]): Promise<void> {
-  const leaders = await Promise.all(clusters.map(async (one) => (await one.leader()).pid));
-  const all = [process.pid, ...clusters.flatMap((one) => one.brokers().map(({ pid }) => pid))];
-  for (const pid of all.filter((one) => !leaders.includes(one))) {
-    const threads = process.platform === 'linux' ? readdirSync(`/proc/${pid}/task`) : [pid];
-    for (const thread of threads) setPriority(Number(thread), constants.priority.PRIORITY_LOW);
-  }
 }
 
 async function main(): Promise<void> {

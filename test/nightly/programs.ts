@@ -78,6 +78,10 @@ const SOAK: Readonly<Record<string, Program>> = {
 };
 
 const BENCH: Readonly<Record<string, Program>> = {
+  console: {
+    source: 'bench/console.ts',
+    summary: 'list times and send latency with many topics, groups and open consoles',
+  },
   crowd: {
     source: 'bench/crowd.ts',
     summary: 'send rate and pauses with many topics and consumers',

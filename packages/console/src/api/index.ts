@@ -6,10 +6,12 @@
 import { type Wire } from '../route.js';
 import { accessRoutes } from './access.js';
 import { clusterRoutes } from './cluster.js';
+import { groupRoutes } from './groups.js';
 import { messagingRoutes } from './messaging.js';
 import { overviewRoutes } from './overview.js';
 import { sessionRoutes } from './session.js';
 import { settingsRoutes } from './settings.js';
+import { topicRoutes } from './topics.js';
 
 export { type ApiError } from '../errors.js';
 
@@ -18,6 +20,8 @@ export const routes = {
   ...sessionRoutes,
   ...overviewRoutes,
   ...messagingRoutes,
+  ...topicRoutes,
+  ...groupRoutes,
   ...clusterRoutes,
   ...settingsRoutes,
   ...accessRoutes,

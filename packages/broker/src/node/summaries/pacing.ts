@@ -31,11 +31,14 @@ export class Pacer {
  */
 export class SharedResult<T> {
   readonly #clock: Pick<Clock, 'monotonicMs'>;
+  readonly #version: () => string;
   readonly #compute: () => Promise<T>;
   /** `startedAtMs` is Infinity while the computation waits for the previous one. */
-  #last: { startedAtMs: number; readonly result: Promise<T> } | null = null;
+  #last: { startedAtMs: number; version: string; readonly result: Promise<T> } | null = null;
 
-  constructor(clock: Pick<Clock, 'monotonicMs'>, compute: () => Promise<T>) {
+  /** @param version changes when a result is outdated, whatever its age */
+  constructor(clock: Pick<Clock, 'monotonicMs'>, version: () => string, compute: () => Promise<T>) {
+    this.#version = version;
     this.#clock = clock;
     this.#compute = compute;
   }
@@ -44,13 +47,16 @@ export class SharedResult<T> {
   get(maxAgeMs: number): Promise<T> {
     const before = this.#last;
     const oldestMs = this.#clock.monotonicMs() - Math.min(maxAgeMs, AGE_MAX_MS);
-    if (before !== null && before.startedAtMs > oldestMs) return before.result;
+    if (before?.startedAtMs === Infinity) return before.result;
+    if (before?.version === this.#version() && before.startedAtMs > oldestMs) return before.result;
     const start = (): Promise<T> => {
       next.startedAtMs = this.#clock.monotonicMs();
+      next.version = this.#version();
       return this.#compute();
     };
     const next = {
       startedAtMs: Infinity,
+      version: '',
       result: (before?.result ?? Promise.resolve()).then(start, start),
     };
     next.result.catch(() => (next.startedAtMs = -Infinity));

@@ -52,7 +52,16 @@ describe('SharedResult', () => {
   function shared(compute = (run: number): Promise<number> => Promise.resolve(run)) {
     const clock = { nowMs: 0, monotonicMs: (): number => clock.nowMs };
     let runs = 0;
-    return { clock, result: new SharedResult(clock, () => compute(++runs)) };
+    const state = { version: 'a' };
+    return {
+      clock,
+      state,
+      result: new SharedResult(
+        clock,
+        () => state.version,
+        () => compute(++runs),
+      ),
+    };
   }
 
   test('is computed again when it is older than the caller accepts', async () => {
@@ -63,6 +72,13 @@ describe('SharedResult', () => {
     expect(await result.get(0)).toBe(2);
     clock.nowMs += 10_000;
     expect(await result.get(3_600_000)).toBe(3);
+  });
+
+  test('is computed again when its version changes', async () => {
+    const { state, result } = shared();
+    expect(await result.get(1_000)).toBe(1);
+    state.version = 'b';
+    expect([await result.get(1_000), await result.get(1_000)]).toEqual([2, 2]);
   });
 
   test('callers that arrive during a computation share the next one', async () => {

@@ -77,11 +77,19 @@ export class Summaries implements SummarySource {
       clock,
       groupClock,
     });
-    this.#allGroups = new SharedResult(clock, () =>
+    // An operator sees a new or changed topic or group, and an offset reset, in the next list.
+    const version = (): string => {
+      const { topics, groups, metadata } = this.#tables;
+      const checksum = metadata.checksums.reduce((all, one) => all ^ one, 0);
+      return [topics.size, groups.size, checksum, messaging.probe.offsetResets].join();
+    };
+    this.#allGroups = new SharedResult(clock, version, () =>
       this.#summarizeGroups(this.#tables.groups.values()),
     );
-    this.#topicCount = new SharedResult(clock, () => new Pacer().run(countTopics(this.#tables)));
-    this.#allTopics = new SharedResult(clock, () =>
+    this.#topicCount = new SharedResult(clock, version, () =>
+      new Pacer().run(countTopics(this.#tables)),
+    );
+    this.#allTopics = new SharedResult(clock, version, () =>
       this.#summarizeTopics(this.#tables.topics.values()),
     );
   }

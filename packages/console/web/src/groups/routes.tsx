@@ -1,6 +1,5 @@
-import { Page, type Routes } from '../ui/index.js';
+import type { Routes } from '../ui/index.js';
+import { GroupPage } from './detail.js';
+import { GroupsPage } from './list.js';
 
-export const groupRoutes: Routes = {
-  '/groups': () => <Page title="groups" />,
-  '/groups/$group': () => <Page title="groups" />,
-};
+export const groupRoutes: Routes = { '/groups': GroupsPage, '/groups/$group': GroupPage };

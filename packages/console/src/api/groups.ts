@@ -1,0 +1,189 @@
+import { GROUP_SORTS, type ResetQueue, type ResetTarget } from '@raftmq/client';
+import { type Static, type TObject, Type } from '@sinclair/typebox';
+import { HttpError } from '../errors.js';
+import { area, type Context, oneOf, route } from '../route.js';
+import { LIST_MAX_AGE_MS, pageQuery, summaryQuery } from './lists.js';
+
+const text = (description: string) => Type.Optional(Type.String({ description }));
+const flag = (description: string) => Type.Optional(Type.Boolean({ description }));
+const integer = (description: string, bounds: object = { minimum: 0 }) =>
+  Type.Optional(Type.Integer({ description, ...bounds }));
+
+const group = Type.String({ description: 'The name of a consumer group.' });
+const settings = {
+  fifo: flag('Whether the messages of a message group are consumed in order.'),
+  maxAttempts: integer('Deliveries before a message becomes a dead letter.', { minimum: 1 }),
+  retryPolicy: Type.Optional(
+    Type.Union(
+      [
+        Type.Object({ kind: oneOf(['list']), waitsMs: Type.Array(Type.Integer()) }),
+        Type.Object({
+          kind: oneOf(['exponential']),
+          initialMs: Type.Integer(),
+          maxMs: Type.Integer(),
+          multiplier: Type.Number(),
+        }),
+      ],
+      { description: 'The backoff between deliveries.' },
+    ),
+  ),
+  consumeFrom: Type.Optional(
+    Type.Union(
+      [
+        Type.Object({ kind: oneOf(['first', 'last']) }),
+        Type.Object({ kind: oneOf(['timestamp']), timestampMs: Type.Integer() }),
+      ],
+      { description: 'Where the group starts in a topic that it has not read yet.' },
+    ),
+  ),
+  consumeEnabled: flag('False pauses delivery.'),
+};
+const resetFields = {
+  topic: Type.String({ description: 'The topic in which the offsets are reset.' }),
+  to: oneOf(['beginning', 'end', 'timestamp', 'offset'], { description: 'The new position.' }),
+  timestampMs: integer('With `timestamp`: a Unix time.'),
+  offset: integer('With `offset`: the offset. It needs `queueId`.'),
+  queueId: integer('Only this queue.'),
+  brokerGroup: text('Only on this broker group.'),
+};
+type ResetFields = Static<TObject<typeof resetFields>>;
+
+/** The effect of an offset reset. The counts include messages that the group's filter skips. */
+interface ResetResult {
+  /** The number of messages that are delivered again. */
+  readonly redelivered: number;
+  /** The number of unconsumed messages that are never delivered. */
+  readonly skipped: number;
+  /** Remoting members that were not reached. They move with their next pull. */
+  readonly unreachedClients: readonly string[];
+  readonly queues: readonly ResetQueue[];
+}
+
+function targetOf({ to, timestampMs, offset, queueId }: ResetFields): ResetTarget {
+  const check = (isValid: boolean, message: string): void => {
+    if (!isValid) throw new HttpError(400, 'BAD_REQUEST', message);
+  };
+  check(
+    (to === 'timestamp') === (timestampMs !== undefined),
+    'set "timestampMs" if and only if "to" is "timestamp"',
+  );
+  check(
+    (to === 'offset') === (offset !== undefined),
+    'set "offset" if and only if "to" is "offset"',
+  );
+  check(to !== 'offset' || queueId !== undefined, 'an offset belongs to one queue: set "queueId"');
+  if (to === 'timestamp') return { kind: to, timestampMs: timestampMs! };
+  return to === 'offset' ? { kind: to, offset: offset! } : { kind: to };
+}
+
+async function reset(
+  { admin, params, body }: Context<{ group: string }, unknown, ResetFields>,
+  dryRun: boolean,
+): Promise<ResetResult> {
+  const { topic, queueId, brokerGroup } = body;
+  const queues = await admin.consumerGroups.resetOffsets({
+    ...{ consumerGroup: params.group, topic, queueId, brokerGroup },
+    target: targetOf(body),
+    dryRun,
+  });
+  const moved = (sign: number): number =>
+    queues.reduce((total, { before, after }) => total + Math.max(0, sign * (after - before)), 0);
+  const unreached = new Set(queues.flatMap(({ unreachedClients = [] }) => unreachedClients));
+  return { redelivered: moved(-1), skipped: moved(1), unreachedClients: [...unreached], queues };
+}
+
+export const groupRoutes = area('Consumer groups and clients', {
+  'GET /groups': route({
+    summary: 'List consumer groups with their lag and its cause.',
+    description:
+      'The figures are up to 3 seconds old. `missing` names broker groups that are down.',
+    query: {
+      ...summaryQuery(GROUP_SORTS),
+      topic: text('Only groups that read this topic, with their figures in it.'),
+      unhealthy: flag('Only groups whose diagnosis is a warning or an error.'),
+    },
+    cacheMs: 1_000,
+    handle: async ({ admin, query }) => {
+      const options = { ...query, maxAgeMs: LIST_MAX_AGE_MS };
+      const { items, ...page } = await admin.consumerGroups.summarize(options);
+      return { groups: items, ...page };
+    },
+  }),
+  'POST /groups': route({
+    summary: 'Create a consumer group.',
+    description:
+      'By default, it is concurrent and has 17 attempts. The request fails if the group exists with other settings.',
+    body: { name: group, ...settings },
+    example: { name: 'billing', maxAttempts: 5 },
+    handle: ({ admin, body }) =>
+      admin.consumerGroups.create({ fifo: false, maxAttempts: 17, ...body }),
+  }),
+  'GET /groups/:group': route({
+    summary: 'Explain why a consumer group lags, and list its queues and unacknowledged messages.',
+    params: { group },
+    query: {
+      limit: integer('The limit on `openMessages`. Default: 100.', { minimum: 0, maximum: 1_000 }),
+      stalledAfterMs: integer(
+        'How long a message may stay unacknowledged before that is a problem. Default: 15,000.',
+        { minimum: 1, maximum: 86_400_000 },
+      ),
+    },
+    cacheMs: 1_000,
+    handle: ({ admin, params, query }) => admin.consumerGroups.inspect(params.group, query),
+  }),
+  'PATCH /groups/:group': route({
+    summary: 'Change the settings of a consumer group, or pause and resume it.',
+    params: { group },
+    body: settings,
+    example: { consumeEnabled: false },
+    handle: ({ admin, params, body }) => admin.consumerGroups.update(params.group, body),
+  }),
+  'POST /groups/:group/reset': route({
+    summary: "Move a consumer group's offsets in a topic backward or forward.",
+    params: { group },
+    body: resetFields,
+    example: { topic: 'orders', to: 'beginning' },
+    preview: (context) => reset(context, true),
+    handle: (context) => reset(context, false),
+  }),
+  'POST /groups/:group/stack': route({
+    summary: 'Get the thread stacks of a member.',
+    params: { group },
+    body: { clientId: text('Default: any member whose SDK supports the request.') },
+    example: {},
+    readOnly: true,
+    handle: ({ admin, params, body }) =>
+      admin.clients.getStack({ consumerGroup: params.group, ...body }),
+  }),
+  'DELETE /groups/:group': route({
+    summary: 'Delete a consumer group with its offsets, retries and dead letters.',
+    description: 'The request fails while the group has members.',
+    params: { group },
+    preview: async ({ admin, params }) => {
+      const { summary, missing } = await admin.consumerGroups.inspect(params.group, { limit: 0 });
+      return { group: summary, missing };
+    },
+    handle: ({ admin, params }) => admin.consumerGroups.delete(params.group),
+  }),
+  'GET /clients': route({
+    summary: 'List the producers and consumers of both protocols.',
+    description: 'Clients with the most in-flight messages come first.',
+    query: {
+      group: text('Only members of this group.'),
+      topic: text('Only clients that use this topic.'),
+      filter: text('A part of the ID, address, SDK, group or a topic, in any case.'),
+      ...pageQuery,
+    },
+    cacheMs: 2_000,
+    handle: async ({ admin, query }) => {
+      const { group: consumerGroup, topic, filter = '', offset = 0, limit = Infinity } = query;
+      const { clients, more, warnings } = await admin.clients.list({ consumerGroup, topic });
+      const found = clients.filter(({ clientId, address, sdk, group: name, topics }) =>
+        [clientId, address, sdk, name, ...topics.map((one) => one.topic)].some((value) =>
+          value.toLowerCase().includes(filter.toLowerCase()),
+        ),
+      );
+      return { clients: found.slice(offset, offset + limit), total: found.length, more, warnings };
+    },
+  }),
+});

@@ -1,0 +1,26 @@
+import { Type } from '@sinclair/typebox';
+import { oneOf } from '../route.js';
+
+/** Pages poll every 2 s, so all consoles share one computation at each broker. */
+export const LIST_MAX_AGE_MS = 2_000;
+
+/** The query parameters of a page of a list. */
+export const pageQuery = {
+  offset: Type.Optional(Type.Integer({ minimum: 0, description: 'The number of rows to skip.' })),
+  limit: Type.Optional(
+    Type.Integer({
+      minimum: 1,
+      maximum: 1_000,
+      default: 100,
+      description: 'The size of the page.',
+    }),
+  ),
+};
+
+/** The query parameters that filter, sort and page a list of summaries. */
+export const summaryQuery = <const Sort extends string>(sorts: readonly Sort[]) => ({
+  filter: Type.Optional(Type.String({ description: 'A part of the name, in any case.' })),
+  sort: Type.Optional(oneOf(sorts, { description: 'Default: `name`.' })),
+  descending: Type.Optional(Type.Boolean({ description: 'Default: true, except for `name`.' })),
+  ...pageQuery,
+});

@@ -1,0 +1,369 @@
+/* What you can do with a consumer group. */
+import { Code, NativeSelect, NumberInput, Stack, TextInput } from '@mantine/core';
+import { useSetState } from '@mantine/hooks';
+import type { ReactNode } from 'react';
+import {
+  Action,
+  call,
+  common,
+  Copy,
+  Count,
+  Facts,
+  format,
+  links,
+  Mono,
+  Notice,
+  PartialResult,
+  preview,
+  useGo,
+  type CommandArgs,
+  type Response,
+} from '../ui/index.js';
+import type { GroupDetail } from './diagnosis.js';
+import { isCount, isName, parseDuration, printDuration } from './input.js';
+import { t } from './texts.js';
+
+type Config = GroupDetail['config'];
+
+const DEFAULTS: Config = { name: '', fifo: false, maxAttempts: 17 };
+const ATTEMPTS_MAX = 10_000;
+
+export function retryText({ retryPolicy: policy }: Config): string {
+  if (policy === undefined) return t('defaultRetries');
+  if (policy.kind === 'list') return policy.waitsMs.map(format.duration).join(', ');
+  const [initial, max] = [format.duration(policy.initialMs), format.duration(policy.maxMs)];
+  return t('exponential', { initial, max, multiplier: policy.multiplier });
+}
+
+export function startText({ consumeFrom: start }: Config): string {
+  return start?.kind === 'timestamp' ? format.time(start.timestampMs) : t(start?.kind ?? 'first');
+}
+
+function formOf({ name, fifo, maxAttempts, retryPolicy, consumeFrom }: Config) {
+  return {
+    name,
+    fifo,
+    maxAttempts: maxAttempts as string | number,
+    waits: retryPolicy?.kind === 'list' ? retryPolicy.waitsMs.map(printDuration).join(',') : '',
+    start: consumeFrom?.kind ?? 'first',
+  };
+}
+
+/** The form of a group's settings. `changes` and `flags` have only what differs from `config`. */
+function useSettings(config: Config) {
+  const old = formOf(config);
+  const [form, set] = useSetState(old);
+  const waits = form.waits.replaceAll(' ', '');
+  const waitsMs = waits.split(',').map(parseDuration);
+  const hasWaits = waits !== old.waits;
+  const areWaitsValid = !hasWaits || !waitsMs.includes(null);
+  const changes = {
+    ...(form.fifo !== old.fifo && { fifo: form.fifo }),
+    ...(form.maxAttempts !== old.maxAttempts && { maxAttempts: Number(form.maxAttempts) }),
+    ...(hasWaits && { retryPolicy: { kind: 'list' as const, waitsMs: waitsMs as number[] } }),
+    ...(form.start !== old.start &&
+      form.start !== 'timestamp' && { consumeFrom: { kind: form.start } }),
+  };
+  const flags: CommandArgs = [
+    ...('maxAttempts' in changes ? ['--max-attempts', form.maxAttempts] : []),
+    ...(hasWaits ? ['--retry-waits', waits] : []),
+    ...('consumeFrom' in changes ? ['--consume-from', form.start] : []),
+  ];
+  const fields = (
+    <>
+      <NativeSelect
+        label={t('mode')}
+        description={t('modeHelp')}
+        value={String(form.fifo)}
+        onChange={({ target }) => set({ fifo: target.value === 'true' })}
+        data={[
+          { value: 'false', label: t('concurrent') },
+          { value: 'true', label: t('fifo') },
+        ]}
+      />
+      <NumberInput
+        label={t('maxAttempts')}
+        description={t('maxAttemptsHelp')}
+        {...{ min: 1, max: ATTEMPTS_MAX, allowDecimal: false, hideControls: true }}
+        value={form.maxAttempts}
+        onChange={(maxAttempts) => set({ maxAttempts })}
+      />
+      <TextInput
+        label={t('retryWaits')}
+        description={t('retryWaitsHelp')}
+        placeholder={retryText(config)}
+        error={!areWaitsValid && t('retryWaitsInvalid')}
+        value={form.waits}
+        onChange={({ target }) => set({ waits: target.value })}
+      />
+      <NativeSelect
+        label={t('consumeFrom')}
+        value={form.start}
+        onChange={({ target }) => set({ start: target.value as typeof form.start })}
+        data={[
+          { value: 'first', label: t('first') },
+          { value: 'last', label: t('last') },
+          ...(old.start === 'timestamp' ? [{ value: old.start, label: startText(config) }] : []),
+        ]}
+      />
+    </>
+  );
+  const valid = areWaitsValid && isCount(form.maxAttempts, ATTEMPTS_MAX);
+  return { form, set, changes, flags, fields, valid, clear: () => set(old) };
+}
+
+export function CreateGroup(): ReactNode {
+  const go = useGo();
+  const { form, set, changes, flags, fields, valid, clear } = useSettings(DEFAULTS);
+  const { name } = form;
+  return (
+    <Action
+      label={t('create')}
+      icon="plus"
+      variant="primary"
+      onOpen={clear}
+      valid={valid && isName(name)}
+      command={['group', 'create', name || 'NAME', form.fifo && '--fifo', ...flags, '--if-new']}
+      run={() => call('POST /groups', { body: { name, ...changes } })}
+      done={() => t('created', { name })}
+      onDone={() => go(links.group(name))}
+    >
+      <TextInput
+        data-autofocus
+        label={common('name')}
+        error={name !== '' && !isName(name) && t('nameInvalid')}
+        value={name}
+        onChange={({ target }) => set({ name: target.value.trim() })}
+      />
+      {fields}
+    </Action>
+  );
+}
+
+export function EditGroup({ config }: { config: Config }): ReactNode {
+  const { name } = config;
+  const { form, changes, flags, fields, valid, clear } = useSettings(config);
+  const order = 'fifo' in changes ? ['--fifo', String(form.fifo)] : [];
+  return (
+    <Action
+      label={common('edit')}
+      title={t('editTitle', { name })}
+      confirmLabel={common('save')}
+      icon="edit"
+      onOpen={clear}
+      valid={valid && Object.keys(changes).length > 0}
+      command={['group', 'update', name, ...order, ...flags]}
+      run={() => call('PATCH /groups/:group', { params: { group: name }, body: changes })}
+      done={() => t('saved', { name })}
+    >
+      {fields}
+    </Action>
+  );
+}
+
+export function PauseGroup(props: { name: string; paused: boolean; primary?: boolean }): ReactNode {
+  const { name, paused } = props;
+  const body = { consumeEnabled: paused };
+  return (
+    <Action
+      // An open dialog must not change its meaning when another operator is faster.
+      key={String(paused)}
+      label={t(paused ? 'resume' : 'pause')}
+      icon={paused ? 'play' : 'pause'}
+      variant={props.primary ? 'primary' : 'default'}
+      description={t(paused ? 'resumeHelp' : 'pauseHelp')}
+      command={['group', 'update', name, '--consume-enable', String(paused)]}
+      run={() => call('PATCH /groups/:group', { params: { group: name }, body })}
+      done={() => t(paused ? 'resumed' : 'pausedDone', { name })}
+    />
+  );
+}
+
+export function DeleteGroup({ name }: { name: string }): ReactNode {
+  const go = useGo();
+  const input = { params: { group: name } };
+  return (
+    <Action
+      label={common('delete')}
+      title={t('deleteTitle', { name })}
+      description={t('deleteHelp')}
+      icon="trash"
+      danger
+      confirmName={name}
+      command={['group', 'delete', name]}
+      preview={() => preview('DELETE /groups/:group', input)}
+      renderPreview={({ group, missing }) => (
+        <Stack gap="xs">
+          <PartialResult unavailable={missing} />
+          {group.members > 0 && (
+            <Notice tone="warn">{t('deleteMembers', { count: group.members })}</Notice>
+          )}
+          <Facts
+            items={[
+              [t('topics'), group.topics.join(', ') || common('none')],
+              [common('lag'), <Count value={group.lag} estimated={group.lagEstimated} />],
+              [t('deadLetters'), <Count value={group.deadLetters} />],
+            ]}
+          />
+        </Stack>
+      )}
+      run={() => call('DELETE /groups/:group', input)}
+      done={() => t('deleted', { name })}
+      onDone={() => go(links.groups())}
+    />
+  );
+}
+
+export function StackDump(props: { group: string; clientId: string; inRow?: boolean }): ReactNode {
+  const { group, clientId } = props;
+  return (
+    <Action
+      label={t('stack')}
+      description={t('stackHelp')}
+      variant={props.inRow ? 'row' : 'default'}
+      readOnly
+      wide
+      command={['consumer', 'stack', '--group', group, '--client', clientId]}
+      run={() => call('POST /groups/:group/stack', { params: { group }, body: { clientId } })}
+      renderResult={({ stack }) => (
+        <>
+          <div className="row">
+            <Mono>{clientId}</Mono>
+            <Copy value={stack} />
+          </div>
+          <Code block mah="60vh" tabIndex={0}>
+            {stack}
+          </Code>
+        </>
+      )}
+    />
+  );
+}
+
+type ResetResult = Response<'POST /groups/:group/reset'>;
+
+function ResetPreview({ redelivered, skipped }: ResetResult): ReactNode {
+  if (redelivered + skipped === 0) return <strong>{t('unchanged')}</strong>;
+  return (
+    <Stack gap={2}>
+      {redelivered > 0 && <strong>{t('redelivered', { count: redelivered })}</strong>}
+      {skipped > 0 && <strong>{t('skipped', { count: skipped })}</strong>}
+      <span className="description">{t('resetFilterHelp')}</span>
+    </Stack>
+  );
+}
+
+function resetDone(name: string, { unreachedClients: names }: ResetResult): string {
+  const unreached = names.length === 0 ? '' : ` ${t('unreached', { names: names.join(', ') })}`;
+  return t('resetDone', { name }) + unreached;
+}
+
+type ResetTo = 'ago' | 'time' | 'beginning' | 'end';
+
+export function ResetOffsets(props: { name: string; topics: readonly string[] }): ReactNode {
+  const { name, topics } = props;
+  const initial = { topic: topics[0] ?? '', to: 'ago' as ResetTo, ago: '1h', time: '' };
+  const [{ topic, to, ago, time }, set] = useSetState(initial);
+  const [agoMs, timeMs] = [parseDuration(ago), Date.parse(time)];
+  const isTime = timeMs >= 0;
+  const position = { ago, time: isTime ? new Date(timeMs).toISOString() : 'TIME' };
+  const input = () => ({
+    params: { group: name },
+    body:
+      to === 'beginning' || to === 'end'
+        ? { topic, to }
+        : {
+            topic,
+            to: 'timestamp' as const,
+            timestampMs: to === 'ago' ? Math.max(0, Date.now() - agoMs!) : timeMs,
+          },
+  });
+  const target = to === 'ago' || to === 'time' ? position[to] : to;
+  return (
+    <Action
+      label={t('reset')}
+      description={t('resetHelp')}
+      icon="reset"
+      onOpen={() => set(initial)}
+      valid={isName(topic) && (to !== 'ago' || agoMs !== null) && (to !== 'time' || isTime)}
+      command={['consumer', 'reset', '--group', name, '--topic', topic || 'TOPIC', '--to', target]}
+      preview={() => preview('POST /groups/:group/reset', input())}
+      renderPreview={ResetPreview}
+      run={() => call('POST /groups/:group/reset', input())}
+      done={(result) => resetDone(name, result)}
+    >
+      {topics.length > 0 ? (
+        <NativeSelect
+          label={common('topic')}
+          data={[...topics]}
+          value={topic}
+          onChange={({ target }) => set({ topic: target.value })}
+        />
+      ) : (
+        <TextInput
+          label={common('topic')}
+          value={topic}
+          onChange={({ target }) => set({ topic: target.value.trim() })}
+        />
+      )}
+      <NativeSelect
+        label={t('resetTo')}
+        value={to}
+        onChange={({ target }) => set({ to: target.value as ResetTo })}
+        data={[
+          { value: 'ago', label: t('toAgo') },
+          { value: 'time', label: t('toTime') },
+          { value: 'beginning', label: t('toBeginning') },
+          { value: 'end', label: t('toEnd') },
+        ]}
+      />
+      {to === 'ago' && (
+        <TextInput
+          label={t('howLongAgo')}
+          description={t('durationHelp')}
+          error={agoMs === null}
+          value={ago}
+          onChange={({ target }) => set({ ago: target.value.trim() })}
+        />
+      )}
+      {to === 'time' && (
+        <TextInput
+          type="datetime-local"
+          step={1}
+          label={t('localTime')}
+          value={time}
+          onChange={({ target }) => set({ time: target.value })}
+        />
+      )}
+    </Action>
+  );
+}
+
+/** Moves one queue past its first message. */
+export function SkipMessage(props: {
+  name: string;
+  message: GroupDetail['openMessages'][number];
+}): ReactNode {
+  const { name } = props;
+  const { topic, queueId, brokerGroup, queueOffset } = props.message;
+  const offset = queueOffset + 1;
+  const input = {
+    params: { group: name },
+    body: { topic, to: 'offset' as const, offset, queueId, brokerGroup },
+  };
+  const place = ['--broker-group', brokerGroup, '--queue', queueId];
+  return (
+    <Action
+      // The dialog closes if another message becomes the first one.
+      key={`${brokerGroup}/${topic}/${queueId}/${offset}`}
+      label={t('skip')}
+      description={t('skipHelp')}
+      danger
+      command={['consumer', 'reset', '--group', name, '--topic', topic, ...place, '--to', offset]}
+      preview={() => preview('POST /groups/:group/reset', input)}
+      renderPreview={ResetPreview}
+      run={() => call('POST /groups/:group/reset', input)}
+      done={(result) => resetDone(name, result)}
+    />
+  );
+}
