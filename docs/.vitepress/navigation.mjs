@@ -32,8 +32,8 @@ const sections = [
   section(
     'Reference',
     'reference',
-    `cli settings metrics errors client-api/index admin-api compatibility remoting limitations
-     glossary`,
+    `cli settings metrics errors client-api/index admin-api http-api compatibility remoting
+    limitations glossary`,
     true,
   ),
   section('Concepts', 'concepts', 'architecture guarantees replication storage benchmarks', true),

@@ -2,10 +2,13 @@ import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { type ChildProcess, spawn } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { writeFileSync } from 'node:fs';
+import { once } from 'node:events';
+import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { waitFor } from '@raftmq/base/testing';
-import { raftmq } from '@raftmq/simulator';
+import { type DevCluster, raftmq } from '@raftmq/simulator';
+import { call } from './console-client.js';
 
 /* `raftmq dev` as a process: however it ends, no node stays behind and holds ports, and no temporary directory. */
 
@@ -27,17 +30,19 @@ afterEach(() => {
 });
 
 /** Starts a cluster; resolves with the process ids of its nodes when it serves. */
-async function start(command: string, words: readonly string[]): Promise<readonly number[]> {
-  child = spawn(command, [...words, 'dev', ...anyPorts, '--ready-file', readyFile], {
+async function start(command: string, words: readonly string[], flags: readonly string[] = []): Promise<readonly number[]> {
+child = spawn(command, [...words, 'dev', ...anyPorts, ...flags, '--ready-file', readyFile], {
     cwd: checkout,
     stdio: 'ignore',
     // On Node.js 22 and newer, npx would leave its compile cache in the temporary directory.
     env: { ...process.env, TMPDIR: join(directory, 'tmp'), NODE_DISABLE_COMPILE_CACHE: '1' },
   });
   await waitFor(() => existsSync(readyFile), 'the cluster serves');
-  const { nodes } = JSON.parse(readFileSync(readyFile, 'utf8')) as { nodes: { pid: number }[] };
-  return nodes.map(({ pid }) => pid);
-}
+  const { nodes, consolePid } = ready();
+  return [...nodes.map(({ pid }) => pid), consolePid];
+  }
+  
+  const ready = () => JSON.parse(readFileSync(readyFile, 'utf8')) as ReturnType<DevCluster['ready']>;
 
 function isAlive(pid: number): boolean {
   try {
@@ -71,11 +76,29 @@ test('Ctrl-C that arrives twice, as below npm, stops a cluster cleanly', async (
   await nothingIsLeft(pids);
 });
 
+test('the console avoids a busy port, and shows the demo', async () => {
+  const busy = createServer().listen(0, '127.0.0.1').unref();
+  await once(busy, 'listening');
+  const { port } = busy.address() as AddressInfo;
+  const flags = ['--demo', '--console-port', `${port}`];
+  const pids = await start(process.execPath, ['packages/cli/bin/raftmq.js'], flags);
+  const url = ready().console;
+  expect(Number(new URL(url).port)).toBeGreaterThan(port);
+  expect((await call(url, 'GET /')).text).toContain('<title>RaftMQ</title>');
+  await waitFor(async () => {
+    const { stats } = (await call(url, 'GET /api/v1/overview')).json;
+    return stats.deadLetters > 0 && stats.lag > 0;
+  }, 'the demo has lag and dead letters');
+  child!.kill('SIGTERM');
+  await nothingIsLeft(pids);
+  busy.close();
+});
+
 test('wrong settings are wrong usage, and the ready file of another cluster does not stay', async () => {
   mkdirSync(join(directory, 'run'));
   writeFileSync(readyFile, '{}');
   writeFileSync(join(directory, 'file'), '');
-  const dev = ['dev', ...anyPorts, '--ready-file', readyFile];
+  const dev = ['dev', ...anyPorts, '--ready-file', readyFile, '--no-console'];
   const result = await raftmq([...dev, '--set', 'flushDiskTyp=ASYNC_FLUSH']);
   expect(result).toMatchObject({ code: 2 });
   expect(result.stderr).toContain('did you mean --flush-disk-type?');
@@ -86,7 +109,7 @@ test('wrong settings are wrong usage, and the ready file of another cluster does
 });
 
 test('a data directory keeps its number of replicas', async () => {
-  const dev = ['dev', '--grpc-port', '0', '--namesrv-port', '0', '--once', '--data', directory];
+  const dev = ['dev', '--grpc-port', '0', '--namesrv-port', '0', '--once', '--data', directory, '--no-console'];
   expect(await raftmq([...dev, '--replicas', '1'])).toMatchObject({ code: 0 });
   const more = await raftmq([...dev, '--replicas', '3']);
   expect(more.code).toBe(1);

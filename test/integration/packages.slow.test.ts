@@ -44,7 +44,7 @@ beforeAll(async () => {
   const wanted = [...packages, ...others.map((name) => `${name}@${devDependencies[name]!}`)];
   const options = ['--prefer-offline', '--no-audit', '--no-fund', '--loglevel=error'];
   await run('npm', ['install', ...options, ...wanted], { cwd: folder });
-  cluster = await DevCluster.start({ launcher: join(folder, 'node_modules', '.bin', 'raftmq') });
+  cluster = await DevCluster.start({ launcher: join(folder, 'node_modules', '.bin', 'raftmq'), console: true });
 });
 afterAll(async () => {
   await cluster?.stop();
@@ -136,6 +136,7 @@ async function runExample(example: Example): Promise<string> {
   const namesrv = cluster!.ready().namesrv[0]!;
   const code = (language === 'sql' ? receiverWith(example.code) : example.code)
     .replace(/127\.0\.0\.1:808([123])\b/g, (_, n) => cluster!.endpointOf(Number(n) - 1))
+    .replaceAll('http://127.0.0.1:8080', cluster!.ready().console)
     .replaceAll('127.0.0.1:9876', namesrv);
   const cwd = mkdtempSync(join(folder, 'page-'));
   for (const name of readdirSync(packed))

@@ -8,6 +8,7 @@ import { adminApiPage } from '../docs/admin-api-page.js';
 import { benchmarkChart } from '../docs/benchmark-chart.js';
 import { cliPage } from '../docs/cli-page.js';
 import { errorsPage } from '../docs/errors-page.js';
+import { httpApiPage, openApiDocument } from '../docs/http-api-page.js';
 import { definedMetrics, METRIC_NAME, metricsPage } from '../docs/metrics-page.js';
 import { settingsPage } from '../docs/settings-page.js';
 
@@ -17,6 +18,8 @@ test.each<[string, () => string | Promise<string>]>([
   ['docs/reference/metrics.md', metricsPage],
   ['docs/reference/errors.md', errorsPage],
   ['docs/reference/admin-api.md', adminApiPage],
+  ['docs/reference/http-api.md', httpApiPage],
+  ['packages/console/openapi.json', openApiDocument],
   ['docs/images/benchmark.svg', benchmarkChart],
 ])('%s is up to date (to update it: npm run docs:generate)', async (path, generate) => {
   const expected = await generate();

@@ -37,6 +37,9 @@ const WATCH_MS = 60_000;
 export const MAX_SERIES = 150;
 /** A call that the user may not make is repeated rarely, because each refusal is audited. */
 const REFUSED_MS = 300_000;
+/** A chart must not draw a line across a longer time without samples. */
+const MAX_GAP_MS = 60_000;
+const UNKNOWN = { sentPerSecond: null, consumedPerSecond: null, lag: null, lagMs: null };
 const FRESHNESS = { maxAgeMs: 2_000 };
 
 const ofCluster = (stats: TrafficStats): Values => [stats.inRate, stats.outRate, stats.lag, NaN];
@@ -168,6 +171,8 @@ export class History {
       };
       if (points.length === 0 && at(0) === null) continue;
       const timeMs = this.#timesMs[slot]!;
+      const previousMs = points.at(-1)?.timeMs ?? timeMs;
+      if (timeMs - previousMs > MAX_GAP_MS) points.push({ ...UNKNOWN, timeMs: previousMs + 1 });
       points.push({
         timeMs,
         sentPerSecond: at(0),

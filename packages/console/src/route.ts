@@ -95,7 +95,7 @@ export function route<
   Q extends TProperties = None,
   B extends TProperties = None,
   Preview = never,
->(declaration: Route<P, Q, B, Response, Preview>): Route<P, Q, B, Response, Preview> {
+>(declaration: Route<P, Q, B, Response, Preview>): NoInfer<Route<P, Q, B, Response, Preview>> {
   return declaration;
 }
 

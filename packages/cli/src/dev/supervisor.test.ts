@@ -240,3 +240,17 @@ describe('Supervisor', () => {
     expect(existsSync(join(directory, 'ready.json'))).toBe(false);
   });
 });
+
+test('a console that fails to start does not stop the cluster', async () => {
+  const logFile = join(directory, 'console.log');
+  const args = ['console', '--data-dir', join(directory, 'launcher.js', 'no directory')];
+  const console = { name: 'console', url: 'http://127.0.0.1:8080', logFile, args };
+  const cluster = await makeSupervisor({
+    plan: { ...(await plan(1)), console },
+    consoleServes: () => Promise.resolve(false),
+  });
+  await cluster.start(new AbortController().signal);
+  expect(cluster.consoleUrl).toBeNull();
+  expect(notes.join('\n')).toContain('the cluster runs without a console');
+  expect(readFileSync(join(directory, 'ready.json'), 'utf8')).not.toContain('"console"');
+});

@@ -1,0 +1,105 @@
+import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
+import { MqError } from '@raftmq/base';
+import { type AdminClient, type Identity } from '@raftmq/client';
+import { type Caller } from './caller.js';
+import { History, MAX_POINTS, MAX_SERIES } from './history.js';
+import { SAMPLE_INTERVAL_MS, Sampler } from './sampler.js';
+
+/** A cluster as one user sees it. Every call for its totals returns a higher lag. */
+function fakeAdmin() {
+  const state = { statsCalls: 0, missing: [] as object[], topics: [] as string[], error: null as MqError | null };
+  const rates = { inRate: 2, outRate: 1 };
+  const admin = {
+    cluster: {
+      stats: async () => {
+        state.statsCalls++;
+        if (state.error !== null) throw state.error;
+        return { ...rates, lag: state.statsCalls, missing: state.missing };
+      },
+    },
+    topics: {
+      summarize: async () => ({
+        items: state.topics.map((name) => ({ name, ...rates, maxLag: 0 })),
+        missing: [],
+      }),
+      inspect: async () => Promise.reject(new MqError('UNAUTHORIZED')),
+    },
+    consumerGroups: { summarize: async () => ({ items: [], missing: [] }) },
+  };
+  return Object.assign(state, { admin: admin as unknown as AdminClient });
+}
+
+function fakeCaller(key: string, type: 'Super' | 'Normal' | null) {
+  const identity = { mode: 'enforce', hasUsers: true, user: type && { name: key, type } } as Identity;
+  const state = Object.assign(fakeAdmin(), { identity, uses: 0 });
+  const retain = () => (state.uses++, () => state.uses--);
+  const caller = { key, admin: state.admin, identify: async () => state.identity, retain };
+  return Object.assign(state, { caller: caller as unknown as Caller });
+}
+
+beforeEach(() => void jest.useFakeTimers());
+afterEach(() => void jest.useRealTimers());
+
+test('a history keeps the newest points of a limited number of series', async () => {
+  const [history, cluster] = [new History(), fakeAdmin()];
+  for (let i = 0; i < MAX_POINTS + 5; i++) {
+    cluster.topics = [`topic-${i}`];
+    await history.sample(cluster.admin);
+  }
+  const points = await history.read(cluster.admin, 'cluster');
+  expect([points.length, points[0]!.lag, points.at(-1)!.lag]).toEqual([MAX_POINTS, 6, MAX_POINTS + 5]);
+  expect(history.seriesCount).toBe(MAX_SERIES);
+});
+
+test('an outage, a partial total and a pause are gaps, and the history continues', async () => {
+  const [history, cluster] = [new History(), fakeAdmin()];
+  const lags = async () => (await history.read(cluster.admin, 'cluster')).map(({ lag }) => lag);
+  await history.sample(cluster.admin);
+  cluster.error = new MqError('HA_NOT_AVAILABLE');
+  await history.sample(cluster.admin);
+  expect(await lags()).toEqual([1, null]);
+  Object.assign(cluster, { error: null, missing: [{ brokerGroup: 'broker-b' }] });
+  await history.sample(cluster.admin);
+  cluster.missing = [];
+  jest.advanceTimersByTime(120_000);
+  await history.sample(cluster.admin);
+  expect(await lags()).toEqual([1, null, null, null, 5]);
+});
+
+test('a user who loses a permission loses the series, and a refused call is not repeated', async () => {
+  const [history, cluster] = [new History(), fakeAdmin()];
+  cluster.topics = ['orders'];
+  expect(await history.read(cluster.admin, 'topic orders')).toHaveLength(1);
+  Object.assign(cluster, { topics: [], error: new MqError('UNAUTHORIZED'), statsCalls: 0 });
+  for (let i = 0; i < 3; i++) await history.sample(cluster.admin);
+  expect(cluster.statsCalls).toBe(1);
+  await expect(history.read(cluster.admin, 'topic orders')).rejects.toThrow(MqError);
+});
+
+test('Super users share one query per interval, and other users have their own', async () => {
+  const users = [fakeCaller('a', 'Super'), fakeCaller('b', 'Super'), fakeCaller('c', 'Normal')];
+  const sampler = new Sampler(fakeCaller('', null).caller);
+  sampler.start(SAMPLE_INTERVAL_MS);
+  for (let i = 0; i < 3; i++) {
+    for (const { caller, identity } of [...users, ...users]) await sampler.read(caller, identity, 'cluster');
+    await jest.advanceTimersByTimeAsync(SAMPLE_INTERVAL_MS);
+  }
+  expect(users.map(({ statsCalls }) => statsCalls)).toEqual([4, 0, 4]);
+  sampler.stop();
+});
+
+test("a user's credentials are released when the user is disabled or has left", async () => {
+  const users = Array.from({ length: 9 }, (_, i) => fakeCaller(`user-${i}`, 'Normal'));
+  const uses = () => users.map((user) => user.uses).join('');
+  const sampler = new Sampler(fakeCaller('', null).caller);
+  sampler.start(SAMPLE_INTERVAL_MS);
+  for (const { caller, identity } of users) await sampler.read(caller, identity, 'cluster');
+  expect(uses()).toBe('011111111');
+  users[1]!.identity = { ...users[1]!.identity, user: null };
+  sampler.forget(users[2]!.caller);
+  await jest.advanceTimersByTimeAsync(SAMPLE_INTERVAL_MS);
+  expect(uses()).toBe('000111111');
+  await jest.advanceTimersByTimeAsync(16 * 60_000);
+  expect(uses()).toBe('000000000');
+  sampler.stop();
+});

@@ -1,0 +1,64 @@
+import { expect, test } from '@jest/globals';
+import { toJson } from '../json.js';
+import { Callers } from './callers.js';
+import { LoginLimiter } from './login-limiter.js';
+import { ResponseCache } from './response-cache.js';
+import { SESSION_MS, Sessions } from './sessions.js';
+
+const user = (accessKey: string) => ({ accessKey, secretKey: 'dummy' });
+
+test("sessions expire, and one user cannot end another user's by logging in often", () => {
+  let nowMs = 0;
+  const sessions = new Sessions(() => nowMs);
+  const token = sessions.create(user('a'));
+  for (let i = 0; i < 3_000; i++) sessions.create(user('b'));
+  expect([sessions.size, sessions.find(token)]).toEqual([21, user('a')]);
+  for (let i = 0; i < 2_000; i++) sessions.create(user(`user-${i}`));
+  expect(sessions.size).toBe(2_000);
+  nowMs = SESSION_MS;
+  sessions.sweep();
+  expect(sessions.size).toBe(0);
+});
+
+test('guesses for one user from many addresses are limited for a minute', () => {
+  let nowMs = 0;
+  const limiter = new LoginLimiter(() => nowMs);
+  for (let i = 0; i < 50; i++) {
+    limiter.check(`192.0.2.${i}`, 'admin');
+    limiter.count(`192.0.2.${i}`, 'admin');
+  }
+  expect(() => limiter.check('192.0.2.99', 'admin')).toThrow('retry in 60 s');
+  limiter.check('192.0.2.99', 'other');
+  nowMs = 60_000;
+  limiter.check('192.0.2.99', 'admin');
+});
+
+test('the connections of the least recent user are closed after the last request', async () => {
+  const callers = new Callers({ endpoints: '127.0.0.1:1' });
+  const first = callers.of(user('first'));
+  const release = first.retain();
+  for (let i = 0; i < 60; i++) callers.of(user(`user-${i}`));
+  expect(callers.size).toBe(50);
+  await expect(first.identify()).rejects.toThrow('cannot connect');
+  release();
+  await expect(first.identify()).rejects.toThrow('closed');
+  callers.close();
+});
+
+test('the cache shares a response, forgets a failure, and is limited in count and size', async () => {
+  const cache = new ResponseCache();
+  const get = (key: string, text: string) => cache.get(key, 600_000, async () => text);
+  expect(await Promise.all([get('a', 'first'), get('a', 'second')])).toEqual(['first', 'first']);
+  await expect(cache.get('b', 600_000, () => Promise.reject(new Error('down')))).rejects.toThrow();
+  expect(await get('b', 'up')).toBe('up');
+  for (let i = 0; i < 300; i++) await get(`small-${i}`, '');
+  expect(cache.size).toBe(256);
+  for (let i = 0; i < 5; i++) await get(`large-${i}`, 'x'.repeat(3 * 1024 * 1024));
+  expect((await get('large-3', '')).length).toBe(3 * 1024 * 1024);
+  expect((await get('large-2', '')).length).toBe(0);
+});
+
+test('JSON keeps bytes and 64-bit numbers exactly', () => {
+  const value = { id: 2n ** 63n - 1n, rows: [{ bytes: Buffer.of(255, 0), rate: NaN }] };
+  expect(toJson(value)).toBe('{"id":"9223372036854775807","rows":[{"bytes":"/wA=","rate":null}]}');
+});
