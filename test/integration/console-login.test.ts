@@ -26,7 +26,13 @@ beforeAll(async () => {
   cluster = await SecuredCluster.start({
     users: [
       { name: 'viewer', acl: roleEntries('read-only') },
-      { name: 'tenant', acl: [{ resource: 'Topic:mine', actions: ['All'] }, { resource: 'Cluster:*', actions: ['Get'] }] },
+      {
+        name: 'tenant',
+        acl: [
+          { resource: 'Topic:mine', actions: ['All'] },
+          { resource: 'Cluster:*', actions: ['Get'] },
+        ],
+      },
     ],
   });
   for (const name of ['mine', 'theirs', 'orders'])
@@ -119,7 +125,7 @@ test('a user has the permissions of the ACL', async () => {
 });
 
 test('a read-only user can change nothing', async () => {
-  const params: Headers = { topic: 'theirs', group: 'theirs', user: 'tenant' };
+  const params: Headers = { topic: 'theirs', group: 'theirs', user: 'tenant', kind: 'user' };
   const outcomes: Record<string, string> = {};
   for (const [key, { readOnly, example }] of Object.entries<AnyRoute>(routes)) {
     if (key.startsWith('GET') || readOnly) continue;
@@ -138,10 +144,7 @@ test('a read-only user can change nothing', async () => {
 });
 
 test("neither the cache nor the history shows one user's view to another", async () => {
-  for (const route of [
-    'GET /history?topic=theirs',
-    'GET /history?group=theirs',
-  ]) {
+  for (const route of ['GET /history?topic=theirs', 'GET /history?group=theirs']) {
     expect((await api(basic('admin'), route)).outcome).toBe('200');
     expect([route, (await api(basic('tenant'), route)).outcome]).toEqual([route, '403 FORBIDDEN']);
   }
@@ -151,6 +154,17 @@ test("neither the cache nor the history shows one user's view to another", async
     async () => (await api(basic('tenant'), 'GET /history?topic=mine')).json.points.length > 1,
     "the tenant's own topic is sampled",
   );
+});
+
+test('a change is audited under the name of the user who made it', async () => {
+  await cluster.addUser({ name: 'operator', type: 'Super' });
+  const session = await cookieOf('operator');
+  const limits = { sendMessagesPerSecond: 1000 };
+  expect((await api(session, 'PATCH /access/quotas/topic/theirs', limits)).outcome).toBe('200');
+  const { current } = (await api(session, 'DELETE /access/quotas/topic/theirs?dryRun=true')).json;
+  expect(current.limits).toEqual(limits);
+  const { events } = (await api(session, 'GET /access/audit?user=operator&limit=5')).json;
+  expect(events).toMatchObject([{ action: 'PutQuota', result: 'success' }]);
 });
 
 test('users and ACLs are managed through the API', async () => {

@@ -5,10 +5,12 @@
  */
 import { type Wire } from '../route.js';
 import { accessRoutes } from './access.js';
+import { auditRoutes } from './audit.js';
 import { clusterRoutes } from './cluster.js';
 import { groupRoutes } from './groups.js';
 import { messagingRoutes } from './messaging.js';
 import { overviewRoutes } from './overview.js';
+import { quotaRoutes } from './quotas.js';
 import { sessionRoutes } from './session.js';
 import { settingsRoutes } from './settings.js';
 import { topicRoutes } from './topics.js';
@@ -25,6 +27,8 @@ export const routes = {
   ...clusterRoutes,
   ...settingsRoutes,
   ...accessRoutes,
+  ...auditRoutes,
+  ...quotaRoutes,
 };
 
 /** The request and response types of every route, such as `Api['GET /settings']['response']`. */
