@@ -9,7 +9,7 @@ import { addressesOf, ADMIN_OPTIONS, tlsOf } from '../connection.js';
 /** The server is a bundle of its own, so that the other commands do not load it. */
 const BUNDLES = resolve(__dirname, '../bundle');
 
-/** Visitors log in as themselves, so the console takes no user. */
+/** People log in as themselves, so the console takes no user. */
 const { user: _user, 'password-file': _file, ...CLUSTER_OPTIONS } = ADMIN_OPTIONS;
 
 /** `raftmq console`. */
@@ -58,7 +58,7 @@ export const consoleCommand: Command = {
     ...CLUSTER_OPTIONS,
   },
   notes: [
-    'If the cluster enforces authentication, visitors log in as its users and have their own permissions. Otherwise the console serves only this machine.',
+    'If the cluster enforces authentication, you log in as one of its users and have the permissions of that user. Otherwise the console serves only this machine.',
     'The HTTP API is below /api/v1. /healthz and /metrics need no login.',
     'In an environment variable, separate several hosts or proxies with semicolons.',
   ],
