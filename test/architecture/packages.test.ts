@@ -16,7 +16,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   client: ['base', 'rpc', 'protocol'],
   console: ['base', 'client'],
   // Backups are commit logs and saved states, also where no broker runs.
-  cli: ['base', 'rpc', 'protocol', 'client', 'console', 'broker-store'],
+  cli: ['base', 'rpc', 'protocol', 'auth', 'client', 'console', 'broker-store'],
   testkit: ['base', 'broker', 'client'],
   simulator: ['base', 'rpc', 'protocol', 'raft', 'broker-store', 'namesrv', 'broker', 'client'],
 };

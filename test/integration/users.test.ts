@@ -1,7 +1,11 @@
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
-import { readdirSync, readFileSync, statSync } from 'node:fs';
+import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { roleEntries } from '@raftmq/client';
+import { TypedRemotingClient, type RequestFields, type RequestName } from '@raftmq/protocol';
+import { RemotingClient } from '@raftmq/rpc';
+import { main } from '../../packages/cli/src/main.js';
+import { MemoryOutput } from '../../packages/cli/src/testing.js';
 import { LocalGroup } from './local-group.js';
 import { awaitLogin, credentialsOf, SecuredCluster } from './secured.js';
 
@@ -10,6 +14,7 @@ let cluster: SecuredCluster;
 beforeAll(async () => {
   cluster = await SecuredCluster.start({
     replicas: 3,
+    flags: { revealPasswords: 'true' },
     users: [{ name: 'manager', acl: [{ resource: '*', actions: ['All'] }] }],
   });
 });
@@ -89,7 +94,221 @@ describe('the admin API for users', () => {
       await expect(attempt()).rejects.toMatchObject(failure('UNAUTHORIZED', 'Super user'));
   });
 
-  test('users survive a failover and a restart, and no file has a password', async () => {
+  test('lists come in pages', async () => {
+    const { access } = cluster.admin;
+    const names = Array.from({ length: 520 }, (_, i) => `tenant-${1_000 + i}`);
+    const acl = ['a', 'b', 'c', 'd'].map((name) => `Topic:paged-${name}`);
+    const entries = acl.map((resource) => ({ resource, actions: ['Pub' as const] }));
+    for (let at = 0; at < names.length; at += 40)
+      await Promise.all(
+        names.slice(at, at + 40).map((name) => cluster.addUser({ name, acl: entries })),
+      );
+    expect((await access.listUsers({ filter: 'tenant-' })).map(({ name }) => name)).toEqual(names);
+    expect((await access.listAcls({ resourceFilter: 'paged' })).map(({ user }) => user)).toEqual(
+      names.flatMap((name) => acl.map(() => name)),
+    );
+  });
+});
+
+describe('the remoting requests for users', () => {
+  const transport = new RemotingClient();
+  afterAll(() => transport.close());
+
+  /** Sends a request to every replica, as `mqadmin -c` does. All must respond alike. */
+  async function everywhere(
+    name: RequestName,
+    fields: RequestFields,
+    body?: object,
+    user = 'admin',
+  ): Promise<unknown> {
+    const results = [];
+    for (const address of cluster.addresses) {
+      const credentials = credentialsOf(user);
+      const client = new TypedRemotingClient({
+        transport,
+        address,
+        credentials,
+        timeoutMs: 30_000,
+      });
+      const { code, remark, body: json } = await client.invoke(name, fields, body);
+      if (code !== 0) results.push(`${code} ${remark}`);
+      else results.push(json.length === 0 ? 'ok' : JSON.parse(json.toString()));
+    }
+    expect(results).toEqual(results.map(() => results[0]));
+    return results[0];
+  }
+
+  const demo = { username: 'demo' };
+  const subject = 'User:demo';
+  const aclOf = (...entries: object[]): object => ({ subject, policies: [{ entries }] });
+  const pub = { resource: 'Topic:t*', actions: ['Pub'], decision: 'Allow' };
+
+  test('a user is created, read, changed and deleted', async () => {
+    const user = { ...demo, password: 'dummy-password', userType: 'Normal', userStatus: 'enable' };
+    expect(await everywhere('AUTH_CREATE_USER', demo, { password: user.password })).toBe('ok');
+    expect(await everywhere('AUTH_GET_USER', demo)).toEqual(user);
+    const masked = { ...user, password: '******' };
+    expect(await everywhere('AUTH_LIST_USER', { filter: 'dem' }, undefined, 'manager')).toEqual([
+      masked,
+    ]);
+    expect(await everywhere('AUTH_UPDATE_USER', demo, { ...masked, userStatus: 'DISABLE' })).toBe(
+      'ok',
+    );
+    expect(await everywhere('AUTH_GET_USER', demo)).toEqual({ ...user, userStatus: 'disable' });
+    expect(await everywhere('AUTH_DELETE_USER', demo)).toBe('ok');
+    expect(await everywhere('AUTH_GET_USER', demo)).toBe('ok');
+    expect(await everywhere('AUTH_LIST_USER', { filter: 'dem' })).toBe('ok');
+  });
+
+  test('the last entry for a resource stands', async () => {
+    await cluster.addUser({ name: 'demo' });
+    const sub = { ...pub, actions: ['Sub'], sourceIps: ['10.0.0.0/8'] };
+    const group = { ...pub, resource: 'Group:g' };
+    expect(await everywhere('AUTH_CREATE_ACL', { subject }, aclOf(pub, group))).toBe('ok');
+    expect(await everywhere('AUTH_UPDATE_ACL', { subject }, aclOf(sub))).toBe('ok');
+    const stored = (...entries: object[]): object => ({
+      subject,
+      policies: [{ policyType: 'Custom', entries }],
+    });
+    expect(await everywhere('AUTH_GET_ACL', { subject })).toEqual(stored(group, sub));
+    expect(
+      await everywhere('AUTH_LIST_ACL', { subjectFilter: 'User:de', resourceFilter: 'Group' }),
+    ).toEqual([stored(group)]);
+    expect(await everywhere('AUTH_DELETE_ACL', { subject, resource: 'Group:g' })).toBe('ok');
+    expect(await everywhere('AUTH_GET_ACL', { subject })).toEqual(stored(sub));
+    expect(await everywhere('AUTH_DELETE_ACL', { subject })).toBe('ok');
+    expect(await everywhere('AUTH_GET_ACL', { subject })).toBe('ok');
+  });
+
+  test.each<[string, RequestName, RequestFields, object]>([
+    ['16 The user is existed', 'AUTH_CREATE_USER', demo, { password: 'other' }],
+    ['16 password can not be blank', 'AUTH_CREATE_USER', { username: 'x' }, { password: '******' }],
+    ['29 The username is blank', 'AUTH_CREATE_USER', {}, { password: 'other' }],
+    ['16 The username is invalid', 'AUTH_CREATE_USER', { username: 'a,b' }, { password: 'other' }],
+    ['16 The user is not exist', 'AUTH_UPDATE_USER', { username: 'x' }, { password: 'other' }],
+    ['16 admin is the last enabled', 'AUTH_DELETE_USER', { username: 'admin' }, {}],
+    ['16 The subject is not exist.', 'AUTH_GET_ACL', { subject: 'User:x' }, {}],
+    [
+      '16 The subject of User:x is not exist.',
+      'AUTH_CREATE_ACL',
+      {},
+      { ...aclOf(pub), subject: 'User:x' },
+    ],
+    [
+      '16 The resource is null.',
+      'AUTH_CREATE_ACL',
+      { subject },
+      aclOf({ ...pub, resource: 'Q:x' }),
+    ],
+    [
+      '16 The source ip is invalid.',
+      'AUTH_CREATE_ACL',
+      { subject },
+      aclOf({ ...pub, sourceIps: ['10.0.*'] }),
+    ],
+  ])('%s', async (text, name, fields, body) => {
+    expect(await everywhere(name, fields, body)).toContain(text);
+  });
+
+  test('only a Super user changes a Super user', async () => {
+    const request = ['AUTH_UPDATE_USER', { username: 'admin' }, { password: 'other' }] as const;
+    expect(await everywhere(...request, 'manager')).toMatch(/^16 .*Super user/);
+  });
+});
+
+describe('raftmq user and raftmq acl', () => {
+  async function run(line: string, user = credentialsOf('admin')): Promise<[number, string]> {
+    const output = new MemoryOutput();
+    const variables = {
+      RAFTMQ_ENDPOINTS: cluster.endpoints,
+      RAFTMQ_USER: user.accessKey,
+      RAFTMQ_PASSWORD: user.secretKey,
+    };
+    const code = await main(line.split(' '), {
+      variables,
+      output,
+      signal: new AbortController().signal,
+    });
+    return [code, [...output.dataLines, ...output.noteLines].join('\n')];
+  }
+  const printed = (code: number, pattern: RegExp): unknown[] => [
+    code,
+    expect.stringMatching(pattern),
+  ];
+
+  test('a user gets a generated password and roles', async () => {
+    const [, created] = await run('user create billing --generate-password --json');
+    const billing = {
+      accessKey: 'billing',
+      secretKey: (JSON.parse(created) as { password: string }).password,
+    };
+    expect(await run('user whoami', billing)).toEqual([
+      0,
+      'billing (Normal); access control: enforce',
+    ]);
+    const role = 'billing --role consumer --topic orders --group billing';
+    expect(await run(`acl check ${role}`)).toEqual(printed(1, /^refused: Sub on Topic:orders/));
+    await run(`acl grant ${role}`);
+    await run('acl grant billing --topic orders,ord* --actions pub');
+    expect(await run(`acl check ${role}`)).toEqual(printed(0, /^allowed: Sub on Topic:orders/));
+    expect(await run('user describe billing')).toEqual(
+      printed(0, /Topic:orders +Allow +Sub,Pub +any/),
+    );
+    expect(await run('acl revoke billing --role producer --topic orders')).toEqual(
+      printed(0, /warning: Pub is still allowed: .*Topic:ord\*/),
+    );
+    await run('acl deny billing --topic orders');
+    expect(await run(`acl check ${role}`)).toEqual(printed(1, /the decision is deny/));
+    expect(await run('user list', billing)).toEqual(printed(1, /UNAUTHORIZED/));
+    await run('acl grant billing --role read-only');
+    expect(await run('user list --filter bill', billing)).toEqual(
+      printed(0, /\nbilling +Normal +enabled/),
+    );
+    expect(await run('user delete billing', billing)).toEqual(printed(1, /UNAUTHORIZED/));
+    expect(await run('user disable admin')).toEqual(printed(1, /--force/));
+    expect(await run('user keys')).toEqual(printed(0, /No password needs a second secret/));
+  });
+
+  test.each(['--password dummy-text', '--new-password=dummy-text', 'dummy-text'])(
+    'a password on the command line is refused and not repeated: %s',
+    async (words) => {
+      const [code, text] = await run(`user create someone ${words}`);
+      expect([code, text]).toEqual(printed(2, /process lists.*--new-password-file/));
+      expect(text).not.toContain('dummy-text');
+    },
+  );
+
+  test('an import leaves existing users alone, and a dry run changes nothing', async () => {
+    const file = join(cluster.directory, 'plain_acl.yml');
+    const { secretKey } = credentialsOf('legacy');
+    const legacy = {
+      accessKey: 'legacy',
+      secretKey,
+      defaultTopicPerm: 'SUB',
+      topicPerms: ['c=PUB'],
+    };
+    const accounts = [legacy, { accessKey: 'manager', secretKey, admin: true }];
+    writeFileSync(file, JSON.stringify({ globalWhiteRemoteAddresses: ['10.1.*'], accounts }));
+    expect(await run(`acl import ${file} --dry-run`)).toEqual(
+      printed(0, /would create 1 user; 1 left/),
+    );
+    expect(await run('user describe legacy')).toEqual(printed(1, /NOT_FOUND/));
+    expect(await run(`acl import ${file}`)).toEqual(
+      printed(0, /not imported: 10\.1\.\*.*\ncreated 1/),
+    );
+    expect(await run('user whoami', credentialsOf('legacy'))).toEqual(printed(0, /^legacy/));
+    expect(await run('user whoami', credentialsOf('manager'))).toEqual(printed(0, /Normal/));
+    expect(await run('acl check legacy --topic c,other --actions Pub,Sub')).toEqual(
+      printed(
+        1,
+        /^allowed: Pub.*refused: Sub on Topic:c.*refused: Pub.*allowed: Sub on Topic:other/s,
+      ),
+    );
+  });
+});
+
+describe('stored users', () => {
+  test('survive a failover and a restart, and no file has a password', async () => {
     const { group } = cluster;
     const before = await cluster.admin.access.listUsers();
     const leader = await group.leader();

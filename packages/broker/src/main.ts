@@ -3,7 +3,6 @@ import {
   createLogger,
   errorText,
   isMqError,
-  MqError,
   stopSignal,
   logUnknownVariables,
   type Logger,
@@ -38,11 +37,6 @@ export async function main(argv: readonly string[]): Promise<number> {
   let command: CommandLine<typeof brokerSettings>;
   let groups: readonly BrokerSettings[];
   try {
-    if (argv.some((word) => /^--admin-?password(=|$)/i.test(word)))
-      throw new MqError(
-        'CONFIG_INVALID',
-        'a password cannot be a flag, because process lists show flags: set RAFTMQ_ADMIN_PASSWORD, or use --admin-password-file',
-      );
     command = readCommandLine('broker', brokerSettings, argv, process.env);
     if (command.kind === 'print') {
       process.stdout.write(command.text);

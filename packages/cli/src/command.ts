@@ -27,7 +27,7 @@ export interface CommandContext {
 /** The arguments and handler of a command. Its name and summary are in `commands/catalog.ts`. */
 export interface Command extends Pick<
   CommandSpec,
-  'positionals' | 'choices' | 'options' | 'notes'
+  'positionals' | 'choices' | 'options' | 'notes' | 'readsPassword'
 > {
   /** The handler watches `signal` and returns by itself. Others are abandoned on a signal. */
   readonly endsBySignal?: true;

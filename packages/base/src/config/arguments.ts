@@ -53,6 +53,8 @@ export interface CommandSpec {
   readonly options: Readonly<Record<string, FlagSpec>>;
   /** Further paragraphs of the help. */
   readonly notes?: readonly string[];
+  /** An unexpected argument may be a password, so errors do not quote it. */
+  readonly readsPassword?: true;
   /** Listed in help. The caller selects the subcommand before it parses the arguments. */
   readonly subcommands?: readonly Subcommand[];
   /** Hidden flags, each with the flag that it stands for. Default: those in `aliases.ts`. */
@@ -96,6 +98,8 @@ export const PROGRAMS = {
 /** The first argument of a call from a shell completion script. The last is the partial word. */
 export const COMPLETE = '__complete';
 
+const PASSWORD_FLAG = /^--((admin|new|from|to)-?)?(password|secret-?key)(=|$)/i;
+
 const MIN_HELP_COLUMNS = 80;
 const MAX_HELP_COLUMNS = 100;
 
@@ -107,6 +111,7 @@ const MAX_HELP_COLUMNS = 100;
  */
 export function parseArguments(spec: CommandSpec, words: readonly string[]): ParsedArguments {
   if (words[0] === COMPLETE) return { kind: 'print', text: completions(spec, words.slice(1)) };
+  if (words.some((word) => PASSWORD_FLAG.test(word))) throw passwordRefusal(spec);
   const command = toCommander(spec);
   const values = collectFlags(command, spec);
   let text = '';
@@ -120,11 +125,18 @@ export function parseArguments(spec: CommandSpec, words: readonly string[]): Par
   }
   const excess = command.args[spec.positionals?.length ?? 0];
   if (excess !== undefined) {
+    if (spec.readsPassword) throw passwordRefusal(spec);
     const flag = ['group', 'topic'].find((name) => Object.hasOwn(spec.options, name));
     const hint = flag === undefined ? '' : `; did you mean --${flag} ${excess}?`;
     throw invalid(`raftmq ${spec.name} does not take "${excess}"${hint}`);
   }
   return { kind: 'run', positionals: command.args, values };
+}
+
+function passwordRefusal({ options }: CommandSpec): Error {
+  const files = Object.keys(options).filter((name) => name.endsWith('password-file'));
+  const remedy = files.length === 0 ? '' : `; use --${files.join(' or --')}`;
+  return invalid(`a password cannot be on the command line, which process lists show${remedy}`);
 }
 
 function toCommander(spec: CommandSpec): Command {

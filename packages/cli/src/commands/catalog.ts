@@ -396,6 +396,104 @@ const SECTIONS: Readonly<Record<string, readonly Entry[]>> = {
       load: async () => (await import('./config.js')).configUnsetCommand,
     },
   ],
+  'Users and permissions': [
+    {
+      name: 'user create',
+      summary: 'Create a user',
+      example: 'raftmq user create orders-app --generate-password',
+      load: async () => (await import('./user.js')).userCreateCommand,
+    },
+    {
+      name: 'user list',
+      summary: 'List the users',
+      example: 'raftmq user list --filter orders',
+      load: async () => (await import('./user.js')).userListCommand,
+    },
+    {
+      name: 'user describe',
+      summary: 'Show a user and its ACL',
+      example: 'raftmq user describe orders-app',
+      load: async () => (await import('./user.js')).userDescribeCommand,
+    },
+    {
+      name: 'user password',
+      summary: "Change a user's password",
+      example: 'raftmq user password orders-app --new-password-file password.txt',
+      load: async () => (await import('./user.js')).userPasswordCommand,
+    },
+    {
+      name: 'user update',
+      summary: 'Make a user a Super user or a Normal user',
+      example: 'raftmq user update alice --type Super',
+      load: async () => (await import('./user.js')).userUpdateCommand,
+    },
+    {
+      name: 'user enable',
+      summary: 'Enable a disabled user',
+      example: 'raftmq user enable orders-app',
+      load: async () => (await import('./user.js')).userEnableCommand,
+    },
+    {
+      name: 'user disable',
+      summary: 'Refuse a user, and end its streams and polls',
+      example: 'raftmq user disable orders-app',
+      load: async () => (await import('./user.js')).userDisableCommand,
+    },
+    {
+      name: 'user delete',
+      summary: 'Delete a user and its ACL',
+      example: 'raftmq user delete orders-app',
+      load: async () => (await import('./user.js')).userDeleteCommand,
+    },
+    {
+      name: 'user whoami',
+      summary: 'Show who you are, and the access control mode',
+      example: 'raftmq user whoami --context prod',
+      load: async () => (await import('./user.js')).userWhoAmICommand,
+    },
+    {
+      name: 'user keys',
+      summary: 'Show which cluster secrets the stored passwords need',
+      example: 'raftmq user keys --json',
+      load: async () => (await import('./user.js')).userKeysCommand,
+    },
+    {
+      name: 'acl grant',
+      summary: 'Give a user a role or single permissions',
+      example: 'raftmq acl grant billing --role consumer --topic orders --group billing',
+      load: async () => (await import('./acl.js')).aclGrantCommand,
+    },
+    {
+      name: 'acl deny',
+      summary: 'Make an exception from broader permissions',
+      example: 'raftmq acl deny orders-app --topic orders-audit',
+      load: async () => (await import('./acl.js')).aclDenyCommand,
+    },
+    {
+      name: 'acl revoke',
+      summary: 'Remove permissions or entries from the ACL of a user',
+      example: 'raftmq acl revoke orders-app --role producer --topic orders',
+      load: async () => (await import('./acl.js')).aclRevokeCommand,
+    },
+    {
+      name: 'acl list',
+      summary: 'List ACL entries',
+      example: 'raftmq acl list orders-app',
+      load: async () => (await import('./acl.js')).aclListCommand,
+    },
+    {
+      name: 'acl check',
+      summary: 'Explain why a request is allowed or refused',
+      example: 'raftmq acl check orders-app --topic orders --actions Pub',
+      load: async () => (await import('./acl.js')).aclCheckCommand,
+    },
+    {
+      name: 'acl import',
+      summary: 'Import the users of RocketMQ 4.x from plain_acl.yml',
+      example: 'raftmq acl import conf/plain_acl.yml --dry-run',
+      load: async () => (await import('./acl-import.js')).aclImportCommand,
+    },
+  ],
   'Audit and quotas': [
     {
       name: 'audit',
@@ -527,6 +625,8 @@ export const FAMILIES: Readonly<Record<string, string>> = {
   cluster: 'Manage broker groups',
   raft: 'Manage the replicas of a broker group',
   config: 'Show and change broker settings at runtime',
+  user: 'Manage users',
+  acl: 'Manage the permissions of users',
   quota: 'Limit users, namespaces and topics',
   bench: 'Run benchmarks',
 };

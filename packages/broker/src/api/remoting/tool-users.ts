@@ -44,8 +44,11 @@ export const userMethods: Methods = {
     return user === null ? SUCCESS : jsonResponse(userInfo(services, call, user));
   }),
   AUTH_LIST_USER: atLeader((services, call) => {
-    const users = services.admin.users.store.list(call.fields.text('filter', ''));
-    return listResponse(users.map((user) => userInfo(services, call, user)));
+    const filter = call.fields.text('filter', '');
+    const users = services.admin.users.store.list(filter);
+    // The Dashboard, which never filters, needs a body even if the cluster has no users yet.
+    const respond = filter === '' ? jsonResponse : listResponse;
+    return respond(users.map((user) => userInfo(services, call, user)));
   }),
   AUTH_CREATE_ACL: atLeader(putAcl),
   AUTH_UPDATE_ACL: atLeader(putAcl),

@@ -19,7 +19,7 @@ import {
 import { isEnabledSuperUser, type StoredUser, type UserStore } from './user-store.js';
 
 const USERS_MAX = 10_000;
-const ENTRIES_PER_USER_MAX = 2_000;
+const ENTRIES_PER_USER_MAX = 4_000;
 const ENTRIES_MAX = 100_000;
 const WAITING_CHANGES_MAX = 1_000;
 
