@@ -5,15 +5,16 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, expect, test } from '@jest/globals';
+import { DevCluster } from '@raftmq/simulator';
 import { CHECKOUT } from '../checkout.js';
-import { expectLine, SUITE_TIMEOUT_MS } from '../conformance/remoting/java.js';
+import { expectLine, remotingJava, SUITE_TIMEOUT_MS } from '../conformance/remoting/java.js';
 import {
   DIFFERENCES,
   unequalLines,
   type Step,
 } from '../conformance/remoting/mqadmin-differences.js';
 import { runWithRocketMq } from '../conformance/remoting/with-rocketmq.js';
-import { describeWith } from '../with-tools.js';
+import { describeWith, testWith } from '../with-tools.js';
 
 const SOURCE = join(CHECKOUT, 'test', 'conformance', 'java-remoting', 'Tools.java');
 /** The fixed start of the title of each step, in the order in which the steps run. */
@@ -73,3 +74,20 @@ describeWith(
     expect(unused.map(({ reason }) => reason)).toEqual([]);
   });
 });
+
+testWith('jdk', 'maven')(
+  'mqadmin manages users and ACLs in a secured cluster of two broker groups',
+  async () => {
+    const java = remotingJava('5.5.0');
+    const cluster = await DevCluster.start({ secure: true, groups: 2 });
+    try {
+      const { accessKey, secretKey } = cluster.credentials!;
+      const program = java(cluster.ready().namesrv.join(';'), 'UserTools', accessKey, secretKey);
+      await program.ended;
+      expect(stepsOf(program.lines).filter(({ matched }) => !matched)).toEqual([]);
+    } finally {
+      await cluster.stop();
+    }
+  },
+  SUITE_TIMEOUT_MS,
+);

@@ -7,6 +7,7 @@ import { CHECKOUT } from '../checkout.js';
 import { launch, remotingJava, type Running } from '../conformance/remoting/java.js';
 import { launchChromium } from '../console/browser.js';
 import { say } from '../say.js';
+import { checkAclRequests } from './dashboard-acl.js';
 
 /** The Dashboard's pages send their requests to this fixed address. */
 const BASE_URL = 'http://localhost:8082/#/';
@@ -102,6 +103,8 @@ export async function checkDashboard(classPath: string): Promise<void> {
     await waitForLine(application, 'READY');
     await waitForLine(dashboard, 'Started App');
     await visit(page, application);
+    await checkAclRequests(new URL('/acl/', BASE_URL));
+    say('OK users and ACLs');
   } catch (error) {
     say(
       [...application.lines, ...dashboard.lines]

@@ -59,12 +59,17 @@ export const userMethods: Methods = {
     const [acl] = aclInfo(user, '');
     return acl === undefined ? SUCCESS : jsonResponse(acl);
   }),
-  AUTH_LIST_ACL: atLeader(({ admin }, { fields }) => {
+  AUTH_LIST_ACL: atLeader(({ admin }, { fields, request }) => {
+    // RocketMQ omits an empty list of addresses, and the Dashboard 2.1.0 fails without one. Only
+    // the Dashboard sends an empty filter; mqadmin leaves the field out.
+    const isDashboard = ['subjectFilter', 'resourceFilter'].some(
+      (one) => request.fields[one] === '',
+    );
     const subjectFilter = fields.text('subjectFilter', '');
     const acls = admin.users.store
       .list()
       .filter(({ name }) => (SUBJECT_PREFIX + name).includes(subjectFilter))
-      .flatMap((user) => aclInfo(user, fields.text('resourceFilter', '')));
+      .flatMap((user) => aclInfo(user, fields.text('resourceFilter', ''), isDashboard));
     return listResponse(acls);
   }),
 };
@@ -166,7 +171,11 @@ function userInfo({ settings }: RemotingServices, { caller }: Call, user: Stored
 }
 
 /** @returns nothing if no entry matches */
-function aclInfo({ name, acl }: StoredUser, resourceFilter: string): readonly object[] {
+function aclInfo(
+  { name, acl }: StoredUser,
+  resourceFilter: string,
+  withEmptyLists = false,
+): readonly object[] {
   const policies = POLICY_TYPES.map((policyType) => ({
     policyType,
     entries: acl[policyType]
@@ -174,7 +183,7 @@ function aclInfo({ name, acl }: StoredUser, resourceFilter: string): readonly ob
       .map(({ resource, actions, sourceIps, decision }) => ({
         resource,
         actions,
-        sourceIps: sourceIps.length === 0 ? undefined : sourceIps,
+        sourceIps: sourceIps.length > 0 || withEmptyLists ? sourceIps : undefined,
         decision,
       })),
   })).filter(({ entries }) => entries.length > 0);
