@@ -1,9 +1,10 @@
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
 import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { roleEntries } from '@raftmq/client';
 import { TypedRemotingClient, type RequestFields, type RequestName } from '@raftmq/protocol';
 import { RemotingClient } from '@raftmq/rpc';
+import { Forwarder } from '../../packages/broker/src/cluster/forwarding/forwarder.js';
 import { main } from '../../packages/cli/src/main.js';
 import { MemoryOutput } from '../../packages/cli/src/testing.js';
 import { LocalGroup } from './local-group.js';
@@ -94,26 +95,23 @@ describe('the admin API for users', () => {
       await expect(attempt()).rejects.toMatchObject(failure('UNAUTHORIZED', 'Super user'));
   });
 
-  test('lists come in pages', async () => {
-    const { access } = cluster.admin;
-    const names = Array.from({ length: 520 }, (_, i) => `tenant-${1_000 + i}`);
-    const acl = ['a', 'b', 'c', 'd'].map((name) => `Topic:paged-${name}`);
-    const entries = acl.map((resource) => ({ resource, actions: ['Pub' as const] }));
-    for (let at = 0; at < names.length; at += 40)
-      await Promise.all(
-        names.slice(at, at + 40).map((name) => cluster.addUser({ name, acl: entries })),
-      );
-    expect((await access.listUsers({ filter: 'tenant-' })).map(({ name }) => name)).toEqual(names);
-    expect((await access.listAcls({ resourceFilter: 'paged' })).map(({ user }) => user)).toEqual(
-      names.flatMap((name) => acl.map(() => name)),
-    );
+  test('a follower forwards no password in plain text', async () => {
+    const address = cluster.addresses[await cluster.group.follower()]!;
+    const forwarded = jest.spyOn(Forwarder.prototype, 'unary');
+    const { secretKey: password } = credentialsOf('hidden');
+    await cluster.as('admin', address).access.createUser({ name: 'hidden', password });
+    const transport = new RemotingClient({ credentials: credentialsOf('admin') });
+    const client = new TypedRemotingClient({ transport, address, timeoutMs: 30_000 });
+    await client.call('AUTH_UPDATE_USER', { username: 'hidden' }, { body: { password } });
+    transport.close();
+    const requests = forwarded.mock.calls.map(([, bytes]) => bytes.toString('latin1'));
+    forwarded.mockRestore();
+    expect(requests.filter((text) => text.includes('hidden')).length).toBeGreaterThan(2);
+    expect(requests.filter((text) => text.includes(password))).toEqual([]);
   });
 });
 
 describe('the remoting requests for users', () => {
-  const transport = new RemotingClient();
-  afterAll(() => transport.close());
-
   /** Sends a request to every replica, as `mqadmin -c` does. All must respond alike. */
   async function everywhere(
     name: RequestName,
@@ -121,19 +119,15 @@ describe('the remoting requests for users', () => {
     body?: object,
     user = 'admin',
   ): Promise<unknown> {
-    const results = [];
+    const transport = new RemotingClient({ credentials: credentialsOf(user) });
+    const results: unknown[] = [];
     for (const address of cluster.addresses) {
-      const credentials = credentialsOf(user);
-      const client = new TypedRemotingClient({
-        transport,
-        address,
-        credentials,
-        timeoutMs: 30_000,
-      });
+      const client = new TypedRemotingClient({ transport, address, timeoutMs: 30_000 });
       const { code, remark, body: json } = await client.invoke(name, fields, body);
       if (code !== 0) results.push(`${code} ${remark}`);
       else results.push(json.length === 0 ? 'ok' : JSON.parse(json.toString()));
     }
+    transport.close();
     expect(results).toEqual(results.map(() => results[0]));
     return results[0];
   }
@@ -174,6 +168,10 @@ describe('the remoting requests for users', () => {
     expect(
       await everywhere('AUTH_LIST_ACL', { subjectFilter: 'User:de', resourceFilter: 'Group' }),
     ).toEqual([stored(group)]);
+    const asDashboard = { subjectFilter: subject, resourceFilter: '' };
+    expect(await everywhere('AUTH_LIST_ACL', asDashboard)).toEqual([
+      stored({ ...group, sourceIps: [] }, sub),
+    ]);
     expect(await everywhere('AUTH_DELETE_ACL', { subject, resource: 'Group:g' })).toBe('ok');
     expect(await everywhere('AUTH_GET_ACL', { subject })).toEqual(stored(sub));
     expect(await everywhere('AUTH_DELETE_ACL', { subject })).toBe('ok');
@@ -261,6 +259,9 @@ describe('raftmq user and raftmq acl', () => {
     expect(await run(`acl check ${role}`)).toEqual(printed(1, /the decision is deny/));
     expect(await run('user list', billing)).toEqual(printed(1, /UNAUTHORIZED/));
     await run('acl grant billing --role read-only');
+    await run('acl revoke billing --group billing --topic ord*');
+    expect(await run('user whoami --json', billing)).toEqual(printed(0, /"canChange":false/));
+    expect(await run('user whoami --json')).toEqual(printed(0, /"canChange":true/));
     expect(await run('user list --filter bill', billing)).toEqual(
       printed(0, /\nbilling +Normal +enabled/),
     );

@@ -120,6 +120,33 @@ test('passwords follow a rotation of the secret, and resetAdmin recovers from it
   expect(await canLogIn(broker)).toBe('yes');
 });
 
+test('1,000 users, one of them with 1,000 entries, are listed in pages after a restart', async () => {
+  const broker = await start('broker-a');
+  await awaitLogin(broker.grpcAddress);
+  const { access } = clientOf(broker.grpcAddress);
+  const names = Array.from({ length: 1_000 }, (_, i) => `tenant-${1_000 + i}`);
+  const pub = (name: string) => ({ resource: `Topic:${name}`, actions: ['Pub' as const] });
+  const acl = ['a', 'b', 'c'].map(pub);
+  for (let at = 0; at < names.length; at += 20)
+    await Promise.all(
+      names.slice(at, at + 20).map((name) => access.createUser({ ...app, name, acl })),
+    );
+  await access.createUser(app);
+  await access.grant(
+    'app',
+    names.map((name) => pub(name.padEnd(120, 'x'))),
+  );
+  await broker.stop();
+  const restarted = await start('broker-a');
+  expect(await canLogIn(restarted)).toBe('yes');
+  const again = clientOf(restarted.grpcAddress).access;
+  expect((await again.listUsers({ filter: 'tenant-' })).map(({ name }) => name)).toEqual(names);
+  expect((await again.listAcls()).map(({ user }) => user)).toEqual([
+    ...names.map(() => 'app'),
+    ...names.flatMap((name) => acl.map(() => name)),
+  ]);
+});
+
 test('a generated admin password is printed once, and is in no log event', async () => {
   const flags = ['--access-control', 'enforce', '--host', '127.0.0.1', '--log-format', 'json'];
   const ports = ['--grpc-port', '0', '--metrics-port', '0', '--segment-size-bytes', '16MiB'];
