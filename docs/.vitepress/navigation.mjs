@@ -25,7 +25,7 @@ const sections = [
   section(
     'Operate',
     'operate',
-    `install compose kubernetes load-balancers production security tls monitoring scaling upgrade
+    `install compose kubernetes load-balancers production security users tls monitoring scaling upgrade
      backup disaster-recovery mirror migration troubleshooting`,
     true,
   ),

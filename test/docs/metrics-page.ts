@@ -19,6 +19,7 @@ const SECTIONS: readonly (readonly [title: string, names: RegExp, intro?: string
     /^raftmq_(remoting|access)_/,
     'NameServers export the metrics of connections and of denied requests too.',
   ],
+  ['Users', /^raftmq_users(_|$)/],
   ['Replication', /^raftmq_(raft|clock|group_clock)_/],
   ['Sending', /^raftmq_(send|messages)_/],
   ['Consuming', /^raftmq_(delivery|dead|lite|offset|poll|pull|shared|consumer)_/],
