@@ -260,8 +260,8 @@ describe('raftmq user and raftmq acl', () => {
     expect(await run('user list', billing)).toEqual(printed(1, /UNAUTHORIZED/));
     await run('acl grant billing --role read-only');
     await run('acl revoke billing --group billing --topic ord*');
-    expect(await run('user whoami --json', billing)).toEqual(printed(0, /"canChange":false/));
-    expect(await run('user whoami --json')).toEqual(printed(0, /"canChange":true/));
+    expect(await run('user whoami --json', billing)).toEqual(printed(0, /"readOnly":true/));
+    expect(await run('user whoami --json')).toEqual(printed(0, /"readOnly":false/));
     expect(await run('user list --filter bill', billing)).toEqual(
       printed(0, /\nbilling +Normal +enabled/),
     );

@@ -44,7 +44,7 @@ export class PasswordCipher {
     return Buffer.concat([Buffer.from(id, 'hex'), nonce, cipher.getAuthTag(), encrypted]);
   }
 
-  /** @returns null if the key is unknown, or the ciphertext is damaged or belongs to another user */
+  /** @returns null if the key is unknown, or the ciphertext is damaged or another user's */
   decrypt(user: string, ciphertext: Buffer): string | null {
     const wanted = keyIdOf(ciphertext);
     const key = this.#current().find(({ id }) => id === wanted);

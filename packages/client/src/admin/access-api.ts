@@ -30,8 +30,8 @@ type ChangeMethod = 'CreateUser' | 'UpdateUser' | 'DeleteUser' | 'ChangeAcl';
  * Manages users and their ACLs. Available as `AdminClient.access`.
  *
  * Users belong to the whole cluster. When a change resolves without warnings, every broker group
- * has it. Reading needs Get on the cluster, and changing needs Update. Only a Super user can create,
- * change or delete a Super user. A method rejects with `NOT_FOUND` if the user does not exist.
+ * has it. Reading needs Get on the cluster, and changing needs Update. Only a Super user can
+ * create, change or delete a Super user. Methods reject with `NOT_FOUND` for an unknown user.
  */
 export class AccessApi {
   readonly #calls: AdminCalls;
@@ -43,7 +43,7 @@ export class AccessApi {
 
   /**
    * Returns the access control mode and the user of this client. It needs no permission.
-   * @throws MqError `UNAUTHORIZED` if the broker enforces access control and the credentials are wrong
+   * @throws MqError `UNAUTHORIZED` for wrong credentials, if access control is enforced
    */
   async whoAmI(): Promise<Identity> {
     const addresses = (await this.#calls.entryPoints()).flat();

@@ -33,7 +33,7 @@ export interface AclEntry {
   readonly actions: readonly AclAction[];
   /** Whether the actions are allowed or denied. The most specific entry decides. */
   readonly decision: 'Allow' | 'Deny';
-  /** The client addresses that the entry applies to, as IP addresses or CIDR ranges; empty = all. */
+  /** The IP addresses or CIDR ranges of the clients that the entry applies to; empty = all. */
   readonly sourceIps: readonly string[];
   /** `Default` entries apply only if no `Custom` entry does. */
   readonly policy: 'Custom' | 'Default';

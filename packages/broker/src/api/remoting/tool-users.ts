@@ -86,7 +86,7 @@ function atLeader(handle: Handler): { readonly atLeader: Handler } {
   };
 }
 
-/** The replica that receives a password encrypts it, so that it is never forwarded in plain text. */
+/** The replica that receives a password encrypts it, so it is never forwarded in plain text. */
 function withPassword(handle: Handler): Method {
   return {
     ...atLeader(handle),
