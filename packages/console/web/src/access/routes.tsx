@@ -1,7 +1,9 @@
 import type { ReactNode } from 'react';
 import { Notice, Page, Status, UrlTabs, useSession, type Routes } from '../ui/index.js';
 import { Acls } from './acls.js';
+import { AuditLog, Refusals } from './audit.js';
 import { Check } from './check.js';
+import { Quotas } from './quotas.js';
 import { t } from './texts.js';
 import { Users } from './users.js';
 
@@ -18,6 +20,9 @@ function AccessPage(): ReactNode {
           { id: 'users', label: t('users'), content: <Users /> },
           { id: 'acls', label: t('acls'), content: <Acls /> },
           { id: 'check', label: t('check'), content: <Check /> },
+          { id: 'audit', label: t('auditLog'), content: <AuditLog /> },
+          { id: 'refusals', label: t('refusals'), content: <Refusals /> },
+          { id: 'quotas', label: t('quotas'), content: <Quotas /> },
         ]}
       />
     </Page>

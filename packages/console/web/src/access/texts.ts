@@ -137,7 +137,6 @@ export const t = defineTexts('access', {
   changes: ['Changes', '变更'],
   filterUser: ['User name', '用户名'],
   filterResource: ['Filter by resource', '按资源筛选'],
-  times: ['× {{count}}', '× {{count}}'],
   noEvents: ['No events', '暂无事件'],
   noEventsHelp: [
     'Every administrative change and every refusal is recorded here.',
@@ -149,6 +148,8 @@ export const t = defineTexts('access', {
   reason: ['Reason and remedy', '原因与解决办法'],
   count: ['Requests', '请求数'],
   last: ['Last seen', '最近一次'],
+  refusedClients: ['Refused clients', '被拒绝的客户端'],
+  quota: ['Over the quota', '超出配额'],
   noRefusals: ['No client was refused', '没有客户端被拒绝'],
   since: ['Observed since {{time}}.', '自 {{time}} 起统计。'],
   incomplete: [
@@ -178,7 +179,7 @@ export const t = defineTexts('access', {
   consumeBytesPerSecond: ['Bytes consumed per second', '每秒消费字节数'],
   connections: ['Connections', '连接数'],
   setQuota: ['Set quota', '设置配额'],
-  quotaNameHelp: ['* sets the default for all.', '* 表示为所有对象设置默认值。'],
+  quotaNameHelp: ['A name, or * for all', '名称，或用 * 表示全部'],
   limitsHelp: [
     'Enter a whole number or “unlimited”. An empty field sets no limit here, so the default applies.',
     '请输入整数或 unlimited。留空表示不单独设置，使用默认值。',

@@ -15,12 +15,10 @@ import {
   preview,
   Status,
   Unknown,
+  usageTone,
   type Tone,
 } from '../ui/index.js';
 import { t } from './texts.js';
-
-export const usageTone = (ratio: number): Tone =>
-  ratio >= 0.9 ? 'bad' : ratio >= 0.75 ? 'warn' : 'good';
 
 /** The replicas of each broker group. */
 export const byBrokerGroup = (nodes: readonly NodeInfo[]): [string, NodeInfo[]][] =>

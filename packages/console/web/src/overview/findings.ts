@@ -1,5 +1,6 @@
 /* Health findings in the user's language, from their codes and parameters. */
 import type { Finding, FindingCode } from '@raftmq/client';
+import { t as access } from '../access/texts.js';
 import { defineTexts, links, type PageLink } from '../ui/index.js';
 
 type Texts = Record<FindingCode, readonly [string, string]>;
@@ -15,6 +16,10 @@ const FREE_SPACE = [
 const FEWER_TOPICS = [
   'Delete unused topics and consumer groups, or raise maxTopics on the NameServers and brokers.',
   '请删除不再使用的主题和消费者分组，或调高 NameServer 和 Broker 的 maxTopics。',
+] as const;
+const SEE_REFUSALS = [
+  'Correct the client’s credentials, or grant the permission.',
+  '请更正客户端的凭据，或授予相应权限。',
 ] as const;
 
 const PROBLEMS: Texts = {
@@ -113,6 +118,18 @@ const PROBLEMS: Texts = {
     'resetAdmin 已开启，重启或 Leader 变更可能再次重置管理员密码。',
   ],
   unreachable: ['The cluster cannot be reached: {{error}}', '无法连接集群：{{error}}'],
+  'client-refused': [
+    'User “{{user}}” at {{host}} keeps being refused: {{reason}}, {{action}} {{resource}}.',
+    '来自 {{host}} 的用户“{{user}}”持续被拒绝：{{reason}}，{{action}} {{resource}}。',
+  ],
+  'client-would-be-refused': [
+    'User “{{user}}” at {{host}} would be refused with enforcement: {{reason}}, {{action}} {{resource}}.',
+    '启用访问控制后，来自 {{host}} 的用户“{{user}}”将被拒绝：{{reason}}，{{action}} {{resource}}。',
+  ],
+  'quota-exceeded': [
+    'User “{{user}}” at {{host}} keeps exceeding the quota of {{resource}}.',
+    '来自 {{host}} 的用户“{{user}}”持续超出 {{resource}} 的配额。',
+  ],
 };
 
 const REMEDIES: Texts = {
@@ -208,6 +225,12 @@ const REMEDIES: Texts = {
     'Check the console’s endpoints, and that the brokers are running.',
     '请检查控制台的接入点配置，以及 Broker 是否在运行。',
   ],
+  'client-refused': SEE_REFUSALS,
+  'client-would-be-refused': SEE_REFUSALS,
+  'quota-exceeded': [
+    'Slow the client down, or raise the quota.',
+    '请降低客户端的速率，或调高配额。',
+  ],
 };
 
 const problem = defineTexts('findings', PROBLEMS);
@@ -220,8 +243,10 @@ export function describeFinding(finding: Finding): { problem: string; remedy: st
     problem.has(code) &&
     [...PROBLEMS[code][0].matchAll(/{{(\w+)}}/g)].every(([, name]) => name! in parameters);
   if (!isKnown) return { problem: finding.what, remedy: finding.remedy };
+  const { reason = '' } = parameters;
   const values = {
     ...parameters,
+    reason: access.has(reason) ? access(reason) : reason,
     ...('count' in parameters && { count: Number(parameters['count']) }),
   };
   return { problem: problem(code, values), remedy: remedy(code, values) };
@@ -234,5 +259,7 @@ export function findingLink({ code, parameters }: Finding): PageLink {
     return links.group(parameters['group']);
   if (code === 'routes-omitted' || code === 'topic-limit') return links.topics();
   if (code === 'passwords-unreadable' || code === 'no-super-user') return links.access();
+  if (code === 'quota-exceeded') return links.access({ tab: 'quotas' });
+  if (code.startsWith('client-')) return links.access({ tab: 'refusals' });
   return links.cluster();
 }

@@ -1,6 +1,6 @@
 import type { NodeInfo } from '@raftmq/client';
 import type { ReactNode } from 'react';
-import { Availability, byBrokerGroup, roleTone, usageTone } from '../cluster/broker-group.js';
+import { Availability, byBrokerGroup, roleTone } from '../cluster/broker-group.js';
 import { Elections } from '../cluster/elections.js';
 import { t as cluster } from '../cluster/texts.js';
 import {
@@ -26,6 +26,7 @@ import {
   Stats,
   Status,
   Unknown,
+  usageTone,
   useApi,
   useHistory,
   type Response,

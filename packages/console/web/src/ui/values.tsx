@@ -52,6 +52,9 @@ export function Status({ tone, children }: { tone: Tone; children: ReactNode }):
   );
 }
 
+export const usageTone = (ratio: number): Tone =>
+  ratio >= 0.9 ? 'bad' : ratio >= 0.75 ? 'warn' : 'good';
+
 /** A bar that is filled to a ratio from 0 to 1. Show the number beside it. */
 export function Meter({ ratio, tone = 'good' }: { ratio: number; tone?: Tone }): ReactNode {
   return (
