@@ -208,7 +208,7 @@ function DeleteQuota({ kind, name }: Quota): ReactNode {
       title={t('deleteQuota', params)}
       command={['quota', 'delete', ...target(kind, name)]}
       preview={() => preview('DELETE /access/quotas/:kind/:name', { params })}
-      renderPreview={limitsOf}
+      renderPreview={({ current }) => limitsOf(current)}
       run={() => call('DELETE /access/quotas/:kind/:name', { params })}
       done={() => t('quotaDeleted', params)}
     />

@@ -3,6 +3,7 @@ import type { ReactNode } from 'react';
 import { Availability, byBrokerGroup, roleTone } from '../cluster/broker-group.js';
 import { Elections } from '../cluster/elections.js';
 import { t as cluster } from '../cluster/texts.js';
+import { DiagnosisBadge, diagnosisText } from '../groups/diagnosis.js';
 import {
   AppLink,
   Columns,
@@ -169,6 +170,11 @@ function LaggingGroups({ items, missing }: NonNullable<Overview['laggingGroups']
         columns={[
           { id: 'name', header: common('group'), cell: ({ name }) => <GroupLink name={name} /> },
           {
+            id: 'status',
+            header: common('status'),
+            cell: ({ diagnosis }) => <DiagnosisBadge diagnosis={diagnosis} />,
+          },
+          {
             id: 'lag',
             header: common('lag'),
             numeric: true,
@@ -180,7 +186,12 @@ function LaggingGroups({ items, missing }: NonNullable<Overview['laggingGroups']
             numeric: true,
             cell: (row) => <Duration ms={row.lagMs} />,
           },
-          { id: 'why', header: t('why'), width: '55%', cell: ({ diagnosis }) => diagnosis.message },
+          {
+            id: 'why',
+            header: t('why'),
+            width: '45%',
+            cell: ({ diagnosis }) => diagnosisText(diagnosis),
+          },
         ]}
       />
     </Panel>

@@ -7,6 +7,7 @@ import {
   DataTable,
   Empty,
   FilterInput,
+  format,
   Loaded,
   Mono,
   Page,
@@ -27,7 +28,7 @@ type Setting = Response<'GET /settings'>['settings'][number];
 export const settingRoutes: Routes = { '/settings': SettingsPage };
 
 function SettingsPage(): ReactNode {
-  const [url, setUrl] = useUrlState({ q: '', show: 'all' });
+  const [url, setUrl] = useUrlState({ q: '', show: 'live' });
   const table = useTableState({ sort: 'name' });
   const query = useApi('GET /settings', {}, { refreshMs: 10_000 });
   const isShown = ({ name, live, source }: Setting): boolean =>
@@ -36,15 +37,15 @@ function SettingsPage(): ReactNode {
     (url.show !== 'changed' || source !== 'default');
   const filters = (
     <>
-      <FilterInput value={url.q} onChange={(q) => setUrl({ q })} />
+      <FilterInput value={url.q} onChange={(q) => setUrl({ q, show: 'all' })} />
       <SegmentedControl
         aria-label={t('show')}
         value={url.show}
         onChange={(show) => setUrl({ show })}
         data={[
-          { value: 'all', label: common('all') },
           { value: 'live', label: t('live') },
           { value: 'changed', label: t('changed') },
+          { value: 'all', label: common('all') },
         ]}
       />
     </>
@@ -71,12 +72,7 @@ function SettingsPage(): ReactNode {
                 {
                   id: 'value',
                   header: t('value'),
-                  cell: ({ value }) =>
-                    value === '' ? (
-                      <span className="unknown">{t('emptyValue')}</span>
-                    ) : (
-                      <div className="mono wrap">{value}</div>
-                    ),
+                  cell: (row) => <Value {...row} />,
                 },
                 {
                   id: 'source',
@@ -110,6 +106,19 @@ function SettingsPage(): ReactNode {
         </Loaded>
       </Panel>
     </Page>
+  );
+}
+
+function Value({ name, value }: Setting): ReactNode {
+  if (value === '') return <span className="unknown">{t('emptyValue')}</span>;
+  const withUnit = name.endsWith('Bytes') ? format.bytes : name.endsWith('Ms') && format.duration;
+  return (
+    <div className="wrap">
+      <Mono>{value}</Mono>{' '}
+      {withUnit && Number(value) >= 1_000 && (
+        <span className="description">({withUnit(Number(value))})</span>
+      )}
+    </div>
   );
 }
 

@@ -1,7 +1,7 @@
 import { Combobox, Kbd, TextInput, useCombobox } from '@mantine/core';
-import { useHotkeys } from '@mantine/hooks';
+import { useDebouncedValue, useHotkeys } from '@mantine/hooks';
 import { useEffect, useRef, useState, type ReactNode } from 'react';
-import { Icon, links, useGo, type IconName, type PageLink } from '../ui/index.js';
+import { common, Icon, links, useApi, useGo, type IconName, type PageLink } from '../ui/index.js';
 import { NAVIGATION } from './navigation.js';
 import { t } from './texts.js';
 
@@ -12,13 +12,27 @@ interface Match {
   readonly link: PageLink;
 }
 
+const NAMES_PER_KIND = 5;
+
 function useMatches(text: string): Match[] {
+  const [filter] = useDebouncedValue(text, 150);
+  const input = { query: { filter, limit: NAMES_PER_KIND } };
+  const options = { enabled: filter !== '', refreshMs: false } as const;
+  const topics = useApi('GET /topics', input, options).data?.topics ?? [];
+  const groups = useApi('GET /groups', input, options).data?.groups ?? [];
+  const named = (icon: 'topic' | 'group', rows: readonly { name: string }[]): Match[] =>
+    rows
+      // The rows may be those of an earlier text.
+      .filter(({ name }) => name.toLowerCase().includes(text.toLowerCase()))
+      .map(({ name }) => ({ label: name, kind: common(icon), icon, link: links[icon](name) }));
   const pages = NAVIGATION.flatMap((section) => [...section.pages])
     .filter(([name]) => t(name).toLowerCase().includes(text.toLowerCase()))
     .map(([name, icon]) => ({ label: t(name), kind: t('pages'), icon, link: links[name]() }));
   if (text === '') return pages;
   const link = links.messages({ q: text });
   return [
+    ...named('topic', topics),
+    ...named('group', groups),
     ...pages,
     { label: t('findMessage', { text }), kind: t('messages'), icon: 'search', link },
   ];

@@ -20,7 +20,7 @@ export const t = defineTexts('shell', {
   skip: ['Skip to the content', '跳到正文'],
   search: ['Search topics, groups, message IDs and keys', '搜索主题、分组、消息 ID 或 Key'],
   findMessage: ['Find messages with the ID or key “{{text}}”', '查找 ID 或 Key 为“{{text}}”的消息'],
-  pages: ['Pages', '页面'],
+  pages: ['Page', '页面'],
   live: ['Live', '实时'],
   clusterDown: ['Cluster unreachable', '无法连接集群'],
   consoleDown: ['Disconnected', '连接已断开'],
