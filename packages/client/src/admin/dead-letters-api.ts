@@ -179,6 +179,34 @@ export class DeadLettersApi {
   }
 
   /**
+   * Returns the dead letters at these offsets in ascending order, without those that do not exist.
+   * @throws MqError `CONSUMER_GROUP_NOT_FOUND`
+   */
+  async get(
+    options: Omit<ResendDeadLettersOptions, 'toTopic'>,
+  ): Promise<readonly DeadLetterInfo[]> {
+    const { consumerGroup: group, brokerGroup } = options;
+    const addresses = leaderFirst(await this.#calls.brokerGroup(brokerGroup));
+    const wanted = new Set(options.offsets);
+    const letters: DeadLetterInfo[] = [];
+    for (let left = [...wanted].sort((a, b) => a - b); left.length > 0;) {
+      const fromOffset = left[0]!;
+      const countMax =
+        left.findLast((offset) => offset < fromOffset + LETTERS_PER_PAGE)! - fromOffset + 1;
+      const page = await this.#calls.unary(addresses, 'ListDeadLetters', {
+        group,
+        fromOffset,
+        countMax,
+      });
+      checkResult(page.result);
+      for (const letter of page.letters)
+        if (wanted.has(letter.queueOffset)) letters.push({ brokerGroup, ...letter });
+      left = left.filter((offset) => offset >= page.nextOffset && offset < page.endOffset);
+    }
+    return letters;
+  }
+
+  /**
    * Resends exact copies of dead letters to the consumer group that failed to process them, with a
    * full set of attempts. The call is idempotent: a dead letter that was already resent is skipped.
    * @returns one outcome per offset, in the same order. An outcome has an error if the message's

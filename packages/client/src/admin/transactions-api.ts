@@ -1,6 +1,6 @@
 import { MqError } from '@raftmq/base';
-import { type AdminCalls, type AdminRequest } from './admin-calls.js';
-import { type TransactionInfo, type TransactionState } from './model.js';
+import { type AdminCalls, type AdminRequest, type BrokerGroupResponse } from './admin-calls.js';
+import { type MissingBrokerGroup, type TransactionInfo, type TransactionState } from './model.js';
 
 /** Options of {@link TransactionsApi.list}. */
 export interface ListTransactionsOptions {
@@ -38,6 +38,22 @@ export class TransactionsApi {
   list(options: ListTransactionsOptions = {}): Promise<readonly TransactionInfo[]> {
     const { topic, state, limit = 100 } = options;
     return this.#find('ListTransactions', { topic, state, countMax: limit });
+  }
+
+  /** As {@link list}, but reports a broker group that does not respond instead of failing. */
+  async listAvailable(options: ListTransactionsOptions = {}): Promise<{
+    /** Oldest first. */
+    readonly transactions: readonly TransactionInfo[];
+    /** Whether a broker group has reached `limit`, and so may have more. */
+    readonly more: boolean;
+    /** The broker groups that did not respond. */
+    readonly missing: readonly MissingBrokerGroup[];
+  }> {
+    const { topic, state, limit = 100 } = options;
+    const request = { topic, state, countMax: limit };
+    const { responses, missing } = await this.#calls.gather('ListTransactions', request, NOT_FOUND);
+    const more = responses.some(({ response }) => response.transactions.length >= limit);
+    return { transactions: transactionsOf(responses), more, missing };
   }
 
   /**
@@ -95,17 +111,22 @@ export class TransactionsApi {
     method: M,
     request: AdminRequest<M>,
   ): Promise<readonly TransactionInfo[]> {
-    const responses = await this.#calls.broadcast(method, request, NOT_FOUND);
-    const found = responses.flatMap(({ brokerGroup, response }) =>
-      response.transactions.map((entry) => ({
-        brokerGroup,
-        ...entry,
-        state: entry.state as TransactionState,
-        nextCheckAtMs: entry.nextCheckAtMs === 0 ? null : entry.nextCheckAtMs,
-        parkedAtMs: entry.parkedAtMs === 0 ? null : entry.parkedAtMs,
-        decidedAtMs: entry.decidedAtMs === 0 ? null : entry.decidedAtMs,
-      })),
-    );
-    return found.sort((a, b) => a.storedAtMs - b.storedAtMs);
+    return transactionsOf(await this.#calls.broadcast(method, request, NOT_FOUND));
   }
+}
+
+function transactionsOf(
+  responses: readonly BrokerGroupResponse<'GetTransaction' | 'ListTransactions'>[],
+): readonly TransactionInfo[] {
+  const found = responses.flatMap(({ brokerGroup, response }) =>
+    response.transactions.map((entry) => ({
+      brokerGroup,
+      ...entry,
+      state: entry.state as TransactionState,
+      nextCheckAtMs: entry.nextCheckAtMs === 0 ? null : entry.nextCheckAtMs,
+      parkedAtMs: entry.parkedAtMs === 0 ? null : entry.parkedAtMs,
+      decidedAtMs: entry.decidedAtMs === 0 ? null : entry.decidedAtMs,
+    })),
+  );
+  return found.sort((a, b) => a.storedAtMs - b.storedAtMs);
 }

@@ -8,12 +8,15 @@ import { accessRoutes } from './access.js';
 import { auditRoutes } from './audit.js';
 import { clusterRoutes } from './cluster.js';
 import { groupRoutes } from './groups.js';
+import { deadLetterRoutes } from './dead-letters.js';
+import { messageRoutes } from './messages.js';
 import { messagingRoutes } from './messaging.js';
 import { overviewRoutes } from './overview.js';
 import { quotaRoutes } from './quotas.js';
 import { sessionRoutes } from './session.js';
 import { settingsRoutes } from './settings.js';
 import { topicRoutes } from './topics.js';
+import { transactionRoutes } from './transactions.js';
 
 export { type ApiError } from '../errors.js';
 
@@ -24,6 +27,9 @@ export const routes = {
   ...messagingRoutes,
   ...topicRoutes,
   ...groupRoutes,
+  ...messageRoutes,
+  ...deadLetterRoutes,
+  ...transactionRoutes,
   ...clusterRoutes,
   ...settingsRoutes,
   ...accessRoutes,

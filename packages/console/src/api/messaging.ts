@@ -2,9 +2,9 @@ import { errorText } from '@raftmq/base';
 import { type FilterInput, type MessageView } from '@raftmq/client';
 import { Type } from '@sinclair/typebox';
 import { Value } from '@sinclair/typebox/value';
-import { isUtf8 } from 'node:buffer';
 import { HttpError } from '../errors.js';
 import { area, oneOf, route } from '../route.js';
+import { encodeBody } from './stored-message.js';
 
 const MAX_MESSAGES = 32;
 const group = Type.String({ description: 'The consumer group.' });
@@ -78,12 +78,10 @@ function received(message: MessageView, filter: FilterInput): ReceivedMessage {
   const { topic, messageId, receiptHandle, liteTopic, body } = message;
   const brokerGroup = message.broker.name;
   const receipt = { topic, filter, brokerGroup, messageId, receiptHandle, liteTopic };
-  const isText = isUtf8(body);
   return {
     messageId,
     topic,
-    body: isText ? body.toString() : null,
-    bodyBase64: isText ? null : body.toString('base64'),
+    ...encodeBody(body),
     corrupted: message.corrupted,
     tag: message.tag,
     keys: message.keys,

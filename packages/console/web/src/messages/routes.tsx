@@ -1,6 +1,5 @@
-import { Page, type Routes } from '../ui/index.js';
+import type { Routes } from '../ui/index.js';
+import { MessagePage } from './message-page.js';
+import { MessagesPage } from './messages-page.js';
 
-export const messageRoutes: Routes = {
-  '/messages': () => <Page title="messages" />,
-  '/messages/$id': () => <Page title="messages" />,
-};
+export const messageRoutes: Routes = { '/messages': MessagesPage, '/messages/$id': MessagePage };
