@@ -3,11 +3,16 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { rootCertificates } from 'node:tls';
 import { expect, test } from '@jest/globals';
+import { TestCa } from '@raftmq/base/testing';
 import { parseCommandLine, type ParsedOptions } from './command.js';
-import { ADMIN_OPTIONS, addressesOf, tlsOf } from './connection.js';
+import { ADMIN_OPTIONS, addressesOf, sideOf, tlsOf, TWO_CLUSTER_OPTIONS } from './connection.js';
 
-function optionsOf(words: string[], environment: Record<string, string> = {}): ParsedOptions {
-  const spec = { name: 'x', summary: '', example: '', options: ADMIN_OPTIONS };
+function optionsOf(
+  words: string[],
+  environment: Record<string, string> = {},
+  options = ADMIN_OPTIONS,
+): ParsedOptions {
+  const spec = { name: 'x', summary: '', example: '', options };
   const parsed = parseCommandLine(spec, words, environment);
   if (parsed.kind !== 'run') throw new Error(parsed.text);
   return parsed.options;
@@ -43,4 +48,31 @@ test('--tls-ca implies TLS, and needs a file with a certificate', () => {
   rmSync(directory, { recursive: true });
   for (const wrong of [file, __filename, ''])
     expect(() => tlsOf(optionsOf(['--tls-ca', wrong]))).toThrow('cannot read a certificate');
+});
+
+test('each of two clusters can have its own TLS flags, and a client certificate needs its key', () => {
+  const directory = mkdtempSync(join(tmpdir(), 'raftmq-ca-'));
+  const ca = new TestCa(directory);
+  const app = ca.issue('app');
+  const table = {
+    from: { value: 'A', doc: '' },
+    to: { value: 'A', doc: '' },
+    ...TWO_CLUSTER_OPTIONS,
+  };
+  const sides = (...words: string[]): unknown[] => {
+    const options = optionsOf(['--from', 'a:1', '--to', 'b:1', ...words], {}, table);
+    return (['from', 'to'] as const).map(
+      (side) => sideOf({ options, variables: {} }, side, 'endpoints').tls,
+    );
+  };
+  const trusting = { verify: true, rootCertificatesFile: ca.file };
+  expect(sides('--to-tls')).toEqual([null, { verify: true }]);
+  const identity = ['--from-tls-cert', app.certificateFile, '--from-tls-key', app.keyFile];
+  expect(sides('--tls-ca', ca.file, '--to-tls-server-name', 'mq', ...identity)).toEqual([
+    { ...trusting, ...app },
+    { ...trusting, serverName: 'mq' },
+  ]);
+  expect(() => sides('--tls-cert', app.certificateFile)).toThrow('together');
+  expect(() => sides('--tls-cert', ca.file, '--tls-key', app.keyFile)).toThrow('does not belong');
+  rmSync(directory, { recursive: true });
 });
