@@ -90,7 +90,9 @@ async function roll(
 test('rolling restarts reach enforcing mutual TLS without a failed send', async () => {
   await cluster.start({ tlsMode: 'disabled' });
   const admin = new AdminClient({ endpoints: cluster.endpoints.join(';') });
-  await admin.topics.create({ name: TOPIC, type: 'NORMAL', queues: 4, permission: 6 }).finally(() => admin.close());
+  await admin.topics
+    .create({ name: TOPIC, type: 'NORMAL', queues: 4, permission: 6 })
+    .finally(() => admin.close());
   await underLoad(null, async (progress) => {
     await roll(node, progress);
     await createUser('alice', null);
