@@ -209,7 +209,12 @@ describe('every route', () => {
       const { outcome } = await api(key.replace(/:\w+/g, 'x'), {}, {}, url);
       if (outcome !== '403 READ_ONLY') allowed.push(key);
     }
-    expect(allowed).toEqual(['POST /session', 'DELETE /session', 'POST /access/check']);
+    expect(allowed).toEqual([
+      'POST /session',
+      'DELETE /session',
+      'POST /groups/:group/stack',
+      'POST /access/check',
+    ]);
     expect((await api('GET /session', undefined, {}, url)).json.readOnly).toBe(true);
   });
 });

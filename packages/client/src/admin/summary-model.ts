@@ -103,7 +103,7 @@ export interface TopicSummary extends Omit<TopicInfo, 'queues'> {
   readonly inBytesRate: number;
   /** Messages delivered per second, to all consumer groups together. */
   readonly outRate: number;
-  /** The number of consumer groups that have read the topic. */
+  /** The number of consumer groups that have read the topic, and that you may list. */
   readonly consumerGroups: number;
   /** The largest lag of these groups, in messages. */
   readonly maxLag: number;

@@ -6,7 +6,7 @@ import { area, route } from '../route.js';
 import { SAMPLE_INTERVAL_MS } from '../sampler.js';
 
 const FRESHNESS = { maxAgeMs: 2_000 };
-const LAGGING_GROUPS = 5;
+const LAGGING_GROUPS = 8;
 
 /** A part of the overview that could not be read. */
 interface UnavailablePart {
@@ -18,7 +18,7 @@ interface UnavailablePart {
 
 export const overviewRoutes = area('Overview', {
   'GET /overview': route({
-    summary: 'Show health, rates, totals, and the consumer groups with the highest lag.',
+    summary: 'Show health, rates, totals, and the consumer groups that need attention or lag most.',
     description: 'A part that cannot be read is null, and `unavailable` says why.',
     cacheMs: 1_000,
     handle: async ({ admin }) => {
@@ -30,11 +30,12 @@ export const overviewRoutes = area('Overview', {
           unavailable.push({ part, code, message: errorText(error) });
           return null;
         });
-      const byLag = { ...FRESHNESS, sort: 'lag', limit: LAGGING_GROUPS } as const;
+      // A group whose filter matches nothing has no lag, but needs attention.
+      const worst = { ...FRESHNESS, sort: 'state', limit: LAGGING_GROUPS } as const;
       const [health, stats, laggingGroups] = await Promise.all([
         read('health', admin.cluster.diagnose()),
         read('stats', admin.cluster.stats(FRESHNESS)),
-        read('laggingGroups', admin.consumerGroups.summarize(byLag)),
+        read('laggingGroups', admin.consumerGroups.summarize(worst)),
       ]);
       return { health, stats, laggingGroups, unavailable };
     },

@@ -13,7 +13,7 @@ import { type Clock, type Steps } from '@raftmq/base';
 import { isGroupTopic, isSystemTopic, noGroup, noTopic } from '@raftmq/protocol';
 import { type adminProto, type ProtoComplete } from '@raftmq/rpc';
 import { type Reply } from '../../api/admin/admin-method.js';
-import { type SummarySource } from '../../api/admin/summary-methods.js';
+import { type SummarySource, type Visible } from '../../api/admin/summary-methods.js';
 import { BROKER_RECENT, rateOf, RECENT } from '../../api/common/traffic.js';
 import { type MessagingService } from '../../leader/messaging-service.js';
 import { limitsOf } from '../../leader/retention/topic-limits.js';
@@ -34,7 +34,7 @@ import { Pacer, SharedResult } from './pacing.js';
 import { QueueMessages } from './queue-messages.js';
 import { SizeBudget, TopicSizeCache } from './topic-size-cache.js';
 
-const NAMES_PER_STEP = 256;
+const NAMES_PER_STEP = 64;
 const OPEN_MESSAGES_MAX = 1_000;
 const LIST_MEMBERS_TIMEOUT_MS = 1_000;
 
@@ -94,7 +94,10 @@ export class Summaries implements SummarySource {
     );
   }
 
-  async topics(request: adminProto.SummarizeTopicsRequest): Promise<Reply<'SummarizeTopics'>> {
+  async topics(
+    request: adminProto.SummarizeTopicsRequest,
+    visible: Visible,
+  ): Promise<Reply<'SummarizeTopics'>> {
     const { name, filter, maxAgeMs } = request;
     const one = this.#tables.topics.get(name);
     if (name !== '' && one === undefined) throw noTopic(name);
@@ -105,32 +108,36 @@ export class Summaries implements SummarySource {
     const readers = new Map<string, adminProto.GroupLag[]>();
     const pacer = new Pacer();
     for (const { group, topics: read } of groups) {
+      await pacer.pause();
+      if (!visible.group(group.name)) continue;
       for (const { topic, lag } of read as readonly adminProto.SubscriptionSummary[]) {
         if (!readers.has(topic)) readers.set(topic, []);
         readers.get(topic)!.push({ group: group.name, lag });
       }
-      await pacer.pause();
     }
-    const matches = nameFilter(filter);
     const details = one && {
       queues: queueStats(this.#tables, this.#options.messaging.queues, name, one.readQueues),
       ...limitsOf(this.#tables.metadata, name),
     };
+    const matches = nameFilter(filter, one === undefined ? visible.topic : () => true);
+    const shown = await pacer.run(selected(topics, ({ topic }) => matches(topic.name)));
     function* rows(): Iterable<TopicSummary> {
-      for (const row of topics)
-        if (matches(row.topic.name))
-          yield { ...row, ...details, readers: readers.get(row.topic.name) ?? [] };
+      for (const row of shown)
+        yield { ...row, ...details, readers: readers.get(row.topic.name) ?? [] };
     }
     return { topics: rows() };
   }
 
-  async groups(request: adminProto.SummarizeGroupsRequest): Promise<Reply<'SummarizeGroups'>> {
+  async groups(
+    request: adminProto.SummarizeGroupsRequest,
+    visible: Visible,
+  ): Promise<Reply<'SummarizeGroups'>> {
     const { topic, filter, maxAgeMs } = request;
     const groups = await this.#readers(topic, maxAgeMs);
-    const matches = nameFilter(filter);
+    const matches = nameFilter(filter, visible.group);
+    const shown = await new Pacer().run(selected(groups, ({ group }) => matches(group.name)));
     function* rows(): Iterable<ProtoComplete<adminProto.GroupSummary>> {
-      for (const row of groups) {
-        if (!matches(row.group.name)) continue;
+      for (const row of shown) {
         const topics = row.topics.filter((one) => topic === '' || one.topic === topic);
         if (topic === '' || topics.length > 0) yield { ...row, topics };
       }
@@ -231,7 +238,16 @@ function* countTopics({ topics, metadata }: Tables): Steps<number> {
   return count;
 }
 
-function nameFilter(text: string): (name: string) => boolean {
+function* selected<T>(rows: readonly T[], isSelected: (row: T) => boolean): Steps<T[]> {
+  const found: T[] = [];
+  for (const [i, row] of rows.entries()) {
+    if (isSelected(row)) found.push(row);
+    if (i % NAMES_PER_STEP === 0) yield;
+  }
+  return found;
+}
+
+function nameFilter(text: string, isVisible: (name: string) => boolean): (name: string) => boolean {
   const wanted = text.toLowerCase();
-  return (name) => wanted === '' || name.toLowerCase().includes(wanted);
+  return (name) => (wanted === '' || name.toLowerCase().includes(wanted)) && isVisible(name);
 }

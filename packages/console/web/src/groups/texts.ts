@@ -27,7 +27,7 @@ export const t = defineTexts('groups', {
     '处理中 {{inFlight}}，等待重试 {{retrying}}',
   ],
   arriving: ['{{rate}} arriving', '流入 {{rate}}'],
-  lagTimeHint: ['Age of the oldest unacknowledged message', '最早一条未确认消息的等待时长'],
+  lagTimeHint: ['Not acknowledged yet', '最早一条未确认的消息'],
   lagTimeChart: ['Lag in time', '堆积时长'],
   queues: ['Queues', '队列'],
   committed: ['Consumer offset', '消费位点'],
@@ -209,8 +209,8 @@ export const diagnosisTexts = defineTexts('diagnosis', {
   ],
   'blocked-queue': ['Blocked FIFO queue', '顺序队列阻塞'],
   'blocked-queue-text': [
-    'FIFO queue {{queueId}} of topic {{topic}} has been blocked for {{openMs}} by one unacknowledged message, with {{behind}} more behind it.',
-    '主题 {{topic}} 的顺序队列 {{queueId}} 已被一条未确认的消息阻塞 {{openMs}}，其后还有 {{behind}} 条消息。',
+    'FIFO queue {{queueId}} of topic {{topic}} has been blocked for {{openMs}} by a message that client {{clientId}} has not acknowledged, with {{behind}} more behind it.',
+    '主题 {{topic}} 的顺序队列 {{queueId}} 已被客户端 {{clientId}} 未确认的一条消息阻塞 {{openMs}}，其后还有 {{behind}} 条消息。',
   ],
   'blocked-queue-remedy': [
     'Find out why the consumer does not finish this message: see its log, or get a stack dump. You can also skip the message.',
@@ -218,8 +218,8 @@ export const diagnosisTexts = defineTexts('diagnosis', {
   ],
   'stuck-consumer': ['Stuck consumer', '消费者卡住'],
   'stuck-consumer-text': [
-    'A consumer has held a message of topic {{topic}} for {{heldMs}} without acknowledging it.',
-    '一个消费者已持有主题 {{topic}} 的一条消息 {{heldMs}}，仍未确认。',
+    'Client {{clientId}} has held a message of topic {{topic}} for {{heldMs}} without acknowledging it.',
+    '客户端 {{clientId}} 已持有主题 {{topic}} 的一条消息 {{heldMs}}，仍未确认。',
   ],
   'stuck-consumer-remedy': [
     'A stack dump shows where the consumer is blocked. If you restart it, the message is delivered again.',

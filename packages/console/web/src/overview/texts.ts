@@ -20,7 +20,7 @@ export const t = defineTexts('overview', {
   deadLettersHint: ['Not resent yet', '尚未重新发送'],
   disk: ['Fullest disk', '最高磁盘使用率'],
   diskFree: ['{{bytes}} free', '剩余 {{bytes}}'],
-  lagging: ['Most lagging consumer groups', '堆积最多的消费者分组'],
+  lagging: ['Consumer groups to watch', '需要关注的消费者分组'],
   why: ['Why', '原因'],
   allGroups: ['All consumer groups', '全部消费者分组'],
   noLag: ['No consumer group is behind', '没有消费者分组堆积消息'],

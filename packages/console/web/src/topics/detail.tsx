@@ -2,6 +2,7 @@ import { Button } from '@mantine/core';
 import type { ReactNode } from 'react';
 import { ClientTable } from '../clients/routes.js';
 import { GroupTable } from '../groups/list.js';
+import { SendAction } from '../messages/send.js';
 import {
   Bytes,
   Columns,
@@ -60,6 +61,7 @@ export function TopicPage(): ReactNode {
       actions={
         config && (
           <>
+            <SendAction topic={name} />
             <Button
               variant="default"
               leftSection={<Icon name="message" />}

@@ -22,7 +22,6 @@ export const t = defineTexts('topics', {
   clients: ['Clients', '客户端'],
   noClients: ['No connected client uses this topic', '没有已连接的客户端使用此主题'],
   browse: ['Browse messages', '浏览消息'],
-  send: ['Send message', '发送消息'],
   first: ['First offset', '最小位点'],
   end: ['End offset', '最大位点'],
   share: ['Share of messages', '消息占比'],

@@ -71,6 +71,8 @@ export function Action<Result, Preview>(props: ActionProps<Result, Preview>): Re
         title={props.title ?? props.label}
         size={props.wide ? 820 : 580}
         closeOnClickOutside={false}
+        // Otherwise the dialog's header counts as a second banner of the page.
+        attributes={{ header: { role: 'none' } }}
         closeButtonProps={{ 'aria-label': common('close') }}
       >
         <ActionForm {...props} close={() => setOpen(false)} />
