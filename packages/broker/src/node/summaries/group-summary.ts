@@ -157,7 +157,7 @@ export class GroupSummaries {
         const isOvertaken =
           nextOffset - first.offset > openCount &&
           this.#filters(group, topic).every((filter) => filter === ALL_MESSAGES);
-        const message = this.#openMessage(row, progress, first, pass);
+        const message = this.#openMessage(row, progress, first, nowMs, pass);
         return { message, openCount, stalledMs, isOrdered: kind === 'ordered', isOvertaken };
       }
     }
@@ -184,6 +184,7 @@ export class GroupSummaries {
     { group }: DeliveryRow,
     progress: GroupProgress,
     open: OpenDelivery,
+    nowMs: number,
     { members }: Pass,
   ): adminProto.OpenMessage {
     const member = members.get(group)?.find((one) => one.connectionId === open.clientId);
@@ -192,8 +193,8 @@ export class GroupSummaries {
       clientId: member?.clientId ?? addressOfConnection(open.clientId),
       attempt: open.attempts,
       retrying: open.isRetrying,
-      openMs: this.#ageMs(open.firstAtMs),
-      heldMs: this.#ageMs(open.lastAtMs),
+      openMs: this.#ageMs(open.firstAtMs, nowMs),
+      heldMs: this.#ageMs(open.lastAtMs, nowMs),
       visibleAtMs: open.visibleAtMs,
     };
   }
@@ -216,7 +217,7 @@ export class GroupSummaries {
       else if (step?.done !== false) continue;
       else {
         turns.push(turn);
-        yield this.#openMessage(row!, progress, step.value, pass);
+        yield this.#openMessage(row!, progress, step.value, nowMs, pass);
       }
       count++;
     }
@@ -362,8 +363,8 @@ export class GroupSummaries {
   }
 
   /** -1 if the time is unknown. */
-  #ageMs(atMs: number | null): number {
-    return atMs === null ? -1 : Math.max(0, Math.round(this.#source.groupClock.wallMs() - atMs));
+  #ageMs(atMs: number | null, nowMs = this.#source.groupClock.wallMs()): number {
+    return atMs === null ? -1 : Math.max(0, Math.round(nowMs - atMs));
   }
 }
 

@@ -61,7 +61,7 @@ export function TopicPage(): ReactNode {
       actions={
         config && (
           <>
-            <SendAction topic={name} />
+            <SendAction topic={name} variant="primary" />
             <Button
               variant="default"
               leftSection={<Icon name="message" />}
