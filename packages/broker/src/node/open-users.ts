@@ -103,7 +103,7 @@ export function* userFindings(
 /** The metrics of the user store. */
 export function userMetrics(store: UserStore): ProbedMetric[] {
   return [
-    gauge('raftmq_users', 'Users of the cluster.', () => store.all().length),
+    gauge('raftmq_users', 'Users of the cluster.', () => store.count),
     gauge('raftmq_users_ready', '1 = this replica has the current users.', () =>
       Number(store.isReady),
     ),

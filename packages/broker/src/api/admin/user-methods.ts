@@ -84,7 +84,7 @@ export function userMethods(
   return [
     here(context, 'WhoAmI', (_, { userName, isSuper }) => ({
       mode,
-      hasUsers: store.all().length > 0,
+      hasUsers: store.count > 0,
       name: userName ?? '',
       type: userName === null ? '' : isSuper ? 'Super' : 'Normal',
       readOnly: mode === 'enforce' && userName !== null && !mayChange(store.find(userName)),

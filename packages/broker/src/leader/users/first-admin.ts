@@ -115,11 +115,13 @@ export class AdminBootstrap {
   /** Call on the leader, after it has merged the records of the other broker groups. */
   async run(): Promise<void> {
     if (this.#isDone) return;
-    const { admin, store } = this.#options;
+    const { admin, store, logger } = this.#options;
     const isUnused = store.keysOf(admin.name).length === 0;
     const hasSuperUser = store.all().some(({ type }) => type === 'Super');
     if (admin.reset) await this.#reset();
     else if (isUnused && !(admin.isGenerated && hasSuperUser)) await this.#create();
+    else if (!admin.isGenerated && store.find(admin.name)?.password !== admin.password)
+      logger.info({ user: admin.name }, 'configured admin password ignored: the user was changed');
     this.#isDone = true;
   }
 

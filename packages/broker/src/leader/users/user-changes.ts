@@ -111,7 +111,7 @@ export class UserChanges {
           `The user is existed: ${name} already exists with another password, type or status`,
         );
       }
-      if (store.all().length >= USERS_MAX) throw limitReached(`${USERS_MAX} users`);
+      if (store.count >= USERS_MAX) throw limitReached(`${USERS_MAX} users`);
       const id = { name, generation: counter };
       const createdAtMs = Math.round(clock.wallMs());
       return [

@@ -50,7 +50,10 @@ export interface UserTotals {
 const UNREADABLE_ACCOUNT: Account = { type: 'Super', status: 'disable', createdAtMs: 0 };
 const NO_PASSWORD: StoredPassword = { changedAtMs: 0, ciphertexts: [] };
 
-/** An index of the user records in the metadata table. Users are decoded on first use. */
+/**
+ * The users in the metadata table. They are decoded at the start and after each change, because
+ * decoding all of them on first use could stall a leader for longer than its lease.
+ */
 export class UserStore implements UserDirectory {
   /** The keys of all deletion markers. */
   readonly markers = new Set<string>();
@@ -63,7 +66,9 @@ export class UserStore implements UserDirectory {
   /** By user name: the keys of all records other than tombstones. */
   readonly #keys = new Map<string, Set<string>>();
   readonly #entryKeys = new Set<string>();
-  readonly #decoded = new Map<string, StoredUser | null>();
+  readonly #users = new Map<string, StoredUser>();
+  /** The names whose records changed since they were decoded. */
+  readonly #stale = new Set<string>();
   readonly #entries = new WeakMap<MetadataRecord, PolicyEntry | null>();
   readonly #listeners = new Set<() => void>();
   #isNotifying = false;
@@ -75,6 +80,7 @@ export class UserStore implements UserDirectory {
       table.watchKind(kind, (rest) => this.#changed(`${kind}/${rest}`));
       for (const { key } of table.records(kind)) this.#changed(key);
     }
+    this.#current();
   }
 
   get isReady(): boolean {
@@ -97,18 +103,16 @@ export class UserStore implements UserDirectory {
   }
 
   get(name: string): StoredUser | null {
-    const known = this.#decoded.get(name);
-    if (known !== undefined) return known;
-    // Clients choose the names that they try, so unknown ones are not cached.
-    if (!this.#keys.has(name)) return null;
-    const user = this.#decode(name);
-    this.#decoded.set(name, user);
-    return user;
+    return this.#current().get(name) ?? null;
+  }
+
+  get count(): number {
+    return this.#current().size;
   }
 
   /** All users, in no particular order. */
   all(): StoredUser[] {
-    return [...this.#keys.keys()].flatMap((name) => this.get(name) ?? []);
+    return [...this.#current().values()];
   }
 
   /** The users whose name contains `filter`, ordered by name. */
@@ -158,7 +162,7 @@ export class UserStore implements UserDirectory {
     if (keys.size > 0) this.#keys.set(name, keys);
     else this.#keys.delete(name);
     include(this.unswept, name, keys.size > 0);
-    this.#decoded.delete(name);
+    this.#stale.add(name);
     this.#notify();
   }
 
@@ -168,8 +172,20 @@ export class UserStore implements UserDirectory {
     this.#isNotifying = true;
     queueMicrotask(() => {
       this.#isNotifying = false;
+      this.#current();
       for (const listener of this.#listeners) listener();
     });
+  }
+
+  #current(): ReadonlyMap<string, StoredUser> {
+    if (this.#stale.size === 0) return this.#users;
+    for (const name of this.#stale) {
+      const user = this.#decode(name);
+      if (user === null) this.#users.delete(name);
+      else this.#users.set(name, user);
+    }
+    this.#stale.clear();
+    return this.#users;
   }
 
   #decode(name: string): StoredUser | null {

@@ -1,3 +1,4 @@
+import { setImmediate } from 'node:timers/promises';
 import { keyIdOf } from '@raftmq/auth';
 import { type MetadataRecord, type MetadataTable } from '../../state/tables/metadata-table.js';
 import { type ClusterMetadata } from '../metadata/cluster-metadata.js';
@@ -26,10 +27,11 @@ export async function sweepUsers(
       names.push(name);
       store.unswept.delete(name);
       records.push(...obsolete(store, table, name), ...reencrypted(store, table, name));
-      if (records.length >= RECORDS_PER_ENTRY) break;
+      if (Math.max(records.length, names.length) >= RECORDS_PER_ENTRY) break;
     }
     try {
       await metadata.publish(records);
+      if (store.unswept.size > 0) await setImmediate();
     } catch (error) {
       for (const name of names) store.unswept.add(name);
       throw error;
