@@ -1,6 +1,13 @@
 import { type Frame } from '@raftmq/rpc';
-import { type requestCode, decodeSendHeader, Values } from '@raftmq/protocol';
-import { NO_PERMISSIONS, onCluster, onGroup, onTopic, type Permission } from './permission.js';
+import { type requestCode, sentTopic, Values } from '@raftmq/protocol';
+import {
+  NO_PERMISSIONS,
+  onCluster,
+  onGroup,
+  onSome,
+  onTopic,
+  type Permission,
+} from './permission.js';
 import { type Action } from './user.js';
 
 type RemotingPermissions = (request: Frame) => readonly Permission[];
@@ -22,7 +29,7 @@ const groupAndTopic =
   (...actions: Action[]): RemotingPermissions =>
   (request) => [...group('consumerGroup', ...actions)(request), ...topic(...actions)(request)];
 
-const send: RemotingPermissions = (request) => [onTopic(decodeSendHeader(request).topic, 'Pub')];
+const send: RemotingPermissions = (request) => [onTopic(sentTopic(request), 'Pub')];
 const consume = groupAndTopic('Sub');
 const read = topic('Sub', 'Get');
 
@@ -52,7 +59,8 @@ export const REMOTING_PERMISSIONS: Readonly<Record<keyof typeof requestCode, Rem
     SEND_BATCH_MESSAGE: send,
     SEND_REPLY_MESSAGE: send,
     SEND_REPLY_MESSAGE_V2: send,
-    END_TRANSACTION: topic('Pub'),
+    // The handler checks the topic of the half message. Clients before 5.0 name none.
+    END_TRANSACTION: () => [onSome('Topic', 'Pub')],
     RECALL_MESSAGE: topic('Pub'),
 
     // Consumers.
@@ -78,6 +86,7 @@ export const REMOTING_PERMISSIONS: Readonly<Record<keyof typeof requestCode, Rem
         onTopic(values.text('topic'), 'Sub'),
       ];
     },
+    // The handler also checks the topic of the message.
     CONSUMER_SEND_MSG_BACK: group('group', 'Sub'),
     QUERY_CONSUMER_OFFSET: groupAndTopic('Sub', 'Get'),
     UPDATE_CONSUMER_OFFSET: groupAndTopic('Sub', 'Update'),
@@ -86,12 +95,12 @@ export const REMOTING_PERMISSIONS: Readonly<Record<keyof typeof requestCode, Rem
     GET_MIN_OFFSET: read,
     GET_EARLIEST_MSG_STORETIME: read,
 
-    // Messages. A commit log offset may belong to any topic, whatever topic the request names.
+    // Messages. A commit log offset may belong to any topic, so its handler checks that topic.
     QUERY_MESSAGE: read,
-    VIEW_MESSAGE_BY_ID: () => [onTopic('', 'Get')],
+    VIEW_MESSAGE_BY_ID: () => [onSome('Topic', 'Sub', 'Get')],
     CONSUME_MESSAGE_DIRECTLY: (request) => [
       onGroup(field(request, 'consumerGroup'), 'Update'),
-      onTopic('', 'Get'),
+      onSome('Topic', 'Sub', 'Get'),
     ],
 
     // Topics.
@@ -101,7 +110,7 @@ export const REMOTING_PERMISSIONS: Readonly<Record<keyof typeof requestCode, Rem
     GET_TOPIC_CONFIG: topic('Get'),
     GET_TOPIC_STATS_INFO: topic('Get'),
     QUERY_TOPIC_CONSUME_BY_WHO: topic('Get'),
-    GET_ALL_TOPIC_CONFIG: allTopics,
+    GET_ALL_TOPIC_CONFIG: () => [onSome('Topic', 'List')],
     GET_ALL_TOPIC_LIST_FROM_NAMESERVER: allTopics,
     GET_TOPICS_BY_CLUSTER: allTopics,
     GET_SYSTEM_TOPIC_LIST_FROM_NS: allTopics,
@@ -112,12 +121,15 @@ export const REMOTING_PERMISSIONS: Readonly<Record<keyof typeof requestCode, Rem
     ],
     DELETE_SUBSCRIPTIONGROUP: group('groupName', 'Delete'),
     GET_SUBSCRIPTIONGROUP_CONFIG: group('group', 'Get'),
-    GET_ALL_SUBSCRIPTIONGROUP_CONFIG: () => [onGroup('', 'List')],
+    GET_ALL_SUBSCRIPTIONGROUP_CONFIG: () => [onSome('Group', 'List')],
     GET_CONSUME_STATS: group('consumerGroup', 'Get'),
     QUERY_TOPICS_BY_CONSUMER: group('group', 'Get'),
     GET_CONSUMER_CONNECTION_LIST: group('consumerGroup', 'Get'),
     GET_CONSUMER_RUNNING_INFO: group('consumerGroup', 'Get'),
-    INVOKE_BROKER_TO_RESET_OFFSET: group('group', 'Update'),
+    INVOKE_BROKER_TO_RESET_OFFSET: (request) => [
+      ...group('group', 'Update')(request),
+      ...topic('Sub', 'Get', 'Update')(request),
+    ],
     SET_MESSAGE_REQUEST_MODE: ({ body }) => [
       onGroup(Values.ofJson(body).text('consumerGroup'), 'Update'),
     ],

@@ -123,7 +123,7 @@ export {
   type RecallResponse,
 } from './grpc/recall.js';
 export { encodeSendMessageRequest, type OutgoingMessage } from './grpc/send-encode.js';
-export { decodeSendMessageRequest, partOfSendRequest } from './grpc/send-request.js';
+export { decodeSendMessageRequest, partOfSendRequest, peekSendTopic } from './grpc/send-request.js';
 export {
   commonStatus,
   decodeSendMessageResponse,
@@ -318,6 +318,7 @@ export {
 export {
   remotingMessage,
   decodeSendHeader,
+  sentTopic,
   decodeSendParts,
   encodeSendPart,
   formatProperties,

@@ -74,6 +74,25 @@ export function decodeSendMessageRequest(frame: Buffer, context: SendContext): S
   return { topic, topicName, namespace, mixedTopics: fields.mixedTopics, messages };
 }
 
+/**
+ * The `topic` that {@link decodeSendMessageRequest} returns, without decoding the messages.
+ *
+ * @throws MqError BAD_REQUEST, ILLEGAL_TOPIC
+ */
+export function peekSendTopic(frame: Buffer): Resource {
+  const reader = new WireReader(frame);
+  const findsFirstField = (): boolean => {
+    for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
+      if (tag === 10) return true;
+      reader.skip(tag);
+    }
+    return false;
+  };
+  if (!findsFirstField()) return NO_RESOURCE;
+  reader.enter();
+  return findsFirstField() ? readResource(reader, 'ILLEGAL_TOPIC') : NO_RESOURCE;
+}
+
 /** Copies a request with only the messages whose index `wanted` accepts, in their order. */
 export function partOfSendRequest(frame: Buffer, wanted: (i: number) => boolean): Buffer {
   const reader = new WireReader(frame);

@@ -44,10 +44,19 @@ const INT32_MAX = 0x7fff_ffff;
 /** The head of a message in a batch: size, two unused numbers, flag, body size. */
 const PART_HEAD_BYTES = 20;
 
+function hasLongNames(code: number): boolean {
+  return code === requestCode.SEND_MESSAGE || code === requestCode.SEND_REPLY_MESSAGE;
+}
+
+/** The `topic` that {@link decodeSendHeader} returns, unchecked; '' if there is none. */
+export function sentTopic({ code, fields }: Pick<Frame, 'code' | 'fields'>): string {
+  return fields[hasLongNames(code) ? 'topic' : 'b'] ?? '';
+}
+
 /** @throws MqError BAD_REQUEST, ILLEGAL_TOPIC */
 export function decodeSendHeader({ code, fields }: Pick<Frame, 'code' | 'fields'>): SendHeader {
   const values = new Values(fields);
-  const long = code === requestCode.SEND_MESSAGE || code === requestCode.SEND_REPLY_MESSAGE;
+  const long = hasLongNames(code);
   return {
     producerGroup: values.label(long ? 'producerGroup' : 'a'),
     topic: values.topic(long ? 'topic' : 'b'),

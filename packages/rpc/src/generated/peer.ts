@@ -62,6 +62,7 @@ export declare namespace peerProto {
   interface FindRemotingClientsRequest {
     readonly kind: string;
     readonly name: string;
+    readonly publishesTo: string;
   }
   interface FindRemotingClientsResponse {
     readonly clients: readonly RemotingClientInfo[];

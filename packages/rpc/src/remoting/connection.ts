@@ -31,8 +31,7 @@ export type RemotingHandler = (
 ) => Promise<FrameContent>;
 
 /** Why a connection closed. `hung_up`: the peer closed it. `unread`: the peer stopped reading. */
-export type CloseReason =
-  ReadFault | 'hung_up' | 'idle' | 'unread' | 'stopping' | 'revoked' | 'failed';
+export type CloseReason = ReadFault | 'hung_up' | 'idle' | 'unread' | 'stopping' | 'failed';
 
 export interface RemotingLimits {
   /** Requests in flight on one connection. Further requests get SYSTEM_BUSY. */
@@ -133,11 +132,6 @@ export class RemotingConnection {
     this.#unauthenticated.release();
     this.#unauthenticated = null;
     this.#reader.nextMemory = this.#host.partialMemory;
-  }
-
-  /** Closes the connection because its user has lost access. Responses that are ready are sent. */
-  revoke(): void {
-    setImmediate(() => this.#close('revoked'));
   }
 
   /** @param bytes valid during the call only */

@@ -7,6 +7,7 @@
  * `permissions.ts`. `node/servers.ts` supplies the `AdminSource` and registers the methods.
  */
 
+import { type Caller } from '@raftmq/auth';
 import { formatHostPort, measureProcess, MqError } from '@raftmq/base';
 import {
   brokerDefaults,
@@ -18,6 +19,7 @@ import {
   parseTopicType,
 } from '@raftmq/protocol';
 import { type adminProto, type ProtoComplete, type RawMethod } from '@raftmq/rpc';
+import { listedGroups, listedTopics } from '../common/object-permissions.js';
 import { type ApiServices } from '../common/services.js';
 import { READ_WRITE, type GroupConfig, type TopicConfig } from '../../messaging.js';
 import { type SubscriptionWatch } from '../../cluster/clients/subscription-watch.js';
@@ -74,18 +76,18 @@ export function adminMethods(services: ApiServices, source: AdminSource): readon
       requireNoMembers(name, await services.members.find(name));
       if (!dryRun) await messaging.metadata.deleteGroup(name);
     }),
-    atLeader(context, 'ListTopics', inResult, async ({ name }) => ({
-      topics: listTopics(source, name),
+    atLeader(context, 'ListTopics', inResult, async ({ name }, caller) => ({
+      topics: listTopics(source, name, caller),
     })),
-    atLeader(context, 'ListGroups', inResult, async ({ name }) => ({
-      groups: await listGroups(source, services.subscriptions, name),
+    atLeader(context, 'ListGroups', inResult, async ({ name }, caller) => ({
+      groups: await listGroups(source, services.subscriptions, name, caller),
     })),
     atLeader(context, 'ResetOffset', inResult, (request) => resetOffset(source, request)),
     atLeader(context, 'ListDeadLetters', inResult, (request) =>
       listDeadLetters(source.deadLetterResend, request),
     ),
-    atLeader(context, 'ResendDeadLetters', inResult, (request) =>
-      resendDeadLetters(source.deadLetterResend, request),
+    atLeader(context, 'ResendDeadLetters', inResult, (request, caller) =>
+      resendDeadLetters(source.deadLetterResend, request, caller),
     ),
     atLeader(context, 'TransferLeadership', asResult, ({ target }) => transfer(source, target)),
     atLeader(context, 'ChangeReplicas', inResult, (request) => source.changes.advance(request)),
@@ -182,10 +184,12 @@ function checkGroupChange(old: GroupConfig | null, config: GroupConfig, createOn
 function listTopics(
   source: AdminSource,
   name: string,
+  caller: Caller,
 ): Iterable<ProtoComplete<adminProto.TopicStats>> {
   const { metadata } = source.messaging;
   if (name !== '' && metadata.topic(name) === null) throw noTopic(name);
-  const topics = name === '' ? byName(metadata.topics()) : [metadata.topic(name)!];
+  const topics =
+    name === '' ? byName(listedTopics(caller, metadata.topics())) : [metadata.topic(name)!];
   return withQueues(source, topics);
 }
 
@@ -222,9 +226,10 @@ async function listGroups(
   source: AdminSource,
   watch: SubscriptionWatch,
   name: string,
+  caller: Caller,
 ): Promise<ProtoComplete<adminProto.GroupStats>[]> {
   if (name === '') {
-    return byName(source.messaging.metadata.groups()).map((group) => ({
+    return byName(listedGroups(caller, source.messaging.metadata.groups())).map((group) => ({
       group: groupToWire(group),
       progress: [],
       conflicts: [],

@@ -1,5 +1,5 @@
+import { onGroup, onTopic } from '@raftmq/auth';
 import { MqError } from '@raftmq/base';
-import { onTopic } from '@raftmq/auth';
 import {
   checkTopicName,
   compressionOf,
@@ -33,10 +33,14 @@ export function messageMethods(
 ): readonly RawMethod[] {
   const { bodies } = context.services;
   return [
-    atLeader(context, 'GetMessage', inResult, async ({ messageId, topic, bodySizeMax }) => {
+    atLeader(context, 'GetMessage', inResult, async ({ messageId, topic, bodySizeMax }, caller) => {
       checkMessageId(messageId);
       if (topic !== '') checkTopicName(topic);
-      return wireResponse(bodies, await messages.byId(messageId, topic), bodySizeMax);
+      const found = await messages.byId(messageId, topic);
+      const readable = found.messages.filter(({ message }) =>
+        caller.may(onTopic(message.topic, 'Sub', 'Get')),
+      );
+      return wireResponse(bodies, { ...found, messages: readable }, bodySizeMax);
     }),
     atLeader(context, 'QueryMessages', inResult, async (request) => {
       const { topic, key, fromTimestamp, throughTimestamp, beforePosition, bodySizeMax } = request;
@@ -90,9 +94,17 @@ export function messageMethods(
       const wired = await wireResponse(bodies, { ...found, nextPosition: null }, bodySizeMax);
       return { ...found, messages: wired.messages };
     }),
-    atLeader(context, 'TraceMessage', inResult, async ({ position, fromPosition }) =>
-      wireTrace(await traces.trace(position, fromPosition === 0 ? null : fromPosition)),
-    ),
+    atLeader(context, 'TraceMessage', inResult, async ({ position, fromPosition }, caller) => {
+      const trace = await traces.trace(position, fromPosition === 0 ? null : fromPosition);
+      caller.require(onTopic(trace.found.message.topic, 'Get'));
+      const isShown = ({ group }: { readonly group: string }): boolean =>
+        group === '' || caller.may(onGroup(group, 'Get'));
+      return wireTrace({
+        ...trace,
+        events: trace.events.filter(isShown),
+        groups: trace.groups.filter(isShown),
+      });
+    }),
   ];
 }
 

@@ -1,8 +1,10 @@
+import { type Caller } from '@raftmq/auth';
 import { MqError } from '@raftmq/base';
 import { checkGroupName, checkTopicName, noTopic, OK_STATUS, statusOf } from '@raftmq/protocol';
 import { type adminProto } from '@raftmq/rpc';
 import { deadLetterLimits, type DeadLetterResend } from '../../leader/dead-letters/resend.js';
 import { type ResetTarget } from '../../messaging.js';
+import { resendCheck } from '../common/object-permissions.js';
 import { type Reply } from './admin-method.js';
 import { type AdminSource } from './admin-source.js';
 
@@ -64,9 +66,15 @@ export async function listDeadLetters(
 export async function resendDeadLetters(
   deadLetters: Pick<DeadLetterResend, 'resend'>,
   { group, offsets, toTopic }: adminProto.ResendDeadLettersRequest,
+  caller: Caller,
 ): Promise<Reply<'ResendDeadLetters'>> {
   checkGroupName(group);
-  const outcomes = await deadLetters.resend(group, offsets, toTopic ? 'topic' : 'group');
+  const outcomes = await deadLetters.resend(
+    group,
+    offsets,
+    toTopic ? 'topic' : 'group',
+    resendCheck(caller, group),
+  );
   return {
     outcomes: outcomes.map(({ queueOffset, error, sent }) => {
       const { code, message } = error === null ? OK_STATUS : statusOf(error, 'RAFTMQ');

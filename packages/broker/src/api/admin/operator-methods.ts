@@ -1,4 +1,5 @@
 import { setImmediate } from 'node:timers/promises';
+import { SUPER_USER } from '@raftmq/auth';
 import { runYielding } from '@raftmq/base';
 import { type HealthFinding } from '@raftmq/protocol';
 import { type LeaderChange } from '@raftmq/raft';
@@ -24,6 +25,10 @@ export interface OperatorSource {
   readonly nowMs: () => number;
 }
 
+function isSecretPath({ name, value }: adminProto.Setting): boolean {
+  return value !== '' && /(Secret|Key|Password)File$/.test(name);
+}
+
 /** The methods of `raftmq.admin.v1.Admin` for health, clients, settings and topic retention. */
 export function operatorMethods(
   services: ApiServices,
@@ -44,7 +49,13 @@ export function operatorMethods(
       const clients = { registry, subscriptions, deliveries, nowMs: source.nowMs() };
       return runYielding(listClients(clients, query), () => setImmediate());
     }),
-    here(context, 'ListSettings', () => ({ settings: settings.list() })),
+    here(context, 'ListSettings', (_, caller) => ({
+      settings: Array.from(settings.list(), (setting) =>
+        isSecretPath(setting) && !caller.may(SUPER_USER)
+          ? { ...setting, value: '(hidden)' }
+          : setting,
+      ),
+    })),
     atLeader(context, 'PutSetting', asResult, ({ name, value }) =>
       cluster.put(...settings.recordOf(name, value)),
     ),

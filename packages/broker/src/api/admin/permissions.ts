@@ -1,17 +1,21 @@
 import {
+  NO_PERMISSIONS,
   onCluster,
   onGroup,
   onSome,
   onTopic,
+  SUPER_USER,
   type Action,
   type RequiredPermissions,
 } from '@raftmq/auth';
+import { deadLetterTopic } from '@raftmq/protocol';
 
 /** Resource names in a request. Each method reads only those that its request has. */
 export interface Names {
   readonly name: string;
   readonly topic: string;
   readonly group: string;
+  readonly withoutDigest: boolean;
 }
 
 const cluster =
@@ -33,6 +37,22 @@ const topicOrReadable: RequiredPermissions<Names> = (request) => [
   request.topic === '' ? onSome('Topic', 'Get') : onTopic(request.topic, 'Get'),
 ];
 
+const superUser: RequiredPermissions<Names> = () => [SUPER_USER];
+/** For an operator's change that makes messages appear in a topic. */
+const publishing: RequiredPermissions<Names> = (request) => [
+  onTopic(request.topic, 'Update'),
+  onTopic(request.topic, 'Pub'),
+];
+/** A change of offsets shows the offsets of the topic, and can subscribe the group to it. */
+const groupOffsets: RequiredPermissions<Names> = (request) => [
+  onGroup(request.group, 'Update'),
+  onTopic(request.topic, 'Sub', 'Get', 'Update'),
+];
+const deadLetters: RequiredPermissions<Names> = (request) => [
+  onGroup(request.group, 'Get'),
+  onTopic(deadLetterTopic(request.group), 'Sub', 'Get'),
+];
+
 /** The name in a request that holds a whole topic or group. */
 const nameIn = (config: unknown): string => (config as Names | null)?.name ?? '';
 
@@ -40,7 +60,8 @@ const nameIn = (config: unknown): string => (config as Names | null)?.name ?? ''
 export const ADMIN_PERMISSIONS = {
   PutTopic: (request) => [onTopic(nameIn(request.topic), 'Create')],
   DeleteTopic: ({ name }) => [onTopic(name, 'Delete')],
-  ListTopics: ({ name }) => [onTopic(name, name === '' ? 'List' : 'Get')],
+  // The lists contain only what the caller may list.
+  ListTopics: ({ name }) => [name === '' ? onSome('Topic', 'List') : onTopic(name, 'Get')],
   SummarizeTopics: ({ name }) => [name === '' ? onSome('Topic', 'List') : onTopic(name, 'Get')],
   GetTopicStorage: topic('Get'),
   PutTopicRetention: topic('Update'),
@@ -48,13 +69,14 @@ export const ADMIN_PERMISSIONS = {
 
   PutGroup: (request) => [onGroup(nameIn(request.group), 'Update')],
   DeleteGroup: ({ name }) => [onGroup(name, 'Delete')],
-  ListGroups: ({ name }) => [onGroup(name, name === '' ? 'List' : 'Get')],
+  ListGroups: ({ name }) => [name === '' ? onSome('Group', 'List') : onGroup(name, 'Get')],
   SummarizeGroups: () => [onSome('Group', 'List')],
   InspectGroup: group('Get'),
-  ResetOffset: group('Update'),
-  ListDeadLetters: group('Get'),
+  ResetOffset: groupOffsets,
+  ListDeadLetters: deadLetters,
   CountDeadLetters: () => [onSome('Group', 'Get')],
   CountDeadLetterReasons: group('Get'),
+  // The handler also checks where each dead letter goes.
   ResendDeadLetters: group('Update'),
   PrintStack: group('Get'),
   VerifyMessage: (request) => [onGroup(request.group, 'Update'), onTopic('', 'Get')],
@@ -65,20 +87,23 @@ export const ADMIN_PERMISSIONS = {
   ListDelayedMessages: topicOrReadable,
   RecallDelayedMessage: topic('Update'),
   ListLiteTopics: topic('Get'),
-  GetMessage: anyTopic('Get'),
-  TraceMessage: anyTopic('Get'),
+  // These handlers check the topics of the messages that they find.
+  GetMessage: ({ topic: name }) => [
+    name === '' ? onSome('Topic', 'Sub', 'Get') : onTopic(name, 'Sub', 'Get'),
+  ],
+  TraceMessage: () => [onSome('Topic', 'Get')],
   ListTransactions: topic('Get'),
-  GetTransaction: anyTopic('Get'),
-  ResumeTransactions: anyTopic('Update'),
-  DecideTransaction: anyTopic('Update'),
+  GetTransaction: () => [onSome('Topic', 'Get')],
+  ResumeTransactions: publishing,
+  DecideTransaction: publishing,
 
   DescribeQueues: ({ topic: name }) => [onTopic(name, 'Get'), onGroup('', 'Get')],
   ReadRecords: topic('Get'),
-  AppendRecords: topic('Update'),
+  AppendRecords: publishing,
   ListTimers: topic('Get'),
   ReadTimers: anyTopic('Get'),
   RecallCopiedTimers: anyTopic('Update'),
-  AdvanceOffsets: group('Update'),
+  AdvanceOffsets: groupOffsets,
 
   WhoAmI: 'anyone',
   ListUsers: cluster('Get'),
@@ -92,12 +117,13 @@ export const ADMIN_PERMISSIONS = {
   ChangeAcl: cluster('Update'),
 
   GetHealth: cluster('Get'),
-  GetRaftStatus: cluster('Get'),
+  // Every tool finds the replicas and the leader with these two, as it can at a NameServer.
+  GetRaftStatus: ({ withoutDigest }) => (withoutDigest ? [] : [onCluster('Get')]),
+  ListBrokerGroups: NO_PERMISSIONS,
   GetStats: cluster('Get'),
   MeasureProcess: cluster('Get'),
   ListClients: cluster('Get'),
   ListSettings: cluster('Get'),
-  ListBrokerGroups: cluster('Get'),
   ListAuditEvents: cluster('Get'),
   ListRefusals: cluster('Get'),
   ListQuotas: cluster('Get'),
@@ -105,14 +131,15 @@ export const ADMIN_PERMISSIONS = {
   DeleteQuota: cluster('Update'),
   PutSetting: cluster('Update'),
   TransferLeadership: cluster('Update'),
-  ChangeReplicas: cluster('Update'),
+  // The leader connects to the address in the request, and sends the whole log there.
+  ChangeReplicas: superUser,
   PrepareMove: cluster('Update'),
   JoinCluster: cluster('Update'),
   RetireFromCluster: cluster('Update'),
   ForgetBrokerGroup: cluster('Update'),
   // A backup contains everything, including the key that signs receipt handles.
-  CopyState: cluster('Update'),
-  CopyLog: cluster('Update'),
+  CopyState: superUser,
+  CopyLog: superUser,
 } satisfies Record<string, RequiredPermissions<Names>>;
 
 /** The methods with declared permissions. No other method can be registered. */

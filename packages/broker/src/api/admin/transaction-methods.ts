@@ -1,3 +1,4 @@
+import { onTopic } from '@raftmq/auth';
 import { MqError } from '@raftmq/base';
 import { decodeStoredMessage, isBlank, transactionSource } from '@raftmq/protocol';
 import { type adminProto, type RawMethod } from '@raftmq/rpc';
@@ -11,9 +12,10 @@ const LIST_MAX = 10_000;
 export function transactionMethods(context: AdminContext): readonly RawMethod[] {
   const { transactions } = context.services.messaging;
   return [
-    atLeader(context, 'GetTransaction', inResult, async ({ transactionId }) => {
+    atLeader(context, 'GetTransaction', inResult, async ({ transactionId }, caller) => {
       if (isBlank(transactionId)) throw unknownTransaction(transactionId);
-      const statuses = await transactions.find(transactionId);
+      const found = await transactions.find(transactionId);
+      const statuses = found.filter(({ topic }) => caller.may(onTopic(topic, 'Get')));
       if (statuses.length === 0) throw unknownTransaction(transactionId);
       return {
         transactions: await Promise.all(

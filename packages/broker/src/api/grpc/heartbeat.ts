@@ -7,6 +7,7 @@ import {
 } from '@raftmq/protocol';
 import { type RawMethod } from '@raftmq/rpc';
 import { FORWARD_HOPS_MAX, type ApiCall } from '../../cluster/forwarding/api-call.js';
+import { watchRenewals } from '../common/object-permissions.js';
 import { unaryMethod } from './pipeline.js';
 import { groupOf, type ApiServices } from '../common/services.js';
 
@@ -22,6 +23,7 @@ export function heartbeat(
 ): RawMethod {
   return unaryMethod(services, 'Heartbeat', async (call, request) => {
     const { group, clientType: told } = decodeHeartbeatRequest(request);
+    services.registry.owners.claim(call.clientId, call.caller);
     const type = typeOf(told, services.registry.grpc.describe(call.clientId)?.clientType ?? 0);
     const consumer = type !== clientType.PRODUCER;
     const groupName = consumer && group !== null ? groupOf(group, call) : null;
@@ -29,6 +31,8 @@ export function heartbeat(
       clientType: type,
       ...(groupName === null ? {} : { group: groupName }),
     });
+    if (groupName !== null && services.messaging.role.writable)
+      watchRenewals(services, call, groupName, null);
     if (consumer) notifyLeader(services, call, request);
     pushSettings(call.clientId);
     return encodeStatusResponse(OK_STATUS);

@@ -3,6 +3,8 @@ import {
   decodeNotifyClientTerminationRequest,
   encodeStatusResponse,
   OK_STATUS,
+  peekStatusCode,
+  statusCode,
 } from '@raftmq/protocol';
 import { type RawMethod } from '@raftmq/rpc';
 import { FORWARD_HOPS_MAX } from '../../cluster/forwarding/api-call.js';
@@ -14,6 +16,8 @@ export function notifyClientTermination(services: ApiServices): RawMethod {
   return unaryMethod(services, 'NotifyClientTermination', async (call, request) => {
     const group = decodeNotifyClientTerminationRequest(request);
     const told = group === null ? null : groupOf(group, call);
+    services.registry.owners.claim(call.clientId, call.caller);
+    services.registry.owners.release(call.clientId);
     const known = services.registry.grpc.terminate(call.clientId);
     const groupName = told ?? known?.group ?? null;
     if (groupName !== null) services.subscriptions.gone(call.clientId, groupName);
@@ -24,7 +28,7 @@ export function notifyClientTermination(services: ApiServices): RawMethod {
     if (services.messaging.role.writable) await atLeader();
     else if (call.hops < FORWARD_HOPS_MAX) {
       // If the leader is unreachable, it expires the client later.
-      await services.forwarder
+      const response = await services.forwarder
         .unary(call, request, services.ownGroup, atLeader)
         .catch((error: unknown) => {
           services.logger.debug(
@@ -32,6 +36,8 @@ export function notifyClientTermination(services: ApiServices): RawMethod {
             'client termination did not reach the leader',
           );
         });
+      // Only the leader may know that the id belongs to another user.
+      if (response && peekStatusCode(response) === statusCode.UNAUTHORIZED) return response;
     }
     if (known === null && groupName === null) {
       throw new MqError('UNRECOGNIZED_CLIENT_TYPE', 'this client is not known here');

@@ -7,6 +7,7 @@ import {
   type Permission,
 } from '@raftmq/auth';
 import {
+  clientType,
   decodeAckMessageRequest,
   decodeChangeInvisibleDurationRequest,
   decodeEndTransactionRequest,
@@ -20,10 +21,10 @@ import {
   decodeQueryRouteRequest,
   decodeRecallMessageRequest,
   decodeReceiveMessageRequest,
-  decodeSendMessageRequest,
   decodeSyncLiteSubscriptionRequest,
   encodeStatusResponse,
   parseClientLanguage,
+  peekSendTopic,
   resolveGroup,
   resolveTopic,
   statusOf,
@@ -65,16 +66,25 @@ function telemetry(request: GrpcRequest): Permission[] {
   ].flat();
 }
 
+/** A producer belongs to no group, whatever its heartbeat says. */
+function heartbeatGroup(bytes: Buffer): Named {
+  const request = decodeHeartbeatRequest(bytes);
+  return request.clientType === clientType.PRODUCER ? {} : request;
+}
+
 const PERMISSIONS = {
   QueryRoute: on((bytes) => ({ topic: decodeQueryRouteRequest(bytes).topic }), 'Pub', 'Sub', 'Get'),
   QueryAssignment: on(decodeQueryAssignmentRequest, 'Sub'),
-  Heartbeat: on(decodeHeartbeatRequest, 'Sub'),
+  Heartbeat: on(heartbeatGroup, 'Sub'),
   Telemetry: telemetry,
   NotifyClientTermination: on(
     (bytes) => ({ group: decodeNotifyClientTerminationRequest(bytes) }),
     'Sub',
   ),
-  SendMessage: on((bytes) => decodeSendMessageRequest(bytes, { peer: '', nowMs: 0 }), 'Pub'),
+  // The handler rejects a request whose messages have different topics.
+  SendMessage: ({ bytes, context }: GrpcRequest) => [
+    onTopic(resolveTopic(peekSendTopic(bytes), context.header('x-mq-namespace') ?? ''), 'Pub'),
+  ],
   RecallMessage: on(decodeRecallMessageRequest, 'Pub'),
   EndTransaction: on(decodeEndTransactionRequest, 'Pub'),
   ReceiveMessage: on(decodeReceiveMessageRequest, 'Sub'),

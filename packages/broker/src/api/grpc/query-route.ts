@@ -1,3 +1,4 @@
+import { onTopic } from '@raftmq/auth';
 import {
   decodeQueryRouteRequest,
   encodeQueryRouteResponse,
@@ -32,7 +33,9 @@ export function queryRoute(services: ApiServices): RawMethod {
       metadata.clusterTopic(name) === null;
     if (groups.length > 0 && !mayLag) return respond(services, call, topic, groups);
     return services.forwarder.unary(call, request, services.ownGroup, async () => {
-      if (groups.length === 0) await createOnDemand(services, call.caller, name, 'NORMAL');
+      // A user who may only look at topics creates none.
+      if (groups.length === 0 && call.caller.may(onTopic(name, 'Pub', 'Sub', 'Create')))
+        await createOnDemand(services, call.caller, name, 'NORMAL');
       const created = await services.directory.groupsOf(name);
       if (created.length === 0) throw topicNotFound(name);
       return respond(services, call, topic, created);

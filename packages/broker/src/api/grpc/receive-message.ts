@@ -24,6 +24,7 @@ import { UndeliveredReturns, ForwardingWriter } from './undelivered-returns.js';
 import { digestFor, isNodeSdk, type ApiCall } from '../../cluster/forwarding/api-call.js';
 import { isNotAvailable } from '../../cluster/forwarding/forwarder.js';
 import { groupWithTopic } from '../common/find-topic.js';
+import { watchRenewals } from '../common/object-permissions.js';
 import { pollBrokerGroups } from './poll-broker-groups.js';
 import { streamMethod } from './pipeline.js';
 import { groupOfBrokerName } from './route-entries.js';
@@ -66,6 +67,7 @@ export function receiveMessage(services: ApiServices): RawMethod {
     async (call, bytes, writer) => {
       const request = decodeReceiveMessageRequest(bytes);
       const checked = checkReceive(request, call);
+      services.registry.owners.claim(call.clientId, call.caller);
       services.quotas.admitConnection(call.caller, checked.topic);
       const group = await targetGroup(services, request, checked.topic);
       const others = await otherGroups(services, call, checked, group);
@@ -111,6 +113,8 @@ function receiveFrom(
   let code: number = statusCode.OK;
   const here = (): Promise<void> =>
     pollWithinQuotas(services, call, checked).then(async (leased) => {
+      if (checked.autoRenew && leased.length > 0)
+        watchRenewals(services, call, checked.group, checked.topic);
       const readable = readableDeliveries(services, checked, leased, grpcReader(call.language));
       const messages = readable instanceof Promise ? await readable : readable;
       code = await deliver(services, call, request, checked, messages, writer, returns);

@@ -21,6 +21,7 @@ export function syncLiteSubscription(services: ApiServices): RawMethod {
     const request = decodeSyncLiteSubscriptionRequest(bytes);
     const topic = topicOf(request.topic, call);
     const group = groupOf(request.group, call);
+    services.registry.owners.claim(call.clientId, call.caller);
     const limit = services.settings.maxLiteSubscriptions;
     if (request.liteTopics.length > limit) {
       throw new MqError(

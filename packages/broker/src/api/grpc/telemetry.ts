@@ -136,6 +136,7 @@ class TelemetrySession implements ClientStream {
   open(): void {
     try {
       requireClientId(this.#call);
+      this.#services.registry.owners.claim(this.#call.clientId, this.#call.caller);
       this.#services.registry.grpc.attach(this.#call.clientId, this);
       this.#attached = true;
     } catch (error) {

@@ -1,4 +1,4 @@
-import { type Caller } from '@raftmq/auth';
+import { onGroup, type Caller } from '@raftmq/auth';
 import { MqError } from '@raftmq/base';
 import {
   checkGroupName,
@@ -153,6 +153,8 @@ export function consumedTopic(services: RemotingServices, call: Call): string | 
   const topic = call.fields.topic();
   const group = groupOfGroupTopic(topic);
   if (group === null || topic !== retryTopic(group)) return topic;
+  // A user who may only look at groups creates none.
+  if (!call.caller.may(onGroup(group, 'Sub', 'Update'))) return topic;
   return openGroupTopic(services, call, group, topic).then(() => topic);
 }
 

@@ -78,7 +78,12 @@ async function heartbeat(
   };
   const consumers = body.objects('consumerDataSet').map(membershipOf);
   const producers = body.objects('producerDataSet').map((one) => one.label('groupName'));
-  services.registry.remoting.heartbeat(connection, identity, { consumers, producers, sizeBytes });
+  services.registry.remoting.heartbeat(
+    connection,
+    identity,
+    { consumers, producers, sizeBytes },
+    caller,
+  );
   // Consumers send heartbeats to every replica, so the leader creates the retry topic. Admin tools
   // discover a group through its retry topic.
   for (const { group, messageModel } of services.messaging.role.writable ? consumers : []) {

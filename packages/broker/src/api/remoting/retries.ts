@@ -1,3 +1,4 @@
+import { onTopic, type Caller } from '@raftmq/auth';
 import { MqError } from '@raftmq/base';
 import {
   compressionOf,
@@ -14,6 +15,7 @@ import {
   retryTopic,
   retryWaitMs,
   storedReconsumeTimes,
+  storedTopic,
   SUCCESS,
   type SendHeader,
   type StoredMessage,
@@ -75,6 +77,7 @@ async function sendBack(services: RemotingServices, call: Call): Promise<FrameCo
   const group = fields.group('group');
   const level = fields.integer('delayLevel', 0);
   const failed = await recordAt(services, fields.between('offset', 0, Number.MAX_SAFE_INTEGER));
+  call.caller.require(onTopic(storedTopic(failed), 'Sub'));
   const retries = Math.min(storedReconsumeTimes(failed) + 1, 0x7fff_ffff);
   const isDead =
     level < 0 || retries > retriesMax(services, group, fields.integer('maxReconsumeTimes', -1));
@@ -140,13 +143,17 @@ export async function retriedMessages(
     const recordWith = (changes: Partial<SentMessage>): Buffer =>
       encodeStoredMessage(prepareStoredMessage({ ...message, ...changes }, header.topic));
     const claim = recordWith({ tag: null, keys: [], userProperties: added.flat() });
+    const claimed = copies.claimedOrigin(claim, group);
+    if (claimed.topic !== '') call.caller.require(onTopic(claimed.topic, 'Sub'));
     // Consumers never send a batch, and the lookup costs disk reads.
-    const found = header.isBatch ? null : await failedOriginal(services, message, claim, group);
+    const found = header.isBatch
+      ? null
+      : await failedOriginal(services, call.caller, message, claim, group);
     const { record, origin } = found ?? {
       record: copyAsFits(recordWith({ userProperties: own.flat() }), {
         properties: Object.fromEntries(added),
       }),
-      origin: copies.claimedOrigin(claim, group),
+      origin: claimed,
     };
     // An application that sends to the dead-letter topic may give its own cause.
     const given = new Map(own);
@@ -178,6 +185,7 @@ function delayOf(
  */
 async function failedOriginal(
   services: RemotingServices,
+  caller: Caller,
   failed: SentMessage,
   claim: Buffer,
   group: string,
@@ -196,6 +204,7 @@ async function failedOriginal(
     for (const found of messages.toReversed()) {
       const { state, message } = found;
       if (state !== 'VISIBLE' || message.flag !== sent.flag) continue;
+      if (!caller.may(onTopic(message.topic, 'Sub'))) continue;
       // A producer may send different bodies under one id.
       if (!body.equals(await plainBody(services, message))) continue;
       const record = recordOf(found);

@@ -1,3 +1,4 @@
+import { onTopic } from '@raftmq/auth';
 import { MqError } from '@raftmq/base';
 import {
   compressionOf,
@@ -28,6 +29,7 @@ import {
   type SendPart,
 } from '@raftmq/protocol';
 import { encodeFrame, type FrameContent, type RemotingConnection } from '@raftmq/rpc';
+import { requestKey } from '../../cluster/clients/remoting-clients.js';
 import { producerGroupOf } from '../../leader/transactions/producers.js';
 import { READ_WRITE, type SendResult, type SentMessage } from '../../messaging.js';
 import { messageIdOf } from '../../state/tables/transaction-ids.js';
@@ -40,6 +42,7 @@ import { ZLIB_READER } from '../../leader/common/body-converter.js';
 const REGION = 'DefaultRegion';
 const REPLY_TIMEOUT_MS = 10_000;
 const REPLY_TO = 'REPLY_TO_CLIENT';
+const CORRELATION_ID = 'CORRELATION_ID';
 
 const send: Method = { admit, before: noteProducer, atLeader: store, stores: true };
 
@@ -63,21 +66,22 @@ function admit({ quotas, ownGroup }: RemotingServices, { request, caller }: Call
 
 function noteProducer(
   { registry, clock }: RemotingServices,
-  { request }: Call,
+  { request, caller }: Call,
   connection: RemotingConnection,
 ): void {
   const { fields, language, version } = request;
   const text = fields['i'] ?? fields['properties'] ?? '';
   if (!text.includes(propertyName.TRANSACTION_PREPARED) && !text.includes(REPLY_TO)) return;
-  const clientId = new Values({ [REPLY_TO]: parseProperties(text).get(REPLY_TO) }).label(
-    REPLY_TO,
-    '',
-  );
+  const properties = parseProperties(text);
+  const clientId = new Values({ [REPLY_TO]: properties.get(REPLY_TO) }).label(REPLY_TO, '');
   registry.remoting.produces(
     connection,
     { clientId, language, version, seenAtMs: clock.wallMs() },
     decodeSendHeader(request).producerGroup,
+    caller,
   );
+  if (caller.userName !== null)
+    registry.remoting.requests(connection.id, clientId, properties.get(CORRELATION_ID));
 }
 
 async function store(services: RemotingServices, call: Call): Promise<FrameContent> {
@@ -251,12 +255,14 @@ async function recall({ messaging }: RemotingServices, { fields }: Call): Promis
 
 async function endTransaction(
   { messaging, probe }: RemotingServices,
-  { fields }: Call,
+  { fields, caller }: Call,
 ): Promise<FrameContent> {
   const decision = fields.integer('commitOrRollback');
   const commit = decision === sysFlag.TRANSACTION_COMMIT;
   if (!commit && decision !== sysFlag.TRANSACTION_ROLLBACK) return SUCCESS;
   const half = messaging.transactions.byNumber(fields.integer('tranStateTableOffset'));
+  const topic = half?.topic ?? fields.text('topic', '');
+  if (topic !== '') caller.require(onTopic(topic, 'Pub'));
   const messageId = fields.text('msgId');
   if (
     half === null ||
@@ -281,14 +287,36 @@ async function endTransaction(
   return SUCCESS;
 }
 
+/** @param key with access control, only the client that sent this request gets the reply */
+async function pushReply(
+  { remoting, messaging, ownGroup }: RemotingServices,
+  name: string,
+  key: string | null,
+  frame: Buffer,
+): Promise<FrameContent | null> {
+  if (key !== null) {
+    const others = messaging.metadata.brokerGroups().filter((group) => group.name !== ownGroup);
+    return remoting.reply(
+      key,
+      frame,
+      REPLY_TIMEOUT_MS,
+      others.flatMap(({ replicas }) => replicas),
+    );
+  }
+  const [client] = await remoting.find({ kind: 'client', name });
+  return client === undefined ? null : remoting.invoke(client, frame, REPLY_TIMEOUT_MS);
+}
+
 /** Request-reply: pushes the reply to the waiting client without storing it. */
 async function reply(
-  { remoting, clock, storeHost, bodies }: RemotingServices,
-  { request, peer }: Call,
+  services: RemotingServices,
+  { request, peer, caller }: Call,
 ): Promise<FrameContent> {
+  const { clock, storeHost, bodies, settings } = services;
+  caller.require(onTopic(`${settings.cluster}_REPLY_TOPIC`, 'Pub'));
   const header = decodeSendHeader(request);
-  const name = parseProperties(header.properties).get(REPLY_TO);
-  const [client] = name === undefined ? [] : await remoting.find({ kind: 'client', name });
+  const named = parseProperties(header.properties);
+  const name = named.get(REPLY_TO);
   const { producerGroup, topic, queueId, flag, properties } = header;
   // Every client reads zlib, which a remoting sender may declare without a type.
   const sent = compressionOf(header.sysFlag);
@@ -317,12 +345,12 @@ async function reply(
     code: requestCode.PUSH_REPLY_MESSAGE_TO_CLIENT,
     body: converted?.body ?? request.body,
   });
-  const response =
-    client === undefined ? null : await remoting.invoke(client, frame, REPLY_TIMEOUT_MS);
+  const key = caller.isChecked ? requestKey(name ?? '', named.get(CORRELATION_ID)) : null;
+  const response = name === undefined ? null : await pushReply(services, name, key, frame);
   if (response?.code !== responseCode.SUCCESS)
     throw new MqError(
       'PRECONDITION_FAILED',
-      `the reply did not reach client ${name}: it is not connected to this broker group, or did not respond`,
+      `the reply did not reach client ${name}: it is not connected to this broker group, ${key === null ? '' : 'sent no such request, '}or did not respond`,
     );
   return fieldsResponse({ msgId: encodeOffsetMessageId(storeHost, 0), queueId, queueOffset: 0 });
 }

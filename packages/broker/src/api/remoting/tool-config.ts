@@ -17,6 +17,7 @@ import { type FrameContent } from '@raftmq/rpc';
 import { modeRecord } from '../../leader/metadata/request-modes.js';
 import { READ_WRITE, type GroupConfig, type TopicConfig } from '../../messaging.js';
 import { checkTopic, requireNoMembers } from '../admin/admin-service.js';
+import { listedGroups, listedTopics } from '../common/object-permissions.js';
 import { groupBehavior } from '../common/services.js';
 import { openGroupTopic, type Call, type Methods, type RemotingServices } from './call.js';
 
@@ -49,10 +50,11 @@ export const configMethods: Methods = {
     atLeader: (services, call) => jsonResponse(topicConfig(services, namedTopic(services, call))),
   },
   GET_ALL_TOPIC_CONFIG: {
-    atLeader: (services) =>
+    atLeader: (services, { caller }) =>
       jsonResponse({
-        topicConfigTable: byName(services.messaging.metadata.topics(), (topic) =>
-          topicConfig(services, topic),
+        topicConfigTable: byName(
+          listedTopics(caller, services.messaging.metadata.topics()),
+          (topic) => topicConfig(services, topic),
         ),
       }),
   },
@@ -73,8 +75,13 @@ export const configMethods: Methods = {
     },
   },
   GET_ALL_SUBSCRIPTIONGROUP_CONFIG: {
-    atLeader: ({ messaging }) =>
-      jsonResponse({ subscriptionGroupTable: byName(messaging.metadata.groups(), groupConfig) }),
+    atLeader: ({ messaging }, { caller }) =>
+      jsonResponse({
+        subscriptionGroupTable: byName(
+          listedGroups(caller, messaging.metadata.groups()),
+          groupConfig,
+        ),
+      }),
   },
   SET_MESSAGE_REQUEST_MODE: { atLeader: putMode },
   GET_BROKER_CONFIG: { here: brokerConfig },

@@ -1,3 +1,4 @@
+import { onGroup } from '@raftmq/auth';
 import { MqError } from '@raftmq/base';
 import {
   responseCode,
@@ -23,6 +24,7 @@ import { remotingFilter } from './pull.js';
 import { namedTopic } from './tool-config.js';
 import { namedRecord, recordsById, recordsByKey } from './tool-records.js';
 import { ZLIB_READER } from '../../leader/common/body-converter.js';
+import { readableRecord } from '../common/object-permissions.js';
 
 const RELAY_TIMEOUT_MS = 10_000;
 
@@ -32,19 +34,26 @@ export const insightMethods: Methods = {
   GET_CONSUME_STATS: { atLeader: consumeStats },
   INVOKE_BROKER_TO_RESET_OFFSET: { atLeader: resetOffset },
   QUERY_TOPIC_CONSUME_BY_WHO: {
-    atLeader: ({ messaging }, { fields }) =>
-      jsonResponse({ groupList: messaging.metadata.readersOf(fields.text('topic')) }),
+    atLeader({ messaging }, { fields, caller }) {
+      const readers = messaging.metadata.readersOf(fields.text('topic'));
+      return jsonResponse({
+        groupList: readers.filter((name) => caller.may(onGroup(name, 'Get', 'List'))),
+      });
+    },
   },
   VIEW_MESSAGE_BY_ID: {
     before: noteReader,
-    async atLeader(services, { fields, request }) {
+    async atLeader(services, { fields, request, caller }) {
       const record = await namedRecord(
         services,
         fields.between('offset', 0, Number.MAX_SAFE_INTEGER),
       );
       return {
         ...SUCCESS,
-        body: await services.bodies.convertOne(record, remotingReader(request)),
+        body: await services.bodies.convertOne(
+          readableRecord(caller, record),
+          remotingReader(request),
+        ),
       };
     },
   },
@@ -264,7 +273,7 @@ async function consumeDirectly(services: RemotingServices, call: Call): Promise<
     code,
     fields: { ...fields, brokerName: services.ownGroup },
     body: await services.bodies.convertOne(
-      await namedRecord(services, place.position),
+      readableRecord(call.caller, await namedRecord(services, place.position)),
       ZLIB_READER,
     ),
   });

@@ -6,6 +6,7 @@
  * equal on all replicas.
  */
 
+import { onTopic } from '@raftmq/auth';
 import { MqError } from '@raftmq/base';
 import {
   copyStoredMessage,
@@ -65,10 +66,11 @@ interface QueriedRecords {
 /** Finds messages by their id, or by an offset message id whose store host a tool cannot reach. */
 export async function recordsById(
   services: RemotingServices,
-  { fields }: Call,
+  { fields, caller }: Call,
 ): Promise<QueriedRecords> {
   const key = fields.text('key');
   const { messages, missingBytes } = await services.stored.byId(key, fields.topic());
+  for (const { message } of messages) caller.require(onTopic(message.topic, 'Sub', 'Get'));
   const found = messages.at(-1);
   if (found === undefined || found.message.messageId === key) {
     const visible = messages.filter(({ state }) => state === 'VISIBLE');

@@ -12,6 +12,7 @@ import { MqError } from '@raftmq/base';
 import { type ConnectedClient, type GroupMember } from './connected-client.js';
 import { GrpcClients, type GrpcClientsOptions } from './grpc-clients.js';
 import { RemotingClients } from './remoting-clients.js';
+import { ClientOwners } from './client-owners.js';
 
 export interface ClientRegistryOptions extends Omit<GrpcClientsOptions, 'checkCapacity'> {
   /** The limit on gRPC clients and remoting connections together. */
@@ -22,6 +23,7 @@ export interface ClientRegistryOptions extends Omit<GrpcClientsOptions, 'checkCa
 export class ClientRegistry {
   readonly grpc: GrpcClients;
   readonly remoting: RemotingClients;
+  readonly owners: ClientOwners;
 
   constructor({ maxClients, ...options }: ClientRegistryOptions) {
     const checkCapacity = (): void => {
@@ -33,6 +35,7 @@ export class ClientRegistry {
     };
     this.grpc = new GrpcClients({ ...options, checkCapacity });
     this.remoting = new RemotingClients(checkCapacity);
+    this.owners = new ClientOwners(options.clock, options.expiryMs, maxClients);
   }
 
   get size(): number {

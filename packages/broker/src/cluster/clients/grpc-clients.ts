@@ -1,3 +1,4 @@
+import { onTopic, type Caller } from '@raftmq/auth';
 import { type CancelTimer, type Clock } from '@raftmq/base';
 import { type ClientLanguage } from '@raftmq/protocol';
 import { type ConnectedClient, type GroupMember } from './connected-client.js';
@@ -16,8 +17,12 @@ export interface ClientDescription {
 export interface ClientStream {
   /** The language of the client's SDK. */
   readonly language: ClientLanguage;
-  /** The version of that SDK, and the `host:port` that it connects from. */
-  readonly origin?: { readonly clientVersion: string; readonly peer: string };
+  /** The version of that SDK, the `host:port` that it connects from, and its user. */
+  readonly origin?: {
+    readonly clientVersion: string;
+    readonly peer: string;
+    readonly caller?: Caller;
+  };
   /** Ends the stream, because a newer one of the same client replaces it or the broker stops. */
   displace(): void;
   /**
@@ -168,7 +173,10 @@ export class GrpcClients {
     for (const [clientId, { description, streams, expired }] of this.#clients) {
       if (found.length >= countMax) break;
       if (expired || streams.length === 0 || description.group !== null) continue;
-      if (description.topics.includes(topic)) found.push(clientId);
+      // The declaration may come from an earlier stream, whose permission was revoked.
+      const mayPublish = (): boolean =>
+        streams.at(-1)!.origin?.caller?.may(onTopic(topic, 'Pub')) ?? true;
+      if (description.topics.includes(topic) && mayPublish()) found.push(clientId);
     }
     return found;
   }

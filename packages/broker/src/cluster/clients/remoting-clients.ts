@@ -1,7 +1,9 @@
+import { onGroup, onTopic, type Caller, type Permission } from '@raftmq/auth';
 import { MqError } from '@raftmq/base';
 import { clientType, requestCode, retryTopic } from '@raftmq/protocol';
 import { type RemotingConnection } from '@raftmq/rpc';
 import { type ConnectedClient, type GroupMember } from './connected-client.js';
+import { foreignClientId } from './client-owners.js';
 
 /** A remoting consumer's subscription to one topic. */
 export interface Subscription {
@@ -35,15 +37,29 @@ export interface RemotingClientInfo extends Identity, Membership {
   readonly connectionId: string;
 }
 
-/** Selects the members of a consumer or producer group ('' = all groups), or a client by id. */
+/**
+ * Selects the members of a consumer or producer group ('' = all groups), a client by id, or the
+ * client that sent a request message, by its {@link requestKey}.
+ */
 export interface ClientSearch {
-  readonly kind: 'consumer' | 'producer' | 'client';
+  readonly kind: 'consumer' | 'producer' | 'client' | 'requester';
   readonly name: string;
+  /** Selects only clients whose user may publish to this topic; '' = all. */
+  readonly publishesTo?: string;
+}
+
+/** Identifies a request message of request-reply, by the properties that its reply repeats. */
+export function requestKey(clientId: string, correlationId = ''): string {
+  return `${correlationId.slice(0, CORRELATION_ID_LENGTH_MAX)}\n${clientId}`;
 }
 
 interface Client {
   readonly connection: RemotingConnection;
   identity: Identity;
+  caller: Caller;
+  /** Ends the watch on the permissions of the registration. */
+  stopWatch: () => void;
+  readonly remove: () => void;
   consumers: Map<string, Membership>;
   producers: Set<string>;
   /** The size of the last heartbeat. */
@@ -52,6 +68,9 @@ interface Client {
 
 /** The limit on the total size of all clients' last heartbeats. */
 const HEARTBEATS_BYTES_MAX = 64 * 1024 * 1024;
+/** The number of recent request messages, of all clients, that can get a reply. */
+const REQUESTS_MAX = 100_000;
+const CORRELATION_ID_LENGTH_MAX = 64;
 /** Sends register at most this many producer groups per connection. */
 const PRODUCER_GROUPS_MAX = 64;
 /** The Java client registers this producer group in every process, for its own use. */
@@ -70,6 +89,8 @@ const NO_MEMBERSHIP = {
 export class RemotingClients {
   readonly #byConnection = new Map<string, Client>();
   readonly #members = new Map<string, Set<Client>>();
+  /** The connection id for each {@link requestKey}, oldest first. */
+  readonly #requests = new Map<string, string>();
   readonly #checkCapacity: () => void;
   #sizeBytes = 0;
   #sharing: (group: string, isSharing: boolean) => void = () => undefined;
@@ -120,15 +141,19 @@ export class RemotingClients {
   }
 
   /**
-   * Replaces a client's registration.
-   * @throws MqError TOO_MANY_REQUESTS
+   * Replaces a client's registration. It ends when the user loses access to one of its groups or
+   * topics.
+   * @throws MqError TOO_MANY_REQUESTS; UNAUTHORIZED if a client of another user has the id
    */
   heartbeat(
     connection: RemotingConnection,
     identity: Identity,
     said: { consumers: readonly Membership[]; producers: readonly string[]; sizeBytes: number },
+    caller: Caller,
   ): void {
-    const client = this.#client(connection, identity);
+    if (this.#isForeign(connection, identity.clientId, caller))
+      caller.refuse(foreignClientId(caller, identity.clientId));
+    const client = this.#client(connection, identity, caller);
     const sizeBytes = this.#sizeBytes - client.sizeBytes + said.sizeBytes;
     if (sizeBytes > HEARTBEATS_BYTES_MAX) {
       throw new MqError(
@@ -139,6 +164,7 @@ export class RemotingClients {
     this.#sizeBytes = sizeBytes;
     client.sizeBytes = said.sizeBytes;
     client.identity = identity;
+    this.#watch(client, caller, said.consumers);
     client.producers = new Set(said.producers);
     const before = client.consumers;
     client.consumers = new Map(said.consumers.map((one) => [one.group, one]));
@@ -156,10 +182,28 @@ export class RemotingClients {
    * @param identity its `clientId` is '' if unknown
    * @throws MqError TOO_MANY_REQUESTS
    */
-  produces(connection: RemotingConnection, identity: Identity, group: string): void {
-    const client = this.#client(connection, identity);
+  produces(
+    connection: RemotingConnection,
+    identity: Identity,
+    group: string,
+    caller: Caller,
+  ): void {
+    // A client may send a request message of another client again.
+    if (this.#isForeign(connection, identity.clientId, caller))
+      identity = { ...identity, clientId: '' };
+    const client = this.#client(connection, identity, caller);
     if (client.identity.clientId === '') client.identity = identity;
     if (client.producers.size < PRODUCER_GROUPS_MAX) client.producers.add(group);
+  }
+
+  /** Records that the client on a connection waits for a reply, if `clientId` is its own. */
+  requests(connectionId: string, clientId: string, correlationId: string | undefined): void {
+    if (clientId === '' || clientId !== this.clientId(connectionId)) return;
+    this.#requests.set(requestKey(clientId, correlationId), connectionId);
+    if (this.#requests.size <= REQUESTS_MAX) return;
+    // Removing the oldest entry one at a time would make each insertion slow.
+    const oldest = [...this.#requests.keys()].slice(0, REQUESTS_MAX / 10);
+    for (const key of oldest) this.#requests.delete(key);
   }
 
   /** Removes a client from these groups. */
@@ -182,12 +226,19 @@ export class RemotingClients {
     return this.#byConnection.get(connectionId)?.connection;
   }
 
-  find({ kind, name }: ClientSearch): RemotingClientInfo[] {
+  find({ kind, name, publishesTo = '' }: ClientSearch): RemotingClientInfo[] {
+    if (kind === 'requester') {
+      const { identity, connection } = this.#byConnection.get(this.#requests.get(name) ?? '') ?? {};
+      if (identity === undefined) return [];
+      return [{ ...identity, ...NO_MEMBERSHIP, group: '', connectionId: connection!.id }];
+    }
+    const publishing = publishesTo === '' ? null : onTopic(publishesTo, 'Pub');
     const clients =
       kind === 'consumer' && name !== ''
         ? (this.#members.get(name) ?? [])
         : this.#byConnection.values();
-    return [...clients].flatMap(({ connection, identity, consumers, producers }) => {
+    return [...clients].flatMap(({ connection, identity, caller, consumers, producers }) => {
+      if (publishing !== null && !caller.may(publishing)) return [];
       const member = (group: string): RemotingClientInfo => ({
         ...identity,
         ...(kind === 'consumer' ? consumers.get(group)! : NO_MEMBERSHIP),
@@ -215,24 +266,51 @@ export class RemotingClients {
   }
 
   /** Finds or registers the client of an open connection. */
-  #client(connection: RemotingConnection, identity: Identity): Client {
+  #client(connection: RemotingConnection, identity: Identity, caller: Caller): Client {
     const known = this.#byConnection.get(connection.id);
     if (known !== undefined) return known;
     this.#checkCapacity();
     const client: Client = {
       connection,
       identity,
+      caller,
+      stopWatch: () => undefined,
+      remove: () => this.#remove(client),
       consumers: new Map(),
       producers: new Set(),
       sizeBytes: 0,
     };
     this.#byConnection.set(connection.id, client);
-    connection.signal.addEventListener('abort', () => {
-      this.#byConnection.delete(connection.id);
-      this.#sizeBytes -= client.sizeBytes;
-      for (const group of client.consumers.keys()) this.#leave(client, group);
-    });
+    this.#watch(client, caller, []);
+    connection.signal.addEventListener('abort', client.remove);
     return client;
+  }
+
+  #watch(client: Client, caller: Caller, consumers: readonly Membership[]): void {
+    const permissions = consumers.flatMap(({ group, subscriptions }): Permission[] => [
+      onGroup(group, 'Sub'),
+      ...subscriptions.map(({ topic }) => onTopic(topic, 'Sub')),
+    ]);
+    client.stopWatch();
+    client.caller = caller.detached();
+    client.stopWatch = client.caller.watch(permissions, client.remove);
+  }
+
+  #remove(client: Client): void {
+    client.stopWatch();
+    client.connection.signal.removeEventListener('abort', client.remove);
+    this.#byConnection.delete(client.connection.id);
+    this.#sizeBytes -= client.sizeBytes;
+    for (const group of client.consumers.keys()) this.#leave(client, group);
+  }
+
+  /** Whether another user has registered this id on another connection. */
+  #isForeign(connection: RemotingConnection, clientId: string, { userName }: Caller): boolean {
+    if (userName === null || clientId === '' || clientId === this.clientId(connection.id))
+      return false;
+    for (const { identity, caller } of this.#byConnection.values())
+      if (identity.clientId === clientId && (caller.userName ?? userName) !== userName) return true;
+    return false;
   }
 
   #leave(client: Client, group: string): void {

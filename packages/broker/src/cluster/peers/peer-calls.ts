@@ -57,9 +57,19 @@ export class PeerCalls {
     request: ProtoComplete<peerProto.Peer[M]['request']>,
     timeoutMs: number,
   ): Promise<PeerResponse<M> | null> {
-    const { replicas, channel, logger } = this.#options;
-    const replica = replicas().find((other) => other.nodeId === nodeId);
-    if (replica === undefined) return null;
+    const replica = this.#options.replicas().find((other) => other.nodeId === nodeId);
+    return replica === undefined ? null : this.askAt(replica, method, request, timeoutMs);
+  }
+
+  /** Like {@link ask}, for a replica of any broker group. */
+  async askAt<M extends MethodOf<peerProto.Peer>>(
+    replica: ReplicaAddress,
+    method: M,
+    request: ProtoComplete<peerProto.Peer[M]['request']>,
+    timeoutMs: number,
+  ): Promise<PeerResponse<M> | null> {
+    const { channel, logger } = this.#options;
+    const { nodeId } = replica;
     try {
       const stub = channel(formatHostPort(replica.host, replica.port)).service(PEER_SERVICE);
       return await stub.unary<PeerResponse<M>>(method, request, {

@@ -1,5 +1,6 @@
 import {
   producerGroupOf,
+  topicOfAudience,
   type ProducerLink,
   type ReachableProducer,
 } from '../../leader/transactions/producers.js';
@@ -28,7 +29,11 @@ export class ProducerFinder implements ProducerLink {
   async find(audience: string): Promise<readonly ReachableProducer[]> {
     const name = producerGroupOf(audience);
     if (name === null) return this.#findGrpc(audience);
-    const found = await this.#remoting.find({ kind: 'producer', name });
+    const found = await this.#remoting.find({
+      kind: 'producer',
+      name,
+      publishesTo: topicOfAudience(audience),
+    });
     return found.filter(({ group }) => group === name);
   }
 

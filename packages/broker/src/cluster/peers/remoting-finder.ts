@@ -1,5 +1,6 @@
 import { SUCCESS } from '@raftmq/protocol';
 import { decodeFrame, type FrameContent } from '@raftmq/rpc';
+import { type ReplicaAddress } from '../../messaging.js';
 import { type PeerCalls } from './peer-calls.js';
 import {
   type RemotingClients,
@@ -38,10 +39,15 @@ export class RemotingFinder {
   /** Each client once per group, preferring the local connection. Skips unreachable replicas. */
   async find(search: ClientSearch): Promise<ReachableClient[]> {
     const { nodeId } = this.#peers;
-    const isHere = search.kind === 'client' && this.#local.find(search).length > 0;
+    const isOne = search.kind === 'client' || search.kind === 'requester';
+    const isHere = isOne && this.#local.find(search).length > 0;
     const others = isHere
       ? []
-      : await this.#peers.askOthers('FindClassicClients', search, PEER_ROUND_TRIP_MS);
+      : await this.#peers.askOthers(
+          'FindClassicClients',
+          { publishesTo: '', ...search },
+          PEER_ROUND_TRIP_MS,
+        );
     const found = new Map<string, ReachableClient>();
     for (const replica of [
       ...others,
@@ -54,6 +60,38 @@ export class RemotingFinder {
         });
     }
     return [...found.values()];
+  }
+
+  /**
+   * Sends a reply to the client that sent its request message, at any broker group.
+   * @param key a `requestKey`
+   * @param elsewhere the replicas of the other broker groups
+   * @returns null if no connected client sent that request, or the client did not respond
+   */
+  async reply(
+    key: string,
+    frame: Buffer,
+    timeoutMs: number,
+    elsewhere: readonly ReplicaAddress[],
+  ): Promise<FrameContent | null> {
+    const search = { kind: 'requester', name: key, publishesTo: '' } as const;
+    const [near] = await this.find(search);
+    if (near !== undefined) return this.invoke(near, frame, timeoutMs);
+    const found = await Promise.all(
+      elsewhere.map((at) =>
+        this.#peers.askAt(at, 'FindClassicClients', search, PEER_ROUND_TRIP_MS),
+      ),
+    );
+    const index = found.findIndex((response) => response?.clients[0] !== undefined);
+    if (index < 0) return null;
+    const question = { connectionId: found[index]!.clients[0]!.connectionId, frame, timeoutMs };
+    const response = await this.#peers.askAt(
+      elsewhere[index]!,
+      'AskClassicClient',
+      question,
+      timeoutMs + PEER_ROUND_TRIP_MS,
+    );
+    return response === null ? null : decodeFrame(response.frame);
   }
 
   /** The members of a consumer group. */

@@ -34,6 +34,9 @@ import {
 /** Who receives a resent dead letter: the group that failed, or every group of its topic. */
 export type ResendTarget = 'group' | 'topic';
 
+/** Throws an MqError if a dead letter with this origin must not be resent to the target. */
+export type ResendCheck = (origin: Origin, target: ResendTarget) => void;
+
 /** A dead letter without its body. */
 export interface DeadLetter {
   /** The offset in the dead-letter queue. */
@@ -184,6 +187,7 @@ export class DeadLetterResend {
     group: string,
     offsets: readonly number[],
     target: ResendTarget = 'group',
+    check: ResendCheck = () => undefined,
   ): Promise<readonly ResendOutcome[]> {
     this.#requireLeader();
     if (offsets.length > deadLetterLimits.resendMax) {
@@ -197,7 +201,7 @@ export class DeadLetterResend {
     for (const queueOffset of offsets) {
       try {
         if (row === null || queueOffset < 0) throw noLetter(group, queueOffset);
-        const sent = await this.#resendOne(group, row, queueOffset, target);
+        const sent = await this.#resendOne(group, row, queueOffset, target, check);
         outcomes.push({ queueOffset, error: null, sent });
       } catch (error) {
         // Earlier dead letters were already resent, so report the error per message.
@@ -215,6 +219,7 @@ export class DeadLetterResend {
     row: TopicRow,
     queueOffset: number,
     target: ResendTarget,
+    check: ResendCheck,
   ): Promise<boolean> {
     const key = `${row.config.name}/${queueOffset}`;
     if (row.resent.has(queueOffset)) return false;
@@ -230,13 +235,19 @@ export class DeadLetterResend {
         `too many scattered dead letters of group ${group} were resent individually; resend the remaining dead letters with --all`,
       );
     }
-    const sending = this.#send(group, row, queueOffset, target);
+    const sending = this.#send(group, row, queueOffset, target, check);
     this.#sending.add([[key, true]], sending);
     await sending;
     return true;
   }
 
-  async #send(group: string, row: TopicRow, offset: number, target: ResendTarget): Promise<void> {
+  async #send(
+    group: string,
+    row: TopicRow,
+    offset: number,
+    target: ResendTarget,
+    check: ResendCheck,
+  ): Promise<void> {
     const { proposer, probe, copies } = this.#options;
     const { term } = this.#sending;
     const topic = row.config.name;
@@ -246,6 +257,7 @@ export class DeadLetterResend {
     // The dead-letter topic may have been deleted during the read.
     if (record === null || this.#topicOf(group) !== row) throw noLetter(group, offset);
     const origin = copies.originOf(record, group);
+    check(origin, target);
     const toTopic = target === 'group' ? retryTopic(group) : origin.topic;
     const [stored, marked] = await proposer.propose([
       target === 'group' ? this.#forGroup(record, group, origin) : this.#forTopic(record, origin),

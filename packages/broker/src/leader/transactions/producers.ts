@@ -43,9 +43,14 @@ export function producerGroupOf(sender: string): string | null {
 
 /**
  * Identifies the producers that can check a half message: those of its topic, or those of the
- * sender's producer group if it was sent with the remoting protocol.
+ * sender's producer group that may publish to its topic, if it was sent with the remoting protocol.
  */
 export function audienceOf(half: { readonly topic: string; readonly clientId: string }): string {
   const group = producerGroupOf(half.clientId);
-  return group === null ? half.topic : remotingSender(group);
+  return group === null ? half.topic : remotingSender(group, half.topic);
+}
+
+/** The topic in the result of {@link audienceOf}. */
+export function topicOfAudience(audience: string): string {
+  return audience.slice(audience.lastIndexOf(' ') + 1);
 }

@@ -1,0 +1,83 @@
+import { type Caller, type Permission } from '@raftmq/auth';
+import { MqError, type Clock } from '@raftmq/base';
+
+interface Owner {
+  readonly userName: string;
+  seenAtMs: number;
+  /** Ends the watches of {@link ClientOwners.watch}, by their key. */
+  readonly watches: Map<string, () => void>;
+}
+
+/** A client's entry moves to the end of the table at most this often. */
+const REFRESH_MS = 1_000;
+
+/** The error for a request with the client id of another user. It does not name that user. */
+export function foreignClientId({ userName, address }: Caller, clientId: string): MqError {
+  return new MqError(
+    'UNAUTHORIZED',
+    `User:${userName} has no permission to use the client id ${JSON.stringify(clientId.slice(0, 128))} from ${address}, because a client of another user has it. Give each client its own id (remoting clients: instanceName).`,
+  );
+}
+
+/**
+ * The users that gRPC client ids belong to. Leases, subscriptions and Telemetry streams are kept by
+ * client id, so an id belongs to the first user who used it here, until that client terminates or
+ * expires. The table is empty while access control is off.
+ */
+export class ClientOwners {
+  /** Least recently used first. */
+  readonly #owners = new Map<string, Owner>();
+  readonly #clock: Clock;
+  readonly #expiryMs: number;
+  readonly #countMax: number;
+
+  constructor(clock: Clock, expiryMs: number, countMax: number) {
+    this.#clock = clock;
+    this.#expiryMs = expiryMs;
+    this.#countMax = countMax;
+  }
+
+  /** @throws MqError UNAUTHORIZED if the id belongs to another user */
+  claim(clientId: string, caller: Caller): void {
+    const { userName } = caller;
+    if (userName === null) return;
+    const nowMs = this.#clock.monotonicMs();
+    let owner = this.#owners.get(clientId);
+    if (owner?.userName === userName && nowMs - owner.seenAtMs < REFRESH_MS) return;
+    for (const [id, { seenAtMs }] of this.#owners) {
+      const isFull = owner === undefined && this.#owners.size >= this.#countMax;
+      if (!isFull && nowMs - seenAtMs < this.#expiryMs) break;
+      this.release(id);
+    }
+    owner = this.#owners.get(clientId) ?? { userName, seenAtMs: nowMs, watches: new Map() };
+    if (owner.userName !== userName) return caller.refuse(foreignClientId(caller, clientId));
+    owner.seenAtMs = nowMs;
+    this.#owners.delete(clientId);
+    this.#owners.set(clientId, owner);
+  }
+
+  /**
+   * Calls `revoked` when the owner of a claimed id loses access, unless the id is released first.
+   *
+   * @param key at most one watch per client has this key; a further one is ignored
+   */
+  watch(
+    { clientId, caller }: { readonly clientId: string; readonly caller: Caller },
+    key: string,
+    permissions: readonly Permission[],
+    revoked: () => void,
+  ): void {
+    const watches = caller.isChecked ? this.#owners.get(clientId)?.watches : undefined;
+    if (watches === undefined || watches.has(key)) return;
+    const stop = caller.detached().watch(permissions, () => {
+      watches.delete(key);
+      revoked();
+    });
+    watches.set(key, stop);
+  }
+
+  release(clientId: string): void {
+    for (const stop of this.#owners.get(clientId)?.watches.values() ?? []) stop();
+    this.#owners.delete(clientId);
+  }
+}
