@@ -248,18 +248,21 @@ export class RemotingAuthRequest extends CheckedRequest {
   readonly needsBroker = false;
   readonly isBroker = false;
   readonly clientId = '';
-  readonly connection: ClientConnection;
+  readonly connection: ClientConnection | null;
+  readonly address: string;
   readonly #request: Frame;
   #permissions: readonly Permission[] | null = null;
 
-  constructor(checker: RequestChecker, request: Frame, connection: ClientConnection) {
+  constructor(
+    checker: RequestChecker,
+    request: Frame,
+    connection: ClientConnection | null,
+    address: string,
+  ) {
     super(checker);
     this.#request = request;
     this.connection = connection;
-  }
-
-  get address(): string {
-    return this.connection.peer;
+    this.address = address;
   }
 
   get method(): string {

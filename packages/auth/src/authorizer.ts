@@ -11,17 +11,18 @@ import {
   type ProbedMetric,
   type SettingsOf,
 } from '@raftmq/base';
-import { AddressRanges } from '@raftmq/rpc';
+import { AddressRanges, type Frame } from '@raftmq/rpc';
 import { ClusterSecret } from './cluster-secret.js';
 import { AccessControl } from './access-control.js';
 import {
   BareAuthRequest,
+  RemotingAuthRequest,
   type AuthRequest,
   type CheckedRequest,
   type RequestChecker,
 } from './auth-requests.js';
 import { AuditLog, type AuditLogOptions } from './audit-log.js';
-import { type ApiName } from './caller.js';
+import { type ApiName, type Caller } from './caller.js';
 import { refusedRequest } from './refusal-record.js';
 import { type Permission } from './permission.js';
 import { type AuthenticationFailure, type Refusal } from './refusal.js';
@@ -175,11 +176,12 @@ export class Authorizer implements RequestChecker {
   /**
    * Lets a client's request wait while the users are unknown, so that restarts fail no requests.
    *
+   * @param leftMs how long the client can wait
    * @returns null if the request can be decided now
    */
-  hold(request: CheckedRequest, sizeBytes: number): Promise<void> | null {
+  hold(request: CheckedRequest, sizeBytes: number, leftMs: number): Promise<void> | null {
     if (this.isReady || request.api === 'health' || request.claimedUser === '') return null;
-    return this.#revocations!.hold(sizeBytes, this.#options.holdMs ?? 0);
+    return this.#revocations!.hold(sizeBytes, Math.min(leftMs, this.#options.holdMs ?? 0));
   }
 
   /** Checks only who the caller is. Needs enforcement. */
@@ -216,6 +218,21 @@ export class Authorizer implements RequestChecker {
     const isBroker = this.verifySignature(signature, signedText, null);
     const hello = { api: 'raft', method: 'Hello', needsBroker: true, address, isBroker } as const;
     return this.#decide(new BareAuthRequest(this, { ...hello, claimedUser: '', clientId: '' }));
+  }
+
+  /** Authorizes a remoting request that a NameServer received from `address`. */
+  authorizeRelayed(
+    frame: Frame,
+    address: string,
+  ): { userName: string | null; error: MqError | null } {
+    const request = new RemotingAuthRequest(this, frame, null, address);
+    const error = this.#decide(request);
+    return { userName: request.userName, error };
+  }
+
+  /** Records that a handler has refused the request of a `GuardedServer`. */
+  reject(caller: Caller, error: MqError): void {
+    this.#refuse(caller as AuthRequest, 'policy', error);
   }
 
   /** See `Caller.may`. */

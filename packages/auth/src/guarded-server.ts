@@ -66,6 +66,15 @@ const POLL_CODES: ReadonlySet<number> = new Set(
   ),
 );
 
+/** Remoting requests carry no deadline, and clients wait 3 s by default. */
+const REMOTING_HOLD_MS = 2_500;
+/** Subtracted from a deadline, so that the caller gets a retryable status instead of a timeout. */
+const DEADLINE_MARGIN_MS = 200;
+
+function timeLeftMs({ deadlineMs }: CallContext): number {
+  return (deadlineMs ?? Infinity) - Date.now() - DEADLINE_MARGIN_MS;
+}
+
 type Responder = (error: MqError, context: CallContext) => Buffer;
 type StreamHandler = Extract<RawMethod, { kind: 'server-stream' }>['handler'];
 
@@ -90,8 +99,8 @@ export class GuardedServer {
     this.rpc = this.#server = new RpcServer({
       ...options,
       remoting: (request, connection) => {
-        const caller = new RemotingAuthRequest(authorizer, request, connection);
-        const held = authorizer.hold(caller, request.sizeBytes);
+        const caller = new RemotingAuthRequest(authorizer, request, connection, connection.peer);
+        const held = authorizer.hold(caller, request.sizeBytes, REMOTING_HOLD_MS);
         return held === null
           ? this.#serveRemoting(request, connection, caller)
           : held.then(() => this.#serveRemoting(request, connection, caller));
@@ -161,7 +170,7 @@ export class GuardedServer {
         };
         const handler = (request: Buffer, context: CallContext): Buffer | Promise<Buffer> => {
           const caller = attach(context, request);
-          const held = authorizer.hold(caller, request.length);
+          const held = authorizer.hold(caller, request.length, timeLeftMs(context));
           return held === null ? serve(caller) : held.then(() => serve(caller));
         };
         return { kind: 'unary', path, screen, handler };
@@ -170,7 +179,9 @@ export class GuardedServer {
         const handler: StreamHandler = (request, writer, context) => {
           const caller = attach(context, request);
           const serve = (): Promise<void> => this.#serveStream(raw.handler, api, caller, writer);
-          return authorizer.hold(caller, request.length)?.then(serve) ?? serve();
+          return (
+            authorizer.hold(caller, request.length, timeLeftMs(context))?.then(serve) ?? serve()
+          );
         };
         return { kind: 'server-stream', path, screen, handler };
       }
@@ -181,7 +192,7 @@ export class GuardedServer {
             const guarded = this.#guardedStream(stream, api, caller);
             if (guarded !== null) raw.handler(guarded, context);
           };
-          const held = authorizer.hold(caller, 0);
+          const held = authorizer.hold(caller, 0, timeLeftMs(context));
           if (held === null) serve();
           else held.then(serve).catch((error: unknown) => stream.fail(error as Error));
         };

@@ -106,7 +106,7 @@ export class Revocations {
 
   #resume(throughMs: number): void {
     const due = this.#held.filter(({ untilMs }) => untilMs <= throughMs);
-    this.#held = this.#held.slice(due.length);
+    this.#held = this.#held.filter(({ untilMs }) => untilMs > throughMs);
     for (const { sizeBytes, resume } of due) {
       this.#heldBytes -= sizeBytes;
       resume();

@@ -7,6 +7,8 @@ import { createHmac, timingSafeEqual } from 'node:crypto';
 import { type Frame } from '@raftmq/rpc';
 
 const DIGEST_BYTES = 20;
+/** Clients up to this version (4.9.3) leave one field of a query by id out of the signature. */
+const UNSIGNED_QUERY_FLAG_VERSION = 399;
 
 /** The parts of the `authorization` header of a gRPC call. */
 export interface Authorization {
@@ -37,10 +39,12 @@ export function isGrpcSignature(password: string, date: string, signature: strin
 /** Checks the `Signature` field. Call it before anything adds to the fields. */
 export function isRemotingSignature(
   password: string,
-  { fields, body }: Pick<Frame, 'fields' | 'body'>,
+  { fields, body, version }: Pick<Frame, 'fields' | 'body' | 'version'>,
 ): boolean {
   let text = '';
-  for (const name of Object.keys(fields).sort()) if (name !== 'Signature') text += fields[name];
+  const unsigned = version <= UNSIGNED_QUERY_FLAG_VERSION ? '_UNIQUE_KEY_QUERY' : null;
+  for (const name of Object.keys(fields).sort())
+    if (name !== 'Signature' && name !== unsigned) text += fields[name];
   const expected = createHmac('sha1', password).update(text).update(body).digest();
   const given = Buffer.from(fields['Signature'] ?? '', 'base64');
   return given.length === DIGEST_BYTES && timingSafeEqual(given, expected);

@@ -20,6 +20,7 @@ import {
 } from '@raftmq/rpc';
 import { Authorizer, checkNamesrvAccess, GuardedServer, type Policy } from '@raftmq/auth';
 import { NAMESRV_SERVICE, type BrokerRegistration, type RegistrationAck } from '@raftmq/protocol';
+import { BrokerChecks } from './broker-checks.js';
 import { refusingUnsignedChanges } from './change-policy.js';
 import { KvConfig } from './kv-config.js';
 import { namesrvMetrics, NamesrvProbe } from './probe.js';
@@ -82,9 +83,10 @@ export class Namesrv {
     this.#lifecycle = new Lifecycle(logger);
     this.#table = new RouteTable(this.#config);
     const kv = new KvConfig();
+    const checks = new BrokerChecks(clock);
     const authorizer = new Authorizer({
       settings: config,
-      policy: refusingUnsignedChanges(config, policy),
+      policy: refusingUnsignedChanges(config, policy, checks),
       audit: { file: config.auditLogFile, node: { node: 'namesrv' } },
       clock,
       logger,
@@ -105,6 +107,8 @@ export class Namesrv {
         probe: this.probe,
         config: this.#config,
         kv,
+        checks,
+        reject: (caller, error) => authorizer.reject(caller, error),
         logger,
         hint: () => this.#hint(),
       }),
@@ -118,7 +122,7 @@ export class Namesrv {
     });
     this.#server = apis.rpc;
     const { probe } = this;
-    const parts = { table: this.#table, clock, logger, probe, streams: this.#streams };
+    const parts = { table: this.#table, clock, logger, probe, checks, streams: this.#streams };
     // Register is the only stream. The authorizer ends an unsigned stream before any body is read.
     const memory = new MethodMemory(REGISTRATION_BYTES_MAX);
     const methods = protoMethods(NAMESRV_SERVICE, namesrvHandlers(parts));

@@ -1,4 +1,5 @@
-import { isMqError, type Clock, type Logger } from '@raftmq/base';
+import { type Caller, type GuardedRemotingHandler } from '@raftmq/auth';
+import { isMqError, type Clock, type Logger, type MqError } from '@raftmq/base';
 import {
   READ_WRITE,
   responseCode,
@@ -19,7 +20,8 @@ import {
   WRITABLE,
   type GroupRoute,
 } from '@raftmq/protocol';
-import { type Frame, type FrameContent, type RemotingHandler } from '@raftmq/rpc';
+import { type Frame, type FrameContent } from '@raftmq/rpc';
+import { type BrokerChecks } from './broker-checks.js';
 import { type KvConfig } from './kv-config.js';
 import { type NamesrvProbe } from './probe.js';
 import { type RouteTable } from './route-table.js';
@@ -31,6 +33,9 @@ interface ApiParts {
   readonly probe: NamesrvProbe;
   readonly config: NamesrvConfig;
   readonly kv: KvConfig;
+  readonly checks: BrokerChecks;
+  /** Counts and logs a request that a broker has refused. */
+  readonly reject: (caller: Caller, error: MqError) => void;
   readonly logger: Logger;
   readonly hint: () => string;
 }
@@ -50,13 +55,15 @@ const NO_ENTRY: FrameContent = {
 };
 
 /** Handles the requests that remoting clients and `mqadmin` send to a NameServer. */
-export function remotingApi(parts: ApiParts): RemotingHandler {
-  return async (request) => {
+export function remotingApi(parts: ApiParts): GuardedRemotingHandler {
+  return async (request, { peer }, caller) => {
     try {
+      await parts.checks.check(request, peer);
       return respond(parts, request);
     } catch (error) {
-      if (isMqError(error)) return failureResponse(error);
-      throw error;
+      if (!isMqError(error)) throw error;
+      if (error.code === 'UNAUTHORIZED') parts.reject(caller, error);
+      return failureResponse(error);
     }
   };
 }
@@ -104,7 +111,7 @@ function respond(parts: ApiParts, request: Frame): FrameContent {
       return fieldsResponse({ addTopicCount: wipe(parts, fields.label('brokerName'), false) });
     case requestCode.GET_NAMESRV_CONFIG:
       return settingsResponse({
-        ...config,
+        ...Object.fromEntries(Object.entries(config).filter(([name]) => !name.endsWith('File'))),
         listenPort: config.port,
         [SCAN_INTERVAL]: config.scanIntervalMs,
       });

@@ -13,6 +13,7 @@ import {
   type GroupRoute,
   type RegistrationAck,
 } from '@raftmq/protocol';
+import { type BrokerChecks } from './broker-checks.js';
 import { type NamesrvProbe } from './probe.js';
 import { type RouteTable } from './route-table.js';
 
@@ -21,6 +22,7 @@ interface ServiceParts {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly probe: NamesrvProbe;
+  readonly checks: BrokerChecks;
   /** The open Register streams: the owner ends them when it closes. */
   readonly streams: Set<RpcStream<BrokerRegistration, RegistrationAck>>;
 }
@@ -69,12 +71,14 @@ function receiveRegistrations(
   parts: ServiceParts,
   stream: RpcStream<BrokerRegistration, RegistrationAck>,
 ): void {
-  const { table, clock, logger, probe, streams } = parts;
+  const { table, clock, logger, probe, streams, checks } = parts;
   let who: { group: string; nodeId: number } | null = null;
   let hasOmitted = false;
   streams.add(stream);
   stream.listen({
     message(registration) {
+      if (registration.verdict) return checks.responded(registration.verdict);
+      checks.registered(stream, registration.accessControl ?? '');
       probe.registrations++;
       const { group, nodeId, term, leaderId } = registration;
       const ack = table.register(registration, stream, clock.monotonicMs());
@@ -99,6 +103,7 @@ function receiveRegistrations(
     ended: () => stream.end(),
     closed() {
       streams.delete(stream);
+      checks.left(stream);
       table.streamClosed(stream);
       if (who !== null) logger.info({ ...who }, 'replica left');
     },

@@ -71,7 +71,7 @@ export const namesrvSettings = {
   ...auditSettings,
   allowUnsignedChanges: flag({
     default: false,
-    doc: 'Accept the mqadmin commands that change a NameServer even though clusterSecretFile is set: updateNamesrvConfig, updateKvConfig, deleteKvConfig, updateOrderConf, wipeWritePerm and addWritePerm. Any host that can reach the port can then run them.',
+    doc: 'Accept the mqadmin commands that change a NameServer even though clusterSecretFile is set: updateNamesrvConfig, updateKvConfig, deleteKvConfig, updateOrderConf, wipeWritePerm and addWritePerm. Any host that can reach the port can then run them. It has no effect while a registered broker has accessControl=enforce: that broker then checks the user.',
   }),
   ...tlsSettings,
   ...logSettings,

@@ -281,6 +281,8 @@ export {
   NAMESRV_SERVICE,
   type BrokerRegistration,
   type GroupRoute,
+  type AccessQuestion,
+  type AccessVerdict,
   type RegistrationAck,
   type RouteTopic,
 } from './nameserver/registration-messages.js';
@@ -356,3 +358,4 @@ export {
   type QuotaKind,
   type QuotaLimit,
 } from './model/quota.js';
+export { adminPortError, adminPortIn } from './model/admin-port.js';

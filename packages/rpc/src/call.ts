@@ -15,6 +15,8 @@ export type ResponseWatch = (loss: ResponseLoss) => void;
 export interface ClientConnection {
   /** `host:port` of the client. */
   readonly peer: string;
+  /** The port of this server that the client connected to. */
+  readonly localPort: number;
   /** Aborted when the connection has ended. */
   readonly signal: CancelSignal;
   /** Lifts the limits of an unauthenticated connection: a user or a broker has proven itself. */

@@ -129,6 +129,12 @@ export const nodeSettings = {
       'Port advertised to remoting (4.x) clients. This port and grpcPort both accept both protocols. ' +
       '0 = 10911 if the gRPC port is 8081 and advertisedPort is not set; otherwise the gRPC port.',
   }),
+  adminPort: count({
+    default: 0,
+    min: 0,
+    max: 65_535,
+    doc: 'Serve the admin API, which the raftmq command and the console use, only on this port, so that a firewall or a load balancer can keep clients away from it. Tools find the port by themselves. 0 = on the client ports.',
+  }),
   vipChannel: flag({
     default: true,
     doc: 'If remoting has its own port, also listen on that port minus 2. Clients before 4.5.1 and the Dashboard use it.',
@@ -432,13 +438,16 @@ export function checkNodeSettings(settings: NodeSettings): void {
     }
   }
   if (settings.routeAddress !== '') routeAddressOf(settings.routeAddress, settings.brokerGroup);
-  const ports = [settings.grpcPort, settings.raftPort, settings.metricsPort].filter(
-    (port) => port !== 0,
-  );
+  const ports = [
+    settings.grpcPort,
+    settings.adminPort,
+    settings.raftPort,
+    settings.metricsPort,
+  ].filter((port) => port !== 0);
   if (new Set(ports).size !== ports.length) {
     throw new MqError(
       'CONFIG_INVALID',
-      'settings "grpcPort", "raftPort" and "metricsPort" must differ',
+      'settings "adminPort", "grpcPort", "raftPort" and "metricsPort" must differ',
     );
   }
 }

@@ -19,6 +19,7 @@ import {
 import { Authorizer, type Policy } from '@raftmq/auth';
 import { GroupClock, type RoleStatus } from '@raftmq/raft';
 import { NodeTls } from '@raftmq/rpc';
+import { accessVerdict } from '../cluster/nameservers/access-verdict.js';
 import { GroupAddresses } from '../cluster/nameservers/addresses.js';
 import { brokerRegistration, TopicLists } from '../cluster/nameservers/broker-registration.js';
 import { configuredPeers, type Peer } from '../config/node-settings.js';
@@ -400,6 +401,10 @@ export class Broker {
       addresses: this.#settings.namesrvAddr,
       sign: this.#authorizer.secret?.signCall,
       tls: this.#tls.outgoing,
+      access: {
+        mode: this.#settings.accessControl,
+        decide: (question) => accessVerdict(this.#authorizer, question),
+      },
       registration: (knownVersion) =>
         brokerRegistration({
           knownVersion,

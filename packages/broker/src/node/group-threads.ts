@@ -54,6 +54,7 @@ export function settingsOfGroups(settings: BrokerSettings): readonly BrokerSetti
       grpcPort: shift(settings.grpcPort),
       advertisedPort: shift(settings.advertisedPort),
       remotingPort: shift(first.remotingPort ?? settings.remotingPort),
+      adminPort: shift(settings.adminPort),
       raftPort: shift(settings.raftPort),
       metricsPort: shift(settings.metricsPort),
       peers: configuredPeers(settings).map((peer) => {

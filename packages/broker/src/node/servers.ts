@@ -16,6 +16,7 @@ import { parseDelayLevels } from '@raftmq/protocol';
 import { type GroupClock } from '@raftmq/raft';
 import { Health, newWrongPortResponder, protoMethods, type NodeTls } from '@raftmq/rpc';
 import { adminApi } from '../api/admin/admin-method.js';
+import { onlyAtAdminPort } from '../api/admin/admin-port.js';
 import { adminMethods } from '../api/admin/admin-service.js';
 import { type AdminSource } from '../api/admin/admin-source.js';
 import { browseMethods } from '../api/admin/browse-methods.js';
@@ -185,9 +186,11 @@ export class Servers {
       logger: this.#parts.logger,
     });
     exposeMetrics(registry, this.#observability.metrics());
+    if (settings.adminPort !== 0) authorizer.observe(onlyAtAdminPort(settings.adminPort));
     await server.start();
     this.#parts.lifecycle.opened('gRPC server', () => server.close(CLOSE_GRACE_MS));
     const { remotingPort, vipPort } = this.#parts.addresses;
+    if (settings.adminPort !== 0) await server.listenAt(settings.adminPort);
     if (remotingPort !== null) await server.listenAt(remotingPort);
     if (vipPort !== null)
       await server.listenAt(vipPort).catch((error: unknown) => {

@@ -1,5 +1,5 @@
-import { MqError } from '@raftmq/base';
-import { NameserverClient, statusCode } from '@raftmq/protocol';
+import { formatHostPort, MqError, parseHostPort } from '@raftmq/base';
+import { adminPortIn, NameserverClient, statusCode } from '@raftmq/protocol';
 import { type adminProto, type MethodOf, type ProtoInput } from '@raftmq/rpc';
 import { addressesOf, parseEndpoints } from '../endpoints.js';
 import { FailedAddresses } from '../failed-addresses.js';
@@ -74,6 +74,8 @@ export class AdminCalls {
   readonly #brokers: readonly string[];
   readonly #transport: GrpcTransport;
   readonly #failed = new FailedAddresses();
+  /** The addresses of the admin API of brokers that have the setting `adminPort`. */
+  readonly #adminAddresses = new Map<string, string>();
 
   /** @throws MqError CONFIG_INVALID if no address is given, or an address is malformed */
   constructor(options: AdminClientOptions) {
@@ -301,25 +303,50 @@ export class AdminCalls {
    * Makes one attempt at one address.
    * @throws RpcError with the status of the failed call
    */
-  unaryAt<M extends AdminMethod>(
+  async unaryAt<M extends AdminMethod>(
     address: string,
     method: M,
     request: AdminRequest<M>,
     timeoutMs = this.#options.requestTimeoutMs,
   ): Promise<AdminResponse<M>> {
-    return this.#transport.unary(address, method, request, timeoutMs) as Promise<AdminResponse<M>>;
+    const call = (at: string): Promise<object> =>
+      this.#transport.unary(at, method, request, timeoutMs);
+    const response = await call(this.#adminAddresses.get(address) ?? address).catch(
+      (error: unknown) => call(this.#redirect(address, error)),
+    );
+    return response as AdminResponse<M>;
   }
 
   /** As {@link unaryAt}, for a server-streaming method. */
-  streamAt<M extends MethodOf<adminProto.Admin, 'serverStream'>>(
+  async *streamAt<M extends MethodOf<adminProto.Admin, 'serverStream'>>(
     address: string,
     method: M,
     request: AdminRequest<M>,
     timeoutMs: number,
   ): AsyncIterable<AdminResponse<M>> {
-    return this.#transport.stream(address, method, request, timeoutMs) as AsyncIterable<
-      AdminResponse<M>
-    >;
+    const call = (at: string): AsyncIterable<AdminResponse<M>> =>
+      this.#transport.stream(at, method, request, timeoutMs) as AsyncIterable<AdminResponse<M>>;
+    try {
+      yield* call(this.#adminAddresses.get(address) ?? address);
+    } catch (error) {
+      yield* call(this.#redirect(address, error));
+    }
+  }
+
+  /**
+   * @returns the address of the admin API, if the error names its port
+   * @throws any other error
+   */
+  #redirect(address: string, error: unknown): string {
+    const port = adminPortIn((error as Error).message);
+    if (port === null) {
+      // The broker may have been restarted with another setting.
+      if (isTransportFailure(error)) this.#adminAddresses.delete(address);
+      throw error;
+    }
+    const adminAddress = formatHostPort(parseHostPort(address).host, port);
+    this.#adminAddresses.set(address, adminAddress);
+    return adminAddress;
   }
 }
 

@@ -46,6 +46,28 @@ export interface BrokerRegistration {
    */
   readonly changedTopics: readonly string[];
   readonly changedSinceVersion: number;
+  /** The broker's `accessControl` setting; '' or absent = not reported. */
+  readonly accessControl?: string;
+  /** If set, the message is no registration. */
+  readonly verdict?: AccessVerdict | null;
+}
+
+/** Asks a broker whether the sender of a remoting request to a NameServer may make it. */
+export interface AccessQuestion {
+  readonly id: number;
+  /** `host:port` of the sender. */
+  readonly address: string;
+  readonly frame: Buffer;
+}
+
+/** The response to an {@link AccessQuestion}. */
+export interface AccessVerdict {
+  readonly id: number;
+  readonly userName: string;
+  /** The text for the sender; '' = the request is allowed. */
+  readonly refusal: string;
+  /** The broker does not know the current users. */
+  readonly isUndecided: boolean;
 }
 
 export interface RegistrationAck {
@@ -56,6 +78,8 @@ export interface RegistrationAck {
   readonly maxTopics?: number;
   /** The topics of an accepted registration that got no route because of that limit. */
   readonly omittedTopics?: number;
+  /** If set, the message acknowledges nothing. */
+  readonly question?: AccessQuestion | null;
 }
 
 /** One replica of a group. */

@@ -121,6 +121,10 @@ export class RemotingConnection {
     socket.on('close', () => this.#close(this.#draining ? 'stopping' : 'hung_up'));
   }
 
+  get localPort(): number {
+    return this.#socket.localPort ?? 0;
+  }
+
   /** Aborted when the connection has ended. */
   get signal(): CancelSignal {
     return this.#ended;

@@ -61,6 +61,7 @@ export class ServerConnection extends Connection implements ServerCallOwner {
   declare protected readonly host: ServerHost;
   readonly unconfirmed = new UnconfirmedResponses();
   readonly signal = new Cancellation();
+  readonly localPort: number;
   /** See `CallContext`. */
   lacksNodeCertificate = false;
   #unauthenticated: UnauthenticatedConnection | null;
@@ -88,6 +89,7 @@ export class ServerConnection extends Connection implements ServerCallOwner {
   ) {
     super(socket, client ?? addressOf(socket), host, limits, nowMs);
     this.#busyMs = nowMs;
+    this.localPort = socket.localPort ?? 0;
     this.#unauthenticated = host.unauthenticated?.of(socket) ?? null;
     if (this.#unauthenticated !== null) this.#unauthenticated.drain = () => this.drain();
     socket.on('end', () => this.#left('hung up'));

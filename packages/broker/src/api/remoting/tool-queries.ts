@@ -27,6 +27,7 @@ import { ZLIB_READER } from '../../leader/common/body-converter.js';
 import { readableRecord } from '../common/object-permissions.js';
 
 const RELAY_TIMEOUT_MS = 10_000;
+const CREDENTIALS: ReadonlySet<string> = new Set(['AccessKey', 'Signature', 'SecurityToken']);
 
 /** Admin requests that inspect queues, consumer groups, clients and messages, or reset offsets. */
 export const insightMethods: Methods = {
@@ -256,7 +257,10 @@ async function relay(
       'PRECONDITION_FAILED',
       `client ${id} of group ${fields.group()} is not connected`,
     );
-  const response = await remoting.invoke(member, encodeFrame(request), RELAY_TIMEOUT_MS);
+  // With the operator's signature, the consumer could repeat the request.
+  const unsigned = Object.entries(request.fields ?? {}).filter(([name]) => !CREDENTIALS.has(name));
+  const frame = encodeFrame({ ...request, fields: Object.fromEntries(unsigned) });
+  const response = await remoting.invoke(member, frame, RELAY_TIMEOUT_MS);
   return (
     response ?? {
       code: responseCode.CONSUME_MSG_TIMEOUT,

@@ -8,7 +8,13 @@ import {
   pauseOn,
   type Steps,
 } from '@raftmq/base';
-import { NAMESRV_SERVICE, type RegistrationAck, type RouteTopic } from '@raftmq/protocol';
+import {
+  NAMESRV_SERVICE,
+  type AccessQuestion,
+  type AccessVerdict,
+  type RegistrationAck,
+  type RouteTopic,
+} from '@raftmq/protocol';
 import {
   loadService,
   RpcChannel,
@@ -26,6 +32,10 @@ export interface NameserverLinkOptions {
   readonly sign?: CallSigner | undefined;
   /** Default: plaintext. */
   readonly tls?: TlsDialer | null | undefined;
+  /** The broker's `accessControl` setting, and its responses to the NameServer's questions. */
+  readonly access?:
+    | { readonly mode: string; readonly decide: (question: AccessQuestion) => AccessVerdict }
+    | undefined;
   readonly logger: Logger;
   readonly clock: Clock;
   readonly intervalMs: number;
@@ -96,7 +106,12 @@ export class NameserverLink {
     this.#stream = stream;
     this.#ackedVersion = null;
     stream.listen({
-      message: (ack) => this.#acked(this.#method.response.decode(ack) as RegistrationAck),
+      message: (bytes) => {
+        const ack = this.#method.response.decode(bytes) as RegistrationAck;
+        if (!ack.question) return this.#acked(ack);
+        const verdict = this.#options.access?.decide(ack.question);
+        if (verdict !== undefined) stream.write(this.#method.request.encode({ verdict }));
+      },
       ended: () => stream.end(),
       closed: (failure) => this.#lost(stream, failure),
     });
@@ -146,7 +161,8 @@ export class NameserverLink {
       parts.push(request.encode({ topics: topics.splice(0) }));
       yield;
     }
-    return Buffer.concat([...parts, request.encode({ ...registration, topics })]);
+    const accessControl = this.#options.access?.mode ?? '';
+    return Buffer.concat([...parts, request.encode({ ...registration, topics, accessControl })]);
   }
 
   #acked({ topicsVersion, refused, maxTopics = 0, omittedTopics = 0 }: RegistrationAck): void {

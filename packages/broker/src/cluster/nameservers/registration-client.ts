@@ -10,7 +10,7 @@
 import { type Clock, type Logger, systemClock } from '@raftmq/base';
 import { type CallSigner, type TlsDialer } from '@raftmq/rpc';
 import { type Registration } from './broker-registration.js';
-import { NameserverLink } from './nameserver-link.js';
+import { NameserverLink, type NameserverLinkOptions } from './nameserver-link.js';
 
 export interface RegistrationClientOptions {
   /** `host:port` of each NameServer; empty = this broker registers nowhere. */
@@ -24,6 +24,7 @@ export interface RegistrationClientOptions {
   readonly sign?: CallSigner | undefined;
   /** Default: plaintext. */
   readonly tls?: TlsDialer | null | undefined;
+  readonly access?: NameserverLinkOptions['access'];
   readonly logger: Logger;
   readonly clock?: Clock;
   /** Pause between two registrations without a change. Default 30 s. */
@@ -50,6 +51,7 @@ export class RegistrationClient {
           registration: options.registration,
           sign: options.sign,
           tls: options.tls,
+          access: options.access,
           logger: options.logger,
           clock: this.#clock,
           intervalMs: options.intervalMs ?? INTERVAL_MS,
