@@ -64,6 +64,8 @@ export abstract class CheckedRequest implements AuthRequest {
   abstract readonly connection: ClientConnection | null;
   /** The user as last checked; set by `AccessControl`. */
   user: User | null = null;
+  /** At a NameServer: the user that a broker has authenticated. */
+  confirmedName: string | null = null;
   /** Why `user` is null; null before authentication. */
   failure: AuthenticationFailure | null = null;
   readonly #checker: RequestChecker;
@@ -74,7 +76,7 @@ export abstract class CheckedRequest implements AuthRequest {
 
   get userName(): string | null {
     if (this.isBroker) return this.claimedUser === '' ? null : this.claimedUser;
-    return this.user?.name ?? null;
+    return this.user?.name ?? this.confirmedName;
   }
 
   get isSuper(): boolean {

@@ -230,9 +230,16 @@ export class Authorizer implements RequestChecker {
     return { userName: request.userName, error };
   }
 
-  /** Records that a handler has refused the request of a `GuardedServer`. */
-  reject(caller: Caller, error: MqError): void {
-    this.#refuse(caller as AuthRequest, 'policy', error);
+  /**
+   * At a NameServer: records the result of {@link authorizeRelayed} for a request of its server.
+   *
+   * @throws MqError UNAUTHORIZED unless `refusal` is empty
+   */
+  applyVerdict(caller: Caller, { userName, refusal }: { userName: string; refusal: string }): void {
+    const request = caller as CheckedRequest;
+    request.confirmedName = userName || null;
+    if (refusal !== '')
+      throw this.#refuse(request, 'policy', new MqError('UNAUTHORIZED', refusal))!;
   }
 
   /** See `Caller.may`. */

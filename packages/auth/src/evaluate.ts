@@ -175,7 +175,10 @@ export function evaluate(user: Subject, permission: Permission, origin: RequestO
   if (rule === null) {
     const scope = permission.isAnyOne ? ` on at least one ${permission.kind.toLowerCase()}` : '';
     const grant = `raftmq acl grant ${user.name} --resource '${resource}' --actions ${permission.actions[0]}`;
-    const text = `${refused}, no matched policies. The request needs ${actions}${scope}; to grant it, run: ${grant}`;
+    // Clients choose the names, and operators paste the command into a shell.
+    const isPlain = /^[\w.@%|:*-]+$/.test(resource) && /^\w[\w.@%:-]*$/.test(user.name);
+    const remedy = isPlain && scope === '' ? `; to grant it, run: ${grant}` : '.';
+    const text = `${refused}, no matched policies. The request needs ${actions}${scope}${remedy}`;
     return { ...noEntry, isAllowed: false, reason: 'no_permission', text };
   }
   const { entry, policyType, isAllow } = rule;

@@ -60,22 +60,21 @@ export class BrokerChecks {
   /**
    * Asks a broker about a request. A broker in audit mode only records what it would refuse.
    *
-   * @throws MqError UNAUTHORIZED; HA_NOT_AVAILABLE if no broker could decide
+   * @returns null if the request needs no check
+   * @throws MqError HA_NOT_AVAILABLE if no broker could decide
    */
-  async check(request: Frame, address: string): Promise<void> {
-    if (OPEN_CODES.has(request.code)) return;
+  async check(request: Frame, address: string): Promise<AccessVerdict | null> {
+    if (OPEN_CODES.has(request.code)) return null;
     if (!this.#isEnforced) {
       const [auditing] = this.#streamsIn('audit');
       if (auditing !== undefined) void this.#ask(auditing, request, address);
-      return;
+      return null;
     }
     const streams = this.#streamsIn('enforce');
     const first = this.#nextId;
     for (let i = 0; i < Math.min(ATTEMPTS_MAX, streams.length); i++) {
       const verdict = await this.#ask(streams[(first + i) % streams.length]!, request, address);
-      if (verdict === null || verdict.isUndecided) continue;
-      if (verdict.refusal === '') return;
-      throw new MqError('UNAUTHORIZED', verdict.refusal);
+      if (verdict?.isUndecided === false) return verdict;
     }
     throw new MqError(
       'HA_NOT_AVAILABLE',

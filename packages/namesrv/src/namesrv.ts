@@ -108,7 +108,7 @@ export class Namesrv {
         config: this.#config,
         kv,
         checks,
-        reject: (caller, error) => authorizer.reject(caller, error),
+        authorizer,
         logger,
         hint: () => this.#hint(),
       }),

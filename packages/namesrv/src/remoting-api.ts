@@ -1,5 +1,5 @@
-import { type Caller, type GuardedRemotingHandler } from '@raftmq/auth';
-import { isMqError, type Clock, type Logger, type MqError } from '@raftmq/base';
+import { type Authorizer, type GuardedRemotingHandler } from '@raftmq/auth';
+import { isMqError, type Clock, type Logger } from '@raftmq/base';
 import {
   READ_WRITE,
   responseCode,
@@ -34,8 +34,7 @@ interface ApiParts {
   readonly config: NamesrvConfig;
   readonly kv: KvConfig;
   readonly checks: BrokerChecks;
-  /** Counts and logs a request that a broker has refused. */
-  readonly reject: (caller: Caller, error: MqError) => void;
+  readonly authorizer: Pick<Authorizer, 'applyVerdict'>;
   readonly logger: Logger;
   readonly hint: () => string;
 }
@@ -58,12 +57,12 @@ const NO_ENTRY: FrameContent = {
 export function remotingApi(parts: ApiParts): GuardedRemotingHandler {
   return async (request, { peer }, caller) => {
     try {
-      await parts.checks.check(request, peer);
+      const verdict = await parts.checks.check(request, peer);
+      if (verdict !== null) parts.authorizer.applyVerdict(caller, verdict);
       return respond(parts, request);
     } catch (error) {
-      if (!isMqError(error)) throw error;
-      if (error.code === 'UNAUTHORIZED') parts.reject(caller, error);
-      return failureResponse(error);
+      if (isMqError(error)) return failureResponse(error);
+      throw error;
     }
   };
 }

@@ -1,7 +1,7 @@
 import { setImmediate } from 'node:timers/promises';
-import { SUPER_USER } from '@raftmq/auth';
+import { onGroup, onTopic, SUPER_USER } from '@raftmq/auth';
 import { runYielding } from '@raftmq/base';
-import { type HealthFinding } from '@raftmq/protocol';
+import { clientType, type HealthFinding } from '@raftmq/protocol';
 import { type LeaderChange } from '@raftmq/raft';
 import { type adminProto, type RawMethod } from '@raftmq/rpc';
 import { listClients } from '../../cluster/clients/client-list.js';
@@ -44,10 +44,17 @@ export function operatorMethods(
       facts: source.facts(),
       nowMs: Math.round(source.nowMs()),
     })),
-    here(context, 'ListClients', (query) => {
+    here(context, 'ListClients', async (query, caller) => {
       const deliveries = source.deliveries();
       const clients = { registry, subscriptions, deliveries, nowMs: source.nowMs() };
-      return runYielding(listClients(clients, query), () => setImmediate());
+      const list = await runYielding(listClients(clients, query), () => setImmediate());
+      const isShown = ({ group, clientType: type }: (typeof list.clients)[number]): boolean =>
+        group === '' || type === clientType.PRODUCER || caller.may(onGroup(group, 'Get', 'List'));
+      const shown = list.clients.filter(isShown).map((client) => ({
+        ...client,
+        topics: client.topics.filter(({ topic }) => caller.may(onTopic(topic, 'Get', 'List'))),
+      }));
+      return { ...list, clients: shown };
     }),
     here(context, 'ListSettings', (_, caller) => ({
       settings: Array.from(settings.list(), (setting) =>

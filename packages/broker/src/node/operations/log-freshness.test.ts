@@ -1,0 +1,47 @@
+import { expect, test } from '@jest/globals';
+import { ManualClock } from '../../testing/single-node.js';
+import { LogFreshness } from './log-freshness.js';
+
+function follower(maxElectionTimeoutMs = 2_000) {
+  const clock = new ManualClock();
+  const status = {
+    role: 'follower' as const,
+    writable: false,
+    leaderId: 1 as number | null,
+    leaderCommitIndex: 0,
+    appliedIndex: 5,
+  };
+  const freshness = new LogFreshness(() => status, clock, maxElectionTimeoutMs);
+  freshness.start();
+  const isFreshAfter = (ms: number): boolean => (clock.advance(ms), freshness.isFresh);
+  return { status, isFreshAfter };
+}
+
+test('a restarted replica is fresh only when it has applied what the leader has committed', () => {
+  const { status, isFreshAfter } = follower();
+  expect(isFreshAfter(100)).toBe(false);
+  status.leaderCommitIndex = 900;
+  expect(isFreshAfter(100)).toBe(false);
+  Object.assign(status, { appliedIndex: 900, leaderCommitIndex: 950 });
+  expect(isFreshAfter(100)).toBe(true);
+  // It keeps its leader, but falls behind.
+  expect(isFreshAfter(5_000)).toBe(false);
+});
+
+test.each([
+  [2_000, 5_000],
+  [300, 5_000],
+  [10_000, 25_000],
+])(
+  'with an election timeout of %i ms, it stays fresh for %i ms without a leader',
+  (timeoutMs, staleMs) => {
+    const { status, isFreshAfter } = follower(timeoutMs);
+    status.leaderCommitIndex = 5;
+    expect(isFreshAfter(100)).toBe(true);
+    status.leaderId = null;
+    expect(isFreshAfter(staleMs - 100)).toBe(true);
+    expect(isFreshAfter(100)).toBe(false);
+    status.leaderId = 2;
+    expect(isFreshAfter(100)).toBe(true);
+  },
+);
