@@ -74,7 +74,7 @@ const ADMIN_ROWS: Record<string, Row> = {
   DeleteGroup: ['', namedGroup],
   ListGroups: ['R', namedGroup],
   'ListGroups of all': ['R+', () => ({})],
-  SummarizeGroups: '',
+  SummarizeGroups: 'R+',
   InspectGroup: 'R',
   ResetOffset: '',
   ListDeadLetters: 'R',

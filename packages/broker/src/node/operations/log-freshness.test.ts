@@ -13,19 +13,20 @@ function follower(maxElectionTimeoutMs = 2_000) {
   };
   const freshness = new LogFreshness(() => status, clock, maxElectionTimeoutMs);
   freshness.start();
-  const isFreshAfter = (ms: number): boolean => (clock.advance(ms), freshness.isFresh);
+  const isFreshAfter = (ms: number): Promise<boolean> =>
+    clock.advance(ms).then(() => freshness.isFresh);
   return { status, isFreshAfter };
 }
 
-test('a restarted replica is fresh only when it has applied what the leader has committed', () => {
+test('a restarted replica is fresh only when it has applied what the leader has committed', async () => {
   const { status, isFreshAfter } = follower();
-  expect(isFreshAfter(100)).toBe(false);
+  expect(await isFreshAfter(100)).toBe(false);
   status.leaderCommitIndex = 900;
-  expect(isFreshAfter(100)).toBe(false);
+  expect(await isFreshAfter(100)).toBe(false);
   Object.assign(status, { appliedIndex: 900, leaderCommitIndex: 950 });
-  expect(isFreshAfter(100)).toBe(true);
+  expect(await isFreshAfter(100)).toBe(true);
   // It keeps its leader, but falls behind.
-  expect(isFreshAfter(5_000)).toBe(false);
+  expect(await isFreshAfter(5_000)).toBe(false);
 });
 
 test.each([
@@ -34,14 +35,14 @@ test.each([
   [10_000, 25_000],
 ])(
   'with an election timeout of %i ms, it stays fresh for %i ms without a leader',
-  (timeoutMs, staleMs) => {
+  async (timeoutMs, staleMs) => {
     const { status, isFreshAfter } = follower(timeoutMs);
     status.leaderCommitIndex = 5;
-    expect(isFreshAfter(100)).toBe(true);
+    expect(await isFreshAfter(100)).toBe(true);
     status.leaderId = null;
-    expect(isFreshAfter(staleMs - 100)).toBe(true);
-    expect(isFreshAfter(100)).toBe(false);
+    expect(await isFreshAfter(staleMs - 100)).toBe(true);
+    expect(await isFreshAfter(100)).toBe(false);
     status.leaderId = 2;
-    expect(isFreshAfter(100)).toBe(true);
+    expect(await isFreshAfter(100)).toBe(true);
   },
 );
