@@ -51,23 +51,35 @@ export const messageSendCommand: Command = {
     property: { value: 'NAME=VALUE', doc: 'a user property', multiple: true },
     'message-group': { value: 'NAME', doc: 'message group, for topics of type FIFO' },
     delay: { value: 'DURATION', doc: 'delivery delay, for topics of type DELAY' },
+    'lite-topic': { value: 'NAME', doc: 'lite topic, for topics of type LITE' },
+    priority: { value: 'N', doc: 'priority, for topics of type PRIORITY' },
+    transaction: {
+      value: 'DECISION',
+      doc: 'for topics of type TRANSACTION: commit, rollback, or open to leave it undecided',
+    },
     ...ADMIN_OPTIONS,
     ...JSON_OPTION,
   },
   run: async ({ options, output }) => {
     const message = messageOf(options);
+    const decision = options.has('transaction')
+      ? options.choice('transaction', ['commit', 'rollback', 'open'])
+      : null;
     const producer = new Producer({
       endpoints: await endpointsOf(options),
       ...securityOf(options),
       topics: [message.topic],
+      ...(decision === null ? {} : { checker: { check: () => 'unknown' as const } }),
     });
     try {
       await producer.start();
-      const receipt = await producer.send(message);
+      const transaction = decision === null ? undefined : producer.beginTransaction();
+      const receipt = await producer.send(message, transaction);
+      if (decision === 'commit' || decision === 'rollback') await transaction![decision]();
       if (options.flag('json')) output.data(JSON.stringify(receipt));
       else {
         const { messageId, topic, queueOffset, brokerName, recallHandle } = receipt;
-        const place = queueOffset < 0 ? '' : `, queue offset ${queueOffset}`;
+        const place = queueOffset < 0 || decision !== null ? '' : `, queue offset ${queueOffset}`;
         const where = brokerName === '' ? '' : `, broker group ${brokerName}`;
         output.data(`${messageId} stored in topic ${topic}${where}${place}`);
         if (recallHandle !== '') output.data(`recall handle ${recallHandle}`);
@@ -97,6 +109,8 @@ function messageOf(options: ParsedOptions): MessageInput {
     properties: Object.fromEntries(properties),
     ...(options.has('tag') ? { tag: options.text('tag') } : {}),
     ...(options.has('message-group') ? { messageGroup: options.text('message-group') } : {}),
+    ...(options.has('lite-topic') ? { liteTopic: options.text('lite-topic') } : {}),
+    ...(options.has('priority') ? { priority: options.integer('priority', 0, 2 ** 31 - 1) } : {}),
     ...(options.has('delay') ? { delayMs: options.durationMs('delay', 0, DELAY_MS_MAX) } : {}),
   };
 }
