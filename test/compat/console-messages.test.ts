@@ -235,6 +235,7 @@ describeWith('chromium')('the console: messages', () => {
 
     const page = await app.tab.open('/transactions');
     await page.getByText('1 transaction needs your decision').waitFor();
+    const messagePath = await row(page, 'Parked').getByRole('link').first().getAttribute('href');
     await button(row(page, 'Parked'), 'Commit').click();
     await page.getByRole('dialog').getByText('250').waitFor();
     await button(page.getByRole('dialog'), 'Commit').click();
@@ -243,7 +244,8 @@ describeWith('chromium')('the console: messages', () => {
     expect(await waitFor(async () => (await ledger.receive(1, 30_000))[0])).toMatchObject({
       messageId,
     });
-    await app.tab.open(`/messages/${messageId}`);
+    await app.tab.open(messagePath!);
     await page.getByText('Transaction committed').waitFor();
+    await page.getByText('Parked, because').waitFor();
   });
 });

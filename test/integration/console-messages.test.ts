@@ -122,7 +122,7 @@ test('a transaction is decided once, and not by a dry run', async () => {
     message: { body: 'pay' },
   });
   expect((await api('GET /transactions')).json).toMatchObject({
-    transactions: [{ transactionId: id }],
+    transactions: [{ transactionId: expect.stringContaining(id) }],
     more: false,
   });
   expect((await api('POST /transactions/resume?dryRun=true', {})).json).toEqual({ parked: 0 });

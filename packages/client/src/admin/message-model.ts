@@ -222,7 +222,7 @@ export interface MessageTrace {
    * pull consumers leave. Older brokers do not report it.
    */
   readonly committedOffsets?: readonly number[];
-  /** False if the scan limit was reached, so that the latest events may be missing. */
+  /** False if a limit was reached, so that the latest events or copies may be missing. */
   readonly complete: boolean;
   /** Bytes of log that were not searched, because their index is being rebuilt. */
   readonly missingBytes: number;

@@ -132,11 +132,14 @@ export class MessagesApi {
     messageId: string,
     { topic }: TraceMessageOptions = {},
   ): Promise<readonly MessageTrace[]> {
-    const { messages, missingBytes } = await this.findById(messageId, { topic, maxBodyBytes: 0 });
+    const { messages, more, missingBytes } = await this.findById(messageId, {
+      topic,
+      maxBodyBytes: 0,
+    });
     if (messages.length === 0) throw messageNotFound({ messageId, topic, missingBytes });
     const traces: MessageTrace[] = [];
     for (const message of messages) traces.push(await this.#traceOne(message));
-    return traces;
+    return more ? traces.map((trace) => ({ ...trace, complete: false })) : traces;
   }
 
   /**

@@ -28,6 +28,13 @@ export function groupTopic(topic: string): { kind: 'RETRY' | 'DLQ'; group: strin
   return match && { kind: match[1] as 'RETRY' | 'DLQ', group: match[2]! };
 }
 
+/** Gets a copy of each transaction that is parked. */
+const PARKED_TOPIC = 'TRANS_CHECK_MAX_TIME_TOPIC';
+
+/** Whether a topic has copies that the broker made of messages from other topics. */
+export const hasCopies = (topic: string): boolean =>
+  topic === PARKED_TOPIC || groupTopic(topic) !== null;
+
 function* stepsOfCopy(
   { message }: Trace,
   before: readonly Trace[],
@@ -36,7 +43,9 @@ function* stepsOfCopy(
   const { state, topic, storeTimestamp: atMs, dueTimestamp: dueMs } = message;
   const owner = groupTopic(topic);
   const due = { time: format.time(dueMs) };
-  if (owner?.kind === 'DLQ') {
+  if (topic === PARKED_TOPIC) {
+    yield { atMs, tone: 'warn', icon: 'pause', title: t('parked') };
+  } else if (owner?.kind === 'DLQ') {
     const reason = message.userProperties['DLQ_REASON'];
     const detail = (
       <>

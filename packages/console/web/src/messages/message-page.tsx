@@ -25,7 +25,7 @@ import {
 } from '../ui/index.js';
 import { BodyPanel } from './body.js';
 import { commands } from './commands.js';
-import { groupTopic, Life, Outcomes, outcomesOf, type Trace } from './history.js';
+import { hasCopies, Life, Outcomes, outcomesOf, type Trace } from './history.js';
 import { ViewCommand } from './lists.js';
 import { MessageState, type Message } from './message-table.js';
 import { SendAction, wholeMessage } from './send.js';
@@ -36,7 +36,7 @@ const SHOWN_BODY_BYTES = 65_536;
 
 /** Prefers the copy in a queue of the original topic to delayed, retried and dead copies. */
 function mainCopy(messages: readonly Message[]): Message {
-  const originals = messages.filter(({ topic }) => groupTopic(topic) === null);
+  const originals = messages.filter(({ topic }) => !hasCopies(topic));
   return originals.find(({ state }) => state === 'VISIBLE') ?? originals[0] ?? messages[0]!;
 }
 
@@ -59,14 +59,14 @@ export function MessagePage(): ReactNode {
   const traces = trace.data?.traces.filter(
     (one) =>
       one.message.topic === message?.topic ||
-      groupTopic(one.message.topic) !== null ||
-      groupTopic(message?.topic ?? '') !== null,
+      hasCopies(one.message.topic) ||
+      hasCopies(message?.topic ?? ''),
   );
   return (
     <Page
       title={t('message')}
       parent={{ label: t('title'), link: links.messages({ topic: message?.topic }) }}
-      badges={message && <MessageState state={message.state} />}
+      badges={message && message.state !== 'VISIBLE' && <MessageState state={message.state} />}
       description={
         <span className="row">
           <Mono>{messageId}</Mono>
@@ -151,10 +151,10 @@ function Actions({
   message: Message;
   traces: readonly Trace[];
 }): ReactNode {
-  const origin = traces.map((one) => one.message.topic).find((topic) => groupTopic(topic) === null);
+  const origin = traces.map((one) => one.message.topic).find((topic) => !hasCopies(topic));
   return (
     <>
-      {message.state === 'TIMER' && groupTopic(message.topic) === null && (
+      {message.state === 'TIMER' && !hasCopies(message.topic) && (
         <RecallAction messageId={id} topic={message.topic} />
       )}
       {message.state === 'VISIBLE' && (
@@ -165,7 +165,7 @@ function Actions({
         />
       )}
       <SendAction
-        topic={groupTopic(message.topic) === null ? message.topic : (origin ?? '')}
+        topic={!hasCopies(message.topic) ? message.topic : (origin ?? '')}
         copyOf={message}
       />
       <Action

@@ -6,7 +6,6 @@ import { t } from './texts.js';
 export type Message = Response<'GET /messages'>['messages'][number];
 
 const TONES = {
-  VISIBLE: 'good',
   HIDDEN: 'neutral',
   TIMER: 'info',
   TIMER_OVER: 'neutral',
@@ -14,7 +13,7 @@ const TONES = {
   HALF_OVER: 'neutral',
 } as const;
 
-export function MessageState({ state }: { state: Message['state'] }): ReactNode {
+export function MessageState({ state }: { state: keyof typeof TONES }): ReactNode {
   return <Status tone={TONES[state]}>{t(`state_${state}`)}</Status>;
 }
 

@@ -47,13 +47,16 @@ type SetForm = (changes: Partial<Form>) => void;
 /** A longer text makes a text area slow to type in. */
 const EDITABLE_BYTES_MAX = 65_536;
 
+/** The broker adds these to dead letters and half messages, so they are not true of a copy. */
+const BROKER_PROPERTY = /^(DLQ_|__transactionId__$)/;
+
 const formOf = (topic: string, copyOf: Message | undefined): Form => ({
   topic,
   body: copyOf === undefined ? '' : null,
   tag: copyOf?.tag ?? '',
   keys: copyOf?.keys.join(' ') ?? '',
   properties: Object.entries(copyOf?.userProperties ?? {}).filter(
-    ([name]) => !name.startsWith('DLQ_'),
+    ([name]) => !BROKER_PROPERTY.test(name),
   ),
   messageGroup: copyOf?.messageGroup ?? '',
   delaySeconds: 60,

@@ -35,6 +35,10 @@ type Transaction = Response<'GET /transactions'>['transactions'][number];
 
 const STATES = ['pending', 'parked'] as const;
 
+/** A transaction ID is the message ID, followed by a hash of the producer and the content. */
+const messageIdOf = ({ transactionId }: Transaction): string =>
+  transactionId.replace(/~[0-9a-f]{8}$/, '');
+
 function TransactionsPage(): ReactNode {
   const [view, setView] = useUrlState({ topic: '', state: '' });
   const { topic } = view;
@@ -101,8 +105,8 @@ function TransactionTable(props: { rows: readonly Transaction[]; empty: ReactNod
       columns={[
         {
           id: 'id',
-          header: t('id'),
-          cell: (one) => <ShortMessageLink id={one.transactionId} topic={one.topic} />,
+          header: messages('messageId'),
+          cell: (one) => <ShortMessageLink id={messageIdOf(one)} topic={one.topic} />,
         },
         {
           id: 'topic',

@@ -17,10 +17,9 @@ export const t = defineTexts('transactions', {
     '有 {{count}} 个事务需要你处理',
   ],
   parkedHelp: [
-    "No producer decided them, so the broker has stopped checking. Look up each outcome in the producer's database and commit or roll back, or resume the checks.",
+    "The broker has stopped checking, because no producer gave a decision. Look up each outcome in the producer's database and commit or roll back, or resume the checks.",
     '生产者未给出结果，Broker 已停止回查。请在生产者的数据库中核实结果后提交或回滚，或恢复回查。',
   ],
-  id: ['Transaction ID', '事务 ID'],
   age: ['Age', '已等待'],
   checks: ['Checks', '回查次数'],
   nextCheck: ['Next check', '下次回查'],
