@@ -3,8 +3,11 @@
  * lag, compared with one call per group, and the p99 of sends with and without five open consoles.
  * Exits with code 1 if a budget below is exceeded.
  *
- *   npm run bench -- console [--topics 10000] [--groups 2000] [--rounds 7] [--seconds 10]
+ *   npm run bench -- console [--topics 10000] [--groups 2000] [--rounds 6] [--seconds 10]
  *     [--rate 1000]
+ *   npm run bench -- console --memory-minutes 60
+ *
+ * The second form only keeps five consoles open, and reports the memory of the console's process.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
@@ -17,9 +20,10 @@ const { values } = parseArgs({
   options: {
     topics: { type: 'string', default: '10000' },
     groups: { type: 'string', default: '2000' },
-    rounds: { type: 'string', default: '7' },
+    rounds: { type: 'string', default: '6' },
     seconds: { type: 'string', default: '10' },
     rate: { type: 'string', default: '1000' },
+    'memory-minutes': { type: 'string' },
   },
 });
 const groups = Number(values.groups);
@@ -27,7 +31,10 @@ const rounds = Number(values.rounds);
 
 const LIST_SHARE_MAX = 0.1;
 const P99_RISE_MAX = 0.2;
+const MEMORY_MB_MAX = 200;
 const REFRESH_MS = 2_000;
+/** Longer than the console and the brokers reuse a list. */
+const CACHE_MS = 4_000;
 /** The requests of five different pages, so that the console cannot share their responses. */
 const PAGES = [
   ['overview', 'history'],
@@ -51,21 +58,53 @@ async function get(cluster: DevCluster, path: string): Promise<void> {
   if (!response.ok) throw new Error(text);
 }
 
-async function sendP99Ms(cluster: DevCluster, pages: readonly string[][]): Promise<number> {
+/** Polls like open pages until `work` has finished. */
+async function whileOpen<T>(
+  cluster: DevCluster,
+  pages: readonly string[][],
+  work: Promise<T>,
+): Promise<T> {
   let isOpen = true;
   const polls = pages.map(async (paths, i) => {
     await sleep((REFRESH_MS * i) / pages.length);
     for (; isOpen; await sleep(REFRESH_MS)) for (const path of paths) await get(cluster, path);
   });
+  const [result] = await Promise.all([work.finally(() => (isOpen = false)), ...polls]);
+  return result;
+}
+
+async function sendP99Ms(cluster: DevCluster): Promise<number> {
   const { code, stdout, stderr } = await raftmq([
     ...['bench', 'produce', '--json', '--duration', `${values.seconds}s`, '--rate', values.rate],
     ...['--endpoints', cluster.endpoints],
   ]);
-  isOpen = false;
-  await Promise.all(polls);
   if (code !== 0) throw new Error(stderr);
   const result = JSON.parse(stdout.trim().split('\n').at(-1)!) as { latencyMs: { p99: number } };
   return result.latencyMs.p99;
+}
+
+/** The console is paused, so that its sampler is not part of the baseline. */
+function sendP99MsAlone(cluster: DevCluster): Promise<number> {
+  const { consolePid } = cluster.ready();
+  process.kill(consolePid, 'SIGSTOP');
+  return sendP99Ms(cluster).finally(() => process.kill(consolePid, 'SIGCONT'));
+}
+
+/** One more page moves to another topic and group every minute, so that the history fills. */
+async function peakMemoryMb(cluster: DevCluster, minutes: number): Promise<number> {
+  let peakMb = 0;
+  for (let minute = 1; minute <= minutes; minute++) {
+    const i = minute % groups;
+    const moving = [`topics/t-${i}`, `history?topic=t-${i}`, `history?group=g-${i}`];
+    await whileOpen(cluster, [...PAGES, moving], sleep(60_000 - REFRESH_MS));
+    const metrics = await (await fetch(`${cluster.ready().console}/metrics`)).text();
+    const mb = Number(/^process_resident_memory_bytes (\d+)/m.exec(metrics)![1]) / 1e6;
+    peakMb = Math.max(peakMb, mb);
+    say(
+      `minute ${minute}: the console has ${mb.toFixed(0)} MB resident, at most ${peakMb.toFixed(0)} MB`,
+    );
+  }
+  return peakMb;
 }
 
 async function main(): Promise<void> {
@@ -74,7 +113,16 @@ async function main(): Promise<void> {
   try {
     await fillCluster(cluster, Number(values.topics), groups);
     say(`${values.topics} topics, ${groups} consumer groups`);
-    const times = { groups: [] as number[], topics: [] as number[] };
+    if (values['memory-minutes'] !== undefined) {
+      const peakMb = await peakMemoryMb(cluster, Number(values['memory-minutes']));
+      process.exitCode = peakMb < MEMORY_MB_MAX ? 0 : 1;
+      return;
+    }
+    const times = { groups: [] as number[], topics: [] as number[], http: [] as number[] };
+    for (let round = 0; round < 3; round++) {
+      await sleep(CACHE_MS);
+      times.http.push(await timeMs(() => get(cluster, 'groups?sort=lag&limit=50')));
+    }
     for (let round = 0; round < rounds; round++) {
       const page = { sort: 'lag', limit: 50 } as const;
       times.groups.push(await timeMs(() => admin.consumerGroups.summarize(page)));
@@ -83,19 +131,21 @@ async function main(): Promise<void> {
     const singlyMs = await timeMs(async () => {
       for (let i = 0; i < groups; i++) await admin.consumerGroups.describe(`g-${i}`);
     });
-    const listMs = median(times.groups);
+    const listMs = Math.max(median(times.groups), median(times.http));
+    say(`groups by lag, through the console: ${median(times.http).toFixed(0)} ms`);
     say(
-      `groups by lag, not cached: ${listMs.toFixed(0)} ms (first ${times.groups[0]!.toFixed(0)} ms)`,
+      `groups by lag, not cached: ${median(times.groups).toFixed(0)} ms (first ${times.groups[0]!.toFixed(0)} ms)`,
     );
     say(`one call per group: ${singlyMs.toFixed(0)} ms`);
     say(`topics by lag, not cached: ${median(times.topics).toFixed(0)} ms`);
     await giveWayToLeaders([cluster]);
     const p99s = { closed: [] as number[], open: [] as number[] };
     // The first run warms up.
-    await sendP99Ms(cluster, PAGES);
+    await whileOpen(cluster, PAGES, sendP99Ms(cluster));
     for (let round = 0; round < rounds; round++) {
-      p99s.closed.push(await sendP99Ms(cluster, []));
-      p99s.open.push(await sendP99Ms(cluster, PAGES));
+      if (round % 2 === 0) p99s.closed.push(await sendP99MsAlone(cluster));
+      p99s.open.push(await whileOpen(cluster, PAGES, sendP99Ms(cluster)));
+      if (round % 2 === 1) p99s.closed.push(await sendP99MsAlone(cluster));
       say(
         `p99 of sends: ${p99s.closed[round]} ms without consoles, ${p99s.open[round]} ms with five`,
       );
