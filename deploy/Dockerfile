@@ -1,4 +1,4 @@
-# The `raftmq` command: broker, NameServer and tools. To build the image from a checkout:
+# The `raftmq` command: broker, NameServer, console and tools. To build the image from a checkout:
 #
 #   npm run pack
 #   docker build -f deploy/Dockerfile -t raftmq .build/packages
@@ -23,8 +23,8 @@ ENV MALLOC_ARENA_MAX=2 MALLOC_MMAP_THRESHOLD_=131072 MALLOC_TRIM_THRESHOLD_=4194
 USER node
 WORKDIR /var/lib/raftmq
 VOLUME /var/lib/raftmq
-# Clients, NameServer, replicas, metrics.
-EXPOSE 8081 9876 10909 10911 10912 5557
+# Clients, NameServer, replicas, metrics, console.
+EXPOSE 8081 9876 10909 10911 10912 5557 8080
 ENTRYPOINT ["raftmq"]
 # No server starts by default: one that other machines can reach needs a cluster secret, and access control or
 # --allow-anonymous. See docs/operate/compose.md.

@@ -1,5 +1,5 @@
-# A whole cluster on one machine: three NameServers, two broker groups of three replicas, Prometheus, and a dashboard at
-# http://localhost:8080/projects/raftmq/dashboards/raftmq.
+# A whole cluster on one machine: three NameServers, two broker groups of three replicas, the web console at http://localhost:8080,
+# Prometheus, and a dashboard at http://localhost:3000/projects/raftmq/dashboards/raftmq.
 #
 #   docker compose -f deploy/compose.yaml up --wait
 #   docker compose -f deploy/compose.yaml exec broker-a-0 raftmq quickstart
@@ -154,6 +154,24 @@ services:
     ports: ['${RAFTMQ_BIND:-127.0.0.1}:8086:8086']
     volumes: ['broker-b-2:/var/lib/raftmq', *secret]
 
+  console:
+    <<: *node
+    command: console --host 0.0.0.0 --allowed-host console
+    mem_limit: 512m
+    environment:
+      NAMESRV_ADDR: namesrv-0:9876;namesrv-1:9876;namesrv-2:9876
+      RAFTMQ_CONSOLE_ALLOW_ANONYMOUS: ${RAFTMQ_ALLOW_ANONYMOUS:-false}
+    depends_on: []
+    healthcheck:
+      <<: *healthcheck
+      test:
+        - CMD
+        - bash
+        - -c
+        - exec 3<>/dev/tcp/127.0.0.1/8080 && printf 'GET /healthz HTTP/1.0\r\n\r\n' >&3 && grep -q '^HTTP/1.. 200' <&3
+    # Not on RAFTMQ_BIND: a login sends the password over plain HTTP.
+    ports: ['127.0.0.1:8080:8080']
+
   prometheus:
     image: prom/prometheus:v3.5.0
     restart: unless-stopped
@@ -168,7 +186,7 @@ services:
     command: --config=/etc/raftmq/perses.yaml
     restart: unless-stopped
     # The dashboard requires no password.
-    ports: ['127.0.0.1:8080:8080']
+    ports: ['127.0.0.1:3000:8080']
     volumes: ['./dashboard:/etc/raftmq:ro']
 
 networks:

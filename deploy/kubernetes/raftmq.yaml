@@ -1,6 +1,36 @@
 # The chart with its defaults, for the namespace raftmq. Create the Secret raftmq-auth first: docs/operate/kubernetes.md. Made by
 #   REWRITE=1 npm run test:compat -- chart
 ---
+# Source: raftmq/templates/console.yaml
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: raftmq-console
+  namespace: raftmq
+  labels:
+    app.kubernetes.io/name: raftmq
+    app.kubernetes.io/instance: "raftmq"
+    app.kubernetes.io/component: console
+    raftmq-part: "console"
+spec:
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/name: raftmq
+      app.kubernetes.io/instance: "raftmq"
+      app.kubernetes.io/component: console
+      raftmq-part: "console"
+  policyTypes: [Ingress]
+  ingress:
+    - ports: [{ port: 8080 }]
+      from:
+        - podSelector: {}
+        - namespaceSelector:
+            matchLabels:
+              raftmq-client: "true"
+        - namespaceSelector:
+            matchLabels:
+              kubernetes.io/metadata.name: monitoring
+---
 # Source: raftmq/templates/network-policy.yaml
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -290,6 +320,26 @@ spec:
   ports:
     - { name: grpc, port: 8081 }
 ---
+# Source: raftmq/templates/console.yaml
+apiVersion: v1
+kind: Service
+metadata:
+  name: raftmq-console
+  namespace: raftmq
+  labels:
+    app.kubernetes.io/name: raftmq
+    app.kubernetes.io/instance: "raftmq"
+    app.kubernetes.io/component: console
+    raftmq-part: "console"
+spec:
+  selector:
+    app.kubernetes.io/name: raftmq
+    app.kubernetes.io/instance: "raftmq"
+    app.kubernetes.io/component: console
+    raftmq-part: "console"
+  ports:
+    - { name: http, port: 8080 }
+---
 # Source: raftmq/templates/endpoints.yaml
 # The endpoint for clients. Any broker behind it serves the routes.
 apiVersion: v1
@@ -331,6 +381,82 @@ spec:
     raftmq-part: "namesrv"
   ports:
     - { name: metrics, port: 5557 }
+---
+# Source: raftmq/templates/console.yaml
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: raftmq-console
+  namespace: raftmq
+  labels:
+    app.kubernetes.io/name: raftmq
+    app.kubernetes.io/instance: "raftmq"
+    app.kubernetes.io/component: console
+    raftmq-part: "console"
+spec:
+  # Sessions are in the memory of one process.
+  replicas: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: raftmq
+      app.kubernetes.io/instance: "raftmq"
+      app.kubernetes.io/component: console
+      raftmq-part: "console"
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: raftmq
+        app.kubernetes.io/instance: "raftmq"
+        app.kubernetes.io/component: console
+        raftmq-part: "console"
+      annotations:
+        prometheus.io/port: "8080"
+        prometheus.io/scrape: "true"
+    spec:
+      enableServiceLinks: false
+      automountServiceAccountToken: false
+      dnsConfig:
+        options: [{ name: ndots, value: '2' }]
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 1000
+        runAsGroup: 1000
+        fsGroup: 1000
+        seccompProfile: { type: RuntimeDefault }
+      containers:
+        - name: console
+          image: "raftmq:0.1.0"
+          imagePullPolicy: IfNotPresent
+          args:
+            - console
+            - --host=0.0.0.0
+            - "--namesrv=raftmq-namesrv-0.raftmq-namesrv-pods.raftmq.svc.cluster.local:9876;raftmq-namesrv-1.raftmq-namesrv-pods.raftmq.svc.cluster.local:9876;raftmq-namesrv-2.raftmq-namesrv-pods.raftmq.svc.cluster.local:9876"
+            - "--allowed-host=raftmq-console"
+            - "--allowed-host=raftmq-console.raftmq"
+            - "--allowed-host=raftmq-console.raftmq.svc"
+            - "--allowed-host=raftmq-console.raftmq.svc.cluster.local"
+          ports:
+            - { name: http, containerPort: 8080 }
+          resources:
+            limits:
+              memory: 512Mi
+            requests:
+              cpu: 50m
+              memory: 256Mi
+          securityContext:
+            readOnlyRootFilesystem: true
+            allowPrivilegeEscalation: false
+            capabilities: { drop: [ALL] }
+          terminationMessagePolicy: FallbackToLogsOnError
+          livenessProbe:
+            httpGet: { port: 8080, path: /healthz }
+            periodSeconds: 10
+            timeoutSeconds: 5
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: { port: 8080, path: /healthz }
+            periodSeconds: 2
+            timeoutSeconds: 2
 ---
 # Source: raftmq/templates/brokers.yaml
 apiVersion: apps/v1

@@ -7,7 +7,7 @@ import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:f
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from '@jest/globals';
-import { parse } from 'yaml';
+import { parse, parseAllDocuments } from 'yaml';
 import { environmentOf, parseManifests, podOf } from '../soak/kubernetes/manifests.js';
 import { runTool, toolEnv } from '../tools.js';
 import { testWith } from '../with-tools.js';
@@ -149,6 +149,38 @@ testWith('helm')('only the replicas of a broker group can reach its Raft port', 
   ]);
 });
 
+const CONSOLE_VALUES = {
+  tls: { mode: 'enforcing', existingSecret: 'nodes', clientAuth: 'required' },
+  console: {
+    clientSecret: 'console-certificate',
+    readOnly: true,
+    allowedHosts: ['mq.example.com'],
+    trustedProxies: ['10.0.0.0/8'],
+    pathPrefix: '/mq',
+  },
+};
+
+testWith('helm')("the console takes its flags, and gets none of the nodes' secrets", () => {
+  const podWith = (values: object) =>
+    parseAllDocuments(render(values))
+      .map((document) => document.toJS())
+      .find((one) => one?.kind === 'Deployment')?.spec.template.spec;
+  expect(podWith({}).volumes).toBeUndefined();
+  expect(podWith({}).containers[0].args).not.toContain('--allow-anonymous');
+  expect(podWith({ auth: { allowAnonymous: true } }).containers[0].args).toContain(
+    '--allow-anonymous',
+  );
+  expect(podWith({ console: { enabled: false } })).toBeUndefined();
+  const { volumes, containers } = podWith(CONSOLE_VALUES);
+  expect(volumes.map(({ secret }: { secret: object }) => secret)).toEqual([
+    { secretName: 'nodes', items: [{ key: 'ca.crt', path: 'ca.crt' }] },
+    { secretName: 'console-certificate' },
+  ]);
+  // The flags are parsed before the files that they name are read.
+  const args = ['packages/cli/bin/raftmq.js', ...containers[0].args];
+  expect(() => runTool(process.execPath, args)).toThrow('/run/raftmq/tls/ca.crt');
+});
+
 /** Renders the Secret with access to a Kubernetes API that has only these objects, by path. */
 async function secretWith(
   objects: Readonly<Record<string, object>>,
@@ -232,7 +264,9 @@ testWith('helm', 'kubernetes-validate').each(['1.30', '1.33', '1.36'])(
     const validate = (text: string): string =>
       runTool('kubernetes-validate', ['--strict', '-k', version, fileWith('all.yaml', text)]);
     const other = render(OTHER_VALUES, version);
-    expect(validate(render({}, version) + other)).not.toContain('WARN');
+    expect(validate(render({}, version) + other + render(CONSOLE_VALUES, version))).not.toContain(
+      'WARN',
+    );
     expect(() => validate(other.replace('preStop:', 'beforeStop:'))).toThrow('beforeStop');
   },
 );

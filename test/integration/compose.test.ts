@@ -38,7 +38,20 @@ test('ports are published on loopback, and RAFTMQ_BIND opens none that needs no 
   expect(published()).toEqual([]);
   const open = published({ RAFTMQ_BIND: '0.0.0.0' });
   expect(open).toEqual(expect.arrayContaining(['broker-a-0', 'broker-b-2', 'namesrv-0']));
-  expect(open.filter((name) => ['prometheus', 'dashboard'].includes(name))).toEqual([]);
+  expect(open.filter((name) => ['prometheus', 'dashboard', 'console'].includes(name))).toEqual([]);
+});
+
+test('the console has port 8080 and no secret, and is anonymous only if the cluster is', () => {
+  const services = servicesWith();
+  const ports = Object.values(services).flatMap(({ ports = [] }) =>
+    ports.map((one) => one.split(':')[1]),
+  );
+  expect(new Set(ports).size).toBe(ports.length);
+  expect(services['console']).not.toHaveProperty('volumes');
+  expect(services['console']).toMatchObject({
+    ports: ['127.0.0.1:8080:8080'],
+    environment: { RAFTMQ_CONSOLE_ALLOW_ANONYMOUS: 'false' },
+  });
 });
 
 test('a broker enforces access control, and advertises an address that it listens on', () => {

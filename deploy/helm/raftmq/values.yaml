@@ -103,3 +103,22 @@ broker:
   nodeSelector: {}
   tolerations: []
   priorityClassName: ''
+
+# The web console. It has no credentials: you log in as a user of the cluster.
+console:
+  enabled: true
+  # Refuses every change, whoever is logged in.
+  readOnly: false
+  # For an Ingress: its host names, the CIDR ranges of its controller's pods, and its path, such as /mq.
+  allowedHosts: []
+  trustedProxies: []
+  pathPrefix: ''
+  # A Secret with tls.crt and tls.key, for tls.clientAuth=required.
+  clientSecret: ''
+  resources:
+    requests: { cpu: 50m, memory: 256Mi }
+    limits: { memory: 512Mi }
+  podAnnotations: {}
+  nodeSelector: {}
+  tolerations: []
+  priorityClassName: ''

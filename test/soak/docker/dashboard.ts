@@ -6,7 +6,7 @@ import { CHECKOUT } from '../../checkout.js';
 import { verdict } from '../programs.js';
 
 const FOLDER = join(CHECKOUT, 'deploy', 'dashboard');
-const PERSES = 'http://127.0.0.1:8080';
+const PERSES = 'http://127.0.0.1:3000';
 
 interface GrafanaDashboard {
   readonly panels: readonly { readonly targets: readonly { readonly expr: string }[] }[];

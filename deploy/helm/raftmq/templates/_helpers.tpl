@@ -162,3 +162,8 @@ readinessProbe:
   timeoutSeconds: 2
   failureThreshold: 3
 {{- end }}
+
+{{/* Not empty if the console is enabled and can connect. It takes the root. */}}
+{{- define "raftmq.hasConsole" -}}
+{{- if and .Values.console.enabled (or .Values.console.clientSecret (ne .Values.tls.clientAuth "required")) }}true{{ end }}
+{{- end }}
