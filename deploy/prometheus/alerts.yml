@@ -88,6 +88,19 @@ groups:
         annotations:
           summary: Internal error at {{ $labels.instance }}
           description: Its log has the cause; please report it.
+      - alert: RaftmqQuotaExceeded
+        expr: sum by (kind, quota, limit) (rate(raftmq_quota_refused_total[5m])) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: The {{ $labels.kind }} quota {{ $labels.quota }} keeps refusing requests ({{ $labels.limit }})
+          description: '`raftmq audit refusals` names the clients, and `raftmq quota list` shows the use.'
+      - alert: RaftmqAuditWriteFailing
+        expr: increase(raftmq_audit_write_failures_total[10m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} cannot store audit events'
+          description: Its log has the reason and the events. Check auditLogFile and the free disk space.
       - alert: RaftmqClockWrong
         expr: abs(raftmq_clock_difference_ms) > 60000
         for: 10m

@@ -55,7 +55,7 @@ const CLIENT_REMEDIES = {
   PRECONDITION_FAILED:
     'Resolve the conflict that the error message names, then repeat the request.',
   TOO_MANY_REQUESTS:
-    'This is backpressure: back off and retry. If it persists, run `raftmq doctor`, and raise the limit that the error message names or [add capacity](../operate/scaling.md).',
+    'This is backpressure: back off and retry. If it persists, run `raftmq doctor`, and raise the limit or [quota](../operate/quotas.md) that the error message names, or [add capacity](../operate/scaling.md).',
   MESSAGE_PROPERTIES_TOO_LARGE:
     'Move data from the properties into the body. See [limits](limitations.md#limits).',
   INTERNAL_ERROR: 'Retry. Find the cause in the log of the broker, and report it as a bug.',

@@ -94,6 +94,10 @@ const BENCH: Readonly<Record<string, Program>> = {
     source: 'bench/lite-topics.ts',
     summary: 'memory and send latency with many lite topics',
   },
+  'noisy-tenant': {
+    source: 'bench/noisy-tenant.ts',
+    summary: 'send latency beside a tenant that floods at ten times its quota',
+  },
   peers: {
     source: 'bench/peers/main.ts',
     summary: 'comparison with RocketMQ, Kafka, NATS and RabbitMQ',

@@ -25,7 +25,7 @@ export interface AuditEvent {
 export type EventContent = Omit<AuditEvent, 'timeMs' | 'sequence' | 'count'>;
 
 /** Clients choose most texts of an event. */
-export const NAME_LENGTH_MAX = 256;
+const NAME_LENGTH_MAX = 256;
 export const TEXT_LENGTH_MAX = 2_048;
 
 /** Shortens a text. The result is a copy, because a slice would keep the whole text in memory. */

@@ -8,7 +8,7 @@ const WINDOWS = [{ spanMs: 10_000, stepMs: 1_000 }];
  * left, and is then charged in full, so that a batch of any size can pass. Later requests wait
  * until the debt is repaid.
  */
-export class Bucket {
+class Bucket {
   /** Tokens per second; Infinity = no limit. */
   readonly rate: number;
   #tokens: number;

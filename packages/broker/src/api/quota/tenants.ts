@@ -123,7 +123,7 @@ function effective(own: Limits, defaults: Limits): Readonly<Record<QuotaLimit, n
 }
 
 /** The quotas of one kind, and the tenants that they apply to. */
-export class Tenants {
+class Tenants {
   /** By name, including the default. */
   readonly quotas = new Map<string, Limits>();
   readonly kind: QuotaKind;

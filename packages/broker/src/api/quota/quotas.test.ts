@@ -1,0 +1,135 @@
+import { beforeEach, expect, test } from '@jest/globals';
+import { INTERNAL_CALLER, type Caller } from '@raftmq/auth';
+import { Cancellation } from '@raftmq/base';
+import { type QuotaKind } from '@raftmq/protocol';
+import { type ClientConnection } from '@raftmq/rpc';
+import { newRecord } from '../../leader/placement/placement-records.js';
+import { ApiFixture } from '../../testing/api-fixture.js';
+import { decodeLimits, encodeLimits, quotaKey, type Limits } from './quota-records.js';
+import { type Quotas } from './quotas.js';
+
+const app: Caller = { ...INTERNAL_CALLER, userName: 'app' };
+const poll = { topic: 't', group: 'TOOLS_CONSUMER', batchSize: 32, pollingMs: 5_000 };
+
+let fixture: ApiFixture;
+let quotas: Quotas;
+
+beforeEach(() => {
+  fixture = new ApiFixture();
+  quotas = fixture.services.quotas;
+});
+
+function set(kind: QuotaKind, name: string, limits: Limits | null): void {
+  const { table } = fixture.messaging.cluster;
+  table.merge(newRecord(table, quotaKey(kind, name), limits && encodeLimits(limits)), 1);
+}
+
+/** Sends `count` requests at once, and returns how many are admitted. */
+function admitted(
+  count: number,
+  { topic = 't', messages = 1, brokerGroup = 'broker-a' } = {},
+): number {
+  let passed = 0;
+  for (let i = 0; i < count; i++)
+    try {
+      quotas.admitSend(app, topic, brokerGroup, messages, 100);
+      passed++;
+    } catch (error) {
+      if ((error as { code?: string }).code !== 'TOO_MANY_REQUESTS') throw error;
+    }
+  return passed;
+}
+
+test('a flood gets one second of burst, and then exactly the rate', async () => {
+  set('user', 'app', { sendMessagesPerSecond: 100 });
+  await fixture.clock.advance(60_000);
+  expect(admitted(1_000)).toBe(100);
+  let passed = 0;
+  for (let step = 0; step < 100; step++) {
+    await fixture.clock.advance(100);
+    passed += admitted(100);
+  }
+  expect(passed).toBe(1_000);
+  expect(admitted(1_000, { brokerGroup: 'broker-b' })).toBe(100);
+});
+
+test('a large batch is repaid in full at the leader, but not at a follower', async () => {
+  set('user', 'app', { sendMessagesPerSecond: 10 });
+  expect(admitted(2, { messages: 100 })).toBe(1);
+  await fixture.clock.advance(9_000);
+  expect(admitted(1)).toBe(0);
+  await fixture.clock.advance(100);
+  fixture.follow(1);
+  expect(admitted(2, { messages: 100 })).toBe(1);
+  await fixture.clock.advance(1_100);
+  expect(admitted(1)).toBe(1);
+});
+
+test('a request that one quota refuses is charged to no other', () => {
+  set('user', 'app', { sendMessagesPerSecond: 10 });
+  set('topic', 't', { sendMessagesPerSecond: 2 });
+  expect([admitted(100), admitted(100, { topic: 'other' })]).toEqual([2, 8]);
+});
+
+test('each limit comes from the own quota, or else from the default', () => {
+  set('user', '*', { sendMessagesPerSecond: 5, sendBytesPerSecond: 300 });
+  set('user', 'app', { sendMessagesPerSecond: 50 });
+  expect(admitted(100)).toBe(3);
+  set('user', 'app', { sendBytesPerSecond: Infinity });
+  expect(admitted(100)).toBe(5);
+  set('user', '*', null);
+  expect(admitted(100)).toBe(100);
+  set('user', 'app', null);
+  expect(quotas.isActive).toBe(false);
+});
+
+test('made-up names fill a bounded table, escape no limit, and are forgotten', async () => {
+  set('topic', '*', { sendMessagesPerSecond: 1 });
+  let passed = 0;
+  for (let i = 0; i < 20_100; i++) passed += admitted(1, { topic: `t${i}` });
+  expect(passed).toBe(20_002);
+  await fixture.clock.advance(2_000);
+  expect(admitted(2, { topic: 'new' })).toBe(1);
+  expect([...quotas.table.topic.all()]).toHaveLength(1);
+  expect(quotas.metrics()[0]!.read()).toEqual([
+    { labels: { kind: 'topic', quota: '*', limit: 'sendMessagesPerSecond' }, value: 99 },
+  ]);
+});
+
+test('a poll waits for its rate, and is refused only when its polling time ends', async () => {
+  set('topic', 't', { consumeMessagesPerSecond: 10 });
+  const signal = new Cancellation();
+  quotas.consumed(app, 't', 29, 0);
+  const short = quotas.admitPoll(app, { ...poll, pollingMs: 500 }, signal).catch(String);
+  const long = quotas.admitPoll(app, poll, signal);
+  await fixture.clock.advance(2_000);
+  expect(await short).toMatch('the limit for topic t is 10 messages consumed per second');
+  expect(await long).toMatchObject({ batchSize: 1, pollingMs: 3_000 });
+});
+
+test('refusals are delayed with one timer, and too many of them pause their connection', async () => {
+  set('user', 'app', { sendMessagesPerSecond: 1 });
+  const pauses: boolean[] = [];
+  const connection = { pauseReads: (isPaused: boolean) => void pauses.push(isPaused) };
+  const caller = { ...app, isBroker: false, connection: connection as ClientConnection };
+  const { clock } = fixture;
+  const setTimer = clock.setTimer.bind(clock);
+  let [timers, responses] = [0, 0];
+  clock.setTimer = (...args) => (timers++, setTimer(...args));
+  const refuse = (): void =>
+    void Promise.resolve(quotas.slowDown(caller, 10, 'refusal')).then(() => responses++);
+  for (let i = 0; i < 255; i++) refuse();
+  expect(pauses).toEqual([]);
+  refuse();
+  await clock.advance(99);
+  expect({ pauses, timers, responses }).toEqual({ pauses: [true], timers: 1, responses: 0 });
+  await clock.advance(1);
+  expect({ pauses, responses }).toEqual({ pauses: [true, false], responses: 256 });
+  // The connection of a forwarded request also carries the requests of other tenants.
+  expect(quotas.slowDown({ ...caller, isBroker: true }, 10, 'refusal')).toBe('refusal');
+});
+
+test('a record keeps 0 apart from unlimited, and limits of a newer version are skipped', () => {
+  const limits = { topics: 0, groups: Infinity, sendBytesPerSecond: 2 ** 40 };
+  expect(decodeLimits(Buffer.concat([encodeLimits(limits), Buffer.of(99, 5)]))).toEqual(limits);
+});
