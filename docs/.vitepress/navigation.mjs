@@ -25,7 +25,8 @@ const sections = [
   section(
     'Operate',
     'operate',
-    `install compose kubernetes load-balancers production security users tls monitoring scaling upgrade
+    `install compose kubernetes load-balancers production security users tls audit quotas
+     monitoring scaling upgrade
      backup disaster-recovery mirror migration troubleshooting`,
     true,
   ),
