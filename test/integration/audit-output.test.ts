@@ -9,7 +9,7 @@ test('without access control and with logLevel=silent, changes still reach the l
   const nameserver = new TestRemotingClient(cluster.ready().namesrv[0]!);
   // An event is written before the response is sent.
   const logOf = (node: string): string =>
-    readFileSync(join(cluster.directory, 'logs', `${node}.log`), 'utf8');
+    readFileSync(join(cluster.brokers()[0]!.dataDir, '..', 'logs', `${node}.log`), 'utf8');
   try {
     await cluster.admin('config', 'set', 'logLevel', 'silent');
     await cluster.admin('topic', 'create', 'orders');

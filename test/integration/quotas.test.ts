@@ -260,7 +260,7 @@ test.each([
   ['set namespace a* --topics 1', 'give one exact name'],
   ['set user --topics 1', 'or --default'],
   ['set user a', 'at least one limit'],
-  ['delete user nobody', 'there is no quota for user nobody'],
+  ['delete user missing', 'there is no quota for user missing'],
 ])('raftmq quota %s fails', async (words, text) => {
   const { code, err } = await runAs(cluster, 'admin', `quota ${words}`);
   expect([code === 0, err]).toEqual([false, expect.stringContaining(text)]);

@@ -14,7 +14,6 @@ import {
 } from '@raftmq/rpc';
 import { type AuditLog, type Change, type Outcome } from './audit-log.js';
 import { callerOf, type Caller } from './caller.js';
-import { FORWARDED_HEADER } from './cluster-secret.js';
 import { REMOTING_AUDIT } from './remoting-audit.js';
 
 /** How to read the requests and responses of a gRPC method that changes something. */
@@ -60,7 +59,8 @@ export function auditedMethod(log: AuditLog, raw: RawMethod, audit: GrpcAudit): 
     context: CallContext,
     call: () => Promise<T> | T,
   ): Promise<T> => {
-    if (context.header(FORWARDED_HEADER) !== null) return call();
+    // A broker forwards the request, or spreads a topic that a client created on first use.
+    if (callerOf(context).isBroker) return call();
     let outcome = DISCONNECTED;
     let response: T | null = null;
     try {
