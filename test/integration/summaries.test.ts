@@ -16,6 +16,7 @@ import {
 import { Namesrv, namesrvSettings } from '@raftmq/namesrv';
 import { LocalGroup, startBroker } from './local-group.js';
 import { heartbeatOf, pullFields, TestRemotingClient } from './remoting-client.js';
+import { SecuredCluster } from './secured.js';
 
 /* Summaries and diagnoses. In each test, the topic and the consumer group have one name. */
 
@@ -321,5 +322,39 @@ describe('lists over two broker groups', () => {
     const reset = { consumerGroup: 'even', topic: 'even', target: { kind: 'end' } } as const;
     await expect(admin.consumerGroups.resetOffsets(reset)).rejects.toThrow(/broker-b is down/);
     expect((await admin.consumerGroups.inspect('even')).summary.lag).toBe(4);
+  });
+});
+
+test('lists and their totals have only what the user may list', async () => {
+  const acl = ['Topic:mine', 'Group:mine'].map((resource) => ({
+    resource,
+    actions: ['All' as const],
+  }));
+  const cluster = await SecuredCluster.start({ users: [{ name: 'tenant', acl }] });
+  closers.push(() => cluster.close());
+  const { topics, consumerGroups } = cluster.admin;
+  for (const name of ['mine', 'other']) {
+    await topics.create({ name, type: 'NORMAL', queues: 1, permission: 6 });
+    await consumerGroups.create({ name, fifo: false, maxAttempts: 5 });
+    await consumerGroups.resetOffsets({
+      consumerGroup: name,
+      topic: 'mine',
+      target: { kind: 'end' },
+    });
+  }
+  // The admin's call fills the cache that the next calls share.
+  const cached = { maxAgeMs: 10_000, system: false };
+  expect((await topics.summarize(cached)).items).toMatchObject([{ consumerGroups: 2 }, {}]);
+  const tenant = cluster.as('tenant');
+  expect(await tenant.topics.summarize(cached)).toMatchObject({
+    items: [{ name: 'mine', consumerGroups: 1 }],
+    total: 1,
+  });
+  expect(await tenant.consumerGroups.summarize(cached)).toMatchObject({
+    items: [{ name: 'mine' }],
+    total: 1,
+  });
+  await expect(tenant.consumerGroups.inspect('other')).rejects.toMatchObject({
+    code: 'UNAUTHORIZED',
   });
 });

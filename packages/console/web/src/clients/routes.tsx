@@ -47,6 +47,18 @@ const heldBy = ({ topics }: Client): number => topics.reduce((total, { held }) =
 const takesLeases = (client: Client): boolean =>
   heldBy(client) > 0 || (isConsumer(client) && client.protocol === 'grpc');
 
+function Kind({ type, sdk, protocol }: Client): ReactNode {
+  if (sdk === '') return <Status tone="warn">{t('disconnected')}</Status>;
+  return (
+    <div style={{ whiteSpace: 'nowrap' }}>
+      {t.has(type) ? t(type) : <Unknown />}
+      <div className="description">
+        {t.has(protocol) && t(protocol)} · {sdk}
+      </div>
+    </div>
+  );
+}
+
 function Topics({ topics }: Client): ReactNode {
   if (topics.length === 0) return <Blank />;
   const more = topics.length - TOPICS_SHOWN;
@@ -54,7 +66,8 @@ function Topics({ topics }: Client): ReactNode {
     <>
       {topics.slice(0, TOPICS_SHOWN).map(({ topic, filter }) => (
         <div key={topic}>
-          <TopicLink name={topic} /> {filter !== '*' && <Mono>{filter}</Mono>}
+          <TopicLink name={topic} />
+          {filter !== '*' && <div className="description mono">{filter}</div>}
         </div>
       ))}
       {more > 0 && <div className="description">{t('moreTopics', { count: more })}</div>}
@@ -91,24 +104,7 @@ export function ClientTable(props: {
                   </>
                 ),
               },
-              {
-                id: 'type',
-                header: common('type'),
-                cell: ({ type }) => (t.has(type) ? t(type) : <Unknown />),
-              },
-              {
-                id: 'sdk',
-                header: t('sdk'),
-                cell: ({ sdk, protocol }) =>
-                  sdk === '' ? (
-                    <Status tone="warn">{t('disconnected')}</Status>
-                  ) : (
-                    <>
-                      {sdk}
-                      <div className="description">{t.has(protocol) && t(protocol)}</div>
-                    </>
-                  ),
-              },
+              { id: 'type', header: t('typeAndSdk'), cell: (row) => <Kind {...row} /> },
               query.group === undefined && {
                 id: 'group',
                 header: t('group'),
