@@ -20,8 +20,23 @@ import { transactionRoutes } from './transactions.js';
 
 export { type ApiError } from '../errors.js';
 
+/** Spelled out, because a declaration file cannot name the response types of the areas. */
+type Routes = typeof sessionRoutes &
+  typeof overviewRoutes &
+  typeof messagingRoutes &
+  typeof topicRoutes &
+  typeof groupRoutes &
+  typeof messageRoutes &
+  typeof deadLetterRoutes &
+  typeof transactionRoutes &
+  typeof clusterRoutes &
+  typeof settingsRoutes &
+  typeof accessRoutes &
+  typeof auditRoutes &
+  typeof quotaRoutes;
+
 /** All routes by `METHOD /path`, in the order of the reference page. */
-export const routes = {
+export const routes: Routes = {
   ...sessionRoutes,
   ...overviewRoutes,
   ...messagingRoutes,

@@ -1,4 +1,4 @@
-import { Type } from '@sinclair/typebox';
+import { type TBoolean, type TOptional, type TString, type TUnsafe, Type } from '@sinclair/typebox';
 import { oneOf } from '../route.js';
 
 /** Pages poll every 2 s, so all consoles share one computation at each broker. */
@@ -17,8 +17,16 @@ export const pageQuery = {
   ),
 };
 
+type SummaryQuery<Sort> = typeof pageQuery & {
+  filter: TOptional<TString>;
+  sort: TOptional<TUnsafe<Sort>>;
+  descending: TOptional<TBoolean>;
+};
+
 /** The query parameters that filter, sort and page a list of summaries. */
-export const summaryQuery = <const Sort extends string>(sorts: readonly Sort[]) => ({
+export const summaryQuery = <const Sort extends string>(
+  sorts: readonly Sort[],
+): SummaryQuery<Sort> => ({
   filter: Type.Optional(Type.String({ description: 'A part of the name, in any case.' })),
   sort: Type.Optional(oneOf(sorts, { description: 'Default: `name`.' })),
   descending: Type.Optional(Type.Boolean({ description: 'Default: true, except for `name`.' })),
