@@ -1,0 +1,67 @@
+// Takes pictures of the web console on a cluster with sample traffic. It needs Chromium.
+//
+//   npm run console:pictures            the pictures of the README and the guide, in docs/images
+//   npm run console:pictures -- --all   every view in both themes and languages, in .build/pictures
+import { mkdirSync } from 'node:fs';
+import { createRequire } from 'node:module';
+import { join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
+import { build, checkNode, ensureInstalled, root } from './run.mjs';
+
+/** Long enough for the charts to have a shape, and for the slow consumer to fall behind. */
+const WARM_UP_MS = 90_000;
+
+checkNode();
+ensureInstalled();
+build();
+const require = createRequire(import.meta.url);
+const { DevCluster } = require('@raftmq/simulator');
+const { ConsoleTab, launchChromium } = require('../.build/test/console/browser.js');
+const { everyView } = require('../.build/test/console/views.js');
+
+async function save(tab, folder, name, fullPage = false) {
+  const path = join(root, folder, `${name}.png`);
+  mkdirSync(join(root, folder), { recursive: true });
+  await tab.page.screenshot({ path, fullPage, animations: 'disabled' });
+  for (const problem of tab.problems.splice(0)) console.error(`${name}: ${problem}`);
+  console.log(path);
+}
+
+async function takeAll(newTab) {
+  for (const language of ['en', 'zh'])
+    for (const theme of ['light', 'dark']) {
+      const tab = await newTab({ language, theme });
+      for await (const view of everyView(tab))
+        await save(tab, '.build/pictures', `${view}-${theme}-${language}`, true);
+      await tab.page.close();
+    }
+}
+
+async function takeForDocs(newTab, cluster) {
+  const tab = await newTab({ widthPx: 1280, heightPx: 860 });
+  for await (const view of everyView(tab, /^(overview|group|message)$/))
+    if (!/\d$/.test(view)) await save(tab, 'docs/images', `console-${view}`);
+
+  await tab.open('/cluster');
+  await cluster.whileDown(await cluster.leader(), async () => {
+    await tab.page
+      .getByText(/^Downtime/)
+      .first()
+      .waitFor();
+    await tab.page.getByText('Down', { exact: true }).waitFor();
+    await save(tab, 'docs/images', 'console-failover');
+  });
+}
+
+const cluster = await DevCluster.start({ console: true, demo: true });
+let browser;
+try {
+  console.error(`Running the demo for ${WARM_UP_MS / 1000} s ...`);
+  await pause(WARM_UP_MS);
+  browser = await launchChromium();
+  const newTab = (options) => ConsoleTab.create(browser, cluster.ready().console, options);
+  await (process.argv.includes('--all') ? takeAll : takeForDocs)(newTab, cluster);
+} finally {
+  await browser?.close();
+  await cluster.stop();
+}

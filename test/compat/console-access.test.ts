@@ -1,0 +1,209 @@
+/* The console in Chromium on a secured cluster with sample traffic: permissions and accessibility. */
+import { beforeAll, expect, test } from '@jest/globals';
+import { join } from 'node:path';
+import { waitFor } from '@raftmq/base/testing';
+import { roleEntries } from '@raftmq/client';
+import { startConsole } from '@raftmq/console';
+import { type Page } from 'playwright-core';
+import { CHECKOUT } from '../checkout.js';
+import { ConsoleTab } from '../console/browser.js';
+import { useConsole } from '../console/fixture.js';
+import { everyView } from '../console/views.js';
+import { describeWith } from '../with-tools.js';
+
+const PASSWORD = 'dummy-viewer-secret';
+/** The buttons that open the dialog of a change. */
+const ACTIONS = '[data-changes]';
+
+describeWith('chromium')('the console on a secured cluster', () => {
+  const app = useConsole({ secure: true, demo: true });
+
+  beforeAll(async () => {
+    await app.admin.access.createUser({
+      name: 'viewer',
+      password: PASSWORD,
+      acl: roleEntries('read-only'),
+    });
+    await waitFor(
+      async () => (await app.admin.cluster.stats()).deadLetters > 0,
+      'the demo has a dead letter',
+    );
+  });
+
+  async function logIn(user: string, path = '/', tab = app.tab): Promise<Page> {
+    const page = await tab.open(path);
+    await tab.logIn(user, user === 'admin' ? app.cluster.credentials!.secretKey : PASSWORD);
+    await page.getByRole('button', { name: user }).waitFor();
+    await tab.loaded();
+    return page;
+  }
+
+  /** Checks both themes. The second differs only in its colors. */
+  async function violations(tab: ConsoleTab): Promise<string[]> {
+    const found: string[] = [];
+    for (const colorScheme of ['dark', 'light'] as const) {
+      await tab.page.emulateMedia({ colorScheme });
+      await tab.page.locator(`html[data-mantine-color-scheme=${colorScheme}]`).waitFor();
+      const rules = colorScheme === 'dark' ? ['color-contrast', 'link-in-text-block'] : undefined;
+      found.push(
+        ...(await tab.accessibilityViolations(rules)).map((one) => `${colorScheme} ${one}`),
+      );
+    }
+    return found;
+  }
+
+  test('a read-only user sees every page, is offered no change, and the API refuses one', async () => {
+    const page = await logIn('viewer');
+    await page.getByText('Read-only', { exact: true }).waitFor();
+    // The tab records a 403 as a problem, so every view is readable too.
+    for await (const view of everyView(app.tab))
+      expect([view, await page.locator(ACTIONS).allInnerTexts()]).toEqual([view, []]);
+
+    const changes = [
+      ['DELETE', 'topics/shop-orders'],
+      ['POST', 'topics/shop-orders/messages', { body: 'hello' }],
+      ['POST', 'groups/shop-billing/receive', { topic: 'shop-orders' }],
+      ['PUT', 'settings/retentionMs', { value: '1h' }],
+      ['PATCH', 'access/users/viewer', { type: 'Super' }],
+    ] as const;
+    for (const [method, path, data] of changes) {
+      // With the cookie of the page's session.
+      const headers = { Origin: app.url };
+      const response = await page.request.fetch(`${app.url}/api/v1/${path}`, {
+        method,
+        data,
+        headers,
+      });
+      expect([path, response.status(), (await response.json()).error.code]).toEqual([
+        path,
+        403,
+        'FORBIDDEN',
+      ]);
+    }
+  });
+
+  test.each(['en', 'zh'] as const)(
+    'every view passes axe-core in both themes: %s',
+    async (language) => {
+      const tab = await ConsoleTab.create(app.browser, app.url, { language });
+      await tab.open('/');
+      const found = await violations(tab);
+      const page = await logIn('admin', '/', tab);
+      let actions = 0;
+      for await (const view of everyView(tab)) {
+        found.push(...(await violations(tab)).map((one) => `${view} ${one}`));
+        actions += await page.locator(ACTIONS).count();
+      }
+      expect(await page.getAttribute('html', 'lang')).toContain(language);
+      await page.close();
+      expect([...found, ...tab.problems]).toEqual([]);
+      expect(actions).toBeGreaterThan(0);
+    },
+  );
+
+  test('an administrator creates a user, grants a role, and finds both in the audit log', async () => {
+    const page = await logIn('admin', '/access');
+    const dialog = page.getByRole('dialog');
+    const confirm = async (name: string): Promise<void> => {
+      expect(await app.tab.accessibilityViolations()).toEqual([]);
+      await dialog.getByRole('button', { name }).click();
+      await dialog.waitFor({ state: 'detached' });
+    };
+    await page.getByRole('button', { name: 'Create user' }).click();
+    await dialog.getByLabel('Name').fill('shop');
+    await confirm('Create user');
+    await page.getByRole('row', { name: /^shop/ }).getByRole('button', { name: 'Grant' }).click();
+    await dialog.getByRole('textbox', { name: 'Topics' }).fill('shop-*');
+    await dialog.getByText(`raftmq acl grant shop --role producer --topic 'shop-*'`).waitFor();
+    await confirm('Grant');
+
+    await page.getByRole('tab', { name: 'Check' }).click();
+    await page.getByLabel('User', { exact: true }).and(page.locator('input')).fill('shop');
+    for (const [topic, verdict] of [
+      ['shop-orders', 'Allowed'],
+      ['other', 'Refused'],
+    ]) {
+      await page.getByLabel('Resource').fill(`Topic:${topic}`);
+      await page.keyboard.press('Enter');
+      await page.getByText(verdict!, { exact: true }).waitFor();
+    }
+
+    await page.getByRole('tab', { name: 'Quotas' }).click();
+    await page.getByRole('button', { name: 'Set quota' }).click();
+    await dialog.getByLabel('Name').fill('shop');
+    await dialog.getByLabel('Connections').fill('7');
+    await confirm('Save');
+    expect((await app.admin.quotas.list()).quotas).toEqual([
+      { kind: 'user', name: 'shop', limits: { connections: 7 } },
+    ]);
+
+    await page.getByRole('tab', { name: 'Audit log' }).click();
+    for (const action of ['CreateUser', 'ChangeAcl'])
+      await page
+        .getByRole('row', { name: new RegExp(`admin.*${action}.*shop.*Succeeded`) })
+        .waitFor();
+  });
+
+  test('a setting is changed and reverted', async () => {
+    const page = await logIn('admin', '/settings?q=diskWarnPercent');
+    const dialog = page.getByRole('dialog');
+    await page.getByRole('button', { name: 'Edit' }).click();
+    await dialog.getByLabel('New value').fill('79');
+    await dialog.getByRole('button', { name: 'Save' }).click();
+    await page.getByRole('row', { name: /79 Set at run time/ }).waitFor();
+    await page.getByRole('button', { name: 'Revert' }).click();
+    await dialog.getByRole('button', { name: 'Revert' }).click();
+    await page.getByRole('row', { name: /diskWarnPercent.*Default/ }).waitFor();
+  });
+
+  test('a wrong password and a disabled user lead to the login page', async () => {
+    app.tab.expectStatus(401);
+    await app.admin.access.createUser({
+      name: 'leaver',
+      password: PASSWORD,
+      acl: roleEntries('read-only'),
+    });
+    const page = await app.tab.open('/');
+    await app.tab.logIn('leaver', 'dummy-wrong-secret');
+    await page.getByText('The user name or password is wrong').waitFor();
+    await logIn('leaver');
+    app.tab.expectStatus(403);
+    await app.admin.access.updateUser('leaver', { enabled: false });
+    await page.getByRole('heading', { name: 'Log in to RaftMQ' }).waitFor();
+  });
+
+  test('below a path prefix, the search leads by keyboard to URLs that survive a reload', async () => {
+    const name = '%DLQ%shop-billing';
+    const running = await startConsole({
+      cluster: { endpoints: app.cluster.endpoints },
+      port: 0,
+      pathPrefix: '/mq',
+      pagesDirectory: join(CHECKOUT, 'packages', 'cli', 'bundle', 'console-web'),
+    });
+    const tab = await ConsoleTab.create(app.browser, running.url, { widthPx: 390 });
+    try {
+      const page = await logIn('viewer', `/topics/${encodeURIComponent(name)}`, tab);
+      await page.getByRole('heading', { name }).waitFor();
+      const search = async (text: string, option: RegExp): Promise<void> => {
+        await page.keyboard.press('/');
+        await page.keyboard.type(text);
+        await page.getByRole('option', { name: option, selected: true }).waitFor();
+        await page.keyboard.press('Enter');
+        await page.getByRole('option').first().waitFor({ state: 'detached' });
+      };
+      await search('analy', /^shop-analytics/);
+      await page.waitForURL('**/mq/groups/shop-analytics');
+      await page.reload();
+      await page.getByRole('heading', { name: 'shop-analytics' }).waitFor();
+      await tab.loaded();
+      expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(390);
+      await search('9007199254740993123', /^Find messages/);
+      await page.waitForURL('**/mq/messages?q=9007199254740993123');
+      await tab.loaded();
+      expect(tab.problems).toEqual([]);
+    } finally {
+      await tab.page.close();
+      await running.stop();
+    }
+  });
+});
