@@ -12,7 +12,7 @@ const PAGES: Readonly<Record<string, readonly [path: string, follow?: string]>> 
   clients: ['/clients'],
   search: ['/messages'],
   messages: ['/messages?topic=shop-orders'],
-  message: ['/messages?q=order-1006', '/messages/'],
+  message: ['/messages?q=order-1006&topic=shop-orders', '/messages/'],
   'dead-letters': ['/dead-letters'],
   'dead-letters-of-group': ['/dead-letters?group=shop-billing'],
   delayed: ['/delayed'],

@@ -14,7 +14,7 @@ export const t = defineTexts('access', {
     '访问控制未启用：任何能连接 Broker 的人都可以执行任何操作。请先创建用户，再依次用 accessControl=audit 和 accessControl=enforce 重启 Broker。',
   ],
   auditHelp: [
-    'Nobody is refused yet. The Refusals tab lists the clients that would be refused with accessControl=enforce.',
+    'No request is refused yet. The Refusals tab lists the clients that would be refused with accessControl=enforce.',
     '目前不会拒绝任何请求。“拒绝记录”列出了启用 accessControl=enforce 后将被拒绝的客户端。',
   ],
   users: ['Users', '用户'],

@@ -9,7 +9,9 @@ const TONES = { well: 'good', attention: 'warn', failing: 'bad' } as const;
 /** The verdict of `raftmq doctor`, with each finding and its remedy. */
 export function Health({
   health,
+  children,
 }: {
+  children?: ReactNode;
   health: Pick<Diagnosis, 'verdict' | 'findings' | 'replicas'>;
 }): ReactNode {
   return (
@@ -28,6 +30,7 @@ export function Health({
           </div>
         );
       })}
+      {children}
     </Verdict>
   );
 }

@@ -1,5 +1,5 @@
 import type { NodeInfo } from '@raftmq/client';
-import type { ReactNode } from 'react';
+import { Fragment, type ReactNode } from 'react';
 import { Availability, byBrokerGroup, roleTone } from '../cluster/broker-group.js';
 import { Elections } from '../cluster/elections.js';
 import { t as cluster } from '../cluster/texts.js';
@@ -58,10 +58,26 @@ function OverviewPage(): ReactNode {
 
 function Content({ health, stats, laggingGroups, unavailable }: Overview): ReactNode {
   const isNew = stats?.topics === 0 && stats.missing.length === 0;
+  const troubled =
+    laggingGroups?.items.filter(({ diagnosis }) => diagnosis.severity !== 'ok') ?? [];
   const reasons = [...new Set(unavailable.map(({ message }) => message))];
   return (
     <>
-      {health && <Health health={health} />}
+      {health && (
+        <Health health={health}>
+          {troubled.length > 0 && (
+            <div>
+              {t('troubled')}
+              {troubled.map(({ name }, i) => (
+                <Fragment key={name}>
+                  {i > 0 && ', '}
+                  <GroupLink name={name} />
+                </Fragment>
+              ))}
+            </div>
+          )}
+        </Health>
+      )}
       {reasons.length > 0 && (
         <Notice tone="warn" title={common('partial')}>
           {reasons.map((reason) => (

@@ -10,6 +10,7 @@ export const t = defineTexts('overview', {
     'All {{count}} replicas are up, and every broker group has a leader.',
     '全部 {{count}} 个副本在线，每个 Broker 组都有 Leader。',
   ],
+  troubled: ['Consumer groups that need attention: ', '需要关注的消费者分组：'],
   replicas: ['replica {{ids}}', '副本 {{ids}}'],
   examine: ['Details', '详情'],
   bytesPerSecond: ['{{bytes}}/s', '{{bytes}}/秒'],

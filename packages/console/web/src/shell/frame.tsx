@@ -78,7 +78,7 @@ export function Frame(): ReactNode {
   );
 }
 
-/** Whether the data on the page is current, judged by the page's own requests. */
+/** Whether the data on the page is current, according to the page's own requests. */
 function Connection(): ReactNode {
   const cache = useQueryClient().getQueryCache();
   const state = useSyncExternalStore(

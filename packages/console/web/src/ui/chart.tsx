@@ -135,7 +135,7 @@ function Plot(props: {
         {
           ...axis,
           size: 26,
-          space: 90,
+          space: 64,
           grid: { show: false },
           values: (_, times, _axis, _space, stepMs) =>
             times.map((ms) => format.clock(ms).slice(0, stepMs < 60_000 ? 8 : 5)),

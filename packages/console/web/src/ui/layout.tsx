@@ -76,7 +76,7 @@ export function Columns({ children }: { children: ReactNode }): ReactNode {
   return <div className="columns">{children}</div>;
 }
 
-/** The answer to the page's main question, in one sentence. */
+/** The page's main conclusion, in one sentence. */
 export function Verdict(props: {
   tone: Tone;
   title: ReactNode;
@@ -247,7 +247,7 @@ export function FilterInput(props: {
   return (
     <TextInput
       type="search"
-      w={260}
+      w={300}
       maw="100%"
       aria-label={label}
       placeholder={label}
