@@ -25,7 +25,7 @@ const sections = [
   section(
     'Operate',
     'operate',
-    `install compose kubernetes load-balancers production security users tls audit quotas
+    `install compose kubernetes console load-balancers production security users tls audit quotas
      monitoring scaling upgrade
      backup disaster-recovery mirror migration troubleshooting`,
     true,
