@@ -44,6 +44,15 @@ export interface GrpcApi {
   readonly auditOf?: (method: string) => GrpcAudit | null;
   /** Encodes the response to a rejected call. By default the call fails with a gRPC status. */
   readonly refusal?: (error: MqError, context: CallContext) => Buffer;
+  /**
+   * Runs when a message of a stream is rejected, before the stream gets its `refusal`. It may write
+   * to the stream.
+   */
+  readonly messageRefused?: (
+    error: MqError,
+    request: GrpcRequest,
+    stream: RpcStream<Buffer, Buffer>,
+  ) => void;
 }
 
 /**
@@ -263,6 +272,7 @@ export class GuardedServer {
     const passes = (isOpening: boolean): boolean => {
       if (isRefused) return false;
       const refusal = authorizer.authorize(caller);
+      if (refusal !== null && !isOpening) api.messageRefused?.(refusal, caller, stream);
       if (refusal !== null) refuse(refusal);
       // The stream keeps needing the permissions of the last message that had any.
       else if (authorizer.isEnforced && (isOpening || caller.neededPermissions().length > 0)) {

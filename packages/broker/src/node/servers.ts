@@ -28,6 +28,7 @@ import { PEER_SERVICE } from '../cluster/peers/peer-calls.js';
 import { ReplicaChanges } from '../api/admin/replica-changes.js';
 import { messagingServiceMethods } from '../api/grpc/methods.js';
 import { messagingApi } from '../api/grpc/permissions.js';
+import { settingsRefused } from '../api/grpc/telemetry.js';
 import { peerHandlers } from '../api/grpc/peer-service.js';
 import { MESSAGING_SERVICE } from '../api/grpc/pipeline.js';
 import { type ApiServices } from '../api/common/services.js';
@@ -137,7 +138,10 @@ export class Servers {
       },
     });
     const server = (this.#server = apis.rpc);
-    apis.open(messagingApi, messagingServiceMethods(services));
+    apis.open(
+      { ...messagingApi, messageRefused: settingsRefused(services) },
+      messagingServiceMethods(services),
+    );
     apis.open(adminApi, adminMethods(services, admin));
     const { messaging, replica, metadataSync, users } = this.#parts;
     apis.open(

@@ -1,6 +1,8 @@
+import { type GrpcApi } from '@raftmq/auth';
 import { isMqError, MqError, type CancelTimer } from '@raftmq/base';
 import {
   ALL_MESSAGES,
+  clientType,
   mergeSettings,
   OK_STATUS,
   parseMessageFilter,
@@ -47,6 +49,10 @@ import {
  * reads.
  */
 const NODE_REPEAT_AFTER_MS: readonly number[] = [200, 500, 2_000, 5_000];
+const PUSH_CONSUMERS: readonly unknown[] = [
+  clientType.PUSH_CONSUMER,
+  clientType.LITE_PUSH_CONSUMER,
+];
 const MINUTE_MS = 60_000;
 /** A client that leaves more than this unread gets no further commands. */
 const UNREAD_BYTES_MAX = 16 * 1024 * 1024;
@@ -82,6 +88,33 @@ export function telemetry(services: ApiServices): RawMethod {
       });
       session.open();
     },
+  };
+}
+
+/**
+ * Lets the start of a client end when its user lacks a permission for its Settings. The Node.js and
+ * Python SDKs report the Status that follows. The Go SDK ignores it and waits for Settings forever,
+ * and the Java SDK fails without the reason.
+ *
+ * These two get Settings, and learn the reason from their first send or receive. They are the
+ * group's real Settings, which the client keeps using if the permission is granted later. A Java
+ * push consumer has no call that could report the reason, so its start still fails.
+ */
+export function settingsRefused(services: ApiServices): NonNullable<GrpcApi['messageRefused']> {
+  return (error, { bytes, context }, stream) => {
+    if (error.code !== 'UNAUTHORIZED') return;
+    const call = apiCall(context, services.clock, services.settings.maxRequestTimeoutMs);
+    if (call.language !== 'GO' && call.language !== 'JAVA') return;
+    try {
+      const { settings } = decodeTelemetryCommand(bytes);
+      if (!settings) return;
+      if (call.language === 'JAVA' && PUSH_CONSUMERS.includes(settings.clientType)) return;
+      const command = { status: OK_STATUS, settings: settingsFor(services, call, settings) };
+      stream.write(telemetryCommandCodec().encode(command));
+    } catch (invalid) {
+      // Invalid Settings get only the refusal.
+      if (!isMqError(invalid)) throw invalid;
+    }
   };
 }
 
@@ -173,7 +206,7 @@ class TelemetrySession implements ClientStream {
     if (this.#settings === null || !this.#attached || this.#stream.closed) return;
     if (this.#stream.pendingBytes > UNREAD_BYTES_MAX) return;
     const before = this.#told;
-    const now = this.#responseTo(this.#settings);
+    const now = settingsFor(this.#services, this.#call, this.#settings);
     const command = telemetryCommandCodec().encode({ status: OK_STATUS, settings: now });
     if (this.#reply?.equals(command) === true) return;
     if (this.#call.language === 'CPP' && !differsBeyondWaits(before, now)) return;
@@ -227,21 +260,10 @@ class TelemetrySession implements ClientStream {
     if (filters !== null && description.group !== null && filters.size > 0)
       this.#services.subscriptions.declared(this.#call.clientId, description.group, filters);
     this.#settings = settings;
-    this.#told = this.#responseTo(settings);
+    this.#told = settingsFor(this.#services, this.#call, settings);
     const first = this.#reply === null;
     this.#reply = this.#write({ status: OK_STATUS, settings: this.#told });
     if (first && isNodeSdk(this.#call)) this.#scheduleRepeats();
-  }
-
-  #responseTo(settings: SettingsMessage): SettingsMessage {
-    const group = settings.subscription?.group;
-    const behavior = group
-      ? groupBehavior(this.#services, groupOf(resourceOf(group), this.#call))
-      : null;
-    const { maxLiteSubscriptions } = this.#services.settings;
-    const { language } = this.#call;
-    const merged = mergeSettings(settings, { language, maxLiteSubscriptions, group: behavior });
-    return fitBackoff(merged, this.#call);
   }
 
   #countSettings(): void {
@@ -288,6 +310,20 @@ class TelemetrySession implements ClientStream {
   }
 }
 
+/** The response to a client's Settings. */
+function settingsFor(
+  services: ApiServices,
+  call: ApiCall,
+  settings: SettingsMessage,
+): SettingsMessage {
+  const group = settings.subscription?.group;
+  const behavior = group ? groupBehavior(services, groupOf(resourceOf(group), call)) : null;
+  const { maxLiteSubscriptions } = services.settings;
+  const { language } = call;
+  const merged = mergeSettings(settings, { language, maxLiteSubscriptions, group: behavior });
+  return fitBackoff(merged, call);
+}
+
 function differsBeyondWaits(before: SettingsMessage | null, now: SettingsMessage): boolean {
   return (
     before?.subscription?.fifo !== now.subscription?.fifo ||
@@ -304,10 +340,10 @@ function describe(
   call: ApiCall,
 ): ClientDescription & { readonly filters: ReadonlyMap<string, string> | null } {
   checkClientProperties(settings.clientProperties ?? {});
-  const clientType = settings.clientType ?? 0;
+  const type = settings.clientType ?? 0;
   if (settings.publishing) {
     return {
-      clientType,
+      clientType: type,
       group: null,
       topics: settings.publishing.topics.map((topic) => topicOf(resourceOf(topic), call)),
       filters: null,
@@ -324,7 +360,7 @@ function describe(
       if (key !== null) filters.set(name, key);
     }
     const groupName = groupOf(resourceOf(group), call);
-    return { clientType, group: groupName, topics: [...topics], filters };
+    return { clientType: type, group: groupName, topics: [...topics], filters };
   }
   throw new MqError('BAD_REQUEST', 'Settings must hold either a publishing or a subscription part');
 }
